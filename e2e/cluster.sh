@@ -59,7 +59,7 @@ start_node() { # NODE
   "$phalanx" run "${flags[@]}" --lock-file "$at/cluster-lock.json" --private-key-file "$at/charon-enr-private-key" \
     --beacon-node-endpoints "http://$(at 40 "$i")" --validator-api-address "$(at 0 "$i")" \
     --monitoring-address "$(at 20 "$i")" --p2p-tcp-address "$(at 10 "$i")" --log-level debug --log-color disable \
-    --p2p-peers "0=$(at 10),1=$(at 11),2=$(at 12),3=$(at 13)" >> "$dir/logs/node-$i.log" 2>&1 &
+    --doppelganger-epochs 0 --p2p-peers "0=$(at 10),1=$(at 11),2=$(at 12),3=$(at 13)" >> "$dir/logs/node-$i.log" 2>&1 &
   node[i]=$!
 }
 sign_exit() { # NODE VALIDATOR EPOCH

@@ -30,11 +30,18 @@ pub const KEYSTORES: &str = "validator_keys";
 pub const LEDGER: &str = "slashing-ledger.sqlite";
 /// The declared signing history, which the first start imports into the ledger.
 pub const SIGNING_HISTORY: &str = "signing-history.json";
+/// Beside the declared history: says that the whole keys existed before the cluster did.
+pub const KEYS_SPLIT: &str = "keys-split";
+
+/// What [`KEYS_SPLIT`] tells whoever opens it.
+const KEYS_SPLIT_TEXT: &str = "These keys were split. At its first start the node watches whether another client still votes with them.\n";
 
 /// Options for writing a new cluster.
 pub struct WriteOptions<'a> {
     /// The signing history of its validators.
     pub history: &'a Interchange,
+    /// Whether another client may still have the whole keys.
+    pub is_split: bool,
     /// How strongly keystores are encrypted.
     pub protection: Protection,
     /// Called after each node with the number of written nodes and of all nodes. Returns whether to continue.
@@ -80,7 +87,7 @@ pub fn write_node(directory: &Path, node: &NodeFiles<'_>) -> Result<(), Error> {
 
 /// Writes all nodes. Returns `false` if the caller stopped it.
 fn fill(draft: &Path, cluster: &NewCluster, writing: WriteOptions<'_>) -> Result<bool, Error> {
-    let WriteOptions { history, protection, progress } = writing;
+    let WriteOptions { history, is_split, protection, progress } = writing;
     let (lock, network, history) = (&cluster.lock, &cluster.network, Some(history));
     for (index, node) in cluster.nodes.iter().enumerate() {
         let directory = draft.join(format!("node{index}"));
@@ -90,6 +97,10 @@ fn fill(draft: &Path, cluster: &NewCluster, writing: WriteOptions<'_>) -> Result
             &directory,
             &NodeFiles { lock, new_validators, network, key, shares, history, protection },
         )?;
+        if is_split {
+            write_file(&directory.join(KEYS_SPLIT), KEYS_SPLIT_TEXT.as_bytes(), 0o644)?;
+            sync_directory(&directory)?;
+        }
         if !progress(index + 1, cluster.nodes.len()) {
             return Ok(false);
         }

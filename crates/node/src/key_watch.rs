@@ -1,6 +1,6 @@
 //! Watches whether another client still signs with keys that were split for the cluster.
 //!
-//! A slashing ledger cannot see that. So at the first start of a cluster whose keys have signed before, the node signs no
+//! A slashing ledger cannot see that. So at the first start of a cluster whose keys were split, the node signs no
 //! attestation and no block until the beacon node has seen no vote of the validators for some epochs. A later start would see
 //! the votes of the cluster itself, so a marker beside the ledger says how long the watch lasts. It also ends when enough
 //! peers sign: then the votes are the cluster's own.
@@ -22,7 +22,7 @@ use validator::Clock as _;
 use crate::clock::Clock;
 use crate::ledger::LedgerHandle;
 use crate::status::Status;
-use crate::{Error, ledger_setup};
+use crate::{Error, directory, ledger_setup};
 
 /// The marker, beside the slashing ledger, while the watch is not over.
 const MARKER: &str = "keys-watched";
@@ -41,7 +41,7 @@ pub(crate) struct KeyWatchParts {
     pub(crate) peers: usize,
 }
 
-/// Begins a watch if this is the first start of a cluster whose keys have signed before. To be called before the ledger is
+/// Begins a watch if this is the first start of a cluster whose keys were split. To be called before the ledger is
 /// created. Returns the marker while there is a watch.
 ///
 /// # Errors
@@ -53,7 +53,8 @@ pub(crate) fn begin(ledger: &Path, declaration: &Path, now: Epoch) -> Result<Opt
     }
     let is_first = !ledger_setup::exists(ledger)?;
     let declared = ledger_setup::declared(ledger, declaration)?;
-    if !is_first || !declared.is_some_and(|(_, history)| has_signed_before(&history, now)) {
+    let is_split = declaration.with_file_name(directory::KEYS_SPLIT).exists();
+    if !is_first || !declared.is_some_and(|(_, history)| is_split || has_signed_before(&history, now)) {
         return Ok(None);
     }
     fs::write(&marker, "").map_err(|cause| Error::Write { path: marker.clone(), cause })?;
@@ -66,8 +67,8 @@ pub(crate) fn skip(ledger: &Path) {
     let _ = fs::remove_file(ledger.with_file_name(MARKER));
 }
 
-/// Whether the keys signed before, elsewhere. A history that reaches into the future is that of a changed cluster, whose old
-/// key shares sign until then.
+/// Whether the keys signed before, elsewhere: the only sign of keys that another program has split. A history that reaches
+/// the present epoch may be that of a changed cluster, whose old key shares sign until then.
 fn has_signed_before(history: &Interchange, now: Epoch) -> bool {
     let targets = history.data.iter().flat_map(|validator| &validator.signed_attestations);
     targets.map(|vote| vote.target_epoch).max().is_some_and(|last| last < now)
@@ -107,7 +108,7 @@ pub(crate) async fn start(parts: KeyWatchParts, marker: PathBuf) -> SigningPeers
     tracing::warn!(
         topic = "ledger",
         epochs = parts.epochs,
-        "these keys were split and have signed before: the node signs no attestation and no block until no other client has \
+        "these keys were split: the node signs no attestation and no block until no other client has \
          voted with them for some epochs (--doppelganger-epochs)"
     );
     let mut are_enough = signing_peers.are_enough.subscribe();

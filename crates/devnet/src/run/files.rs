@@ -154,7 +154,11 @@ fn directory(options: &Options) -> Result<(PathBuf, Option<TempDir>), Error> {
 /// Writes the cluster with insecure passwords: its keys have no value.
 fn write_cluster(directory: &Path, cluster: &NewCluster) -> Result<(), Error> {
     let history = directory::empty_history();
-    let writing =
-        WriteOptions { history: &history, protection: Protection::Insecure, progress: &mut |_, _| true };
+    let writing = WriteOptions {
+        history: &history,
+        is_split: false,
+        protection: Protection::Insecure,
+        progress: &mut |_, _| true,
+    };
     Ok(directory::write_cluster(directory, cluster, writing)?)
 }

@@ -145,3 +145,18 @@ fn only_the_first_start_with_keys_that_signed_before_begins_a_watch() {
     skip(&ledger);
     assert!(!begins(Some(8)), "a later start");
 }
+
+#[test]
+fn split_keys_are_watched_whatever_their_history_says() {
+    for target in [None, Some(9), Some(20)] {
+        let place = tempfile::tempdir().expect("a directory");
+        let (ledger, declaration) = (place.path().join("ledger"), place.path().join("history.json"));
+        fs::write(&declaration, history(target).to_json()).expect("written");
+        fs::write(place.path().join(directory::KEYS_SPLIT), "").expect("written");
+        let begins = || begin(&ledger, &declaration, Epoch(9)).expect("readable").is_some();
+        assert!(begins(), "{target:?}");
+        fs::write(&ledger, "").expect("written");
+        skip(&ledger);
+        assert!(!begins(), "a later start");
+    }
+}

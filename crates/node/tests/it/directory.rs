@@ -43,7 +43,7 @@ fn write(directory: &Path, go_on: bool) -> Result<(), Error> {
     write_cluster(
         directory,
         &new_cluster(),
-        WriteOptions { history: &history, protection: Protection::Insecure, progress },
+        WriteOptions { history: &history, is_split: false, protection: Protection::Insecure, progress },
     )
 }
 
@@ -86,7 +86,8 @@ fn a_failed_run_leaves_no_files() {
     let history = empty_history();
     // Another process takes the name while the nodes are written.
     let progress = &mut |_, _| fs::write(&directory, "in the way").is_ok();
-    let writing = WriteOptions { history: &history, protection: Protection::Insecure, progress };
+    let writing =
+        WriteOptions { history: &history, is_split: false, protection: Protection::Insecure, progress };
     let error = write_cluster(&directory, &new_cluster(), writing).expect_err("the place is taken");
     assert!(matches!(error, Error::Write { .. }), "{error}");
     assert_eq!(entries(place.path()), 1, "only what was in the way");

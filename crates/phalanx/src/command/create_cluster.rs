@@ -47,6 +47,7 @@ pub(crate) fn run(arguments: CreateCluster) -> anyhow::Result<ExitCode> {
         &cluster,
         WriteOptions {
             history: &history,
+            is_split: arguments.split_existing_keys,
             protection: if arguments.insecure_keys { Protection::Insecure } else { Protection::Pbkdf2 },
             progress: &mut |done, _| {
                 bar.set_position(done as u64);

@@ -69,6 +69,13 @@ fn keys_without_a_history_are_not_split() {
 }
 
 #[test]
+fn each_node_is_told_that_its_keys_were_split() {
+    let place = keystores();
+    split(place.path(), &["--no-signing-history"]).well();
+    assert!((0..4).all(|node| place.path().join(format!("cluster/node{node}/keys-split")).exists()));
+}
+
+#[test]
 fn a_history_that_lacks_a_key_is_refused() {
     let place = keystores();
     let path = history(place.path(), &[7]);
