@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use beacon::server::ProposalRequest;
 use duty::Signed;
-use eth::{PayloadSignature, ProposerDuty, Root, Slot};
+use eth::{PayloadSignature, ProposerDuty, Root, SignatureBytes, Slot};
 use slashing::{DutyId, Kind};
 
 use crate::{Client, Failure, Node};
@@ -36,17 +36,39 @@ pub(crate) async fn propose<N: Node>(client: Arc<Client<N>>, slot: Slot) {
 }
 
 async fn propose_if_own<N: Node>(client: &Client<N>, duty: Option<ProposerDuty>) {
-    let own = client.parts.signer.validators();
-    let Some(duty) = duty.filter(|duty| client.has(&own, &duty.pubkey)) else { return };
-    if let Err(why) = propose_with(client, duty).await {
+    let Some(duty) = duty else { return };
+    let Some(randao_reveal) = reveal(client, duty).await else { return };
+    if let Err(why) = propose_with(client, duty, randao_reveal).await {
         tracing::warn!(topic = "sign", slot = %duty.slot, reason = why.code(), %why, "the block or its payload was not signed");
     }
 }
 
-async fn propose_with<N: Node>(client: &Client<N>, duty: ProposerDuty) -> Result<(), Failure> {
+/// Signs the RANDAO reveal. A signer that fails ahead of the slot, or does not have the key share yet, is asked again when the
+/// slot begins.
+async fn reveal<N: Node>(client: &Client<N>, duty: ProposerDuty) -> Option<SignatureBytes> {
     let ProposerDuty { pubkey, slot, .. } = duty;
-    let reveal = Signed::Randao { epoch: client.parts.spec.epoch_of(slot) };
-    let Some((_, randao_reveal)) = client.sign(slot, [(pubkey, reveal)]).await.pop() else { return Ok(()) };
+    let sign = || async move {
+        if !client.has(&client.parts.signer.validators(), &pubkey) {
+            return None;
+        }
+        let reveal = Signed::Randao { epoch: client.parts.spec.epoch_of(slot) };
+        client.sign(slot, [(pubkey, reveal)]).await.pop().map(|(_, signature)| signature)
+    };
+    if client.slot_now() < slot {
+        tokio::select! {
+            Some(signature) = sign() => return Some(signature),
+            () = client.until_slot(slot) => {}
+        }
+    }
+    sign().await
+}
+
+async fn propose_with<N: Node>(
+    client: &Client<N>,
+    duty: ProposerDuty,
+    randao_reveal: SignatureBytes,
+) -> Result<(), Failure> {
+    let ProposerDuty { pubkey, slot, .. } = duty;
     let proposal = client.parts.node.propose(ProposalRequest { slot, randao_reveal }).await?;
     if proposal.slot() != slot || proposal.proposer_index() != duty.validator_index {
         return Err(Failure::OtherDuty(format!("a block of another duty: {proposal:?}")));

@@ -5,6 +5,7 @@
 mod node;
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -57,6 +58,8 @@ impl Permits for TestLedger {
 struct ForgetfulSigner {
     keyring: Arc<Keyring>,
     forgotten: GroupKey,
+    /// Whether it fails the next order as a whole.
+    is_away: Arc<AtomicBool>,
 }
 
 impl Signer for ForgetfulSigner {
@@ -72,7 +75,8 @@ impl Signer for ForgetfulSigner {
         Box::pin(async move {
             let keys: Vec<GroupKey> = order.messages().iter().map(|message| message.key).collect();
             let signed = self.keyring.sign(order).await.into_iter().zip(keys);
-            let forget = |(signature, key)| match key == self.forgotten {
+            let is_away = self.is_away.swap(false, Ordering::SeqCst);
+            let forget = |(signature, key)| match is_away || key == self.forgotten {
                 true => Err(SignerError::NoShare { key }),
                 false => signature,
             };
@@ -86,6 +90,7 @@ struct World {
     clock: TestClock,
     ledger: Arc<TestLedger>,
     client: Arc<Client<FakeNode>>,
+    is_signer_away: Arc<AtomicBool>,
 }
 
 impl World {
@@ -99,15 +104,20 @@ impl World {
         node.seen().is_gloas = fork == Fork::Gloas;
         let keyring = Arc::new(Keyring::of_whole_keys((0..VALIDATORS - 1).map(secret)));
         let ledger = Arc::new(TestLedger::new());
+        let is_signer_away = Arc::default();
         let client = Client::new(Parts {
             node: node.clone(),
-            signer: Arc::new(ForgetfulSigner { keyring, forgotten: GroupKey(key(1)) }),
+            signer: Arc::new(ForgetfulSigner {
+                keyring,
+                forgotten: GroupKey(key(1)),
+                is_away: Arc::clone(&is_signer_away),
+            }),
             permits: Arc::<TestLedger>::clone(&ledger),
             spec: Arc::new(spec(fork)),
             clock: Arc::new(clock.clone()),
             signs_ahead,
         });
-        World { node, clock, ledger, client }
+        World { node, clock, ledger, client, is_signer_away }
     }
 
     /// All validators attest in the slot, in committees of their own.
@@ -221,6 +231,21 @@ async fn a_reveal_comes_before_its_slot_if_the_node_takes_it() {
         world.until("no block came", |node| node.seen().blocks == [ValidatorIndex(2)]).await;
         work.abort();
     }
+}
+
+#[tokio::test]
+async fn a_reveal_that_fails_ahead_is_signed_when_its_slot_begins() {
+    let world = World::new(true);
+    let duty = ProposerDuty { pubkey: key(2), validator_index: ValidatorIndex(2), slot: Slot(9) };
+    world.client.duties().set_proposers(Epoch(1), vec![duty]);
+    world.is_signer_away.store(true, Ordering::SeqCst);
+    world.clock.set(8 * SLOT_NS);
+    let work = tokio::spawn(Arc::clone(&world.client).run());
+    world.until("the signer was not asked", |_| !world.is_signer_away.load(Ordering::SeqCst)).await;
+    assert_eq!(world.node.seen().reveals, []);
+    world.clock.set(9 * SLOT_NS);
+    world.until("no block came", |node| node.seen().blocks == [ValidatorIndex(2)]).await;
+    work.abort();
 }
 
 #[tokio::test]
