@@ -93,7 +93,8 @@ impl OwnSigning {
             remote_signers.into_iter().map(|signer| tokio::spawn(remote::watch(signer, more.clone()))),
         );
         if let Some(keystores) = keystores {
-            let decrypt = move || keystores.decrypt(more);
+            let signers = Arc::clone(&signers);
+            let decrypt = move || keystores.decrypt(|| signers.assign(), more);
             let thread = std::thread::Builder::new().name("keystores".to_owned());
             thread.spawn(decrypt).expect("the system has threads");
         }

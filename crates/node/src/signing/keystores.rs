@@ -14,6 +14,9 @@ use crate::cluster_files::Membership;
 /// The pause between two log lines about the progress.
 const BETWEEN_REPORTS: Duration = Duration::from_secs(10);
 
+/// Key shares that become ready within this time are taken into use together: each time costs as much as there are shares.
+const BETWEEN_USES: Duration = Duration::from_millis(200);
+
 /// The keystores of a node, read but not decrypted.
 pub(crate) struct Keystores {
     directory: KeystoreDirectory,
@@ -69,12 +72,13 @@ impl Keystores {
         Arc::clone(&self.keyring)
     }
 
-    /// Decrypts the keystores. Leaves a processor to the node's duties. `more` is called after some more are ready, and at the
-    /// end.
-    pub(crate) fn decrypt(self, more: impl Fn() + Sync) {
+    /// Decrypts the keystores. Leaves a processor to the node's duties. `usable` is called as key shares become ready; `more`,
+    /// which may be expensive, with each report of the progress and at the end.
+    pub(crate) fn decrypt(self, usable: impl Fn() + Sync, more: impl Fn() + Sync) {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let (ready, began) = (AtomicUsize::new(0), Instant::now());
         let reported = std::sync::Mutex::new(began);
+        let next_use = std::sync::Mutex::new(began);
         self.directory.decrypt_each(processors.saturating_sub(1), |loaded| {
             let added = loaded.and_then(|loaded| {
                 let added = self.keyring.add(loaded.secret);
@@ -83,6 +87,11 @@ impl Keystores {
             match added {
                 Ok(_) => {
                     ready.fetch_add(1, Ordering::Relaxed);
+                    let mut next_use = next_use.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+                    if Instant::now() >= *next_use {
+                        usable();
+                        *next_use = Instant::now() + BETWEEN_USES;
+                    }
                 }
                 Err(why) => tracing::error!(topic = "sign", %why, "a keystore is not used"),
             }

@@ -48,7 +48,10 @@ fn a_keystore_of_another_node_does_not_keep_the_others_from_signing() {
     let keystores = world.read(&[world.own(0), world.cluster.nodes[2].shares[1].clone(), world.own(2)]);
     let keystores = keystores.expect("two are right");
     let (keyring, is_told) = (keystores.keyring(), AtomicBool::new(false));
-    keystores.decrypt(|| is_told.store(true, Ordering::Relaxed));
+    let is_used_early = AtomicBool::new(false);
+    let usable = || is_used_early.store(!keyring.validators().is_empty(), Ordering::Relaxed);
+    keystores.decrypt(usable, || is_told.store(true, Ordering::Relaxed));
+    assert!(is_used_early.into_inner(), "a key share does not wait for the others");
     assert_eq!(keyring.missing(), [world.cluster.lock.validators[1].group_key]);
     assert!(is_told.into_inner());
 }
