@@ -13,9 +13,11 @@ use eth::{
     SignedProposerPreferences, SignedVoluntaryExit, SingleAttestation, Slot, SubcommitteeIndex,
     SyncCommitteeContribution, SyncCommitteeMessage, SyncCommitteeSelection, ValidatorIndex,
 };
+use slashing::Refusal;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::signers::Signers;
+use crate::status::Status;
 
 /// Requests that may wait for the engine.
 pub(crate) const REQUESTS: usize = 1_024;
@@ -34,13 +36,18 @@ pub(crate) enum EngineRequest {
 pub(crate) struct EngineBackend {
     asks: mpsc::Sender<EngineRequest>,
     client: Client,
+    status: Arc<Status>,
     /// What signs for validators in a client's place. Their items are refused.
     signers: Option<Arc<Signers>>,
 }
 
 impl EngineBackend {
-    pub(crate) fn new(asks: mpsc::Sender<EngineRequest>, client: Client) -> EngineBackend {
-        EngineBackend { asks, client, signers: None }
+    pub(crate) fn new(
+        asks: mpsc::Sender<EngineRequest>,
+        client: Client,
+        status: Arc<Status>,
+    ) -> EngineBackend {
+        EngineBackend { asks, client, status, signers: None }
     }
 
     /// The backend for validator clients. They must not sign for validators for which these signers do.
@@ -88,7 +95,7 @@ impl EngineBackend {
         }
     }
 
-    /// Submits the items, except those of validators for which the node signs itself.
+    /// Submits the items, except those of validators that are not allowed.
     async fn submit_allowed<T>(
         &self,
         items: Vec<T>,
@@ -111,8 +118,12 @@ impl EngineBackend {
         verdicts.into_iter().map(answer).collect()
     }
 
-    /// Refuses a validator for which the node signs itself.
+    /// Refuses a slashed validator, and one for which the node signs itself.
     fn allow(&self, validator: ValidatorIndex) -> Result<(), ApiError> {
+        if self.status.is_slashed(validator) {
+            let refusal = Refusal::ValidatorSlashed;
+            return Err(ApiError::new(400, refusal.code(), refusal.to_string()));
+        }
         match self.signers.as_ref().is_some_and(|signers| signers.sign_for(validator)) {
             false => Ok(()),
             true => Err(ApiError::new(
@@ -346,6 +357,43 @@ mod tests {
 
     use super::*;
 
+    fn backend(asks: mpsc::Sender<EngineRequest>) -> EngineBackend {
+        let endpoints = vec!["http://127.0.0.1:1".parse().expect("a URL")];
+        let config = ClientConfig { endpoints, ..ClientConfig::default() };
+        let client = Client::new(config, &mut Registry::default()).expect("nothing is asked of it");
+        EngineBackend::new(asks, client, Arc::new(Status::new(0, duty::Time(0))))
+    }
+
+    #[tokio::test]
+    async fn a_client_signs_neither_for_the_nodes_own_validators_nor_for_slashed_ones() {
+        let secret = bls::SecretKey::from_bytes(&[1; 32]).expect("a secret key");
+        let key = cluster::GroupKey(eth::PublicKeyBytes(secret.public_key().to_bytes()));
+        let signers = Signers::new(vec![Arc::new(Arc::new(signer::Keyring::of_whole_keys([secret])))]);
+        signers.set_validators([(ValidatorIndex(1), key)].into());
+        let (asks, mut asked) = mpsc::channel(1);
+        let backend = backend(asks).for_clients(Some(Arc::new(signers)));
+        backend.status.add_slashed([ValidatorIndex(2)]);
+        let engine = async {
+            let Some(EngineRequest::Submission(Submission::SyncMessages(items), answer)) = asked.recv().await
+            else {
+                panic!("the engine gets sync committee messages")
+            };
+            assert_eq!(items.iter().map(|item| item.validator_index.0).collect::<Vec<_>>(), [0, 3]);
+            answer
+                .send(Answer::Received(vec![Ok(()), Err(Reason::WrongSignature)]))
+                .expect("the client waits");
+        };
+        let message =
+            |index| SyncCommitteeMessage { validator_index: ValidatorIndex(index), ..Default::default() };
+        let (answers, ()) = tokio::join!(backend.submit_sync_messages((0..4).map(message).collect()), engine);
+        let reasons: Vec<_> =
+            answers.into_iter().map(|answer| answer.map_err(|error| error.reason)).collect();
+        assert_eq!(
+            reasons,
+            [Ok(()), Err("signed_by_node"), Err("validator_slashed"), Err("wrong_signature")]
+        );
+    }
+
     /// The answer to a client that asks for an aggregate, if the engine refuses with this reason.
     async fn asked(reason: Reason) -> ApiError {
         let (asks, mut asked) = mpsc::channel(1);
@@ -355,10 +403,7 @@ mod tests {
             };
             answer.send(Answer::Refused(reason)).expect("the client waits");
         });
-        let endpoints = vec!["http://127.0.0.1:1".parse().expect("a URL")];
-        let config = ClientConfig { endpoints, ..ClientConfig::default() };
-        let client = Client::new(config, &mut Registry::default()).expect("nothing is asked of it");
-        let backend = EngineBackend::new(asks, client);
+        let backend = backend(asks);
         let answer = backend.aggregate(Slot(5), Root([1; 32]), CommitteeIndex(0)).await;
         engine.await.expect("it answered");
         answer.expect_err("there is none")

@@ -87,7 +87,7 @@ impl LedgerHandle {
         let _ = self.requests.send(Message::Suspend(validators)).await;
     }
 
-    /// Ends the suspension of these validators.
+    /// Ends the suspension of these validators, except of slashed ones.
     pub async fn resume(&self, validators: BTreeSet<GroupKey>) {
         let _ = self.requests.send(Message::Resume(validators)).await;
     }
@@ -233,8 +233,13 @@ impl<S: Store, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> LedgerThre
             }
             // Without a ledger the channel is dropped, which the handle reports as an error.
             Message::PromisedHandover(answer) => drop(ledger.map(|ledger| answer.send(ledger.handover()))),
-            Message::Suspend(validators) => suspended.extend(validators),
-            Message::Resume(validators) => suspended.retain(|key, _| !validators.contains(key)),
+            Message::Suspend(mut validators) => {
+                validators.retain(|key, _| suspended.get(key) != Some(&Refusal::ValidatorSlashed));
+                suspended.extend(validators);
+            }
+            Message::Resume(validators) => {
+                suspended.retain(|key, why| *why == Refusal::ValidatorSlashed || !validators.contains(key))
+            }
             Message::Compact => {
                 if let Some(Err(error)) = ledger.map(Ledger::compact) {
                     tracing::warn!(topic = "ledger", %error, "cannot compact the slashing ledger");

@@ -17,13 +17,20 @@ pub(crate) struct Signers {
     signers: Vec<Arc<dyn Signer>>,
     /// Which of them signs for a validator.
     assigned: RwLock<BTreeMap<GroupKey, usize>>,
+    /// Which of them last had a validator's key share, also if it has lost it.
+    last: RwLock<BTreeMap<GroupKey, usize>>,
     /// The validators on the chain.
     validators: RwLock<BTreeMap<ValidatorIndex, GroupKey>>,
 }
 
 impl Signers {
     pub(crate) fn new(signers: Vec<Arc<dyn Signer>>) -> Signers {
-        let signers = Signers { signers, assigned: RwLock::default(), validators: RwLock::default() };
+        let signers = Signers {
+            signers,
+            assigned: RwLock::default(),
+            last: RwLock::default(),
+            validators: RwLock::default(),
+        };
         signers.assign();
         signers
     }
@@ -31,6 +38,8 @@ impl Signers {
     /// Assigns each validator to the first signer that has its key share. To be called when a signer has other shares than
     /// before.
     pub(crate) fn assign(&self) {
+        // Held throughout, so that an older assignment of another thread cannot replace this one.
+        let mut last = self.last.write().unwrap_or_else(PoisonError::into_inner);
         let mut assigned = BTreeMap::new();
         for (position, signer) in self.signers.iter().enumerate() {
             for key in signer.validators() {
@@ -43,6 +52,7 @@ impl Signers {
                 }
             }
         }
+        last.extend(&assigned);
         *self.assigned.write().unwrap_or_else(PoisonError::into_inner) = assigned;
     }
 
@@ -58,11 +68,13 @@ impl Signers {
         validators.get(&validator).is_some_and(|key| assigned.contains_key(key))
     }
 
-    /// What signs for a validator, for operators.
+    /// What should sign for a validator, for operators. If no signer ever had its key share, any of them may be meant to.
     pub(crate) fn name_for(&self, key: &GroupKey) -> String {
-        let assigned = self.assigned.read().unwrap_or_else(PoisonError::into_inner);
-        let signer = assigned.get(key).and_then(|position| self.signers.get(*position));
-        signer.map_or_else(|| VALIDATOR_CLIENT.to_owned(), |signer| signer.name())
+        if let Some(position) = self.last.read().unwrap_or_else(PoisonError::into_inner).get(key) {
+            return self.signers[*position].name();
+        }
+        let names = self.signers.iter().map(|signer| signer.name());
+        names.chain([VALIDATOR_CLIENT.to_owned()]).collect::<Vec<_>>().join(" or ")
     }
 }
 
@@ -100,5 +112,42 @@ impl Signer for Signers {
 impl fmt::Debug for Signers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(&self.signers).finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+
+    use super::*;
+
+    /// Lists what it is told to.
+    #[derive(Debug, Default)]
+    struct Listing(Mutex<BTreeSet<GroupKey>>);
+
+    impl Signer for Listing {
+        fn name(&self) -> String {
+            "the remote signer".to_owned()
+        }
+
+        fn validators(&self) -> BTreeSet<GroupKey> {
+            self.0.lock().expect("no panic").clone()
+        }
+
+        fn sign(&self, _: SigningOrder) -> BoxFuture<'_, Vec<Result<SignatureBytes, SignerError>>> {
+            Box::pin(std::future::pending())
+        }
+    }
+
+    #[test]
+    fn a_signer_that_is_away_or_has_lost_a_key_share_is_named() {
+        let (key, signer) = (GroupKey(eth::PublicKeyBytes([1; 48])), Arc::new(Listing::default()));
+        let signers = Signers::new(vec![Arc::<Listing>::clone(&signer)]);
+        assert_eq!(signers.name_for(&key), "the remote signer or the validator client");
+        for listed in [BTreeSet::from([key]), BTreeSet::new()] {
+            signer.0.lock().expect("no panic").clone_from(&listed);
+            signers.assign();
+            assert_eq!((signers.validators(), signers.name_for(&key)), (listed, signer.name()));
+        }
     }
 }

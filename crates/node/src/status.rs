@@ -4,13 +4,13 @@ mod clocks;
 mod signing;
 mod start_check;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use cluster::GroupKey;
 use duty::{Reason, StartCheck, Time};
-use eth::{Epoch, Spec};
+use eth::{Epoch, Spec, ValidatorIndex};
 
 use clocks::PeerClocks;
 use signing::SigningCoverage;
@@ -35,7 +35,7 @@ pub enum Readiness {
     TooFewPeers = 4,
     /// No validator client has sent a request for two epochs.
     ValidatorClientSilent = 5,
-    /// The validator client signs for some validators only.
+    /// Nothing signs for some validators.
     KeysMissing = 6,
     /// The beacon node has no peers.
     BeaconNodeAlone = 7,
@@ -105,7 +105,7 @@ impl Readiness {
                 "the beacon node does not return all duties of the current epoch, so some are missed: see the log"
             }
             Readiness::KeysWatched => {
-                "the keys were split and have signed before, so the node watches whether another client still votes with them \
+                "the keys were split, so the node watches whether another client still votes with them \
                  before it signs: see the log"
             }
             Readiness::SharesExpired => {
@@ -162,6 +162,8 @@ pub struct Status {
     pub(crate) history: History,
     /// The node's own signers, if it has any.
     signers: OnceLock<Arc<Signers>>,
+    /// The validators that are slashed on the chain.
+    slashed: Mutex<BTreeSet<ValidatorIndex>>,
 }
 
 /// Validators that an answer names.
@@ -190,12 +192,23 @@ impl Status {
             signing: SigningCoverage::default(),
             history: History::default(),
             signers: OnceLock::new(),
+            slashed: Mutex::default(),
         }
     }
 
     /// Sets the node's own signers. Later calls have no effect.
     pub(crate) fn set_signers(&self, signers: Arc<Signers>) {
         let _ = self.signers.set(signers);
+    }
+
+    /// Records validators that are slashed on the chain.
+    pub(crate) fn add_slashed(&self, validators: impl IntoIterator<Item = ValidatorIndex>) {
+        self.slashed.lock().unwrap_or_else(PoisonError::into_inner).extend(validators);
+    }
+
+    /// Whether the validator is slashed on the chain.
+    pub(crate) fn is_slashed(&self, validator: ValidatorIndex) -> bool {
+        self.slashed.lock().unwrap_or_else(PoisonError::into_inner).contains(&validator)
     }
 
     /// By what should sign for them: the validators for which nothing was signed in the last two epochs.
@@ -313,7 +326,7 @@ impl Status {
             () if self.unwitnessed.load(Ordering::Relaxed) => Readiness::LedgerUnwitnessed,
             () if self.keys_watched.load(Ordering::Relaxed) => Readiness::KeysWatched,
             () if silent_ns > 2 * epoch_ns => Readiness::ValidatorClientSilent,
-            () if self.signing.is_partial(epoch) => Readiness::KeysMissing,
+            () if !self.signing.unsigned(epoch).is_empty() => Readiness::KeysMissing,
             () if fork.as_ref().is_some_and(|fork| fork.epoch <= epoch) => Readiness::ForkUnknown,
             () if fork.is_some() => Readiness::ForkAhead,
             () => Readiness::Ready,
@@ -442,5 +455,23 @@ mod tests {
         assert_eq!(status.readiness(slots(0), &spec()), Readiness::BeaconNodeFarBehind);
         status.set_beacon(BeaconNode::Up { syncing: false, behind: 0, peers: Some(0) });
         assert_eq!(status.readiness(slots(0), &spec()), Readiness::BeaconNodeAlone);
+    }
+
+    #[test]
+    fn the_only_signer_is_named_when_it_signs_nothing() {
+        let (spec, status) = (spec(), Status::new(0, Time(0)));
+        let secret = bls::SecretKey::from_bytes(&[1; 32]).expect("a secret key");
+        let key = GroupKey(eth::PublicKeyBytes(secret.public_key().to_bytes()));
+        let keyring = Arc::new(signer::Keyring::of_whole_keys([secret]));
+        status.set_signers(Arc::new(Signers::new(vec![Arc::new(keyring)])));
+        (1..=2).for_each(|epoch| status.signing.permitted(Epoch(epoch), [key]));
+        let now = Time(spec.slot_start_ns(spec.first_slot(Epoch(3))));
+        // The node itself goes on asking what to sign.
+        status.heard_validator_client(now);
+        assert_eq!(status.readiness(now, &spec), Readiness::KeysMissing);
+        let text = status.explain(Readiness::KeysMissing, now, &spec);
+        let expected =
+            format!("nobody signs for these validators: this node's keystores should sign for {key}.");
+        assert!(text.starts_with(&expected), "{text}");
     }
 }

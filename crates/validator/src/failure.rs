@@ -1,6 +1,7 @@
 //! Why a duty failed.
 
 use beacon::server::ApiError;
+use duty::Reason;
 use signer::SignerError;
 use slashing::Refusal;
 
@@ -9,7 +10,13 @@ use slashing::Refusal;
 pub enum Failure {
     /// The node has nothing to sign, or refuses what was signed.
     #[error("the node refuses: {0}")]
-    Node(#[from] ApiError),
+    Node(ApiError),
+    /// The node finds that a signature is not by its key share.
+    #[error(
+        "the signer answers with a signature that is not by this node's key share: check which keystores it has loaded, and its \
+         network"
+    )]
+    WrongSignature,
     /// A message was not signed.
     #[error(transparent)]
     Signer(#[from] SignerError),
@@ -21,14 +28,36 @@ pub enum Failure {
     OtherDuty(String),
 }
 
+impl From<ApiError> for Failure {
+    fn from(error: ApiError) -> Failure {
+        match error.reason == Reason::WrongSignature.code() {
+            true => Failure::WrongSignature,
+            false => Failure::Node(error),
+        }
+    }
+}
+
 impl Failure {
     /// The reason as one word, for metrics and logs.
     pub fn code(&self) -> &'static str {
         match self {
             Failure::Node(error) => error.reason,
+            Failure::WrongSignature => "signer_wrong_signature",
             Failure::Signer(error) => error.code(),
             Failure::Ledger(_) => "ledger_refused",
             Failure::OtherDuty(_) => "other_duty",
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_signature_is_the_signers_fault() {
+        let code = |reason: Reason| Failure::from(ApiError::new(400, reason.code(), reason.text())).code();
+        assert_eq!(code(Reason::WrongSignature), "signer_wrong_signature");
+        assert_eq!(code(Reason::Expired), Reason::Expired.code());
     }
 }

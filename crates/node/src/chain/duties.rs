@@ -179,6 +179,7 @@ impl ChainClient {
     /// Stops the duties of validators that are slashed on the chain.
     async fn stop_slashed(&self, validators: &[Validator]) {
         let slashed = validators.iter().filter(|validator| validator.status.is_slashed());
+        self.config.status.add_slashed(slashed.clone().map(|validator| validator.index));
         let slashed: BTreeMap<GroupKey, Refusal> =
             slashed.map(|validator| (GroupKey(validator.pubkey), Refusal::ValidatorSlashed)).collect();
         self.config.metrics.slashed(slashed.len());
@@ -190,7 +191,7 @@ impl ChainClient {
             topic = "ledger",
             validators = slashed.len(),
             first = named.join(" "),
-            "validators of this cluster are slashed on the chain, and this node signs nothing for them any more. Find out what else \
+            "validators of this cluster are slashed on the chain, and this node does no duty for them any more. Find out what else \
              signed with their keys before you go on with the others"
         );
         self.config.ledger.suspend(slashed).await;

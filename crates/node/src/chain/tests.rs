@@ -74,6 +74,10 @@ impl ChainClient {
         Arc::clone(&self.config.spec)
     }
 
+    pub(crate) fn status(&self) -> Arc<Status> {
+        Arc::clone(&self.config.status)
+    }
+
     pub(crate) fn beacon_client(&self) -> Client {
         self.config.client.clone()
     }
@@ -289,7 +293,11 @@ async fn nothing_is_signed_for_a_slashed_validator() {
     })
     .await;
     let ledger = chain.config.ledger.clone();
-    chain.resolve(Epoch(0)).await;
+    chain.clone().resolve(Epoch(0)).await;
+    assert_eq!([0, 1].map(|index| chain.config.status.is_slashed(ValidatorIndex(index))), [false, true]);
+    // A watch over split keys begins and ends.
+    ledger.suspend(KEYS.map(|key| (key, slashing::Refusal::KeysWatched)).into()).await;
+    ledger.resume(KEYS.into()).await;
     assert_eq!(crate::ledger::vote(&ledger, KEYS[0], 1).await, Ok(()));
     assert_eq!(crate::ledger::vote(&ledger, KEYS[1], 1).await, Err("validator_slashed"));
 }

@@ -10,8 +10,11 @@ impl Runtime {
     pub(super) fn on_job_result(&mut self, input: Input) {
         let are_validators_known = matches!(input, Input::Resolved(_));
         self.delete_published_exits(&input);
-        if let Input::Resolved(duties) = &input {
-            self.parts.status.signing.expect(duties);
+        if let Input::Permitted { duty, permit: Ok(permit) } = &input
+            && duty.kind == DutyKind::Attester
+        {
+            let validators = permit.granted().iter().map(|item| item.key);
+            self.parts.status.signing.permitted(self.parts.spec.epoch_of(duty.slot), validators);
         }
         self.parts.status.history.happened(&input, self.parts.clock.now(), &self.parts.spec);
         if let Some(own_signing) = &self.parts.own_signing {
@@ -50,9 +53,6 @@ impl Runtime {
             }
         };
         self.parts.status.heard_validator_client(self.parts.clock.now());
-        if let Input::Submit { submission: Submission::Attestations(attestations), .. } = &input {
-            self.parts.status.signing.signed(attestations, &self.parts.spec);
-        }
         self.waiting.insert(id, answer);
         self.step(input);
     }

@@ -74,6 +74,10 @@ impl Runtime {
             let (exits, set) = (self.parts.exits.clone(), set.clone());
             self.tasks.spawn_blocking(move || exits.store(&set));
         }
+        if set.duty.kind == DutyKind::Attester {
+            let epoch = self.parts.spec.epoch_of(set.duty.slot);
+            self.parts.status.signing.signed(epoch, set.partials.keys().copied());
+        }
         if to == To::All {
             self.parts.selections.store(self.parts.me, set, self.parts.host.codec(), &self.parts.spec);
         }

@@ -142,7 +142,7 @@ mod tests {
         let (spec, clock, signer) = (chain.spec(), Clock::new(0), Arc::new(LateSigner::default()));
         let next = Slot(spec.slot_at_ns(clock.now().0).0 + 5);
         let client = Client::new(validator::Parts {
-            node: EngineBackend::new(asks, chain.beacon_client()),
+            node: EngineBackend::new(asks, chain.beacon_client(), chain.status()),
             signer: Arc::<LateSigner>::clone(&signer),
             permits: Arc::new(crate::ledger::in_memory(&KEYS)),
             spec: Arc::clone(&spec),

@@ -94,7 +94,7 @@ impl Node {
         let (registrations, ledger_of_slashed) = (chain.registrations, ledger.clone());
         let chain = shared.chain_client(config, &membership, graffiti, registrations, ledger_of_slashed);
         let (request_sender, requests) = mpsc::channel(REQUESTS);
-        let backend = EngineBackend::new(request_sender, shared.client.clone());
+        let backend = EngineBackend::new(request_sender, shared.client.clone(), Arc::clone(&shared.status));
         let remote_signers = settings::remote_signers(config, &membership, &shared.spec)?;
         let signs = keystores.is_some() || !remote_signers.is_empty();
         let own_signing = signs.then(|| {

@@ -170,3 +170,12 @@ fn a_wrong_configuration_file_is_refused_by_name() {
     finish(&mut config_check(&[], &["--config-file", "missing.toml"])).refused(&["missing.toml"]);
     finish(&mut ours("threshold = 3\nbuilder-api = \"maybe\"\n")).refused(&["--builder-api"]);
 }
+
+#[test]
+fn charons_variable_for_keystores_does_not_make_the_node_sign() {
+    for (name, counts) in [("CHARON_VALIDATOR_KEYS_DIR", false), ("PHALANX_VALIDATOR_KEYS_DIR", true)] {
+        let ours = "beacon-node-endpoints = [\"http://127.0.0.1:1\"]\n";
+        let said = finish(config_check(&[("phalanx.toml", ours)], &[]).env(name, "keys")).well().stdout;
+        assert_eq!(said.contains("--validator-keys-dir keys"), counts, "{name}: {said}");
+    }
+}
