@@ -8,6 +8,7 @@ use eth::{OwnPayload, PayloadSignature, Proposal, Root, Slot};
 
 use super::{Steps, Submitted, View};
 use crate::partials::Complete;
+use crate::state::DutyState;
 use crate::{Content, Duty, DutyKind, Publication, Reason, Seat, Signed};
 
 pub(super) struct Payload;
@@ -54,15 +55,23 @@ fn decided<'a>(view: View<'a>, slot: Slot) -> Option<(&'a GroupKey, &'a Arc<Prop
     }
 }
 
-/// The payload of that block, if the cluster decided it and its proposer built the payload itself.
+/// The same if the ledger has permitted the block. The block names its payload, so one permit covers both.
+fn permitted<'a>(view: View<'a>, slot: Slot) -> Result<(&'a GroupKey, &'a Arc<Proposal>), Reason> {
+    let permit = view.duties.get(&Duty::new(slot, DutyKind::Proposer)).and_then(DutyState::permit);
+    let ((key, proposal), permit) = decided(view, slot).zip(permit).ok_or(Reason::NotTheDecidedValue)?;
+    permit.allows(key, Signed::Block(Arc::clone(proposal)).signing_root(view.spec()))?;
+    Ok((key, proposal))
+}
+
+/// The payload of that block, if this node may sign the block and its proposer built the payload itself.
 pub(crate) fn decided_payload(view: View<'_>, slot: Slot, block: Root) -> Result<OwnPayload, Reason> {
-    let decided = decided(view, slot).filter(|(_, proposal)| proposal.block_root() == block);
-    decided.and_then(|(_, proposal)| proposal.own_payload()).ok_or(Reason::NotTheDecidedValue)
+    let (_, proposal) = permitted(view, slot)?;
+    proposal.own_payload().filter(|_| proposal.block_root() == block).ok_or(Reason::NotTheDecidedValue)
 }
 
 pub(crate) fn submitted(view: View<'_>, payload: &PayloadSignature) -> Result<Submitted, Reason> {
     let PayloadSignature { slot, root, signature } = *payload;
-    let (key, proposal) = decided(view, slot).ok_or(Reason::NotTheDecidedValue)?;
+    let (key, proposal) = permitted(view, slot)?;
     if proposal.own_payload_root() != Some(root) {
         return Err(Reason::NotTheDecidedValue);
     }

@@ -73,6 +73,8 @@ fn the_decided_payload_is_signed_by_a_threshold_and_published_with_its_blobs() {
 
     let decided = node.decided(proposing(12), &block(key, &proposal));
     assert!(decided.has(&Notice::Expected { duty: PAYLOAD, key }), "{decided:?}");
+    assert_eq!(hand_in(&mut node, root).received(), [Err(Reason::Undecided)], "the block has no permit yet");
+    node.carry_out(&decided);
     assert_eq!(hand_in(&mut node, Root([9; 32])).received(), [Err(Reason::NotTheDecidedValue)]);
     let own = hand_in(&mut node, root);
     assert_eq!((own.received(), own.sent().len()), (vec![Ok(())], 1));
@@ -112,12 +114,39 @@ fn a_client_gets_the_payload_of_the_decided_block_and_of_no_other() {
     let proposal = Proposal::new(Fork::Gloas, &contents(&node)).expect("Gloas has such blocks");
     let asked = Question::Payload { slot: SLOT, block: proposal.block_root() };
     assert_eq!(node.ask(asked.clone()).refusals(), [Reason::NotTheDecidedValue], "nothing is decided");
-    node.decided(proposing(12), &block(key, &proposal));
+    let decided = node.decided(proposing(12), &block(key, &proposal));
+    node.carry_out(&decided);
     let answered = node.ask(asked);
     let [Answer::Payload(payload)] = answered.answers()[..] else { panic!("{answered:?}") };
     assert_eq!(Some(payload.root()), proposal.own_payload_root());
     let other = node.ask(Question::Payload { slot: SLOT, block: Root([9; 32]) });
     assert_eq!(other.refusals(), [Reason::NotTheDecidedValue]);
+}
+
+#[test]
+fn the_payload_of_a_block_that_may_not_be_signed_is_not_signed_either() {
+    for reason in [Reason::NotTheDecidedValue, Reason::LedgerRefused] {
+        let (mut node, key) = begun();
+        let mut contents = contents(&node);
+        if reason == Reason::NotTheDecidedValue {
+            contents.execution_payload_envelope.payload.fee_recipient = eth::Address([9; 20]);
+        }
+        let proposal = Proposal::new(Fork::Gloas, &contents).expect("Gloas has such blocks");
+        let decided = node.decided(proposing(12), &block(key, &proposal));
+        for mut other in decided.permits().into_iter().cloned() {
+            other.items[0].signing_root = Root([9; 32]);
+            assert_eq!(node.ledger.permit(other).expect("memory can be written").refused(), []);
+        }
+        node.carry_out(&decided);
+        assert_eq!(
+            node.ask(Question::Payload { slot: SLOT, block: proposal.block_root() }).refusals(),
+            [reason]
+        );
+        let root = proposal.own_payload_root().expect("a full block");
+        let signature = node.partial(0, &key, Signed::Payload { slot: SLOT, root }).signature;
+        let submitted = node.submit(Submission::Payload(PayloadSignature { slot: SLOT, root, signature }));
+        assert_eq!(submitted.received(), [Err(reason)]);
+    }
 }
 
 #[test]
