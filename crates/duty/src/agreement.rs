@@ -62,6 +62,8 @@ pub(crate) struct OwnView {
     pub(crate) attestation: Option<AttestationData>,
     /// The blocks that values build on or vote for; `None` until it answers.
     pub(crate) blocks: BTreeMap<Root, Option<BlockStatus>>,
+    /// The round in which it first said what to vote on a payload. It may hold back that answer for some rounds.
+    pub(crate) votes_since: Option<Round>,
     /// Whether a request is running.
     pub(crate) fetching: bool,
     /// When to ask again.

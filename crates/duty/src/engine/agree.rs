@@ -117,8 +117,9 @@ impl Engine {
         let Some(agreement) = self.duties.agreement(&duty) else {
             return Judgement::Wait(Reason::DutiesUnknown);
         };
-        // By this round an honest peer has certainly led one. From now on the rules are weaker.
-        let is_late = agreement.round.number() > qbft::faults(self.config.peers) as u64 + 1;
+        // By this round an honest peer with a value has certainly led one. From now on the rules are weaker.
+        let first = agreement.own.votes_since.unwrap_or(Round::FIRST);
+        let is_late = agreement.round.number() > first.number() + qbft::faults(self.config.peers) as u64;
         steps(duty.kind).judge(self.view(), duty.slot, &Proposed { content, agreement, is_late })
     }
 

@@ -133,8 +133,11 @@ impl Engine {
                 agreement.own.blocks.insert(proposal.parent_root(), Some(parent));
             }
             Content::Aggregator(_) | Content::SyncContribution(_) | Content::Preferences(_) => {}
-            // What the beacon node said before counts no more.
-            Content::PayloadAttestation(_) => agreement.own.value = None,
+            Content::PayloadAttestation(_) => {
+                // What the beacon node said before counts no more.
+                agreement.own.value = None;
+                agreement.own.votes_since.get_or_insert(agreement.round);
+            }
         }
         match self.judgement(duty, &value.content) {
             Judgement::Refuse(reason) => self.refuse_own(duty, reason, out),

@@ -149,6 +149,20 @@ fn a_vote_is_prepared_if_the_own_beacon_node_says_the_same() {
 }
 
 #[test]
+fn rounds_in_which_nobody_knew_what_to_vote_do_not_weaken_the_check() {
+    for (round, is_prepared) in [(4, false), (5, false), (7, true)] {
+        let (mut node, members) = before();
+        node.at(12, 6_000);
+        node.at(12, 9_100);
+        node.fetched(VOTING, &votes(&members, PayloadAttestationData { payload_present: false, ..SEEN }));
+        let value = votes(&members, SEEN);
+        assert_ne!(leader(VOTING, round, 4), 0, "a peer leads");
+        let said = node.proposed(VOTING, round, &value).said(VOTING);
+        assert_eq!(said.contains(&(Kind::Prepare, Some(value.hash))), is_prepared, "round {round}");
+    }
+}
+
+#[test]
 fn what_the_beacon_node_says_later_counts() {
     let (mut node, members) = before();
     let absent = PayloadAttestationData { payload_present: false, ..SEEN };

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cluster::GroupKey;
 use duty::{AttesterDatum, BlockStatus, Content, Duty, DutyKind, Fetch, Input, Reason, WantedContribution};
-use eth::{CommitteeIndex, Fork, Root, Slot, SyncCommitteeContribution};
+use eth::{CommitteeIndex, Fork, PayloadAttestationData, Root, Slot, Spec, SyncCommitteeContribution};
 use futures::future::join_all;
 
 use super::{ChainClient, ChainConfig};
@@ -108,15 +108,14 @@ impl ChainClient {
         }
     }
 
-    /// What these validators vote on the payload of the slot's block. What is missing when the payload is due, be it the block,
-    /// the payload or its blobs, counts if it comes before the votes are due.
+    /// What these validators vote on the payload of the slot's block. A block counts if it comes before the votes are due.
     async fn payload_attestation(&self, slot: Slot, members: Vec<GroupKey>) -> Result<Content, NoValue> {
         let spec = &self.config.spec;
-        let due_ns = spec.slot_start_ns(slot).saturating_add(spec.payload_attestation_due_ns());
         loop {
-            let late_ns = self.config.clock.now().0.saturating_sub(due_ns);
+            let in_slot_ns = self.config.clock.now().0.saturating_sub(spec.slot_start_ns(slot));
+            let late_ns = in_slot_ns.saturating_sub(spec.payload_attestation_due_ns());
             match self.config.client.payload_attestation_data(slot).await {
-                Ok(Some(vote)) if late_ns >= 0 || vote.payload_present && vote.blob_data_available => {
+                Ok(Some(vote)) if is_final(&vote, in_slot_ns, spec) => {
                     let votes = members.into_iter().map(|key| (key, vote)).collect();
                     return Ok(Content::PayloadAttestation(Arc::new(votes)));
                 }
@@ -193,6 +192,13 @@ impl ChainClient {
         };
         Input::BlockChecked { duty, block, status }
     }
+}
+
+/// Whether to propose this vote. A payload or blobs that are missing get half of the time until the votes are due; the cluster
+/// needs the other half to agree and sign.
+pub(super) fn is_final(vote: &PayloadAttestationData, in_slot_ns: i64, spec: &Spec) -> bool {
+    let is_all_there = vote.payload_present && vote.blob_data_available;
+    is_all_there || in_slot_ns >= spec.payload_due_ns().midpoint(spec.payload_attestation_due_ns())
 }
 
 /// What was fetched, or the error if that is nothing.

@@ -141,3 +141,22 @@ async fn preferences_replace_fee_recipients_which_are_sent_once_whatever_becomes
     let soon = chain.preferences_of_next_slots();
     assert!(soon.iter().all(|one| *one == preferences[0]), "{soon:?}");
 }
+
+#[test]
+fn a_vote_against_a_payload_leaves_the_cluster_time_to_sign() {
+    let spec = Spec::local(Preset::Minimal, genesis(), 12_000, Fork::Gloas);
+    let is_final = |ms: i64| fetch::is_final(&PayloadAttestationData::default(), ms * 1_000_000, &spec);
+    assert_eq!([6_000, 7_499, 7_500].map(is_final), [false, false, true], "votes are due after 9 s");
+}
+
+#[tokio::test]
+async fn attestation_data_is_asked_for_without_a_committee() {
+    let (told, queries) = std::sync::mpsc::channel();
+    let (chain, _) = chain_of_gloas(move |query, _| {
+        told.send(query.to_owned()).expect("the test waits");
+        StatusCode::NOT_FOUND.into_response()
+    })
+    .await;
+    chain.fetch(DUTY, Fetch::Attestation(Vec::new())).await;
+    assert_eq!(queries.try_recv().as_deref(), Ok("slot=5"));
+}
