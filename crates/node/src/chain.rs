@@ -8,7 +8,7 @@ mod fetch;
 mod inclusion;
 mod publish;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -61,6 +61,8 @@ struct ChainState {
     head: Mutex<Option<Head>>,
     /// How many requests in a row for the current epoch's duties had no complete answer.
     incomplete_answers: AtomicU32,
+    /// The coming slots in which the cluster proposes.
+    proposals: Mutex<BTreeSet<Slot>>,
     /// Complete preferences of proposers, by the slots they are for (Gloas).
     preferences: Mutex<BTreeMap<Slot, SignedProposerPreferences>>,
     /// What proposers show to builders, complete, by slot and the builder's address (Gloas).

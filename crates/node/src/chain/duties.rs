@@ -20,6 +20,7 @@ impl ChainClient {
     pub(crate) async fn resolve(self, epoch: Epoch) -> Input {
         let (told, is_whole) = match self.duties(epoch).await {
             Ok(duties) => {
+                self.note_proposals(duties.proposers.iter().map(|proposer| proposer.slot));
                 let is_whole = duties.unknown.is_empty();
                 (Input::Resolved(duties), is_whole)
             }

@@ -1,6 +1,7 @@
 //! Sends fee recipients and builder registrations to the beacon nodes; from Gloas on proposers' preferences in their place.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::PoisonError;
 use std::time::Duration;
 
@@ -124,9 +125,8 @@ impl ChainClient {
     }
 
     pub(super) fn preferences_of_next_slots(&self) -> Vec<SignedProposerPreferences> {
-        let now = self.current_slot().0;
         let known = self.state.preferences.lock().unwrap_or_else(PoisonError::into_inner);
-        known.range(Slot(now + 1)..=Slot(now + REMINDED_SLOTS)).map(|(_, one)| *one).collect()
+        known.range(self.next_slots()).map(|(_, one)| *one).collect()
     }
 
     pub(super) fn current_slot(&self) -> Slot {
@@ -138,7 +138,30 @@ impl ChainClient {
         spec.fork_at(spec.epoch_of(self.current_slot())) >= Fork::Gloas
     }
 
+    /// Notes slots in which the cluster proposes.
+    pub(super) fn note_proposals(&self, slots: impl Iterator<Item = Slot>) {
+        let now = self.current_slot();
+        let mut proposals = self.state.proposals.lock().unwrap_or_else(PoisonError::into_inner);
+        proposals.extend(slots);
+        proposals.retain(|slot| *slot > now);
+    }
+
+    fn proposes_soon(&self) -> bool {
+        let proposals = self.state.proposals.lock().unwrap_or_else(PoisonError::into_inner);
+        proposals.range(self.next_slots()).next().is_some()
+    }
+
+    fn next_slots(&self) -> RangeInclusive<Slot> {
+        let now = self.current_slot().0;
+        Slot(now + 1)..=Slot(now + REMINDED_SLOTS)
+    }
+
+    /// From Gloas on there are none, except just before a proposal: some beacon nodes warn of each such request, others need
+    /// one for the payloads that they build.
     fn preparations(&self) -> Vec<ProposerPreparation> {
+        if self.is_gloas() && !self.proposes_soon() {
+            return Vec::new();
+        }
         let indices = self.state.indices.lock().unwrap_or_else(PoisonError::into_inner);
         let preparation = |(index, key): (&ValidatorIndex, &GroupKey)| {
             let fee_recipient = *self.config.fee_recipients.get(key)?;

@@ -114,13 +114,18 @@ async fn what_to_vote_on_a_payload_is_asked_until_it_is_final_or_the_vote_is_due
 }
 
 #[tokio::test]
-async fn preferences_replace_fee_recipients_which_are_sent_once_whatever_becomes_of_them() {
+async fn preferences_replace_fee_recipients_which_are_sent_only_before_a_proposal() {
     let (chain, asked) = chain_of_gloas(|_, number| match number {
         1 => StatusCode::BAD_REQUEST.into_response(),
         _ => StatusCode::OK.into_response(),
     })
     .await;
     chain.state.indices.lock().expect("no panic").insert(ValidatorIndex(1), KEYS[0]);
+    let ahead = |slots| std::iter::once(Slot(current_slot(&chain).0 + slots));
+    chain.note_proposals(ahead(30));
+    chain.tell_fee_recipients().await;
+    assert!(asked.lock().expect("no panic").is_empty());
+    chain.note_proposals(ahead(2));
     chain.tell_fee_recipients().await;
     let refused = std::mem::take(&mut *asked.lock().expect("no panic"));
     assert_eq!(refused, ["POST /eth/v1/validator/prepare_beacon_proposer"]);
