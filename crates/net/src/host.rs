@@ -24,6 +24,7 @@ use crate::limits::Limits;
 use crate::mesh::{self, Mesh};
 use crate::metrics::Metrics;
 use crate::outbox::{Outbox, QueuedMessage};
+use crate::protocol::partials::is_among_phalanx;
 use crate::protocol::peer_info::{LocalPeerInfo, PeerInfoClient};
 use crate::protocol::preferences::Exchange;
 use crate::protocol::request::Requester;
@@ -140,13 +141,15 @@ impl Host {
     /// Sends a consensus message until it expires. `message.message` must be signed, see [`wire::sign`].
     pub fn send_consensus(&self, to: To, message: &ConsensusMessage, expires: Instant) {
         let frame = Frame::new(&wire::encode_consensus(message));
-        self.send(Class::Consensus, to, frame, expires);
+        self.send(Class::Consensus, self.recipients(to), frame, expires);
     }
 
     /// Sends our own partial signatures until they expire.
     pub fn send_partials(&self, to: To, set: &PartialSet, expires: Instant) {
         let frame = Frame::new(&self.0.codec.encode_partials(set));
-        self.send(Class::Partials, to, frame, expires);
+        let reads =
+            |peer: &PeerIndex| !(is_among_phalanx(set.duty.kind) && self.0.roster.runs_other_program(*peer));
+        self.send(Class::Partials, self.recipients(to).filter(reads), frame, expires);
     }
 
     /// Asks a peer what it has seen this node sign.
@@ -207,9 +210,13 @@ impl Host {
         self.0.tasks.wait().await;
     }
 
-    fn send(&self, class: Class, to: To, frame: Frame, expires: Instant) {
+    fn recipients(&self, to: To) -> impl Iterator<Item = PeerIndex> {
+        self.0.roster.others().filter(move |peer| to == To::All || to == To::Peer(*peer))
+    }
+
+    fn send(&self, class: Class, to: impl Iterator<Item = PeerIndex>, frame: Frame, expires: Instant) {
         let now = Instant::now();
-        for peer in self.0.roster.others().filter(|peer| matches!(to, To::All) || to == To::Peer(*peer)) {
+        for peer in to {
             let Some(outbox) = self.0.outboxes.get(&(peer, class)) else { continue };
             let dropped = outbox.push(QueuedMessage { frame: frame.clone(), expires }, now);
             self.0.metrics.count_dropped(self.0.roster.name(peer), class, dropped);
@@ -289,6 +296,7 @@ impl TaskContext {
     fn peer_info_client(&self, peer: PeerIndex) -> PeerInfoClient {
         PeerInfoClient {
             requester: self.requester(peer, Class::PeerInfo),
+            roster: Arc::clone(&self.roster),
             local_info: self.local_info.clone(),
             connected: self.connected.clone(),
             refresh_peer_info: Arc::clone(&self.refresh_peer_info),

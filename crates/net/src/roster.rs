@@ -1,6 +1,7 @@
 //! Maps the cluster's peers to their indices, libp2p identities and names.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, PoisonError};
 
 use cluster::{NodeKey, NodePublicKey};
 use libp2p::PeerId;
@@ -17,6 +18,8 @@ pub(crate) struct Roster {
     me: PeerIndex,
     peers: BTreeMap<PeerIndex, (PeerId, String)>,
     indices: BTreeMap<PeerId, PeerIndex>,
+    /// The peers that last named another program than Phalanx.
+    other_programs: Mutex<BTreeSet<PeerIndex>>,
 }
 
 /// Refuses peers whose index is not their position in the list. In a running cluster both are equal.
@@ -47,7 +50,7 @@ impl Roster {
         }
         let names = peer_names(&ids.values().copied().collect::<Vec<_>>());
         let peers = ids.into_iter().zip(names).map(|((peer, id), name)| (peer, (id, name)));
-        Ok(Roster { me: host.me, peers: peers.collect(), indices })
+        Ok(Roster { me: host.me, peers: peers.collect(), indices, other_programs: Mutex::default() })
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = PeerIndex> + '_ {
@@ -65,6 +68,21 @@ impl Roster {
 
     pub(crate) fn index(&self, id: &PeerId) -> Option<PeerIndex> {
         self.indices.get(id).copied()
+    }
+
+    /// Notes which program the peer says it runs.
+    pub(crate) fn set_program(&self, peer: PeerIndex, is_phalanx: bool) {
+        let mut others = self.other_programs.lock().unwrap_or_else(PoisonError::into_inner);
+        if is_phalanx {
+            others.remove(&peer)
+        } else {
+            others.insert(peer)
+        };
+    }
+
+    /// Whether the peer has named another program. It does so within a round trip after it connects.
+    pub(crate) fn runs_other_program(&self, peer: PeerIndex) -> bool {
+        self.other_programs.lock().unwrap_or_else(PoisonError::into_inner).contains(&peer)
     }
 
     /// The name of a peer; empty for an unknown index.

@@ -16,6 +16,7 @@ use crate::event::{ConnectedPeers, Event};
 use crate::fault::PeerFault;
 use crate::frame::Frame;
 use crate::metrics::{Metrics, Peer};
+use crate::roster::Roster;
 use crate::wire::PeerInfo;
 
 /// The protocol version that this node announces. Older peers accept only versions of this form (docs/protocol/wire.md
@@ -75,6 +76,7 @@ pub(crate) async fn respond(local_info: &LocalPeerInfo, stream: &mut Stream) {
 /// Asks one peer for its information when it connects, and then at intervals.
 pub(crate) struct PeerInfoClient {
     pub(crate) requester: Requester,
+    pub(crate) roster: Arc<Roster>,
     pub(crate) local_info: LocalPeerInfo,
     pub(crate) connected: watch::Receiver<ConnectedPeers>,
     /// Notified when the node needs fresh information.
@@ -114,6 +116,7 @@ impl PeerInfoClient {
             Ok(info) => {
                 let round_trip = begun.elapsed();
                 let clock_offset_ns = clock_offset_ns(info.sent_at_ns, now_ns(), round_trip);
+                self.roster.set_program(*peer, info.client == CLIENT);
                 self.show(&info, clock_offset_ns, shown.replace(info.clone()));
                 let event = Event::PeerInfo { peer: *peer, info, clock_offset_ns, round_trip };
                 event_queues.send(*peer, Class::PeerInfo, event).await;

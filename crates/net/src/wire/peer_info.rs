@@ -7,7 +7,7 @@ use prost::Message as _;
 use super::proto;
 use super::reject::Reject;
 
-/// Information that a peer sends about itself. No duty depends on it.
+/// Information that a peer sends about itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerInfo {
     /// The version of the protocol suite, `v1.10.0` and the like.

@@ -6,6 +6,7 @@ mod ceremony;
 mod cluster;
 mod hostile;
 mod hosts;
+mod other_programs;
 mod preferences;
 mod queues;
 mod raw_peer;

@@ -1,0 +1,70 @@
+//! What only Phalanx nodes exchange.
+
+use duty::{Duty, DutyKind, PartialSet, Signed};
+use eth::{Root, Slot};
+use futures::{AsyncReadExt, AsyncWriteExt};
+use net::{Class, Event, To};
+use tokio::time::Instant;
+
+use crate::cluster::{Node, TIMEOUT, config, connected, key, start, with_host};
+use crate::raw_peer::{RawPeer, frame};
+use crate::samples::partials;
+
+/// Peer information that names no program, as Charon's does: two empty times, and the commit.
+const INFORMATION: &[u8] = b"\x1a\x00\x22\x07unknown\x2a\x00";
+
+fn payloads(from: u8) -> PartialSet {
+    let mut set = PartialSet { duty: Duty::new(Slot(9), DutyKind::Payload), ..partials(from, 9) };
+    for partial in set.partials.values_mut() {
+        partial.signed = Signed::Payload { slot: Slot(9), root: Root([1; 32]) };
+    }
+    set
+}
+
+/// The duty of the next partial signatures. No peer is blamed until then.
+async fn next_partials(node: &mut Node) -> DutyKind {
+    let kind = |event| match event {
+        Event::Partials { set, .. } => Some(set.duty.kind),
+        Event::Fault { fault, .. } => panic!("{fault}"),
+        _ => None,
+    };
+    node.wait_for(kind).await
+}
+
+async fn until_told(node: &mut Node) {
+    node.wait_for(|event| matches!(event, Event::PeerInfo { .. }).then_some(())).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn phalanx_nodes_exchange_signatures_of_payloads() {
+    let mut nodes = connected(2).await;
+    for node in &mut nodes {
+        node.host.refresh_peer_info();
+        until_told(node).await;
+    }
+    nodes[0].host.send_partials(To::All, &payloads(0), Instant::now() + TIMEOUT);
+    assert_eq!(next_partials(&mut nodes[1]).await, DutyKind::Payload);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn another_program_gets_no_signatures_of_payloads_and_is_not_blamed_for_its_own() {
+    let mut node = start(with_host(config(0, 2), |host| host.limits.parallel_sends = 1)).await;
+    let mut peer = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
+    let mut asked = peer.accept(Class::PeerInfo.id()).await;
+    asked.write_all(&frame(INFORMATION)).await.expect("the connection is open");
+    asked.close().await.expect("the connection is open");
+    until_told(&mut node).await;
+
+    for set in [payloads(0), partials(0, 9)] {
+        node.host.send_partials(To::All, &set, Instant::now() + TIMEOUT);
+    }
+    let mut first = Vec::new();
+    peer.accept(Class::Partials.id()).await.read_to_end(&mut first).await.expect("the stream stays whole");
+    assert_eq!(first, frame(&node.host.codec().encode_partials(&partials(0, 9))));
+
+    let in_another_form = PartialSet { duty: payloads(1).duty, ..partials(1, 9) };
+    for set in [in_another_form, partials(1, 9)] {
+        peer.send(Class::Partials.id(), &frame(&node.host.codec().encode_partials(&set))).await;
+    }
+    assert_eq!(next_partials(&mut node).await, DutyKind::Attester);
+}
