@@ -78,7 +78,7 @@ fn value(validators: usize) -> Value {
 impl Cluster {
     fn new(validators: usize, until: Until) -> Cluster {
         let keys: BTreeMap<GroupKey, ValidatorConfig> = (0..validators)
-            .map(|number| (key(number), ValidatorConfig { fee_recipient: Default::default() }))
+            .map(|number| (key(number), ValidatorConfig::paying(Default::default())))
             .collect();
         let spec = spec();
         let now = Time(spec.slot_start_ns(SLOT) - 1);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bls::ShareIndex;
 use cluster::GroupKey;
-use eth::{Address, Spec};
+use eth::{Address, Epoch, Spec};
 use qbft::PeerIndex;
 
 /// What an engine has to know from the start.
@@ -29,13 +29,57 @@ pub struct Config {
 }
 
 /// What an engine has to know of a validator.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ValidatorConfig {
     /// Where its fees go.
     pub fee_recipient: Address,
+    /// Where they went before, each with the last epoch in which a block may still pay it.
+    pub former_recipients: Vec<(Address, Epoch)>,
+}
+
+/// Full epochs in which a former fee recipient stays valid. Nodes and beacon nodes switch at different moments, and builders
+/// were told the recipient up to an epoch ahead.
+const FORMER_RECIPIENT_EPOCHS: u64 = 2;
+
+impl ValidatorConfig {
+    /// A validator whose fee recipient has not changed.
+    pub fn paying(fee_recipient: Address) -> ValidatorConfig {
+        ValidatorConfig { fee_recipient, former_recipients: Vec::new() }
+    }
+
+    /// Changes the fee recipient in that epoch.
+    pub fn change_to(&mut self, fee_recipient: Address, epoch: Epoch) {
+        let former = std::mem::replace(&mut self.fee_recipient, fee_recipient);
+        self.former_recipients.push((former, Epoch(epoch.0.saturating_add(FORMER_RECIPIENT_EPOCHS))));
+        self.former_recipients.retain(|(address, last)| *address != fee_recipient && *last >= epoch);
+    }
+
+    /// The addresses that a block of the epoch may pay.
+    pub fn recipients_in(&self, epoch: Epoch) -> Vec<Address> {
+        let former = self.former_recipients.iter().filter(|(_, last)| *last >= epoch);
+        former.map(|(address, _)| *address).chain([self.fee_recipient]).collect()
+    }
 }
 
 /// The share of a peer: by convention of the cluster files its position plus one.
 pub(crate) fn share_of(peer: PeerIndex) -> ShareIndex {
     ShareIndex::new(peer.0.saturating_add(1)).expect("a position plus one is not zero")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_former_fee_recipient_stays_valid_for_two_full_epochs() {
+        let [first, second, third] = [1, 2, 3].map(|byte| Address([byte; 20]));
+        let mut validator = ValidatorConfig::paying(first);
+        validator.change_to(second, Epoch(10));
+        validator.change_to(third, Epoch(12));
+        assert_eq!(validator.recipients_in(Epoch(12)), [first, second, third]);
+        assert_eq!(validator.recipients_in(Epoch(13)), [second, third]);
+        assert_eq!(validator.recipients_in(Epoch(15)), [third]);
+        validator.change_to(third, Epoch(15));
+        assert_eq!(validator, ValidatorConfig::paying(third), "nothing is kept that is over");
+    }
 }

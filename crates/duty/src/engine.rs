@@ -167,6 +167,10 @@ impl Engine {
         self.now = self.now.max(now);
         match input {
             Input::Tick => {}
+            Input::FeeRecipients(mut changed) => {
+                changed.retain(|key, _| self.is_ours(key));
+                self.config.validators.extend(changed);
+            }
             Input::Resolved(duties) => self.resolved(duties, out),
             // The epoch is asked for again in the next slot.
             Input::ResolveFailed(_) => {}

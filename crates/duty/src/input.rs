@@ -17,8 +17,8 @@ use qbft::{Hash, PeerIndex};
 use slashing::{Behind, Permit, Refusal};
 
 use crate::{
-    ConsensusMessage, Duty, DutyKind, PartialSet, Seat, Value, WatermarkQuery, WatermarkQueryId,
-    WatermarkReply,
+    ConsensusMessage, Duty, DutyKind, PartialSet, Seat, ValidatorConfig, Value, WatermarkQuery,
+    WatermarkQueryId, WatermarkReply,
 };
 
 /// What goes into [`crate::Engine::step`].
@@ -26,6 +26,8 @@ use crate::{
 pub enum Input {
     /// Nothing but time has passed.
     Tick,
+    /// The fee recipients of all validators for which the operators have changed them.
+    FeeRecipients(BTreeMap<GroupKey, ValidatorConfig>),
 
     /// The duties of an epoch, as the beacon node tells them.
     Resolved(EpochDuties),

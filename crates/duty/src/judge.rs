@@ -49,8 +49,13 @@ pub(crate) fn decision(
         }
         (DutyKind::Proposer, Content::Proposer { key, proposal }) => {
             let config = validators.get(key).ok_or(Reason::ForeignValidator)?;
-            let fork = spec.fork_at(spec.epoch_of(duty.slot));
-            intrinsic_block(proposal, (duty.slot, fork), config.fee_recipient, takes_builders)
+            let epoch = spec.epoch_of(duty.slot);
+            intrinsic_block(
+                proposal,
+                (duty.slot, spec.fork_at(epoch)),
+                &config.recipients_in(epoch),
+                takes_builders,
+            )
         }
         (DutyKind::Aggregator, Content::Aggregator(set)) => {
             aggregation::intrinsic_aggregates(set, duty.slot, spec.fork_at(spec.epoch_of(duty.slot)))
@@ -237,8 +242,8 @@ pub(crate) struct ProposerView<'a> {
     pub(crate) randao_reveal: Option<SignatureBytes>,
     /// What the own beacon node says of the block's parent; none while it has not said anything.
     pub(crate) parent: Option<BlockStatus>,
-    /// Where the cluster wants its fees.
-    pub(crate) fee_recipient: Address,
+    /// The addresses that it may pay.
+    pub(crate) fee_recipients: &'a [Address],
     /// Whether the cluster takes blocks of builders.
     pub(crate) takes_builders: bool,
 }
@@ -246,7 +251,7 @@ pub(crate) struct ProposerView<'a> {
 /// Judges a block for a slot.
 pub(crate) fn proposer(key: GroupKey, proposal: &Proposal, view: &ProposerView<'_>) -> Judgement {
     let slot = (view.slot, view.fork);
-    if let Err(reason) = intrinsic_block(proposal, slot, view.fee_recipient, view.takes_builders) {
+    if let Err(reason) = intrinsic_block(proposal, slot, view.fee_recipients, view.takes_builders) {
         return Judgement::Refuse(reason);
     }
     let Some(duty) = view.proposer else { return Judgement::Wait(Reason::DutiesUnknown) };
@@ -267,7 +272,7 @@ pub(crate) fn proposer(key: GroupKey, proposal: &Proposal, view: &ProposerView<'
 fn intrinsic_block(
     proposal: &Proposal,
     (slot, fork): (Slot, Fork),
-    fee_recipient: Address,
+    fee_recipients: &[Address],
     takes_builders: bool,
 ) -> Result<(), Reason> {
     if proposal.slot() != slot {
@@ -282,7 +287,7 @@ fn intrinsic_block(
     // Before Gloas a builder's payload pays the builder, and the proposer is paid by a transaction in it. Since then the
     // builder's bid says where it pays.
     let is_told = !proposal.blinded() || fork >= Fork::Gloas;
-    if is_told && proposal.fee_recipient() != fee_recipient {
+    if is_told && !fee_recipients.contains(&proposal.fee_recipient()) {
         return Err(Reason::WrongFeeRecipient);
     }
     if !proposal.has_payload() {

@@ -390,8 +390,8 @@ impl Reason {
             }
             Reason::WrongFeeRecipient => (
                 "wrong_fee_recipient",
-                "The leader's block pays another fee recipient than the cluster lock names. Check the fee recipient \
-                 set at the leader's beacon node, or talk to its operator.",
+                "A block or a proposer's preferences name another fee recipient than `phalanx fee-recipient list` shows. Check \
+                 the one set at the leader's beacon node, or for preferences in the validator client.",
             ),
             Reason::LedgerRefusesValue => (
                 "would_be_slashable",

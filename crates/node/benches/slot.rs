@@ -172,13 +172,13 @@ impl<'a> Node<'a> {
     /// A node that has decided, has a permit, and has answered its client.
     fn new(scene: &'a Scene) -> Node<'a> {
         let keys = || scene.duties.iter().map(|duty| GroupKey(duty.pubkey));
-        let fees = ValidatorConfig { fee_recipient: Default::default() };
+        let fees = ValidatorConfig::paying(Default::default());
         let config = Config {
             spec: Spec::clone(&scene.spec),
             me: PeerIndex(0),
             peers: NODES.into(),
             threshold: THRESHOLD.into(),
-            validators: keys().map(|key| (key, fees)).collect(),
+            validators: keys().map(|key| (key, fees.clone())).collect(),
             takes_builders: false,
             nonce: [0; 16],
             trusts_ledger: true,

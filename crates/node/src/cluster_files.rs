@@ -110,7 +110,7 @@ impl Membership {
     pub fn validators(&self) -> BTreeMap<GroupKey, ValidatorConfig> {
         let mut validators = validators(&self.lock);
         for (key, registration) in self.changed.iter() {
-            validators.insert(*key, ValidatorConfig { fee_recipient: registration.message.fee_recipient });
+            validators.insert(*key, ValidatorConfig::paying(registration.message.fee_recipient));
         }
         validators
     }
@@ -149,7 +149,7 @@ fn changed_registrations(
 pub(crate) fn validators(lock: &Lock) -> BTreeMap<GroupKey, ValidatorConfig> {
     let configured = lock.validators.iter().map(|validator| {
         let fee_recipient = validator.fee_recipient.unwrap_or(Address::ZERO);
-        (validator.group_key, ValidatorConfig { fee_recipient })
+        (validator.group_key, ValidatorConfig::paying(fee_recipient))
     });
     configured.collect()
 }

@@ -109,6 +109,7 @@ fn of_input(input: &Input) -> (&'static str, Option<Duty>, u64) {
         Input::Connected(peer) => ("connected", None, u64::from(peer.0)),
         Input::Disconnected(peer) => ("disconnected", None, u64::from(peer.0)),
         Input::HeadSlot(slot) => ("head slot", None, slot.0),
+        Input::FeeRecipients(changed) => ("fee recipients", None, changed.len() as u64),
         Input::PeerClock { peer, .. } => ("peer clock", None, u64::from(peer.0)),
         Input::PeerTold { peer, .. } => ("peer version", None, u64::from(peer.0)),
         Input::Ask { request, .. } => ("ask", None, request.0),

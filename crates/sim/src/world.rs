@@ -300,7 +300,7 @@ impl World {
             peers: self.settings.nodes,
             threshold: qbft::quorum(self.settings.nodes),
             validators: keys(self.settings.validators)
-                .map(|key| (key, ValidatorConfig { fee_recipient }))
+                .map(|key| (key, ValidatorConfig::paying(fee_recipient)))
                 .collect(),
             takes_builders: self.settings.takes_builders,
             nonce: self.nodes[node].nonce(node),

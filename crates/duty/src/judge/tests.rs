@@ -250,7 +250,7 @@ fn proposer_view(duty: &ProposerSlot) -> ProposerView<'_> {
         proposer: Some(duty),
         randao_reveal: Some(REVEAL),
         parent: KNOWN,
-        fee_recipient: FEES,
+        fee_recipients: &[FEES],
         takes_builders: true,
     }
 }
@@ -361,7 +361,7 @@ fn what_is_not_known_of_a_block_is_waited_for() {
 #[test]
 fn a_decision_is_held_against_what_no_majority_changes() {
     let duty = Duty::new(SLOT, DutyKind::Attester);
-    let ours = BTreeMap::from([(key(1), ValidatorConfig { fee_recipient: FEES })]);
+    let ours = BTreeMap::from([(key(1), ValidatorConfig::paying(FEES))]);
     let decided = |content: &Content, duty| decision(content, duty, &spec(), true, &ours);
     assert_eq!(decided(&Content::Attester(set().into()), duty), Ok(()), "others may be of another view");
     let mut elsewhere = set();
@@ -439,7 +439,7 @@ fn votes_on_a_payload_are_judged_field_by_field() {
 #[test]
 fn decided_votes_on_a_payload_are_of_the_slot_and_of_a_validator_of_the_cluster() {
     let duty = Duty::new(SLOT, DutyKind::PayloadAttestation);
-    let ours = BTreeMap::from([(key(1), ValidatorConfig { fee_recipient: FEES })]);
+    let ours = BTreeMap::from([(key(1), ValidatorConfig::paying(FEES))]);
     let decided = |votes| decision(&Content::PayloadAttestation(Arc::new(votes)), duty, &spec(), true, &ours);
     assert_eq!(decided(votes(&[1, 2], VOTE)), Ok(()));
     assert_eq!(decided(votes(&[2], VOTE)), Err(Reason::ForeignValidator));

@@ -46,7 +46,9 @@ pub(crate) fn submitted(
         return Err(Reason::NotOurDuty);
     }
     // Builders pay what is signed here.
-    if view.config.validators.get(&key).is_none_or(|config| config.fee_recipient != message.fee_recipient) {
+    let recipients =
+        view.config.validators.get(&key).map(|config| config.recipients_in(view.spec().epoch_of(slot)));
+    if !recipients.unwrap_or_default().contains(&message.fee_recipient) {
         return Err(Reason::WrongFeeRecipient);
     }
     let duty = Duty::new(slot, DutyKind::ProposerPreferences);

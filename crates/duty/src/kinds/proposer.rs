@@ -52,7 +52,7 @@ impl Steps for Proposer {
             proposer: view.proposer(slot),
             randao_reveal: randao_reveal(view, slot, key),
             parent: view.block_status(slot, proposed.agreement, &proposal.parent_root()),
-            fee_recipient: config.fee_recipient,
+            fee_recipients: &config.recipients_in(view.spec().epoch_of(slot)),
             takes_builders: view.config.takes_builders,
         };
         judge::proposer(*key, proposal, &view)

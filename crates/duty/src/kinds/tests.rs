@@ -34,13 +34,13 @@ impl Node {
             genesis_fork_version: Version([0; 4]),
         };
         let spec = Spec::local(preset, genesis, 12_000, Fork::Fulu);
-        let validator = ValidatorConfig { fee_recipient: eth::Address([0; 20]) };
+        let validator = ValidatorConfig::paying(eth::Address([0; 20]));
         let config = Config {
             spec: spec.clone(),
             me: PeerIndex(0),
             peers: 4,
             threshold: 3,
-            validators: [key(1), key(2)].into_iter().map(|key| (key, validator)).collect(),
+            validators: [key(1), key(2)].into_iter().map(|key| (key, validator.clone())).collect(),
             takes_builders: false,
             nonce: [0; 16],
             trusts_ledger: true,

@@ -383,6 +383,27 @@ fn a_block_pays_the_fee_recipient_of_its_own_validator() {
 }
 
 #[test]
+fn a_running_node_takes_another_fee_recipient_and_the_former_one_until_its_last_epoch() {
+    let (paid, other) = (sim::world::chain::FEE_RECIPIENT, eth::Address([9; 20]));
+    for (fee_recipient, former, is_signed) in
+        [(paid, (other, 1), true), (other, (paid, 1), true), (other, (paid, 0), false)]
+    {
+        let mut node = Node::before(12);
+        let former_recipients = vec![(former.0, eth::Epoch(former.1))];
+        let changed = duty::ValidatorConfig { fee_recipient, former_recipients };
+        node.step(Input::FeeRecipients([(key(3), changed)].into()));
+        node.at(12, 0);
+        let value = block(&node);
+        let proposed = node.proposed(proposing(12), 1, &value);
+        let is_refusal = |notice: &&Notice| {
+            matches!(notice, Notice::ValueRefused { reason: Reason::WrongFeeRecipient, .. })
+        };
+        assert_eq!(proposed.notices().iter().any(is_refusal), !is_signed, "{proposed:?}");
+        assert_eq!(node.decided(proposing(12), &value).permits().len(), usize::from(is_signed));
+    }
+}
+
+#[test]
 fn who_is_no_peer_is_not_met() {
     let mut node = Node::before(10);
     node.at(10, 6_000);

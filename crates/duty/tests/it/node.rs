@@ -61,13 +61,13 @@ impl Node {
         (slot, ms): (u64, i64),
         change: impl FnOnce(&mut Config),
     ) -> Node {
-        let validator = ValidatorConfig { fee_recipient: FEE_RECIPIENT };
+        let validator = ValidatorConfig::paying(FEE_RECIPIENT);
         let mut config = Config {
             spec: spec(Fork::Fulu),
             me: ME,
             peers: 4,
             threshold: 3,
-            validators: keys(settings.validators).map(|key| (key, validator)).collect(),
+            validators: keys(settings.validators).map(|key| (key, validator.clone())).collect(),
             takes_builders: false,
             nonce: [1; 16],
             trusts_ledger: true,

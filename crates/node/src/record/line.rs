@@ -6,7 +6,7 @@ use bls::ShareIndex;
 use cluster::GroupKey;
 use duty::{
     BlockStatus, Combination, Duty, DutyKind, EpochDuties, Input, JobId, PayloadMember, ProposerSlot,
-    RequestId, Seat, Submission, SyncMember, WatermarkQueryId,
+    RequestId, Seat, Submission, SyncMember, ValidatorConfig, WatermarkQueryId,
 };
 use eth::{
     DecodeError, Epoch, Fork, PayloadSignature, Preset, PublicKeyBytes, Root, SignatureBytes,
@@ -39,6 +39,12 @@ impl Line {
             Input::ResolveFailed(epoch) => Line::ResolveFailed(*epoch),
             Input::Head(head) => Line::Head(*head),
             Input::FetchFailed { duty } => Line::FetchFailed(duty_name(*duty)),
+            Input::FeeRecipients(changed) => {
+                let changed = changed
+                    .iter()
+                    .map(|(key, one)| (key.0, one.fee_recipient, one.former_recipients.clone()));
+                Line::FeeRecipients(changed.collect())
+            }
             Input::HeadSlot(slot) => Line::HeadSlot(*slot),
             Input::PeerClock { peer, ahead_ns } => Line::PeerClock { peer: peer.0, ahead_ns: *ahead_ns },
             Input::BlockChecked { duty, block, status } => Line::BlockChecked {
@@ -111,6 +117,12 @@ impl Line {
                 Input::Fetched { duty, value: codec.value(duty.kind, &value.0).map_err(text)? }
             }
             Line::FetchFailed(name) => Input::FetchFailed { duty: duty(name)? },
+            Line::FeeRecipients(changed) => {
+                let validator = |(key, fee_recipient, former_recipients)| {
+                    (GroupKey(key), ValidatorConfig { fee_recipient, former_recipients })
+                };
+                Input::FeeRecipients(changed.into_iter().map(validator).collect())
+            }
             Line::HeadSlot(slot) => Input::HeadSlot(slot),
             Line::PeerClock { peer, ahead_ns } => Input::PeerClock { peer: PeerIndex(peer), ahead_ns },
             Line::BlockChecked { duty: name, block, known, optimistic, of_slot } => {

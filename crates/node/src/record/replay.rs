@@ -130,7 +130,7 @@ impl Members {
                 NodePublicKey::from_bytes(bytes).map_err(|error| text(&error))
             };
             let validator = |(key, fee_recipient): &(PublicKeyBytes, Address)| {
-                (GroupKey(*key), ValidatorConfig { fee_recipient: *fee_recipient })
+                (GroupKey(*key), ValidatorConfig::paying(*fee_recipient))
             };
             let peers = peers.iter().map(peer).collect::<Result<_, String>>()?;
             let validators = validators.iter().map(validator).collect();
@@ -260,6 +260,9 @@ fn shown(input: &Input) -> String {
         }
         Input::Connected(peer) => format!("peer {} is connected", peer.0),
         Input::Disconnected(peer) => format!("peer {} is gone", peer.0),
+        Input::FeeRecipients(changed) => {
+            format!("the fee recipients of {} validators have changed", changed.len())
+        }
         Input::HeadSlot(slot) => format!("the beacon node's head is in slot {slot}"),
         Input::PeerClock { peer, ahead_ns } => {
             format!("the clock of peer {} is {} ms ahead", peer.0, ahead_ns / 1_000_000)

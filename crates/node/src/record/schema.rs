@@ -72,11 +72,15 @@ pub(crate) struct Bytes(#[serde(with = "const_hex")] pub(crate) Vec<u8>);
 /// A duty: its slot, and the number of its kind.
 pub(super) type DutyName = (Slot, u8);
 
+/// A validator, its fee recipient, and the former ones with their last epochs.
+pub(super) type Recipients = (PublicKeyBytes, Address, Vec<(Address, Epoch)>);
+
 /// One input.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Line {
     Tick,
+    FeeRecipients(Vec<Recipients>),
     Resolved(Box<Duties>),
     ResolveFailed(Epoch),
     Head(#[serde(with = "HeadNames")] Head),

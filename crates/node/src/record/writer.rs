@@ -280,6 +280,7 @@ impl Writer {
             }
             Line::Connected(peer) => drop(self.context.insert(format!("peer {peer}"), line)),
             Line::Disconnected(peer) => drop(self.context.remove(&format!("peer {peer}"))),
+            Line::FeeRecipients(_) => drop(self.context.insert("fees".to_owned(), line)),
             Line::PeerTold { peer, .. } => drop(self.context.insert(format!("told {peer}"), line)),
             _ => {}
         }

@@ -32,6 +32,7 @@ kinds! {
     /// Inputs of an engine.
     InputKind of Input {
         Input::Tick => Tick,
+        Input::FeeRecipients(_) => FeeRecipients,
         Input::Resolved(_) => Resolved,
         Input::ResolveFailed(_) => ResolveFailed,
         Input::Head(Head { is_optimistic: false, .. }) => Head,
