@@ -4,6 +4,7 @@ use libp2p::StreamProtocol;
 
 use crate::limits::Limits;
 use crate::wire::preferences::MAX_BYTES;
+use crate::wire::registrations;
 
 /// A message class. Each has its own protocol and, per peer, its own queues, so no class waits for another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -18,6 +19,8 @@ pub enum Class {
     Preferences,
     /// The rollback check between Phalanx nodes; request and response.
     Watermarks,
+    /// Registrations that change fee recipients, between Phalanx nodes; one way.
+    Registrations,
 }
 
 /// Charon's former name of the exchange of preferences is `charon/priority/2.0.0`. libp2p takes no name without a slash in
@@ -30,10 +33,16 @@ const SHARED: [(Class, &str); 2] =
 
 impl Class {
     /// Every class.
-    pub const ALL: [Class; 5] =
-        [Class::Consensus, Class::Partials, Class::PeerInfo, Class::Preferences, Class::Watermarks];
+    pub const ALL: [Class; 6] = [
+        Class::Consensus,
+        Class::Partials,
+        Class::PeerInfo,
+        Class::Preferences,
+        Class::Watermarks,
+        Class::Registrations,
+    ];
 
-    /// The protocol's name on the wire (docs/protocol/wire.md 2.3). Only Phalanx speaks the last one.
+    /// The protocol's name on the wire (docs/protocol/wire.md 2.3). Only Phalanx speaks the last two.
     pub const fn id(self) -> &'static str {
         match self {
             Class::Consensus => "/charon/consensus/qbft/2.0.0",
@@ -41,6 +50,7 @@ impl Class {
             Class::PeerInfo => "/charon/peerinfo/2.0.0",
             Class::Preferences => "/charon/priority/2.0.0",
             Class::Watermarks => "/phalanx/witness/1.0.0",
+            Class::Registrations => "/phalanx/registrations/1.0.0",
         }
     }
 
@@ -52,6 +62,7 @@ impl Class {
             Class::PeerInfo => "peerinfo",
             Class::Preferences => "priority",
             Class::Watermarks => "witness",
+            Class::Registrations => "registrations",
         }
     }
 
@@ -87,6 +98,7 @@ impl Class {
             Class::PeerInfo => limits.peer_info_frame,
             Class::Preferences => MAX_BYTES,
             Class::Watermarks => limits.watermark_frame,
+            Class::Registrations => registrations::MAX_BYTES,
         }
     }
 }

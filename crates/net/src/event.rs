@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duty::{ConsensusMessage, PartialSet, WatermarkQuery, WatermarkReply};
+use eth::SignedValidatorRegistration;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream, SelectAll};
 use qbft::PeerIndex;
@@ -35,6 +36,13 @@ pub enum Event {
         from: PeerIndex,
         /// The signatures.
         set: PartialSet,
+    },
+    /// Registrations that the peer has in place of those in the lock, not verified yet.
+    Registrations {
+        /// The peer that sent them.
+        from: PeerIndex,
+        /// The registrations.
+        registrations: Vec<SignedValidatorRegistration>,
     },
     /// A peer is connected, perhaps again.
     Connected(PeerIndex),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use duty::{ConsensusMessage, PartialSet, Value, WatermarkQuery, WatermarkReply};
-use eth::Slot;
+use eth::{SignedValidatorRegistration, Slot};
 use libp2p::Multiaddr;
 use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
@@ -152,6 +152,19 @@ impl Host {
         self.send(Class::Partials, self.recipients(to).filter(reads), frame, expires);
     }
 
+    /// Sends complete registrations until they expire, to Phalanx nodes only.
+    pub fn send_registrations(
+        &self,
+        to: To,
+        registrations: &[SignedValidatorRegistration],
+        expires: Instant,
+    ) {
+        for some in registrations.chunks(wire::registrations::MAX_COUNT) {
+            let to = self.recipients(to).filter(|peer| !self.0.roster.runs_other_program(*peer));
+            self.send(Class::Registrations, to, Frame::new(&wire::registrations::encode(some)), expires);
+        }
+    }
+
     /// Asks a peer what it has seen this node sign.
     ///
     /// # Errors
@@ -261,7 +274,7 @@ impl TaskContext {
     fn start(&self, tasks: &TaskTracker) -> BTreeMap<(PeerIndex, Class), Arc<Outbox>> {
         let mut outboxes = BTreeMap::new();
         for peer in self.roster.others() {
-            for class in [Class::Consensus, Class::Partials] {
+            for class in [Class::Consensus, Class::Partials, Class::Registrations] {
                 let outbox = Arc::new(Outbox::new(self.limits.outbox_messages, self.limits.outbox_bytes));
                 tasks.spawn(self.sender(peer, class, Arc::clone(&outbox)).run());
                 outboxes.insert((peer, class), outbox);

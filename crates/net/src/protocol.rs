@@ -4,5 +4,6 @@ pub(crate) mod consensus;
 pub(crate) mod partials;
 pub(crate) mod peer_info;
 pub(crate) mod preferences;
+pub(crate) mod registrations;
 pub(crate) mod request;
 pub(crate) mod watermarks;

@@ -16,7 +16,7 @@ use crate::fault::PeerFault;
 use crate::frame::{self, Budget, FrameError, Received};
 use crate::limits::Limits;
 use crate::protocol::preferences::Exchange;
-use crate::protocol::{consensus, partials, peer_info, watermarks};
+use crate::protocol::{consensus, partials, peer_info, registrations, watermarks};
 use crate::shared_stream;
 use crate::streams::{self, Inbound};
 
@@ -124,6 +124,7 @@ impl MessageReceiver {
             match class {
                 Class::Consensus => consensus::receive(decoder, from, bytes).await?,
                 Class::Partials => partials::receive(decoder, from, bytes).await?,
+                Class::Registrations => registrations::receive(decoder, from, bytes).await?,
                 Class::PeerInfo => peer_info::respond(&self.local_info, stream).await,
                 Class::Preferences => self.preferences.receive(decoder, from, bytes, stream).await?,
                 Class::Watermarks => watermarks::receive(decoder, from, bytes, stream).await?,

@@ -11,6 +11,7 @@ mod json;
 mod partials;
 mod peer_info;
 pub(crate) mod preferences;
+pub(crate) mod registrations;
 mod reject;
 mod share_map;
 mod subcommittee;

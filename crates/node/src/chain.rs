@@ -43,6 +43,7 @@ pub(crate) struct ChainConfig {
     pub(crate) clock: crate::clock::Clock,
     pub(crate) metrics: Metrics,
     pub(crate) status: Arc<Status>,
+    /// As the lock has them.
     pub(crate) fee_recipients: BTreeMap<GroupKey, Address>,
     pub(crate) builder_boost: u64,
     pub(crate) builders: Builders,

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use cluster::{BatchContext, Check, GroupKey, Lock, NodeKey, ShareKey};
 use duty::ValidatorConfig;
-use eth::{Address, SignedValidatorRegistration};
+use eth::Address;
 use qbft::PeerIndex;
 use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
@@ -20,7 +20,7 @@ use zeroize::Zeroizing;
 use self::verified::VerifiedMarker;
 use crate::cores::Cores;
 use crate::worker::{KeyTable, ValidatorKeys, seed};
-use crate::{Config, Error, fee_recipients};
+use crate::{Config, Error};
 
 pub(crate) use registrations::Registrations;
 
@@ -40,8 +40,6 @@ pub struct Membership {
     pub me: PeerIndex,
     lock_file: PathBuf,
     keys: Arc<KeyTable>,
-    /// Registrations that replace those in the lock.
-    changed: Arc<BTreeMap<GroupKey, SignedValidatorRegistration>>,
     /// To be written when the builder registrations are verified too. `None` if it exists, or if the operator skips
     /// the checks.
     marker: Option<VerifiedMarker>,
@@ -77,9 +75,7 @@ impl Membership {
             lock: config.lock_file.clone(),
             why: why.to_string(),
         })?;
-        let changed = changed_registrations(config, &lock, &keys);
         Ok(Membership {
-            changed: Arc::new(changed),
             lock: Arc::new(lock),
             key,
             me: PeerIndex(share.number() - 1),
@@ -97,22 +93,17 @@ impl Membership {
     /// The builder registrations of the lock. If they are not verified yet, this starts to verify them; a wrong one
     /// shuts the node down.
     pub(crate) fn registrations(&self, ending: &CancellationToken) -> Registrations {
-        let registrations = match self.marker.clone() {
+        match self.marker.clone() {
             None => Registrations::trusted(registrations::held_by(&self.lock)),
             Some(marker) => {
                 Registrations::verify(Arc::clone(&self.lock), &self.lock_file, marker, ending.clone())
             }
-        };
-        registrations.changed_by(Arc::clone(&self.changed))
+        }
     }
 
-    /// What the engine needs to know of each validator.
+    /// What the engine needs to know of each validator, as the lock has it.
     pub fn validators(&self) -> BTreeMap<GroupKey, ValidatorConfig> {
-        let mut validators = validators(&self.lock);
-        for (key, registration) in self.changed.iter() {
-            validators.insert(*key, ValidatorConfig::paying(registration.message.fee_recipient));
-        }
-        validators
+        validators(&self.lock)
     }
 
     /// This node's share of each validator.
@@ -120,28 +111,6 @@ impl Membership {
         let own = usize::from(self.me.0);
         let shares = self.lock.validators.iter();
         shares.filter_map(|validator| Some((validator.group_key, *validator.shares.get(own)?))).collect()
-    }
-}
-
-/// The registrations that the operators signed since the lock was made. A file that cannot be used changes nothing.
-fn changed_registrations(
-    config: &Config,
-    lock: &Lock,
-    keys: &KeyTable,
-) -> BTreeMap<GroupKey, SignedValidatorRegistration> {
-    let path = config.overrides_file.clone().unwrap_or_else(|| fee_recipients::beside(&config.lock_file));
-    match fee_recipients::read(&path) {
-        Ok(registrations) => {
-            let effective = fee_recipients::effective(lock, keys, registrations);
-            for problem in effective.problems {
-                tracing::error!(topic = "lock", file = %path.display(), problem, "a changed fee recipient does not count");
-            }
-            effective.changed
-        }
-        Err(error) => {
-            tracing::error!(topic = "lock", %error, "the changed fee recipients do not count");
-            BTreeMap::new()
-        }
     }
 }
 

@@ -142,7 +142,7 @@ pub fn effective(lock: &Lock, keys: &KeyTable, registrations: Vec<SignedValidato
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use bls::SecretKey;
     use eth::{Address, PublicKeyBytes, SignatureBytes};
 
@@ -151,7 +151,7 @@ mod tests {
     use crate::cluster_files::tests::cluster;
 
     /// The registration of a validator of the test cluster, whose whole keys are 1, 2 and 3.
-    fn registration(
+    pub(crate) fn registration(
         validator: u8,
         recipient: u8,
         timestamp: u64,

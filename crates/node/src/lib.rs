@@ -34,6 +34,7 @@ pub mod epoch_clock;
 mod error;
 pub mod execution;
 mod exits;
+mod fee_changes;
 pub mod fee_recipients;
 mod graffiti;
 pub mod handover;

@@ -27,6 +27,7 @@ use crate::backend::EngineRequest;
 use crate::chain::ChainClient;
 use crate::clock::{Clock, ClockMonitor};
 use crate::exits::PartialExitStore;
+use crate::fee_changes::PeerQueues;
 use crate::key_watch::SigningPeers;
 use crate::ledger::LedgerHandle;
 use crate::metrics::Metrics;
@@ -68,6 +69,10 @@ pub(crate) struct Components {
     pub(crate) own_signing: Option<OwnSigning>,
     /// Is told which peers sign, while the node watches its validators' keys.
     pub(crate) signing_peers: Option<SigningPeers>,
+    /// The validators whose fee recipients had changed before this start.
+    pub(crate) changed_fees: BTreeMap<cluster::GroupKey, duty::ValidatorConfig>,
+    /// Takes what peers tell of registrations.
+    pub(crate) fee_news: PeerQueues,
     /// Whether the operator accepts blocks from builders.
     pub(crate) takes_builders: bool,
 }
@@ -144,6 +149,10 @@ impl Runtime {
     ) {
         let mut clock_check = tokio::time::interval(upkeep::CLOCK_CHECK);
         self.step(Input::Tick);
+        let changed_fees = std::mem::take(&mut self.parts.changed_fees);
+        if !changed_fees.is_empty() {
+            self.step(Input::FeeRecipients(changed_fees));
+        }
         for (from, set) in std::mem::take(&mut self.parts.stored_selections) {
             self.step(Input::Partials { from, set });
         }

@@ -68,3 +68,19 @@ async fn another_program_gets_no_signatures_of_payloads_and_is_not_blamed_for_it
     }
     assert_eq!(next_partials(&mut node).await, DutyKind::Attester);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_registrations_of_ten_thousand_validators_arrive() {
+    assert_eq!(Class::Registrations.id(), "/phalanx/registrations/1.0.0");
+    let mut nodes = connected(2).await;
+    let mut missing = 10_001;
+    let sent = vec![eth::SignedValidatorRegistration::default(); missing];
+    nodes[0].host.send_registrations(To::All, &sent, Instant::now() + TIMEOUT);
+    while missing > 0 {
+        let count = |event| match event {
+            Event::Registrations { registrations, .. } => Some(registrations.len()),
+            _ => None,
+        };
+        missing -= nodes[1].wait_for(count).await;
+    }
+}

@@ -11,7 +11,7 @@ use beacon::client::Acknowledgements;
 use cluster::GroupKey;
 use cluster::create::DEFAULT_GAS_LIMIT;
 use duty::{EpochDuties, ProposerSlot};
-use eth::{Epoch, Fork, ProposerPreferences, SignedProposerPreferences, Slot, ValidatorIndex};
+use eth::{Address, Epoch, Fork, ProposerPreferences, SignedProposerPreferences, Slot, ValidatorIndex};
 
 use super::ChainClient;
 
@@ -22,6 +22,12 @@ const REMINDED_SLOTS: u64 = 2;
 const PAUSES_S: [u64; 6] = [1, 2, 4, 8, 16, 32];
 
 impl ChainClient {
+    /// Where the validator's fees go now.
+    pub(super) fn fee_recipient(&self, key: &GroupKey) -> Option<Address> {
+        let changed = self.config.registrations.changed_of(key).map(|one| one.message.fee_recipient);
+        changed.or_else(|| self.config.fee_recipients.get(key).copied())
+    }
+
     /// Sends the fee recipients until every beacon node has acknowledged them. A block from a node without them would
     /// pay its fees to the zero address.
     pub(super) async fn tell_fee_recipients(&self) {
@@ -117,7 +123,7 @@ impl ChainClient {
                 dependent_root: told.attester_dependent_root,
                 proposal_slot: proposer.slot,
                 validator_index: proposer.validator,
-                fee_recipient: *self.config.fee_recipients.get(&proposer.key)?,
+                fee_recipient: self.fee_recipient(&proposer.key)?,
                 target_gas_limit: *gas_limits.get(&proposer.key.0).unwrap_or(&DEFAULT_GAS_LIMIT),
             })
         };
@@ -164,13 +170,13 @@ impl ChainClient {
         }
         let indices = self.state.indices.lock().unwrap_or_else(PoisonError::into_inner);
         let preparation = |(index, key): (&ValidatorIndex, &GroupKey)| {
-            let fee_recipient = *self.config.fee_recipients.get(key)?;
+            let fee_recipient = self.fee_recipient(key)?;
             Some(ProposerPreparation { validator_index: *index, fee_recipient })
         };
         indices.iter().filter_map(preparation).collect()
     }
 
-    /// Sends the builder registrations of the cluster lock.
+    /// Sends the builder registrations.
     pub(crate) async fn register(&self, epoch: Epoch) {
         let registrations = self.config.registrations.verified().await.unwrap_or_default();
         if registrations.is_empty() {

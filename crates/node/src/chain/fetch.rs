@@ -77,7 +77,7 @@ impl ChainClient {
         randao_reveal: eth::SignatureBytes,
         from_builders: bool,
     ) -> Result<Content, NoValue> {
-        let ChainConfig { client, graffiti, builder_boost, fee_recipients, spec, .. } = &*self.config;
+        let ChainConfig { client, graffiti, builder_boost, spec, .. } = &*self.config;
         let graffiti = graffiti.get(&key).copied();
         let boost = if from_builders { *builder_boost } else { 0 };
         let produced = match spec.fork_at(spec.epoch_of(slot)) < Fork::Gloas {
@@ -88,8 +88,8 @@ impl ChainClient {
             }
         };
         self.config.metrics.upstream.fetched_block(produced.proposal.blinded());
-        if let Some(recipient) = fee_recipients.get(&key).filter(|_| !produced.proposal.blinded()) {
-            self.config.metrics.upstream.local_block(produced.proposal.fee_recipient() == *recipient);
+        if let Some(recipient) = self.fee_recipient(&key).filter(|_| !produced.proposal.blinded()) {
+            self.config.metrics.upstream.local_block(produced.proposal.fee_recipient() == recipient);
         }
         self.require_verified(produced.proposal.parent_root()).await?;
         Ok(Content::Proposer { key, proposal: Arc::new(produced.proposal) })

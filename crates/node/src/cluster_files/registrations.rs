@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use cluster::{BatchContext, Check, GroupKey, Lock, Sequential};
 use eth::SignedValidatorRegistration;
@@ -26,7 +26,7 @@ pub(crate) struct Registrations {
     lock_file: PathBuf,
     verdict: Shared<BoxFuture<'static, Verdict>>,
     /// Newer ones, verified, in place of those in the lock.
-    changed: Arc<BTreeMap<GroupKey, SignedValidatorRegistration>>,
+    changed: Arc<Mutex<BTreeMap<GroupKey, SignedValidatorRegistration>>>,
 }
 
 impl Registrations {
@@ -60,24 +60,30 @@ impl Registrations {
         Registrations { lock_file: lock_file.to_owned(), verdict, changed: Arc::default() }
     }
 
-    /// The same with these in place of those in the lock.
-    pub(super) fn changed_by(
-        self,
-        changed: Arc<BTreeMap<GroupKey, SignedValidatorRegistration>>,
-    ) -> Registrations {
-        Registrations { changed, ..self }
+    /// Puts verified registrations in place of those that held before.
+    pub(crate) fn change(&self, newer: &BTreeMap<GroupKey, SignedValidatorRegistration>) {
+        self.changed.lock().unwrap_or_else(PoisonError::into_inner).extend(newer);
+    }
+
+    /// Those that hold in place of the lock's.
+    pub(crate) fn changed(&self) -> BTreeMap<GroupKey, SignedValidatorRegistration> {
+        self.changed.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// The validator's registration, if it is not the lock's.
+    pub(crate) fn changed_of(&self, key: &GroupKey) -> Option<SignedValidatorRegistration> {
+        self.changed.lock().unwrap_or_else(PoisonError::into_inner).get(key).copied()
     }
 
     /// The registrations, once they are verified. `None` if one is wrong.
     pub(crate) async fn verified(&self) -> Option<Arc<Vec<SignedValidatorRegistration>>> {
         let held = self.verdict.clone().await.ok()?;
-        if self.changed.is_empty() {
+        let changed = self.changed();
+        if changed.is_empty() {
             return Some(held);
         }
-        let newest = |held: &SignedValidatorRegistration| {
-            self.changed.get(&GroupKey(held.message.pubkey)).copied().unwrap_or(*held)
-        };
-        Some(Arc::new(held.iter().map(newest).collect()))
+        let unchanged = held.iter().filter(|held| !changed.contains_key(&GroupKey(held.message.pubkey)));
+        Some(Arc::new(unchanged.chain(changed.values()).copied().collect()))
     }
 
     /// Reports a wrong registration, if one was found so far.

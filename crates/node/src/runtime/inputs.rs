@@ -4,6 +4,7 @@ use duty::{DutyKind, Input, RequestId, Submission, WatermarkQueryId};
 
 use super::Runtime;
 use crate::backend::EngineRequest;
+use crate::fee_changes::PeerNews;
 use crate::notices;
 
 impl Runtime {
@@ -72,7 +73,11 @@ impl Runtime {
                 self.parts.selections.store(from, &set, self.parts.host.codec(), &self.parts.spec);
                 self.step(Input::Partials { from, set });
             }
+            net::Event::Registrations { from, registrations } => {
+                self.parts.fee_news.tell(from, PeerNews::Sent(registrations));
+            }
             net::Event::Connected(peer) => {
+                self.parts.fee_news.tell(peer, PeerNews::Connected);
                 self.count_peers();
                 self.step(Input::Connected(peer));
             }

@@ -24,6 +24,7 @@ use crate::clock::Clock;
 use crate::cluster_files::{Membership, Registrations};
 use crate::epoch_clock::EpochClock;
 use crate::exits::PartialExitStore;
+use crate::fee_changes::{FeeChanges, FeeState, PeerQueues};
 use crate::health::HealthChecks;
 use crate::key_watch::{KeyWatchParts, SigningPeers};
 use crate::ledger::LedgerHandle;
@@ -61,8 +62,8 @@ pub(super) struct Node {
     host: net::Host,
     ledger: LedgerHandle,
     control_server: Option<ControlServer>,
-    /// Tasks that watch the beacon nodes and the execution node. They have to be aborted.
-    watchers: [JoinHandle<()>; 4],
+    /// Tasks that watch the beacon nodes, the execution node and the fee recipients. They have to be aborted.
+    watchers: Vec<JoinHandle<()>>,
     /// Tasks that end by themselves at the shutdown.
     services: [JoinHandle<()>; 3],
 }
@@ -92,6 +93,8 @@ impl Node {
             None => None,
         };
         let (registrations, ledger_of_slashed) = (chain.registrations, ledger.clone());
+        let fees = FeeState::load(config, &membership, registrations.clone(), &shared.spec);
+        let (fee_news, news) = PeerQueues::new(host.nodes());
         let chain = shared.chain_client(config, &membership, graffiti, registrations, ledger_of_slashed);
         let (request_sender, requests) = mpsc::channel(REQUESTS);
         let backend = EngineBackend::new(request_sender, shared.client.clone(), Arc::clone(&shared.status));
@@ -124,6 +127,8 @@ impl Node {
             restart: restart.clone(),
             own_signing,
             signing_peers,
+            changed_fees: fees.validators(),
+            fee_news,
         };
         let (runtime, watermark_writer) = shared.runtime(config, &membership, links)?;
         tracing::info!(
@@ -133,7 +138,10 @@ impl Node {
             slot_ms = shared.spec.slot_duration_ms,
             "the node is running"
         );
-        let watchers = shared.watch_upstream(config, chain, &runtime, restart);
+        let mut watchers = Vec::from(shared.watch_upstream(config, chain, &runtime, restart));
+        let (spec, clock) = (Arc::clone(&shared.spec), shared.clock.clone());
+        let fee_changes = FeeChanges { host: host.clone(), engine: runtime.input_sender(), spec, clock };
+        watchers.push(tokio::spawn(fee_changes.follow(fees, news)));
         let services = [
             tokio::spawn(shared.monitor(registry).serve(monitoring, dashboard::routes(), shutdown.clone())),
             tokio::spawn(serve_validator_api(server, validator_api, shutdown.clone())),
@@ -178,6 +186,8 @@ struct Links {
     restart: RestartRequest,
     own_signing: Option<OwnSigning>,
     signing_peers: Option<SigningPeers>,
+    changed_fees: BTreeMap<GroupKey, duty::ValidatorConfig>,
+    fee_news: PeerQueues,
 }
 
 impl Shared {
@@ -254,7 +264,8 @@ impl Shared {
         membership: &Membership,
         links: Links,
     ) -> Result<(Runtime, JoinHandle<()>), Error> {
-        let Links { host, chain, ledger, restart, own_signing, signing_peers } = links;
+        let Links { host, chain, ledger, restart, own_signing, signing_peers, changed_fees, fee_news } =
+            links;
         let watermark_file = WatermarkFile::for_ledger(&config.ledger_file, membership.lock.lock_hash);
         let engine = Engine::new(settings::engine(config, membership, &self.spec), self.clock.now());
         let engine = engine.remembering(watermark_file.load());
@@ -284,6 +295,8 @@ impl Shared {
             restart,
             own_signing,
             signing_peers,
+            changed_fees,
+            fee_news,
             takes_builders: config.builder_api,
         });
         Ok((runtime, watermark_writer))

@@ -14,9 +14,9 @@ pub(crate) enum FeeRecipient {
     /// The first operator names the validators and the address, and sends the written file to the others. These sign the same
     /// with that file: `phalanx fee-recipient sign FILE`.
     Sign(Box<FeeRecipientSign>),
-    /// Combine the operators' files and put the change into effect at this node, from its next start on
+    /// Combine the operators' files and put the change into effect, without a restart
     ///
-    /// As many files as the threshold are needed. Each operator runs this with the same files.
+    /// As many files as the threshold are needed. One operator runs this: that node tells the other Phalanx nodes.
     Apply(FeeRecipientApply),
     /// List the validators with their fee recipients and gas limits
     List(FeeRecipientList),

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use tempfile::TempDir;
 
-use crate::program::{Said, create, json, keys, run};
+use crate::beacon_node::{self, HOODI};
+use crate::program::{Running, Said, create, json, keys, run, run_in};
 
 const NEW: &str = "0x1111111111111111111111111111111111111111";
 
@@ -65,6 +66,35 @@ fn a_threshold_of_operators_changes_a_fee_recipient() {
     assert!(same.len() == 1 && before.lines().any(|line| line == same[0]), "{same:?}");
     let overrides = json(&scene.cluster.join("node0/builder_registrations_overrides.json"));
     assert_eq!(overrides[0]["v1"]["message"]["fee_recipient"], NEW);
+}
+
+#[test]
+fn a_change_at_one_running_node_reaches_running_peers_and_those_that_start_later() {
+    let (scene, beacon_node) = (Scene::new(), beacon_node::start(HOODI));
+    let first =
+        std::net::TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("a port");
+    let directory = |node: usize| scene.cluster.join(format!("node{node}"));
+    let start = |node| {
+        let flag =
+            if node == 0 { format!("--p2p-tcp-address={first}") } else { format!("--p2p-peers=0={first}") };
+        Running::start(run_in(&directory(node), &beacon_node).arg(flag))
+    };
+    let mut nodes = [0, 1].map(|node| {
+        let mut running = start(node);
+        running.wait_for("the node is running");
+        running
+    });
+    scene.sign(0, &["--all", "--fee-recipient", NEW]).well();
+    for node in [2, 3] {
+        scene.sign(node, &[&scene.file(0)]).well();
+    }
+    assert!(scene.apply(&[0, 2, 3]).well().stdout.contains("a running node takes it within seconds"));
+    for node in &mut nodes {
+        assert!(node.wait_for("are in effect").contains(NEW));
+    }
+    assert!(start(2).wait_for("are in effect").contains(NEW));
+    let overrides = |node| json(&directory(node).join("builder_registrations_overrides.json"));
+    assert_eq!([overrides(1), overrides(2)], [overrides(0), overrides(0)]);
 }
 
 #[test]

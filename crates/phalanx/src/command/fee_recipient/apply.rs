@@ -28,7 +28,10 @@ pub(crate) fn apply(arguments: &FeeRecipientApply) -> anyhow::Result<ExitCode> {
             message.pubkey, message.fee_recipient, message.gas_limit
         ))?;
     }
-    terminal::say(&format!("{}: the node reads it when it starts", path.display()))?;
+    terminal::say(&format!(
+        "{}: a running node takes it within seconds, and tells the other Phalanx nodes",
+        path.display()
+    ))?;
     Ok(ExitCode::SUCCESS)
 }
 

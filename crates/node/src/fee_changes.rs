@@ -1,0 +1,140 @@
+//! Puts changed fee recipients and gas limits into effect while the node runs (docs/protocol/registrations.md).
+//!
+//! They come from the operator's file or from a peer, and go on to the engine and all peers. Beacon nodes learn them with the
+//! next regular request.
+
+mod state;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use duty::Input;
+use eth::{Epoch, SignedValidatorRegistration, Spec};
+use futures::StreamExt as _;
+use futures::stream::{self, BoxStream, SelectAll};
+use qbft::PeerIndex;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, MissedTickBehavior};
+
+use crate::clock::Clock;
+
+pub(crate) use state::FeeState;
+
+/// How often the node looks whether the file has changed.
+const FILE_CHECK: Duration = Duration::from_secs(2);
+
+/// How long registrations wait for a peer. It gets them again when it connects.
+const SEND_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Messages of one peer that may wait: those of 100,000 validators.
+const WAITING: usize = 128;
+
+/// What a peer does that concerns registrations.
+pub(crate) enum PeerNews {
+    /// It has connected, and may have missed some.
+    Connected,
+    /// It sends these.
+    Sent(Vec<SignedValidatorRegistration>),
+}
+
+/// A queue for each peer, so that none displaces what another sends.
+pub(crate) struct PeerQueues(Vec<mpsc::Sender<PeerNews>>);
+
+/// The other end of [`PeerQueues`].
+pub(crate) type News = SelectAll<BoxStream<'static, (PeerIndex, PeerNews)>>;
+
+impl PeerQueues {
+    pub(crate) fn new(nodes: usize) -> (PeerQueues, News) {
+        let queue = |peer| {
+            let (sender, mut receiver) = mpsc::channel(WAITING);
+            let news = stream::poll_fn(move |context| receiver.poll_recv(context));
+            (sender, news.map(move |news| (PeerIndex(peer), news)).boxed())
+        };
+        let (senders, news): (Vec<_>, Vec<_>) = (0..=u8::MAX).take(nodes).map(queue).unzip();
+        (PeerQueues(senders), stream::select_all(news))
+    }
+
+    /// Drops the news of a peer whose queue is full.
+    pub(crate) fn tell(&self, peer: PeerIndex, news: PeerNews) {
+        if let Some(queue) = self.0.get(usize::from(peer.0)) {
+            let _ = queue.try_send(news);
+        }
+    }
+}
+
+/// Where changes go.
+pub(crate) struct FeeChanges {
+    pub(crate) host: net::Host,
+    pub(crate) engine: mpsc::Sender<Input>,
+    pub(crate) spec: Arc<Spec>,
+    pub(crate) clock: Clock,
+}
+
+impl FeeChanges {
+    /// Follows the file and the peers until the task is aborted.
+    pub(crate) async fn follow(self, mut state: FeeState, mut news: News) {
+        let mut file_check = tokio::time::interval(FILE_CHECK);
+        file_check.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // Wrong signatures cost much time, so a peer that sends one is not heard for the rest of that epoch.
+        let mut forged_in: BTreeMap<PeerIndex, Epoch> = BTreeMap::new();
+        loop {
+            let news = tokio::select! {
+                Some(news) = news.next() => Some(news),
+                _ = file_check.tick() => None,
+            };
+            let epoch = self.spec.epoch_of(self.spec.slot_at_ns(self.clock.now().0));
+            match news {
+                None => {
+                    let changed;
+                    (state, changed) = blocking(state, move |state| state.take_from_file(epoch)).await;
+                    self.spread(&state, &changed, "the file").await;
+                }
+                Some((peer, PeerNews::Connected)) => self.send(net::To::Peer(peer), &state.registrations()),
+                Some((peer, PeerNews::Sent(_))) if forged_in.get(&peer) == Some(&epoch) => {}
+                Some((peer, PeerNews::Sent(sent))) => {
+                    let taken;
+                    (state, taken) = blocking(state, move |state| state.take_from_peer(sent, epoch)).await;
+                    let name = self.host.peer_name(peer);
+                    if let Some(problem) = taken.problems.first() {
+                        forged_in.insert(peer, epoch);
+                        tracing::warn!(
+                            topic = "lock",
+                            peer = name,
+                            problem,
+                            "a peer's fee recipient does not count"
+                        );
+                    }
+                    self.spread(&state, &taken.changed.into_values().collect::<Vec<_>>(), name).await;
+                }
+            }
+        }
+    }
+
+    async fn spread(&self, state: &FeeState, changed: &[SignedValidatorRegistration], from: &str) {
+        let Some(first) = changed.first().map(|first| first.message) else { return };
+        // Sending fails only when the node stops.
+        let _ = self.engine.send(Input::FeeRecipients(state.validators())).await;
+        self.send(net::To::All, changed);
+        tracing::info!(
+            topic = "lock", from, validators = changed.len(), fee_recipient = %first.fee_recipient, gas_limit = first.gas_limit,
+            "changed fee recipients and gas limits are in effect"
+        );
+    }
+
+    fn send(&self, to: net::To, registrations: &[SignedValidatorRegistration]) {
+        self.host.send_registrations(to, registrations, Instant::now() + SEND_TIMEOUT);
+    }
+}
+
+/// Works with the state on a thread that may block.
+async fn blocking<T: Send + 'static>(
+    mut state: FeeState,
+    work: impl FnOnce(&mut FeeState) -> T + Send + 'static,
+) -> (FeeState, T) {
+    let work = move || {
+        let result = work(&mut state);
+        (state, result)
+    };
+    tokio::task::spawn_blocking(work).await.expect("reading registrations does not panic")
+}
