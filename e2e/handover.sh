@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A node whose directory changes hands, for charon.sh. Charon runs in it first, Phalanx after the first restart, Charon again
-# after the second, and so on. Both get the variables of Charon's compose file and no flag.
+# after the second, and so on. Both get the variables of Charon's compose file, and Phalanx one flag.
 #   handover.sh CHARON PHALANX DIR BEACON-NODE VALIDATOR-API MONITORING P2P RELAY
 set -euo pipefail
 charon=$1 phalanx=$2 node=$3
@@ -23,7 +23,4 @@ echo started >> starts
 if [ $(($(wc -l < starts) % 2)) = 1 ]; then
   exec "$charon" run
 fi
-if [ ! -e .charon/slashing-ledger.sqlite ]; then
-  "$phalanx" slashing init --after-charon
-fi
-exec "$phalanx" run
+exec "$phalanx" run --after-charon

@@ -99,6 +99,8 @@ pub struct PeerConfig {
     pub public_key: NodePublicKey,
     /// Its addresses: from the configuration, or from its ENR.
     pub addresses: Vec<Multiaddr>,
+    /// What the operator calls it; `None`: a name that follows from its key.
+    pub name: Option<String>,
 }
 
 /// The information about this node that it sends to peers.

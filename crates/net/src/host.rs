@@ -207,7 +207,7 @@ impl Host {
         &self.0.listening
     }
 
-    /// The name of a peer in logs and metrics; the same on every node. Empty for a position outside the cluster.
+    /// The name of a peer in logs and metrics. Empty for a position outside the cluster.
     pub fn peer_name(&self, peer: PeerIndex) -> &str {
         self.0.roster.name(peer)
     }

@@ -49,7 +49,9 @@ impl Roster {
             return Err(Error::ForeignKey(host.me));
         }
         let names = peer_names(&ids.values().copied().collect::<Vec<_>>());
-        let peers = ids.into_iter().zip(names).map(|((peer, id), name)| (peer, (id, name)));
+        let given = |index| host.peers.iter().find(|peer| peer.index == index)?.name.clone();
+        let peers =
+            ids.into_iter().zip(names).map(|((peer, id), name)| (peer, (id, given(peer).unwrap_or(name))));
         Ok(Roster { me: host.me, peers: peers.collect(), indices, other_programs: Mutex::default() })
     }
 

@@ -167,7 +167,7 @@ async fn peers(config: &Config, membership: &Membership) -> Vec<Finding> {
         Ok(known) => known,
         Err(error) => return vec![Finding::new("peers", Verdict::Wrong, Error::to_string(&error))],
     };
-    let names = peers::names(&operators);
+    let names = peers::names(&operators, &config.peer_names);
     let others = known.into_iter().filter(|peer| peer.index != membership.me);
     let examined = others.map(async |peer| {
         let name = names.get(usize::from(peer.index.0)).cloned().unwrap_or_default();

@@ -75,6 +75,10 @@ pub struct Config {
     pub record_minutes: u64,
     /// This node's name among its peers.
     pub nickname: String,
+    /// What this node calls all nodes, in the lock's order; empty: names that follow from their keys.
+    pub peer_names: Vec<String>,
+    /// Whether a ledger may begin because Charon ran in the directory until now.
+    pub is_after_charon: bool,
     /// Whether the operator confirms that the ledger is the latest one.
     pub trusts_ledger: bool,
     /// Whether the wallets' signatures in the lock were verified already, with an execution node or for a custom

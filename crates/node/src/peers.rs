@@ -18,6 +18,7 @@ pub(crate) fn configured<'a>(
         index,
         public_key: operator.public_key,
         addresses: enr_address(&operator.enr).into_iter().collect(),
+        name: None,
     };
     let mut peers: Vec<net::PeerConfig> = operators.into_iter().map(peer).collect();
     let mut told = BTreeSet::new();
@@ -73,10 +74,33 @@ pub(crate) fn external(addresses: &[String]) -> Result<Vec<net::Multiaddr>, Erro
     addresses.iter().map(|address| config::multiaddr(address).map_err(setting)).collect()
 }
 
-/// The names of the operators' nodes in logs and metrics, in the lock's order.
-pub(crate) fn names(operators: &[Operator]) -> Vec<String> {
+/// The names of the operators' nodes in logs and metrics, in the lock's order: the given ones, if there is one for each.
+pub(crate) fn names(operators: &[Operator], given: &[String]) -> Vec<String> {
+    if given.len() == operators.len() {
+        return given.to_vec();
+    }
     let ids: Vec<_> = operators.iter().map(|operator| net::peer_id(&operator.public_key)).collect();
     net::peer_names(&ids)
+}
+
+/// Gives the peers the operator's names, if there are any. They become labels of metrics, so they are plain and distinct.
+pub(crate) fn name(peers: &mut [net::PeerConfig], names: &[String]) -> Result<(), Error> {
+    let refuse = |why| Err(Error::Setting { flag: "--peer-names", why });
+    let is_plain = |name: &str| {
+        (1..=64).contains(&name.len()) && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+    };
+    if let Some(name) = names.iter().find(|name| !is_plain(name)) {
+        return refuse(format!("{name:?} is no name: use 1 to 64 letters, digits, `-`, `_` and `.`"));
+    }
+    let distinct = names.iter().collect::<BTreeSet<_>>().len();
+    if !names.is_empty() && (names.len() != peers.len() || distinct != peers.len()) {
+        return refuse(format!(
+            "give {} different names, one for each node in the order of the cluster lock",
+            peers.len()
+        ));
+    }
+    peers.iter_mut().zip(names).for_each(|(peer, name)| peer.name = Some(name.clone()));
+    Ok(())
 }
 
 /// Checks that the addresses for peers are free. They are bound only after a beacon node has answered, and the

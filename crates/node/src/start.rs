@@ -76,9 +76,14 @@ impl Setup {
     async fn prepare(config: &Config) -> Result<Setup, Error> {
         let membership = Membership::load(config)?;
         let graffiti = graffiti::of_validators(config.graffiti.as_deref(), &membership.lock)?;
-        ledger_setup::require(&config.ledger_file, &config.signing_history_file)?;
+        let (ledger, history) = (&config.ledger_file, &config.signing_history_file);
+        if config.is_after_charon && ledger_setup::trace_of_phalanx(ledger, history)?.is_none() {
+            ledger_setup::declare_after_charon(ledger, history)?;
+        }
+        ledger_setup::require(ledger, history)?;
         let operators = settings::operators(config, &membership)?;
-        let peers = peers::configured((0..).map(PeerIndex).zip(&operators), &config.p2p_peers)?;
+        let mut peers = peers::configured((0..).map(PeerIndex).zip(&operators), &config.p2p_peers)?;
+        peers::name(&mut peers, &config.peer_names)?;
         peers::warn_of_unknown(&peers, membership.me, !config.p2p_relays.is_empty());
         let external = peers::external(&config.p2p_external)?;
         peers::require_free(&config.p2p_tcp_addresses)?;

@@ -215,6 +215,9 @@ pub(crate) struct Run {
     /// Confirm that the slashing ledger is the one that this node wrote last: start signing without asking the peers
     #[arg(long, env = "PHALANX_TRUST_LEDGER", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) trust_ledger: bool,
+    /// Confirm that Charon ran in this directory and has stopped: begin a slashing ledger, unless Phalanx has run here
+    #[arg(long, env = "PHALANX_AFTER_CHARON", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
+    pub(crate) after_charon: bool,
     /// Start even if the lock's hashes and signatures do not verify.
     #[arg(long, env = "PHALANX_NO_VERIFY", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) no_verify: bool,
@@ -224,6 +227,9 @@ pub(crate) struct Run {
     /// This node's name among its peers, 32 characters at most.
     #[arg(long, env = "PHALANX_NICKNAME", default_value = "")]
     pub(crate) nickname: String,
+    /// What logs and metrics call the nodes, in the order of the lock, such as Charon's names [default: from their keys].
+    #[arg(long, env = "PHALANX_PEER_NAMES", value_parser = item::<String>, value_delimiter = ',', value_name = "NAME")]
+    pub(crate) peer_names: Vec<String>,
     // The last of these flags have a heading, which would also apply to later flags without one.
     #[command(flatten)]
     pub(crate) wallets: Wallets,

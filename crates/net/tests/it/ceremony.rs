@@ -29,6 +29,7 @@ pub(crate) fn config(me: u8, count: u8) -> Config {
         index: PeerIndex(index),
         public_key: key(index).public_key(),
         addresses: Vec::new(),
+        name: None,
     };
     let host = HostConfig {
         key: key(me),

@@ -66,6 +66,8 @@ pub(crate) fn config(place: &Path, cluster: &NewCluster, json: &[u8]) -> Config 
         graffiti: None,
         record_minutes: 0,
         nickname: String::new(),
+        peer_names: Vec::new(),
+        is_after_charon: false,
         trusts_ledger: false,
         wallets_verified: false,
         no_verify: false,

@@ -186,7 +186,8 @@ impl First {
     }
 
     fn network(&self, connection: &Connection, refused: mpsc::Sender<PeerId>) -> Result<HostConfig, Error> {
-        let peer = |index, public_key| net::PeerConfig { index, public_key, addresses: Vec::new() };
+        let peer =
+            |index, public_key| net::PeerConfig { index, public_key, addresses: Vec::new(), name: None };
         let mut known = vec![peer(PeerIndex(0), self.key.public_key())];
         for (seat, operator) in self.saved.others.iter().zip(1..) {
             let operator = PeerIndex(operator);

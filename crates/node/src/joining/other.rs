@@ -154,9 +154,11 @@ impl Other {
         let address = |address: &String| PeerAddress { peer: FIRST.0, address: address.clone() }.multiaddr();
         let addresses =
             self.invitation.addresses.iter().map(address).collect::<Result<_, _>>().map_err(failed)?;
-        let first = net::PeerConfig { index: FIRST, public_key: self.invitation.first, addresses };
+        let first =
+            net::PeerConfig { index: FIRST, public_key: self.invitation.first, addresses, name: None };
         let me = self.invitation.operator;
-        let invited = net::PeerConfig { index: me, public_key: key.public_key(), addresses: Vec::new() };
+        let invited =
+            net::PeerConfig { index: me, public_key: key.public_key(), addresses: Vec::new(), name: None };
         Ok(HostConfig {
             key,
             me,

@@ -47,7 +47,7 @@ pub(super) fn remote_signers(
 pub(super) fn registry(membership: &Membership, config: &Config) -> Registry {
     let definition = &membership.lock.definition;
     let hash: String = membership.lock.lock_hash.to_string().chars().skip(2).take(7).collect();
-    let name = peer_names(membership).into_iter().nth(membership.me.0.into()).unwrap_or_default();
+    let name = peer_names(config, membership).into_iter().nth(membership.me.0.into()).unwrap_or_default();
     let labels = [
         ("cluster_hash", hash),
         ("cluster_name", definition.name.clone()),
@@ -68,8 +68,8 @@ pub(super) fn startup_registry(membership: &Membership, config: &Config) -> Regi
 }
 
 /// The names of the operators' nodes, in the lock's order.
-fn peer_names(membership: &Membership) -> Vec<String> {
-    peers::names(&membership.lock.operators().unwrap_or_default())
+fn peer_names(config: &Config, membership: &Membership) -> Vec<String> {
+    peers::names(&membership.lock.operators().unwrap_or_default(), &config.peer_names)
 }
 
 pub(super) fn network_name(fork_version: Version) -> String {
@@ -143,7 +143,7 @@ fn key_shares(lock: &cluster::Lock) -> [u8; 32] {
 
 pub(super) fn identity(config: &Config, membership: &Membership) -> Identity {
     let definition = &membership.lock.definition;
-    let peers = peer_names(membership);
+    let peers = peer_names(config, membership);
     Identity {
         network: network_name(definition.fork_version),
         operators: definition.operators.len(),

@@ -169,6 +169,8 @@ pub(super) fn config(arguments: Run, log_counters: node::logging::Counters) -> a
         graffiti: arguments.graffiti,
         record_minutes: arguments.record_minutes,
         nickname: arguments.nickname,
+        peer_names: arguments.peer_names,
+        is_after_charon: arguments.after_charon,
         trusts_ledger: arguments.trust_ledger,
         wallets_verified: false,
         no_verify: arguments.no_verify,

@@ -179,3 +179,20 @@ fn charons_variable_for_keystores_does_not_make_the_node_sign() {
         assert_eq!(said.contains("--validator-keys-dir keys"), counts, "{name}: {said}");
     }
 }
+
+#[test]
+fn the_operator_names_all_nodes_or_none() {
+    let (place, beacon_node) = (node_directory(), beacon_node::start(HOODI));
+    let named = |names: &str| {
+        let mut command = crate::program::run_in(place.path(), &beacon_node);
+        command.env("PHALANX_PEER_NAMES", names);
+        command
+    };
+    for (names, why) in
+        [("a,b,c", "4 different names"), ("a,b,c,a", "4 different names"), ("a,b,c,\"d", "is no name")]
+    {
+        finish(&mut named(names)).refused(&["--peer-names", why]);
+    }
+    let said = Running::start(&mut named("far-north, east, south, west")).wait_for("the node is running");
+    assert!(said.contains("far-north"), "{said}");
+}

@@ -100,6 +100,8 @@ fn the_flags_of_run_are_these() {
         "web3signer-cert-file",
         "web3signer-key-file",
         "doppelganger-epochs",
+        "after-charon",
+        "peer-names",
         "config-file",
         "validator-api-address",
         "vc-tls-cert-file",

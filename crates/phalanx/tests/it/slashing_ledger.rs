@@ -357,3 +357,20 @@ fn a_ledger_begins_after_charon_only_once_and_is_not_vouched_for() {
     fs::remove_file(ledger(place.path())).expect("it was made");
     slashing(place.path(), &["init", "--after-charon"]).refused(&["shows that Phalanx has run here"]);
 }
+
+#[test]
+fn one_flag_takes_over_charons_directory_and_never_replaces_a_lost_ledger() {
+    let place = undeclared_directory();
+    let beacon_node = crate::beacon_node::start(crate::beacon_node::HOODI);
+    for _ in 0..2 {
+        let mut running =
+            Running::start(run_in(place.path(), &beacon_node).args(["--after-charon", "--trust-ledger"]));
+        running.wait_for("ignoring --trust-ledger");
+        running.wait_for("the node is running");
+        running.end("TERM");
+    }
+    fs::remove_file(ledger(place.path())).expect("it was made");
+    crate::program::finish(run_in(place.path(), &beacon_node).arg("--after-charon"))
+        .refused(&["slashing ledger"]);
+    assert!(!ledger(place.path()).exists());
+}

@@ -57,6 +57,7 @@ fn config_of(plan: &Plan, charon_version: CharonVersion) -> Config {
         index,
         public_key: *plan.node(index).expect("it takes part"),
         addresses: Vec::new(),
+        name: None,
     };
     let mut config = config(0, 1);
     config.host.key = plan.key.clone();
