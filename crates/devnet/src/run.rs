@@ -29,7 +29,6 @@ mod selected;
 mod signed_by;
 mod signing;
 mod tally;
-mod usage;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

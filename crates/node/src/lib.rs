@@ -60,6 +60,7 @@ mod signers;
 mod signing;
 mod start;
 pub mod status;
+pub mod usage;
 mod web;
 pub mod worker;
 

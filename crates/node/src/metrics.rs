@@ -2,6 +2,7 @@
 
 mod blocks;
 mod preferences;
+mod process;
 mod rollback;
 mod tracker;
 mod upstream;
@@ -178,6 +179,7 @@ impl Metrics {
     /// Registers the metrics and sets the constant ones.
     pub(crate) fn register(registry: &mut Registry, identity: &Identity, started_unix_s: u64) -> Metrics {
         register_identity(registry, identity, started_unix_s);
+        registry.register_collector(Box::new(process::ProcessMetrics));
         let metrics = Metrics {
             peers: identity.peers.clone(),
             slot: Gauge::default(),

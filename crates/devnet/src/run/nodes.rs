@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
+use node::usage::Usage;
 use tokio::process::{Child, Command};
 use url::Url;
 
 use super::files::Files;
 use super::foreign::Values;
-use super::usage::Usage;
 use super::{Options, Progress, ports};
 use crate::Error;
 

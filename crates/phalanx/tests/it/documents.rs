@@ -51,6 +51,7 @@ fn the_table_lists_exactly_the_metrics_of_the_source() {
         "node/src/metrics.rs",
         "node/src/metrics/blocks.rs",
         "node/src/metrics/preferences.rs",
+        "node/src/metrics/process.rs",
         "node/src/metrics/tracker.rs",
         "node/src/metrics/rollback.rs",
         "node/src/metrics/upstream.rs",
@@ -62,7 +63,9 @@ fn the_table_lists_exactly_the_metrics_of_the_source() {
     let sources: String =
         files.iter().map(|file| fs::read_to_string(crates.join(file)).expect("a source file")).collect();
     let is_metric = |text: &&str| {
-        ["app_", "cluster_", "core_", "p2p_", "phalanx_"].iter().any(|prefix| text.starts_with(prefix))
+        ["app_", "cluster_", "core_", "p2p_", "phalanx_", "process_"]
+            .iter()
+            .any(|prefix| text.starts_with(prefix))
             && text.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
     };
     // Counters are registered without the end that they are shown with.

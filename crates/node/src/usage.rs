@@ -7,16 +7,16 @@ const TICK: Duration = Duration::from_millis(10);
 
 /// What a process has used.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Usage {
+pub struct Usage {
     /// Processor time.
-    pub(super) processor: Duration,
+    pub processor: Duration,
     /// The most resident memory, bytes.
-    pub(super) memory: u64,
+    pub memory: u64,
 }
 
 impl Usage {
     /// The usage of a process until now. Only Linux tells it.
-    pub(super) fn of(process: u32) -> Option<Usage> {
+    pub fn of(process: u32) -> Option<Usage> {
         let read = |name: &str| std::fs::read_to_string(format!("/proc/{process}/{name}")).ok();
         Some(Usage { processor: processor(&read("stat")?)?, memory: memory(&read("status")?)? })
     }
