@@ -77,10 +77,21 @@ compare() {
 
 run() { # RUN
   local flags
+  local -A nodes=([2+2]="2,3" [3+1]="3" [1+3]="1,2,3")
   case $1 in
-    2+2) mapfile -t flags < <(restarts 0 3); course "$1" --foreign "2,3=$charon --p2p-tcp-address {p2p}" "${flags[@]}" ;;
-    3+1) mapfile -t flags < <(restarts 0 3); course "$1" --foreign "3=$charon --p2p-tcp-address {p2p}" "${flags[@]}" ;;
-    1+3) mapfile -t flags < <(restarts 0 3); course "$1" --foreign "1,2,3=$charon --p2p-tcp-address {p2p}" "${flags[@]}" ;;
+    2+2 | 3+1 | 1+3)
+      mapfile -t flags < <(restarts 0 3)
+      course "$1" --foreign "${nodes[$1]}=$charon --p2p-tcp-address {p2p}" "${flags[@]}"
+      ;;
+    2+2-relay | 3+1-relay | 1+3-relay)
+      mapfile -t flags < <(restarts 0 3)
+      course "$1" --foreign "${nodes[${1%-relay}]}=$charon" --relay-only "${flags[@]}"
+      ;;
+    lagging)
+      # The restarted node waits two epochs with its votes, so no other may fail.
+      mapfile -t flags < <(restarts 0)
+      course "$1" --foreign "1,2,3=$charon --p2p-tcp-address {p2p}" --last-justified 2 "${flags[@]}"
+      ;;
     compare) compare ;;
     relay) course "$1" --foreign "2,3=$charon" --relay-only ;;
     their-relay)
@@ -99,7 +110,7 @@ run() { # RUN
   esac
 }
 
-[ $# -gt 0 ] || set -- 2+2 3+1 1+3 relay their-relay handover
+[ $# -gt 0 ] || set -- 2+2 3+1 1+3 lagging 2+2-relay 3+1-relay 1+3-relay their-relay handover
 for each in "$@"; do run "$each"; done
 printf '\nfiles and logs: %s\n' "$dir"
 [ ${#failed[@]} -eq 0 ] || { echo "NOT CLEAN: ${failed[*]}"; exit 1; }

@@ -22,6 +22,8 @@ pub struct Scenario {
     pub exit_lookahead_epochs: u64,
     /// A reorg that drops blocks.
     pub reorg: Option<Reorg>,
+    /// The last epoch that is justified, as if too few validators voted afterwards.
+    pub last_justified: Option<Epoch>,
     /// Slots of an epoch, if not those of the preset.
     pub slots_per_epoch: Option<u64>,
     /// A fork after genesis.
@@ -56,6 +58,7 @@ impl Default for Scenario {
             blobs: 0,
             exit_lookahead_epochs: 4,
             reorg: None,
+            last_justified: None,
             slots_per_epoch: None,
             fork: None,
         }

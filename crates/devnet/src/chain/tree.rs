@@ -67,6 +67,8 @@ pub(crate) struct Tree {
     validators: u64,
     /// The exit epochs of validators that leave.
     exits: Vec<Epoch>,
+    /// No later epoch is justified.
+    last_justified: Option<Epoch>,
     genesis: Root,
     head: Root,
     blocks: BTreeMap<Root, Block>,
@@ -74,7 +76,12 @@ pub(crate) struct Tree {
 }
 
 impl Tree {
-    pub(crate) fn new(genesis: BeaconBlockHeader, slots_per_epoch: u64, validators: u64) -> Tree {
+    pub(crate) fn new(
+        genesis: BeaconBlockHeader,
+        slots_per_epoch: u64,
+        validators: u64,
+        last_justified: Option<Epoch>,
+    ) -> Tree {
         let root = genesis.root();
         let block = Block {
             root,
@@ -94,6 +101,7 @@ impl Tree {
             slots_per_epoch,
             validators,
             exits: Vec::new(),
+            last_justified,
             genesis: root,
             head: root,
             blocks: BTreeMap::new(),
@@ -167,9 +175,13 @@ impl Tree {
     pub(crate) fn finality(&self, tip: &Root, epoch: Epoch) -> Option<Finality> {
         let block = self.block(tip)?;
         let mut finality = block.finality;
+        let support = |epoch| {
+            let support = self.support(tip, epoch)?;
+            let is_too_late = self.last_justified.is_some_and(|last| epoch > last);
+            Some(if is_too_late { Support { votes: 0, ..support } } else { support })
+        };
         for ended in self.epoch_of(block.header.slot).0..epoch.0 {
-            let previous = self.support(tip, Epoch(ended.saturating_sub(1)))?;
-            let current = self.support(tip, Epoch(ended))?;
+            let (previous, current) = (support(Epoch(ended.saturating_sub(1)))?, support(Epoch(ended))?);
             finality = finality.end_epoch(previous, current, self.active(Epoch(ended)));
         }
         Some(finality)

@@ -67,6 +67,7 @@ impl Embedded {
                 builder: options.builder,
                 blobs: options.blobs,
                 reorg: options.reorg.map(|at| Reorg { at, depth: 1 }),
+                last_justified: options.last_justified,
                 slots_per_epoch: options.slots_per_epoch,
                 fork: options.fork,
                 ..Scenario::default()

@@ -49,6 +49,8 @@ pub struct Options {
     /// A slot of the embedded chain whose block causes a reorg that drops the block before. In the first slot of an
     /// epoch it changes the duties of the next epoch.
     pub reorg: Option<Slot>,
+    /// The last epoch that the embedded chain justifies.
+    pub last_justified: Option<eth::Epoch>,
     /// The slot in which the replacement of the last operator begins.
     pub replace: Option<Slot>,
     /// Validators that exit, with the slot in which the exit is submitted.
@@ -86,6 +88,7 @@ impl Options {
             kills: Vec::new(),
             restarts: Vec::new(),
             reorg: None,
+            last_justified: None,
             replace: None,
             exits: Vec::new(),
             dir: None,

@@ -1,9 +1,20 @@
 //! Tests justification and finalization.
 
+use devnet::chain::Scenario;
 use eth::{Epoch, Preset, Slot};
 use serde_json::json;
 
 use crate::driver::Driver;
+
+#[tokio::test]
+async fn justification_stops_on_request_though_all_attest() {
+    let scenario = Scenario { last_justified: Some(Epoch(2)), ..Scenario::default() };
+    let driver = Driver::with(Preset::Minimal, 16, scenario).await;
+    for slot in 1..=32 {
+        driver.slot(slot).await;
+    }
+    assert_eq!(driver.chain.status().justified, Epoch(2));
+}
 
 #[tokio::test]
 async fn a_chain_on_which_all_attest_finalizes_two_epochs_back() {

@@ -66,6 +66,9 @@ pub(crate) struct Devnet {
     /// next epoch.
     #[arg(long, value_name = "SLOT", conflicts_with = "beacon_node", help_heading = "Course")]
     pub(crate) reorg: Option<u64>,
+    /// Justify no epoch after this one, as a chain on which too few validators vote.
+    #[arg(long, value_name = "EPOCH", conflicts_with = "beacon_node", help_heading = "Course")]
+    pub(crate) last_justified: Option<u64>,
 
     /// The preset of the embedded chain: an epoch has 8 slots, or 32.
     #[arg(long, value_enum, default_value_t = PresetName::Minimal, help_heading = "Chain")]

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use devnet::run::{Options, Progress, Report, SignedBy};
-use eth::{Preset, Slot, ValidatorIndex};
+use eth::{Epoch, Preset, Slot, ValidatorIndex};
 use tokio_util::sync::CancellationToken;
 
 use crate::arguments::{Devnet, DevnetSigner, Log, PresetName};
@@ -68,6 +68,7 @@ fn options(arguments: Devnet) -> anyhow::Result<Options> {
     options.kills = at_slots(arguments.kill);
     options.restarts = at_slots(arguments.restart);
     options.reorg = arguments.reorg.map(Slot);
+    options.last_justified = arguments.last_justified.map(Epoch);
     options.replace = arguments.replace.map(Slot);
     options.slot_ms = arguments.slot_ms.unwrap_or_else(|| options.good_slot_ms());
     options.dir = arguments.dir;

@@ -139,6 +139,7 @@ fn the_flags_of_devnet_are_these() {
         "fork",
         "help",
         "kill",
+        "last-justified",
         "log-color",
         "log-format",
         "log-level",
