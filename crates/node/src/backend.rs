@@ -309,6 +309,10 @@ impl validator::Node for EngineBackend {
     async fn head(&self) -> Result<Root, ApiError> {
         Ok(self.client.head_root().await?)
     }
+
+    async fn attestations_published(&self, slot: Slot) {
+        let _ = self.status.attested.subscribe().wait_for(|last| *last >= slot).await;
+    }
 }
 
 /// A refusal as a status of the Beacon API: 400 if the client is at fault, 503 if this node or the cluster is.

@@ -10,7 +10,8 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use cluster::GroupKey;
 use duty::{Reason, StartCheck, Time};
-use eth::{Epoch, Spec, ValidatorIndex};
+use eth::{Epoch, Slot, Spec, ValidatorIndex};
+use tokio::sync::watch;
 
 use clocks::PeerClocks;
 use signing::SigningCoverage;
@@ -162,6 +163,8 @@ pub struct Status {
     pub(crate) history: History,
     /// The node's own signers, if it has any.
     signers: OnceLock<Arc<Signers>>,
+    /// The newest slot of which attestations are published.
+    pub(crate) attested: watch::Sender<Slot>,
     /// The validators that are slashed on the chain.
     slashed: Mutex<BTreeSet<ValidatorIndex>>,
 }
@@ -192,6 +195,7 @@ impl Status {
             signing: SigningCoverage::default(),
             history: History::default(),
             signers: OnceLock::new(),
+            attested: watch::Sender::default(),
             slashed: Mutex::default(),
         }
     }

@@ -27,6 +27,9 @@ pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
     let is_own = |duty: &AttesterDuty| duty.slot == slot && client.has(&own, &duty.pubkey);
     let duties: Vec<AttesterDuty> = duties.into_iter().filter(is_own).collect();
     let voted = if duties.is_empty() { None } else { Some(vote(&client, slot, &duties).await) };
+    if matches!(voted, Some(Ok(_))) {
+        let _ = timeout(HEAD_START, client.parts.node.attestations_published(slot)).await;
+    }
     client.attested.send_if_modified(|last| std::mem::replace(last, slot.max(*last)) < slot);
     match voted {
         None => {}
@@ -75,7 +78,7 @@ async fn vote<N: Node>(
 }
 
 impl<N> Client<N> {
-    /// Waits until the slot's attestations are handed in, if there are any, but not for long.
+    /// Waits until the slot's attestations are done, if there are any, but not for long.
     pub(crate) async fn after_attestations(&self, slot: Slot) {
         let mut attested = self.attested.subscribe();
         let _ = timeout(HEAD_START, attested.wait_for(|last| *last >= slot)).await;

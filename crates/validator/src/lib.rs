@@ -53,6 +53,11 @@ pub trait Node: Backend {
     /// The head of the chain.
     fn head(&self) -> impl Future<Output = Result<Root, ApiError>> + Send;
 
+    /// Ends when the node has published attestations of the slot; at once if it cannot tell.
+    fn attestations_published(&self, _slot: Slot) -> impl Future<Output = ()> + Send {
+        async {}
+    }
+
     /// Submits what these proposers show to builders, signed with this node's shares. Returns one result per item, in the same
     /// order.
     fn submit_to_builders(
@@ -84,7 +89,7 @@ pub struct Client<N> {
     parts: Parts<N>,
     duties: Duties,
     heads: watch::Sender<Head>,
-    /// The newest slot whose attestations are handed in, if there were any.
+    /// The newest slot whose attestations are done, if there were any.
     attested: watch::Sender<Slot>,
     contributors: selecting::Contributors,
 }

@@ -9,11 +9,16 @@ use futures::future::join;
 use crate::signing::report;
 use crate::{Client, Failure, Node, contributing};
 
+/// The part of a slot, in percent, after which the next slot's selection proofs are signed: the block and the votes are done, and
+/// aggregates are not due. There may be hundreds of proofs.
+const QUIET_PART: i64 = 40;
+
 /// Signs the head with every sync committee member, and contributes with those that were selected.
 pub(crate) async fn serve<N: Node>(client: Arc<Client<N>>, slot: Slot) {
     let selects_ahead = async {
         if client.parts.signs_ahead {
             let next = Slot(slot.0 + 1);
+            client.until_part(QUIET_PART).await;
             client.select_members_ahead(next, &members(&client, next)).await;
         }
     };

@@ -17,6 +17,11 @@ impl Runtime {
             let validators = permit.granted().iter().map(|item| item.key);
             self.parts.status.signing.permitted(self.parts.spec.epoch_of(duty.slot), validators);
         }
+        if let Input::Published { duty, .. } = &input
+            && duty.kind == DutyKind::Attester
+        {
+            self.parts.status.attested.send_modify(|last| *last = duty.slot.max(*last));
+        }
         self.parts.status.history.happened(&input, self.parts.clock.now(), &self.parts.spec);
         if let Some(own_signing) = &self.parts.own_signing {
             match &input {

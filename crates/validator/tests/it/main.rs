@@ -194,6 +194,25 @@ async fn sync_committee_members_let_attestations_go_first_but_do_not_depend_on_t
 }
 
 #[tokio::test]
+async fn the_next_slots_selection_proofs_wait_for_the_block_and_the_votes() {
+    let world = World::new(true);
+    let validator_sync_committee_indices = vec![eth::SyncCommitteePosition(0)];
+    let duty =
+        SyncDuty { pubkey: key(0), validator_index: ValidatorIndex(0), validator_sync_committee_indices };
+    world.client.duties().set_sync(0, vec![duty]);
+    world.clock.set(8 * SLOT_NS);
+    let work = tokio::spawn(Arc::clone(&world.client).run());
+    world.clock.set(9 * SLOT_NS);
+    world.until("no proof came", |node| !node.seen().sync_selections.is_empty()).await;
+    world.client.saw(Head { slot: Slot(9), ..Head::default() });
+    world.until("no message came", |node| !node.seen().sync_messages.is_empty()).await;
+    assert_eq!(world.node.seen().sync_selections, [Slot(9)]);
+    world.clock.set(9 * SLOT_NS + SLOT_NS / 2);
+    world.until("none came ahead", |node| node.seen().sync_selections == [Slot(9), Slot(10)]).await;
+    work.abort();
+}
+
+#[tokio::test]
 async fn complete_selection_proofs_belong_to_their_duties() {
     let world = World::new(false);
     world.attest_in(9);

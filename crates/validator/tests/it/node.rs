@@ -55,7 +55,11 @@ pub(crate) struct Seen {
     pub(crate) attestations: Vec<SingleAttestation>,
     /// Whether the node never says what to attest to.
     pub(crate) is_undecided: bool,
-    /// Each with the number of attestations that came before.
+    /// How many attestations it has published.
+    published: usize,
+    /// The slots for which it was asked to complete selection proofs of the sync committee.
+    pub(crate) sync_selections: Vec<Slot>,
+    /// Each with the number of attestations that were published before.
     pub(crate) sync_messages: Vec<(ValidatorIndex, usize)>,
     pub(crate) reveals: Vec<Slot>,
     pub(crate) blocks: Vec<ValidatorIndex>,
@@ -84,6 +88,13 @@ fn none<T>() -> Result<T, ApiError> {
 impl validator::Node for FakeNode {
     async fn head(&self) -> Result<Root, ApiError> {
         Ok(Root([8; 32]))
+    }
+
+    async fn attestations_published(&self, _: Slot) {
+        // Peers take longer than signing.
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        let seen = &mut *self.seen();
+        seen.published = seen.attestations.len();
     }
 }
 
@@ -153,7 +164,7 @@ impl Backend for FakeNode {
 
     async fn submit_sync_messages(&self, items: Vec<SyncCommitteeMessage>) -> Vec<Result<(), ApiError>> {
         let mut seen = self.seen();
-        let before = seen.attestations.len();
+        let before = seen.published;
         seen.sync_messages.extend(items.iter().map(|message| (message.validator_index, before)));
         vec![Ok(()); items.len()]
     }
@@ -169,6 +180,7 @@ impl Backend for FakeNode {
         &self,
         items: Vec<SyncCommitteeSelection>,
     ) -> Result<Vec<SyncCommitteeSelection>, ApiError> {
+        self.seen().sync_selections.extend(items.iter().map(|item| item.slot));
         Ok(items)
     }
 
