@@ -68,6 +68,8 @@ pub(crate) struct Shared {
     verifications: Semaphore,
     /// Held while a request of validator messages is validated.
     one_request: Semaphore,
+    /// Held while a block is validated.
+    one_block: Semaphore,
     ended: CancellationToken,
 }
 
@@ -107,6 +109,7 @@ impl Chain {
             events: broadcast::Sender::new(constants::EVENTS_BUFFERED),
             verifications: Semaphore::new(VERIFICATIONS),
             one_request: Semaphore::new(1),
+            one_block: Semaphore::new(1),
             ended: CancellationToken::new(),
         });
         let server = tokio::spawn(server::serve(listener, Arc::clone(&shared)));

@@ -103,6 +103,8 @@ async fn validate_block(
     blinded: bool,
 ) -> Result<Seen, Rejection> {
     let at_ns = shared.now_ns();
+    // Each node submits the block. To verify every copy would take the processors from the nodes' votes.
+    let _permit = shared.one_block.acquire().await.expect("the semaphore is never closed");
     if shared.state().knows_block(signed) {
         return Ok(Seen::Before);
     }
@@ -112,7 +114,7 @@ async fn validate_block(
     let body = contents::without_blobs(signed).map_err(encoding)?;
     let claims = shared.state().block_claims(signed, &content)?;
     let checks = claims.checks(&verify(shared, claims.list()).await);
-    let arrival = Arrival { at_ns, signed, content: &content, blinded };
+    let arrival = Arrival { at_ns, verified_ns: shared.now_ns(), signed, content: &content, blinded };
     let (seen, events) = {
         let mut state = shared.state();
         let taken = state.propose(&arrival, &checks)?;

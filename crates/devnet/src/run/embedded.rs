@@ -310,5 +310,5 @@ fn block(proposal: &Proposed) -> BlockRecord {
 
 /// Votes begin when the block arrives, at the latest when they are due.
 fn head_or(outcome: &SlotOutcome, due_ns: i64) -> i64 {
-    outcome.proposal.map_or(due_ns, |proposal| proposal.arrived_ns.min(due_ns))
+    outcome.proposal.map_or(due_ns, |proposal| proposal.imported_ns.min(due_ns))
 }

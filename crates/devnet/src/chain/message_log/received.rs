@@ -16,6 +16,8 @@ pub struct Attested {
 pub struct Proposed {
     /// When it arrived.
     pub arrived_ns: i64,
+    /// When the chain had verified it, and could announce it as its head.
+    pub imported_ns: i64,
     /// The block.
     pub root: Root,
     /// The proposer.

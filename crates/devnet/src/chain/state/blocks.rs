@@ -23,6 +23,8 @@ use super::message::Claim;
 /// A received block.
 pub(crate) struct Arrival<'a> {
     pub(crate) at_ns: i64,
+    /// When its signatures were verified.
+    pub(crate) verified_ns: i64,
     pub(crate) signed: &'a SignedProposal,
     pub(crate) content: &'a Content,
     /// Whether it was a blinded block.

@@ -43,6 +43,7 @@ impl ChainState {
         let slot = block.header.slot;
         let proposed = Proposed {
             arrived_ns: arrival.at_ns - self.spec.slot_start_ns(slot),
+            imported_ns: arrival.verified_ns - self.spec.slot_start_ns(slot),
             root: block.root,
             proposer: block.header.proposer_index,
             fee_recipient: arrival.content.payload.fee_recipient(),
