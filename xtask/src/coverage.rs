@@ -57,14 +57,17 @@ fn report(root: &Path, arguments: &[String]) -> Result<String, String> {
     Ok(missed_lines(root, &lines(&String::from_utf8_lossy(&exported.stdout))))
 }
 
-/// The directory of the toolchain's LLVM tools.
+/// The directory of the LLVM tools: the one that `LLVM_TOOLS` names, or the toolchain's.
 fn tools() -> Result<PathBuf, String> {
+    if let Some(named) = std::env::var_os("LLVM_TOOLS") {
+        return Ok(named.into());
+    }
     let asked = Command::new("rustc").args(["--print", "target-libdir"]).output();
     let libraries = asked.map_err(|error| format!("rustc: {error}"))?.stdout;
     let tools = Path::new(String::from_utf8_lossy(&libraries).trim()).with_file_name("bin");
     match tools.join("llvm-cov").with_extension(std::env::consts::EXE_EXTENSION).exists() {
         true => Ok(tools),
-        false => Err("the toolchain lacks its LLVM tools: rustup component add llvm-tools".to_owned()),
+        false => Err("the toolchain lacks its LLVM tools: rustup component add llvm-tools, or name their directory in LLVM_TOOLS".to_owned()),
     }
 }
 
