@@ -3,6 +3,22 @@
 # own. See README.md beside this file.
 set -euo pipefail
 
+[ "$(id -u)" = 0 ] || { echo "only root can make network namespaces" >&2; exit 2; }
+
+# A package is installed over this system's directories, where only this run sees it.
+if [ -n "${PACKAGE:-}" ]; then
+  [ "${1:-}" = --in-own-mounts ] || exec unshare --mount --propagation private bash "$0" --in-own-mounts
+  # It also hides this system's service manager.
+  mount -t tmpfs tmpfs /run
+  for each in etc usr var; do
+    mkdir -p "/run/changes/$each" "/run/scratch/$each"
+    mount -t overlay overlay -o "lowerdir=/$each,upperdir=/run/changes/$each,workdir=/run/scratch/$each" "/$each"
+  done
+  dpkg --install "$PACKAGE" >/dev/null
+  PHALANX=/usr/bin/phalanx
+  echo "installed after $SECONDS s: $(runuser -u phalanx "$PHALANX" version)"
+fi
+
 phalanx=$(command -v "${PHALANX:-phalanx}") || { echo "install phalanx, or name it with PHALANX" >&2; exit 2; }
 chain=${CHAIN:-$(dirname "$0")/../target/release/examples/embedded_chain}
 slot=${SLOT:-2}
@@ -11,7 +27,6 @@ hidden=${HIDDEN:-} # this machine can be reached by nobody (needs nft)
 wrong=${CLOCK:-} # the clock of this machine is ten seconds ahead (needs faketime)
 [ -x "$chain" ] || { echo "build the chain: cargo build --release -p devnet --example embedded_chain" >&2; exit 2; }
 phalanx=$(realpath "$phalanx") chain=$(realpath "$chain")
-[ "$(id -u)" = 0 ] || { echo "only root can make network namespaces" >&2; exit 2; }
 
 dir=$(mktemp -d)
 name=phalanx$$
