@@ -98,6 +98,11 @@ impl First {
         &self.saved.terms
     }
 
+    /// Whether another operator has joined, and so knows the terms.
+    pub fn has_members(&self) -> bool {
+        self.saved.others.iter().any(|seat| seat.member.is_some())
+    }
+
     /// The node's key.
     pub fn key(&self) -> &NodeKey {
         &self.key
@@ -475,7 +480,12 @@ impl Gathering<'_> {
                 self.first.saved.me = Some(self.me.clone());
             }
         }
-        if question.declines {
+        if question.declines && question.differs {
+            self.stop(format!(
+                "the terms or the nodes differ at operator {from}. Its invitation may have been changed on its way: start \
+                 over with new invitations, and send them another way"
+            ));
+        } else if question.declines {
             self.stop(format!("operator {from} does not accept what all would agree on"));
         }
         if is_changed || question.declines {

@@ -40,6 +40,15 @@ pub(super) struct Question {
     pub(super) knows_terms: bool,
     /// Whether its operator refuses what all would agree on.
     pub(super) declines: bool,
+    /// Whether it declines because the terms or the nodes are not those that it was told before.
+    #[serde(default)]
+    pub(super) differs: bool,
+}
+
+impl Question {
+    pub(super) fn to_bytes(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("it is representable in JSON")
+    }
 }
 
 /// What the first operator's node answers.

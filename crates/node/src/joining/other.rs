@@ -78,6 +78,27 @@ impl Other {
         Ok(other)
     }
 
+    /// Goes on with another invitation. One that only names other addresses of the first node keeps what was agreed.
+    ///
+    /// # Errors
+    /// This operator has confirmed another cluster, whose keys may exist already. Or the directory cannot be written.
+    pub fn replace_invitation(&mut self, invitation: Invitation) -> Result<(), Error> {
+        let seat = |invitation: &Invitation| (invitation.key().public_key(), invitation.terms);
+        if seat(&invitation) != seat(&self.invitation) {
+            if self.saved.is_accepted {
+                return Err(failed(format!(
+                    "you have confirmed the cluster of an earlier invitation. To go on with it, leave this invitation out. If \
+                     the first operator has started over, remove {}",
+                    self.path.parent().unwrap_or(&self.path).display()
+                )));
+            }
+            (self.saved.terms, self.saved.members) = (None, None);
+        }
+        self.saved.invitation = invitation.to_string();
+        self.invitation = invitation;
+        self.save()
+    }
+
     /// The invitation.
     pub fn invitation(&self) -> &Invitation {
         &self.invitation
@@ -189,8 +210,50 @@ struct Joining<'a> {
     told: Option<String>,
 }
 
+/// Why a node does not go on to the key ceremony.
+enum End {
+    /// Its operator does not accept. That ends the set-up for all.
+    Declined,
+    /// The first operator's node contradicts the invitation, or itself. That ends the set-up for all too.
+    Differs(String),
+    /// The others need not be told.
+    Failed(Error),
+}
+
+impl From<Error> for End {
+    fn from(error: Error) -> End {
+        End::Failed(error)
+    }
+}
+
+fn differs(how: &str) -> End {
+    End::Differs(format!("the first operator's node {how}"))
+}
+
 impl Joining<'_> {
     async fn run(&mut self, operator: &mut dyn Operator, stop: CancellationToken) -> Result<(), Error> {
+        let (differs, why) = match self.ask_until_confirmed(operator, stop).await {
+            Ok(()) => return Ok(()),
+            Err(End::Failed(error)) => return Err(error),
+            Err(End::Declined) => {
+                (false, "you do not accept what all would agree on: no keys are made".to_owned())
+            }
+            Err(End::Differs(how)) => (
+                true,
+                format!(
+                    "{how}. No keys are made: tell the first operator, and ask for a new invitation another way"
+                ),
+            ),
+        };
+        self.end_for_all(Question { declines: true, differs, ..self.question() }).await;
+        Err(self.forget(&why))
+    }
+
+    async fn ask_until_confirmed(
+        &mut self,
+        operator: &mut dyn Operator,
+        stop: CancellationToken,
+    ) -> Result<(), End> {
         if let Some(terms) = &self.other.saved.terms {
             operator.tell(Progress::Terms(terms.clone()));
         }
@@ -199,19 +262,19 @@ impl Joining<'_> {
         }
         let mut next = Instant::now();
         loop {
-            let question = self.question(false);
+            let question = self.question().to_bytes();
             let asking = async {
                 sleep_until(next).await;
                 self.host.ask(FIRST, &question).await
             };
             tokio::select! {
-                () = stop.cancelled() => return Err(Error::CeremonyStopped),
+                () = stop.cancelled() => return Err(Error::CeremonyStopped.into()),
                 is_accepted = decided(&mut self.deciding) => {
                     if is_accepted? {
                         self.other.saved.is_accepted = true;
-                        return self.other.save();
+                        return Ok(self.other.save()?);
                     }
-                    return self.decline().await;
+                    return Err(End::Declined);
                 }
                 answer = asking => {
                     match answer {
@@ -224,44 +287,38 @@ impl Joining<'_> {
         }
     }
 
-    fn question(&self, declines: bool) -> Vec<u8> {
-        let question =
-            Question { member: self.me.clone(), knows_terms: self.other.saved.terms.is_some(), declines };
-        serde_json::to_vec(&question).expect("it is representable in JSON")
+    fn question(&self) -> Question {
+        let knows_terms = self.other.saved.terms.is_some();
+        Question { member: self.me.clone(), knows_terms, declines: false, differs: false }
     }
 
     /// Has the first operator's node end the set-up for all.
-    async fn decline(&mut self) -> Result<(), Error> {
-        let (until, question) = (Instant::now() + FAREWELL, self.question(true));
+    async fn end_for_all(&self, question: Question) {
+        let (until, question) = (Instant::now() + FAREWELL, question.to_bytes());
         while self.host.ask(FIRST, &question).await.is_err() && Instant::now() < until {
             tokio::time::sleep(PAUSE).await;
         }
-        self.forget("you do not accept what all would agree on: no keys are made")
     }
 
     /// Ends with this reason. The next start needs another invitation, or tries this one again.
-    fn forget(&mut self, why: &str) -> Result<(), Error> {
-        saved::remove(&self.other.path)?;
-        Err(failed(why))
+    fn forget(&self, why: &str) -> Error {
+        saved::remove(&self.other.path).err().unwrap_or_else(|| failed(why))
     }
 
-    fn take(&mut self, answer: &Bytes, operator: &mut dyn Operator) -> Result<(), Error> {
+    fn take(&mut self, answer: &Bytes, operator: &mut dyn Operator) -> Result<(), End> {
         let answer: Answer = serde_json::from_slice(answer).map_err(|_| {
             failed("the first operator's node runs another release: all operators need the same one")
         })?;
         (self.heard, self.was_answered, self.told) = (Instant::now(), true, None);
-        if let Some(why) = answer.stopped {
-            return self.forget(&cluster::text::shown(&why));
-        }
-        if let Some(why) = answer.refused {
-            return self.forget(&cluster::text::shown(&why));
+        if let Some(why) = answer.stopped.or(answer.refused) {
+            return Err(self.forget(&cluster::text::shown(&why)).into());
         }
         if let Some(text) = &answer.terms {
             self.take_terms(text, operator)?;
         }
         let Some(terms) = &self.other.saved.terms else { return Ok(()) };
         if answer.members.len() != usize::from(terms.nodes) {
-            return Err(failed("the first operator's node names another number of nodes than its terms"));
+            return Err(differs("names another number of nodes than its terms"));
         }
         let places = (0..=u8::MAX).map(PeerIndex).zip(&answer.members);
         let missing: Vec<PeerIndex> =
@@ -278,31 +335,28 @@ impl Joining<'_> {
     }
 
     /// Takes the terms if they are those of the invitation.
-    fn take_terms(&mut self, text: &str, operator: &mut dyn Operator) -> Result<(), Error> {
-        let terms = Terms::parse(text).map_err(failed)?;
+    fn take_terms(&mut self, text: &str, operator: &mut dyn Operator) -> Result<(), End> {
+        let terms = Terms::parse(text).map_err(End::Differs)?;
         if terms.hash() != self.other.invitation.terms || terms.text() != text {
-            return self.forget(
-                "the first operator's node has other terms than the invitation: it was changed on its way. Tell the first \
-                 operator, and ask for a new one another way",
-            );
+            return Err(differs("has other terms than the invitation, which was changed on its way"));
         }
         operator.tell(Progress::Terms(terms.clone()));
         self.other.saved.terms = Some(terms);
-        self.other.save()
+        Ok(self.other.save()?)
     }
 
     /// Asks this operator about the definition with these nodes, once. They may not change afterwards.
-    fn take_members(&mut self, members: Vec<Member>, operator: &mut dyn Operator) -> Result<(), Error> {
+    fn take_members(&mut self, members: Vec<Member>, operator: &mut dyn Operator) -> Result<(), End> {
         let terms = self.other.saved.terms.as_ref().expect("it has the terms");
-        let definition = super::definition(terms, &members)?;
+        let definition = super::definition(terms, &members).map_err(|why| End::Differs(why.to_string()))?;
         let me = usize::from(self.other.invitation.operator.0);
         let mine: Option<Enr> = members.get(me).and_then(|member| member.record.parse().ok());
         if mine.is_none_or(|record| record.public_key != self.other.key.public_key()) {
-            return Err(failed("the first operator's node names another node in this one's place"));
+            return Err(differs("names another node in this one's place"));
         }
         match &self.other.saved.members {
             Some(known) if super::definition(terms, known)?.definition_hash != definition.definition_hash => {
-                return Err(failed("the first operator's node names other nodes than before: start over"));
+                return Err(differs("names other nodes than before"));
             }
             Some(_) => {}
             None => {
@@ -323,15 +377,15 @@ impl Joining<'_> {
         }
         let invitation = &self.other.invitation;
         if !self.was_answered && invitation.valid_for().is_none() {
-            return self.forget("the invitation has expired: ask the first operator for a new one");
+            return Err(self.forget("the invitation has expired: ask the first operator for a new one"));
         }
         let places =
             invitation.addresses.iter().cloned().chain(invitation.relays.iter().map(ToString::to_string));
         let places = places.collect::<Vec<_>>().join(", ");
         let text = match why {
             Unanswered::Refused if !self.was_answered => format!(
-                "the first operator's node ({places}) refuses the invitation. If nobody has sent you a newer one, somebody \
-                 else has used it: tell the first operator"
+                "the first operator's node ({places}) refuses the invitation. If you have a newer one, give it as an argument. \
+                 Otherwise somebody else has used yours: tell the first operator"
             ),
             _ => format!(
                 "the first operator's node does not answer ({places}). Does it run, and can its port be reached? This node \

@@ -176,20 +176,72 @@ async fn a_second_node_with_an_invitation_ends_the_set_up_for_all() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_expired_or_changed_invitation_is_refused() {
+async fn an_expired_invitation_is_refused() {
     let place = tempfile::tempdir().expect("a directory");
     let mut first = Running::first(begin(&place, Duration::ZERO), None);
     let invitation = first.invitations().await.into_values().next().expect("there are two");
     Running::other(invited(&place, "late", &invitation), None).refused(&["expired"]).await;
     first.stop.cancel();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn terms_that_differ_at_one_operator_end_the_set_up_for_all() {
+    let place = tempfile::tempdir().expect("a directory");
     let mut first = Running::first(begin(&place, DAY), None);
-    let invitation = first.invitations().await.into_values().next().expect("there are two");
-    let mut changed = invitation;
-    changed.terms = Root([9; 32]);
-    Running::other(invited(&place, "changed", &changed), None)
-        .refused(&["other terms than the invitation"])
-        .await;
-    first.stop.cancel();
+    let mut invitations: Vec<Invitation> = first.invitations().await.into_values().collect();
+    let mut one = Running::other(invited(&place, "one", &invitations[0]), None);
+    while !matches!(one.told.recv().await.expect("it runs"), Progress::Missing(_)) {}
+    invitations[1].terms = Root([9; 32]);
+    let two = Running::other(invited(&place, "two", &invitations[1]), None);
+    let why = ["differ at operator 2"];
+    tokio::join!(first.refused(&why), one.refused(&why), two.refused(&["other terms than the invitation"]));
+}
+
+/// The node's saved state is changed, so that it remembers something else than the first node says.
+#[tokio::test(flavor = "multi_thread")]
+async fn nodes_that_differ_at_one_operator_end_the_set_up_for_all() {
+    for (swapped, how) in [
+        (None, "another number of nodes"),
+        (Some((0, 1)), "other nodes than before"),
+        (Some((1, 2)), "another node in this one's place"),
+    ] {
+        let place = tempfile::tempdir().expect("a directory");
+        let mut first = Running::first(begin(&place, DAY), None);
+        let invitations: Vec<Invitation> = first.invitations().await.into_values().collect();
+        let one = Running::other(invited(&place, "one", &invitations[0]), None);
+        let mut two = Running::other(invited(&place, "two", &invitations[1]), None);
+        two.asked().await;
+        two.stop.cancel();
+        two.refused(&[]).await;
+        let file = place.path().join("two/invited.json");
+        let mut saved: serde_json::Value =
+            serde_json::from_slice(&std::fs::read(&file).expect("saved")).expect("JSON");
+        match swapped {
+            Some((a, b)) => saved["members"].as_array_mut().expect("all have joined").swap(a, b),
+            None => (saved["members"], saved["terms"]["nodes"]) = (serde_json::Value::Null, 4.into()),
+        }
+        std::fs::write(&file, saved.to_string()).expect("written");
+        let two = Other::load(&place.path().join("two")).expect("readable").expect("saved");
+        let (why, how) = (["differ at operator 2"], [how]);
+        tokio::join!(first.refused(&why), one.refused(&why), Running::other(two, None).refused(&how));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_confirming_an_invitation_can_only_bring_new_addresses() {
+    let place = tempfile::tempdir().expect("a directory");
+    let mut first = Running::first(begin(&place, DAY), None);
+    let mut invitations: Vec<Invitation> = first.invitations().await.into_values().collect();
+    let _two = Running::other(invited(&place, "two", &invitations[1]), None);
+    Running::other(invited(&place, "one", &invitations[0]), Some(true)).end().await.expect("it confirms");
+    let mut one = Other::load(&place.path().join("one")).expect("readable").expect("saved");
+    let refusal = one.replace_invitation(invitations[1].clone()).expect_err("another seat");
+    assert!(refusal.to_string().contains("you have confirmed"), "{refusal}");
+    let moved = connection().listen[0].to_string();
+    invitations[0].addresses = vec![moved.clone()];
+    one.replace_invitation(invitations[0].clone()).expect("the same seat");
+    let agreement = Running::other(one, None).end().await.expect("it is not asked again");
+    assert!(agreement.peers.iter().any(|peer| peer.address == moved));
 }
 
 #[tokio::test(flavor = "multi_thread")]
