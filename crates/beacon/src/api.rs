@@ -2,6 +2,7 @@
 //!
 //! Source: the Beacon API definitions (ethereum/beacon-APIs), `beacon-node-oapi.yaml` and the files it names.
 
+pub mod block;
 mod media;
 mod validator;
 

@@ -23,6 +23,7 @@ mod items;
 mod liveness;
 mod metrics;
 mod network;
+mod observation;
 mod payload_attestations;
 mod proposers;
 mod publication;
@@ -56,6 +57,7 @@ pub use config::ClientConfig;
 pub use events::{EventItem, Events};
 pub use forward::{ByteStream, ForwardBody, Forwarded};
 pub(crate) use liveness::Liveness;
+pub use observation::PendingDeposit;
 pub use proposers::Acknowledgements;
 pub(crate) use sse::encode as encode_event;
 #[cfg(feature = "fuzzing")]

@@ -4,14 +4,13 @@
 //! that include them, and fetched while the epoch runs: beacon nodes do not answer for older ones.
 
 mod beacon_node;
-mod block;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use eth::{CommitteeIndex, Epoch, Slot, Spec, ValidatorIndex};
+use eth::{Epoch, Slot, Spec, ValidatorIndex};
 
-pub use beacon_node::{BeaconNode, Committee, EpochDuties};
-pub use block::{Attestation, Block};
+pub use beacon::api::block::{Attestation, Block, Committee};
+pub use beacon_node::{BeaconNode, EpochDuties};
 
 /// The duties of a chain's validators and the blocks that include them.
 #[derive(Debug)]
@@ -60,10 +59,8 @@ impl Inclusion {
     pub fn add_block(&mut self, block: Block) {
         for attestation in block.attestations() {
             let slot = attestation.slot();
-            let committees: Vec<CommitteeIndex> = attestation.committees().collect();
-            let members = committees.iter().flat_map(|committee| self.committee(slot, *committee));
-            let voters = members.zip(attestation.votes()).filter(|(_, voted)| *voted);
-            let voters: Vec<ValidatorIndex> = voters.map(|(voter, _)| *voter).collect();
+            let duties = self.duties.get(&self.epoch_of(slot));
+            let voters = duties.and_then(|duties| attestation.voters(&duties.committees)).unwrap_or_default();
             self.votes.extend(voters.into_iter().map(|voter| (slot, voter)));
         }
         self.exits.extend(block.exits());
@@ -138,13 +135,6 @@ impl Inclusion {
     /// Whether a block includes a validator's exit.
     pub fn has_exit(&self, validator: ValidatorIndex) -> bool {
         self.exits.contains(&validator)
-    }
-
-    fn committee(&self, slot: Slot, index: CommitteeIndex) -> &[ValidatorIndex] {
-        let committees = self.duties.get(&self.epoch_of(slot)).map_or(&[][..], |duties| &duties.committees);
-        let committee =
-            committees.iter().find(|committee| (committee.slot, committee.index) == (slot, index));
-        committee.map_or(&[], |committee| &committee.validators)
     }
 
     fn epoch_of(&self, slot: Slot) -> Epoch {

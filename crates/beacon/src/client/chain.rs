@@ -162,7 +162,7 @@ impl Client {
 }
 
 /// Whether every endpoint answered that there is no such thing.
-fn is_unknown(error: &Error) -> bool {
+pub(super) fn is_unknown(error: &Error) -> bool {
     let Error::Failed { failures, .. } = error else { return false };
     failures.iter().all(|failure| matches!(failure.problem, Problem::Status { code: 404, .. }))
 }

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use beacon::api::block::{Block, Committee};
 use eth::{
-    Checkpoint, CommitteeIndex, Epoch, Fork, Genesis, ProposerDuty, PtcDuty, PublicKeyBytes,
-    SignedBeaconBlockHeader, Slot, Spec, ValidatorIndex,
+    Checkpoint, Epoch, Fork, Genesis, ProposerDuty, PtcDuty, PublicKeyBytes, SignedBeaconBlockHeader, Slot,
+    Spec, ValidatorIndex,
 };
 use reqwest::{RequestBuilder, StatusCode};
 use serde::de::DeserializeOwned;
@@ -13,7 +14,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use url::Url;
 
-use super::block::Block;
 use crate::Error;
 use crate::chain::ChainStatus;
 
@@ -39,17 +39,6 @@ pub struct EpochDuties {
     /// Who votes on payloads, from Gloas on.
     #[serde(default)]
     pub payload_committee: Vec<PtcDuty>,
-}
-
-/// An attestation committee.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Committee {
-    /// Its number in the slot.
-    pub index: CommitteeIndex,
-    /// The slot in which it attests.
-    pub slot: Slot,
-    /// Its members, in the order of the bits of an attestation.
-    pub validators: Vec<ValidatorIndex>,
 }
 
 impl BeaconNode {
@@ -190,5 +179,8 @@ async fn optional_data<T: DeserializeOwned>(url: &Url, request: RequestBuilder) 
         }
         response.error_for_status()?.json::<Data<T>>().await.map(|answer| Some(answer.data))
     };
-    answer.await.map_err(|why: reqwest::Error| Error::BeaconNode { url: url.clone(), why: why.to_string() })
+    answer.await.map_err(|why: reqwest::Error| Error::BeaconNode {
+        url: url.clone(),
+        why: why.without_url().to_string(),
+    })
 }

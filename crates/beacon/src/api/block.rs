@@ -2,7 +2,7 @@
 
 use eth::{Address, CommitteeIndex, Hash32, SignedVoluntaryExit, Slot, ValidatorIndex};
 use serde::de::IgnoredAny;
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize};
 
 /// A block of the Beacon API, of any fork since Electra, without the fields that no duty needs.
 #[derive(Debug, Deserialize)]
@@ -79,6 +79,17 @@ impl Block {
     }
 }
 
+/// An attestation committee.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Committee {
+    /// Its number in the slot.
+    pub index: CommitteeIndex,
+    /// The slot in which it attests.
+    pub slot: Slot,
+    /// Its members, in the order of the bits of an attestation.
+    pub validators: Vec<ValidatorIndex>,
+}
+
 /// An aggregate of the same vote by members of one or more committees.
 #[derive(Debug, Deserialize)]
 pub struct Attestation {
@@ -99,6 +110,14 @@ impl Attestation {
     pub fn committees(&self) -> impl Iterator<Item = CommitteeIndex> {
         let bits = bits(&self.committee_bits).into_iter().enumerate();
         bits.filter(|(_, is_set)| *is_set).map(|(index, _)| CommitteeIndex(index as u64))
+    }
+
+    /// The validators that voted. `None` if `known` lacks one of its committees.
+    pub fn voters(&self, known: &[Committee]) -> Option<Vec<ValidatorIndex>> {
+        let find = |index| known.iter().find(|known| (known.slot, known.index) == (self.slot(), index));
+        let committees: Vec<&Committee> = self.committees().map(find).collect::<Option<_>>()?;
+        let members = committees.into_iter().flat_map(|committee| &committee.validators);
+        Some(members.zip(self.votes()).filter(|(_, voted)| *voted).map(|(voter, _)| *voter).collect())
     }
 
     /// Whether each member of the committees voted, one committee after the other.

@@ -1,0 +1,86 @@
+//! Queries that no duty needs: what blocks include, and which deposits wait.
+//!
+//! Their answers are large, and some providers refuse them. So they go to the healthiest endpoint alone, and count neither for its
+//! health nor for the latency that is watched.
+
+use std::time::Duration;
+
+use eth::{Epoch, PublicKeyBytes, Slot, ValidatorIndex};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use super::call::{Call, Limits};
+use super::chain::is_unknown;
+use super::{Client, read};
+use crate::api::block::{Block, Committee};
+use crate::error::Error;
+
+const HEAD_STATE: &str = "/eth/v1/beacon/states/head";
+
+/// Most bytes of the deposit queue, about 300,000 deposits, and the longest wait for it.
+const QUEUE_BYTES: usize = 128 << 20;
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A deposit in the chain's queue.
+#[derive(Clone, Copy, Debug, Deserialize)]
+pub struct PendingDeposit {
+    /// The validator's key.
+    pub pubkey: PublicKeyBytes,
+    /// The amount in Gwei.
+    #[serde(with = "eth::quoted_u64")]
+    pub amount: u64,
+}
+
+impl Client {
+    /// What the block of this slot includes; `None` when the slot has none.
+    ///
+    /// # Errors
+    /// When the healthiest endpoint does not tell.
+    pub async fn block_contents(&self, slot: Slot) -> Result<Option<Block>, Error> {
+        match self.observe(self.get("block", format!("/eth/v2/beacon/blocks/{slot}"), Limits::BLOCK)).await {
+            Err(error) if is_unknown(&error) => Ok(None),
+            answer => answer.map(Some),
+        }
+    }
+
+    /// The attestation committees of a slot of this epoch, which is the head's or next to it.
+    ///
+    /// # Errors
+    /// When the healthiest endpoint does not tell.
+    pub async fn committees(&self, epoch: Epoch, slot: Slot) -> Result<Vec<Committee>, Error> {
+        let path = format!("{HEAD_STATE}/committees?epoch={epoch}&slot={slot}");
+        self.observe(self.get("committees", path, Limits::DUTIES)).await
+    }
+
+    /// The members of an epoch's sync committee, by position.
+    ///
+    /// # Errors
+    /// When the healthiest endpoint does not tell.
+    pub async fn sync_committee(&self, epoch: Epoch) -> Result<Vec<ValidatorIndex>, Error> {
+        #[derive(Deserialize)]
+        struct Entry {
+            validators: Vec<ValidatorIndex>,
+        }
+        let call =
+            self.get("sync_committee", format!("{HEAD_STATE}/sync_committees?epoch={epoch}"), Limits::DUTIES);
+        self.observe(call).await.map(|entry: Entry| entry.validators)
+    }
+
+    /// The deposits that wait to be credited.
+    ///
+    /// # Errors
+    /// When the healthiest endpoint does not tell.
+    pub async fn pending_deposits(&self) -> Result<Vec<PendingDeposit>, Error> {
+        let call = self.get("pending_deposits", format!("{HEAD_STATE}/pending_deposits"), QUEUE_BYTES);
+        self.observe(Call { timeout: QUEUE_TIMEOUT, ..call }).await
+    }
+
+    async fn observe<T: DeserializeOwned>(&self, call: Call) -> Result<T, Error> {
+        let endpoint = self.ranked().into_iter().next().expect("a client has an endpoint");
+        let answer = self.exchange(&endpoint, &call, &read::data).await;
+        answer.map_err(|problem| Error::Failed {
+            request: call.name,
+            failures: vec![endpoint.failure(problem)],
+        })
+    }
+}
