@@ -45,7 +45,7 @@ pub enum Error {
     #[error("{0}")]
     NotReady(String),
     /// The given beacon node does not answer, or its answer is invalid.
-    #[error("beacon node {url}: {why}")]
+    #[error("beacon node {}: {why}", node::shown_url(url))]
     BeaconNode {
         /// Its URL.
         url: Url,

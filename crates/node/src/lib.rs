@@ -72,3 +72,4 @@ pub use net::{RelaySource, RelaySourceError};
 pub use restart::RestartReason;
 pub use signer::RemoteSignerConfig;
 pub use start::run;
+pub use web::shown as shown_url;

@@ -1,5 +1,6 @@
 //! Single HTTP requests to servers that the operator named, with limits.
 
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use https::BodyError;
@@ -15,6 +16,18 @@ const LONG_TIMEOUT: Duration = Duration::from_secs(300);
 /// Fetches at most `max_bytes`. Errors never contain the address.
 pub(crate) async fn get(url: &Url, max_bytes: usize) -> Result<Vec<u8>, String> {
     ask(client(url)?.get(url.clone()), max_bytes).await
+}
+
+/// Fetches a page of a server that listens on this address, which may stand for all of this machine's.
+pub(crate) async fn get_at(mut address: SocketAddr, path: &str, max_bytes: usize) -> Result<Vec<u8>, String> {
+    if address.ip().is_unspecified() {
+        address.set_ip(if address.is_ipv4() {
+            Ipv4Addr::LOCALHOST.into()
+        } else {
+            Ipv6Addr::LOCALHOST.into()
+        });
+    }
+    get(&Url::parse(&format!("http://{address}{path}")).map_err(|error| error.to_string())?, max_bytes).await
 }
 
 /// Like `get`, with a bearer token.
@@ -43,8 +56,9 @@ pub(crate) async fn post(
 }
 
 /// The address without its secrets. Providers put access keys into the path too.
-pub(crate) fn shown(url: &Url) -> String {
-    let host = url.host_str().unwrap_or_default();
+pub fn shown(url: &Url) -> String {
+    // Without `http://`, the user is taken for the scheme.
+    let Some(host) = url.host_str() else { return "…".to_owned() };
     let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
     let rest = if url.path().trim_matches('/').is_empty() { "" } else { "/…" };
     format!("{}://{host}{port}{rest}", url.scheme())

@@ -104,7 +104,12 @@ fn read(path: &Path) -> anyhow::Result<String> {
 /// The settings of a file, each with its value; lists are comma separated.
 pub(crate) fn read_toml(path: &Path) -> anyhow::Result<Vec<(String, String)>> {
     let text = read(path)?;
-    let table: toml::Table = text.parse().with_context(|| format!("{} is not valid TOML", path.display()))?;
+    // The parser's own text quotes the line, which may have a secret.
+    let table: toml::Table = text.parse().map_err(|error: toml::de::Error| {
+        let before = text.bytes().take(error.span().map_or(0, |span| span.start));
+        let line = before.filter(|byte| *byte == b'\n').count() + 1;
+        anyhow::anyhow!("{} is not valid TOML: line {line}: {}", path.display(), error.message())
+    })?;
     let setting = |(key, value): (String, toml::Value)| {
         let value = match value {
             toml::Value::Array(items) => {

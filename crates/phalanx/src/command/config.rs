@@ -7,7 +7,10 @@ use std::process::ExitCode;
 use anyhow::bail;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches};
+use node::RelaySource;
+use url::Url;
 
+use crate::arguments::Secret;
 use crate::{config_file, terminal};
 
 /// Shows the settings of `phalanx run` that are not defaults, and where each comes from.
@@ -45,46 +48,36 @@ fn line(argument: &Arg, matches: &ArgMatches) -> Option<String> {
         return None;
     }
     let variable = argument.get_env()?.to_string_lossy().into_owned();
-    let values: Vec<String> =
-        matches.get_raw(id)?.map(|value| shown(flag, &value.to_string_lossy())).collect();
+    let values = shown(id, matches)?;
     let from_file = config_file::from_files().iter().find(|(name, _)| *name == variable);
     let source =
         from_file.map_or(variable.clone(), |(_, path): &(String, PathBuf)| path.display().to_string());
     Some(terminal::one_line(&format!("--{flag} {}    from {source}", values.join(","))))
 }
 
-/// The value without secrets: headers have only names, addresses no user, password and query.
-fn shown(flag: &str, value: &str) -> String {
-    if flag.ends_with("headers") {
-        let name = value.split(['=', ':']).next().unwrap_or_default();
-        return format!("{}=…", name.trim());
-    }
-    match value.parse::<url::Url>() {
-        Ok(mut address) if address.has_host() => {
-            let has_secret =
-                !address.username().is_empty() || address.password().is_some() || address.query().is_some();
-            // These fail only for addresses without a host.
-            let _ = address.set_username("");
-            let _ = address.set_password(None);
-            address.set_query(None);
-            if has_secret { format!("{address} (with a secret)") } else { value.to_owned() }
-        }
-        _ => value.to_owned(),
-    }
+/// The values without secrets. Their type says what they are: the text may have quotes, or lack a scheme.
+fn shown(id: &str, matches: &ArgMatches) -> Option<Vec<String>> {
+    let relay = |relay: &RelaySource| match relay {
+        RelaySource::Url(url) => address(url),
+        RelaySource::Address(address) => address.to_string(),
+    };
+    secrets(id, matches, address)
+        .or_else(|| secrets(id, matches, relay))
+        .or_else(|| secrets(id, matches, |(name, _): &(String, String)| format!("{name}=…")))
+        .or_else(|| secrets(id, matches, |_: &String| "…".to_owned()))
+        .or_else(|| Some(matches.get_raw(id)?.map(|value| value.to_string_lossy().into_owned()).collect()))
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+fn secrets<T: Clone + Send + Sync + 'static>(
+    id: &str,
+    matches: &ArgMatches,
+    show: impl Fn(&T) -> String,
+) -> Option<Vec<String>> {
+    Some(matches.try_get_many::<Secret<T>>(id).ok()??.map(|secret| show(&secret.0)).collect())
+}
 
-    #[test]
-    fn secrets_are_not_shown() {
-        assert_eq!(shown("beacon-node-headers", "Authorization: Bearer abc"), "Authorization=…");
-        assert_eq!(
-            shown("web3signer-url", "https://u:p@host:9000/x?key=1"),
-            "https://host:9000/x (with a secret)"
-        );
-        assert_eq!(shown("lock-file", "a/b.json"), "a/b.json");
-        assert_eq!(shown("beacon-node-endpoints", "http://127.0.0.1:5052"), "http://127.0.0.1:5052");
-    }
+fn address(url: &Url) -> String {
+    let has_secret = !url.username().is_empty() || url.password().is_some() || url.query().is_some();
+    let (shown, root) = (node::shown_url(url), if url.path() == "/" { "/" } else { "" });
+    if has_secret { format!("{shown}{root} (with a secret)") } else { shown }
 }

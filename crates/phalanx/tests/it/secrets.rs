@@ -44,3 +44,45 @@ fn missing_credentials_are_reported_with_the_remedy() {
     let beacon = format!("--beacon-node-endpoints={}", beacon_node::start_locked());
     finish(phalanx().args(["exit", "list", &lock, &beacon])).refused(&["401", "check the credentials"]);
 }
+
+#[test]
+fn the_configuration_is_shown_without_its_secrets() {
+    let place = tempfile::tempdir().expect("a directory");
+    let shown = |file: &str| {
+        std::fs::write(place.path().join("phalanx.toml"), file).expect("written");
+        let said = finish(phalanx().current_dir(place.path()).args(["config", "check"]));
+        assert!(
+            !said.stdout.contains(SECRET) && !said.stderr.contains(SECRET),
+            "{}{}",
+            said.stdout,
+            said.stderr
+        );
+        said
+    };
+    let file = r#"
+        beacon-node-endpoints = ["https://a.example/Hunter2", "'http://u:Hunter2@b.example'", "c.example:1/Hunter2"]
+        beacon-node-headers = "Authorization: Bearer Hunter2"
+        web3signer-url = "http://d.example:9000#Hunter2"
+        p2p-relays = "https://e.example/Hunter2?key=Hunter2"
+        lock-file = "a/b.json"
+    "#;
+    let page = shown(file).well().stdout;
+    for part in [
+        "https://a.example/…,http://b.example/ (with a secret)",
+        "Authorization=…",
+        "d.example:9000",
+        "a/b.json",
+    ] {
+        assert!(page.contains(part), "{part}: {page}");
+    }
+    shown("\nbeacon-node-endpoints = https://a.example/Hunter2").refused(&["not valid TOML: line 2"]);
+}
+
+#[test]
+fn a_devnet_names_its_beacon_node_without_the_access_key() {
+    let place = tempfile::tempdir().expect("a directory");
+    let url = format!("{}/{SECRET}/", beacon_node::start_locked());
+    let said =
+        finish(phalanx().current_dir(place.path()).args(["devnet", "--beacon-node", &url])).refused(&["401"]);
+    assert!(!said.stderr.contains(SECRET), "{}", said.stderr);
+}
