@@ -68,6 +68,8 @@ struct ChainState {
     preferences: Mutex<BTreeMap<Slot, SignedProposerPreferences>>,
     /// What proposers show to builders, complete, by slot and the builder's address (Gloas).
     builder_requests: Mutex<BTreeMap<(Slot, String), SignedBuilderRequestAuth>>,
+    /// Published votes that no block has included yet.
+    awaited: Mutex<BTreeMap<duty::Duty, inclusion::Awaited>>,
     /// Locked while fee recipients are sent to the beacon nodes.
     sending_fee_recipients: tokio::sync::Mutex<()>,
 }

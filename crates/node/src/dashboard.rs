@@ -3,28 +3,30 @@
 //! It only reads. Whatever a peer, a beacon node or an operator named is set as text by the page, and the content security policy
 //! allows no other script.
 
+mod chart;
 mod history;
+mod outlook;
 mod snapshot;
+mod verdict;
 
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::{Request, State};
+use axum::extract::{Query, Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use futures::Stream;
-use url::Url;
 
 use self::snapshot::Snapshot;
 use crate::monitor::Monitor;
 use crate::{Error, web};
 
-pub(crate) use history::History;
+pub(crate) use history::{History, Inclusion};
 
 /// The shortest pause between two events of one page.
 const BETWEEN_EVENTS: Duration = Duration::from_secs(3);
@@ -38,6 +40,7 @@ pub(crate) fn routes() -> Router<Monitor> {
         .route("/", get(|| file("text/html; charset=utf-8", include_str!("dashboard/page.html"))))
         .route("/dashboard.css", get(|| file("text/css", include_str!("dashboard/page.css"))))
         .route("/dashboard.js", get(|| file("text/javascript", include_str!("dashboard/page.js"))))
+        .route("/chart.svg", get(chart))
         .route("/status.json", get(status))
         .route("/status/events", get(events))
         .layer(from_fn(guard))
@@ -55,15 +58,30 @@ async fn status(State(monitor): State<Monitor>) -> impl IntoResponse {
     ([(header::CONTENT_TYPE, "application/json"), (header::CACHE_CONTROL, "no-store")], json)
 }
 
-/// Sends an event when something has changed.
+async fn chart(State(monitor): State<Monitor>, Query(wanted): Query<chart::Wanted>) -> Response {
+    let lines = wanted.lines(&monitor.status.history.known(), monitor.identity.peers.len());
+    match wanted.draw(&lines) {
+        Some(svg) => ([(header::CONTENT_TYPE, "image/svg+xml"), (header::CACHE_CONTROL, "no-store")], svg)
+            .into_response(),
+        None => (StatusCode::INTERNAL_SERVER_ERROR, "the chart cannot be drawn").into_response(),
+    }
+}
+
+/// Sends an event when something has changed. The slot counts too, so a page that hears nothing knows that the node is gone.
 async fn events(State(monitor): State<Monitor>) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
-    let changes = monitor.status.history.changes();
-    let events = futures::stream::unfold(changes, |mut changes| async move {
-        // The history lives as long as the node.
-        changes.changed().await.ok()?;
-        tokio::time::sleep(BETWEEN_EVENTS).await;
-        let count = *changes.borrow_and_update();
-        Some((Ok(Event::default().event("change").data(count.to_string())), changes))
+    let events = futures::stream::unfold((monitor, None), |(monitor, told)| async move {
+        loop {
+            tokio::time::sleep(BETWEEN_EVENTS).await;
+            let (now, count) = (monitor.clock.now(), monitor.status.history.changes());
+            let state =
+                Some((count, monitor.status.readiness(now, &monitor.spec), monitor.spec.slot_at_ns(now.0)));
+            if state != told {
+                return Some((
+                    Ok(Event::default().event("change").data(count.to_string())),
+                    (monitor, state),
+                ));
+            }
+        }
     });
     Sse::new(events).keep_alive(KeepAlive::default())
 }
@@ -119,9 +137,8 @@ const STATUS_MAX: usize = 64 << 20;
 /// # Errors
 /// It does not answer, or not with its state.
 pub async fn fetch_status(address: SocketAddr) -> Result<serde_json::Value, Error> {
-    let url: Url = format!("http://{address}/status.json").parse().expect("an address makes a URL");
     let failed = |why| Error::NoStatus { address, why };
-    let json = web::get(&url, STATUS_MAX).await.map_err(failed)?;
+    let json = web::get_at(address, "/status.json", STATUS_MAX).await.map_err(failed)?;
     serde_json::from_slice(&json).map_err(|error| failed(error.to_string()))
 }
 

@@ -1,39 +1,262 @@
-//! Whether a published block became part of the chain.
+//! Whether published blocks, attestations and sync committee messages became part of the chain.
+//!
+//! Blocks are read only while something is awaited, and only in the last sixth of a slot: the slot's duties are done then, and the
+//! next head has not come. What a beacon node does not tell stays unknown; it never counts as left out.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
-use eth::{Root, Slot};
+use beacon::api::block::Block;
+use duty::{Duty, DutyKind, Publication};
+use eth::{Epoch, Root, Slot, ValidatorIndex};
 
 use super::ChainClient;
+use crate::dashboard::Inclusion;
 
-/// Slots after which a block is looked for. A reorganisation rarely goes further back.
+/// Slots after which a block is looked for the last time. A reorganisation rarely goes further back.
 const SLOTS: u64 = 6;
 
+/// Blocks that are read in a slot, at most.
+const BLOCKS_A_SLOT: usize = 3;
+
+/// Slots after which an attestation counts as left out, until a later block has it.
+const GRACE_SLOTS: u64 = 2;
+
+/// The published votes of a duty that no block has included yet.
+pub(super) struct Awaited {
+    validators: BTreeSet<ValidatorIndex>,
+    /// The first block that has not been searched for them.
+    next: Slot,
+}
+
 impl ChainClient {
-    /// Looks for the block after a while, and counts it if it is missing.
-    pub(super) fn watch_inclusion(&self, slot: Slot, block: Root) {
-        let chain = self.clone();
-        tokio::spawn(async move {
-            tokio::time::sleep(Duration::from_millis(SLOTS * chain.config.spec.slot_duration_ms)).await;
-            chain.check_inclusion(slot, block).await;
-        });
+    /// Has the chain searched for what was published, except the items at the `refused` positions.
+    pub(super) fn await_inclusion(&self, duty: Duty, what: &Publication, refused: &[u64]) {
+        let validators: Vec<ValidatorIndex> = match what {
+            Publication::Attestations(votes) => votes.iter().map(|vote| vote.attester_index).collect(),
+            Publication::SyncMessages(votes) => votes.iter().map(|vote| vote.validator_index).collect(),
+            Publication::Block(block) => {
+                tokio::spawn(self.clone().watch_block(duty, block.block_root()));
+                return;
+            }
+            _ => return,
+        };
+        let accepted = (0..).zip(validators).filter(|(position, _)| !refused.contains(position));
+        let mut awaited = self.awaited();
+        let mut validators = awaited.remove(&duty).map(|earlier| earlier.validators).unwrap_or_default();
+        validators.extend(accepted.map(|(_, validator)| validator));
+        awaited.insert(duty, Awaited { validators, next: Slot(duty.slot.0 + 1) });
     }
 
-    pub(super) async fn check_inclusion(&self, slot: Slot, block: Root) {
-        match self.config.client.block_at(slot).await {
-            Ok(Some(found)) if found.root == block => {
-                tracing::debug!(topic = "tracker", %slot, %block, "the block is part of the chain");
-            }
-            Ok(_) => {
-                self.config.metrics.upstream.block_missing();
-                tracing::warn!(
-                    topic = "tracker", %slot, %block,
-                    "the published block is not part of the chain: it came too late, or too few voted for it"
-                );
-            }
-            Err(error) => {
-                tracing::debug!(topic = "tracker", %slot, %error, "cannot look for the published block")
+    /// Searches new blocks for the awaited votes, once a slot.
+    pub(crate) async fn watch_inclusion(self) {
+        let spec = &self.config.spec;
+        loop {
+            let slot = self.quiet_moment().await;
+            // No block includes an attestation from before the previous epoch.
+            let oldest = spec.first_slot(Epoch(spec.epoch_of(slot).0.saturating_sub(1)));
+            self.awaited().retain(|duty, _| duty.slot >= oldest);
+            let Some(head) = *self.state.head.lock().unwrap_or_else(PoisonError::into_inner) else {
+                continue;
+            };
+            let left_ns = spec.slot_start_ns(Slot(slot.0 + 1)) - self.config.clock.now().0;
+            if left_ns > 0 {
+                // The next slot goes on where the time ran out.
+                let left = Duration::from_nanos(left_ns.unsigned_abs());
+                let _ = tokio::time::timeout(left, self.search_before(head.slot)).await;
             }
         }
+    }
+
+    /// The head itself is not read: it is the block most likely to be replaced.
+    async fn search_before(&self, head: Slot) {
+        for _ in 0..BLOCKS_A_SLOT {
+            let next = self.awaited().values().map(|awaited| awaited.next).min();
+            let Some(slot) = next.filter(|slot| *slot < head) else { return };
+            if let Err(error) = self.search(slot).await {
+                tracing::debug!(topic = "tracker", %slot, %error, "cannot tell which votes the block includes");
+                self.awaited().retain(|_, awaited| awaited.next != slot);
+            }
+        }
+    }
+
+    async fn search(&self, slot: Slot) -> Result<(), beacon::Error> {
+        let block = self.config.client.block_contents(slot).await?;
+        let duties: Vec<Duty> = self
+            .awaited()
+            .iter()
+            .filter(|(_, awaited)| awaited.next == slot)
+            .map(|(duty, _)| *duty)
+            .collect();
+        for duty in duties {
+            let voters = match &block {
+                Some(block) => self.voters(duty, block).await?,
+                None => None,
+            };
+            let mut all = self.awaited();
+            // More may have been published meanwhile, for which the search begins anew.
+            let Some(awaited) = all.get_mut(&duty).filter(|awaited| awaited.next == slot) else { continue };
+            awaited.next = Slot(slot.0 + 1);
+            // Only the next block can include a sync committee message.
+            let is_last = duty.kind == DutyKind::SyncMessage || (block.is_some() && voters.is_none());
+            if let Some(voters) = voters {
+                let found = voters.iter().filter(|voter| awaited.validators.remove(voter)).count();
+                let is_overdue = is_last || slot.0 > duty.slot.0 + GRACE_SLOTS;
+                let left_out = if is_overdue { awaited.validators.len() } else { 0 };
+                self.config
+                    .status
+                    .history
+                    .note_inclusion(duty, |inclusion| inclusion.add(slot, found, left_out));
+            }
+            if is_last || awaited.validators.is_empty() {
+                all.remove(&duty);
+            }
+        }
+        Ok(())
+    }
+
+    /// Whose votes of this duty a block includes. `None` if the beacon node's committees do not fit the block.
+    async fn voters(&self, duty: Duty, block: &Block) -> Result<Option<Vec<ValidatorIndex>>, beacon::Error> {
+        let (client, spec) = (&self.config.client, &self.config.spec);
+        if duty.kind == DutyKind::SyncMessage {
+            let members = client.sync_committee(spec.epoch_of(block.slot())).await?;
+            let signed = members.into_iter().zip(block.sync_bits()).filter(|(_, signed)| *signed);
+            return Ok(Some(signed.map(|(member, _)| member).collect()));
+        }
+        let aggregates: Vec<_> =
+            block.attestations().iter().filter(|votes| votes.slot() == duty.slot).collect();
+        if aggregates.is_empty() {
+            return Ok(Some(Vec::new()));
+        }
+        let committees = client.committees(spec.epoch_of(duty.slot), duty.slot).await?;
+        let voters: Option<Vec<_>> = aggregates.iter().map(|votes| votes.voters(&committees)).collect();
+        Ok(voters.map(|voters| voters.concat()))
+    }
+
+    /// Looks for a published block in the next slot, and again after a while. Only then a missing one is counted.
+    async fn watch_block(self, duty: Duty, block: Root) {
+        let slot = duty.slot;
+        for after in [1, SLOTS] {
+            while self.quiet_moment().await.0 < slot.0 + after {}
+            let found = match self.config.client.block_at(slot).await {
+                Ok(Some(found)) if found.root == block => {
+                    tracing::debug!(topic = "tracker", %slot, %block, "the block is part of the chain");
+                    Inclusion { included: 1, included_in: Some(slot), left_out: 0 }
+                }
+                Ok(_) if after < SLOTS => continue,
+                Ok(_) => {
+                    self.config.metrics.upstream.block_missing();
+                    tracing::warn!(
+                        topic = "tracker", %slot, %block,
+                        "the published block is not part of the chain: it came too late, or too few voted for it"
+                    );
+                    Inclusion { left_out: 1, ..Inclusion::default() }
+                }
+                Err(error) => {
+                    tracing::debug!(topic = "tracker", %slot, %error, "cannot look for the published block");
+                    continue;
+                }
+            };
+            self.config.status.history.note_inclusion(duty, |inclusion| *inclusion = found);
+        }
+    }
+
+    /// Waits until the last sixth of a slot begins, and returns that slot.
+    async fn quiet_moment(&self) -> Slot {
+        let (spec, now) = (&self.config.spec, self.config.clock.now().0);
+        let sixth = spec.slot_duration_ns() / 6;
+        let slot = spec.slot_at_ns(now + sixth);
+        let wait_ns = spec.slot_start_ns(Slot(slot.0 + 1)) - sixth - now;
+        tokio::time::sleep(Duration::from_nanos(wait_ns.unsigned_abs())).await;
+        slot
+    }
+
+    fn awaited(&self) -> MutexGuard<'_, BTreeMap<Duty, Awaited>> {
+        self.state.awaited.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::extract::Path;
+    use axum::http::StatusCode;
+    use axum::routing::get;
+    use axum::{Json, Router};
+    use duty::{Input, Time};
+    use eth::{Address, Fork, SingleAttestation};
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::chain::tests::chain_of;
+
+    /// Of the votes of slot 5, the chain has that of validator 13 in block 7 and that of 11 in block 9. Slot 6 is empty.
+    async fn block(Path(slot): Path<u64>) -> Result<Json<Value>, StatusCode> {
+        let (committees, votes) = match slot {
+            6 => return Err(StatusCode::NOT_FOUND),
+            7 => ("0x03", "0x19"),
+            8 => ("0x02", "0x06"),
+            9 => ("0x01", "0x06"),
+            _ => return Err(StatusCode::FORBIDDEN),
+        };
+        Ok(Json(json!({ "data": { "message": { "slot": Slot(slot), "proposer_index": "1", "body": {
+            "attestations": [{ "data": { "slot": "5" }, "committee_bits": committees, "aggregation_bits": votes }],
+            "voluntary_exits": [], "sync_aggregate": { "sync_committee_bits": "0x00" },
+            "execution_payload": { "fee_recipient": Address::ZERO }, "blob_kzg_commitments": [],
+        } } } })))
+    }
+
+    /// A node that has published the votes of validators 11 and 13. That of 12 was refused.
+    async fn published(duty: Duty) -> ChainClient {
+        let genesis = json!({ "data": {
+            "genesis_time": "0", "genesis_validators_root": Root([7; 32]), "genesis_fork_version": "0x00000001",
+        } });
+        let committees = json!({ "data": [
+            { "index": "0", "slot": "5", "validators": ["10", "11"] },
+            { "index": "1", "slot": "5", "validators": ["12", "13"] },
+        ] });
+        let beacon_node = Router::new()
+            .route("/eth/v1/beacon/genesis", get(Json(genesis)))
+            .route("/eth/v1/beacon/states/head/committees", get(Json(committees)))
+            .route("/eth/v2/beacon/blocks/{slot}", get(block));
+        let chain = chain_of(Fork::Fulu, beacon_node).await;
+        let vote = |index| SingleAttestation {
+            attester_index: ValidatorIndex(index),
+            ..SingleAttestation::default()
+        };
+        chain.await_inclusion(duty, &Publication::Attestations([11, 12, 13].map(vote).to_vec()), &[1]);
+        let input = Input::Published { duty, seats: Vec::new(), accepted: true };
+        chain.config.status.history.happened(&input, Time(0), &chain.config.spec);
+        chain
+    }
+
+    async fn known_at(chain: &ChainClient, duty: Duty, head: u64) -> (usize, Option<Slot>, usize) {
+        chain.search_before(Slot(head)).await;
+        let mut known = None;
+        chain
+            .config
+            .status
+            .history
+            .note_inclusion(duty, |it| known = Some((it.included, it.included_in, it.left_out)));
+        known.expect("the duty is in the history")
+    }
+
+    #[tokio::test]
+    async fn a_vote_is_included_once_and_left_out_until_a_block_has_it() {
+        let duty = Duty::new(Slot(5), DutyKind::Attester);
+        let chain = published(duty).await;
+        assert_eq!(known_at(&chain, duty, 7).await, (0, None, 0));
+        assert_eq!(known_at(&chain, duty, 8).await, (1, Some(Slot(7)), 0));
+        assert_eq!(known_at(&chain, duty, 9).await, (1, Some(Slot(7)), 1));
+        assert_eq!(known_at(&chain, duty, 10).await, (2, Some(Slot(7)), 0));
+        assert!(chain.awaited().is_empty(), "no more blocks are read");
+    }
+
+    #[tokio::test]
+    async fn a_beacon_node_that_serves_no_blocks_makes_no_vote_look_left_out() {
+        let duty = Duty::new(Slot(10), DutyKind::Attester);
+        let chain = published(duty).await;
+        assert_eq!(known_at(&chain, duty, 20).await, (0, None, 0));
+        assert!(chain.awaited().is_empty());
     }
 }

@@ -27,9 +27,7 @@ impl ChainClient {
             match self.submit(duty.slot, &seats, &what, until).await {
                 Ok(()) => {
                     self.count(duty);
-                    if let Publication::Block(block) = &what {
-                        self.watch_inclusion(duty.slot, block.block_root());
-                    }
+                    self.await_inclusion(duty, &what, &[]);
                     return Input::Published { duty, seats, accepted: true };
                 }
                 Err(beacon::Error::Rejected { failures, request }) => {
@@ -40,6 +38,7 @@ impl ChainClient {
                     let seats: Vec<_> = seats.into_iter().enumerate().filter_map(accepted).collect();
                     if !seats.is_empty() {
                         self.count(duty);
+                        self.await_inclusion(duty, &what, &refused);
                     }
                     return Input::Published { duty, seats, accepted: true };
                 }

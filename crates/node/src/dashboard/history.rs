@@ -1,6 +1,7 @@
 //! What became of the duties of the last epochs, step by step.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use beacon::api::Validator;
@@ -8,7 +9,6 @@ use duty::{Duty, DutyKind, EpochDuties, Input, Notice, Time};
 use eth::{Epoch, Slot, Spec, ValidatorIndex};
 use qbft::PeerIndex;
 use serde::Serialize;
-use tokio::sync::watch;
 
 /// Epochs whose duties are kept: the current one and the two before.
 const EPOCHS: u64 = 3;
@@ -28,7 +28,7 @@ const KINDS: [DutyKind; 7] = [
 #[derive(Debug, Default)]
 pub(crate) struct History {
     known: Mutex<Known>,
-    changes: watch::Sender<u64>,
+    changes: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -69,6 +69,69 @@ pub(super) struct Steps {
     pub(super) missed: BTreeSet<&'static str>,
     /// The peers that signed.
     pub(super) signers: BTreeSet<u8>,
+    /// When the first signature of each came.
+    pub(super) signed_by: BTreeMap<u8, i64>,
+    #[serde(flatten)]
+    pub(super) inclusion: Inclusion,
+}
+
+impl Steps {
+    /// How the duty of this slot stands now.
+    pub(super) fn outcome(&self, slot: Slot, now: Slot) -> Outcome {
+        let is_over = slot.0 + 1 < now.0 || !self.missed.is_empty() || self.inclusion.left_out > 0;
+        match self.succeeded() {
+            _ if self.expected == 0 => Outcome::None,
+            all if all == self.expected => Outcome::Done,
+            _ if !is_over => Outcome::Open,
+            0 => Outcome::Missed,
+            _ => Outcome::Part,
+        }
+    }
+
+    /// How many of the expected signatures were published, without those that the chain is known to lack.
+    pub(super) fn succeeded(&self) -> usize {
+        self.done.saturating_sub(self.inclusion.left_out).min(self.expected)
+    }
+
+    /// By how many milliseconds a peer signed after half of the signers. A late block delays all alike, so it counts for none.
+    pub(super) fn delay_of(&self, peer: u8) -> Option<i64> {
+        let at = self.signed_by.get(&peer)?;
+        let mut times: Vec<i64> = self.signed_by.values().copied().collect();
+        times.sort_unstable();
+        Some(at - times[(times.len() - 1) / 2])
+    }
+}
+
+/// How a duty stands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Outcome {
+    None,
+    Open,
+    Done,
+    Part,
+    Missed,
+}
+
+/// What blocks show of a duty's published signatures. Of the rest nothing is known.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub(crate) struct Inclusion {
+    /// How many the chain includes.
+    pub(crate) included: usize,
+    /// The first block with any of them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) included_in: Option<Slot>,
+    /// How many it should include by now, and does not.
+    pub(crate) left_out: usize,
+}
+
+impl Inclusion {
+    /// Counts what one more block includes.
+    pub(crate) fn add(&mut self, block: Slot, found: usize, left_out: usize) {
+        self.included += found;
+        self.included_in = self.included_in.or((found > 0).then_some(block));
+        self.left_out = left_out;
+    }
 }
 
 /// The duties of an epoch that the beacon node told.
@@ -76,7 +139,10 @@ pub(super) struct Steps {
 pub(super) struct Planned {
     pub(super) proposals: Vec<(Slot, ValidatorIndex)>,
     pub(super) attesting: BTreeSet<Slot>,
+    pub(super) payload_votes: BTreeSet<Slot>,
     pub(super) sync_members: usize,
+    /// The kinds that it has never told.
+    pub(super) unknown: BTreeSet<DutyKind>,
 }
 
 impl History {
@@ -91,6 +157,7 @@ impl History {
             Notice::PartialsStored { duty, share, .. } => self.step(*duty, now, spec, |steps, at| {
                 let peer = share.number() - 1;
                 steps.signers.insert(peer);
+                steps.signed_by.entry(peer).or_insert(at);
                 if peer == me.0 {
                     steps.signed.get_or_insert(at);
                 }
@@ -128,6 +195,14 @@ impl History {
         }
     }
 
+    /// Takes what a block shows of a duty, unless the duty is forgotten.
+    pub(crate) fn note_inclusion(&self, duty: Duty, note: impl FnOnce(&mut Inclusion)) {
+        if let Some(steps) = self.known().duties.get_mut(&duty) {
+            note(&mut steps.inclusion);
+        }
+        self.changed();
+    }
+
     /// Takes the cluster's validators on the chain.
     pub(crate) fn set_validators(&self, validators: &[Validator]) {
         self.known().validators = validators.to_vec();
@@ -141,8 +216,8 @@ impl History {
     }
 
     /// Counts the changes.
-    pub(super) fn changes(&self) -> watch::Receiver<u64> {
-        self.changes.subscribe()
+    pub(super) fn changes(&self) -> u64 {
+        self.changes.load(Ordering::Relaxed)
     }
 
     pub(super) fn known(&self) -> MutexGuard<'_, Known> {
@@ -150,7 +225,7 @@ impl History {
     }
 
     fn changed(&self) {
-        self.changes.send_modify(|changes| *changes += 1);
+        self.changes.fetch_add(1, Ordering::Relaxed);
     }
 
     fn step(&self, duty: Duty, now: Time, spec: &Spec, note: impl FnOnce(&mut Steps, i64)) {
@@ -174,17 +249,28 @@ impl History {
     }
 
     fn plan(&self, duties: &EpochDuties) {
-        let proposals = duties.proposers.iter().map(|proposer| (proposer.slot, proposer.validator));
-        let planned = Planned {
-            proposals: proposals.collect(),
-            attesting: duties.attesters.iter().map(|duty| duty.slot).collect(),
-            sync_members: duties.sync_members.len(),
-        };
         let mut known = self.known();
-        known.planned.insert(duties.epoch, planned);
+        let first = || Planned { unknown: duties.unknown.clone(), ..Planned::default() };
+        let planned = known.planned.entry(duties.epoch).or_insert_with(first);
+        // As in the engine, what was known stays if an answer lacks it.
+        let is_told = |kind| !duties.unknown.contains(&kind);
+        planned.unknown.retain(|kind| !is_told(*kind));
+        if is_told(DutyKind::Proposer) {
+            planned.proposals = duties.proposers.iter().map(|duty| (duty.slot, duty.validator)).collect();
+        }
+        if is_told(DutyKind::Attester) {
+            planned.attesting = duties.attesters.iter().map(|duty| duty.slot).collect();
+        }
+        if is_told(DutyKind::PayloadAttestation) {
+            planned.payload_votes = duties.payload_committee.iter().map(|duty| duty.slot).collect();
+        }
+        if is_told(DutyKind::SyncMessage) {
+            planned.sync_members = duties.sync_members.len();
+        }
         while known.planned.len() > EPOCHS as usize {
             known.planned.pop_first();
         }
+        self.changed();
     }
 }
 
@@ -196,6 +282,12 @@ mod tests {
     use eth::{Fork, Genesis, Preset, PublicKeyBytes, Root, Version};
 
     use super::*;
+
+    #[test]
+    fn an_operator_is_late_by_comparison_with_the_others() {
+        let steps = Steps { signed_by: [(0, 4_000), (1, 4_050), (3, 6_050)].into(), ..Steps::default() };
+        assert_eq!([0, 1, 2, 3].map(|peer| steps.delay_of(peer)), [Some(-50), Some(0), None, Some(2_000)]);
+    }
 
     #[test]
     fn a_missed_duty_keeps_its_steps_and_its_reason_until_it_is_old() {

@@ -16,8 +16,18 @@ const STEPS = [
   ["decided", "agreed on"],
   ["signed", "signed by this node"],
   ["complete", "signed by enough nodes"],
-  ["published", "accepted by the beacon node"],
+  ["published", "published"],
 ];
+// Kinds that the node looks for in blocks.
+const INCLUDED = ["proposer", "attester", "sync_message"];
+// How long an answer may take, and an event beyond its slot.
+const PATIENCE_MS = 6000;
+
+let latest = null;
+// The duty whose time line is shown; until the reader chooses one, the latest included attestation.
+let chosen = null;
+// Makes each request for a chart a new one to the browser.
+let drawn = 0;
 
 // Everything from the node is set as text, never as markup.
 function element(name, text, className) {
@@ -31,115 +41,127 @@ function fill(id, children) {
   document.getElementById(id).replaceChildren(...children);
 }
 
-function stateOf(duty, slot) {
-  if (!duty || duty.expected === 0) return "none";
-  if (duty.done >= duty.expected) return "done";
-  const isOver = duty.slot + 1 < slot || duty.missed;
-  if (!isOver) return "open";
-  return duty.done > 0 ? "part" : "missed";
+const keyOf = (duty) => `${duty.slot}/${duty.kind}`;
+const nameOf = (duty) => `${KINDS.find(([kind]) => kind === duty.kind)[1]} of slot ${duty.slot}`;
+
+function showVerdict({ level, title, detail }) {
+  document.getElementById("state").className = level;
+  for (const [id, text] of [["verdict", title], ["detail", detail]]) {
+    // Screen readers repeat whatever is set here.
+    if (document.getElementById(id).textContent !== text) fill(id, [text]);
+  }
+  document.title = `${title} – Phalanx`;
 }
 
-function showState(status) {
-  const slashed = status.validators.filter((validator) => validator.is_slashed).length;
-  const active = status.validators.filter((validator) => validator.status.startsWith("active")).length;
-  const votes = status.duties.filter((duty) => duty.kind === "attester" && duty.slot < status.slot - 1);
-  const expected = votes.reduce((sum, duty) => sum + duty.expected, 0);
-  const done = votes.reduce((sum, duty) => sum + duty.done, 0);
-  const state = document.getElementById("state");
-  let [verdict, className] = ["Safe and earning", "good"];
-  if (slashed > 0) [verdict, className] = [`${slashed} validators are slashed`, "wrong"];
-  else if (!status.ready.is_ready) [verdict, className] = ["Not ready", "wrong"];
-  else if (active === 0) [verdict, className] = ["No validator is active yet", "poor"];
-  else if (expected > 0 && done < expected * 0.98) [verdict, className] = ["Missing duties", "poor"];
-  state.className = className;
-  document.getElementById("verdict").textContent = verdict;
-  const share = expected > 0 ? `, ${done} of ${expected} attestations published` : "";
-  const text = status.ready.is_ready ? `${active} of ${status.validators.length} validators active${share}` : status.ready.text;
-  document.getElementById("detail").textContent = text;
+function reasonsOf(duty) {
+  const reasons = Object.entries(duty.reasons || {}).map(([code, text]) => `${text} (${code})`);
+  if (duty.left_out_remedy) reasons.push(duty.left_out_remedy);
+  const isMissed = duty.outcome === "missed" || duty.outcome === "part";
+  return isMissed && reasons.length === 0 ? ["Not published in time. The reason follows when the duty expires."] : reasons;
 }
 
 function showDuty(duty, peers) {
-  const shown = document.getElementById("duty");
-  const label = KINDS.find(([kind]) => kind === duty.kind)[1];
-  const lines = [element("p", `${label} of slot ${duty.slot}: ${duty.done} of ${duty.expected}`)];
+  document.getElementById("duty").hidden = !duty;
+  if (!duty) return;
+  const steps = STEPS.filter(([step]) => duty[step] !== undefined).sort(([a], [b]) => duty[a] - duty[b])
+    .map(([step, text]) => `${(duty[step] / 1000).toFixed(2)} s: ${text}`);
+  if (duty.included > 0) steps.push(`slot ${duty.included_in}: included, ${duty.included} of ${duty.done}`);
+  else if (duty.done > 0 && INCLUDED.includes(duty.kind)) steps.push("not seen in a block so far");
   const list = element("ul");
-  for (const [step, text] of STEPS) {
-    if (duty[step] !== undefined) list.append(element("li", `${(duty[step] / 1000).toFixed(2)} s: ${text}`));
-  }
-  lines.push(list);
+  list.append(...steps.map((step) => element("li", step)));
+  const lines = [element("p", `${nameOf(duty)}: ${duty.done} of ${duty.expected}`), list];
   const absent = peers.filter((_, index) => !duty.signers.includes(index)).map((peer) => peer.name);
   if (absent.length > 0) lines.push(element("p", `No signature from ${absent.join(", ")}`, "faint"));
-  for (const [code, text] of Object.entries(duty.reasons || {})) lines.push(element("p", `${code}: ${text}`));
-  shown.replaceChildren(...lines);
-  shown.hidden = false;
+  fill("duty", [...lines, ...reasonsOf(duty).map((reason) => element("p", reason))]);
+}
+
+function cellOf(duty, label) {
+  if (!duty || duty.outcome === "none") return element("span", undefined, "cell none");
+  const cell = element("button", undefined, `cell ${duty.outcome}`);
+  cell.type = "button";
+  cell.id = keyOf(duty);
+  cell.title = `slot ${duty.slot}: ${duty.done} of ${duty.expected}${duty.included > 0 ? `, ${duty.included} included` : ""}`;
+  cell.setAttribute("aria-label", `${label}, ${cell.title}`);
+  cell.addEventListener("click", () => {
+    chosen = cell.id;
+    showGrid(latest);
+  });
+  return cell;
 }
 
 function showGrid(status) {
-  const epoch = Math.max(status.epoch - 1, 0);
-  const first = epoch * status.slots_per_epoch;
-  const byDuty = new Map(status.duties.map((duty) => [`${duty.slot}/${duty.kind}`, duty]));
+  const first = Math.max(status.epoch - 1, 0) * status.slots_per_epoch;
+  const byDuty = new Map(status.duties.map((duty) => [keyOf(duty), duty]));
+  const detailed = byDuty.get(chosen) || status.duties.find((duty) => duty.kind === "attester" && duty.included > 0);
   const isShown = ([kind]) => !NEWER.includes(kind) || status.duties.some((duty) => duty.kind === kind);
   const rows = KINDS.filter(isShown).map(([kind, label]) => {
     const row = element("div", undefined, "row");
     row.append(element("span", label, "label"));
     for (let slot = first; slot <= status.slot; slot += 1) {
-      const duty = byDuty.get(`${slot}/${kind}`);
-      const state = stateOf(duty, status.slot);
-      const edge = slot % status.slots_per_epoch === 0 && slot !== first ? " first" : "";
-      if (state === "none") {
-        row.append(element("span", undefined, `cell none${edge}`));
-        continue;
-      }
-      const cell = element("button", undefined, `cell ${state}${edge}`);
-      cell.type = "button";
-      cell.title = `slot ${slot}: ${duty.done} of ${duty.expected}`;
-      cell.setAttribute("aria-label", `${label}, ${cell.title}`);
-      cell.addEventListener("click", () => showDuty(duty, status.peers));
+      const duty = byDuty.get(keyOf({ slot, kind }));
+      const cell = cellOf(duty, label);
+      if (slot % status.slots_per_epoch === 0 && slot !== first) cell.classList.add("first");
+      if (duty && duty === detailed) cell.classList.add("chosen");
       row.append(cell);
     }
     return row;
   });
+  const grid = document.getElementById("grid");
+  const [left, focused] = [grid.scrollLeft, document.activeElement.id];
+  // The newest slot stays in view, unless the reader has scrolled back.
+  const follows = left + grid.clientWidth >= grid.scrollWidth - 2;
   fill("grid", rows);
+  grid.scrollLeft = follows ? grid.scrollWidth : left;
+  if (focused) document.getElementById(focused)?.focus({ preventScroll: true });
+  showDuty(detailed, status.peers);
+}
+
+function showChart(subject, labels, status) {
+  const figure = document.getElementById(`${subject}-chart`);
+  figure.hidden = status.duties.filter((duty) => duty.kind === "attester" && duty.signers.length > 0).length < 2;
+  if (figure.hidden) return;
+  drawn += 1;
+  figure.querySelector("img").src = `chart.svg?of=${subject}&width=${figure.clientWidth}&n=${drawn}`;
+  figure.querySelector(".legend").replaceChildren(...labels.map((label, index) => {
+    const entry = element("span", label);
+    entry.style.borderColor = `rgb(${status.colours[index % status.colours.length]})`;
+    return entry;
+  }));
+}
+
+function showCharts(status) {
+  showChart("steps", ["fetched", "agreed", "published"], status);
+  showChart("peers", status.peers.map((peer) => peer.name), status);
 }
 
 function showMissed(status) {
-  const missed = status.duties.filter((duty) => duty.missed);
-  const lines = missed.slice(0, 20).map((duty) => {
-    const label = KINDS.find(([kind]) => kind === duty.kind)[1];
-    const line = element("li", `${label} of slot ${duty.slot}: `);
-    line.append(Object.values(duty.reasons).join(" "));
-    return line;
-  });
+  const missed = status.duties.filter((duty) => reasonsOf(duty).length > 0);
+  // Those with a reason come first: in an outage, the latest duties have none yet.
+  missed.sort((a, b) => Boolean(b.reasons) - Boolean(a.reasons));
+  const lines = missed.slice(0, 20).map((duty) => element("li", `${nameOf(duty)}: ${reasonsOf(duty).join(" ")}`));
   fill("missed", lines.length > 0 ? lines : [element("li", "none")]);
 }
 
 function table(id, head, rows) {
   const line = (kind, cells) => {
     const row = element("tr");
-    row.append(...cells.map((cell) => element(kind, cell)));
+    row.append(...cells.map((cell) => (cell instanceof Node ? cell : element(kind, cell))));
     return row;
   };
   fill(id, [line("th", head), ...rows.map((cells) => line("td", cells))]);
 }
 
 function showPeers(status) {
-  table("peers", ["Operator", "", "Signed"], status.peers.map((peer) => {
-    const state = peer.is_me ? "this node" : peer.is_connected ? "connected" : "not connected";
-    return [peer.name, state, peer.expected > 0 ? `${Math.round((100 * peer.signed) / peer.expected)} %` : "–"];
+  const percent = (part, all) => (all > 0 ? `${Math.round((100 * part) / all)} %` : "–");
+  table("peers", ["Operator", "State", "Signed", "Late"], status.peers.map((peer) => {
+    const state = [peer.is_me && "this node", peer.trouble].filter(Boolean).join(", ") || "connected";
+    const level = peer.trouble && (peer.is_me || peer.is_connected ? "poor" : "wrong");
+    return [peer.name, element("td", state, level), percent(peer.signed, peer.expected), percent(peer.late, peer.signed)];
   }));
 }
 
 function showNext(status) {
-  const wait = (slots) => {
-    const seconds = Math.round((slots * status.slot_ms) / 1000);
-    return seconds < 120 ? `${seconds} seconds` : `${Math.round(seconds / 60)} minutes`;
-  };
-  const lines = status.next.proposals.map(([slot, validator]) =>
-    `Validator ${validator} proposes in slot ${slot}, in ${wait(slot - status.slot)}`);
-  if (status.next.sync_members > 0) lines.push(`${status.next.sync_members} validators are in the sync committee`);
-  const quiet = status.next.quiet_slots * status.slot_ms / 1000;
-  lines.push(quiet > 0 ? `A restart now costs nothing for ${Math.round(quiet)} seconds` : "A restart now may cost a duty");
-  fill("next", lines.map((line) => element("li", line)));
+  fill("next", status.next.lines.map((line) => element("li", line)));
 }
 
 let shownValidators = "";
@@ -154,22 +176,57 @@ function showValidators(status) {
     [validator.index, validator.status.replaceAll("_", " "), `${(validator.balance_gwei / 1e9).toFixed(3)} ETH`, validator.key]));
 }
 
-async function load() {
-  try {
-    const answer = await fetch("status.json");
-    const status = await answer.json();
-    status.slot = Number(status.slot);
-    for (const duty of status.duties) duty.slot = Number(duty.slot);
-    document.getElementById("name").textContent = status.node.name || "Phalanx";
-    document.getElementById("about").textContent =
-      `Phalanx ${status.node.version}, ${status.node.network}, epoch ${status.epoch}, slot ${status.slot}`;
-    [showState, showGrid, showMissed, showPeers, showNext, showValidators].forEach((show) => show(status));
-  } catch (error) {
-    document.getElementById("state").className = "wrong";
-    document.getElementById("verdict").textContent = "The node does not answer";
-    document.getElementById("detail").textContent = "";
-  }
+function show(status) {
+  latest = status;
+  status.slot = Number(status.slot);
+  for (const duty of status.duties) duty.slot = Number(duty.slot);
+  fill("name", [status.node.name || "Phalanx"]);
+  fill("about", [`Phalanx ${status.node.version}, ${status.node.network}, epoch ${status.epoch}, slot ${status.slot}`]);
+  document.body.className = "";
+  showVerdict(status.verdict);
+  [showGrid, showCharts, showPeers, showNext, showMissed, showValidators].forEach((part) => part(status));
 }
 
-load();
-new EventSource("status/events").addEventListener("change", load);
+function showStale(title, detail) {
+  document.body.className = "stale";
+  showVerdict({ level: "wrong", title, detail });
+  fill("next", [element("li", "unknown")]);
+}
+
+let events = null;
+let watchdog = null;
+let isLoading = false;
+
+function listen() {
+  events?.close();
+  events = new EventSource("status/events");
+  events.addEventListener("change", load);
+  events.addEventListener("error", load);
+}
+
+async function load() {
+  if (isLoading) return;
+  isLoading = true;
+  const get = (path) => fetch(path, { signal: AbortSignal.timeout(PATIENCE_MS) });
+  try {
+    const answer = await get("status.json");
+    // A node that waits for its beacon node serves only its readiness.
+    if (answer.ok) show(await answer.json());
+    else showStale("Not ready", await (await get("readyz")).text());
+  } catch (error) {
+    console.warn(error);
+    showStale("The node does not answer", "Check that it runs and can be reached. Below is what it told last.");
+  }
+  isLoading = false;
+  // A machine that loses power closes no connection, but a node that lives sends an event in every slot.
+  clearTimeout(watchdog);
+  watchdog = setTimeout(start, (latest?.slot_ms ?? 0) + PATIENCE_MS);
+}
+
+function start() {
+  listen();
+  load();
+}
+
+addEventListener("resize", () => latest && showCharts(latest));
+start();

@@ -4,19 +4,27 @@ use std::collections::BTreeMap;
 
 use duty::{Duty, Time};
 use eth::{Slot, Spec, ValidatorIndex};
+use qbft::PeerIndex;
 use serde::Serialize;
 
-use super::history::{Known, Steps};
+use super::chart::COLOURS;
+use super::history::{Known, Outcome, Steps};
+use super::outlook::Outlook;
+use super::verdict::Summary;
 use crate::metrics::Identity;
 use crate::status::{Readiness, Status};
 
-/// Slots that are searched for the next duty.
-const AHEAD: u64 = 64;
+/// The part of a slot by which a signature may come after the others without being late: a second on mainnet.
+const LATE_PART: u64 = 12;
+
+const LEFT_OUT: &str = "It was published, but the chain does not include it. If it was published late, look at its time line and \
+                        at late operators; otherwise check that the beacon node is synced and has enough peers.";
 
 #[derive(Serialize)]
 pub(super) struct Snapshot<'a> {
     node: Node<'a>,
     ready: Ready,
+    verdict: Summary,
     slot: Slot,
     epoch: u64,
     slots_per_epoch: u64,
@@ -24,7 +32,9 @@ pub(super) struct Snapshot<'a> {
     genesis_time: u64,
     validators: Vec<ValidatorState>,
     peers: Vec<Peer<'a>>,
-    next: Next,
+    next: Outlook,
+    /// Of the charts' lines, in their order.
+    colours: &'static [(u8, u8, u8)],
     /// The duties of the last epochs, the latest first.
     duties: Vec<DutyState>,
 }
@@ -61,20 +71,21 @@ struct Peer<'a> {
     /// Of the duties that others signed in the last epochs.
     signed: usize,
     expected: usize,
-}
-
-#[derive(Serialize)]
-struct Next {
-    proposals: Vec<(Slot, ValidatorIndex)>,
-    sync_members: usize,
-    /// Full slots without a duty from the next slot on: as long as a restart costs nothing.
-    quiet_slots: u64,
+    /// Of those that it signed.
+    late: usize,
+    /// What is wrong with it in more than a quarter of the duties, or now.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    trouble: Option<&'static str>,
 }
 
 #[derive(Serialize)]
 struct DutyState {
     slot: Slot,
     kind: &'static str,
+    outcome: Outcome,
+    /// What to do if the chain lacks what was published.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    left_out_remedy: Option<&'static str>,
     #[serde(flatten)]
     steps: Steps,
     /// Remedies by reason code.
@@ -91,6 +102,7 @@ impl<'a> Snapshot<'a> {
         now: Time,
         spec: &Spec,
     ) -> Snapshot<'a> {
+        let text = status.explain(readiness, now, spec);
         let known = status.history.known();
         let slot = spec.slot_at_ns(now.0);
         Snapshot {
@@ -100,20 +112,18 @@ impl<'a> Snapshot<'a> {
                 network: &identity.network,
                 threshold: identity.threshold,
             },
-            ready: Ready {
-                code: readiness as i64,
-                is_ready: readiness.is_ready(),
-                text: status.explain(readiness, now, spec),
-            },
+            verdict: Summary::of(&known, identity.validators, readiness, &text, slot),
+            ready: Ready { code: readiness as i64, is_ready: readiness.is_ready(), text },
             slot,
             epoch: spec.epoch_of(slot).0,
             slots_per_epoch: spec.slots_per_epoch,
             slot_ms: spec.slot_duration_ms,
             genesis_time: spec.genesis.genesis_time,
             validators: validators(&known),
-            peers: peers(identity, me, &known),
-            next: next(&known, slot, spec),
-            duties: known.duties.iter().rev().map(|(duty, steps)| duty_state(*duty, steps)).collect(),
+            peers: peers(identity, me, &known, slot, spec.slot_duration_ms),
+            colours: &COLOURS,
+            next: Outlook::of(&known, slot, spec),
+            duties: known.duties.iter().rev().map(|(duty, steps)| duty_state(*duty, steps, slot)).collect(),
         }
     }
 }
@@ -129,45 +139,54 @@ fn validators(known: &Known) -> Vec<ValidatorState> {
     known.validators.iter().map(state).collect()
 }
 
-fn peers<'a>(identity: &'a Identity, me: usize, known: &Known) -> Vec<Peer<'a>> {
-    // Of a duty that nobody signed, no peer is missing.
-    let signed: Vec<_> = known.duties.values().filter(|steps| !steps.signers.is_empty()).collect();
-    let peer = |(index, name): (usize, &'a String)| Peer {
-        name,
-        is_me: index == me,
-        is_connected: known.connected.iter().any(|peer| usize::from(peer.0) == index),
-        signed: signed
-            .iter()
-            .filter(|steps| steps.signers.iter().any(|peer| usize::from(*peer) == index))
-            .count(),
-        expected: signed.len(),
+fn peers<'a>(identity: &'a Identity, me: usize, known: &Known, slot: Slot, slot_ms: u64) -> Vec<Peer<'a>> {
+    // Of a duty that nobody signed, or that is being signed, no peer is missing.
+    let counted =
+        || known.duties.iter().filter(|(duty, steps)| duty.slot < slot && !steps.signers.is_empty());
+    let peer = |(index, name): (u8, &'a String)| {
+        let delays: Vec<i64> = counted().filter_map(|(_, steps)| steps.delay_of(index)).collect();
+        let late = delays.iter().filter(|delay| **delay > (slot_ms / LATE_PART) as i64).count();
+        let (signed, expected) = (delays.len(), counted().count());
+        let (is_me, is_connected) = (usize::from(index) == me, known.connected.contains(&PeerIndex(index)));
+        let trouble = match () {
+            () if !is_me && !is_connected => Some("not connected"),
+            () if 4 * signed < 3 * expected => Some("misses duties"),
+            () if 4 * late > signed => Some("late"),
+            () => None,
+        };
+        Peer { name, is_me, is_connected, signed, expected, late, trouble }
     };
-    identity.peers.iter().enumerate().map(peer).collect()
+    (0..=u8::MAX).zip(&identity.peers).map(peer).collect()
 }
 
-fn next(known: &Known, slot: Slot, spec: &Spec) -> Next {
-    let planned = known.planned.values();
-    let proposals = planned.flat_map(|planned| planned.proposals.iter().copied());
-    let sync_members = known.planned.get(&spec.epoch_of(slot)).map_or(0, |planned| planned.sync_members);
-    let is_quiet = |slot: &Slot| {
-        let Some(planned) = known.planned.get(&spec.epoch_of(*slot)) else { return false };
-        let proposes = planned.proposals.iter().any(|(at, _)| at == slot);
-        planned.sync_members == 0 && !proposes && !planned.attesting.contains(slot)
-    };
-    let quiet = (slot.0 + 1..=slot.0 + AHEAD).map(Slot).take_while(is_quiet);
-    Next {
-        proposals: proposals.filter(|(at, _)| *at > slot).collect(),
-        sync_members,
-        quiet_slots: quiet.count() as u64,
-    }
-}
-
-fn duty_state(duty: Duty, steps: &Steps) -> DutyState {
+fn duty_state(duty: Duty, steps: &Steps, now: Slot) -> DutyState {
     let reasons = duty::Reason::ALL.iter().filter(|reason| steps.missed.contains(reason.code()));
     DutyState {
         slot: duty.slot,
         kind: duty.kind.name(),
+        outcome: steps.outcome(duty.slot, now),
+        left_out_remedy: (steps.inclusion.left_out > 0).then_some(LEFT_OUT),
         steps: steps.clone(),
         reasons: reasons.map(|reason| (reason.code(), reason.text_for(duty.kind))).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn operators_that_are_late_silent_or_gone_are_named() {
+        let identity = Identity { peers: vec![String::new(); 5], ..Identity::default() };
+        let signed_by = BTreeMap::from([(0, 4_000), (1, 4_900), (2, 6_000)]);
+        let steps = Steps { signers: signed_by.keys().copied().collect(), signed_by, ..Steps::default() };
+        let known = Known {
+            duties: [(Duty::new(Slot(7), duty::DutyKind::Attester), steps)].into(),
+            connected: [1, 2, 3].map(PeerIndex).into(),
+            ..Known::default()
+        };
+        let troubles: Vec<_> =
+            peers(&identity, 0, &known, Slot(8), 12_000).iter().map(|peer| peer.trouble).collect();
+        assert_eq!(troubles, [None, None, Some("late"), Some("misses duties"), Some("not connected")]);
     }
 }

@@ -308,10 +308,11 @@ impl Shared {
         chain: ChainClient,
         runtime: &Runtime,
         restart: &RestartRequest,
-    ) -> [JoinHandle<()>; 4] {
+    ) -> [JoinHandle<()>; 5] {
         let slot = Duration::from_nanos(self.spec.slot_duration_ns().unsigned_abs());
         let (client, spec, status) = (self.client.clone(), Arc::clone(&self.spec), Arc::clone(&self.status));
         [
+            tokio::spawn(chain.clone().watch_inclusion()),
             tokio::spawn(chain.watch_heads(runtime.input_sender())),
             tokio::spawn(restart::watch_forks(client.clone(), spec, slot, restart.clone())),
             tokio::spawn(monitor::watch_beacon(

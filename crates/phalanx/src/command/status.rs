@@ -1,6 +1,5 @@
 //! `phalanx status`.
 
-use std::fmt::Write;
 use std::process::ExitCode;
 
 use serde_json::Value;
@@ -9,75 +8,94 @@ use crate::arguments::StatusOf;
 use crate::command::cluster_files::runtime;
 use crate::terminal;
 
+const KINDS: [&str; 7] = [
+    "proposer",
+    "attester",
+    "aggregator",
+    "sync_message",
+    "sync_contribution",
+    "execution_payload_envelope",
+    "payload_attestation",
+];
+
+/// Lines about missed duties, at most.
+const MAX_MISSED: usize = 10;
+
 /// Prints the state of a running node. The exit code is 0 if the node is ready.
 pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
     let status = runtime()?.block_on(node::fetch_status(arguments.monitoring_address))?;
     match arguments.json {
         true => terminal::say(&serde_json::to_string_pretty(&status)?)?,
-        false => terminal::say(page(&status)?.trim_end())?,
+        false => terminal::say(&page(&status))?,
     }
     Ok(if status["ready"]["is_ready"] == true { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-fn page(status: &Value) -> anyhow::Result<String> {
-    let list = |name: &str| status[name].as_array().cloned().unwrap_or_default();
-    let text = |value: &Value| terminal::one_line(value.as_str().unwrap_or_default());
-    let mut page = String::new();
-    writeln!(
-        page,
-        "{}, epoch {}, slot {}: {}",
-        text(&status["node"]["name"]),
-        status["epoch"],
-        text(&status["slot"]),
-        text(&status["ready"]["text"])
-    )?;
-    let validators = list("validators");
-    let active =
-        validators.iter().filter(|validator| text(&validator["status"]).starts_with("active")).count();
-    writeln!(page, "{active} of {} validators are active", validators.len())?;
-    for kind in [
-        "proposer",
-        "attester",
-        "aggregator",
-        "sync_message",
-        "sync_contribution",
-        "execution_payload_envelope",
-        "payload_attestation",
-    ] {
-        let duties = list("duties").into_iter().filter(|duty| duty["kind"] == kind);
-        let sum = |(done, expected): (u64, u64), duty: Value| {
-            let number = |name: &str| duty[name].as_u64().unwrap_or(0);
-            (done + number("done"), expected + number("expected"))
-        };
-        let (done, expected) = duties.fold((0, 0), sum);
-        if expected > 0 {
-            writeln!(page, "{kind:<18} {done} of {expected} done in the last epochs")?;
-        }
+/// The sections of the dashboard, in its order.
+fn page(status: &Value) -> String {
+    let (name, slot, ready) =
+        (text(&status["node"]["name"]), text(&status["slot"]), text(&status["ready"]["text"]));
+    let mut lines = vec![format!("{name}, epoch {}, slot {slot}: {ready}", status["epoch"])];
+    // A node of an older release has none.
+    lines.extend(
+        status
+            .get("verdict")
+            .map(|verdict| format!("{}: {}", text(&verdict["title"]), text(&verdict["detail"]))),
+    );
+    let duties = list(&status["duties"]);
+    let sections: [(&str, Vec<String>); 4] = [
+        ("Last epochs", KINDS.iter().filter_map(|kind| tally(duties, kind)).collect()),
+        ("Operators", list(&status["peers"]).iter().map(operator).collect()),
+        ("Next", list(&status["next"]["lines"]).iter().map(text).collect()),
+        ("Missed duties", duties.iter().flat_map(missed).take(MAX_MISSED).collect()),
+    ];
+    for (heading, section) in sections.into_iter().filter(|(_, section)| !section.is_empty()) {
+        lines.push(format!("\n{heading}\n  {}", section.join("\n  ")));
     }
-    for peer in list("peers") {
-        let state = match (&peer["is_me"], &peer["is_connected"]) {
-            (Value::Bool(true), _) => "this node",
-            (_, Value::Bool(true)) => "connected",
-            _ => "NOT CONNECTED",
-        };
-        writeln!(
-            page,
-            "{:<18} {state}, signed {} of {} duties",
-            text(&peer["name"]),
-            peer["signed"],
-            peer["expected"]
-        )?;
-    }
-    for duty in list("duties").iter().filter(|duty| duty.get("missed").is_some()).take(10) {
-        for (code, remedy) in duty["reasons"].as_object().into_iter().flatten() {
-            writeln!(
-                page,
-                "missed: {} of slot {}: {code}: {}",
-                text(&duty["kind"]),
-                text(&duty["slot"]),
-                text(remedy)
-            )?;
-        }
-    }
-    Ok(page)
+    lines.join("\n")
+}
+
+fn tally(duties: &[Value], kind: &str) -> Option<String> {
+    let ended = || duties.iter().filter(|duty| duty["kind"] == kind && duty["outcome"] != "open");
+    let sum = |name: &str| ended().filter_map(|duty| duty[name].as_u64()).sum::<u64>();
+    let (done, expected) = (sum("done"), sum("expected"));
+    let (included, left_out) =
+        (remark(sum("included"), "included so far"), remark(sum("left_out"), "left out"));
+    (expected > 0).then(|| format!("{kind:<18} {done} of {expected} done{included}{left_out}"))
+}
+
+fn operator(peer: &Value) -> String {
+    let trouble =
+        peer.get("trouble").map(|trouble| format!(", {}", text(trouble).to_uppercase())).unwrap_or_default();
+    let state = match () {
+        () if peer["is_me"] == true => format!("this node{trouble}"),
+        () if peer["is_connected"] == true => format!("connected{trouble}"),
+        () => "NOT CONNECTED".to_owned(),
+    };
+    let late = remark(peer["late"].as_u64().unwrap_or(0), "late");
+    format!(
+        "{:<18} {state}, signed {} of {} duties{late}",
+        text(&peer["name"]),
+        peer["signed"],
+        peer["expected"]
+    )
+}
+
+fn missed(duty: &Value) -> impl Iterator<Item = String> {
+    let reasons = duty["reasons"].as_object().into_iter().flatten();
+    let reasons = reasons.map(|(code, remedy)| format!("{}: {}", terminal::one_line(code), text(remedy)));
+    let what = format!("{} of slot {}", text(&duty["kind"]), text(&duty["slot"]));
+    reasons.chain(duty.get("left_out_remedy").map(text)).map(move |why| format!("missed: {what}: {why}"))
+}
+
+fn remark(count: u64, what: &str) -> String {
+    if count > 0 { format!(", {count} {what}") } else { String::new() }
+}
+
+fn list(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+fn text(value: &Value) -> String {
+    terminal::one_line(value.as_str().unwrap_or_default())
 }

@@ -13,6 +13,7 @@ mod cluster_files;
 mod combine;
 mod create_cluster;
 mod create_dkg;
+mod dashboard;
 mod deposits;
 mod documents;
 mod encodings;

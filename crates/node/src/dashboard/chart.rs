@@ -1,0 +1,126 @@
+//! The dashboard's charts, as pictures. They hold numbers only: the page names their lines.
+
+use duty::DutyKind;
+use plotters::prelude::*;
+use serde::Deserialize;
+
+use super::history::{Known, Steps};
+
+/// Red, green and blue of each line, readable on a light and on a dark page. There is one for each node of the largest cluster.
+pub(super) const COLOURS: [(u8, u8, u8); 13] = [
+    (59, 130, 214),
+    (217, 130, 43),
+    (46, 158, 91),
+    (176, 98, 201),
+    (31, 165, 173),
+    (209, 86, 127),
+    (141, 147, 154),
+    (207, 59, 59),
+    (160, 160, 30),
+    (150, 105, 75),
+    (110, 100, 230),
+    (120, 190, 70),
+    (230, 150, 190),
+];
+
+const AXES: RGBColor = RGBColor(125, 135, 145);
+const HEIGHT: u32 = 150;
+
+/// Slots, each with a time in seconds.
+type Line = Vec<(u64, f64)>;
+
+/// The chart that the page asks for.
+#[derive(Deserialize)]
+pub(super) struct Wanted {
+    of: Subject,
+    /// In pixels, so that the labels have the same size on each screen.
+    width: u32,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Subject {
+    /// When attestations were fetched, agreed on and published.
+    Steps,
+    /// How long after the first one each node signed them.
+    Peers,
+}
+
+impl Wanted {
+    pub(super) fn lines(&self, known: &Known, nodes: usize) -> Vec<Line> {
+        let line = |time_ms: &dyn Fn(&Steps) -> Option<i64>| -> Line {
+            let votes = known.duties.iter().filter(|(duty, _)| duty.kind == DutyKind::Attester);
+            votes.filter_map(|(duty, steps)| Some((duty.slot.0, time_ms(steps)? as f64 / 1e3))).collect()
+        };
+        let delay = |peer| line(&|steps| Some(steps.signed_by.get(&peer)? - steps.signed_by.values().min()?));
+        match self.of {
+            Subject::Steps => vec![
+                line(&|steps| steps.fetched),
+                line(&|steps| steps.decided),
+                line(&|steps| steps.published),
+            ],
+            Subject::Peers => (0..=u8::MAX).take(nodes).map(delay).collect(),
+        }
+    }
+
+    /// The lines as SVG.
+    pub(super) fn draw(&self, lines: &[Line]) -> Option<String> {
+        let slots = lines.iter().flatten().map(|(slot, _)| *slot);
+        let first = slots.clone().min().unwrap_or(0);
+        let last = slots.fold(first + 1, u64::max);
+        let highest = lines.iter().flatten().map(|(_, seconds)| seconds * 1.1).fold(0.1, f64::max);
+        let (width, mut svg) = (self.width.clamp(200, 2_000), String::new());
+        {
+            let area = SVGBackend::with_string(&mut svg, (width, HEIGHT)).into_drawing_area();
+            let mut frame = ChartBuilder::on(&area);
+            frame.margin_top(8).margin_right(32).x_label_area_size(24).y_label_area_size(44);
+            let mut chart = frame.build_cartesian_2d(first..last, 0.0..highest).ok()?;
+            let mut mesh = chart.configure_mesh();
+            mesh.x_labels(width as usize / 90).y_labels(5).label_style(("sans-serif", 15, &AXES));
+            // The library panics if it may draw no fine lines at all.
+            mesh.max_light_lines(1).light_line_style(TRANSPARENT);
+            mesh.bold_line_style(AXES.mix(0.25)).axis_style(TRANSPARENT).draw().ok()?;
+            for (line, (red, green, blue)) in lines.iter().zip(COLOURS.into_iter().cycle()) {
+                let style = RGBColor(red, green, blue).filled().stroke_width(2);
+                chart.draw_series(LineSeries::new(line.iter().copied(), style).point_size(3)).ok()?;
+            }
+            area.present().ok()?;
+        }
+        Some(svg)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use duty::Duty;
+    use eth::Slot;
+
+    use super::*;
+
+    #[test]
+    fn each_signature_is_a_point_after_the_first_of_its_slot() {
+        let mut known = Known::default();
+        let wanted = Wanted { of: Subject::Peers, width: u32::MAX };
+        assert!(wanted.draw(&wanted.lines(&known, 3)).is_some_and(|svg| svg.contains(r#"width="2000""#)));
+        for (slot, kind) in [(15_000_000, DutyKind::Attester), (15_000_001, DutyKind::Proposer)] {
+            let steps = Steps { signed_by: [(0, 1_500), (2, 1_000)].into(), ..Steps::default() };
+            known.duties.insert(Duty::new(Slot(slot), kind), steps);
+        }
+        let lines = wanted.lines(&known, 3);
+        assert_eq!(lines, [vec![(15_000_000, 0.5)], vec![], vec![(15_000_000, 0.0)]]);
+        let svg = wanted.draw(&lines).expect("a picture");
+        assert!(svg.matches("<circle").count() == 2 && svg.contains("15000000"), "{svg}");
+    }
+
+    #[test]
+    fn any_slots_and_times_fit_any_width() {
+        for width in [0, 360, 1_000] {
+            for (first, count) in
+                [0, 15_000_000].into_iter().flat_map(|first| (1..100).map(move |count| (first, count)))
+            {
+                let line = vec![(first, -0.2), (first + count - 1, count as f64 * 4.0)];
+                assert!(Wanted { of: Subject::Steps, width }.draw(&[line]).is_some());
+            }
+        }
+    }
+}

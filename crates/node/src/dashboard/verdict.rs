@@ -1,0 +1,104 @@
+//! Whether the validators are safe and earning, in two lines for the page and the terminal.
+
+use duty::DutyKind;
+use eth::Slot;
+use serde::Serialize;
+
+use super::history::{Known, Outcome};
+use crate::status::Readiness;
+
+/// The share of attestations that a healthy cluster gets onto the chain, in percent.
+const HEALTHY_PERCENT: usize = 98;
+
+#[derive(Serialize)]
+pub(super) struct Summary {
+    /// good, poor or wrong.
+    level: &'static str,
+    title: String,
+    detail: String,
+}
+
+impl Summary {
+    /// `all` is the number of the lock's validators, `explanation` the readiness in words.
+    pub(super) fn of(
+        known: &Known,
+        all: usize,
+        readiness: Readiness,
+        explanation: &str,
+        now: Slot,
+    ) -> Summary {
+        let states = known.validators.iter().map(|validator| validator.status);
+        let slashed = states.clone().filter(|status| status.is_slashed()).count();
+        let active = states.filter(|status| status.is_active() && !status.is_slashed()).count();
+        let ((votes, due_votes), (blocks, due_blocks)) =
+            (tally(known, DutyKind::Attester, now), tally(known, DutyKind::Proposer, now));
+        let (level, title) = match () {
+            () if slashed > 0 => ("wrong", format!("{slashed} of {all} validators slashed")),
+            () if !readiness.is_ready() => ("wrong", "Not ready".to_owned()),
+            () if active == 0 => ("poor", "No validator is active".to_owned()),
+            () if 100 * votes < HEALTHY_PERCENT * due_votes || blocks < due_blocks => {
+                ("poor", "Missing duties".to_owned())
+            }
+            () if due_votes == 0 => ("poor", "Waiting for the first attestation".to_owned()),
+            () => ("good", "Safe and earning".to_owned()),
+        };
+        let mut detail = format!("{active} of {all} validators are active");
+        if due_votes > 0 {
+            detail += &format!(", {votes} of {due_votes} attestations done");
+        }
+        if readiness != Readiness::Ready {
+            detail += &format!("; {explanation}");
+        }
+        Summary { level, title, detail }
+    }
+}
+
+/// How many signatures succeeded and how many were expected, of the duties that are not under way.
+fn tally(known: &Known, kind: DutyKind, now: Slot) -> (usize, usize) {
+    let ended = known
+        .duties
+        .iter()
+        .filter(|(duty, steps)| duty.kind == kind && steps.outcome(duty.slot, now) != Outcome::Open);
+    ended.fold((0, 0), |(done, due), (_, steps)| (done + steps.succeeded(), due + steps.expected))
+}
+
+#[cfg(test)]
+mod tests {
+    use beacon::api::{Validator, ValidatorStatus};
+
+    use super::super::history::{Inclusion, Steps};
+    use super::*;
+
+    #[test]
+    fn only_votes_that_reach_the_chain_earn() {
+        let title = |readiness, done, left_out, now| {
+            let validator = Validator {
+                index: eth::ValidatorIndex(0),
+                pubkey: eth::PublicKeyBytes([1; 48]),
+                status: ValidatorStatus::ActiveOngoing,
+                balance: 0,
+                activation_epoch: None,
+            };
+            let steps = Steps {
+                expected: 1,
+                done,
+                inclusion: Inclusion { left_out, ..Inclusion::default() },
+                ..Steps::default()
+            };
+            let duties = [(duty::Duty::new(Slot(1), DutyKind::Attester), steps)].into();
+            Summary::of(
+                &Known { duties, validators: vec![validator], ..Known::default() },
+                1,
+                readiness,
+                "",
+                Slot(now),
+            )
+            .title
+        };
+        assert_eq!(title(Readiness::Ready, 1, 0, 9), "Safe and earning");
+        assert_eq!(title(Readiness::Ready, 1, 1, 9), "Missing duties");
+        assert_eq!(title(Readiness::Ready, 0, 0, 9), "Missing duties");
+        assert_eq!(title(Readiness::Ready, 0, 0, 1), "Waiting for the first attestation");
+        assert_eq!(title(Readiness::TooFewPeers, 1, 0, 9), "Not ready");
+    }
+}

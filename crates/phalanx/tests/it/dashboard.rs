@@ -1,0 +1,77 @@
+//! The dashboard's server and `phalanx status`. `e2e/dashboard.py` tests the page in a browser.
+
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
+use std::time::Instant;
+
+use tempfile::TempDir;
+
+use crate::beacon_node::{self, HOODI};
+use crate::program::{PATIENCE, Running, keys, node_directory, run, run_in};
+use crate::run_ends::free_address;
+
+/// A node without peers and duties, of whose two validators one is slashed, and its monitoring address.
+fn node() -> ((Running, TempDir), String) {
+    let (place, address) = (node_directory(), free_address());
+    let validator = |index: usize, status| {
+        beacon_node::validator(index as u64, &keys(place.path(), index).0, status, None)
+    };
+    let url =
+        beacon_node::start_of(HOODI, vec![validator(0, "active_ongoing"), validator(1, "active_slashed")]);
+    let mut running = Running::start(run_in(place.path(), &url).args(["--monitoring-address", &address]));
+    running.wait_for("are slashed on the chain");
+    ((running, place), address)
+}
+
+/// The lines of the answer.
+fn ask(address: &str, request: &str, headers: &str) -> impl Iterator<Item = String> + use<> {
+    let mut stream = TcpStream::connect(address).expect("the node listens");
+    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    write!(stream, "{request} HTTP/1.1\r\n{headers}\r\n\r\n").expect("sent");
+    BufReader::new(stream).lines().map_while(Result::ok)
+}
+
+#[test]
+fn every_page_has_the_strict_policy_and_only_reads() {
+    let (_node, address) = node();
+    let head = |request: &str, headers| {
+        ask(&address, request, headers).take_while(|line| !line.is_empty()).collect::<Vec<_>>()
+    };
+    let policy = "content-security-policy: default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
+                  img-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+    for path in [
+        "/",
+        "/dashboard.js",
+        "/dashboard.css",
+        "/chart.svg?of=steps&width=600",
+        "/status.json",
+        "/status/events",
+    ] {
+        let get = format!("GET {path}");
+        let answer = head(&get, "Host: localhost");
+        assert!(answer[0].contains("200") && answer.iter().any(|line| line == policy), "{path}: {answer:?}");
+        assert!(head(&get, "Host: other.example")[0].contains("403"), "{path}");
+        assert!(head(&get, "Host: localhost\r\nOrigin: http://other.example")[0].contains("403"), "{path}");
+        assert!(head(&format!("POST {path}"), "Host: localhost")[0].contains("405"), "{path}");
+    }
+}
+
+#[test]
+fn a_node_without_duties_keeps_sending_events() {
+    let ((_node, address), until) = (node(), Instant::now() + PATIENCE);
+    let lines = ask(&address, "GET /status/events", "Host: localhost").take_while(|_| Instant::now() < until);
+    assert_eq!(lines.filter(|line| line == "event: change").take(2).count(), 2);
+}
+
+#[test]
+fn status_has_the_verdict_and_what_comes_next_and_a_slashed_validator_is_not_active() {
+    let (_node, address) = node();
+    let page = run(["status", "--monitoring-address", &address]).stdout;
+    let parts = [
+        "1 of 2 validators slashed: 1 of 2 validators are active",
+        "NOT CONNECTED",
+        "No proposal",
+        "A restart now",
+    ];
+    assert!(parts.map(|part| page.find(part).expect(&page)).is_sorted(), "{page}");
+}
