@@ -8,7 +8,7 @@ use crate::{Error, Network};
 
 pub(crate) const GWEI_PER_ETH: u64 = 1_000_000_000;
 /// The amount that activates a validator, and the most it may hold without compounding.
-pub(crate) const FULL_DEPOSIT: u64 = 32 * GWEI_PER_ETH;
+pub const FULL_DEPOSIT: u64 = 32 * GWEI_PER_ETH;
 /// The most a compounding validator may hold (EIP-7251).
 const COMPOUNDING_MAXIMUM: u64 = 2048 * GWEI_PER_ETH;
 /// The version of the deposit tool that has this file format.

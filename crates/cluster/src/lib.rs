@@ -50,7 +50,7 @@ pub use create::{DefinitionOptions, NewCluster, NewNode, Options, Secrets, creat
 pub use definition::{
     Addresses, Creator, Definition, DefinitionCheck, OperatorEntry, ValidatorAddresses, WalletClaim,
 };
-pub use deposit::{check_top_up, withdrawal_credentials};
+pub use deposit::{FULL_DEPOSIT, check_top_up, withdrawal_credentials};
 pub use eip712::Statement;
 pub use encoding::AddressText;
 pub use enr::Enr;

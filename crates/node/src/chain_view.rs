@@ -77,7 +77,7 @@ pub async fn submit_exit_to_node(
 }
 
 /// A client of these endpoints. It refuses servers on another network than the lock's.
-fn client(endpoints: Endpoints, lock: &Lock) -> Result<Client, Error> {
+pub(crate) fn client(endpoints: Endpoints, lock: &Lock) -> Result<Client, Error> {
     let Endpoints { urls, headers, timeout } = endpoints;
     let config = ClientConfig {
         endpoints: urls,

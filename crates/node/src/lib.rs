@@ -29,6 +29,7 @@ pub mod cluster_files;
 mod config;
 mod cores;
 mod dashboard;
+pub mod deposits;
 pub mod directory;
 pub mod epoch_clock;
 mod error;

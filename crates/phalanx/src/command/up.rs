@@ -9,53 +9,51 @@
 
 mod configuration;
 mod deposits;
+mod invitation;
 mod person;
 mod place;
+mod role;
 mod text;
 
-use std::fs;
-use std::io::{IsTerminal, Read};
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 
-use anyhow::{Context, bail};
+use anyhow::Context;
 use cluster::Network;
 use dkg::{Plan, Stage};
 use node::ceremony::{self, Progress};
-use node::joining::{
-    self, Agreement, BeaconNode, Connection, First, Invitation, InvitationError, Other, Terms,
-};
+use node::joining::{self, Agreement, BeaconNode, Connection};
 use tokio_util::sync::CancellationToken;
 
 use self::person::{Consent, Person};
 use self::place::Place;
-use crate::arguments::{CeremonyFlags, CharonVersion, KeymanagerFlags, PeerFlags, Secret, TermsFlags, Up};
+use self::role::{Role, require_same_chain};
+use crate::arguments::{CeremonyFlags, CharonVersion, KeymanagerFlags, PeerFlags, Run, Secret, Up};
 use crate::command::ceremony::{options, take_part_until};
 use crate::command::cluster_files::runtime;
-use crate::command::create_cluster::{GWEI, network, now, randomness};
 use crate::command::devnet::terminal_log;
 use crate::command::run::{self, external_addresses, start_log};
 use crate::signals::{self, StopSignals};
 use crate::terminal;
 
-/// Longest file with an invitation.
-const MAX_INVITATION_BYTES: u64 = 64 << 10;
-
 /// Sets the node up, unless that is done, and runs it.
 pub(crate) fn up(mut arguments: Up) -> anyhow::Result<ExitCode> {
     let place = Place::new(&arguments.data_dir)?;
+    configuration::apply(&place, &mut arguments.run)?;
     place.adopt(&mut arguments.run)?;
     if place.is_set_up()? {
-        configuration::apply(&place, &mut arguments.run)?;
-        deposits::announce(&place, arguments.run.monitoring_address);
+        role::warn_of_another_cluster(&arguments);
+        deposits::announce(&place, &arguments.run);
         return run::run(arguments.run, &[]);
     }
     let program = std::env::current_exe().context("cannot find this program")?;
     start_log(&terminal_log(&arguments.run.log))?;
+    // Until the flag takes the signals, they end the program: also while it waits for an invitation to be pasted.
+    let prepared = if place.has_keys()? { None } else { Some(prepare(&arguments, &place)?) };
     let stopped = signals::stop_flag()?;
-    if !place.has_keys()? {
-        make_keys(&arguments, &place)?;
+    if let Some(prepared) = prepared {
+        make_keys(&arguments, &place, prepared)?;
     }
     // The ceremony counts as a success if only others still need this node.
     if stopped.load(Ordering::Relaxed) {
@@ -67,115 +65,40 @@ pub(crate) fn up(mut arguments: Up) -> anyhow::Result<ExitCode> {
     Err(run::start_again(program))
 }
 
-/// This operator's part.
-enum Role {
-    First(First),
-    Other(Other),
+/// Completes the flags as `phalanx up` would in this directory, unless they are meant for a node that it did not set up. Returns
+/// whether the node has yet to join a cluster.
+pub(super) fn complete_flags(data_dir: &Path, run: &mut Run) -> anyhow::Result<bool> {
+    if place::names_files(run) {
+        return Ok(false);
+    }
+    let place = Place::new(data_dir)?;
+    if data_dir == Path::new(".charon") && run.lock_file.exists() && !place.configuration().exists() {
+        return Ok(false);
+    }
+    configuration::apply(&place, run)?;
+    place.adopt(run)?;
+    Ok(matches!(run.lock_file.try_exists(), Ok(false)) && !place.configuration().exists())
 }
 
-impl Role {
-    /// Goes on with what is on disk, or begins with what the operator gives.
-    fn take(arguments: &Up, place: &Place) -> anyhow::Result<Role> {
-        if let Some(first) = First::load(place.setup())? {
-            return Ok(Role::First(first));
-        }
-        if let Some(other) = Other::load(place.setup())? {
-            return Ok(Role::Other(other));
-        }
-        if arguments.new {
-            let validity = arguments.terms.invitation_validity;
-            return Ok(Role::First(First::create(place.setup(), terms(arguments)?, validity)?));
-        }
-        if !arguments.terms.withdrawal_addresses.is_empty() {
-            bail!("add --new to begin a new cluster, or leave out --withdrawal-addresses to join one");
-        }
-        Ok(Role::Other(Other::create(place.setup(), invitation(arguments)?)?))
-    }
+/// What a node needs to meet the others.
+struct Prepared {
+    role: Role,
+    connection: Connection,
+    beacon_node: BeaconNode,
 }
 
-fn terms(arguments: &Up) -> anyhow::Result<Terms> {
-    let (flags, testnet) = (&arguments.terms, &arguments.run.wallets.testnet);
-    let TermsFlags { name, withdrawal_addresses, fee_recipient_addresses, .. } = flags;
-    if withdrawal_addresses.is_empty() {
-        bail!("--withdrawal-addresses: say who shall receive the stakes after an exit");
-    }
-    testnet.require_genesis()?;
-    let (network, mut id) = (network(&flags.network, testnet)?, [0; 32]);
-    randomness()(&mut id);
-    let quorum = qbft::minimum_threshold(flags.nodes.into());
-    let fee_recipients =
-        if fee_recipient_addresses.is_empty() { withdrawal_addresses } else { fee_recipient_addresses };
-    Ok(Terms {
-        name: name.clone(),
-        id: eth::Root(id),
-        created: now()?,
-        network: (&network).into(),
-        nodes: flags.nodes,
-        threshold: flags.threshold.unwrap_or(u8::try_from(quorum).unwrap_or(u8::MAX)),
-        validators: flags.num_validators,
-        deposit_amounts: flags.deposit_amounts.iter().map(|eth| eth.saturating_mul(GWEI)).collect(),
-        compounding: flags.compounding,
-        gas_limit: flags.target_gas_limit,
-        withdrawal_addresses: withdrawal_addresses.clone(),
-        fee_recipient_addresses: fee_recipients.clone(),
-    })
-}
-
-/// The invitation: from a file, the command line, or standard input.
-fn invitation(arguments: &Up) -> anyhow::Result<Invitation> {
-    if let Some(path) = &arguments.seat {
-        return parse(&read_file(path)?, &path.display().to_string());
-    }
-    if let Some(Secret(given)) = &arguments.invitation {
-        let path = Path::new(given);
-        return match given.len() < 256 && path.is_file() {
-            true => parse(&read_file(path)?, given),
-            false => parse(given, "the argument"),
-        };
-    }
-    let mut text = String::new();
-    if std::io::stdin().is_terminal() {
-        eprintln!(
-            "Paste the invitation that the first operator sent you. To begin a new cluster: phalanx up --new"
-        );
-        // A mail program may have broken the line, and pasting has no end.
-        let is_incomplete = |text: &str| text.parse::<Invitation>() == Err(InvitationError::Checksum);
-        while std::io::stdin().read_line(&mut text).context("cannot read the invitation")? > 1
-            && is_incomplete(&text)
-        {}
-    } else {
-        let mut input = std::io::stdin().lock().take(MAX_INVITATION_BYTES);
-        input.read_to_string(&mut text).context("cannot read the invitation from standard input")?;
-    }
-    if text.trim().is_empty() {
-        bail!("there is no invitation: give it as an argument, or add --new to begin a new cluster");
-    }
-    parse(&text, "standard input")
-}
-
-fn read_file(path: &Path) -> anyhow::Result<String> {
-    let cannot_read = || format!("cannot read the invitation {}", path.display());
-    let mut text = String::new();
-    let file = fs::File::open(path).with_context(cannot_read)?;
-    file.take(MAX_INVITATION_BYTES).read_to_string(&mut text).with_context(cannot_read)?;
-    Ok(text)
-}
-
-fn parse(text: &str, source: &str) -> anyhow::Result<Invitation> {
-    text.parse().map_err(anyhow::Error::new).with_context(|| format!("cannot use {source}"))
+fn prepare(arguments: &Up, place: &Place) -> anyhow::Result<Prepared> {
+    let (connection, beacon_node) = runtime()?.block_on(surroundings(arguments));
+    Ok(Prepared { role: Role::take(arguments, place, beacon_node)?, connection, beacon_node })
 }
 
 /// Agrees with the others on a definition, then makes the keys with them.
-fn make_keys(arguments: &Up, place: &Place) -> anyhow::Result<()> {
-    let mut role = Role::take(arguments, place)?;
+fn make_keys(arguments: &Up, place: &Place, prepared: Prepared) -> anyhow::Result<()> {
+    let Prepared { mut role, connection, beacon_node } = prepared;
     let runtime = runtime()?;
     let agreed = runtime.block_on(async {
         let stop = CancellationToken::new();
         tokio::spawn(StopSignals::listen()?.cancel(stop.clone()));
-        let (connection, beacon_node) = surroundings(arguments).await;
-        if let Role::First(first) = &role {
-            require_same_chain(beacon_node, &first.terms().network().map_err(anyhow::Error::msg)?)?;
-        }
         let mut person = Person::new(arguments, place, &role);
         let agreed = match &mut role {
             Role::First(first) => {
@@ -187,18 +110,18 @@ fn make_keys(arguments: &Up, place: &Place) -> anyhow::Result<()> {
                     let options = ceremony_options(arguments, place, agreement, first.key().clone())?;
                     ceremony::call_off(&options, &why).await?;
                 }
-                agreed.map(|agreement| (agreement, first.key().clone(), beacon_node))
+                agreed.map(|agreement| (agreement, first.key().clone()))
             }
             Role::Other(other) => {
                 let agreed = other.agree(&connection, &mut person, stop).await;
-                agreed.map(|agreement| (agreement, other.key().clone(), beacon_node))
+                agreed.map(|agreement| (agreement, other.key().clone()))
             }
         };
         agreed.map_err(anyhow::Error::from)
     });
     runtime.shutdown_background();
     let has_ended = matches!(&role, Role::First(first) if first.stopped().is_some());
-    let (agreement, key, beacon_node) = agreed.map_err(|error| match has_ended {
+    let (agreement, key) = agreed.map_err(|error| match has_ended {
         true => anyhow::Error::msg(format!("{error}. To start over, remove {}", place.setup().display())),
         false => error,
     })?;
@@ -229,15 +152,6 @@ async fn surroundings(arguments: &Up) -> (Connection, BeaconNode) {
         relays: Secret::all(run.p2p_relays.clone()),
     };
     (connection, beacon_node)
-}
-
-/// Refuses to make keys for another chain than that of the beacon node.
-fn require_same_chain(beacon_node: BeaconNode, network: &Network) -> anyhow::Result<()> {
-    let other = beacon_node.genesis_fork_version.filter(|version| *version != network.genesis_fork_version);
-    let Some(other) = other else { return Ok(()) };
-    let name = Network::from_fork_version(other)
-        .map_or_else(|| other.to_string(), |network| network.name.into_owned());
-    bail!("the cluster is for {}, but the beacon node is on {name}: name another beacon node", network.name)
 }
 
 fn ceremony_options(

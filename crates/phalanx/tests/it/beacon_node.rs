@@ -25,6 +25,8 @@ pub(crate) const TOO_EARLY: &str = "2";
 struct World {
     genesis: Genesis,
     validators: Vec<Value>,
+    /// The deposit queue, if the mock tells it.
+    queue: Option<Vec<Value>>,
     exits: Arc<Mutex<Vec<Value>>>,
     /// Whether the mock is updated, and reports when Gloas begins.
     is_updated: Arc<AtomicBool>,
@@ -41,23 +43,31 @@ pub(crate) fn start_with(fork_version: Version, validators: Vec<String>) -> (Str
     let exits = Arc::new(Mutex::new(Vec::new()));
     let active = |(key, index): (&String, u64)| validator(index, key, "active_ongoing", None);
     let validators = validators.iter().zip(1_000..).map(active).collect();
-    (serve_all(fork_version, validators, Arc::clone(&exits), Arc::default()), exits)
+    (serve_all(fork_version, validators, None, Arc::clone(&exits), Arc::default()), exits)
 }
 
 /// Starts a mock whose chain has these validators.
 pub(crate) fn start_of(fork_version: Version, validators: Vec<Value>) -> String {
-    serve_all(fork_version, validators, Arc::default(), Arc::default())
+    serve_all(fork_version, validators, None, Arc::default(), Arc::default())
+}
+
+/// Starts a mock of Hoodi with active validators, and full deposits for others in its queue.
+pub(crate) fn start_with_queue(active: &[String], queued: &[String]) -> String {
+    let validators = active.iter().zip(0..).map(|(key, index)| validator(index, key, "active_ongoing", None));
+    let queue = queued.iter().map(|key| json!({ "pubkey": key, "amount": "32000000000", "slot": "90" }));
+    serve_all(HOODI, validators.collect(), Some(queue.collect()), Arc::default(), Arc::default())
 }
 
 /// Starts a mock that reports another fork as soon as the flag is set.
 pub(crate) fn start_to_be_updated(fork_version: Version) -> (String, Arc<AtomicBool>) {
     let is_updated = Arc::new(AtomicBool::new(false));
-    (serve_all(fork_version, Vec::new(), Arc::default(), Arc::clone(&is_updated)), is_updated)
+    (serve_all(fork_version, Vec::new(), None, Arc::default(), Arc::clone(&is_updated)), is_updated)
 }
 
 fn serve_all(
     fork_version: Version,
     validators: Vec<Value>,
+    queue: Option<Vec<Value>>,
     exits: Arc<Mutex<Vec<Value>>>,
     is_updated: Arc<AtomicBool>,
 ) -> String {
@@ -69,7 +79,7 @@ fn serve_all(
         genesis_validators_root: GENESIS_VALIDATORS_ROOT,
         genesis_fork_version: fork_version,
     };
-    let world = Arc::new(World { genesis, validators, exits, is_updated });
+    let world = Arc::new(World { genesis, validators, queue, exits, is_updated });
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
             let world = Arc::clone(&world);
@@ -157,6 +167,7 @@ fn answer(path: &str, body: &[u8], world: &World) -> (&'static str, String) {
             "connected": "5", "connecting": "0", "disconnected": "0", "disconnecting": "0",
         }),
         "/eth/v1/beacon/states/head/validators" => json!(world.validators),
+        "/eth/v1/beacon/states/head/pending_deposits" if world.queue.is_some() => json!(world.queue),
         "/eth/v1/beacon/pool/voluntary_exits" => {
             let exit: Value = serde_json::from_slice(body).expect("an exit in JSON");
             if exit["message"]["epoch"] == TOO_EARLY {

@@ -1,6 +1,7 @@
 //! `phalanx up`: four programs, from nothing to running nodes.
 
 use std::fs::{self, File};
+use std::io::Write;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -10,10 +11,11 @@ use cluster::Lock;
 use tempfile::TempDir;
 
 use crate::beacon_node;
-use crate::program::{ADDRESS, PATIENCE, Running, Said, finish, phalanx};
+use crate::program::{ADDRESS, PATIENCE, Running, Said, finish, json, keys, phalanx};
 
 struct Machines {
     place: TempDir,
+    /// Those for peers, then those for monitoring.
     ports: Vec<u16>,
     beacon_node: String,
 }
@@ -21,7 +23,7 @@ struct Machines {
 impl Machines {
     fn new() -> Machines {
         let listeners: Vec<TcpListener> =
-            (0..4).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
+            (0..8).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
         Machines {
             place: tempfile::tempdir().expect("a directory"),
             ports: listeners.iter().map(|port| port.local_addr().expect("bound").port()).collect(),
@@ -39,8 +41,12 @@ impl Machines {
         command.arg("up").args(arguments).args(["--beacon-node", &self.beacon_node, "--insecure-keys"]);
         command.arg("--data-dir").arg(self.data(machine));
         command.arg(format!("--p2p-tcp-address=127.0.0.1:{}", self.ports[machine]));
-        command.args(["--validator-api-address=127.0.0.1:0", "--monitoring-address=127.0.0.1:0"]);
+        command.arg("--validator-api-address=127.0.0.1:0").arg(self.monitoring(machine));
         command
+    }
+
+    fn monitoring(&self, machine: usize) -> String {
+        format!("--monitoring-address=127.0.0.1:{}", self.ports[4 + machine])
     }
 
     fn first(&self, arguments: &[&str]) -> Command {
@@ -75,7 +81,7 @@ fn written(path: &Path, is_complete: impl Fn(&str) -> bool) -> String {
     loop {
         match fs::read_to_string(path) {
             Ok(text) if is_complete(&text) => return text,
-            _ if Instant::now() > until => panic!("{} never came", path.display()),
+            text if Instant::now() > until => panic!("{} never came: {text:?}", path.display()),
             _ => std::thread::sleep(std::time::Duration::from_millis(20)),
         }
     }
@@ -134,4 +140,164 @@ fn operators_compare_a_number_before_keys_are_made() {
     let mut nodes = vec![Running::start(&mut machines.first(&accept))];
     nodes.extend((1..4).map(|machine| Running::start(&mut machines.up(machine, &accept))));
     machines.check(&mut nodes);
+}
+
+/// A program at a terminal, which `script` of util-linux provides.
+struct Terminal {
+    running: Running,
+    keyboard: std::io::PipeWriter,
+    screen: tempfile::NamedTempFile,
+}
+
+impl Terminal {
+    fn start(command: &Command) -> Terminal {
+        let words = [command.get_program()].into_iter().chain(command.get_args());
+        let words: Vec<String> = words.map(|word| format!("'{}'", word.to_string_lossy())).collect();
+        let (input, keyboard) = std::io::pipe().expect("a pipe");
+        let screen = tempfile::NamedTempFile::new().expect("a file");
+        let mut script = Command::new("script");
+        script.env_clear().args(["--quiet", "--flush", "--command", &format!("exec {}", words.join(" "))]);
+        Terminal { running: Running::start(script.arg(screen.path()).stdin(input)), keyboard, screen }
+    }
+
+    fn shows(&self, part: &str) -> String {
+        written(self.screen.path(), |text| text.contains(part))
+    }
+
+    fn answer(&mut self, question: &str, line: &str) {
+        self.shows(question);
+        writeln!(self.keyboard, "{line}").expect("it reads");
+    }
+
+    fn invitations(&self) -> Vec<String> {
+        let screen = self.shows("The hash of the terms");
+        screen.lines().filter(|line| line.starts_with("PHALANX1")).map(str::to_owned).collect()
+    }
+
+    fn stop(mut self) {
+        self.keyboard.write_all(b"\x03").expect("it reads");
+        self.running.ended();
+    }
+}
+
+/// The dark modules of the QR code below a line, on a dark terminal and without the quiet zone.
+fn modules_below(line: &str, screen: &str, width: usize) -> Vec<bool> {
+    let picture = screen.lines().skip_while(|shown| *shown != line).skip(2);
+    let rows = picture.flat_map(|row| ['▀', '▄'].map(|half| (row, half))).skip(4).take(width);
+    rows.flat_map(|(row, half)| row.chars().skip(4).take(width).map(move |lit| lit != '█' && lit != half))
+        .collect()
+}
+
+#[test]
+fn operators_at_terminals_get_qr_codes_paste_them_and_type_yes() {
+    let machines = Machines::new();
+    let mut terminals = vec![Terminal::start(&machines.first(&[]))];
+    for (invitation, machine) in terminals[0].invitations().iter().zip(1..) {
+        let code =
+            qrcode::QrCode::with_error_correction_level(invitation, qrcode::EcLevel::L).expect("it fits");
+        let dark: Vec<bool> =
+            code.to_colors().into_iter().map(|color| color == qrcode::Color::Dark).collect();
+        assert_eq!(modules_below(invitation, &terminals[0].shows(invitation), code.width()), dark);
+        assert!(code.width() + 8 <= 80, "it fits a terminal");
+        terminals.push(Terminal::start(&machines.up(machine, &[])));
+        terminals[machine].answer("Paste the invitation", invitation);
+    }
+    let question = "Type \"yes\" or \"no\"";
+    terminals[3].answer(question, "y");
+    written(terminals[3].screen.path(), |text| text.matches(question).count() == 2);
+    terminals[..3].iter_mut().for_each(|terminal| terminal.answer(question, "yes"));
+    terminals[0].shows("waiting for operator 3 to confirm");
+    assert!(!machines.data(0).exists(), "no key is made before all have confirmed");
+    terminals[3].answer(question, "yes");
+    for terminal in &terminals {
+        terminal.shows("All 4 nodes run and are connected");
+    }
+    machines.check(&mut []);
+
+    // `phalanx check` finds keystores, port and peers in the directory, and asks the running node.
+    let mut check = phalanx();
+    check.args(["check", "--beacon-node", &machines.beacon_node, &machines.monitoring(1)]);
+    let said = finish(check.arg("--data-dir").arg(machines.data(1))).stdout;
+    for part in ["good   keystores", "good   slashing ledger", "good   port", "connected, round trip"] {
+        assert!(said.contains(part), "{part}: {said}");
+    }
+    terminals.into_iter().for_each(Terminal::stop);
+}
+
+#[test]
+fn corrected_terms_and_newer_invitations_count_until_somebody_relies_on_the_earlier_ones() {
+    const OTHER: &str = "--withdrawal-address=0x1111111111111111111111111111111111111111";
+    let machines = Machines::new();
+    finish(&mut machines.up(0, &["--new", "--network=sepolia", OTHER])).refused(&["beacon node is on hoodi"]);
+    assert!(!machines.place.path().join("node0-setup").exists(), "terms of another chain are not saved");
+    let unsure = Terminal::start(&machines.up(3, &[]));
+    unsure.shows("Paste the invitation");
+    unsure.stop();
+    let mut mistaken = machines.up(0, &["--new", "--network=hoodi", OTHER]);
+    let first = Terminal::start(&mistaken);
+    let earlier = first.invitations();
+    first.stop();
+
+    let first = Terminal::start(&machines.first(&[]));
+    first.shows("the terms have changed (--withdrawal-addresses");
+    let newer = first.invitations();
+    for machine in [1, 2] {
+        let refused = Running::start(&mut machines.up(machine, &[&earlier[machine - 1]]));
+        written(&machines.place.path().join(format!("node{machine}-setup/invited.json")), |_| true);
+        refused.end("KILL");
+    }
+    finish(&mut machines.up(1, &[&newer[0][..100]])).refused(&["damaged"]);
+    Running::start(&mut machines.up(1, &[&newer[0]])).wait_for("waiting for operators 2 and 3");
+    let piped = machines.place.path().join("piped");
+    fs::write(&piped, &newer[1]).expect("written");
+    Running::start(machines.up(2, &[]).stdin(File::open(piped).expect("a file")))
+        .wait_for("waiting for operator 3");
+    Running::start(&mut machines.up(2, &["--seat=deleted.txt"])).wait_for("waiting for operator 3");
+    first.stop();
+
+    finish(&mut mistaken).refused(&["other terms (--withdrawal-addresses", "remove"]);
+    finish(&mut machines.up(0, &[&newer[2]])).refused(&["a cluster of its own"]);
+    finish(&mut machines.up(1, &["--new", OTHER])).refused(&["is joining"]);
+}
+
+#[test]
+fn only_deposits_that_the_chain_has_not_seen_are_asked_for() {
+    let mut machines = Machines::new();
+    let addresses: Vec<String> = machines.ports[..4].iter().map(|port| format!("127.0.0.1:{port}")).collect();
+    let mut create = crate::program::create_arguments(machines.place.path());
+    create.extend(["--num-validators=3".to_owned(), format!("--p2p-addresses={}", addresses.join(","))]);
+    crate::program::run(create).well();
+    let _others = [1, 2, 3].map(|machine| Running::start(&mut machines.up(machine, &[])));
+    let keys = [0, 1, 2].map(|validator| keys(&machines.data(0), validator).0);
+    let remaining = machines.data(0).join("remaining-deposits/deposit-data.json");
+    let mut told = |beacon_node: String, flags: &[&str]| {
+        machines.beacon_node = beacon_node;
+        let first = Terminal::start(&machines.up(0, flags));
+        let screen = first.shows("thing to do.");
+        first.stop();
+        screen
+    };
+    let now = "make the deposits now";
+
+    let none = told(beacon_node::start_with_queue(&[], &[]), &["--withdrawal-address", ADDRESS]);
+    assert!(
+        none.contains(now) && none.contains("node0/deposit-data.json") && !none.contains("no effect"),
+        "{none}"
+    );
+
+    let some = told(beacon_node::start_with_queue(&keys[..1], &keys[1..2]), &[]);
+    assert!(some.contains("remaining-deposits/") && !some.contains("node0/deposit-data.json"), "{some}");
+    let entries = json(&remaining);
+    assert!(entries[0]["pubkey"] == keys[2][2..] && entries.get(1).is_none(), "{entries}");
+
+    let queued = told(beacon_node::start_with_queue(&keys[..1], &keys[1..]), &[]);
+    assert!(
+        queued.contains("2 of 3 validators wait") && !queued.contains(now) && !remaining.exists(),
+        "{queued}"
+    );
+
+    let other = format!("--withdrawal-address=0x{}", "1".repeat(40));
+    let unknown = told(beacon_node::start(beacon_node::HOODI), &[&other]);
+    assert!(unknown.contains("block explorer") && !unknown.contains(now), "{unknown}");
+    assert!(unknown.contains("--withdrawal-addresses has no effect"), "{unknown}");
 }

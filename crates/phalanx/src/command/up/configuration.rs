@@ -51,6 +51,10 @@ pub(super) fn apply(place: &Place, run: &mut Run) -> anyhow::Result<()> {
                 run.p2p_peers =
                     values.map(str::parse).collect::<Result<_, _>>().ok().with_context(unusable)?;
             }
+            "p2p-tcp-address" if run.p2p_tcp_address.is_empty() => {
+                run.p2p_tcp_address =
+                    values.map(str::parse).collect::<Result<_, _>>().ok().with_context(unusable)?;
+            }
             "p2p-relays" if run.p2p_relays.is_empty() => {
                 let relays = values.map(|relay| relay.parse().map(Secret));
                 run.p2p_relays = relays.collect::<Result<_, _>>().ok().with_context(unusable)?;

@@ -9,7 +9,8 @@ use node::joining::{Operator, Progress, fingerprint};
 use tokio::sync::oneshot;
 
 use super::place::Place;
-use super::{Role, text};
+use super::role::Role;
+use super::text;
 use crate::arguments::Up;
 use crate::terminal;
 

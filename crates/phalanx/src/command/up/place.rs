@@ -55,10 +55,7 @@ impl Place {
 
     /// Has the node use the files of this place.
     pub(super) fn adopt(&self, run: &mut Run) -> anyhow::Result<()> {
-        let default = Path::new(".charon");
-        let is_given = run.lock_file != default.join(directory::LOCK)
-            || run.private_key_file != default.join(directory::PRIVATE_KEY);
-        if is_given {
+        if names_files(run) {
             bail!(
                 "--lock-file and --private-key-file are for `phalanx run`: here --data-dir says where the files are"
             );
@@ -116,6 +113,13 @@ impl Place {
         fs::rename(&self.setup, &self.rest).with_context(cannot_remove)?;
         fs::remove_dir_all(&self.rest).with_context(cannot_remove)
     }
+}
+
+/// Whether the flags say where the lock or the node's key is.
+pub(super) fn names_files(run: &Run) -> bool {
+    let default = Path::new(".charon");
+    run.lock_file != default.join(directory::LOCK)
+        || run.private_key_file != default.join(directory::PRIVATE_KEY)
 }
 
 fn exists(path: &Path) -> anyhow::Result<bool> {

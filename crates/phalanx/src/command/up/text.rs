@@ -70,15 +70,19 @@ pub(super) fn write_seats(invitations: &BTreeMap<PeerIndex, Invitation>, place: 
 
 /// What the first operator proposes.
 pub(super) fn terms(terms: &Terms) -> String {
+    format!("You are invited to run {}.", summary(terms))
+}
+
+/// The terms in half a sentence.
+pub(super) fn summary(terms: &Terms) -> String {
     let network = terms.network().map_or_else(|why| why, |network| network.name.into_owned());
     let count = terms.validators;
-    let what = format!(
+    format!(
         "{count} validator{} on {} with {} nodes",
         if count == 1 { "" } else { "s" },
         terminal::one_line(&network),
         terms.nodes
-    );
-    format!("You are invited to run {what}.")
+    )
 }
 
 /// What all operators are about to agree on.

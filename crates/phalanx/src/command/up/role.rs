@@ -1,0 +1,176 @@
+//! Which part an operator has, from the flags and from what an earlier run saved. Where the two differ, the flags count as long
+//! as nobody relies on what was saved; after that they are refused.
+
+use std::collections::BTreeSet;
+
+use anyhow::bail;
+use cluster::Network;
+use node::cluster_files;
+use node::joining::{BeaconNode, First, Other, Terms};
+
+use super::place::Place;
+use super::{invitation, text};
+use crate::arguments::{TermsFlags, Up};
+use crate::command::create_cluster::{GWEI, network, now, randomness};
+
+/// This operator's part.
+pub(super) enum Role {
+    First(First),
+    Other(Other),
+}
+
+impl Role {
+    /// Goes on with what is on disk, or begins with what the operator gives.
+    pub(super) fn take(arguments: &Up, place: &Place, beacon_node: BeaconNode) -> anyhow::Result<Role> {
+        if let Some(first) = First::load(place.setup())? {
+            return resume_first(first, arguments, place, beacon_node).map(Role::First);
+        }
+        if let Some(other) = Other::load(place.setup())? {
+            return resume_other(other, arguments, place).map(Role::Other);
+        }
+        if arguments.new {
+            return begin(arguments, place, beacon_node).map(Role::First);
+        }
+        if !arguments.terms.withdrawal_addresses.is_empty() {
+            bail!("add --new to begin a new cluster, or leave out --withdrawal-addresses to join one");
+        }
+        Ok(Role::Other(Other::create(place.setup(), invitation::required(arguments)?)?))
+    }
+}
+
+fn begin(arguments: &Up, place: &Place, beacon_node: BeaconNode) -> anyhow::Result<First> {
+    let terms = terms(arguments)?;
+    require_same_chain(beacon_node, &terms.network().map_err(anyhow::Error::msg)?)?;
+    Ok(First::create(place.setup(), terms, arguments.terms.invitation_validity)?)
+}
+
+fn resume_first(
+    first: First,
+    arguments: &Up,
+    place: &Place,
+    beacon_node: BeaconNode,
+) -> anyhow::Result<First> {
+    let (setup, saved) = (place.setup().display(), first.terms());
+    if arguments.invitation.is_some() || arguments.seat.is_some() {
+        bail!("this node has begun a cluster of its own. To join another one instead, remove {setup}");
+    }
+    // Without a withdrawal address the flags state no terms: a service is started that way.
+    let states_terms = !arguments.terms.withdrawal_addresses.is_empty();
+    let changed = if states_terms { changed_flags(saved, &terms(arguments)?) } else { String::new() };
+    if changed.is_empty() {
+        require_same_chain(beacon_node, &saved.network().map_err(anyhow::Error::msg)?)?;
+        eprintln!("going on with the terms in {setup}: {}", text::summary(saved));
+        return Ok(first);
+    }
+    if first.has_members() || !arguments.new {
+        bail!(
+            "operators were invited with other terms ({changed}). To go on, give the earlier flags. To start over, remove \
+             {setup}, and send new invitations"
+        );
+    }
+    let first = begin(arguments, place, beacon_node)?;
+    eprintln!("the terms have changed ({changed}): the earlier invitations do not work any more");
+    Ok(first)
+}
+
+fn resume_other(mut other: Other, arguments: &Up, place: &Place) -> anyhow::Result<Other> {
+    let setup = place.setup().display();
+    if arguments.new {
+        bail!(
+            "this node is joining the cluster of an invitation. To begin a new one instead, remove {setup}"
+        );
+    }
+    match invitation::offered(arguments)?.filter(|given| given != other.invitation()) {
+        Some(newer) => {
+            other.replace_invitation(newer)?;
+            eprintln!("this invitation replaces the earlier one");
+        }
+        None => eprintln!(
+            "going on with the invitation in {setup}; if you have a newer one, give it as an argument"
+        ),
+    }
+    Ok(other)
+}
+
+/// Warns if the flags mean another cluster than the one whose keys the node has. The node starts anyway: it may have duties.
+pub(super) fn warn_of_another_cluster(arguments: &Up) {
+    let invitation = invitation::named(arguments).and_then(Result::ok);
+    let wanted: BTreeSet<_> = arguments.terms.withdrawal_addresses.iter().copied().collect();
+    if invitation.is_none() && wanted.is_empty() {
+        return;
+    }
+    // The node itself reports a lock that cannot be read.
+    let Ok(lock) = cluster_files::load_lock(&arguments.run.lock_file) else { return };
+    let paid = (0..lock.validators.len())
+        .filter_map(|validator| lock.definition.addresses_of(validator)?.withdrawal.address());
+    let ignored = if invitation.is_some_and(|invitation| lock.share_index(&invitation.first).is_err()) {
+        "the invitation"
+    } else if !wanted.is_empty() && wanted != paid.collect() {
+        "--withdrawal-addresses"
+    } else {
+        return;
+    };
+    eprintln!(
+        "WARNING: {ignored} has no effect: {} has the keys and deposits of a cluster with other terms. For a new cluster, name \
+         another directory with --data-dir",
+        arguments.data_dir.display()
+    );
+}
+
+/// The flags in which two terms differ, comma separated.
+fn changed_flags(saved: &Terms, given: &Terms) -> String {
+    let flags = [
+        ("--name", saved.name != given.name),
+        ("--network", saved.network != given.network),
+        ("--nodes", saved.nodes != given.nodes),
+        ("--threshold", saved.threshold != given.threshold),
+        ("--num-validators", saved.validators != given.validators),
+        ("--deposit-amounts", saved.deposit_amounts != given.deposit_amounts),
+        ("--compounding", saved.compounding != given.compounding),
+        ("--target-gas-limit", saved.gas_limit != given.gas_limit),
+        ("--withdrawal-addresses", saved.withdrawal_addresses != given.withdrawal_addresses),
+        ("--fee-recipient-addresses", saved.fee_recipient_addresses != given.fee_recipient_addresses),
+    ];
+    let changed = flags.into_iter().filter(|(_, differs)| *differs).map(|(flag, _)| flag);
+    changed.collect::<Vec<_>>().join(", ")
+}
+
+fn terms(arguments: &Up) -> anyhow::Result<Terms> {
+    let (flags, testnet) = (&arguments.terms, &arguments.run.wallets.testnet);
+    let TermsFlags { name, withdrawal_addresses, fee_recipient_addresses, .. } = flags;
+    if withdrawal_addresses.is_empty() {
+        bail!("--withdrawal-addresses: say who shall receive the stakes after an exit");
+    }
+    testnet.require_genesis()?;
+    let (network, mut id) = (network(&flags.network, testnet)?, [0; 32]);
+    randomness()(&mut id);
+    let quorum = qbft::minimum_threshold(flags.nodes.into());
+    let fee_recipients =
+        if fee_recipient_addresses.is_empty() { withdrawal_addresses } else { fee_recipient_addresses };
+    Ok(Terms {
+        name: name.clone(),
+        id: eth::Root(id),
+        created: now()?,
+        network: (&network).into(),
+        nodes: flags.nodes,
+        threshold: flags.threshold.unwrap_or(u8::try_from(quorum).unwrap_or(u8::MAX)),
+        validators: flags.num_validators,
+        deposit_amounts: flags.deposit_amounts.iter().map(|eth| eth.saturating_mul(GWEI)).collect(),
+        compounding: flags.compounding,
+        gas_limit: flags.target_gas_limit,
+        withdrawal_addresses: withdrawal_addresses.clone(),
+        fee_recipient_addresses: fee_recipients.clone(),
+    })
+}
+
+/// Refuses to make keys for another chain than that of the beacon node.
+pub(super) fn require_same_chain(beacon_node: BeaconNode, network: &Network) -> anyhow::Result<()> {
+    let other = beacon_node.genesis_fork_version.filter(|version| *version != network.genesis_fork_version);
+    let Some(other) = other else { return Ok(()) };
+    let name = Network::from_fork_version(other)
+        .map_or_else(|| other.to_string(), |network| network.name.into_owned());
+    bail!(
+        "the cluster is for {}, but the beacon node is on {name}: name another beacon node, or begin a cluster with that --network",
+        network.name
+    )
+}
