@@ -1,6 +1,6 @@
 //! Health checks: rules over the node's own metrics, for dashboards and alerts. Names and severities are Charon's.
 
-mod scrapes;
+pub(crate) mod scrapes;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -69,8 +69,8 @@ pub(crate) enum Command {
     Run(Box<Run>),
     /// Examine what a node needs: its files, disk and clock, the beacon nodes, what signs, and the peers
     ///
-    /// It takes the flags of `phalanx run` and changes nothing. The node may be running. The exit code is 1 if something is
-    /// wrong.
+    /// It takes the flags of `phalanx run` and changes nothing. It works before a cluster is joined, and tells most while the
+    /// node runs. The exit code is 1 if something is wrong.
     Check(Box<Check>),
     /// Show the state of a running node: its validators, the duties of the last epochs, its peers
     ///
@@ -197,6 +197,9 @@ pub(crate) struct Check {
     /// Print JSON
     #[arg(long)]
     pub(crate) json: bool,
+    /// The node's directory, as for `phalanx up`. It has no effect with --lock-file or --private-key-file
+    #[arg(long, env = "PHALANX_DATA_DIR", default_value = ".charon")]
+    pub(crate) data_dir: PathBuf,
     #[command(flatten)]
     pub(crate) run: Run,
 }

@@ -22,9 +22,19 @@ pub(super) fn check(ledger: &Path) -> Vec<Finding> {
     vec![space(directory), sync_time(directory)]
 }
 
+/// Examines the disk on which the directories of this file would be made.
+pub(super) fn check_nearest(ledger: &Path) -> Vec<Finding> {
+    let is_missing = |path: &&Path| !path.as_os_str().is_empty() && !path.exists();
+    check(ledger.ancestors().take_while(is_missing).last().unwrap_or(ledger))
+}
+
 fn space(directory: &Path) -> Finding {
     match rustix::fs::statvfs(directory) {
-        Err(error) => Finding::new("disk space", Verdict::Wrong, format!("{}: {error}", directory.display())),
+        Err(error) => Finding::new(
+            "disk space",
+            Verdict::Wrong,
+            format!("{}: {error}. Check the path, and that its disk is mounted", directory.display()),
+        ),
         Ok(disk) => {
             let free = disk.f_bavail.saturating_mul(disk.f_frsize);
             let verdict = match free {
@@ -45,7 +55,10 @@ fn sync_time(directory: &Path) -> Finding {
         Err(error) => Finding::new(
             "disk sync",
             Verdict::Wrong,
-            format!("cannot write in {}: {error}", directory.display()),
+            format!(
+                "cannot write in {}: {error}. Check the path, and run this as the node's user",
+                directory.display()
+            ),
         ),
         Ok(mut times) => {
             times.sort_unstable();

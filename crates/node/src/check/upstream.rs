@@ -3,25 +3,25 @@
 use std::time::{Duration, Instant};
 
 use beacon::client::{Client, ClientConfig};
-use eth::Spec;
+use eth::{Spec, Version};
 use futures::future::join_all;
 use prometheus_client::registry::Registry;
 
 use super::{Finding, Verdict};
 use crate::Config;
-use crate::cluster_files::Membership;
+use crate::epoch_clock::EpochClock;
 
 /// Requests that are measured.
 const REQUESTS: u32 = 5;
 
 /// Examines all beacon nodes. Returns the chain's configuration, if one tells it.
-pub(super) async fn check(config: &Config, membership: &Membership) -> (Option<Spec>, Vec<Finding>) {
+pub(super) async fn check(config: &Config, network: Option<Version>) -> (Option<Spec>, Vec<Finding>) {
     let examined = config.beacon_node_endpoints.iter().map(async |url| {
         let client = Client::new(
             ClientConfig {
                 endpoints: vec![url.clone()],
                 headers: config.beacon_node_headers.clone(),
-                genesis_fork_version: Some(membership.lock.definition.fork_version),
+                genesis_fork_version: network,
                 timeout: config.beacon_node_timeout,
                 ..ClientConfig::default()
             },
@@ -43,10 +43,19 @@ async fn examine(client: &Client) -> (Option<Spec>, Vec<Finding>) {
         Ok(spec) => spec,
         Err(error) => return (None, vec![Finding::new(subject, Verdict::Wrong, error.to_string())]),
     };
-    let mut findings = vec![state(client, &subject).await];
-    if let Some(fork) = spec.fork_without_blocks() {
-        findings.push(Finding::new("forks", Verdict::Poor, fork.to_string()));
-    }
+    let network = cluster::Network::from_fork_version(spec.genesis.genesis_fork_version);
+    let network = network.map_or_else(|| spec.config_name.clone(), |network| network.name.into_owned());
+    let chain = format!(
+        "{name} is on {network}, with {} slots of {} ms in an epoch",
+        spec.slots_per_epoch, spec.slot_duration_ms
+    );
+    let epoch = EpochClock::of(&spec).current_epoch();
+    let forks = match spec.fork_without_blocks() {
+        Some(fork) if fork.epoch <= epoch => Finding::new("forks", Verdict::Wrong, fork.to_string()),
+        Some(fork) => Finding::new("forks", Verdict::Poor, fork.to_string()),
+        None => Finding::good("forks", format!("this release knows all that {name} has scheduled")),
+    };
+    let findings = vec![state(client, &subject).await, Finding::good("spec", chain), forks];
     (Some(spec), findings)
 }
 

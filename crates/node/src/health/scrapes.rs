@@ -8,9 +8,10 @@ const RECENT: usize = 10;
 const HOUR: usize = 120;
 
 /// The metrics that checks use. Of histograms sum and count are read.
-const USED: [&str; 11] = [
+const USED: [&str; 12] = [
     "app_monitoring_readyz",
     "p2p_ping_success",
+    "p2p_reachability_status",
     "core_scheduler_validator_status",
     "core_scheduler_submit_registration_errors",
     "app_eth2_latency_seconds",
@@ -24,7 +25,7 @@ const USED: [&str; 11] = [
 
 /// The values of series at one moment.
 #[derive(Default)]
-pub(super) struct Scrape {
+pub(crate) struct Scrape {
     series: BTreeMap<String, f64>,
     heads: Heads,
 }
@@ -40,7 +41,7 @@ struct Heads {
 
 impl Scrape {
     /// Reads the OpenMetrics text format.
-    pub(super) fn read(text: &str) -> Scrape {
+    pub(crate) fn read(text: &str) -> Scrape {
         let mut scrape = Scrape::default();
         for (series, value) in text.lines().filter_map(|line| line.rsplit_once(' ')) {
             let Ok(value) = value.parse::<f64>() else { continue };
@@ -65,7 +66,7 @@ impl Scrape {
     }
 
     /// The series of that name, with their labels.
-    fn of<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (&'a str, f64)> {
+    pub(crate) fn of<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (&'a str, f64)> {
         let all =
             self.series.range(name.to_owned()..).take_while(move |(series, _)| series.starts_with(name));
         all.filter_map(move |(series, value)| {

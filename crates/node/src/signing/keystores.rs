@@ -62,11 +62,6 @@ impl Keystores {
         Ok(Keystores { directory: found, count, keyring: Arc::new(keyring) })
     }
 
-    /// How many there are.
-    pub(crate) fn count(&self) -> usize {
-        self.count
-    }
-
     /// What signs with them.
     pub(crate) fn keyring(&self) -> Arc<Keyring> {
         Arc::clone(&self.keyring)

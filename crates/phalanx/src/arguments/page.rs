@@ -35,7 +35,7 @@ const GUIDES: &[(&str, &str)] = &[
     ("up", "start.md"),
     ("run", "start.md#run-it"),
     ("status", "monitoring.md#the-dashboard"),
-    ("check", "start.md#run-it"),
+    ("check", "monitoring.md#check-a-machine"),
     ("create cluster", "keys.md#split-existing-keys"),
     ("create dkg", "start.md#make-the-cluster"),
     ("dkg", "ceremony.md"),

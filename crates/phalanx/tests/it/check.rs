@@ -1,44 +1,174 @@
 //! `phalanx check`.
 
+use std::fs;
+use std::path::Path;
+
 use serde_json::Value;
 
 use crate::beacon_node::{self, HOODI};
-use crate::program::{finish, node_directory, phalanx};
+use crate::program::{Running, create, finish, foreign_directory, keys, node_directory, phalanx, run_in};
+use crate::run_ends::{free_address, get};
+use crate::web::{Answer, serve};
+
+struct Report {
+    code: Option<i32>,
+    findings: Vec<Value>,
+}
+
+impl Report {
+    /// Checks a machine. Later flags override its beacon node and addresses.
+    fn of_machine(place: &Path, flags: &[&str]) -> Report {
+        let mut command = phalanx();
+        command.env("PHALANX_BEACON_NODE_ENDPOINTS", beacon_node::start(HOODI));
+        command
+            .env("PHALANX_MONITORING_ADDRESS", free_address())
+            .env("PHALANX_P2P_TCP_ADDRESS", free_address());
+        let said = finish(command.current_dir(place).args(["check", "--json"]).args(flags));
+        Report { code: said.code, findings: serde_json::from_str(&said.stdout).expect(&said.stderr) }
+    }
+
+    fn of_node(place: &Path, flags: &[&str]) -> Report {
+        let files = ["--lock-file=cluster-lock.json", "--private-key-file=charon-enr-private-key"];
+        Report::of_machine(place, &[&files, flags].concat())
+    }
+
+    fn about(&self, subject: &str) -> Option<&Value> {
+        self.findings.iter().find(|finding| finding["subject"].as_str().expect("text").starts_with(subject))
+    }
+
+    #[track_caller]
+    fn says(&self, subject: &str, verdict: &str, part: &str) -> &Report {
+        let finding = self.about(subject).unwrap_or_else(|| panic!("no {subject} in {:?}", self.findings));
+        assert!(finding["verdict"] == verdict && finding["text"].to_string().contains(part), "{finding}");
+        self
+    }
+}
 
 #[test]
 fn each_part_of_a_node_is_examined_by_itself() {
-    let place = node_directory();
-    let nowhere = beacon_node::nowhere();
-    let closed = nowhere.trim_start_matches("http://").to_owned();
-    let command = |beacon_node: &str| {
-        let mut command = phalanx();
-        command.current_dir(place.path()).args(["check", "--json", "--lock-file=cluster-lock.json"]);
-        command.arg("--private-key-file=charon-enr-private-key");
-        command.arg(format!("--beacon-node-endpoints={beacon_node}"));
-        command.arg(format!("--p2p-peers=1={closed},2={closed},3={closed}"));
-        command
-    };
-    let verdicts = |stdout: &str| -> Vec<(String, String)> {
-        let findings: Vec<Value> = serde_json::from_str(stdout).expect("a list");
-        let text = |finding: &Value, name| finding[name].as_str().expect("text").to_owned();
-        findings.iter().map(|finding| (text(finding, "subject"), text(finding, "verdict"))).collect()
-    };
-    let has = |found: &[(String, String)], subject: &str, verdict: &str| {
-        found.iter().any(|(what, how)| what.starts_with(subject) && how == verdict)
-    };
-    let served = beacon_node::start(HOODI);
-    let said = finish(&mut command(&served));
-    let found = verdicts(&said.stdout);
-    assert!(has(&found, "cluster files", "good") && has(&found, "slashing ledger", "good"), "{found:?}");
-    assert!(has(&found, "disk sync", "good") || has(&found, "disk sync", "poor"), "{found:?}");
-    assert!(
-        has(&found, "peer 3", "poor") && !found.iter().any(|(what, _)| what.starts_with("peer 0")),
-        "{found:?}"
+    let (place, nowhere) = (node_directory(), beacon_node::nowhere());
+    let open = serve(|_| Answer::good(""));
+    let peers = format!("--p2p-peers=1={open},3={nowhere}").replace("http://", "");
+    let report = Report::of_node(
+        place.path(),
+        &[&peers, "--builder-api", &format!("--builder-urls={open},{nowhere}/key")],
     );
+    report.says("cluster files", "good", "operator 0").says("slashing ledger", "good", "first start");
+    report
+        .says("peer 1", "good", "round trip")
+        .says("peer 2", "poor", "--p2p-peers")
+        .says("peer 3", "poor", "firewall");
+    report.says(&format!("builder {open}"), "good", "ms").says(
+        &format!("builder {nowhere}/…"),
+        "poor",
+        "--builder-urls",
+    );
+    assert!(report.about("peer 0").is_none() && place.path().join("signing-history.json").exists());
 
-    let said = finish(&mut command(&nowhere));
-    assert_eq!(said.code, Some(1));
-    let found = verdicts(&said.stdout);
-    assert!(has(&found, &format!("beacon node {nowhere}"), "wrong"), "{found:?}");
-    assert!(has(&found, "cluster files", "good"), "one wrong part hides no other: {found:?}");
+    let report = Report::of_node(place.path(), &["--beacon-node", &nowhere]);
+    report.says(&format!("beacon node {nowhere}"), "wrong", "").says("cluster files", "good", "");
+    assert_eq!(report.code, Some(1));
+}
+
+#[test]
+fn a_machine_is_examined_before_it_joins_a_cluster() {
+    let place = tempfile::tempdir().expect("a directory");
+    let report = Report::of_machine(place.path(), &[]);
+    report
+        .says("cluster files", "poor", "phalanx up")
+        .says("port", "poor", "is free")
+        .says("builders", "good", "");
+    report.says("spec", "good", "hoodi").says("forks", "good", "");
+    // How these are depends on the machine.
+    for (subject, part) in [
+        ("clock", "synchronised"),
+        ("disk space", "GB free"),
+        ("disk sync", " ms"),
+        ("beacon node", "5 peers"),
+    ] {
+        assert!(report.about(subject).expect(subject).to_string().contains(part), "{:?}", report.findings);
+    }
+    assert_eq!(fs::read_dir(place.path()).expect("readable").count(), 0);
+    Report::of_node(place.path(), &[])
+        .says("cluster files", "wrong", "cluster-lock.json")
+        .says("spec", "good", "");
+}
+
+#[test]
+fn what_cannot_sign_is_wrong() {
+    let (_place, cluster) = create(&["--num-validators=2"]);
+    let (node, own) = (cluster.join("node0"), ["--validator-keys-dir=validator_keys"]);
+    Report::of_node(&node, &own).says("keystores", "good", "2 of 2");
+    Report::of_node(&node, &["--validator-keys-dir=../node1/validator_keys"]).says(
+        "keystores",
+        "wrong",
+        "node1",
+    );
+    fs::write(node.join("validator_keys/keystore-insecure-1.txt"), "mistyped").expect("written");
+    Report::of_node(&node, &own).says("keystores", "wrong", "password");
+
+    let shares = [0, 1].map(|validator| keys(&node, validator).1.remove(0));
+    let signer = |shares: &[String]| {
+        let list = Value::from(shares).to_string();
+        format!("--web3signer-url={}", serve(move |_| Answer::good(list.clone())))
+    };
+    Report::of_node(&node, &[&signer(&[])]).says("remote signer", "wrong", "0 of 2");
+    Report::of_node(&node, &[&signer(&shares[..1])]).says("remote signer", "poor", "1 of 2");
+    Report::of_node(&node, &[&signer(&shares[..1]), &signer(&shares[1..])]).says(
+        "remote signer",
+        "good",
+        "1 of 2",
+    );
+}
+
+#[test]
+fn a_ledger_that_the_node_would_refuse_is_wrong_and_none_is_changed() {
+    const LEDGER: &str = "slashing-ledger.sqlite";
+    let (place, foreign) = (node_directory(), foreign_directory());
+    let mut node = Running::start(&mut run_in(place.path(), &beacon_node::start(HOODI)));
+    node.wait_for("the node is running");
+    Report::of_node(place.path(), &[]).says("slashing ledger", "good", "intact");
+    node.end("TERM");
+    let ledger = fs::read(place.path().join(LEDGER)).expect("it exists");
+    Report::of_node(place.path(), &[]).says("slashing ledger", "good", "intact");
+    assert!(fs::read(place.path().join(LEDGER)).expect("it exists") == ledger);
+
+    fs::write(foreign.path().join(LEDGER), &ledger).expect("written");
+    Report::of_node(foreign.path(), &[]).says("slashing ledger", "wrong", LEDGER);
+    for length in [0, ledger.len() / 2] {
+        fs::write(place.path().join(LEDGER), &ledger[..length]).expect("written");
+        Report::of_node(place.path(), &[]).says("slashing ledger", "wrong", LEDGER);
+    }
+}
+
+#[test]
+fn a_running_node_tells_what_its_peers_see() {
+    let (place, address) = (node_directory(), free_address());
+    let mut command = run_in(place.path(), &beacon_node::start(HOODI));
+    let mut node = Running::start(command.args(["--monitoring-address", &address]));
+    node.wait_for("the node is running");
+    Report::of_node(place.path(), &["--monitoring-address", &address]).says(
+        "port",
+        "poor",
+        "no peer has reached",
+    );
+    Report::of_node(foreign_directory().path(), &["--monitoring-address", &address])
+        .says("port", "poor", "is free");
+
+    // No peer of a test is outside, so the node's own page is served with other values.
+    let changed = |line: &str| match line.rsplit_once(' ') {
+        Some((series, _)) if series.starts_with("p2p_reachability_status") => format!("{series} 1\n"),
+        Some((series, _)) if series.starts_with("app_peerinfo_builder_api_enabled") => {
+            format!("{series} 1\n")
+        }
+        Some((series, _)) if series.starts_with("app_monitoring_readyz") => format!("{series} 15\n"),
+        _ => String::new(),
+    };
+    let page: String = get(&address, "/metrics").1.lines().map(changed).collect();
+    let address = serve(move |_| Answer::good(page.clone())).replace("http://", "");
+    let report = Report::of_node(place.path(), &["--monitoring-address", &address]);
+    report
+        .says("port", "good", "from outside")
+        .says("clock", "wrong", "peers")
+        .says("builders", "poor", "differ");
 }

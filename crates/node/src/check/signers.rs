@@ -1,0 +1,87 @@
+//! What signs with the node's key shares: its keystores and remote signers.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::OnceLock;
+use std::time::Instant;
+
+use cluster::GroupKey;
+use eth::Spec;
+use futures::future::join_all;
+use signer::{Keyring, KeystoreDirectory, RemoteSigner, RemoteSignerConfig};
+
+use super::{Finding, Verdict};
+use crate::cluster_files::Membership;
+use crate::{Config, web};
+
+/// The validators for which something can sign, and how it was seen; or what is wrong with it.
+type Shares = Result<(BTreeSet<GroupKey>, String), String>;
+
+pub(super) async fn check(config: &Config, membership: &Membership, spec: Option<&Spec>) -> Vec<Finding> {
+    if config.validator_keys_dir.is_none() && config.remote_signers.is_empty() {
+        return vec![Finding::good("keystores", "none are named, so a validator client has to sign")];
+    }
+    let mut examined = Vec::new();
+    if let Some(directory) = &config.validator_keys_dir {
+        examined.push((
+            "keystores",
+            keystores(directory, config.validator_keys_password_file.as_deref(), membership),
+        ));
+    }
+    let asked = config
+        .remote_signers
+        .iter()
+        .map(async |signer| ("remote signer", remote(signer, membership, spec).await));
+    examined.extend(join_all(asked).await);
+    let keys = examined.iter().filter_map(|(_, shares)| shares.as_ref().ok()).flat_map(|(keys, _)| keys);
+    let (covered, all) = (keys.collect::<BTreeSet<_>>().len(), membership.lock.validators.len());
+    let finding = |(subject, shares): (&str, Shares)| match shares {
+        Err(why) => Finding::new(subject, Verdict::Wrong, why),
+        Ok((keys, how)) => {
+            let (verdict, remedy) = match keys.len() {
+                0 => (Verdict::Wrong, ": give it the keystores of this node"),
+                _ if covered < all => {
+                    (Verdict::Poor, ": something else has to sign for the other validators")
+                }
+                _ => (Verdict::Good, ""),
+            };
+            Finding::new(subject, verdict, format!("{} of {all} key shares {how}{remedy}", keys.len()))
+        }
+    };
+    examined.into_iter().map(finding).collect()
+}
+
+fn keystores(directory: &Path, password_file: Option<&Path>, membership: &Membership) -> Shares {
+    let (found, broken) =
+        KeystoreDirectory::read(directory, password_file).map_err(|error| error.to_string())?;
+    if let Some(error) = broken.first() {
+        return Err(error.to_string());
+    }
+    let shares = membership.shares();
+    let (keyring, failure) = (Keyring::new(&shares), OnceLock::new());
+    // A running node needs processors too.
+    let threads = std::thread::available_parallelism().map_or(1, usize::from) / 2;
+    found.decrypt_each(threads, |loaded| {
+        let added = loaded.and_then(|loaded| {
+            keyring
+                .add(loaded.secret)
+                .map_err(|why| signer::Error::InFile { path: loaded.path, why: Box::new(why) })
+        });
+        if let Err(error) = added {
+            failure.get_or_init(|| error.to_string());
+        }
+    });
+    let missing: BTreeSet<GroupKey> = keyring.missing().into_iter().collect();
+    let keys = shares.iter().map(|(key, _)| *key).filter(|key| !missing.contains(key));
+    failure.into_inner().map_or_else(|| Ok((keys.collect(), "decrypt".to_owned())), Err)
+}
+
+async fn remote(config: &RemoteSignerConfig, membership: &Membership, spec: Option<&Spec>) -> Shares {
+    let name = web::shown(&config.url);
+    let spec = spec.ok_or_else(|| format!("{name} cannot be used until a beacon node answers"))?;
+    let signer = RemoteSigner::new(config.clone(), &membership.shares(), spec.clone())
+        .map_err(|error| error.to_string())?;
+    let began = Instant::now();
+    let keys = signer.refresh().await.map_err(|error| error.to_string())?;
+    Ok((keys.found, format!("at {name}, which answers in {} ms", began.elapsed().as_millis())))
+}
