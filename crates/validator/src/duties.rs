@@ -99,7 +99,8 @@ impl Duties {
         known.attesters.contains_key(&epoch) && !known.depends_on(epoch, dependent_root)
     }
 
-    /// Sets the complete selection proofs of an epoch, unless the duties depend on another block by now.
+    /// Adds complete selection proofs of an epoch, unless the duties depend on another block by now. Requests for more and for
+    /// fewer key shares may end in any order.
     pub(crate) fn set_selections(
         &self,
         epoch: Epoch,
@@ -110,7 +111,9 @@ impl Duties {
             selections.into_iter().map(|each| ((each.slot, each.validator_index), each.selection_proof));
         let mut known = self.known();
         if known.depends_on(epoch, dependent_root) {
-            keep(&mut known.selections, epoch, proofs.collect());
+            let mut all = known.selections.remove(&epoch).unwrap_or_default();
+            all.extend(proofs);
+            keep(&mut known.selections, epoch, all);
         }
     }
 

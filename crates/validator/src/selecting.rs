@@ -27,21 +27,23 @@ pub(crate) struct Contributor {
 
 type BySubcommittee = BTreeMap<SubcommitteeIndex, Vec<Contributor>>;
 
-/// The contributors that were selected ahead, by slot.
+/// The contributors that were selected ahead, by slot, with the members that they were selected from.
 #[derive(Debug, Default)]
-pub(crate) struct Contributors(Mutex<BTreeMap<Slot, BySubcommittee>>);
+pub(crate) struct Contributors(Mutex<BTreeMap<Slot, (Vec<SyncDuty>, BySubcommittee)>>);
 
 impl Contributors {
-    pub(crate) fn keep(&self, slot: Slot, selected: BySubcommittee) {
+    pub(crate) fn keep(&self, slot: Slot, members: &[SyncDuty], selected: BySubcommittee) {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        known.insert(slot, selected);
+        known.insert(slot, (members.to_vec(), selected));
         while known.len() > KEPT {
             known.pop_first();
         }
     }
 
-    pub(crate) fn take(&self, slot: Slot) -> Option<BySubcommittee> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&slot)
+    /// None if the signer has the key shares of other members by now.
+    pub(crate) fn take(&self, slot: Slot, members: &[SyncDuty]) -> Option<BySubcommittee> {
+        let (asked, selected) = self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&slot)?;
+        (asked == members).then_some(selected)
     }
 }
 
@@ -79,7 +81,7 @@ impl<N: Node> Client<N> {
     /// peers that do not sign ahead have to sign first.
     pub(crate) async fn select_members_ahead(&self, slot: Slot, duties: &[SyncDuty]) {
         if let Ok((selected, true)) = self.select_members(slot, duties).await {
-            self.contributors.keep(slot, selected);
+            self.contributors.keep(slot, duties, selected);
         }
     }
 
@@ -137,5 +139,19 @@ impl<N: Node> Client<N> {
             }
         }
         Ok((selected, are_all))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn contributors_are_selected_again_when_more_members_can_sign() {
+        let (contributors, members) = (Contributors::default(), [SyncDuty::default(), SyncDuty::default()]);
+        for now in [1, 2] {
+            contributors.keep(Slot(9), &members[..1], BySubcommittee::new());
+            assert_eq!(contributors.take(Slot(9), &members[..now]).is_some(), now == 1);
+        }
     }
 }

@@ -32,7 +32,7 @@ async fn serve_now<N: Node>(client: &Client<N>, slot: Slot) {
         return;
     }
     let selection = async {
-        match client.contributors.take(slot) {
+        match client.contributors.take(slot, &duties) {
             Some(selected) => Ok(selected),
             None => client.select_members(slot, &duties).await.map(|(selected, _)| selected),
         }

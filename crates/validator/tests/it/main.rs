@@ -224,6 +224,9 @@ async fn complete_selection_proofs_belong_to_their_duties() {
     };
     assert!(world.client.duties().selection(Epoch(1), &duty(0)).is_some());
     assert!(world.client.duties().selection(Epoch(1), &duty(1)).is_none(), "its key share is lost");
+    world.is_signer_away.store(true, Ordering::SeqCst);
+    world.client.select_attesters(Epoch(1)).await.expect("the node is not asked");
+    assert!(world.client.duties().selection(Epoch(1), &duty(0)).is_some(), "a later request loses no proof");
     // Other duties need other proofs.
     let attesters = Attesters { dependent_root: Root([6; 32]), duties: vec![duty(0)] };
     world.client.duties().set_attesters(Epoch(1), attesters);
