@@ -33,6 +33,9 @@ const FILES: usize = 2;
 /// What a killed node may lose of its recording. What comes in between is written in one piece.
 const PAUSE: Duration = Duration::from_secs(1);
 
+/// How long the writer lets inputs gather. To wake for each would take the processor from the duty that it belongs to.
+const GATHERING: Duration = Duration::from_millis(100);
+
 /// How hard the writer tries to make it small.
 const LEVEL: i32 = 3;
 
@@ -141,7 +144,7 @@ impl Writer {
 
     fn run(mut self, mut messages: mpsc::Receiver<Message>) {
         let (mut is_warned, mut latest) = (false, Time(0));
-        while let Some(message) = messages.blocking_recv() {
+        while let Some(message) = next(&mut messages) {
             let written = match message {
                 Message::Flush => self.flush(),
                 Message::Input { at, next_job, input } => {
@@ -285,6 +288,11 @@ impl Writer {
             _ => {}
         }
     }
+}
+
+/// The next message; after a quiet time only when more have gathered.
+fn next(messages: &mut mpsc::Receiver<Message>) -> Option<Message> {
+    messages.try_recv().ok().or_else(|| messages.blocking_recv().inspect(|_| std::thread::sleep(GATHERING)))
 }
 
 /// The recordings in a directory, the oldest first.
