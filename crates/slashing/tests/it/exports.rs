@@ -96,3 +96,13 @@ fn the_order_of_records_in_a_file_does_not_matter() {
         assert_eq!(ledgers[0].export(), ledgers[1].export(), "{strategy:?}");
     }
 }
+
+/// An importer would permit it again.
+#[test]
+fn a_vote_that_may_not_be_repeated_is_exported_without_its_signing_root() {
+    let mut ledger = ledger_of([key(1)]);
+    ledger.import(&file_of(&[(3, 6), (5, 6), (6, 7)], &[]), Strategy::Complete).expect("imports");
+    let file = ledger.export();
+    let roots: Vec<_> = file.data[0].signed_attestations.iter().map(|vote| vote.signing_root).collect();
+    assert_eq!(roots, [None, None, Some(root(1))], "the first two are a double vote");
+}

@@ -27,6 +27,23 @@ fn a_watermark_is_compared_by_source_target_and_slot() {
 }
 
 #[test]
+fn only_what_is_higher_and_surrounds_nothing_is_safe_beside_a_watermark() {
+    let known = votes(4, 6).raised_to(blocks(9));
+    for (source, target, conflicts) in
+        [(4, 7, false), (5, 7, false), (3, 7, true), (4, 6, true), (4, 5, true)]
+    {
+        let what = vote(key(1), source, target, root(1)).what;
+        assert_eq!(known.conflicts_with(what), conflicts, "{what:?}");
+        assert!(!blocks(9).conflicts_with(what), "no vote is known");
+    }
+    for (slot, conflicts) in [(8, true), (9, true), (10, false)] {
+        let what = Signable::Block { slot: Slot(slot) };
+        assert_eq!(known.conflicts_with(what), conflicts, "{what:?}");
+        assert!(!votes(4, 6).conflicts_with(what), "no block is known");
+    }
+}
+
+#[test]
 fn a_block_of_another_process_forbids_own_ones_up_to_it() {
     let mut before = ledger_of([key(1)]);
     assert_eq!(verdict(&mut before, block(key(1), 3, root(1))), "granted");
