@@ -105,6 +105,16 @@ fn an_item_with_too_few_partials_does_not_affect_the_others() {
     }
 }
 
+/// Their Lagrange weights do not fit into 64 bits.
+#[test]
+fn scattered_shares_of_a_large_cluster_make_the_signature_of_the_whole_key() {
+    let numbers = [2, 3, 5, 7, 11, 13, 17, 19, 23, 29, 31, 37, 41, 43, 47, 53, 59, 61, 67, 71];
+    let validator = Validator::new(1, 20, 71);
+    let partials = validator.partials(&numbers, &root(1));
+    let outcome = combine(20, &validator.key, &validator.shares, &root(1), &partials);
+    assert_eq!(*outcome.signature.expect("enough").signature(), validator.secret.sign(&root(1)));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 

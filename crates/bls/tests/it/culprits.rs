@@ -104,6 +104,22 @@ fn a_member_that_lies_about_all_items_is_found_with_few_checks() {
 }
 
 #[test]
+fn without_a_spare_share_each_suspect_costs_a_check_of_its_own() {
+    let validators = validators(2);
+    let lied = |validator: &Validator| {
+        let mut partials = validator.partials(&[1, 2, 3], &root(1));
+        replace(&mut partials, wrong(validator, 2));
+        partials
+    };
+    let partials: Vec<_> = validators.iter().map(lied).collect();
+    for outcome in combine_all(&validators, &partials, &[root(1); 2]) {
+        assert_eq!(outcome.culprits, [share(2)]);
+        // On trust, one per share, the suspects together, and its own suspect.
+        assert_eq!(outcome.checks, 1 + 3 + 1 + 1);
+    }
+}
+
+#[test]
 fn a_member_lying_once_is_named_once() {
     let validators = validators(40);
     let roots: Vec<_> = (0..40).map(|at| root(at % 3)).collect();

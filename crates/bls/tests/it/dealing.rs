@@ -145,6 +145,14 @@ fn a_commitment_has_a_point() {
     assert_eq!(Commitment::new(Vec::<PublicKey>::new()), Err(Error::Empty));
 }
 
+/// The powers of the share's number do not fit into 64 bits.
+#[test]
+fn a_long_commitment_confirms_the_share_with_the_highest_number() {
+    let polynomial = &deal(1, 12)[0];
+    let commitment = polynomial.commitment().expect("no coefficient is zero");
+    assert!(commitment.confirms(share(255), &polynomial.share(share(255)).expect("not zero")));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(16))]
 
