@@ -289,4 +289,12 @@ mod tests {
         assert_eq!(threads(&[&light, &light]), [1, 2, 8]);
         assert_eq!(threads(&[&light, &heavy, &light]), [1, 2, 3]);
     }
+
+    #[test]
+    fn a_file_that_cannot_be_synced_is_named_in_the_error() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let gone = directory.path().join("keystore-0.json");
+        let failed = sync(&gone);
+        assert!(matches!(&failed, Err(Error::Io { path, .. }) if *path == gone), "{failed:?}");
+    }
 }

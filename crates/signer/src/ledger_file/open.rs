@@ -349,4 +349,13 @@ mod tests {
         let files = directory.path().read_dir().expect("readable").count();
         assert_eq!(files, 1, "the ledger alone");
     }
+
+    #[test]
+    fn the_directory_of_a_file_is_synced_or_named_in_the_error() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let gone = directory.path().join("gone");
+        let failed = sync_directory_of(&gone.join("ledger.sqlite"));
+        assert!(matches!(&failed, Err(Error::Io { path, .. }) if *path == gone), "{failed:?}");
+        sync_directory_of(Path::new("ledger.sqlite")).expect("a bare name is in the working directory");
+    }
 }

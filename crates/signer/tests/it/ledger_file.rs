@@ -220,6 +220,19 @@ fn a_path_that_blocks_a_ledger_or_its_log_is_named() {
 }
 
 #[test]
+fn a_ledger_on_a_writable_disk_is_never_opened_without_its_lock() {
+    let (directory, owner) = (fast_directory(), owner([key(1)]));
+    let path = directory.path().join("ledger.sqlite");
+    drop(create(&path, &owner));
+    let lock = with_suffix(&path, ".lock");
+    fs::remove_file(&lock).expect("removes");
+    fs::create_dir(&lock).expect("creates");
+    for opened in [SqliteStore::open(&path, &owner), SqliteStore::open_unowned(&path)] {
+        assert_names(&opened.expect_err("a directory is in the way"), &lock);
+    }
+}
+
+#[test]
 fn an_error_names_its_cause_once() {
     use std::error::Error as _;
     let nowhere = Path::new("/nowhere/at/all/ledger.sqlite");

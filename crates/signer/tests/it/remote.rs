@@ -175,10 +175,11 @@ async fn credentials_reach_the_signer_and_no_message() {
     let signer = client(&url, 1);
     let error = signer.refresh().await.expect_err("not allowed");
     let signing = signer.sign(reveals(1, PATIENCE)).await.remove(0).expect_err("not allowed");
-    let shown = format!("{error} {signing} {signer:?} {:?}", config(&url));
-    assert!(shown.contains(&format!("{}…", server.url)), "{shown}");
-    for secret in ["operator", "hunter2", "key-abc", "def"] {
-        assert!(!shown.contains(secret), "{secret} in {shown}");
+    for shown in [format!("{error} {signing}"), format!("{signer:?}"), format!("{:?}", config(&url))] {
+        assert!(shown.contains(&format!("{}…", server.url)), "{shown}");
+        for secret in ["operator", "hunter2", "key-abc", "def"] {
+            assert!(!shown.contains(secret), "{secret} in {shown}");
+        }
     }
     let received = server.received();
     assert!(received[0].head.starts_with("GET /of-key-abc/api/v1/eth2/publicKeys?token=def HTTP/1.1\r\n"));
