@@ -24,7 +24,7 @@ fn early_messages(simulation: &Simulation) -> usize {
     let plan = simulation.nodes[1].plan.clone();
     let mut ceremony = Ceremony::new(plan, Seed::new([1; 32]));
     let mut out = Vec::new();
-    for number in 0.. {
+    for number in 0..200 {
         // Repeated messages do not count, and other peers have their own limit.
         for from in [LIAR, LIAR, OTHER] {
             ceremony.step(Input::Pedersen { from, message: message(number) }, &mut out);
@@ -35,7 +35,7 @@ fn early_messages(simulation: &Simulation) -> usize {
             assert!(out.is_empty(), "{out:?}");
         }
     }
-    unreachable!("memory is limited")
+    panic!("200 messages of one peer were taken")
 }
 
 /// Two for each validator that the peer may work on: one with Charon nodes, 64 without.
