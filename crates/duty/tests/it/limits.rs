@@ -1,11 +1,13 @@
 //! What an engine holds, over days and under attack.
 
-use duty::{Holdings, Input, Question, Reason};
+use duty::{Holdings, Input, Output, Question, Reason};
 use eth::{CommitteeIndex, Slot};
 
 use sim::world::client::{Asked, Client};
 use sim::world::lies::Lie;
 use sim::world::{Settings, World, attesting, leader};
+
+use crate::node::Node;
 
 fn holdings(world: &World) -> Holdings {
     world.nodes[0].engine.as_ref().expect("it runs").holdings()
@@ -136,4 +138,18 @@ fn a_client_does_not_wait_for_workers_that_lose_their_jobs() {
     // What was to be combined is forgotten with its duty: five and seven proofs a slot live two epochs.
     assert!(holdings(&world).jobs < 18 * (5 + 7), "{:?}", holdings(&world));
     world.assert_nothing_missed(8..18);
+}
+
+#[test]
+fn a_peer_that_connects_is_told_the_decisions_of_this_slot_and_the_last_only() {
+    for (slot, is_told) in [(10, true), (11, true), (12, false)] {
+        let mut node = Node::before(10);
+        node.at(10, 4_000);
+        node.decided(attesting(10), &node.vote(10, 0));
+        node.at(slot, 5_000);
+        let told = node.step(Input::Connected(sim::world::index(2)));
+        let is_decision =
+            |output: &Output| matches!(output, Output::Send { duty, .. } if *duty == attesting(10));
+        assert_eq!(told.0.iter().any(is_decision), is_told, "slot {slot}: {told:?}");
+    }
 }

@@ -84,7 +84,10 @@ fn a_late_beginning_is_not_told_as_timeouts() {
     let begun = node.fetched(OWN, &agreed_on(common(OWN, &ALIKE[..3])));
     assert!(!begun.notices().iter().any(|notice| matches!(notice, Notice::RoundTimeout { .. })), "{begun:?}");
     let later = node.at(10, 9_000);
-    assert!(later.notices().iter().any(|notice| matches!(notice, Notice::RoundTimeout { .. })), "{later:?}");
+    assert!(
+        later.notices().iter().any(|notice| matches!(notice, Notice::RoundTimeout { duty: OWN, .. })),
+        "{later:?}"
+    );
 }
 
 /// Nodes that take no builder's block would refuse it.

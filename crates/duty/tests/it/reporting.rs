@@ -139,6 +139,15 @@ fn times_and_slots_are_those_of_the_chain() {
 }
 
 #[test]
+fn a_round_of_an_attestation_that_is_over_when_the_node_wakes_is_told_as_a_timeout() {
+    let mut node = Node::before(10);
+    node.at(10, 10);
+    let begun = node.at(10, 5_500);
+    let is_timeout = |notice: &&Notice| matches!(notice, Notice::RoundTimeout { duty: DUTY, .. });
+    assert!(begun.has(&Notice::Started(DUTY)) && begun.notices().iter().any(is_timeout), "{begun:?}");
+}
+
+#[test]
 fn a_node_that_wakes_late_begins_all_the_same() {
     let mut node = Node::before(10);
     node.at(10, 10);

@@ -165,6 +165,25 @@ fn what_this_process_has_signed_is_no_alarm_when_a_late_peer_tells_it() {
 }
 
 #[test]
+fn a_late_peer_takes_back_only_the_permits_that_conflict_with_what_it_saw() {
+    let mut node = doubtful();
+    [1, 2].into_iter().for_each(|peer| _ = tells(&mut node, peer, NOTHING));
+    node.at(10, 4_000);
+    let value = node.vote(10, 0);
+    let decided = node.decided(DUTY, &value);
+    node.carry_out(&decided);
+    let [first, second] = node.chain.attesters(Slot(10))[..] else { panic!("two attest") };
+    let proposed = Watermark { vote: None, block: Some(Slot(4)) };
+    let seen = [(GroupKey(first.pubkey), voted(1)), (GroupKey(second.pubkey), proposed)];
+    assert!(raises_floors(&tells(&mut node, 3, seen)));
+    let behind = node.ledger.reconcile(&seen).expect("the store works");
+    assert_eq!(behind.len(), 2);
+    node.step(Input::FastForwarded(Ok(behind)));
+    let signed = node.submit(node.attestations(data(&value)));
+    assert_eq!(node.carry_out(&signed).received(), [Err(Reason::LedgerRefused), Ok(())]);
+}
+
+#[test]
 fn a_node_that_cannot_have_signed_before_asks_nobody() {
     let withholds = |ms, peers| {
         let node = Node::started(&settings(), (0, ms), |config| {
