@@ -3,9 +3,13 @@
 //! A surviving mutant needs a new test, or an entry with the reason why no test can detect it
 //! (docs/develop/testing.md).
 
+#![allow(clippy::disallowed_types, reason = "the time limit needs a clock")]
+
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
+use std::time::Instant;
 
 use crate::read;
 
@@ -15,18 +19,15 @@ const CRATES: [&str; 6] = ["qbft", "slashing", "bls", "signer", "dkg", "duty"];
 /// Survivors that no test can detect.
 const ACCEPTED: &str = "xtask/accepted-mutants.txt";
 
-const USAGE: &str = "usage: cargo xtask mutants [--crate NAME] [--part K/N] [--minutes N]";
+const USAGE: &str = "usage: cargo xtask mutants [--crate NAME] [--part K/N] [--minutes N | --seconds N]";
 
 /// What to do about a survivor.
 const REMEDY: &str = "\
 The safety code can be changed so, and every test of its crate still passes. Write a test that states what the change breaks.
 If it breaks nothing, add the mutant to xtask/accepted-mutants.txt with the reason. See docs/develop/testing.md.";
 
-/// Seconds that the tests of one crate may take with a mutant where the usual time is not measured.
-const QUICK_TIMEOUT: &str = "90";
-
-/// The exit code of `timeout` when it had to end the command.
-const TIME_IS_OVER: i32 = 124;
+/// The exit codes of `timeout` when it had to interrupt the command, and to kill it.
+const TIME_IS_OVER: [i32; 2] = [124, 137];
 
 /// The exit code if this machine cannot run the command.
 const SKIPPED: u8 = 77;
@@ -35,10 +36,10 @@ const SKIPPED: u8 = 77;
 #[derive(Debug, PartialEq, Eq)]
 struct Asked {
     crates: Vec<String>,
-    /// Part K of N, from 1.
+    /// Part K of N, from 1: every Nth mutant.
     part: Option<(u32, u32)>,
     /// After that no more mutants are tested, which is no failure. The tests do not run without any before.
-    minutes: Option<u64>,
+    seconds: Option<u64>,
 }
 
 /// Runs the mutants and compares the survivors with the accepted ones.
@@ -47,6 +48,7 @@ pub(crate) fn run(root: &Path, arguments: impl Iterator<Item = String>) -> ExitC
         eprintln!("{USAGE}\nthe crates are {}", CRATES.join(", "));
         return ExitCode::from(2);
     };
+    let began = Instant::now();
     let has_tool = Command::new(cargo()).args(["mutants", "--version"]).stdout(Stdio::null()).status();
     if !has_tool.is_ok_and(|status| status.success()) {
         eprintln!("cargo-mutants is missing: cargo install --locked cargo-mutants");
@@ -55,7 +57,7 @@ pub(crate) fn run(root: &Path, arguments: impl Iterator<Item = String>) -> ExitC
     let Some(existing) = asked.list(root) else { return ExitCode::FAILURE };
     let accepted = accepted(&read(&root.join(ACCEPTED)), &asked.crates);
     let gone = gone(&accepted, &existing);
-    let Some(outcome) = asked.test(root) else { return ExitCode::FAILURE };
+    let Some(outcome) = asked.test(root, began) else { return ExitCode::FAILURE };
     let summaries = asked.crates.iter().filter_map(|name| outcome.summary(name, &accepted));
     let summaries = summaries.collect::<Vec<_>>().join("\n");
     println!("{}", if summaries.is_empty() { "no mutant was tested" } else { &summaries });
@@ -71,7 +73,7 @@ pub(crate) fn run(root: &Path, arguments: impl Iterator<Item = String>) -> ExitC
 
 impl Asked {
     fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Asked> {
-        let (mut crates, mut part, mut minutes) = (Vec::new(), None, None);
+        let (mut crates, mut part, mut seconds) = (Vec::new(), None, None);
         while let Some(argument) = arguments.next() {
             match (argument.as_str(), arguments.next()?) {
                 ("--crate", name) if CRATES.contains(&name.as_str()) => crates.push(name),
@@ -81,28 +83,38 @@ impl Asked {
                     part = Some((number, of)).filter(|_| (1..=of).contains(&number));
                     part?;
                 }
-                ("--minutes", text) => minutes = Some(text.parse().ok().filter(|minutes| *minutes > 0)?),
+                ("--minutes", text) => seconds = Some(60 * u64::from(text.parse::<NonZeroU32>().ok()?.get())),
+                ("--seconds", text) => seconds = Some(u64::from(text.parse::<NonZeroU32>().ok()?.get())),
                 _ => return None,
             }
         }
         if crates.is_empty() {
             crates = CRATES.map(str::to_owned).into();
         }
-        Some(Asked { crates, part, minutes })
+        Some(Asked { crates, part, seconds })
     }
 
     /// The `cargo mutants` command with its time limit.
-    fn command(&self, root: &Path, minutes: Option<u64>) -> Command {
+    fn command(&self, root: &Path, seconds: Option<u64>) -> Command {
         let mut command = Command::new(cargo());
-        if let Some(minutes) = minutes {
+        if let Some(seconds) = seconds {
             command = Command::new("timeout");
-            command.arg("--signal=INT").arg(format!("{minutes}m")).arg(cargo());
+            command
+                .args(["--foreground", "--signal=INT", "--kill-after=5"])
+                .arg(seconds.to_string())
+                .arg(cargo());
         }
         command.current_dir(root).args(["mutants", "--colors", "never"]);
         self.crates.iter().for_each(|name| {
             command.args(["--package", name]);
         });
         command
+    }
+
+    /// After that the tests with a mutant count as hanging, where their usual time is not measured.
+    fn hang_seconds(&self) -> &'static str {
+        let are_quick = self.crates.iter().all(|name| matches!(name.as_str(), "qbft" | "slashing"));
+        if are_quick { "20" } else { "120" }
     }
 
     /// Every mutant there is of these crates.
@@ -114,30 +126,42 @@ impl Asked {
     }
 
     /// Tests each mutant of the part. None if the tests fail without any, or nothing could be tested.
-    fn test(&self, root: &Path) -> Option<Outcome> {
+    fn test(&self, root: &Path, began: Instant) -> Option<Outcome> {
         let home = root.join("target/mutants");
         std::fs::create_dir_all(&home).ok()?;
-        let mut command = self.command(root, self.minutes);
+        // A run that is interrupted before its first result must not report those of the last run.
+        let results = home.join("mutants.out");
+        if results.exists() {
+            std::fs::remove_dir_all(&results).ok()?;
+        }
+        // To `timeout`, zero means no limit.
+        let left = self.seconds.map(|seconds| seconds.saturating_sub(began.elapsed().as_secs()).max(1));
+        let mut command = self.command(root, left);
         command.args(["--jobs", "1", "--build-timeout", "600", "--no-times"]);
-        match self.minutes {
-            Some(_) => command.args(["--baseline", "skip", "--timeout", QUICK_TIMEOUT]),
+        match self.seconds {
+            Some(_) => command.args(["--baseline", "skip", "--timeout", self.hang_seconds()]),
             None => command.args(["--timeout-multiplier", "3", "--minimum-test-timeout", "30"]),
         };
         command.arg("--output").arg(&home);
         // Builds run one after the other in one directory, each on top of the one before, without debug information.
         command.env("CARGO_TARGET_DIR", home.join("target")).env("CARGO_PROFILE_DEV_DEBUG", "0");
         command.env("CARGO_INCREMENTAL", "1");
+        // The end of the time would be shown with two backtraces.
+        command.env("RUST_BACKTRACE", "0");
+        // The same cases in every run, and no search for the smallest that fails.
+        command.env("PROPTEST_RNG_SEED", "1").env("PROPTEST_MAX_SHRINK_ITERS", "0");
         if let Some((number, of)) = self.part {
-            command.args(["--shard", &format!("{}/{of}", number - 1), "--sharding", "slice"]);
+            command.args(["--shard", &format!("{}/{of}", number - 1), "--sharding", "round-robin"]);
         }
         // Skips doc tests: they are slow to compile and check nothing here.
         let status = command.args(["--", "--tests"]).status().ok()?;
-        if status.code() == Some(TIME_IS_OVER) {
+        let is_time_over = left.is_some() && status.code().is_some_and(|code| TIME_IS_OVER.contains(&code));
+        if is_time_over {
             println!("the time is over: the other mutants of this part were not tested");
         }
         // The exit codes 2 and 3 mean survivors and timeouts.
-        let is_tested = matches!(status.code(), Some(0 | 2 | 3 | TIME_IS_OVER));
-        is_tested.then(|| Outcome::read(&home.join("mutants.out")))
+        let is_tested = is_time_over || matches!(status.code(), Some(0 | 2 | 3));
+        is_tested.then(|| Outcome::read(&results))
     }
 }
 
@@ -238,16 +262,18 @@ mod tests {
     fn a_crate_and_a_part_may_be_chosen() {
         assert_eq!(
             parse(&[]),
-            Some(Asked { crates: CRATES.map(str::to_owned).into(), part: None, minutes: None })
+            Some(Asked { crates: CRATES.map(str::to_owned).into(), part: None, seconds: None })
         );
-        let chosen = Asked { crates: vec!["bls".to_owned()], part: Some((3, 3)), minutes: Some(5) };
+        let chosen = Asked { crates: vec!["bls".to_owned()], part: Some((3, 3)), seconds: Some(300) };
         assert_eq!(parse(&["--part", "3/3", "--crate", "bls", "--minutes", "5"]), Some(chosen));
+        assert_eq!(parse(&["--seconds", "300"]), parse(&["--minutes", "5"]));
         for wrong in [
             &["--crate"][..],
             &["--crate", "nobody"],
             &["--part", "0/3"],
             &["--part", "4/3"],
             &["--minutes", "0"],
+            &["--seconds", "0"],
             &["bls"],
         ] {
             assert_eq!(parse(wrong), None, "{wrong:?}");
