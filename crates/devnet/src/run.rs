@@ -15,7 +15,7 @@ mod latency;
 pub mod nodes;
 mod observed_chain;
 mod options;
-mod ports;
+pub mod ports;
 mod programs;
 mod progress;
 pub mod readiness;

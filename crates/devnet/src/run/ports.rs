@@ -13,7 +13,10 @@ const COUNT: u32 = 10_000;
 static GIVEN: AtomicU32 = AtomicU32::new(0);
 
 /// Free ports of loopback. Another program may still take one before a node uses it; then the node reports an error.
-pub(super) fn free(count: usize) -> Result<Vec<SocketAddr>, Error> {
+///
+/// # Errors
+/// No port of the range is free.
+pub fn free(count: usize) -> Result<Vec<SocketAddr>, Error> {
     (0..count).map(|_| next(&GIVEN)).collect()
 }
 

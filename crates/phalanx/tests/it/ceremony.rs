@@ -1,7 +1,6 @@
 //! `phalanx dkg`: real processes that make keys together.
 
 use std::fs;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::channel;
@@ -34,11 +33,8 @@ pub(crate) struct Operators {
 
 impl Operators {
     pub(crate) fn new(validators: usize) -> Operators {
-        // All listeners are open at the same time, so the ports differ.
-        let ports: Vec<TcpListener> =
-            (0..4).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
-        let addresses: Vec<String> =
-            ports.iter().map(|port| port.local_addr().expect("bound").to_string()).collect();
+        let free = devnet::run::ports::free(4).expect("free ports");
+        let addresses: Vec<String> = free.iter().map(ToString::to_string).collect();
         let told = format!("--p2p-addresses={}", addresses.join(","));
         let (place, cluster) = create(&[&told, &format!("--num-validators={validators}")]);
         for node in 0..4 {

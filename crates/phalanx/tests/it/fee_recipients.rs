@@ -71,8 +71,7 @@ fn a_threshold_of_operators_changes_a_fee_recipient() {
 #[test]
 fn a_change_at_one_running_node_reaches_running_peers_and_those_that_start_later() {
     let (scene, beacon_node) = (Scene::new(), beacon_node::start(HOODI));
-    let first =
-        std::net::TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("a port");
+    let first = devnet::run::ports::free(1).expect("a free port")[0];
     let directory = |node: usize| scene.cluster.join(format!("node{node}"));
     let start = |node| {
         let flag =

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::sync::atomic::Ordering;
 
 use crate::beacon_node::{self, HOODI};
@@ -12,7 +12,7 @@ use crate::program::{Running, Said, node_directory, phalanx, run_in};
 
 /// A port that was free a moment ago.
 pub(crate) fn free_address() -> String {
-    TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("an address").to_string()
+    devnet::run::ports::free(1).expect("a free port")[0].to_string()
 }
 
 /// Status code and body of a GET.

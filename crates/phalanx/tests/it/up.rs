@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::Write;
-use std::net::TcpListener;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
@@ -22,11 +22,10 @@ struct Machines {
 
 impl Machines {
     fn new() -> Machines {
-        let listeners: Vec<TcpListener> =
-            (0..8).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
+        let free = devnet::run::ports::free(8).expect("free ports");
         Machines {
             place: tempfile::tempdir().expect("a directory"),
-            ports: listeners.iter().map(|port| port.local_addr().expect("bound").port()).collect(),
+            ports: free.iter().map(SocketAddr::port).collect(),
             beacon_node: beacon_node::start(beacon_node::HOODI),
         }
     }
