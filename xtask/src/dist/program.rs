@@ -25,6 +25,10 @@ const BUILD_VARIABLES: [&str; 7] = [
 /// Packs the list of addresses that are adjusted when the program is loaded, which saves 0.7 MB. glibc reads it since 2.36.
 const PACKED_RELOCATIONS: &str = "-Clink-arg=-Wl,-z,pack-relative-relocs";
 
+/// With frame pointers, accesses to the stack and the tables for unwinding are shorter. Functions that cannot panic need no such
+/// tables; all others keep them, since the network contains panics.
+const SMALLER_FRAMES: [&str; 2] = ["-Cforce-frame-pointers=yes", "-Cforce-unwind-tables=no"];
+
 /// Leaves out the parts of SQLite that search texts and places, 0.3 MB.
 const SMALLER_SQLITE: &str =
     "-USQLITE_ENABLE_FTS3 -USQLITE_ENABLE_FTS3_PARENTHESIS -USQLITE_ENABLE_FTS5 -USQLITE_ENABLE_RTREE";
@@ -41,7 +45,7 @@ pub(super) fn build(release: &Release) -> Result<PathBuf, String> {
     for name in set.filter(|name| BUILD_VARIABLES.iter().any(|of| name.to_string_lossy().starts_with(of))) {
         build.env_remove(name);
     }
-    build.env("CARGO_ENCODED_RUSTFLAGS", without_paths()?).env("LIBSQLITE3_FLAGS", SMALLER_SQLITE);
+    build.env("CARGO_ENCODED_RUSTFLAGS", flags()?).env("LIBSQLITE3_FLAGS", SMALLER_SQLITE);
     run(&mut build)?;
     let targets = release.root.join(targets.unwrap_or_else(|| "target".into()));
     let built = targets.join(&release.target).join("dist/phalanx");
@@ -61,15 +65,12 @@ fn same_everywhere(program: &Path, directories: &[&Path]) -> Result<(), String> 
     })
 }
 
-/// The compiler's flags that leave the machine's paths out of the program. Cargo names the workspace's own sources by relative
+/// The compiler's flags. They leave the machine's paths out of the program. Cargo names the workspace's own sources by relative
 /// paths already.
-fn without_paths() -> Result<OsString, String> {
-    let mut flags = OsString::new();
+fn flags() -> Result<OsString, String> {
+    let mut flags = OsString::from(SMALLER_FRAMES.join("\x1f"));
     for directory in sources()? {
-        if !flags.is_empty() {
-            flags.push("\x1f");
-        }
-        flags.push("--remap-path-prefix=");
+        flags.push("\x1f--remap-path-prefix=");
         flags.push(directory);
         flags.push("/=");
     }
