@@ -41,7 +41,7 @@ fn main() -> ExitCode {
         Some("coverage") => coverage::run(&root, std::env::args().skip(2)),
         _ => {
             eprintln!(
-                "usage: cargo xtask tidy | reasons | flags | crash-sweep [--every N] [--help] | known-bugs [NAME] | mutants [--crate NAME] [--part K/N] [--minutes N] | coverage [--seeds N] | dist [--target TRIPLE] [--program FILE]"
+                "usage: cargo xtask tidy | reasons | flags | crash-sweep [--every N] [--help] | known-bugs [NAME] | mutants [--crate NAME] [--part K/N] [--minutes N | --seconds N] | coverage [--seeds N] | dist [--target TRIPLE] [--program FILE]"
             );
             ExitCode::from(2)
         }
