@@ -118,7 +118,15 @@ impl ChainClient {
         let gas_limits: BTreeMap<_, _> =
             registrations.iter().map(|one| (one.message.pubkey, one.message.gas_limit)).collect();
         let now = self.current_slot();
+        let published = self.state.preferences.lock().unwrap_or_else(PoisonError::into_inner);
         let preferences = |proposer: &ProposerSlot| {
+            // The network takes only the first preferences for a proposal, also if the fee recipient has changed since.
+            if let Some(SignedProposerPreferences { message, .. }) = published.get(&proposer.slot)
+                && (message.validator_index, message.dependent_root)
+                    == (proposer.validator, told.attester_dependent_root)
+            {
+                return Some(*message);
+            }
             Some(ProposerPreferences {
                 dependent_root: told.attester_dependent_root,
                 proposal_slot: proposer.slot,

@@ -165,3 +165,25 @@ async fn attestation_data_is_asked_for_without_a_committee() {
     chain.fetch(DUTY, Fetch::Attestation(Vec::new())).await;
     assert_eq!(queries.try_recv().as_deref(), Ok("slot=5"));
 }
+
+#[tokio::test]
+async fn a_changed_fee_recipient_is_in_new_preferences_and_leaves_published_ones_alone() {
+    let (chain, _) = chain_of_gloas(|_, _| StatusCode::OK.into_response()).await;
+    let proposer = |ahead| duty::ProposerSlot {
+        slot: Slot(current_slot(&chain).0 + ahead),
+        key: KEYS[0],
+        validator: ValidatorIndex(1),
+    };
+    let told = duty::EpochDuties { proposers: vec![proposer(20), proposer(30)], ..Default::default() };
+    let first =
+        SignedProposerPreferences { message: chain.wanted_preferences(&told).await[0], ..Default::default() };
+    chain.submit_preferences(Fork::Gloas, &[first]).await.expect("the beacon node takes them");
+    let mut changed = eth::SignedValidatorRegistration::default();
+    changed.message.fee_recipient = Address([7; 20]);
+    chain.config.registrations.change(&[(KEYS[0], changed)].into());
+    let reorganised = duty::EpochDuties { attester_dependent_root: Root([1; 32]), ..told.clone() };
+    for (told, paid) in [(told, [0, 7]), (reorganised, [7, 7])] {
+        let wanted = chain.wanted_preferences(&told).await;
+        assert_eq!(wanted.iter().map(|one| one.fee_recipient.0[0]).collect::<Vec<_>>(), paid);
+    }
+}
