@@ -29,6 +29,9 @@ pub(crate) struct Meter {
     proposals: BTreeMap<(Duty, Round), i64>,
     /// When nodes changed rounds last.
     round_changes: BTreeMap<(usize, Duty), i64>,
+    /// The lost rounds of duties that nodes have not decided yet, and their time. They count with the decision: a vote that all
+    /// ledgers refuse changes rounds for an epoch, and would outweigh thousands of worlds.
+    lost_rounds: BTreeMap<(usize, Duty), (i64, i64)>,
     /// When a peer first sent nodes the proof of a decision.
     proofs: BTreeMap<(usize, Duty), i64>,
 }
@@ -84,7 +87,8 @@ impl Meter {
             (Kind::RoundChange, To::All) => {
                 // Rounds end at fixed times, so the length of one is a share of the time that has passed.
                 let lost = i64::try_from(draft.round.number() - 1).unwrap_or(i64::MAX);
-                self.add(duty, Measure::LostRound, lost, at.now - at.due);
+                let sum = self.lost_rounds.entry((node, duty)).or_default();
+                *sum = (sum.0 + lost, sum.1 + at.now - at.due);
                 self.round_changes.insert((node, duty), at.now);
             }
             (Kind::Decided, To::Peer(peer)) => {
@@ -101,6 +105,9 @@ impl Meter {
         }
         self.add(duty, Measure::Round, 1, i64::try_from(round.number()).unwrap_or(i64::MAX));
         self.add(duty, Measure::Decision, 1, at.now - at.could_begin);
+        if let Some((rounds, total)) = self.lost_rounds.remove(&(node, duty)) {
+            self.add(duty, Measure::LostRound, rounds, total);
+        }
         if let Some(sent) = self.proofs.get(&(node, duty)) {
             self.add(duty, Measure::Proof, 1, at.now - sent);
         } else if let Some(proposed) = self.proposals.get(&(duty, round)) {
@@ -167,6 +174,13 @@ mod tests {
         let mut meter = Meter::of(4..5);
         meter.published(0, DUTY, at(400));
         meter.published(0, Duty::new(Slot(4), DutyKind::PrepareAggregator), at(400));
+        assert_eq!(meter.sums().count(), 0);
+    }
+
+    #[test]
+    fn the_rounds_of_a_duty_that_is_never_decided_do_not_count() {
+        let mut meter = Meter::of(3..4);
+        meter.sent(3, To::All, DUTY, &draft(Kind::RoundChange, 63), at(62_000));
         assert_eq!(meter.sums().count(), 0);
     }
 }
