@@ -34,6 +34,8 @@ pub(crate) struct Agreement {
     pub(crate) started: Option<Time>,
     pub(crate) round: Round,
     pub(crate) decided: Option<Hash>,
+    /// When to look whether peers have signed a value, and so have decided it.
+    pub(crate) follow_at: Option<Time>,
     pub(crate) own: OwnView,
     /// What the ledger said of a value that it refused to all its validators, unless it has accepted another one since.
     pub(crate) refused: Option<(Reason, Refusal)>,
@@ -111,6 +113,7 @@ impl Agreement {
             started: None,
             round: Round::FIRST,
             decided: None,
+            follow_at: None,
             own: OwnView::default(),
             refused: None,
             values: BTreeMap::new(),
@@ -244,8 +247,8 @@ impl Agreement {
 
     /// When time alone changes something.
     pub(crate) fn deadline(&self) -> Option<Time> {
-        let asking = if self.decided.is_none() { self.own.ask_at } else { None };
-        [self.instance.deadline(), asking].into_iter().flatten().min()
+        let times = [self.instance.deadline(), self.own.ask_at, self.follow_at];
+        times.into_iter().flatten().min().filter(|_| self.decided.is_none())
     }
 }
 

@@ -3,6 +3,7 @@
 mod aggregate;
 mod agree;
 mod chain;
+mod follow;
 mod gather;
 mod proofs;
 mod publish;

@@ -261,6 +261,15 @@ impl PartialSignatures {
         own.collect()
     }
 
+    /// What at least so many shares have signed alike, one thing for each seat.
+    pub(crate) fn signed_alike(&self, shares: usize) -> Vec<(GroupKey, Signed)> {
+        let alike = |(seat, gathered): (&Seat, &Gathered)| {
+            let (root, _) = gathered.root_with(shares)?;
+            Some((seat.key, gathered.over(root)?))
+        };
+        self.seats.iter().filter_map(alike).collect()
+    }
+
     /// The validators for which the share has signed.
     pub(crate) fn signed_by(&self, share: ShareIndex) -> impl Iterator<Item = GroupKey> {
         let signed = self.seats.iter().filter(move |(_, gathered)| gathered.partials.contains_key(&share));

@@ -10,6 +10,7 @@ use eth::{
 };
 use qbft::Hash;
 
+use crate::Signed;
 use crate::priority::CommonPreferences;
 
 /// A consensus value: its content, and its hash as the wire defines it.
@@ -59,6 +60,36 @@ impl Content {
             Content::SyncContribution(set) => set.len(),
             Content::PayloadAttestation(set) => set.len(),
             Content::Preferences(_) => 0,
+        }
+    }
+
+    /// How many signatures each node makes for it.
+    pub(crate) fn signatures(&self) -> usize {
+        match self {
+            Content::SyncContribution(set) => set.values().map(Vec::len).sum(),
+            other => other.validators(),
+        }
+    }
+
+    /// Whether it has the validator sign that.
+    pub(crate) fn asks_for(&self, validator: &GroupKey, signed: &Signed) -> bool {
+        match (self, signed) {
+            (Content::Attester(set), Signed::Attestation { data, .. }) => {
+                set.get(validator).is_some_and(|datum| datum.data == *data)
+            }
+            (Content::Proposer { key, proposal }, Signed::Block(block)) => {
+                (key, proposal.block_root()) == (validator, block.block_root())
+            }
+            (Content::Aggregator(set), Signed::Aggregate(signed)) => {
+                set.get(validator) == Some(&signed.aggregate())
+            }
+            (Content::SyncContribution(set), Signed::Contribution(signed)) => {
+                set.get(validator).is_some_and(|all| all.contains(&signed.contribution()))
+            }
+            (Content::PayloadAttestation(votes), Signed::PayloadAttestation { data, .. }) => {
+                votes.get(validator) == Some(data)
+            }
+            _ => false,
         }
     }
 }
@@ -114,4 +145,80 @@ pub struct ConsensusMessage {
     pub message: qbft::Message,
     /// The preimages of every hash in it.
     pub values: Vec<Value>,
+}
+
+#[cfg(test)]
+mod tests {
+    use eth::{
+        AggregateAndProof, CommitteeIndex, ContributionAndProof, Preset, PublicKeyBytes, Root,
+        SignatureBytes, Slot, SubcommitteeIndex, ValidatorIndex,
+    };
+
+    use super::*;
+
+    const KEY: GroupKey = GroupKey(PublicKeyBytes([1; 48]));
+    const PROOF: SignatureBytes = SignatureBytes([2; 96]);
+
+    /// Checks that the content asks its one validator for the first, and nobody for anything else.
+    fn asks_only_for(content: &Content, right: &Signed, wrong: &Signed) {
+        assert!(content.asks_for(&KEY, right), "{content:?}");
+        assert!(!content.asks_for(&KEY, wrong), "{content:?}");
+        assert!(!content.asks_for(&GroupKey(PublicKeyBytes([9; 48])), right), "{content:?}");
+        assert!(!content.asks_for(&KEY, &Signed::Randao { epoch: eth::Epoch(0) }), "{content:?}");
+    }
+
+    #[test]
+    fn aggregates_ask_for_their_own_votes() {
+        let aggregate = |bits: &[bool]| {
+            Attestation::of_committee(
+                Preset::Minimal,
+                CommitteeIndex(0),
+                bits,
+                AttestationData::default(),
+                PROOF,
+            )
+            .expect("every preset has a committee 0")
+        };
+        let signed = |bits| {
+            Signed::Aggregate(Arc::new(AggregateAndProof::new(ValidatorIndex(1), aggregate(bits), PROOF)))
+        };
+        let content = Content::Aggregator(Arc::new([(KEY, aggregate(&[true, true]))].into()));
+        asks_only_for(&content, &signed(&[true, true]), &signed(&[true, false]));
+        assert_eq!(content.signatures(), 1);
+    }
+
+    #[test]
+    fn contributions_ask_for_a_signature_in_each_subcommittee() {
+        let contribution = |part| {
+            SyncCommitteeContribution::new(
+                Preset::Minimal,
+                Slot(1),
+                Root::ZERO,
+                SubcommitteeIndex(part),
+                &[0],
+                PROOF,
+            )
+            .expect("a subcommittee has eight places")
+        };
+        let signed = |part| {
+            Signed::Contribution(Arc::new(ContributionAndProof::new(
+                ValidatorIndex(1),
+                contribution(part),
+                PROOF,
+            )))
+        };
+        let content =
+            Content::SyncContribution(Arc::new([(KEY, vec![contribution(0), contribution(2)])].into()));
+        asks_only_for(&content, &signed(2), &signed(1));
+        assert_eq!((content.validators(), content.signatures()), (1, 2));
+    }
+
+    #[test]
+    fn votes_on_a_payload_ask_for_their_data() {
+        let vote = |payload_present| PayloadAttestationData { payload_present, ..Default::default() };
+        let signed =
+            |present| Signed::PayloadAttestation { data: vote(present), validator: ValidatorIndex(1) };
+        let content = Content::PayloadAttestation(Arc::new([(KEY, vote(true))].into()));
+        asks_only_for(&content, &signed(true), &signed(false));
+    }
 }

@@ -22,6 +22,9 @@ pub enum Input {
         /// Whether this node would sign it.
         accept: bool,
     },
+    /// An honest peer is known to have decided this value, though its proof has not come. This node decides it too, and has no
+    /// proof to give to others.
+    Follow(Hash),
     /// A peer is reachable again, and may have missed messages of this node.
     Connected(PeerIndex),
     /// The [deadline](crate::Instance::deadline) has passed.

@@ -105,6 +105,7 @@ impl Instance {
             Input::Propose(value) => self.propose(value),
             Input::Receive(message) => self.receive(message, out),
             Input::Verdict { value, accept } => self.judge(value, accept),
+            Input::Follow(value) => self.follow(value, out),
             Input::Connected(peer) => self.repeat_to(peer, out),
             Input::Tick => {}
         }

@@ -47,6 +47,7 @@ impl Engine {
         if is_new_round {
             self.offer(duty, out);
         }
+        self.plan_to_follow(duty);
     }
 
     /// Proposes this node's value if it leads the round. Not earlier, because the value may still change.

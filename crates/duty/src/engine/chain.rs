@@ -198,6 +198,7 @@ impl Engine {
         };
         for duty in self.duties.waiting(is_due) {
             self.drive(duty, qbft::Input::Tick, out);
+            self.follow_if_due(duty, out);
             self.ask_again_if_due(duty, out);
         }
         self.consult_again_if_due(out);

@@ -52,6 +52,7 @@ impl Engine {
             let count = stored.len();
             out.push(Output::Notice(Notice::PartialsStored { duty, share: share_of(from), count }));
             self.combine(duty, out);
+            self.plan_to_follow(duty);
             shown.retain(|proof| stored.contains(&proof.seat.key));
             self.verify_proofs(shown, out);
         }

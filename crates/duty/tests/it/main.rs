@@ -8,6 +8,7 @@ mod builder_requests;
 mod clients;
 mod duplicates;
 mod exits;
+mod following;
 mod gathering;
 mod late_answers;
 mod leaders;

@@ -2,7 +2,7 @@
 
 use super::{Instance, Proof, blame};
 use crate::ballots::Ballots;
-use crate::{Draft, FaultKind, Kind, Message, Output, PeerIndex, Round, justification};
+use crate::{Draft, FaultKind, Hash, Kind, Message, Output, PeerIndex, Round, justification};
 
 impl Instance {
     /// Keeps a COMMIT of any round. It may complete a quorum.
@@ -27,12 +27,23 @@ impl Instance {
         let Some(Proof { round, value, .. }) = self.proof else {
             return false;
         };
+        self.decide(value, round, out);
+        true
+    }
+
+    /// Takes over a peer's decision. Its round is not known, so the current one is reported.
+    pub(super) fn follow(&mut self, value: Hash, out: &mut Vec<Output>) {
+        if self.started && !self.decided {
+            self.decide(value, self.round, out);
+        }
+    }
+
+    fn decide(&mut self, value: Hash, round: Round, out: &mut Vec<Output>) {
         assert!(!self.decided, "an instance decides once");
         self.decided = true;
         out.push(Output::Decide { value, round, leader: self.config.leader(round) });
         self.answer_the_waiting(round, out);
         self.forget_all_but_the_proof();
-        true
     }
 
     /// Answers peers that left the decided round before this node decided.

@@ -149,3 +149,21 @@ fn a_node_does_not_vote_after_the_decision() {
     assert!(node.receive_all(prepares(&[0, 1, 2], 1, A)).is_empty());
     assert!(node.receive(pre_prepare(4, B, round_changes(&[0, 1, 2], 4))).is_empty());
 }
+
+#[test]
+fn a_decision_of_a_peer_is_followed_once_and_has_no_proof() {
+    let mut node = Node::in_round(3, 2);
+    let out = node.step(Input::Follow(A));
+    assert_eq!(out, [Output::Decide { value: A, round: round(2), leader: PeerIndex(1) }]);
+    assert_eq!(node.deadline_ms(), None);
+    assert_eq!(node.step(Input::Follow(A)), []);
+    assert_eq!(node.receive_all(commits(&[0, 1, 2], 1, A)), []);
+    assert_eq!(node.receive(round_change(0, 3)), []);
+    assert_eq!(node.step(Input::Connected(PeerIndex(0))), []);
+}
+
+#[test]
+fn nothing_is_followed_before_the_start_or_after_the_decision() {
+    assert_eq!(Node::new(config(4), 3).step(Input::Follow(A)), []);
+    assert_eq!(decided_node().step(Input::Follow(B)), []);
+}

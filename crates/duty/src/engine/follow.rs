@@ -1,0 +1,51 @@
+//! Learns a decision from the signatures of peers (docs/decisions/0015-signatures-show-a-decision.md).
+//!
+//! A Charon node leaves an instance when it has decided: it drops the votes that it has not sent yet, and answers no
+//! ROUND_CHANGE. If another node fails then, this one lacks COMMITs for good, and the cluster lacks its signature.
+
+use qbft::Hash;
+
+use super::Engine;
+use crate::agreement::ValueStatus;
+use crate::{Duty, Output, Value};
+
+/// How long COMMITs may come after a peer's signatures. They are better: they can be passed on as a proof.
+const GRACE_MS: i64 = 250;
+
+impl Engine {
+    /// Plans to look at the signatures of a duty that is not decided here.
+    pub(super) fn plan_to_follow(&mut self, duty: Duty) {
+        if self.duties.get(&duty).is_some_and(|state| state.is_agreeing() && !state.signatures.is_empty()) {
+            let at = self.now.plus_ms(GRACE_MS);
+            self.agreement(duty).follow_at.get_or_insert(at);
+        }
+    }
+
+    pub(super) fn follow_if_due(&mut self, duty: Duty, out: &mut Vec<Output>) {
+        let now = self.now;
+        if self.agreement(duty).follow_at.take_if(|at| *at <= now).is_some()
+            && let Some(value) = self.decided_by_peers(duty)
+        {
+            self.drive(duty, qbft::Input::Follow(value), out);
+        }
+    }
+
+    /// The one value that f + 1 peers have signed in full. One of them is honest, and signs only what it has decided. Their
+    /// signatures need not be valid for that, since each comes from its peer's own connection.
+    fn decided_by_peers(&self, duty: Duty) -> Option<Hash> {
+        let state = self.duties.get(&duty)?;
+        let agreement = state.agreement.as_deref()?;
+        let signed = state.signatures.signed_alike(qbft::faults(self.config.peers) + 1);
+        let count =
+            |value: &Value| signed.iter().filter(|(key, signed)| value.content.asks_for(key, signed)).count();
+        let candidates: Vec<&Value> = agreement.values().filter(|value| count(value) > 0).collect();
+        let [value] = candidates[..] else { return None };
+        // Peers may still need this node's vote on it.
+        let is_being_checked = matches!(
+            agreement.value_status(&value.hash),
+            Some(ValueStatus::Waiting | ValueStatus::Consulting)
+        );
+        let is_whole = count(value) == value.content.signatures() && count(value) == signed.len();
+        (is_whole && !is_being_checked).then_some(value.hash)
+    }
+}
