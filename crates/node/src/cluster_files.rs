@@ -38,6 +38,8 @@ pub struct Membership {
     pub key: NodeKey,
     /// This node's position among the operators.
     pub me: PeerIndex,
+    /// The number of its key shares.
+    pub(crate) share: bls::ShareIndex,
     lock_file: PathBuf,
     keys: Arc<KeyTable>,
     /// To be written when the builder registrations are verified too. `None` if it exists, or if the operator skips
@@ -79,6 +81,7 @@ impl Membership {
             lock: Arc::new(lock),
             key,
             me: PeerIndex(share.number() - 1),
+            share,
             lock_file: config.lock_file.clone(),
             keys: Arc::new(keys),
             marker: marker.filter(|_| !is_known),

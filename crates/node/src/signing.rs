@@ -12,6 +12,7 @@ mod keystores;
 mod preferring;
 mod remote;
 mod selections;
+mod trusted;
 
 use std::sync::Arc;
 
@@ -61,7 +62,7 @@ impl OwnSigning {
     pub(crate) fn start(parts: OwnSigningParts) -> OwnSigning {
         let OwnSigningParts { backend, keystores, remote_signers, ledger, chain, status, spec, clock } =
             parts;
-        let own = keystores.iter().map(|keystores| Arc::new(keystores.keyring()) as Arc<dyn Signer>);
+        let own = keystores.iter().map(|keystores| Arc::new(keystores.signer()) as Arc<dyn Signer>);
         let remote = remote_signers.iter().map(|signer| Arc::clone(signer) as Arc<dyn Signer>);
         let signers = Arc::new(Signers::new(own.chain(remote).collect()));
         status.set_signers(Arc::clone(&signers));

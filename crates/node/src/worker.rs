@@ -1,12 +1,15 @@
 //! The BLS worker: verifies and combines signatures for the engine.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 use bls::{Claim, GroupPublicKey, Item, PartialSignature, PublicKey, ShareIndex, SharePublicKey};
 use cluster::{GroupKey, Lock, ShareKey};
 use duty::{Combination, Combine, Verify};
-use eth::SignatureBytes;
+use eth::{Root, SignatureBytes};
+
+/// The most signatures of the node's own keystores that wait to be handed in. A forgotten one costs only its verification.
+const MOST_OWN: usize = 16_384;
 
 /// The public keys of the cluster, parsed once.
 #[derive(Debug)]
@@ -16,7 +19,12 @@ pub struct KeyTable {
     /// For each validator, the share's signature that was verified last, decoded. It is combined next, and decoding
     /// is most of the work.
     verified: Mutex<BTreeMap<GroupKey, Decoded>>,
+    /// What this process has just signed, with key shares that were compared with the lock.
+    own: Mutex<BTreeSet<OwnSignature>>,
 }
+
+/// A validator, its share, a signing root, and the share's signature of it.
+pub type OwnSignature = (GroupKey, ShareIndex, Root, SignatureBytes);
 
 /// The keys of one validator. They may be decoded later.
 #[derive(Debug)]
@@ -43,7 +51,7 @@ impl KeyTable {
     pub fn new(threshold: u8, validators: BTreeMap<GroupKey, ValidatorKeys>) -> KeyTable {
         let known = |keys| StoredKeys { shares: Vec::new(), decoded: OnceLock::from(Some(keys)) };
         let validators = validators.into_iter().map(|(group, keys)| (group, known(keys))).collect();
-        KeyTable { threshold, validators, verified: Mutex::default() }
+        KeyTable { threshold, validators, verified: Mutex::default(), own: Mutex::default() }
     }
 
     /// A table for a lock that an earlier start verified, byte for byte.
@@ -54,7 +62,12 @@ impl KeyTable {
         });
         // A verified lock has no threshold above 255.
         let threshold = lock.definition.threshold as u8;
-        KeyTable { threshold, validators: validators.collect(), verified: Mutex::default() }
+        KeyTable {
+            threshold,
+            validators: validators.collect(),
+            verified: Mutex::default(),
+            own: Mutex::default(),
+        }
     }
 
     fn keys(&self, validator: &GroupKey) -> Option<&ValidatorKeys> {
@@ -70,13 +83,40 @@ impl KeyTable {
         decoded.get_or_init(decode).as_ref()
     }
 
+    /// Takes signatures that this process has made, so that they count as valid once. Verifying one costs more than making it,
+    /// and the combined signature is verified in any case.
+    pub fn trust(&self, signatures: impl IntoIterator<Item = OwnSignature>) {
+        let mut own = self.own.lock().unwrap_or_else(PoisonError::into_inner);
+        for signature in signatures {
+            if own.len() >= MOST_OWN {
+                own.clear();
+            }
+            own.insert(signature);
+        }
+    }
+
     /// Verifies signatures. Returns for each item whether it is valid.
     pub fn verify(&self, items: &[Verify]) -> Vec<bool> {
+        let are_own: Vec<bool> = {
+            let mut own = self.own.lock().unwrap_or_else(PoisonError::into_inner);
+            let is_own = |item: &Verify| {
+                item.share
+                    .is_some_and(|share| own.remove(&(item.key, share, item.signing_root, item.signature)))
+            };
+            items.iter().map(is_own).collect()
+        };
+        let others: Vec<&Verify> =
+            items.iter().zip(&are_own).filter_map(|(item, is_own)| (!is_own).then_some(item)).collect();
+        let mut verdicts = self.verify_each(&others).into_iter();
+        are_own.into_iter().map(|is_own| is_own || verdicts.next() == Some(true)).collect()
+    }
+
+    fn verify_each(&self, items: &[&Verify]) -> Vec<bool> {
         let claims: Vec<Option<Claim<'_>>> = items.iter().map(|item| self.claim(item)).collect();
         let known: Vec<Claim<'_>> = claims.iter().flatten().copied().collect();
         let mut verdicts = bls::verify_batch(&known, seed()).into_iter();
         let mut verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_good = |(item, claim): (&Verify, &Option<Claim<'_>>)| {
+        let is_good = |(item, claim): (&&Verify, &Option<Claim<'_>>)| {
             let Some(signature) = claim.and_then(|_| verdicts.next()?) else { return false };
             if let Some(share) = item.share {
                 verified.insert(item.key, (item.signature, PartialSignature::new(share, signature)));

@@ -8,6 +8,7 @@ use std::time::Duration;
 use signer::{Error as SignerFileError, Keyring, KeystoreDirectory};
 use tokio::time::Instant;
 
+use super::trusted::TrustedKeyring;
 use crate::Error;
 use crate::cluster_files::Membership;
 
@@ -21,7 +22,7 @@ const BETWEEN_USES: Duration = Duration::from_millis(200);
 pub(crate) struct Keystores {
     directory: KeystoreDirectory,
     count: usize,
-    keyring: Arc<Keyring>,
+    signer: TrustedKeyring,
 }
 
 impl Keystores {
@@ -59,12 +60,17 @@ impl Keystores {
                 .map_or_else(|| Error::NoKeystores { directory: directory.to_owned() }, Error::from));
         }
         useless.iter().for_each(|why| tracing::error!(topic = "sign", %why, "a keystore is not used"));
-        Ok(Keystores { directory: found, count, keyring: Arc::new(keyring) })
+        let signer = TrustedKeyring {
+            keyring: Arc::new(keyring),
+            keys: membership.key_table(),
+            share: membership.share,
+        };
+        Ok(Keystores { directory: found, count, signer })
     }
 
     /// What signs with them.
-    pub(crate) fn keyring(&self) -> Arc<Keyring> {
-        Arc::clone(&self.keyring)
+    pub(super) fn signer(&self) -> TrustedKeyring {
+        self.signer.clone()
     }
 
     /// Decrypts the keystores. Leaves a processor to the node's duties. `usable` is called as key shares become ready; `more`,
@@ -76,7 +82,7 @@ impl Keystores {
         let next_use = std::sync::Mutex::new(began);
         self.directory.decrypt_each(processors.saturating_sub(1), |loaded| {
             let added = loaded.and_then(|loaded| {
-                let added = self.keyring.add(loaded.secret);
+                let added = self.signer.keyring.add(loaded.secret);
                 added.map_err(|why| SignerFileError::InFile { path: loaded.path, why: Box::new(why) })
             });
             match added {
@@ -104,7 +110,7 @@ impl Keystores {
             }
         });
         let (ready, took_ms) = (ready.load(Ordering::Relaxed), began.elapsed().as_millis());
-        let missing = self.keyring.missing().len();
+        let missing = self.signer.keyring.missing().len();
         match missing {
             0 => tracing::info!(topic = "sign", ready, took_ms, "this node signs with its own key shares"),
             _ => tracing::warn!(

@@ -28,6 +28,15 @@ fn world() -> World {
     World { place, cluster, membership }
 }
 
+fn spec() -> Spec {
+    let genesis = Genesis {
+        genesis_time: 0,
+        genesis_validators_root: Root::ZERO,
+        genesis_fork_version: Version([0; 4]),
+    };
+    Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu)
+}
+
 impl World {
     fn read(&self, secrets: &[SecretKey]) -> Result<Keystores, Error> {
         let directory = self.place.path().join("keys");
@@ -47,7 +56,7 @@ fn a_keystore_of_another_node_does_not_keep_the_others_from_signing() {
     let world = world();
     let keystores = world.read(&[world.own(0), world.cluster.nodes[2].shares[1].clone(), world.own(2)]);
     let keystores = keystores.expect("two are right");
-    let (keyring, is_told) = (keystores.keyring(), AtomicBool::new(false));
+    let (keyring, is_told) = (keystores.signer().keyring, AtomicBool::new(false));
     let is_used_early = AtomicBool::new(false);
     let usable = || is_used_early.store(!keyring.validators().is_empty(), Ordering::Relaxed);
     keystores.decrypt(usable, || is_told.store(true, Ordering::Relaxed));
@@ -74,12 +83,7 @@ fn keystores_that_cannot_sign_here_are_refused_by_name() {
 #[tokio::test]
 async fn each_validator_has_one_signer() {
     let world = world();
-    let genesis = Genesis {
-        genesis_time: 0,
-        genesis_validators_root: Root::ZERO,
-        genesis_fork_version: Version([0; 4]),
-    };
-    let spec = Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu);
+    let spec = spec();
     let keys: Vec<_> = world.cluster.lock.validators.iter().map(|validator| validator.group_key).collect();
     let [first, second] = [[0, 1], [1, 2]].map(|validators| {
         let keyring = Arc::new(signer::Keyring::new(&world.membership.shares()));
@@ -101,4 +105,23 @@ async fn each_validator_has_one_signer() {
         let expected = world.own(validator).sign(root.as_bytes()).to_bytes();
         assert_eq!(signature.as_ref().expect("signed").0, expected, "validator {validator}");
     }
+}
+
+#[tokio::test]
+async fn the_worker_is_told_what_the_keystores_sign() {
+    let world = world();
+    let keystores = world.read(&[world.own(0)]).expect("it is right");
+    // The worker of this test has other keys, so it accepts nothing that it has to verify.
+    let keys = Arc::new(crate::worker::KeyTable::new(3, Default::default()));
+    let signer = trusted::TrustedKeyring { keys: Arc::clone(&keys), ..keystores.signer() };
+    keystores.decrypt(|| {}, || {});
+    let key = world.cluster.lock.validators[0].group_key;
+    let reveal = [(key, Message::Duty(duty::Signed::Randao { epoch: Epoch(1) }))];
+    let order = SigningOrder::unslashable(reveal, &spec(), Instant::now() + Duration::from_secs(60));
+    let order = order.expect("it cannot be slashed");
+    let signing_root = order.messages()[0].signing_root;
+    let signature = signer.sign(order).await.remove(0).expect("signed");
+    let item = [duty::Verify { key, share: bls::ShareIndex::new(2), signing_root, signature }];
+    assert_eq!(keys.verify(&item), [true]);
+    assert_eq!(world.membership.key_table().verify(&item), [true], "it is valid indeed");
 }

@@ -134,3 +134,29 @@ fn a_bad_item_does_not_affect_the_others() {
     let made: Vec<bool> = outcomes.iter().map(|outcome| outcome.signature.is_some()).collect();
     assert_eq!(made, [false, true, false, false, true]);
 }
+
+#[test]
+fn a_signature_made_here_is_not_verified_and_vouches_for_no_other() {
+    let cluster = cluster();
+    let made = cluster.verify(Some(0), SignatureBytes([1; 96]));
+    let trust = || cluster.table.trust([(made.key, cluster.shares[0].0, made.signing_root, made.signature)]);
+    trust();
+    let items = [
+        Verify { signing_root: Root([6; 32]), ..made },
+        Verify { key: STRANGER, ..made },
+        cluster.verify(Some(1), made.signature),
+        cluster.verify(None, made.signature),
+        cluster.verify(Some(0), SignatureBytes([2; 96])),
+        made,
+        cluster.verify(Some(0), cluster.partial(0).1),
+        made,
+    ];
+    assert_eq!(cluster.table.verify(&items), [false, false, false, false, false, true, true, false]);
+    // Signatures that are never handed in do not pile up.
+    trust();
+    let root = |number: u32| Root(std::array::from_fn(|place| number.to_le_bytes()[place % 4]));
+    cluster
+        .table
+        .trust((0..16_384).map(|number| (STRANGER, cluster.shares[0].0, root(number), made.signature)));
+    assert_eq!(cluster.table.verify(&[made]), [false]);
+}

@@ -1,0 +1,51 @@
+//! The node's own keyring as a signer whose signatures the worker does not verify again. Those of remote signers and validator
+//! clients are always verified.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+
+use bls::ShareIndex;
+use cluster::GroupKey;
+use eth::SignatureBytes;
+use futures::future::BoxFuture;
+use signer::{Keyring, Signer, SignerError, SigningOrder};
+
+use crate::worker::KeyTable;
+
+/// A keyring that tells the worker what it has signed. It holds only key shares whose public keys are this node's in the lock.
+#[derive(Clone)]
+pub(super) struct TrustedKeyring {
+    pub(super) keyring: Arc<Keyring>,
+    pub(super) keys: Arc<KeyTable>,
+    pub(super) share: ShareIndex,
+}
+
+impl Signer for TrustedKeyring {
+    fn name(&self) -> String {
+        self.keyring.name()
+    }
+
+    fn validators(&self) -> BTreeSet<GroupKey> {
+        self.keyring.validators()
+    }
+
+    fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Vec<Result<SignatureBytes, SignerError>>> {
+        let ordered: Vec<_> =
+            order.messages().iter().map(|message| (message.key, message.signing_root)).collect();
+        Box::pin(async move {
+            let signatures = self.keyring.sign(order).await;
+            let made = ordered.into_iter().zip(&signatures);
+            self.keys.trust(
+                made.filter_map(|((key, root), made)| Some((key, self.share, root, *made.as_ref().ok()?))),
+            );
+            signatures
+        })
+    }
+}
+
+impl fmt::Debug for TrustedKeyring {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.keyring.fmt(f)
+    }
+}
