@@ -219,6 +219,9 @@ impl Run {
             self.replace(options, slot, Slot(number), progress).await?;
             self.exit(options, Slot(number), progress).await;
             let end_ns = self.spec.slot_start_ns(Slot(slot.0 + 1));
+            // The nodes are idle then. At the end of the slot this work would delay the next block and its votes.
+            self.clock.until(end_ns - self.spec.slot_duration_ns() / 6).await;
+            self.chain.prepare(slot).await;
             self.clock.until(end_ns).await;
             self.notice_stall(slot, end_ns, progress);
             self.nodes.notice_exits(progress);

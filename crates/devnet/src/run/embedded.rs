@@ -121,7 +121,7 @@ impl Embedded {
     }
 
     /// Computes the contributors of the slot. Large committees take a while, so it runs in a worker thread.
-    pub(super) async fn observe(&mut self, slot: Slot) {
+    pub(super) async fn find_contributors(&mut self, slot: Slot) {
         let (spec, seats) = (self.spec.clone(), self.chain.sync_committee(slot));
         let secrets = Arc::clone(&self.secrets);
         let work = move || selected::contributors(&spec, slot, &seats, &secrets);

@@ -62,11 +62,17 @@ impl ObservedChain {
         }
     }
 
+    /// Computes what is expected of a slot, as far as that takes time.
+    pub(super) async fn prepare(&mut self, slot: Slot) {
+        if let ObservedChain::Embedded(chain) = self {
+            chain.find_contributors(slot).await;
+        }
+    }
+
     /// Reads the data of a completed slot that is not available later.
     pub(super) async fn observe(&mut self, slot: Slot) {
-        match self {
-            ObservedChain::Embedded(chain) => chain.observe(slot).await,
-            ObservedChain::Remote(remote) => remote.observe(slot).await,
+        if let ObservedChain::Remote(remote) = self {
+            remote.observe(slot).await;
         }
     }
 
