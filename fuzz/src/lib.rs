@@ -48,6 +48,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "frame", run: net_bytes::frame, seeds: net_bytes::frame_seeds },
     Target { name: "peer_info", run: net_bytes::peer_info, seeds: net_bytes::peer_info_seeds },
     Target { name: "preferences", run: net_bytes::preferences, seeds: net_bytes::preferences_seeds },
+    Target { name: "registrations", run: net_bytes::registrations, seeds: net_bytes::registrations_seeds },
     Target { name: "consensus", run: net_bytes::consensus, seeds: net_bytes::consensus_seeds },
     Target { name: "consensus_signed", run: net_bytes::signed, seeds: net_bytes::signed_seeds },
     Target { name: "value", run: net_bytes::value, seeds: net_bytes::value_seeds },

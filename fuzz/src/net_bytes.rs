@@ -54,6 +54,16 @@ pub(crate) fn preferences_seeds() -> Vec<Vec<u8>> {
     vec![wire::encode_preferences(&wire::sign_preferences(&node_key(0), preferences))]
 }
 
+/// Changed registrations of validators.
+pub(crate) fn registrations(bytes: &[u8]) {
+    fuzzing::registrations(bytes);
+}
+
+/// Any 180 bytes are a registration.
+pub(crate) fn registrations_seeds() -> Vec<Vec<u8>> {
+    vec![vec![1; 180], vec![2; 360]]
+}
+
 /// A consensus message as it arrives.
 pub(crate) fn consensus(bytes: &[u8]) {
     let Ok(message) = codec().consensus_message(bytes) else { return };

@@ -16,7 +16,7 @@ use qbft::PeerIndex;
 use crate::ceremony::{Channel, CharonVersion, Codec, IncomingMessage, response};
 use crate::frame::{self, Budget, read};
 use crate::wire::any::UNSIGNED_DATA_SET;
-use crate::wire::{PeerInfo, preferences, proto};
+use crate::wire::{PeerInfo, preferences, proto, registrations};
 
 /// Reads one frame, writes it and reads it again.
 pub fn frame(mut bytes: &[u8], limit: usize) {
@@ -41,6 +41,12 @@ pub fn peer_info(bytes: &[u8]) {
 pub fn preferences(bytes: &[u8]) {
     let Ok(told) = preferences::read(bytes) else { return };
     assert_eq!(preferences::read(&preferences::encode_preferences(&told)), Ok(told));
+}
+
+/// Decodes registrations. Encoded again they are the same bytes.
+pub fn registrations(bytes: &[u8]) {
+    let Ok(told) = registrations::decode(bytes) else { return };
+    assert_eq!(registrations::encode(&told), bytes);
 }
 
 /// Our own peer information, as a seed.
