@@ -9,6 +9,8 @@ fi
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 phalanx=${PHALANX:-$(dirname "$here")/target/release/phalanx}
 validators=${VALIDATORS:-16} slots=${SLOTS:-60} epoch=${EPOCH:-8}
+# Validators that sit in several sync subcommittees. On a large network hardly any does.
+several=0
 read -ra extra <<< "${EXTRA:-}"
 dir=${DIR:-$(mktemp -d)/e2e}
 mkdir -p "$dir"
@@ -26,7 +28,7 @@ course() { # RUN FLAGS…
   shift
   printf '\n== %s\n' "$run"
   "$phalanx" devnet --preset mainnet --slots-per-epoch "$epoch" --validators "$validators" --slots "$slots" \
-    --dir "$dir/$run" "${extra[@]}" "$@" || failed+=("$run")
+    --one-subcommittee-from "$several" --dir "$dir/$run" "${extra[@]}" "$@" || failed+=("$run")
 }
 # A node of each program is killed after two thirds, and starts again two slots later. Beside Charon nodes a Phalanx node votes
 # from the next epoch on, so the next node is killed then.
@@ -57,7 +59,7 @@ compare() {
     for each in mixed phalanx charon; do
       local -a flags=()
       [ "$each" = phalanx ] || flags=(--foreign "${foreign[$each]}=$charon --p2p-tcp-address {p2p}")
-      validators=$size course "$size-$each" "${flags[@]}" > "$dir/$size-$each.out"
+      validators=$size several=$size course "$size-$each" "${flags[@]}" > "$dir/$size-$each.out"
       cat "$dir/$size-$each.out"
     done
   done
@@ -73,6 +75,21 @@ compare() {
       } }
     ' "$dir/$size-mixed.out" "$dir/$size-phalanx.out" "$dir/$size-charon.out"
   done
+}
+
+# Two validators sit in several subcommittees. Charon may leave out contributions of these, and nothing else.
+several() {
+  local several=2 before=("${failed[@]}") report=$dir/several.out
+  course several --foreign "2,3=$charon --p2p-tcp-address {p2p}" > "$report"
+  cat "$report"
+  failed=("${before[@]}")
+  awk -v several="$several" '
+    /^contributions / { ran = 1 }
+    /^(proposals|attestations) / && $6 != $2 { wrong = 1 }
+    /^(slashable|refused) / && $2 > 0 { wrong = 1 }
+    /^! / && !/sync committee signatures included/ && !($4 == "sync_contribution" && $7 < several) { wrong = 1 }
+    END { exit wrong || !ran }
+  ' "$report" || failed+=(several)
 }
 
 run() { # RUN
@@ -92,7 +109,7 @@ run() { # RUN
       mapfile -t flags < <(restarts 0)
       course "$1" --foreign "1,2,3=$charon --p2p-tcp-address {p2p}" --last-justified 2 "${flags[@]}"
       ;;
-    compare) compare ;;
+    compare | several) "$1" ;;
     relay) course "$1" --foreign "2,3=$charon" --relay-only ;;
     their-relay)
       start_relay
@@ -110,7 +127,7 @@ run() { # RUN
   esac
 }
 
-[ $# -gt 0 ] || set -- 2+2 3+1 1+3 lagging 2+2-relay 3+1-relay 1+3-relay their-relay handover
+[ $# -gt 0 ] || set -- 2+2 3+1 1+3 lagging 2+2-relay 3+1-relay 1+3-relay their-relay handover several
 for each in "$@"; do run "$each"; done
 printf '\nfiles and logs: %s\n' "$dir"
 [ ${#failed[@]} -eq 0 ] || { echo "NOT CLEAN: ${failed[*]}"; exit 1; }

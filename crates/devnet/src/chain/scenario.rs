@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use eth::{Epoch, Fork, Slot};
+use eth::{Epoch, Fork, Slot, ValidatorIndex};
 
 use super::constants::BLOBS_AT_MOST;
 use crate::Error;
@@ -24,6 +24,9 @@ pub struct Scenario {
     pub reorg: Option<Reorg>,
     /// The last epoch that is justified, as if too few validators voted afterwards.
     pub last_justified: Option<Epoch>,
+    /// The first validator that sits in a single sync subcommittee, as nearly all do on a large network. Those before it may sit in
+    /// several, and without it all may.
+    pub one_subcommittee_from: Option<ValidatorIndex>,
     /// Slots of an epoch, if not those of the preset.
     pub slots_per_epoch: Option<u64>,
     /// A fork after genesis.
@@ -59,6 +62,7 @@ impl Default for Scenario {
             exit_lookahead_epochs: 4,
             reorg: None,
             last_justified: None,
+            one_subcommittee_from: None,
             slots_per_epoch: None,
             fork: None,
         }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use eth::containers::{mainnet, minimal};
-use eth::{Epoch, Preset, Slot, Spec, ValidatorIndex};
+use eth::{Epoch, Preset, SYNC_SUBCOMMITTEES, Slot, Spec, SubcommitteeIndex, ValidatorIndex};
 use sha2::{Digest, Sha256};
 
 pub(crate) use committees::Committees;
@@ -22,6 +22,8 @@ pub(crate) struct Schedule {
     seed: [u8; 32],
     spec: Spec,
     validators: u64,
+    /// From this validator on, each sits in one sync subcommittee.
+    one_subcommittee_from: Option<ValidatorIndex>,
     /// The exit epochs of validators that leave.
     exits: BTreeMap<ValidatorIndex, Epoch>,
     /// The epochs from which on duties were shuffled again.
@@ -36,11 +38,17 @@ struct Cache {
 }
 
 impl Schedule {
-    pub(crate) fn new(spec: &Spec, validators: u64, seed: [u8; 32]) -> Schedule {
+    pub(crate) fn new(
+        spec: &Spec,
+        validators: u64,
+        seed: [u8; 32],
+        one_subcommittee_from: Option<ValidatorIndex>,
+    ) -> Schedule {
         Schedule {
             seed,
             spec: spec.clone(),
             validators,
+            one_subcommittee_from,
             exits: BTreeMap::new(),
             reshuffles: Vec::new(),
             cache: Mutex::default(),
@@ -157,10 +165,23 @@ impl Schedule {
     /// Draws with replacement, which is close to the specification's sampling for balances far below the highest.
     fn draw(&self, period: u64) -> SyncCommittee {
         let drawn_in = period.saturating_sub(1).saturating_mul(self.spec.epochs_per_sync_committee_period);
-        let active = self.active(Epoch(drawn_in));
-        let words = self.words(b"sync committee", period, 0);
-        let seats = words.take(self.spec.preset.sync_committee_size() as usize);
-        SyncCommittee::new(seats.map(|word| active.at(word)).collect())
+        let mut words = self.words(b"sync committee", period, 0);
+        let size = self.spec.preset.sync_subcommittee_size() as usize;
+        let mut seats = Vec::new();
+        for subcommittee in SyncCommittee::subcommittees() {
+            let candidates = self.candidates(Epoch(drawn_in), subcommittee);
+            seats.extend(words.by_ref().take(size).map(|word| candidates.at(word)));
+        }
+        SyncCommittee::new(seats)
+    }
+
+    /// Who may sit in a subcommittee. If too few validators are active to keep them apart, all may.
+    fn candidates(&self, epoch: Epoch, subcommittee: SubcommitteeIndex) -> Active {
+        let Some(first) = self.one_subcommittee_from else { return self.active(epoch) };
+        let mut candidates = self.active(epoch).into_list();
+        candidates
+            .retain(|validator| *validator < first || validator.0 % SYNC_SUBCOMMITTEES == subcommittee.0);
+        if candidates.is_empty() { self.active(epoch) } else { Active::Some(candidates) }
     }
 
     /// An endless sequence of pseudo-random numbers for a purpose.

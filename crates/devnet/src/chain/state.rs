@@ -93,7 +93,7 @@ impl ChainState {
         };
         let index = |(at, (key, _)): (usize, &(PublicKeyBytes, PublicKey))| (*key, ValidatorIndex(at as u64));
         Ok(ChainState {
-            schedule: Schedule::new(&spec, count, seed),
+            schedule: Schedule::new(&spec, count, seed, config.scenario.one_subcommittee_from),
             tree: Tree::new(genesis, spec.slots_per_epoch, count, config.scenario.last_justified),
             indices: validators.iter().enumerate().map(index).collect(),
             validators,

@@ -68,6 +68,7 @@ impl Embedded {
                 blobs: options.blobs,
                 reorg: options.reorg.map(|at| Reorg { at, depth: 1 }),
                 last_justified: options.last_justified,
+                one_subcommittee_from: options.one_subcommittee_from,
                 slots_per_epoch: options.slots_per_epoch,
                 fork: options.fork,
                 ..Scenario::default()

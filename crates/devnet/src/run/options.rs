@@ -51,6 +51,8 @@ pub struct Options {
     pub reorg: Option<Slot>,
     /// The last epoch that the embedded chain justifies.
     pub last_justified: Option<eth::Epoch>,
+    /// The first validator that sits in a single sync subcommittee of the embedded chain.
+    pub one_subcommittee_from: Option<ValidatorIndex>,
     /// The slot in which the replacement of the last operator begins.
     pub replace: Option<Slot>,
     /// Validators that exit, with the slot in which the exit is submitted.
@@ -89,6 +91,7 @@ impl Options {
             restarts: Vec::new(),
             reorg: None,
             last_justified: None,
+            one_subcommittee_from: None,
             replace: None,
             exits: Vec::new(),
             dir: None,

@@ -69,6 +69,10 @@ pub(crate) struct Devnet {
     /// Justify no epoch after this one, as a chain on which too few validators vote.
     #[arg(long, value_name = "EPOCH", conflicts_with = "beacon_node", help_heading = "Course")]
     pub(crate) last_justified: Option<u64>,
+    /// Put each validator from this one on into a single sync subcommittee, as on a large network [default: all may sit in
+    /// several]
+    #[arg(long, value_name = "VALIDATOR", conflicts_with = "beacon_node", help_heading = "Course")]
+    pub(crate) one_subcommittee_from: Option<u64>,
 
     /// The preset of the embedded chain: an epoch has 8 slots, or 32.
     #[arg(long, value_enum, default_value_t = PresetName::Minimal, help_heading = "Chain")]

@@ -69,6 +69,7 @@ fn options(arguments: Devnet) -> anyhow::Result<Options> {
     options.restarts = at_slots(arguments.restart);
     options.reorg = arguments.reorg.map(Slot);
     options.last_justified = arguments.last_justified.map(Epoch);
+    options.one_subcommittee_from = arguments.one_subcommittee_from.map(ValidatorIndex);
     options.replace = arguments.replace.map(Slot);
     options.slot_ms = arguments.slot_ms.unwrap_or_else(|| options.good_slot_ms());
     options.dir = arguments.dir;

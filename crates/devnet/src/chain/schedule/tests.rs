@@ -13,7 +13,7 @@ fn schedule(preset: Preset, validators: u64) -> Schedule {
         genesis_validators_root: Root::ZERO,
         genesis_fork_version: ChainConfig::genesis_fork_version(preset),
     };
-    Schedule::new(&Spec::local(preset, genesis, 6000, Fork::Fulu), validators, [7; 32])
+    Schedule::new(&Spec::local(preset, genesis, 6000, Fork::Fulu), validators, [7; 32], None)
 }
 
 /// How often each validator attests in an epoch. Checks that `place` agrees with the committees.
@@ -115,4 +115,21 @@ fn exited_validators_stay_in_earlier_sync_committees() {
     assert!(members(7).contains(&gone));
     assert!(members(15).contains(&gone), "it was drawn at genesis");
     assert_eq!(members(16), BTreeSet::from([ValidatorIndex(0)]));
+}
+
+#[test]
+fn validators_can_be_kept_to_one_subcommittee() {
+    let subcommittees = |validators: u64, from: u64| -> Vec<usize> {
+        let one_subcommittee_from = Some(ValidatorIndex(from));
+        let schedule = Schedule { one_subcommittee_from, ..schedule(Preset::Mainnet, validators) };
+        let committee = schedule.sync_committee(Epoch(0));
+        let count = |validator| {
+            let seats = committee.seats_of(ValidatorIndex(validator));
+            seats.iter().map(|seat| seat.0 / 128).collect::<BTreeSet<_>>().len()
+        };
+        (0..validators).map(count).collect()
+    };
+    assert_eq!(subcommittees(6, 0), [1; 6]);
+    assert_eq!(subcommittees(6, 2), [4, 4, 1, 1, 1, 1]);
+    assert_eq!(subcommittees(1, 0), [4], "one validator fills all");
 }
