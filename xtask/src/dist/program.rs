@@ -5,33 +5,62 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{Release, output};
+use super::{AMD64, Release, output};
 use crate::crash_sweep::cargo;
 
 /// The minor version of Debian 12's C library, 2.36. The packages are for this system and newer ones.
 const NEWEST_LIBC: u32 = 36;
 
 /// Variables that change what cargo builds. Those of the machine must not count.
-const BUILD_VARIABLES: [&str; 7] = [
+const BUILD_VARIABLES: [&str; 10] = [
+    "AWS_LC_SYS_",
     "CARGO_BUILD_",
     "CARGO_ENCODED_RUSTFLAGS",
     "CARGO_INCREMENTAL",
     "CARGO_PROFILE_",
     "CARGO_RESOLVER_",
     "CARGO_UNSTABLE_",
+    "CFLAGS",
     "RUSTFLAGS",
+    "TARGET_CFLAGS",
 ];
+
+/// The largest program for amd64, in bytes.
+const LARGEST: usize = 20_000_000;
 
 /// Packs the list of addresses that are adjusted when the program is loaded, which saves 0.7 MB. glibc reads it since 2.36.
 const PACKED_RELOCATIONS: &str = "-Clink-arg=-Wl,-z,pack-relative-relocs";
+
+/// Has LLD, Rust's linker for amd64, keep equal functions and equal constants once, which saves 0.6 MB. Rust's linker for Windows does so by default, so
+/// crates do not rely on their addresses.
+const FOLDING: &str = "-Clink-arg=-Wl,--icf=all,--ignore-data-address-equality,-O2";
 
 /// With frame pointers, accesses to the stack and the tables for unwinding are shorter. Functions that cannot panic need no such
 /// tables; all others keep them, since the network contains panics.
 const SMALLER_FRAMES: [&str; 2] = ["-Cforce-frame-pointers=yes", "-Cforce-unwind-tables=no"];
 
-/// Leaves out the parts of SQLite that search texts and places, 0.3 MB.
-const SMALLER_SQLITE: &str =
-    "-USQLITE_ENABLE_FTS3 -USQLITE_ENABLE_FTS3_PARENTHESIS -USQLITE_ENABLE_FTS5 -USQLITE_ENABLE_RTREE";
+/// Leaves out the parts of SQLite that search texts and places, read JSON and keep statistics, 0.4 MB.
+const SMALLER_SQLITE: &str = "-USQLITE_ENABLE_FTS3 -USQLITE_ENABLE_FTS3_PARENTHESIS -USQLITE_ENABLE_FTS5 \
+    -USQLITE_ENABLE_RTREE -DSQLITE_OMIT_JSON -USQLITE_ENABLE_STAT4 -USQLITE_ENABLE_DBSTAT_VTAB";
+
+/// Leaves out of the libraries in C what the program does not need, 0.6 MB.
+const SMALLER_C: [&str; 11] = [
+    // No panic unwinds through C.
+    "-fno-asynchronous-unwind-tables",
+    // AWS-LC's large tables for Curve25519. They speed up only handshakes with peers.
+    "-DMY_ASSEMBLER_IS_TOO_OLD_FOR_ADX_AVX2",
+    // Recordings are packed at level 3, which takes none of these. Every level can still be read.
+    "-DZSTD_EXCLUDE_GREEDY_BLOCK_COMPRESSOR",
+    "-DZSTD_EXCLUDE_LAZY_BLOCK_COMPRESSOR",
+    "-DZSTD_EXCLUDE_LAZY2_BLOCK_COMPRESSOR",
+    "-DZSTD_EXCLUDE_BTLAZY2_BLOCK_COMPRESSOR",
+    "-DZSTD_EXCLUDE_BTOPT_BLOCK_COMPRESSOR",
+    "-DZSTD_EXCLUDE_BTULTRA_BLOCK_COMPRESSOR",
+    // One variant of each decoder instead of several.
+    "-DHUF_FORCE_DECOMPRESS_X1",
+    "-DZSTD_FORCE_DECOMPRESS_SEQUENCES_SHORT",
+    "-DDYNAMIC_BMI2=0",
+];
 
 /// Builds the program with the profile `dist`.
 pub(super) fn build(release: &Release) -> Result<PathBuf, String> {
@@ -41,16 +70,28 @@ pub(super) fn build(release: &Release) -> Result<PathBuf, String> {
     let targets = std::env::var_os("CARGO_TARGET_DIR").map(PathBuf::from);
     let mut build = cargo(&release.root, ["rustc", "--locked", "--profile", "dist"]);
     build.args(["--package", "phalanx", "--bin", "phalanx"]).args(target).args(["--", PACKED_RELOCATIONS]);
+    build.args((release.target == AMD64).then_some(FOLDING));
     let set = std::env::vars_os().map(|(name, _)| name);
     for name in set.filter(|name| BUILD_VARIABLES.iter().any(|of| name.to_string_lossy().starts_with(of))) {
         build.env_remove(name);
     }
     build.env("CARGO_ENCODED_RUSTFLAGS", flags()?).env("LIBSQLITE3_FLAGS", SMALLER_SQLITE);
+    build.env("CFLAGS", SMALLER_C.join(" "));
     run(&mut build)?;
     let targets = release.root.join(targets.unwrap_or_else(|| "target".into()));
     let built = targets.join(&release.target).join("dist/phalanx");
     same_everywhere(&built, &[&targets, &release.root.join("crates")])?;
+    small_enough(&release.target, read(&built)?.len())?;
     Ok(built)
+}
+
+fn small_enough(target: &str, bytes: usize) -> Result<(), String> {
+    if target == AMD64 && bytes > LARGEST {
+        return Err(format!(
+            "the program has {bytes} bytes, and may have {LARGEST}: docs/develop/performance.md says what takes the room"
+        ));
+    }
+    Ok(())
 }
 
 /// Checks that a program names none of the directories that it was made in.
@@ -141,6 +182,13 @@ mod tests {
         assert_eq!(same_everywhere(&program, &[elsewhere]), Ok(()));
         let refused = same_everywhere(&program, &[elsewhere, here]).expect_err("it names its directory");
         assert!(refused.contains("names /one/place/crates"), "{refused}");
+    }
+
+    #[test]
+    fn a_program_for_amd64_has_twenty_megabytes_at_most() {
+        assert_eq!(small_enough(AMD64, 20_000_000), Ok(()));
+        assert!(small_enough(AMD64, 20_000_001).expect_err("too large").contains("20000001 bytes"));
+        assert_eq!(small_enough("aarch64-unknown-linux-gnu", 20_000_001), Ok(()));
     }
 
     #[test]
