@@ -26,6 +26,8 @@ charon="$CHARON run $files $services --p2p-relays {relay} --nickname charon{node
 course() { # RUN FLAGS…
   local run=$1
   shift
+  # Charon's deadlines are parts of a slot, and the devnet's usual slots are too short for them.
+  [[ ${EXTRA:-} = *--slot-ms* ]] || set -- "$@" --slot-ms "${slot_ms:-6000}"
   printf '\n== %s\n' "$run"
   "$phalanx" devnet --preset mainnet --slots-per-epoch "$epoch" --validators "$validators" --slots "$slots" \
     --one-subcommittee-from "$several" --dir "$dir/$run" "${extra[@]}" "$@" || failed+=("$run")
@@ -79,17 +81,23 @@ compare() {
 
 # Two validators sit in several subcommittees. Charon may leave out contributions of these, and nothing else.
 several() {
+  # A leader that leaves out a validator costs a round, for which only real slots have the time.
+  local slot_ms=12000 slots=$((slots / 2))
   local several=2 before=("${failed[@]}") report=$dir/several.out
   course several --foreign "2,3=$charon --p2p-tcp-address {p2p}" > "$report"
   cat "$report"
   failed=("${before[@]}")
-  awk -v several="$several" '
+  if awk -v several="$several" '
     /^contributions / { ran = 1 }
     /^(proposals|attestations) / && $6 != $2 { wrong = 1 }
     /^(slashable|refused) / && $2 > 0 { wrong = 1 }
     /^! / && !/sync committee signatures included/ && !($4 == "sync_contribution" && $7 < several) { wrong = 1 }
     END { exit wrong || !ran }
-  ' "$report" || failed+=(several)
+  ' "$report"; then
+    echo "as expected: nothing is missed but contributions of validators in several subcommittees"
+  else
+    failed+=(several)
+  fi
 }
 
 run() { # RUN
