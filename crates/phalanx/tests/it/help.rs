@@ -145,6 +145,7 @@ fn the_flags_of_devnet_are_these() {
         "log-level",
         "log-output-path",
         "nodes",
+        "one-subcommittee-from",
         "preset",
         "relay",
         "relay-only",
