@@ -2,6 +2,7 @@
 
 use duty::{Notice, Time};
 use qbft::{Kind, Message, Output};
+use sim::world::client::Client;
 use sim::world::lies::Lie;
 use sim::world::{World, leader};
 
@@ -33,6 +34,8 @@ pub(crate) fn commits_of_different_rounds_decide_nothing() {
 fn split(splitter: Splitter) -> World {
     let mut world = quiet(4, 8);
     world.corrupt(SPLITTER, Box::new(splitter));
+    // Its signature and that of node 0 would show the decision to the others.
+    world.nodes[SPLITTER].client = Client::Absent;
     world.run_until_slot(SLOT);
     world.drop_silently(0, 1);
     world.run_until(world.at(SLOT, 4_500));
@@ -89,6 +92,8 @@ pub(crate) fn a_leader_proposes_upon_any_quorum_of_round_changes() {
 pub(crate) fn a_node_without_the_proposal_decides_with_the_others() {
     let mut world = quiet(7, 8);
     let (leader, deaf) = (leader(duty(), 1, 7), leader(duty(), 3, 7));
+    // Signatures would show the decision too.
+    world.nodes.iter_mut().for_each(|node| node.client = Client::Late(1_500));
     world.run_until_slot(SLOT);
     world.drop_silently(leader, deaf);
     world.run_until_slot(SLOT + 1);
