@@ -29,7 +29,7 @@ fn begun(head: u8) -> Node {
 }
 
 /// The vote without the first validator on duty.
-fn omitting(leaders: &Value) -> Value {
+pub(crate) fn omitting(leaders: &Value) -> Value {
     let Content::Attester(set) = &leaders.content else { panic!("it is an attester's") };
     value(Content::Attester(set.iter().skip(1).map(|(key, datum)| (*key, datum.clone())).collect()))
 }

@@ -12,6 +12,7 @@ use sim::world::chain::{FEE_RECIPIENT, block_root};
 use sim::world::fake::group_sign;
 use sim::world::proposing;
 
+use crate::agreeing::omitting;
 use crate::node::{Node, Outputs, data, said, vote_of};
 
 const DUTY: Duty = Duty::new(Slot(10), DutyKind::Attester);
@@ -50,12 +51,6 @@ fn decided_later(node: &mut Node) -> Option<Hash> {
     decision(&node.wake_through(node.time(11, 0)))
 }
 
-/// The vote without its first validator.
-fn shortened(vote: &Value) -> Value {
-    let Content::Attester(set) = &vote.content else { panic!("it is an attester's") };
-    value(Content::Attester(set.iter().skip(1).map(|(key, datum)| (*key, datum.clone())).collect()))
-}
-
 #[test]
 fn what_two_of_four_have_signed_goes_to_the_ledger_after_a_quarter_of_a_second() {
     let (mut node, vote) = short_of_commits();
@@ -92,7 +87,7 @@ fn signatures_of_a_value_that_is_not_here_count_when_it_comes() {
 #[test]
 fn signatures_that_fit_two_values_show_none() {
     let (mut node, vote) = short_of_commits();
-    let short = shortened(&vote);
+    let short = omitting(&vote);
     node.hear(DUTY, said(Kind::Commit, 3, 1, Some(short.hash)), &[&short]);
     sign(&mut node, &[1, 2], &vote, 2);
     assert_eq!(decided_later(&mut node), None);
@@ -103,7 +98,7 @@ fn a_value_that_lacks_a_signed_validator_is_not_the_decision() {
     let mut node = Node::before(10);
     node.at(10, 4_000);
     let vote = node.vote(10, 0);
-    let short = shortened(&vote);
+    let short = omitting(&vote);
     node.hear(DUTY, said(Kind::Commit, 3, 1, Some(short.hash)), &[&short]);
     sign(&mut node, &[1, 2], &vote, 2);
     assert_eq!(decided_later(&mut node), None);
