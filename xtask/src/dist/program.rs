@@ -31,8 +31,8 @@ const LARGEST: usize = 20_000_000;
 /// Packs the list of addresses that are adjusted when the program is loaded, which saves 0.7 MB. glibc reads it since 2.36.
 const PACKED_RELOCATIONS: &str = "-Clink-arg=-Wl,-z,pack-relative-relocs";
 
-/// Has LLD, Rust's linker for amd64, keep equal functions and equal constants once, which saves 0.6 MB. Rust's linker for Windows does so by default, so
-/// crates do not rely on their addresses.
+/// Has LLD, Rust's linker for amd64, keep equal functions and equal constants once, which saves 0.6 MB. Rust's linker for
+/// Windows does so by default, so crates do not rely on their addresses.
 const FOLDING: &str = "-Clink-arg=-Wl,--icf=all,--ignore-data-address-equality,-O2";
 
 /// With frame pointers, accesses to the stack and the tables for unwinding are shorter. Functions that cannot panic need no such
