@@ -90,6 +90,7 @@ impl Cluster {
                 threshold: 3,
                 validators: keys.clone(),
                 takes_builders: false,
+                min_bid_gwei: 0,
                 nonce: [0; 16],
                 trusts_ledger: true,
             };
@@ -167,7 +168,9 @@ impl Cluster {
 
     fn carry_out(&mut self, node: usize, output: Output) {
         let input = match output {
-            Output::Fetch { duty, .. } => Input::Fetched { duty, value: self.value.clone() },
+            Output::Fetch { duty, .. } => {
+                Input::Fetched { duty, value: self.value.clone(), payload_gwei: None }
+            }
             Output::Send { to: To::All, duty, draft, values } => {
                 let message = draft.signed(PeerIndex(node as u8), Arc::from([]));
                 let message = ConsensusMessage { duty, message, values };

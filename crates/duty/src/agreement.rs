@@ -6,8 +6,9 @@ use eth::{AttestationData, Root};
 use qbft::{Config, Extra, Hash, Instance, Message, PeerIndex, Role, Round, Time, Timer};
 use slashing::Refusal;
 
+use crate::judge::{Alternative, OwnBlock};
 use crate::window::Window;
-use crate::{BlockStatus, Content, Duty, DutyFault, DutyKind, Reason, Value};
+use crate::{BlockPosition, BlockStatus, Content, Duty, DutyFault, DutyKind, Reason, Value};
 
 /// The pause before the engine asks the beacon node again. It doubles each time.
 const FIRST_PAUSE_MS: i64 = 250;
@@ -22,6 +23,14 @@ const LATE_PAUSE_MS: i64 = 8_000;
 /// A proposal's extra time in every round, in milliseconds: blocks are large (docs/protocol/wire.md 4.6).
 const PROPOSAL_EXTRA_MS: u32 = 500;
 
+/// How long after the start of the slot a node waits for its own block, to compare the leader's with it. It leaves half a
+/// second of the first round.
+const OWN_BLOCK_PATIENCE_MS: i64 = 1_000;
+
+/// The least time that a round must have left when it begins, to count as its leader's turn. After a doubled round the next
+/// ones are over before they begin, and the one after them has half a second or more.
+const LEAST_TURN_MS: i64 = 400;
+
 /// Bytes of values that one peer may have named in duties that are not decided: two messages of the largest size. An
 /// honest one needs more only if its blocks take many megabytes and none is decided.
 pub const MOST_NAMED_BYTES: usize = 2 * qbft::limits::MAX_BYTES;
@@ -33,6 +42,8 @@ pub(crate) struct Agreement {
     pub(crate) role: Role,
     pub(crate) started: Option<Time>,
     pub(crate) round: Round,
+    /// The peers that have led a round in which they had the time to propose, the current round included.
+    turns: BTreeSet<PeerIndex>,
     pub(crate) decided: Option<Hash>,
     /// When to look whether peers have signed a value, and so have decided it.
     pub(crate) follow_at: Option<Time>,
@@ -64,6 +75,14 @@ pub(crate) struct OwnView {
     pub(crate) attestation: Option<AttestationData>,
     /// The blocks that values build on or vote for; `None` until it answers.
     pub(crate) blocks: BTreeMap<Root, Option<BlockStatus>>,
+    /// Where the known ones of them stand in its chain.
+    pub(crate) positions: BTreeMap<Root, BlockPosition>,
+    /// The block that it has built, as far as a leader's block is compared with it.
+    pub(crate) block: Option<OwnBlock>,
+    /// When to stop waiting for that block; set only while a leader's block waits for it.
+    pub(crate) compare_at: Option<Time>,
+    /// Why this node refused its latest value.
+    pub(crate) refused: Option<Reason>,
     /// The round in which it first said what to vote on a payload. It may hold back that answer for some rounds.
     pub(crate) votes_since: Option<Round>,
     /// Whether a request is running.
@@ -79,6 +98,18 @@ pub(crate) struct OwnView {
 pub(crate) struct Held {
     pub(crate) value: Value,
     pub(crate) status: ValueStatus,
+    /// The peers that sent a PREPARE for it while this node had not accepted it.
+    supporters: BTreeSet<PeerIndex>,
+}
+
+impl Held {
+    fn is_open(&self) -> bool {
+        match self.status {
+            ValueStatus::Waiting => true,
+            ValueStatus::Refused(reason) => is_temporary(reason),
+            ValueStatus::Unasked | ValueStatus::Consulting | ValueStatus::Accepted => false,
+        }
+    }
 }
 
 /// Whether this node accepts a value.
@@ -112,6 +143,7 @@ impl Agreement {
             role,
             started: None,
             round: Round::FIRST,
+            turns: BTreeSet::new(),
             decided: None,
             follow_at: None,
             own: OwnView::default(),
@@ -171,7 +203,63 @@ impl Agreement {
 
     /// Keeps a value of our own.
     pub(crate) fn hold(&mut self, value: Value) {
-        self.values.entry(value.hash).or_insert(Held { value, status: ValueStatus::Unasked });
+        let supporters = BTreeSet::new();
+        self.values.entry(value.hash).or_insert(Held { value, status: ValueStatus::Unasked, supporters });
+    }
+
+    /// Makes the round the current one.
+    pub(crate) fn enter(&mut self, round: Round, now: Time) {
+        self.round = round;
+        if now.plus_ms(LEAST_TURN_MS) <= self.config.timer.deadline(round, false) {
+            self.count_turn(round);
+        }
+    }
+
+    /// Notes that the leader of the round has proposed, or has the time to.
+    pub(crate) fn count_turn(&mut self, round: Round) {
+        self.turns.insert(self.config.leader(round));
+    }
+
+    /// Notes a peer's PREPARE. True if the value has become [vouched for](Agreement::is_vouched_for) with it.
+    pub(crate) fn count_prepare(&mut self, peer: PeerIndex, hash: &Hash) -> bool {
+        let open = self.values.get_mut(hash).filter(|held| held.status != ValueStatus::Accepted);
+        let Some(held) = open.filter(|_| usize::from(peer.0) < self.peers) else { return false };
+        held.supporters.insert(peer) && held.supporters.len() == qbft::faults(self.peers) + 1
+    }
+
+    /// Whether f + 1 peers have prepared the value, so that an honest one has accepted it.
+    pub(crate) fn is_vouched_for(&self, hash: &Hash) -> bool {
+        self.values.get(hash).is_some_and(|held| held.supporters.len() > qbft::faults(self.peers))
+    }
+
+    /// Whether the value is judged by the weaker rules, which let honest differences between beacon nodes pass.
+    ///
+    /// That takes f + 1 rounds, and a sign that liars alone have not brought it about. Either f + 1 leaders have had their
+    /// turn: then an honest one has failed already, or the current one is honest. Or an honest peer has accepted the value.
+    pub(crate) fn is_late(&self, hash: &Hash) -> bool {
+        let faults = qbft::faults(self.peers);
+        let first = self.own.votes_since.unwrap_or(Round::FIRST);
+        self.round.number() > first.number() + faults as u64
+            && (self.turns.len() > faults || self.is_vouched_for(hash))
+    }
+
+    /// The block that this node would propose in place of a leader's.
+    pub(crate) fn alternative(&self, now: Time) -> Alternative {
+        match self.own.block {
+            Some(block) => Alternative::Built(block),
+            None if now < self.own_block_by() => Alternative::Awaited,
+            None => Alternative::Missing,
+        }
+    }
+
+    /// Until when a leader's block waits for the own one.
+    pub(crate) fn own_block_by(&self) -> Time {
+        self.config.timer.anchor.plus_ms(OWN_BLOCK_PATIENCE_MS)
+    }
+
+    /// Where a block stands in the own beacon node's chain.
+    pub(crate) fn position(&self, block: &Root) -> BlockPosition {
+        self.own.positions.get(block).copied().unwrap_or_default()
     }
 
     pub(crate) fn value(&self, hash: &Hash) -> Option<&Value> {
@@ -220,12 +308,13 @@ impl Agreement {
 
     /// Values to check again: those that could not be checked, and those refused for a temporary reason.
     pub(crate) fn open(&self) -> Vec<Hash> {
-        let is_open = |held: &Held| match held.status {
-            ValueStatus::Waiting => true,
-            ValueStatus::Refused(reason) => is_temporary(reason),
-            ValueStatus::Unasked | ValueStatus::Consulting | ValueStatus::Accepted => false,
-        };
-        self.values.iter().filter(|(_, held)| is_open(held)).map(|(hash, _)| *hash).collect()
+        self.values.iter().filter(|(_, held)| held.is_open()).map(|(hash, _)| *hash).collect()
+    }
+
+    /// The value, if it is one of those to check again.
+    pub(crate) fn open_value(&self, hash: &Hash) -> Option<&Value> {
+        let held = self.values.get(hash).filter(|held| held.is_open() && self.decided.is_none())?;
+        Some(&held.value)
     }
 
     /// Plans to ask the beacon node again, unless that is planned already or a request is running.
@@ -247,7 +336,7 @@ impl Agreement {
 
     /// When time alone changes something.
     pub(crate) fn deadline(&self) -> Option<Time> {
-        let times = [self.instance.deadline(), self.own.ask_at, self.follow_at];
+        let times = [self.instance.deadline(), self.own.ask_at, self.own.compare_at, self.follow_at];
         times.into_iter().flatten().min().filter(|_| self.decided.is_none())
     }
 }
@@ -262,6 +351,8 @@ fn is_temporary(reason: Reason) -> bool {
             | Reason::WrongCommittee
             | Reason::WrongProposer
             | Reason::ParentUnknown
+            | Reason::StaleParent
+            | Reason::PaysTooLittle
             | Reason::HeadUnknown
             | Reason::PayloadDiffers
             | Reason::LedgerUnavailable

@@ -22,6 +22,8 @@ pub struct Config {
     pub validators: BTreeMap<GroupKey, ValidatorConfig>,
     /// Whether the cluster takes blocks of builders, and so registers with them.
     pub takes_builders: bool,
+    /// The least that a builder's bid has to pay from Gloas on, in Gwei.
+    pub min_bid_gwei: u64,
     /// Names this process: random, or at least never used by another.
     pub nonce: [u8; 16],
     /// Whether the operator vouches that the ledger is the one that was written last.

@@ -180,9 +180,11 @@ impl Engine {
                 self.head(head, out);
             }
             Input::HeadSlot(slot) => self.rollback.time.set_head(slot),
-            Input::Fetched { duty, value } => self.fetched(duty, value, out),
+            Input::Fetched { duty, value, payload_gwei } => self.fetched(duty, value, payload_gwei, out),
             Input::FetchFailed { duty } => self.fetch_failed(duty, out),
-            Input::BlockChecked { duty, block, status } => self.block_checked(duty, block, status, out),
+            Input::BlockChecked { duty, block, status, position } => {
+                self.block_checked(duty, block, (status, position), out)
+            }
             Input::Published { duty, seats, accepted } => self.published(duty, &seats, accepted, out),
             Input::Consensus(message) => self.consensus(message, out),
             Input::Partials { from, set } => self.peer_partials(from, set, out),

@@ -43,6 +43,8 @@ pub enum Input {
         duty: Duty,
         /// The value.
         value: Value,
+        /// What the payload of a block pays, in Gwei, if the beacon node reports it.
+        payload_gwei: Option<u64>,
     },
     /// The beacon node could not say what to agree on, or has seen no block to vote on.
     FetchFailed {
@@ -57,6 +59,8 @@ pub enum Input {
         block: Root,
         /// What it says.
         status: BlockStatus,
+        /// Where a known block stands in the beacon node's chain.
+        position: BlockPosition,
     },
     /// The beacon node took, or refused, a publication.
     Published {
@@ -242,6 +246,23 @@ pub enum BlockStatus {
         /// Whether it is the block of the duty's own slot.
         is_of_slot: bool,
     },
+}
+
+/// Where a block stands in the chain of the own beacon node. The default speaks against no value: it stands for a block
+/// at the tip of that chain, and for whatever the beacon node could not tell.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct BlockPosition {
+    /// For the parent of a block: how many verified blocks that chain has in later slots before the duty's, counted up to
+    /// [`BlockPosition::MOST_LATER_BLOCKS`].
+    pub later_blocks: u8,
+    /// For the head of a vote: its latest ancestor, or itself, at or before the first slot of the duty's epoch. `None` if
+    /// the block shares that ancestor with the beacon node's own head.
+    pub checkpoint: Option<Root>,
+}
+
+impl BlockPosition {
+    /// No rule distinguishes more later blocks than these.
+    pub const MOST_LATER_BLOCKS: u8 = 2;
 }
 
 /// A head event of the beacon node.

@@ -1,21 +1,21 @@
 //! Whether a value may be prepared: the validity predicate of consensus, as pure functions.
 //!
-//! A lying leader costs a round, never a duty. An honest leader whose beacon node sees another head costs nothing.
+//! A lie that a node can see costs a round; docs/decisions/0004-what-makes-a-value-valid.md lists those that it cannot see.
+//! An honest leader whose beacon node sees another head costs nothing.
 //! What cannot be judged yet is neither accepted nor refused: the round's timeout bounds the wait.
 
 mod aggregation;
+mod block;
 
 use std::collections::BTreeMap;
 
 use cluster::GroupKey;
-use eth::{
-    Address, AttestationData, AttesterDuty, Fork, PayloadAttestationData, Proposal, SignatureBytes, Slot,
-    Spec, ValidatorIndex,
-};
+use eth::{AttestationData, AttesterDuty, PayloadAttestationData, Root, Slot, Spec, ValidatorIndex};
 
-use crate::{AttesterDatum, BlockStatus, Content, Duty, DutyKind, ProposerSlot, Reason, ValidatorConfig};
+use crate::{AttesterDatum, BlockStatus, Content, Duty, DutyKind, Reason, ValidatorConfig};
 
 pub(crate) use aggregation::{AggregatorView, ContributionView, aggregator, contributions};
+pub(crate) use block::{Alternative, OwnBlock, ProposerView, proposer};
 
 /// The outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +50,7 @@ pub(crate) fn decision(
         (DutyKind::Proposer, Content::Proposer { key, proposal }) => {
             let config = validators.get(key).ok_or(Reason::ForeignValidator)?;
             let epoch = spec.epoch_of(duty.slot);
-            intrinsic_block(
+            block::intrinsic(
                 proposal,
                 (duty.slot, spec.fork_at(epoch)),
                 &config.recipients_in(epoch),
@@ -83,6 +83,8 @@ pub(crate) struct AttesterView<'a> {
     pub(crate) own: Option<&'a AttestationData>,
     /// What the own beacon node says of the block that is voted for; none while it has not said anything.
     pub(crate) head: Option<BlockStatus>,
+    /// The checkpoint that this block descends from, where the own beacon node has it on another branch than its own head.
+    pub(crate) checkpoint_of_head: Option<Root>,
     /// Whether more rounds have passed than there may be liars: from then on validators may be left out, and any head will do
     /// that the own beacon node does not know to be unverified.
     pub(crate) is_late: bool,
@@ -115,6 +117,10 @@ pub(crate) fn attester(set: &BTreeMap<GroupKey, AttesterDatum>, view: &AttesterV
 fn head(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_>) -> Judgement {
     if [own.beacon_block_root, own.target.root].contains(&data.beacon_block_root) {
         return Judgement::Accept;
+    }
+    // No honest beacon node gives such a vote and the network rejects it, so this rule never weakens.
+    if view.checkpoint_of_head.is_some_and(|checkpoint| checkpoint != data.target.root) {
+        return Judgement::Refuse(Reason::HeadOffTarget);
     }
     match view.head {
         None => Judgement::Wait(Reason::HeadUnknown),
@@ -229,71 +235,6 @@ fn intrinsic_payload_votes(
     let first = votes.values().next().ok_or(Reason::WrongKindOfValue)?;
     let is_one = votes.values().all(|vote| vote == first);
     if is_one && first.slot == slot { Ok(()) } else { Err(Reason::WrongSlot) }
-}
-
-/// What this node knows when it judges a block.
-pub(crate) struct ProposerView<'a> {
-    pub(crate) slot: Slot,
-    /// The slot's fork.
-    pub(crate) fork: Fork,
-    /// The validator that proposes; none while unknown.
-    pub(crate) proposer: Option<&'a ProposerSlot>,
-    /// The complete RANDAO reveal, once it is.
-    pub(crate) randao_reveal: Option<SignatureBytes>,
-    /// What the own beacon node says of the block's parent; none while it has not said anything.
-    pub(crate) parent: Option<BlockStatus>,
-    /// The addresses that it may pay.
-    pub(crate) fee_recipients: &'a [Address],
-    /// Whether the cluster takes blocks of builders.
-    pub(crate) takes_builders: bool,
-}
-
-/// Judges a block for a slot.
-pub(crate) fn proposer(key: GroupKey, proposal: &Proposal, view: &ProposerView<'_>) -> Judgement {
-    let slot = (view.slot, view.fork);
-    if let Err(reason) = intrinsic_block(proposal, slot, view.fee_recipients, view.takes_builders) {
-        return Judgement::Refuse(reason);
-    }
-    let Some(duty) = view.proposer else { return Judgement::Wait(Reason::DutiesUnknown) };
-    if key != duty.key || proposal.proposer_index() != duty.validator {
-        return Judgement::Refuse(Reason::WrongProposer);
-    }
-    match (view.randao_reveal, view.parent) {
-        (Some(reveal), _) if reveal != proposal.randao_reveal() => Judgement::Refuse(Reason::WrongRandao),
-        (None, _) => Judgement::Wait(Reason::RandaoIncomplete),
-        (Some(_), None) => Judgement::Wait(Reason::ParentUnknown),
-        (Some(_), Some(BlockStatus::Unknown)) => Judgement::Refuse(Reason::ParentUnknown),
-        (Some(_), Some(BlockStatus::Optimistic)) => Judgement::Wait(Reason::BlockOptimistic),
-        (Some(_), Some(BlockStatus::Known { .. })) => Judgement::Accept,
-    }
-}
-
-/// What is wrong with a block whatever the chain says.
-fn intrinsic_block(
-    proposal: &Proposal,
-    (slot, fork): (Slot, Fork),
-    fee_recipients: &[Address],
-    takes_builders: bool,
-) -> Result<(), Reason> {
-    if proposal.slot() != slot {
-        return Err(Reason::WrongSlot);
-    }
-    if proposal.fork() != fork {
-        return Err(Reason::WrongKindOfValue);
-    }
-    if proposal.blinded() && !takes_builders {
-        return Err(Reason::BuilderNotWanted);
-    }
-    // Before Gloas a builder's payload pays the builder, and the proposer is paid by a transaction in it. Since then the
-    // builder's bid says where it pays.
-    let is_told = !proposal.blinded() || fork >= Fork::Gloas;
-    if is_told && !fee_recipients.contains(&proposal.fee_recipient()) {
-        return Err(Reason::WrongFeeRecipient);
-    }
-    if !proposal.has_payload() {
-        return Err(Reason::PayloadMissing);
-    }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -117,8 +117,10 @@ pub(crate) struct Proposed<'a> {
     pub(crate) content: &'a Content,
     /// The agreement, with what this node's own beacon node has reported.
     pub(crate) agreement: &'a Agreement,
-    /// Whether more rounds have passed than there can be liars. Every honest leader had its turn then, so the rules are weaker.
+    /// Whether the weaker rules hold, as [`Agreement::is_late`] decides.
     pub(crate) is_late: bool,
+    /// Whether f + 1 peers have prepared it, so that an honest one has accepted it.
+    pub(crate) is_vouched_for: bool,
 }
 
 /// What the validator client has signed for one validator.

@@ -60,8 +60,8 @@ pub use config::{Config, ValidatorConfig};
 pub use duty::{Duty, DutyKind};
 pub use engine::{Engine, Holdings};
 pub use input::{
-    Answer, BlockStatus, Combination, EpochDuties, Head, Input, JobId, PayloadMember, ProposerSlot, Question,
-    RequestId, Submission, SyncMember,
+    Answer, BlockPosition, BlockStatus, Combination, EpochDuties, Head, Input, JobId, PayloadMember,
+    ProposerSlot, Question, RequestId, Submission, SyncMember,
 };
 pub use output::{
     Combine, DutyFault, DutyReport, Fetch, Notice, Output, Publication, Tally, To, Verify, WantedContribution,

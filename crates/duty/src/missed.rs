@@ -94,7 +94,7 @@ fn undecided(duty: Duty, agreement: &Agreement, progress: Progress) -> MissCause
         _ if agreement.role == qbft::Role::Observer => Reason::StartedLate,
         DutyKind::Proposer if progress.randao_incomplete => Reason::RandaoIncomplete,
         _ if progress.prerequisite.is_some() => progress.prerequisite.unwrap_or(Reason::Undecided),
-        _ if agreement.own.value.is_none() => Reason::BeaconNodeSilent,
+        _ if agreement.own.value.is_none() => agreement.own.refused.unwrap_or(Reason::BeaconNodeSilent),
         _ => Reason::Undecided,
     };
     reason.into()

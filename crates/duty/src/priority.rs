@@ -61,6 +61,20 @@ impl CommonPreferences {
         topic.into_iter().flat_map(|scored| scored.priorities.iter().map(|(priority, _)| priority.as_str()))
     }
 
+    /// The peers, by their libp2p identities, that have signed a list of the blocks they take without builders' blocks in it.
+    pub fn against_builders(&self) -> BTreeSet<&str> {
+        let takes_none =
+            |topic: &Topic| topic.topic == PROPOSALS && !topic.priorities.iter().any(|kind| kind == BUILDER);
+        let told = self.told.iter().map(|signed| &signed.preferences);
+        told.filter(|told| told.topics.iter().any(takes_none)).map(|told| told.peer_id.as_str()).collect()
+    }
+
+    /// Whether so many peers take no builders' blocks that the others are fewer than the threshold. The leader chooses whose
+    /// preferences it shows, so a peer that is left out counts for builders.
+    pub fn rules_out_builders(&self, peers: usize, threshold: usize) -> bool {
+        self.against_builders().len() > peers.saturating_sub(threshold)
+    }
+
     /// Whether the topics are what follows from what peers told for this duty. Their order does not matter.
     pub(crate) fn is_right(&self, duty: crate::Duty, minimum: usize) -> bool {
         let told: Vec<&Preferences> = self.told.iter().map(|signed| &signed.preferences).collect();

@@ -105,6 +105,14 @@ pub enum Reason {
     PayloadTooEarly,
     /// What the peers are said to have in common does not follow from their preferences.
     WrongPreferences,
+    /// The block has not as many blobs and proofs as its commitments need.
+    BlobsMissing,
+    /// The own beacon node has two blocks after the block's parent.
+    StaleParent,
+    /// The block's bid or payload pays too little.
+    PaysTooLittle,
+    /// The vote's head does not descend from its target.
+    HeadOffTarget,
     /// The payload that the block promises is not there.
     PayloadMissing,
     /// The own beacon node has seen no block of the slot, so there is no payload to vote on.
@@ -150,7 +158,7 @@ impl Step {
 
 impl Reason {
     /// Every reason, in the order of the operator's handbook.
-    pub const ALL: [Reason; 51] = [
+    pub const ALL: [Reason; 55] = [
         Reason::NotOurDuty,
         Reason::TooEarly,
         Reason::Expired,
@@ -200,6 +208,10 @@ impl Reason {
         Reason::PayloadDiffers,
         Reason::PayloadTooEarly,
         Reason::WrongPreferences,
+        Reason::BlobsMissing,
+        Reason::StaleParent,
+        Reason::PaysTooLittle,
+        Reason::HeadOffTarget,
         Reason::PayloadMissing,
         Reason::NoBlock,
     ];
@@ -240,6 +252,10 @@ impl Reason {
             | Reason::PayloadDiffers
             | Reason::PayloadTooEarly
             | Reason::WrongPreferences
+            | Reason::BlobsMissing
+            | Reason::StaleParent
+            | Reason::PaysTooLittle
+            | Reason::HeadOffTarget
             | Reason::PayloadMissing
             | Reason::WrongRandao
             | Reason::WrongFeeRecipient
@@ -505,6 +521,27 @@ impl Reason {
                 "wrong_preferences",
                 "What the leader says that the nodes' preferences have in common does not follow from them. No duty \
                  depends on it; tell the leader's operator to update its node.",
+            ),
+            Reason::BlobsMissing => (
+                "blobs_missing",
+                "The leader's block does not come with as many blobs and proofs as it has commitments, so nobody could \
+                 import it. The leader's beacon node is wrong: tell its operator.",
+            ),
+            Reason::StaleParent => (
+                "stale_parent",
+                "The leader's block leaves out two or more blocks that this node's beacon node has, so the chain would \
+                 probably orphan it. The leader's beacon node may be behind: tell its operator.",
+            ),
+            Reason::PaysTooLittle => (
+                "pays_too_little",
+                "The leader's block has a bid below --builder-min-bid, or a bid or an empty payload that this node's own \
+                 block clearly beats. Set the flags for builders alike on all nodes, and have the leader's operator check \
+                 its execution client.",
+            ),
+            Reason::HeadOffTarget => (
+                "head_off_target",
+                "The head of the leader's vote does not descend from its target, so the network would reject the vote. If \
+                 this happens again with the same leader, tell its operator.",
             ),
             Reason::PayloadMissing => (
                 "payload_missing",

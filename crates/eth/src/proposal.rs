@@ -58,6 +58,20 @@ pub struct ProposalParts {
     pub lacks_blobs: bool,
     /// Root of the payload beside the block (Gloas).
     pub own_payload_root: Option<Root>,
+    /// Whether there are as many blobs and proofs as the block's commitments need.
+    pub blobs_fit: bool,
+    /// Whether the payload is here and has no transactions.
+    pub is_payload_empty: bool,
+    /// What the chain takes from a builder for the proposer, in Gwei, if the block has a builder's bid (Gloas).
+    pub bid_gwei: Option<u64>,
+}
+
+/// `CELLS_PER_EXT_BLOB`: from Fulu on, each blob has a proof for each of its cells (EIP-7594).
+pub(crate) const CELLS_PER_BLOB: usize = 128;
+
+/// Whether each commitment has one blob and so many proofs.
+pub(crate) fn blobs_fit(commitments: usize, blobs: usize, proofs: usize, proofs_per_blob: usize) -> bool {
+    blobs == commitments && proofs == commitments * proofs_per_blob
 }
 
 /// A container in which a proposal comes: `BlockContents` or `BlindedBeaconBlock` of a fork and preset.
@@ -197,6 +211,23 @@ impl Proposal {
     /// Before Gloas it is part of the block.
     pub fn has_payload(&self) -> bool {
         self.parts.has_payload
+    }
+
+    /// Whether there are as many blobs and proofs as the block's commitments need. Their content is not verified. A builder
+    /// keeps the blobs of its payload, and from Gloas on they may stay with the node whose beacon node built them.
+    pub fn blobs_fit(&self) -> bool {
+        self.parts.blobs_fit
+    }
+
+    /// Whether the payload is here and has no transactions, so that it pays nothing.
+    pub fn is_payload_empty(&self) -> bool {
+        self.parts.is_payload_empty
+    }
+
+    /// What the chain takes from a builder for the proposer, in Gwei, if the block has a builder's bid (Gloas). A payment that
+    /// the builder only promises is not counted.
+    pub fn bid_gwei(&self) -> Option<u64> {
+        self.parts.bid_gwei
     }
 
     /// The same without the blobs of the payload beside the block, which are not signed (Gloas). They are most of its bytes.

@@ -212,6 +212,11 @@ impl Host {
         self.0.roster.name(peer)
     }
 
+    /// The name of the peer with this libp2p identity in base58, if it is of the cluster.
+    pub fn name_of_identity(&self, identity: &str) -> Option<&str> {
+        Some(self.peer_name(self.0.roster.index(&identity.parse().ok()?)?))
+    }
+
     /// The codec for this cluster's messages.
     pub fn codec(&self) -> &Codec {
         &self.0.codec

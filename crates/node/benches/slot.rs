@@ -180,6 +180,7 @@ impl<'a> Node<'a> {
             threshold: THRESHOLD.into(),
             validators: keys().map(|key| (key, fees.clone())).collect(),
             takes_builders: false,
+            min_bid_gwei: 0,
             nonce: [0; 16],
             trusts_ledger: true,
         };

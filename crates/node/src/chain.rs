@@ -1,5 +1,6 @@
 //! The beacon nodes as the engine uses them. Every request is answered with an input, also after an error.
 
+mod block_check;
 mod block_events;
 mod builders;
 mod duties;
@@ -45,7 +46,6 @@ pub(crate) struct ChainConfig {
     pub(crate) status: Arc<Status>,
     /// As the lock has them.
     pub(crate) fee_recipients: BTreeMap<GroupKey, Address>,
-    pub(crate) builder_boost: u64,
     pub(crate) builders: Builders,
     pub(crate) graffiti: BTreeMap<GroupKey, Graffiti>,
     pub(crate) registrations: Registrations,

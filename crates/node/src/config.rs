@@ -61,8 +61,8 @@ pub struct Config {
     pub p2p_peers: Vec<PeerAddress>,
     /// Whether to accept blocks from builders.
     pub builder_api: bool,
-    /// The weight of a builder's bid relative to the beacon node's own block, in percent; `u64::MAX`: any bid wins.
-    pub builder_boost_factor: u64,
+    /// The weight of a builder's bid relative to the beacon node's own block, in percent, if the operator has chosen one.
+    pub builder_boost_factor: Option<u64>,
     /// Builders that proposers ask for payloads from Gloas on. All operators have to name the same.
     pub builder_urls: Vec<Url>,
     /// The least that a builder's bid has to pay from Gloas on, Gwei.

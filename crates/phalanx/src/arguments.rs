@@ -268,8 +268,8 @@ pub(crate) struct Run {
     /// Accept blocks from builders.
     #[arg(long, env = "PHALANX_BUILDER_API", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Beacon node")]
     pub(crate) builder_api: bool,
-    /// The weight of a builder's bid relative to the beacon node's own block, in percent; 0 accepts no bid [default:
-    /// any bid wins].
+    /// The weight of a builder's bid relative to the beacon node's own block, in percent; with 0 a bid is taken only
+    /// if there is no such block [default: any bid wins; 100 from Gloas on].
     #[arg(
         long,
         env = "PHALANX_BUILDER_BOOST_FACTOR",
@@ -289,7 +289,7 @@ pub(crate) struct Run {
         help_heading = "Beacon node"
     )]
     pub(crate) builder_urls: Vec<Secret<Url>>,
-    /// The least that a builder has to bid from Gloas on, in Gwei.
+    /// The least that a builder has to bid from Gloas on, in Gwei, also in the blocks of other leaders.
     #[arg(
         long,
         env = "PHALANX_BUILDER_MIN_BID",

@@ -22,6 +22,9 @@ pub enum Input {
         /// Whether this node would sign it.
         accept: bool,
     },
+    /// Rejects the value, and takes back the time that its proposal has added to the round: a leader that is refused then
+    /// costs no more than a silent one. A later [`Input::Verdict`] replaces it.
+    Dismiss(Hash),
     /// An honest peer is known to have decided this value, though its proof has not come. This node decides it too, and has no
     /// proof to give to others.
     Follow(Hash),

@@ -64,6 +64,8 @@ enum Verdict {
     Pending,
     Accepted,
     Rejected,
+    /// Rejected, and its proposal adds no time to a round.
+    Dismissed,
 }
 
 #[derive(Clone, Debug)]
@@ -105,6 +107,7 @@ impl Instance {
             Input::Propose(value) => self.propose(value),
             Input::Receive(message) => self.receive(message, out),
             Input::Verdict { value, accept } => self.judge(value, accept),
+            Input::Dismiss(value) => _ = self.verdicts.insert(value, Verdict::Dismissed),
             Input::Follow(value) => self.follow(value, out),
             Input::Connected(peer) => self.repeat_to(peer, out),
             Input::Tick => {}
@@ -119,7 +122,12 @@ impl Instance {
     /// When the current round ends. None before the start and after the decision.
     pub fn deadline(&self) -> Option<Time> {
         (self.started && !self.decided && self.config.role == Role::Voter)
-            .then(|| self.config.timer.deadline(self.round, self.doubled))
+            .then(|| self.config.timer.deadline(self.round, self.doubled && !self.is_proposal_dismissed()))
+    }
+
+    fn is_proposal_dismissed(&self) -> bool {
+        let current = self.proposal.filter(|proposal| proposal.round == self.round);
+        current.is_some_and(|proposal| self.verdicts.get(&proposal.value) == Some(&Verdict::Dismissed))
     }
 
     /// Algorithm 1:11, START: round 1 begins; its leader proposes by the rule `upon_leading`.

@@ -3,7 +3,7 @@
 use eth::Epoch;
 
 use crate::byzantine::Liar;
-use crate::world::beacon::{Beacon, InvalidData, SeenBlock};
+use crate::world::beacon::{Beacon, Builds, InvalidData, SeenBlock};
 use crate::world::client::Client;
 use crate::world::clock::Clock;
 use crate::world::lies::Lie;
@@ -63,6 +63,10 @@ pub enum Fault {
     InvalidData(InvalidData),
     /// The beacon node has not seen the latest block or payload, or says so (Gloas).
     Sees(SeenBlock),
+    /// The beacon node's blocks leave out so many of the latest blocks.
+    Skips(u64),
+    /// The beacon node's blocks have that in them.
+    Builds(Builds),
     /// A reorganisation changes the duties from the next epoch on.
     Reorganisation,
     /// The disk has that state from now on.
@@ -115,6 +119,8 @@ impl Fault {
             Fault::ForeignFees => "foreign fees",
             Fault::InvalidData(_) => "invalid data",
             Fault::Sees(_) => "sees no payload",
+            Fault::Skips(_) => "old parent",
+            Fault::Builds(_) => "other payload",
             Fault::Reorganisation => "reorganisation",
             Fault::Disk(Disk::Good) => "good disk",
             Fault::Disk(Disk::Full) => "full disk",
@@ -220,6 +226,8 @@ impl World {
             Fault::ForeignFees => it.beacon.fee_recipient = eth::Address([0xbb; 20]),
             Fault::InvalidData(invalid_data) => it.beacon.invalid_data = Some(invalid_data),
             Fault::Sees(seen) => it.beacon.seen = seen,
+            Fault::Skips(blocks) => it.beacon.skips = blocks,
+            Fault::Builds(builds) => it.beacon.builds = builds,
             Fault::Disk(disk) => it.disk = disk,
             Fault::Client(client) => it.client = client,
             Fault::WorkersLost => it.workers_are_lost = true,

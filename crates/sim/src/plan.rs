@@ -6,7 +6,7 @@ use eth::Preset;
 use crate::byzantine::Liar;
 use crate::faults::Fault;
 use crate::trouble::Trouble;
-use crate::world::beacon::{InvalidData, SeenBlock};
+use crate::world::beacon::{Builds, InvalidData, SeenBlock};
 use crate::world::client::Client;
 use crate::world::fake::Random;
 use crate::world::lies::Lie;
@@ -101,6 +101,8 @@ const EXTRA_KINDS: &[Draw] = &[
     |_| Fault::Client(Client::OwnProofs),
     |_| Fault::Client(Client::SignsAhead),
     |_| Fault::Client(Client::LosesKeys),
+    |random| Fault::Skips(1 + random.below(3) as u64),
+    |random| Fault::Builds([Builds::EmptyPayload, Builds::Payload(None), Builds::Bid(1)][random.below(3)]),
 ];
 
 /// What ends faults. Every world uses all of them.

@@ -303,6 +303,7 @@ impl World {
                 .map(|key| (key, ValidatorConfig::paying(fee_recipient)))
                 .collect(),
             takes_builders: self.settings.takes_builders,
+            min_bid_gwei: self.settings.min_bid_gwei,
             nonce: self.nodes[node].nonce(node),
             trusts_ledger: self.nodes[node].rollback_check.trusts_ledger,
         };

@@ -92,6 +92,24 @@ async fn an_older_beacon_node_is_asked_with_get() {
 }
 
 #[tokio::test]
+async fn a_beacon_node_that_refuses_the_entry_of_a_builder_is_asked_again_without_builders() {
+    let proposal = proposal_with_payload(Slot(9));
+    let answered = proposal.clone();
+    let choosy = move |axum::Json(config): axum::Json<BuilderConfig>| {
+        let [ssz, _] = answers(&answered);
+        async move { if config.builders.is_empty() { Ok(ssz) } else { Err(StatusCode::BAD_REQUEST) } }
+    };
+    let node = Node::start(Router::new().route(BLOCKS, post(choosy))).await;
+    let builders = vec![BuilderEntry::default()].try_into().expect("one");
+    let config = BuilderConfig { min_bid: 3, builder_boost_factor: 90, builders };
+    let produced =
+        client([node.url()]).produce_block_v4(Preset::Minimal, Slot(9), REVEAL, None, &config).await;
+    assert_eq!(produced.expect("a block").proposal, proposal);
+    let again = serde_json::from_slice::<Value>(&node.requests()[1].body).expect("JSON");
+    assert_eq!(again, json!({ "min_bid": "3", "builder_boost_factor": "90", "builders": [] }));
+}
+
+#[tokio::test]
 async fn a_signed_block_is_published_without_its_payload_and_names_its_builder() {
     let proposal = proposal_of_builder(Slot(9));
     let [ssz, _] = answers(&proposal);

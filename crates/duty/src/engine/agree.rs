@@ -13,7 +13,7 @@ use crate::judge::{self, Judgement};
 use crate::kinds::{Proposed, steps};
 use crate::permit::{self, PermitStatus};
 use crate::state::{DutyState, Phase};
-use crate::{ConsensusMessage, Content, Duty, DutyFault, DutyKind, Notice, Output, Reason, To};
+use crate::{ConsensusMessage, Content, Duty, DutyFault, DutyKind, Notice, Output, Reason, To, Value};
 
 impl Engine {
     pub(super) fn consensus(&mut self, message: ConsensusMessage, out: &mut Vec<Output>) {
@@ -32,7 +32,13 @@ impl Engine {
             }
         }
         self.join(duty, out);
+        let prepared = message.value.filter(|_| message.kind == qbft::Kind::Prepare);
+        let is_vouched_for =
+            prepared.is_some_and(|value| self.agreement(duty).count_prepare(message.source, &value));
         self.drive(duty, qbft::Input::Receive(message), out);
+        if is_vouched_for {
+            self.judge(duty, out);
+        }
     }
 
     /// Steps the duty's consensus instance and carries out its outputs.
@@ -76,14 +82,15 @@ impl Engine {
                 let values = agreement.named_by(&draft);
                 out.push(Output::Send { to: To::Peer(peer), duty, draft, values });
             }
-            qbft::Output::Check { value, .. } => {
+            qbft::Output::Check { value, round } => {
+                agreement.count_turn(round);
                 if agreement.value_status(&value) == Some(ValueStatus::Unasked) {
                     agreement.set_value_status(&value, ValueStatus::Waiting);
                 }
                 self.judge(duty, out);
             }
             qbft::Output::RoundStarted { round, .. } => {
-                agreement.round = round;
+                agreement.enter(round, now);
                 self.judge(duty, out);
             }
             // They begin when peers have told their preferences, or when it is certain that a payload has not come: rounds before
@@ -108,20 +115,24 @@ impl Engine {
             return;
         }
         for hash in agreement.open() {
-            let Some(content) = self.content(duty, &hash) else { continue };
-            let judgement = self.judgement(duty, content);
+            // A verdict on an earlier value may have changed the round, and with it what is open.
+            let Some(value) = self.duties.agreement(&duty).and_then(|agreement| agreement.open_value(&hash))
+            else {
+                continue;
+            };
+            let judgement = self.judgement(duty, value);
             self.apply(duty, hash, judgement, out);
         }
     }
 
-    pub(super) fn judgement(&self, duty: Duty, content: &Content) -> Judgement {
+    pub(super) fn judgement(&self, duty: Duty, value: &Value) -> Judgement {
         let Some(agreement) = self.duties.agreement(&duty) else {
             return Judgement::Wait(Reason::DutiesUnknown);
         };
-        // By this round an honest peer with a value has certainly led one. From now on the rules are weaker.
-        let first = agreement.own.votes_since.unwrap_or(Round::FIRST);
-        let is_late = agreement.round.number() > first.number() + qbft::faults(self.config.peers) as u64;
-        steps(duty.kind).judge(self.view(), duty.slot, &Proposed { content, agreement, is_late })
+        let (is_late, is_vouched_for) =
+            (agreement.is_late(&value.hash), agreement.is_vouched_for(&value.hash));
+        let proposed = Proposed { content: &value.content, agreement, is_late, is_vouched_for };
+        steps(duty.kind).judge(self.view(), duty.slot, &proposed)
     }
 
     fn content(&self, duty: Duty, value: &Hash) -> Option<&Content> {
@@ -141,6 +152,10 @@ impl Engine {
                 match reason {
                     Reason::ParentUnknown | Reason::HeadUnknown => self.check_block(duty, value, out),
                     Reason::BlockOptimistic => self.agreement(duty).ask_again(now),
+                    Reason::OwnViewMissing if duty.kind == DutyKind::Proposer => {
+                        let agreement = self.agreement(duty);
+                        agreement.own.compare_at = Some(agreement.own_block_by());
+                    }
                     _ => {}
                 }
             }
@@ -199,6 +214,11 @@ impl Engine {
         let round = agreement.round;
         let leader = agreement.leader();
         out.push(Output::Notice(Notice::ValueRefused { duty, round, leader, reason, refusal }));
+        // A block that comes after a doubled round is too late for the votes of its slot. Other duties have the time to wait
+        // for a beacon node that is behind.
+        if duty.kind == DutyKind::Proposer {
+            self.drive(duty, qbft::Input::Dismiss(value), out);
+        }
     }
 
     pub(super) fn consulted(

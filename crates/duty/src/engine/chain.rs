@@ -3,11 +3,14 @@
 use eth::{Root, Slot};
 
 use super::Engine;
-use crate::judge::Judgement;
+use crate::judge::{Judgement, OwnBlock};
 use crate::kinds::steps;
 use crate::state::{DutyState, Phase};
 use crate::window::Window;
-use crate::{BlockStatus, Content, Duty, DutyKind, EpochDuties, Head, Notice, Output, Reason, Seat, Value};
+use crate::{
+    BlockPosition, BlockStatus, Content, Duty, DutyKind, EpochDuties, Head, Notice, Output, Reason, Seat,
+    Value,
+};
 
 impl Engine {
     pub(super) fn resolved(&mut self, mut duties: EpochDuties, out: &mut Vec<Output>) {
@@ -112,7 +115,13 @@ impl Engine {
         }
     }
 
-    pub(super) fn fetched(&mut self, duty: Duty, value: Value, out: &mut Vec<Output>) {
+    pub(super) fn fetched(
+        &mut self,
+        duty: Duty,
+        value: Value,
+        payload_gwei: Option<u64>,
+        out: &mut Vec<Output>,
+    ) {
         if duty.kind == DutyKind::InfoSync && self.window.admits(duty, self.now) {
             // It begins with what peers told, and not by the schedule.
             self.begin_agreement(duty, out);
@@ -131,6 +140,7 @@ impl Engine {
                 // A beacon node builds on nothing that it has not verified.
                 let parent = BlockStatus::Known { is_of_slot: false };
                 agreement.own.blocks.insert(proposal.parent_root(), Some(parent));
+                agreement.own.block = Some(OwnBlock::of(proposal, payload_gwei));
             }
             Content::Aggregator(_) | Content::SyncContribution(_) | Content::Preferences(_) => {}
             Content::PayloadAttestation(_) => {
@@ -139,10 +149,11 @@ impl Engine {
                 agreement.own.votes_since.get_or_insert(agreement.round);
             }
         }
-        match self.judgement(duty, &value.content) {
+        match self.judgement(duty, &value) {
             Judgement::Refuse(reason) => self.refuse_own(duty, reason, out),
             Judgement::Accept | Judgement::Wait(_) => {
-                self.agreement(duty).own.value = Some(value);
+                let own = &mut self.agreement(duty).own;
+                (own.value, own.refused) = (Some(value), None);
                 self.offer(duty, out);
             }
         }
@@ -154,7 +165,9 @@ impl Engine {
         let (now, leader) = (self.now, self.config.me);
         let agreement = self.agreement(duty);
         agreement.own.attestation = None;
+        agreement.own.block = None;
         agreement.own.value = None;
+        agreement.own.refused = Some(reason);
         agreement.ask_again(now);
         let round = agreement.round;
         out.push(Output::Notice(Notice::ValueRefused { duty, round, leader, reason, refusal: None }));
@@ -175,13 +188,14 @@ impl Engine {
         &mut self,
         duty: Duty,
         block: Root,
-        status: BlockStatus,
+        (status, position): (BlockStatus, BlockPosition),
         out: &mut Vec<Output>,
     ) {
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
         if agreement.decided.is_some() {
             return;
         }
+        agreement.own.positions.insert(block, position);
         let before = agreement.own.blocks.insert(block, Some(status)).flatten();
         if status == BlockStatus::Optimistic && before != Some(status) {
             out.push(Output::Notice(Notice::BlockOptimistic { duty, block }));
@@ -199,6 +213,9 @@ impl Engine {
         for duty in self.duties.waiting(is_due) {
             self.drive(duty, qbft::Input::Tick, out);
             self.follow_if_due(duty, out);
+            if self.agreement(duty).own.compare_at.take_if(|at| *at <= now).is_some() {
+                self.judge(duty, out);
+            }
             self.ask_again_if_due(duty, out);
         }
         self.consult_again_if_due(out);

@@ -6,10 +6,12 @@ use eth::containers::gloas::SELF_BUILD;
 use eth::containers::minimal::fulu::{BlindedBeaconBlock, BlockContents};
 use eth::containers::minimal::gloas;
 use eth::{
-    Checkpoint, Container as _, Epoch, Fork, Genesis, Preset, PublicKeyBytes, Root, ValidatorIndex, Version,
+    Address, Checkpoint, Container as _, Epoch, Fork, Genesis, Preset, Proposal, PublicKeyBytes, Root,
+    SignatureBytes, ValidatorIndex, Version,
 };
 
 use super::*;
+use crate::ProposerSlot;
 
 const SLOT: Slot = Slot(17);
 const FEES: Address = Address([3; 20]);
@@ -55,7 +57,10 @@ fn set() -> BTreeMap<GroupKey, AttesterDatum> {
 fn judged(set: &BTreeMap<GroupKey, AttesterDatum>, own: Option<AttestationData>, is_late: bool) -> Judgement {
     let (spec, on_duty) = (spec(), on_duty());
     let (on_duty, own, head) = (Some(&on_duty), own.as_ref(), KNOWN);
-    attester(set, &AttesterView { spec: &spec, slot: SLOT, on_duty, own, head, is_late })
+    attester(
+        set,
+        &AttesterView { spec: &spec, slot: SLOT, on_duty, own, head, checkpoint_of_head: None, is_late },
+    )
 }
 
 #[test]
@@ -150,7 +155,10 @@ fn what_a_vote_says_of_a_payload_is_held_against_the_block_and_the_own_view() {
         });
         let own = AttestationData { index: eth::CommitteeIndex(own), ..data() };
         let (on_duty, own) = (Some(&on_duty), Some(&own));
-        attester(&set, &AttesterView { spec: &spec, slot: SLOT, on_duty, own, head, is_late })
+        attester(
+            &set,
+            &AttesterView { spec: &spec, slot: SLOT, on_duty, own, head, checkpoint_of_head: None, is_late },
+        )
     };
     let own_head = data().beacon_block_root;
     for (row, (indices, head, is_late, judgement)) in every.into_iter().enumerate() {
@@ -180,7 +188,15 @@ fn what_is_not_known_is_waited_for() {
     assert_eq!(judged(&set(), None, false), Judgement::Wait(Reason::OwnViewMissing));
     let spec = spec();
     let (own, head, is_late) = (data(), None, false);
-    let view = AttesterView { spec: &spec, slot: SLOT, on_duty: None, own: Some(&own), head, is_late };
+    let view = AttesterView {
+        spec: &spec,
+        slot: SLOT,
+        on_duty: None,
+        own: Some(&own),
+        head,
+        checkpoint_of_head: None,
+        is_late,
+    };
     assert_eq!(attester(&set(), &view), Judgement::Wait(Reason::DutiesUnknown));
     let nobody = BTreeMap::new();
     let view = AttesterView { on_duty: Some(&nobody), ..view };
@@ -194,7 +210,10 @@ fn a_vote_for_a_block_that_nobody_knows_is_not_cast() {
     let (spec, on_duty, own) = (spec(), on_duty(), data());
     let judged = |set: &BTreeMap<GroupKey, AttesterDatum>, head, is_late| {
         let (on_duty, own) = (Some(&on_duty), Some(&own));
-        attester(set, &AttesterView { spec: &spec, slot: SLOT, on_duty, own, head, is_late })
+        attester(
+            set,
+            &AttesterView { spec: &spec, slot: SLOT, on_duty, own, head, checkpoint_of_head: None, is_late },
+        )
     };
     let unknown = Some(BlockStatus::Unknown);
     assert_eq!(judged(&set, KNOWN, false), Judgement::Accept);
@@ -209,6 +228,24 @@ fn a_vote_for_a_block_that_nobody_knows_is_not_cast() {
     assert_eq!(judged(&set, None, true), Judgement::Wait(Reason::HeadUnknown), "it may be such a one");
     each(&mut set, |datum| datum.data.beacon_block_root = datum.data.target.root);
     assert_eq!(judged(&set, None, false), Judgement::Accept, "nothing came since the epoch began");
+}
+
+#[test]
+fn a_head_that_does_not_descend_from_the_target_is_refused_in_every_round() {
+    let mut set = set();
+    each(&mut set, |datum| datum.data.beacon_block_root = Root([8; 32]));
+    let (spec, on_duty, own) = (spec(), on_duty(), data());
+    for is_late in [false, true] {
+        let judged = |checkpoint_of_head| {
+            let (on_duty, own, head) = (Some(&on_duty), Some(&own), KNOWN);
+            attester(
+                &set,
+                &AttesterView { spec: &spec, slot: SLOT, on_duty, own, head, checkpoint_of_head, is_late },
+            )
+        };
+        assert_eq!(judged(Some(own.target.root)), Judgement::Accept);
+        assert_eq!(judged(Some(Root([8; 32]))), Judgement::Refuse(Reason::HeadOffTarget));
+    }
 }
 
 #[test]
@@ -252,6 +289,10 @@ fn proposer_view(duty: &ProposerSlot) -> ProposerView<'_> {
         parent: KNOWN,
         fee_recipients: &[FEES],
         takes_builders: true,
+        later_blocks: 0,
+        min_bid_gwei: 0,
+        alternative: Alternative::Missing,
+        is_lenient: false,
     }
 }
 
@@ -333,9 +374,110 @@ fn a_block_of_gloas_is_judged_by_its_bid_and_its_payload() {
         judge(Proposal::new(Fork::Gloas, &block), takes_builders)
     };
     assert_eq!(alone(5, FEES, true), Judgement::Accept);
-    assert_eq!(alone(5, FEES, false), Judgement::Refuse(Reason::BuilderNotWanted));
+    assert_eq!(alone(5, FEES, false), Judgement::Accept, "the chain enforces the payment");
+    assert_eq!(alone(5, Address::ZERO, false), Judgement::Refuse(Reason::WrongFeeRecipient));
     assert_eq!(alone(5, Address::ZERO, true), Judgement::Refuse(Reason::WrongFeeRecipient));
     assert_eq!(alone(SELF_BUILD, FEES, true), Judgement::Refuse(Reason::PayloadMissing), "one node has it");
+}
+
+#[test]
+fn a_block_without_its_blobs_is_refused_however_late_it_is() {
+    let lacking = block(|contents| {
+        contents.block.body.blob_kzg_commitments.push(Default::default()).expect("there is room");
+    });
+    for is_lenient in [false, true] {
+        let view = ProposerView { is_lenient, ..proposer_view(&PROPOSER) };
+        assert_eq!(proposer(key(1), &lacking, &view), Judgement::Refuse(Reason::BlobsMissing));
+    }
+}
+
+fn own_block(has_bid: bool, pays_gwei: Option<u64>) -> Alternative {
+    Alternative::Built(OwnBlock { parent: Root([1; 32]), has_bid, pays_gwei })
+}
+
+#[test]
+fn a_block_may_leave_out_one_block_but_not_two() {
+    let on = |parent| block(|contents| contents.block.parent_root = Root([parent; 32]));
+    for (parent, later_blocks, is_lenient, judgement) in [
+        (2, 1, false, Judgement::Accept),
+        (2, 2, false, Judgement::Refuse(Reason::StaleParent)),
+        (2, 2, true, Judgement::Accept),
+        // The own beacon node builds on it too.
+        (1, 2, false, Judgement::Accept),
+    ] {
+        let alternative = own_block(false, None);
+        let view = ProposerView { later_blocks, is_lenient, alternative, ..proposer_view(&PROPOSER) };
+        assert_eq!(proposer(key(1), &on(parent), &view), judgement, "{parent} {later_blocks} {is_lenient}");
+    }
+}
+
+#[test]
+fn an_empty_payload_is_refused_where_the_own_one_is_worth_a_round() {
+    let empty = block(|_| {});
+    let full = block(|contents| {
+        let transaction = vec![2].try_into().expect("it is short");
+        contents.block.body.execution_payload.transactions.push(transaction).expect("there is room");
+    });
+    for (alternative, judgement) in [
+        (Alternative::Awaited, Judgement::Wait(Reason::OwnViewMissing)),
+        (Alternative::Missing, Judgement::Accept),
+        (own_block(false, None), Judgement::Accept),
+        (own_block(false, Some(9_999_999)), Judgement::Accept),
+        (own_block(false, Some(10_000_000)), Judgement::Refuse(Reason::PaysTooLittle)),
+        (Alternative::Built(OwnBlock::of(&empty, Some(u64::MAX))), Judgement::Accept),
+    ] {
+        let view = ProposerView { alternative, ..proposer_view(&PROPOSER) };
+        assert_eq!(proposer(key(1), &empty, &view), judgement, "{alternative:?}");
+        assert_eq!(proposer(key(1), &full, &view), Judgement::Accept, "what it pays cannot be seen");
+        assert_eq!(proposer(key(1), &empty, &ProposerView { is_lenient: true, ..view }), Judgement::Accept);
+    }
+}
+
+#[test]
+fn a_bid_is_held_against_the_minimum_and_the_own_block() {
+    let with_bid = |gwei| {
+        let mut block =
+            gloas::BeaconBlock { slot: SLOT, proposer_index: ValidatorIndex(1), ..Default::default() };
+        block.body.randao_reveal = REVEAL;
+        let bid = &mut block.body.signed_execution_payload_bid.message;
+        // What the builder only promises does not count.
+        (bid.builder_index, bid.fee_recipient, bid.value, bid.execution_payment) = (5, FEES, gwei, u64::MAX);
+        Proposal::new(Fork::Gloas, &block).expect("Gloas has such blocks")
+    };
+    let own_bid = |gwei| Alternative::Built(OwnBlock::of(&with_bid(gwei), Some(u64::MAX)));
+    // Whether builders are wanted, the minimum, the own block, and the least bid that is accepted.
+    for (takes_builders, min_bid_gwei, alternative, least) in [
+        (true, 0, own_block(false, Some(100)), Some(50)),
+        (true, 70, own_block(false, Some(100)), Some(70)),
+        (true, 70, own_block(false, Some(0)), Some(70)),
+        (false, 0, own_block(false, Some(100)), Some(100)),
+        (false, 0, own_bid(100), Some(50)),
+        (true, 70, own_bid(100), Some(70)),
+        (true, 70, own_bid(40), Some(40)),
+        (true, 70, Alternative::Missing, Some(70)),
+        (false, 0, Alternative::Missing, Some(0)),
+        (true, 0, own_block(false, None), None),
+        (false, 0, own_block(false, None), None),
+    ] {
+        for gwei in 0..120 {
+            let view = || ProposerView {
+                fork: Fork::Gloas,
+                takes_builders,
+                min_bid_gwei,
+                alternative,
+                ..proposer_view(&PROPOSER)
+            };
+            let is_enough = least.is_some_and(|least| gwei >= least);
+            let expected =
+                if is_enough { Judgement::Accept } else { Judgement::Refuse(Reason::PaysTooLittle) };
+            let bid = with_bid(gwei);
+            assert_eq!(proposer(key(1), &bid, &view()), expected, "{gwei} against {alternative:?}");
+            assert_eq!(
+                proposer(key(1), &bid, &ProposerView { is_lenient: true, ..view() }),
+                Judgement::Accept
+            );
+        }
+    }
 }
 
 #[test]

@@ -36,6 +36,7 @@ impl Steps for Attester {
             on_duty: view.attesters(slot),
             own: proposed.agreement.own.attestation.as_ref(),
             head: head.and_then(|head| view.block_status(slot, proposed.agreement, &head)),
+            checkpoint_of_head: head.and_then(|head| proposed.agreement.position(&head).checkpoint),
             is_late: proposed.is_late,
         };
         judge::attester(set, &view)

@@ -10,8 +10,11 @@ use super::{Proposed, Steps, Submitted, View};
 use crate::agreement::Agreement;
 use crate::judge::{self, Judgement, ProposerView};
 use crate::partials::Complete;
-use crate::priority::{BUILDER, CommonPreferences, PROPOSALS};
-use crate::{Answer, Content, Duty, DutyKind, Fetch, Publication, Question, Reason, Seat, Signed};
+use crate::priority::CommonPreferences;
+use crate::{
+    Answer, BlockPosition, BlockStatus, Content, Duty, DutyKind, Fetch, Publication, Question, Reason, Seat,
+    Signed,
+};
 
 pub(super) struct Proposer;
 
@@ -31,10 +34,8 @@ impl Steps for Proposer {
         let key = view.proposer(slot)?.key;
         let randao_reveal = randao_reveal(view, slot, &key)?;
         // Nodes that take no builder's block would refuse it, and the slot would wait for the next leader.
-        let is_shared = |common: &CommonPreferences| {
-            let mut kinds = common.on(PROPOSALS).peekable();
-            kinds.peek().is_none() || kinds.any(|kind| kind == BUILDER)
-        };
+        let is_shared =
+            |common: &CommonPreferences| !common.rules_out_builders(view.config.peers, view.config.threshold);
         let from_builders = view.config.takes_builders && view.common.is_none_or(is_shared);
         Some(Fetch::Block { key, randao_reveal, from_builders })
     }
@@ -51,9 +52,13 @@ impl Steps for Proposer {
             fork: view.fork(slot),
             proposer: view.proposer(slot),
             randao_reveal: randao_reveal(view, slot, key),
-            parent: view.block_status(slot, proposed.agreement, &proposal.parent_root()),
+            parent: parent_status(view, slot, proposed.agreement, &proposal.parent_root()),
+            later_blocks: proposed.agreement.position(&proposal.parent_root()).later_blocks,
             fee_recipients: &config.recipients_in(view.spec().epoch_of(slot)),
             takes_builders: view.config.takes_builders,
+            min_bid_gwei: view.config.min_bid_gwei,
+            alternative: proposed.agreement.alternative(view.now),
+            is_lenient: proposed.is_late || proposed.is_vouched_for,
         };
         judge::proposer(*key, proposal, &view)
     }
@@ -105,6 +110,16 @@ impl Steps for Randao {
     fn is_signed(&self, view: View<'_>, slot: Slot, _key: &GroupKey, signed: &Signed) -> bool {
         matches!(signed, Signed::Randao { epoch } if *epoch == view.spec().epoch_of(slot))
     }
+}
+
+/// What the own beacon node knows of a block's parent. An announced head that is too old to be surely near the tip is asked
+/// about like any other block, since the announcements may have stopped.
+fn parent_status(view: View<'_>, slot: Slot, agreement: &Agreement, parent: &Root) -> Option<BlockStatus> {
+    let room = u64::from(BlockPosition::MOST_LATER_BLOCKS);
+    if view.schedule.head().is_some_and(|head| head.slot.0.saturating_add(room) < slot.0) {
+        return agreement.own.blocks.get(parent).copied().flatten();
+    }
+    view.block_status(slot, agreement, parent)
 }
 
 /// The validator's complete RANDAO reveal for a block in that slot.

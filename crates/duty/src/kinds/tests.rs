@@ -42,6 +42,7 @@ impl Node {
             threshold: 3,
             validators: [key(1), key(2)].into_iter().map(|key| (key, validator.clone())).collect(),
             takes_builders: false,
+            min_bid_gwei: 0,
             nonce: [0; 16],
             trusts_ledger: true,
         };

@@ -53,7 +53,7 @@ fn a_leader_proposes_what_its_beacon_node_said_last() {
     let astray = node.vote(10, 2);
     assert_eq!(node.proposed(DUTY, 1, &astray).checked_blocks(), [block_root(Slot(10), 2)]);
     let (block, status) = (block_root(Slot(10), 2), BlockStatus::Unknown);
-    node.step(Input::BlockChecked { duty: DUTY, block, status });
+    node.step(Input::BlockChecked { duty: DUTY, block, status, position: Default::default() });
     let is_fetch = |output: &Output| matches!(output, Output::Fetch { duty: DUTY, .. });
     assert!(node.wake_until(node.time(10, 5_000), is_fetch).is_some());
     let newer = node.vote(10, 1);
@@ -281,7 +281,9 @@ fn a_head_that_is_not_verified_is_asked_about_until_it_is_and_no_longer() {
     let leaders = node.vote(10, 1);
     let block = block_root(Slot(10), 1);
     assert_eq!(node.proposed(DUTY, 1, &leaders).checked_blocks(), [block]);
-    let checked = |node: &mut Node, status| node.step(Input::BlockChecked { duty: DUTY, block, status });
+    let checked = |node: &mut Node, status| {
+        node.step(Input::BlockChecked { duty: DUTY, block, status, position: Default::default() })
+    };
     let told = Notice::BlockOptimistic { duty: DUTY, block };
     let is_check = |output: &Output| matches!(output, Output::CheckBlock { .. });
     for turn in 0..3 {

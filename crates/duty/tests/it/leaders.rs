@@ -1,4 +1,4 @@
-//! Leaders that are dead, or lie. Each costs a round, none a duty.
+//! Leaders that are dead, or lie. Each of these lies can be seen, and costs a round.
 
 use duty::{Duty, Reason};
 
@@ -44,6 +44,7 @@ fn a_lying_leader_costs_a_round_never_a_duty() {
         (attesting(14), Lie::WrongCommittee, Reason::WrongCommittee),
         (attesting(14), Lie::WrongTarget, Reason::CheckpointsDiffer),
         (attesting(14), Lie::UnknownBlock, Reason::HeadUnknown),
+        (attesting(14), Lie::OrphanedHead, Reason::HeadOffTarget),
         (attesting(14), Lie::Surrounding, Reason::WrongEpoch),
         (attesting(14), Lie::WrongSlot, Reason::WrongSlot),
         (attesting(14), Lie::Nothing, Reason::WrongKindOfValue),

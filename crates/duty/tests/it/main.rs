@@ -4,6 +4,7 @@ mod aggregating_peers;
 mod aggregators;
 mod agreeing;
 mod beacons;
+mod blocks;
 mod builder_requests;
 mod clients;
 mod duplicates;

@@ -69,6 +69,7 @@ impl Node {
             threshold: 3,
             validators: keys(settings.validators).map(|key| (key, validator.clone())).collect(),
             takes_builders: false,
+            min_bid_gwei: 0,
             nonce: [1; 16],
             trusts_ledger: true,
         };
@@ -164,7 +165,7 @@ impl Node {
 
     /// The own beacon node answers what it would have the cluster agree on.
     pub(crate) fn fetched(&mut self, duty: Duty, value: &Value) -> Outputs {
-        self.step(Input::Fetched { duty, value: value.clone() })
+        self.step(Input::Fetched { duty, value: value.clone(), payload_gwei: None })
     }
 
     /// A peer says that, showing these values.

@@ -95,9 +95,12 @@ fn a_late_beginning_is_not_told_as_timeouts() {
 fn builders_are_asked_only_if_enough_nodes_take_their_blocks() {
     let both: &[&str] = &[BUILDER, "full"];
     for (nodes, asks_builders) in [
-        ([both; 4], true),
-        ([both, both, both, &["full"]], true),
-        ([both, both, &["full"], &["full"]], false),
+        (vec![both; 4], true),
+        (vec![both, both, both, &["full"]], true),
+        (vec![both, both, &["full"], &["full"]], false),
+        // The leader takes none, and leaves out a node that does.
+        (vec![both, both, &["full"]], true),
+        (vec![&["full"]], true),
     ] {
         let mut node = Node::started(&settings(), (10, 6_000), |config| config.takes_builders = true);
         (0..3).for_each(|epoch| _ = node.resolve(epoch));

@@ -152,3 +152,44 @@ fn json_beyond_the_limits_is_refused() {
         assert!(matches!(refused, Err(DecodeError::Json { .. })), "{path}");
     }
 }
+
+/// Electra has one proof for a blob; Fulu and Gloas have one for each of its 128 cells.
+#[test]
+fn blobs_and_proofs_are_counted_against_the_commitments() {
+    use eth::containers::minimal::{electra, fulu, gloas};
+    // Commitments, blobs and proofs, and whether they fit in Electra, Fulu and Gloas.
+    for (commitments, blobs, proofs, expected) in [
+        (0, 0, 0, [true, true, true]),
+        (1, 1, 1, [true, false, false]),
+        (1, 1, 128, [false, true, true]),
+        (2, 2, 255, [false, false, false]),
+        (2, 1, 128, [false, false, false]),
+        (0, 1, 0, [false, false, false]),
+        (0, 0, 1, [false, false, false]),
+        // From Gloas on the blobs stay with the node that built them.
+        (3, 0, 0, [false, false, true]),
+    ] {
+        let (mut electra, mut fulu) = (electra::BlockContents::default(), fulu::BlockContents::default());
+        let mut gloas = gloas::BlockContents::default();
+        let (commitments, proofs) =
+            (vec![eth::KzgCommitment::default(); commitments], vec![eth::KzgProof::default(); proofs]);
+        electra.block.body.blob_kzg_commitments = commitments.clone().try_into().expect("few");
+        fulu.block = electra.block.clone();
+        gloas.block.body.signed_execution_payload_bid.message.blob_kzg_commitments = commitments.into();
+        for _ in 0..blobs {
+            let blob = || vec![0; 131_072].try_into().expect("a blob's size");
+            electra.blobs.push(blob()).expect("there is room");
+            fulu.blobs.push(blob()).expect("there is room");
+            gloas.blobs.push(blob()).expect("there is room");
+        }
+        electra.kzg_proofs = proofs.clone().try_into().expect("few");
+        fulu.kzg_proofs = proofs.clone().try_into().expect("few");
+        gloas.kzg_proofs = proofs.try_into().expect("few");
+        let proposals = [
+            Proposal::new(Fork::Electra, &electra),
+            Proposal::new(Fork::Fulu, &fulu),
+            Proposal::new(Fork::Gloas, &gloas),
+        ];
+        assert_eq!(proposals.map(|proposal| proposal.expect("a block of its fork").blobs_fit()), expected);
+    }
+}

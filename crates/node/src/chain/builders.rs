@@ -12,13 +12,30 @@ use url::Url;
 
 use super::ChainClient;
 
-/// What the operator wants of builders since Gloas.
+/// What the operator wants of builders.
 #[derive(Default)]
 pub(crate) struct Builders {
+    /// Whether the operator wants their blocks at all.
+    pub(crate) are_wanted: bool,
+    /// The weight of a bid relative to the beacon node's own payload, in percent, if the operator has chosen one.
+    pub(crate) chosen_boost: Option<u64>,
     /// The least that a bid has to pay, Gwei.
     pub(crate) min_bid: u64,
     /// Those to ask themselves.
     pub(crate) asked: Vec<Builder>,
+}
+
+impl Builders {
+    /// The weight of a bid in percent. Before Gloas bids come from relays that the operator has chosen, and by default any of
+    /// them wins. From Gloas on everybody may bid, so by default a bid has to pay more than the own payload.
+    pub(super) fn boost_factor(&self, fork: Fork) -> u64 {
+        match self.chosen_boost {
+            _ if !self.are_wanted => 0,
+            Some(chosen) => chosen,
+            None if fork < Fork::Gloas => u64::MAX,
+            None => 100,
+        }
+    }
 }
 
 /// A builder to ask.
@@ -52,7 +69,8 @@ impl ChainClient {
         &self,
         told: &EpochDuties,
     ) -> Vec<(PublicKeyBytes, BuilderRequestAuth)> {
-        if self.config.spec.fork_at(told.epoch) < Fork::Gloas || self.config.builder_boost == 0 {
+        let fork = self.config.spec.fork_at(told.epoch);
+        if fork < Fork::Gloas || self.config.builders.boost_factor(fork) == 0 {
             return Vec::new();
         }
         let now = self.current_slot();
@@ -132,6 +150,19 @@ fn url(builder: &Builder) -> Option<eth::collection::ByteList<{ eth::BUILDER_URL
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn from_gloas_on_no_bid_beats_a_better_payload_unless_the_operator_says_so() {
+        for (are_wanted, chosen_boost, expected) in [
+            (false, None, [0, 0]),
+            (true, None, [u64::MAX, 100]),
+            (true, Some(90), [90, 90]),
+            (true, Some(0), [0, 0]),
+        ] {
+            let builders = Builders { are_wanted, chosen_boost, ..Builders::default() };
+            assert_eq!([Fork::Fulu, Fork::Gloas].map(|fork| builders.boost_factor(fork)), expected);
+        }
+    }
 
     #[test]
     fn a_builder_is_called_by_its_host_alone() {

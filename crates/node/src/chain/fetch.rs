@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
+use beacon::client::ProducedBlock;
 use cluster::GroupKey;
-use duty::{AttesterDatum, BlockStatus, Content, Duty, DutyKind, Fetch, Input, Reason, WantedContribution};
+use duty::{AttesterDatum, Content, Duty, Fetch, Input, Reason, WantedContribution};
 use eth::{CommitteeIndex, Fork, PayloadAttestationData, Root, Slot, Spec, SyncCommitteeContribution};
 use futures::future::join_all;
 
@@ -15,6 +16,7 @@ use super::{ChainClient, ChainConfig};
 const VOTE_PAUSE: Duration = Duration::from_millis(250);
 /// How long after the votes are due a beacon node is still asked: its clock may be behind this node's.
 const VOTE_GRACE_NS: i64 = 500_000_000;
+const WEI_IN_GWEI: u128 = 1_000_000_000;
 
 /// Why there is nothing to propose.
 #[derive(Debug, thiserror::Error)]
@@ -32,10 +34,15 @@ enum NoValue {
 impl ChainClient {
     /// Fetches this node's proposal for the duty.
     pub(crate) async fn fetch(self, duty: Duty, what: Fetch) -> Input {
+        let mut payload_gwei = None;
         let content = match what {
             Fetch::Attestation(duties) => self.attestation(duty.slot, duties).await,
             Fetch::Block { key, randao_reveal, from_builders } => {
-                self.block(duty.slot, key, randao_reveal, from_builders).await
+                self.block(duty.slot, key, randao_reveal, from_builders).await.map(|produced| {
+                    payload_gwei =
+                        produced.payload_value_wei.and_then(|wei| u64::try_from(wei / WEI_IN_GWEI).ok());
+                    Content::Proposer { key, proposal: Arc::new(produced.proposal) }
+                })
             }
             Fetch::Aggregates { data_root, committees } => {
                 self.aggregates(duty.slot, data_root, committees).await.map_err(NoValue::from)
@@ -46,7 +53,9 @@ impl ChainClient {
             Fetch::PayloadAttestation(members) => self.payload_attestation(duty.slot, members).await,
         };
         match content {
-            Ok(content) => Input::Fetched { duty, value: net::wire::value(&self.config.spec, content) },
+            Ok(content) => {
+                Input::Fetched { duty, value: net::wire::value(&self.config.spec, content), payload_gwei }
+            }
             // Slots without a block are common.
             Err(NoValue::NoBlock) => Input::FetchFailed { duty },
             Err(error) => {
@@ -76,11 +85,12 @@ impl ChainClient {
         key: GroupKey,
         randao_reveal: eth::SignatureBytes,
         from_builders: bool,
-    ) -> Result<Content, NoValue> {
-        let ChainConfig { client, graffiti, builder_boost, spec, .. } = &*self.config;
+    ) -> Result<ProducedBlock, NoValue> {
+        let ChainConfig { client, graffiti, builders, spec, .. } = &*self.config;
         let graffiti = graffiti.get(&key).copied();
-        let boost = if from_builders { *builder_boost } else { 0 };
-        let produced = match spec.fork_at(spec.epoch_of(slot)) < Fork::Gloas {
+        let fork = spec.fork_at(spec.epoch_of(slot));
+        let boost = if from_builders { builders.boost_factor(fork) } else { 0 };
+        let produced = match fork < Fork::Gloas {
             true => client.produce_block(spec.preset, slot, randao_reveal, graffiti, boost).await?,
             false => {
                 let builders = self.builder_config(slot, boost);
@@ -92,7 +102,7 @@ impl ChainClient {
             self.config.metrics.upstream.local_block(produced.proposal.fee_recipient() == recipient);
         }
         self.require_verified(produced.proposal.parent_root()).await?;
-        Ok(Content::Proposer { key, proposal: Arc::new(produced.proposal) })
+        Ok(produced)
     }
 
     /// Refuses a block that the beacon node has not verified. It should answer 503 by itself, but not every one does,
@@ -174,23 +184,6 @@ impl ChainClient {
         }
         set.values_mut().for_each(|one| one.sort_by_key(SyncCommitteeContribution::subcommittee_index));
         or_failure(set, failure, |set| Content::SyncContribution(Arc::new(set)))
-    }
-
-    /// What the beacon node knows of a block, if a value for this duty may vote for it or build on it. A vote's head
-    /// is not older than its epoch, unless it is the target too, which is always accepted.
-    pub(crate) async fn check_block(self, duty: Duty, block: Root) -> Input {
-        let spec = &self.config.spec;
-        let earliest = match duty.kind {
-            DutyKind::Attester => spec.first_slot(spec.epoch_of(duty.slot)),
-            _ => Slot(0),
-        };
-        let status = match self.config.client.block_header(block).await {
-            Ok(Some(found)) if !(earliest..=duty.slot).contains(&found.slot) => BlockStatus::Unknown,
-            Ok(Some(found)) if found.execution_optimistic => BlockStatus::Optimistic,
-            Ok(Some(found)) => BlockStatus::Known { is_of_slot: found.slot == duty.slot },
-            Ok(None) | Err(_) => BlockStatus::Unknown,
-        };
-        Input::BlockChecked { duty, block, status }
     }
 }
 

@@ -96,7 +96,6 @@ pub(crate) async fn chain_of(fork: Fork, beacon_node: Router) -> ChainClient {
         metrics: metrics(),
         status: Arc::new(Status::new(0, duty::Time(0))),
         fee_recipients: KEYS.into_iter().map(|key| (key, Address::ZERO)).collect(),
-        builder_boost: 0,
         builders: Builders::default(),
         graffiti: BTreeMap::new(),
         registrations: Registrations::trusted(Vec::new()),
@@ -272,6 +271,39 @@ async fn a_block_that_is_not_verified_is_neither_proposed_nor_accepted() {
         assert_eq!(status, expected, "{head} {is_optimistic}");
         let fetched = chain.fetch(DUTY, what()).await;
         assert_eq!(matches!(fetched, Input::Fetched { .. }), !is_optimistic, "{fetched:?}");
+    }
+}
+
+/// Blocks are numbered. The own chain is 6, 8, 9, 12 in the slots of these numbers, and slot 8 begins an epoch. 109 and 110
+/// branch off after 8; 208 and 209 after 6, and so does 210 alone.
+#[tokio::test]
+async fn the_engine_learns_where_a_block_stands_in_the_own_chain() {
+    let parents =
+        [(6, 5), (8, 6), (9, 8), (12, 9), (109, 8), (110, 109), (208, 6), (209, 208), (210, 6), (211, 211)];
+    let root = |number: u8| Root([number; 32]);
+    let chain = chain_answering(move |path| {
+        let name = path.rsplit('/').next().unwrap_or_default();
+        let is_named = |number| root(number).to_string() == name || (name, number) == ("head", 12);
+        let Some((number, parent)) = parents.into_iter().find(|(number, _)| is_named(*number)) else {
+            return (404, json!({}));
+        };
+        let message = json!({ "slot": (number % 100).to_string(), "parent_root": root(parent) });
+        (200, json!({ "data": { "root": root(number), "canonical": number < 100, "header": { "message": message } } }))
+    })
+    .await;
+    let position =
+        async |kind, block| match chain.clone().check_block(Duty { slot: Slot(14), kind }, root(block)).await
+        {
+            Input::BlockChecked { status: BlockStatus::Known { .. }, position, .. } => position,
+            other => panic!("{other:?}"),
+        };
+    for (head, checkpoint) in
+        [(9, None), (8, Some(8)), (6, Some(6)), (110, Some(8)), (209, Some(208)), (210, Some(6)), (211, None)]
+    {
+        assert_eq!(position(DutyKind::Attester, head).await.checkpoint, checkpoint.map(root), "{head}");
+    }
+    for (parent, later_blocks) in [(12, 0), (9, 1), (110, 1), (8, 2), (6, 2)] {
+        assert_eq!(position(DutyKind::Proposer, parent).await.later_blocks, later_blocks, "{parent}");
     }
 }
 

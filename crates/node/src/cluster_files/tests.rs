@@ -60,7 +60,7 @@ pub(crate) fn config(place: &Path, cluster: &NewCluster, json: &[u8]) -> Config 
         p2p_relays: Vec::new(),
         p2p_peers: Vec::new(),
         builder_api: false,
-        builder_boost_factor: 0,
+        builder_boost_factor: None,
         builder_urls: Vec::new(),
         builder_min_bid: 0,
         graffiti: None,

@@ -25,6 +25,7 @@ pub(crate) enum InputCopy {
     Fetched {
         duty: Duty,
         value: Value,
+        payload_gwei: Option<u64>,
     },
     Ask {
         request: RequestId,
@@ -41,7 +42,9 @@ impl InputCopy {
         match input {
             Input::Consensus(message) => InputCopy::Consensus(message.clone()),
             Input::Partials { from, set } => InputCopy::Partials { from: *from, set: set.clone() },
-            Input::Fetched { duty, value } => InputCopy::Fetched { duty: *duty, value: value.clone() },
+            Input::Fetched { duty, value, payload_gwei } => {
+                InputCopy::Fetched { duty: *duty, value: value.clone(), payload_gwei: *payload_gwei }
+            }
             Input::Ask { request, question } => {
                 InputCopy::Ask { request: *request, question: question.clone() }
             }
@@ -66,8 +69,8 @@ impl InputCopy {
                 let set = Bytes(codec.encode_partials(&set));
                 Line::Partials { from: from.0, set, marks: Some(Bytes(marks)) }
             }
-            InputCopy::Fetched { duty, value } => {
-                Line::Fetched { duty: duty_name(duty), value: Bytes(value.bytes.to_vec()) }
+            InputCopy::Fetched { duty, value, payload_gwei } => {
+                Line::Fetched { duty: duty_name(duty), value: Bytes(value.bytes.to_vec()), payload_gwei }
             }
             InputCopy::Ask { request, question } => Line::Ask { request: request.0, question },
             InputCopy::Submit { request, mut submission } => {

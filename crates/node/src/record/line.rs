@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use bls::ShareIndex;
 use cluster::GroupKey;
 use duty::{
-    BlockStatus, Combination, Duty, DutyKind, EpochDuties, Input, JobId, PayloadMember, ProposerSlot,
-    RequestId, Seat, Submission, SyncMember, ValidatorConfig, WatermarkQueryId,
+    BlockPosition, BlockStatus, Combination, Duty, DutyKind, EpochDuties, Input, JobId, PayloadMember,
+    ProposerSlot, RequestId, Seat, Submission, SyncMember, ValidatorConfig, WatermarkQueryId,
 };
 use eth::{
     DecodeError, Epoch, Fork, PayloadSignature, Preset, PublicKeyBytes, Root, SignatureBytes,
@@ -47,12 +47,14 @@ impl Line {
             }
             Input::HeadSlot(slot) => Line::HeadSlot(*slot),
             Input::PeerClock { peer, ahead_ns } => Line::PeerClock { peer: peer.0, ahead_ns: *ahead_ns },
-            Input::BlockChecked { duty, block, status } => Line::BlockChecked {
+            Input::BlockChecked { duty, block, status, position } => Line::BlockChecked {
                 duty: duty_name(*duty),
                 block: *block,
                 known: matches!(status, BlockStatus::Known { .. }),
                 optimistic: *status == BlockStatus::Optimistic,
                 of_slot: *status == BlockStatus::Known { is_of_slot: true },
+                later_blocks: position.later_blocks,
+                checkpoint: position.checkpoint,
             },
             Input::Published { duty, seats, accepted } => Line::Published {
                 duty: duty_name(*duty),
@@ -112,9 +114,9 @@ impl Line {
             Line::Resolved(duties) => Input::Resolved((*duties).into()),
             Line::ResolveFailed(epoch) => Input::ResolveFailed(epoch),
             Line::Head(head) => Input::Head(head),
-            Line::Fetched { duty: name, value } => {
+            Line::Fetched { duty: name, value, payload_gwei } => {
                 let duty = duty(name)?;
-                Input::Fetched { duty, value: codec.value(duty.kind, &value.0).map_err(text)? }
+                Input::Fetched { duty, value: codec.value(duty.kind, &value.0).map_err(text)?, payload_gwei }
             }
             Line::FetchFailed(name) => Input::FetchFailed { duty: duty(name)? },
             Line::FeeRecipients(changed) => {
@@ -125,13 +127,26 @@ impl Line {
             }
             Line::HeadSlot(slot) => Input::HeadSlot(slot),
             Line::PeerClock { peer, ahead_ns } => Input::PeerClock { peer: PeerIndex(peer), ahead_ns },
-            Line::BlockChecked { duty: name, block, known, optimistic, of_slot } => {
+            Line::BlockChecked {
+                duty: name,
+                block,
+                known,
+                optimistic,
+                of_slot,
+                later_blocks,
+                checkpoint,
+            } => {
                 let status = match known {
                     true => BlockStatus::Known { is_of_slot: of_slot },
                     false if optimistic => BlockStatus::Optimistic,
                     false => BlockStatus::Unknown,
                 };
-                Input::BlockChecked { duty: duty(name)?, block, status }
+                Input::BlockChecked {
+                    duty: duty(name)?,
+                    block,
+                    status,
+                    position: BlockPosition { later_blocks, checkpoint },
+                }
             }
             Line::Published { duty: name, seats, accepted } => {
                 let seat = |(key, subcommittee)| Seat { key: GroupKey(key), subcommittee };

@@ -168,6 +168,7 @@ impl Actor {
             threshold,
             validators,
             takes_builders: header.takes_builders,
+            min_bid_gwei: header.min_bid_gwei,
             nonce: [0; 16],
             trusts_ledger: header.trusts_ledger,
         };
@@ -232,7 +233,7 @@ fn shown(input: &Input) -> String {
         ),
         Input::ResolveFailed(epoch) => format!("the beacon node does not tell the duties of epoch {epoch}"),
         Input::Head(head) => format!("head of slot {}: {}", head.slot, head.root),
-        Input::Fetched { duty, value } => {
+        Input::Fetched { duty, value, .. } => {
             format!("{duty}: the beacon node would sign {}", short(&value.hash))
         }
         Input::FetchFailed { duty } => format!("{duty}: the beacon node does not say what to sign"),

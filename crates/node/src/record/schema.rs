@@ -23,6 +23,8 @@ pub(super) struct Header {
     pub(super) version: String,
     pub(super) me: u8,
     pub(super) takes_builders: bool,
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(super) min_bid_gwei: u64,
     /// Whether the engine trusted its ledger at once: a file that begins while the node runs has an engine that has asked
     /// its peers already.
     #[serde(default)]
@@ -61,8 +63,8 @@ pub(super) struct Entry {
     pub(super) input: Line,
 }
 
-fn is_zero(number: &u64) -> bool {
-    *number == 0
+fn is_zero<N: Copy + Into<u64>>(number: &N) -> bool {
+    (*number).into() == 0
 }
 
 /// A byte string.
@@ -87,6 +89,8 @@ pub(crate) enum Line {
     Fetched {
         duty: DutyName,
         value: Bytes,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        payload_gwei: Option<u64>,
     },
     FetchFailed(DutyName),
     HeadSlot(Slot),
@@ -100,6 +104,11 @@ pub(crate) enum Line {
         /// Whether a known block is of the duty's own slot.
         #[serde(default, skip_serializing_if = "is_false")]
         of_slot: bool,
+        /// This and the next are those of [`duty::BlockPosition`].
+        #[serde(default, skip_serializing_if = "is_zero")]
+        later_blocks: u8,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        checkpoint: Option<Root>,
     },
     Published {
         duty: DutyName,

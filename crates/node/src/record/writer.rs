@@ -51,6 +51,7 @@ pub(crate) struct RecorderConfig {
     pub(crate) version: String,
     pub(crate) me: qbft::PeerIndex,
     pub(crate) takes_builders: bool,
+    pub(crate) min_bid_gwei: u64,
     pub(crate) trusts_ledger: bool,
     pub(crate) began: Time,
     pub(crate) spec: Arc<Spec>,
@@ -224,6 +225,7 @@ impl Writer {
             version,
             me,
             takes_builders,
+            min_bid_gwei,
             trusts_ledger,
             began,
             spec,
@@ -237,6 +239,7 @@ impl Writer {
             version: version.clone(),
             me: me.0,
             takes_builders: *takes_builders,
+            min_bid_gwei: *min_bid_gwei,
             trusts_ledger: *trusts_ledger || next_job != 0,
             // A later file is of an engine that has lived for a while: it votes in what begins after.
             began_ns: if next_job == 0 { began.0 } else { at.0 },

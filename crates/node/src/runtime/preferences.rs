@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use duty::priority::{BUILDER, CommonPreferences, PROPOSALS, PROTOCOLS, VERSIONS};
+use duty::priority::{CommonPreferences, PROPOSALS, PROTOCOLS, VERSIONS};
 use duty::{Duty, DutyKind, Input};
 use eth::Slot;
 
@@ -11,8 +11,13 @@ use super::Runtime;
 /// How long late peers are waited for, as Charon does; in short slots half of the slot.
 const PATIENCE: Duration = Duration::from_secs(6);
 
-/// What nodes have in common, for the log: by topic, most preferred first.
-pub(super) type Common = Vec<(String, Vec<String>)>;
+/// What nodes have in common, as far as the log tells it.
+#[derive(PartialEq, Eq)]
+pub(super) struct Common {
+    /// By topic, most preferred first.
+    topics: Vec<(String, Vec<String>)>,
+    is_without_builders: bool,
+}
 
 impl Runtime {
     /// Begins the exchange in the last slot of an epoch.
@@ -27,7 +32,7 @@ impl Runtime {
             let (host, duty) = (parts.host.clone(), Duty::new(slot, DutyKind::InfoSync));
             async move {
                 match host.common_preferences(slot, minimum, patience).await {
-                    Some(value) => Input::Fetched { duty, value },
+                    Some(value) => Input::Fetched { duty, value, payload_gwei: None },
                     None => Input::FetchFailed { duty },
                 }
             }
@@ -37,7 +42,10 @@ impl Runtime {
     /// Logs what the cluster agreed on, when it is something new.
     pub(super) fn log_preferences(&mut self, common: &CommonPreferences) {
         let texts = |topic| common.on(topic).map(str::to_owned).collect::<Vec<_>>();
-        let agreed: Common = common.topics.iter().map(|one| (one.topic.clone(), texts(&one.topic))).collect();
+        let topics = common.topics.iter().map(|one| (one.topic.clone(), texts(&one.topic))).collect();
+        let is_without_builders =
+            common.rules_out_builders(self.parts.host.nodes(), self.parts.engine.threshold());
+        let agreed = Common { topics, is_without_builders };
         if self.common.as_ref() == Some(&agreed) {
             return;
         }
@@ -52,10 +60,13 @@ impl Runtime {
             nodes = common.told.len(),
             "the cluster agreed on what its nodes have in common"
         );
-        if self.parts.takes_builders && !proposals.is_empty() && !proposals.iter().any(|kind| kind == BUILDER)
-        {
+        if self.parts.takes_builders && is_without_builders {
+            let against = common.against_builders().into_iter();
+            let without_builders: Vec<&str> =
+                against.filter_map(|peer| self.parts.host.name_of_identity(peer)).collect();
             tracing::warn!(
                 topic = "infosync",
+                ?without_builders,
                 "too few nodes accept blocks from builders, so this node proposes none. Set --builder-api alike on all nodes"
             );
         }

@@ -225,8 +225,9 @@ impl Shared {
             metrics: self.metrics.clone(),
             status: Arc::clone(&self.status),
             fee_recipients: validators.iter().map(|(key, known)| (*key, known.fee_recipient)).collect(),
-            builder_boost: if config.builder_api { config.builder_boost_factor } else { 0 },
             builders: Builders {
+                are_wanted: config.builder_api,
+                chosen_boost: config.builder_boost_factor,
                 min_bid: config.builder_min_bid,
                 asked: config.builder_urls.iter().filter_map(Builder::at).collect(),
             },

@@ -172,6 +172,7 @@ pub(super) fn recorder(
         version: config.version.clone(),
         me: membership.me,
         takes_builders: config.builder_api,
+        min_bid_gwei: config.builder_min_bid,
         trusts_ledger: trusts_ledger(config),
         began,
         spec: Arc::clone(spec),
@@ -195,6 +196,7 @@ pub(super) fn engine(config: &Config, membership: &Membership, spec: &Spec) -> d
         threshold: membership.lock.definition.threshold as usize,
         validators: membership.validators(),
         takes_builders: config.builder_api,
+        min_bid_gwei: config.builder_min_bid,
         nonce: nonce(),
         trusts_ledger: trusts_ledger(config),
     }

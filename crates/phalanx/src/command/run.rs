@@ -163,7 +163,7 @@ pub(super) fn config(arguments: Run, log_counters: node::logging::Counters) -> a
         p2p_relays: Secret::all(arguments.p2p_relays),
         p2p_peers: arguments.p2p_peers,
         builder_api: arguments.builder_api,
-        builder_boost_factor: arguments.builder_boost_factor.unwrap_or(u64::MAX),
+        builder_boost_factor: arguments.builder_boost_factor,
         builder_urls: builder_urls(Secret::all(arguments.builder_urls))?,
         builder_min_bid: arguments.builder_min_bid,
         graffiti: arguments.graffiti,
@@ -257,7 +257,7 @@ mod tests {
         Some(config(*run, node::logging::Counters::default()).expect("sound"))
     }
 
-    fn boost(flags: &[&str]) -> Option<u64> {
+    fn boost(flags: &[&str]) -> Option<Option<u64>> {
         configured(flags).map(|config| config.builder_boost_factor)
     }
 
@@ -284,9 +284,9 @@ mod tests {
     }
 
     #[test]
-    fn any_bid_of_a_builder_wins_unless_a_factor_is_given() {
-        assert_eq!(boost(&["--builder-api"]), Some(u64::MAX));
-        assert_eq!(boost(&["--builder-api", "--builder-boost-factor=90"]), Some(90));
+    fn the_boost_factor_is_left_to_the_fork_unless_one_is_given() {
+        assert_eq!(boost(&["--builder-api"]), Some(None));
+        assert_eq!(boost(&["--builder-api", "--builder-boost-factor=90"]), Some(Some(90)));
         assert_eq!(boost(&["--builder-boost-factor=90"]), None, "it has no effect without builders");
         assert_eq!(boost(&["--builder-api", "--builder-boost-factor=-1"]), None);
     }

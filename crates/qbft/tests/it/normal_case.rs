@@ -72,6 +72,20 @@ fn a_rejected_proposal_is_never_prepared_and_the_round_times_out() {
 }
 
 #[test]
+fn a_dismissed_proposal_adds_no_time_to_its_round_unless_it_is_accepted_after_all() {
+    for (dismissed, is_accepted_later, end_ms) in [(A, false, 1000), (A, true, 2000), (B, false, 2000)] {
+        let mut node = Node::started(1);
+        node.receive(pre_prepare(1, A, vec![]));
+        assert!(broadcasts(&node.step(qbft::Input::Dismiss(dismissed))).is_empty());
+        if is_accepted_later {
+            assert_eq!(said(&node.accept(A), Kind::Prepare), [(1, Some(A))]);
+        }
+        assert!(broadcasts(&node.at_ms(end_ms - 1)).is_empty());
+        assert_eq!(said(&node.at_ms(end_ms), Kind::RoundChange)[0], (2, None));
+    }
+}
+
+#[test]
 fn a_rejection_waives_no_justification_of_the_next_round() {
     // Charon's exemption for the round after a failed comparison: an unjustified proposal would pass.
     let mut node = Node::started(3);

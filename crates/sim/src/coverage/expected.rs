@@ -41,6 +41,8 @@ pub fn expected(case: Case) -> Expected {
         Case::Value(ValueKind::Preferences, _) | Case::Notice(NoticeKind::PreferencesAgreed) => PREFERENCES,
         Case::Value(ValueKind::PayloadVote, reason) => of_payload_vote(reason),
         Case::Value(kind, reason) => of_reason(reason)[kind as usize],
+        // Where the own beacon node's value is refused and nothing is decided, that refusal is given as the cause.
+        Case::Request(reason) | Case::Missed(reason) if is_seen_in_own_values(reason) => FEW,
         Case::Request(reason) => of_reason(reason)[4],
         Case::Submission(reason) => of_reason(reason)[5],
         Case::Missed(reason) => of_reason(reason)[6],
@@ -121,9 +123,27 @@ const fn of_reason(reason: Reason) -> [Expected; 7] {
         Reason::PayloadDiffers => [YES, NOT, NOT, NOT, NOT, NOT, NOT],
         Reason::PayloadTooEarly => [YES, NOT, NOT, NOT, NOT, NOT, NOT],
         Reason::WrongPreferences => [NOT, NOT, NOT, NOT, NOT, NOT, NOT],
+        Reason::BlobsMissing | Reason::StaleParent | Reason::PaysTooLittle => {
+            [NOT, FEW, NOT, NOT, NOT, NOT, NOT]
+        }
+        Reason::HeadOffTarget => [FEW, NOT, NOT, NOT, NOT, NOT, NOT],
         Reason::PayloadMissing => [NOT, FEW, NOT, NOT, LIARS, LIARS, LIARS],
         Reason::NoBlock => [NOT, NOT, NOT, NOT, YES, NOT, NOT],
     }
+}
+
+/// Whether the faulty beacon nodes of worlds give values that their own nodes refuse for this reason.
+const fn is_seen_in_own_values(reason: Reason) -> bool {
+    matches!(
+        reason,
+        Reason::WrongSlot
+            | Reason::WrongEpoch
+            | Reason::WrongCommittee
+            | Reason::WrongProposer
+            | Reason::WrongFeeRecipient
+            | Reason::ForeignValidator
+            | Reason::PayloadTooEarly
+    )
 }
 
 /// Whether worlds reach a reason to refuse votes on a payload.

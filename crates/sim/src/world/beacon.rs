@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cluster::GroupKey;
-use duty::{AttesterDatum, BlockStatus, Content, Duty, Fetch, Value, WantedContribution};
+use duty::{
+    AttesterDatum, BlockPosition, BlockStatus, Content, Duty, DutyKind, Fetch, Value, WantedContribution,
+};
 use eth::{
     Attestation, AttestationData, AttesterDuty, CommitteeIndex, Container, Preset, Root, SignatureBytes,
     Slot, SubcommitteeIndex, SyncCommitteeContribution,
@@ -16,7 +18,7 @@ use qbft::Hash;
 use super::chain::{self, Chain, block_root};
 use super::fake::hash;
 
-pub use self::state::{Beacon, FEE_RECIPIENT, InvalidData, SeenBlock};
+pub use self::state::{Beacon, Builds, FEE_RECIPIENT, InvalidData, PAYLOAD_GWEI, SeenBlock};
 
 impl Beacon {
     /// Its answer about a block in the duty's slot.
@@ -47,8 +49,9 @@ impl Chain {
                 Content::Attester(duties.iter().map(datum).collect())
             }
             Fetch::Block { key, randao_reveal, .. } => {
-                let parent = block_root(Slot(duty.slot.0.saturating_sub(1)), beacon.head);
-                let block = self.block(duty.slot, *randao_reveal, parent, beacon.fee_recipient);
+                let parent = block_root(Slot(duty.slot.0.saturating_sub(1 + beacon.skips)), beacon.head);
+                let block =
+                    self.built(duty.slot, *randao_reveal, parent, (beacon.fee_recipient, beacon.builds));
                 Content::Proposer { key: *key, proposal: Arc::new(block) }
             }
             Fetch::Aggregates { data_root, committees } if beacon.aggregates => {
@@ -74,6 +77,21 @@ impl Chain {
             }
         };
         Some(value(content))
+    }
+
+    /// Where a block stands in the beacon node's chain, which has a block in every slot.
+    pub fn position(&self, duty: Duty, block: Root, beacon: &Beacon) -> BlockPosition {
+        let mut position = BlockPosition::default();
+        let Some((slot, branch)) = chain::block(block, duty.slot) else { return position };
+        if duty.kind == DutyKind::Proposer {
+            let later = duty.slot.0.saturating_sub(slot.0 + 1 + beacon.skips);
+            position.later_blocks = later.min(BlockPosition::MOST_LATER_BLOCKS.into()) as u8;
+        } else if branch == chain::ORPHANED {
+            position.checkpoint = Some(block_root(self.spec.first_slot(self.spec.epoch_of(slot)), branch));
+        } else if branch != beacon.head {
+            position.checkpoint = Some(self.attestation_data(duty.slot, beacon).target.root);
+        }
+        position
     }
 
     /// The attestation data with that root, on any branch.

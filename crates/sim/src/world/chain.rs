@@ -11,7 +11,7 @@ use eth::{
 };
 
 use super::Settings;
-use super::beacon::Beacon;
+use super::beacon::{Beacon, Builds};
 use super::cryptography::Cryptography;
 use super::fake::{hash, key};
 
@@ -212,7 +212,7 @@ impl Chain {
     /// A builder's block for the slot's proposer. It pays a third party.
     pub fn blinded_block(&self, slot: Slot, randao_reveal: SignatureBytes, parent: Root) -> Proposal {
         if self.is_gloas(slot) {
-            return self.block_of_builder(slot, randao_reveal, parent);
+            return self.block_of_builder(slot, randao_reveal, parent, (Address([6; 20]), 0));
         }
         let mut block = BlindedBeaconBlock {
             slot,
@@ -227,20 +227,37 @@ impl Chain {
 
     /// A block of the slot's proposer.
     pub fn block(&self, slot: Slot, randao_reveal: SignatureBytes, parent: Root, fees: Address) -> Proposal {
-        if self.is_gloas(slot) {
-            return self.block_with_payload(slot, randao_reveal, parent, fees);
-        }
-        self.old_block(slot, randao_reveal, parent, fees)
+        self.built(slot, randao_reveal, parent, (fees, Builds::Payload(None)))
     }
 
-    /// A block as it was before Gloas.
-    pub(super) fn old_block(
+    /// A block of the slot's proposer with that in it.
+    pub fn built(
         &self,
         slot: Slot,
         randao_reveal: SignatureBytes,
         parent: Root,
-        fees: Address,
+        (fees, builds): (Address, Builds),
     ) -> Proposal {
+        let is_empty = builds == Builds::EmptyPayload;
+        match builds {
+            _ if !self.is_gloas(slot) => {
+                old_block(&self.old_contents(slot, randao_reveal, parent, (fees, is_empty)))
+            }
+            Builds::Bid(gwei) => self.block_of_builder(slot, randao_reveal, parent, (fees, gwei)),
+            Builds::Payload(_) | Builds::EmptyPayload => {
+                self.block_with_payload(slot, randao_reveal, parent, (fees, is_empty))
+            }
+        }
+    }
+
+    /// The contents of a block as they were before Gloas.
+    pub(super) fn old_contents(
+        &self,
+        slot: Slot,
+        randao_reveal: SignatureBytes,
+        parent: Root,
+        (fees, is_empty): (Address, bool),
+    ) -> BlockContents {
         let mut contents = BlockContents::default();
         contents.block.slot = slot;
         contents.block.proposer_index =
@@ -248,8 +265,29 @@ impl Chain {
         contents.block.parent_root = parent;
         contents.block.body.randao_reveal = randao_reveal;
         contents.block.body.execution_payload.fee_recipient = fees;
-        Proposal::new(Fork::Fulu, &contents).expect("Fulu has these containers")
+        if !is_empty {
+            let transaction = TRANSACTION.to_vec().try_into().expect("it is short");
+            contents
+                .block
+                .body
+                .execution_payload
+                .transactions
+                .push(transaction)
+                .expect("there is room for one");
+        }
+        contents
     }
+}
+
+/// The only transaction of a payload that is not empty.
+pub(super) const TRANSACTION: [u8; 1] = [2];
+
+/// The branch that a reorganisation has cut off before the epoch's checkpoint. Beacon nodes know it, and none follows it.
+pub const ORPHANED: u8 = 3;
+
+/// A block as it was before Gloas.
+pub(super) fn old_block(contents: &BlockContents) -> Proposal {
+    Proposal::new(Fork::Fulu, contents).expect("Fulu has these containers")
 }
 
 /// The validator's index on the chain.
@@ -265,6 +303,6 @@ pub fn block_root(slot: Slot, branch: u8) -> Root {
 /// The slot and branch of a recent block.
 pub fn block(root: Root, until: Slot) -> Option<(Slot, u8)> {
     let recent = until.0.saturating_sub(8)..=until.0;
-    let mut blocks = recent.flat_map(|slot| (0..3).map(move |branch| (Slot(slot), branch)));
+    let mut blocks = recent.flat_map(|slot| (0..=ORPHANED).map(move |branch| (Slot(slot), branch)));
     blocks.find(|(slot, branch)| block_root(*slot, *branch) == root)
 }

@@ -11,7 +11,7 @@ use eth::{
 };
 
 use super::beacon::{Beacon, SeenBlock};
-use super::chain::{Chain, block_root};
+use super::chain::{Chain, TRANSACTION, block_root};
 use super::client::{Asked, Client};
 use super::{Event, World};
 
@@ -69,7 +69,7 @@ impl Chain {
         slot: Slot,
         randao_reveal: SignatureBytes,
         parent: Root,
-        fees: Address,
+        (fees, is_empty): (Address, bool),
     ) -> Proposal {
         let block = self.bare_block(slot, randao_reveal, parent, (SELF_BUILD, fees));
         let mut contents = BlockContents { block, ..BlockContents::default() };
@@ -77,17 +77,22 @@ impl Chain {
         envelope.builder_index = SELF_BUILD;
         (envelope.beacon_block_root, envelope.parent_beacon_block_root) = (contents.block.root(), parent);
         (envelope.payload.slot_number, envelope.payload.fee_recipient) = (slot.0, fees);
+        if !is_empty {
+            envelope.payload.transactions = vec![TRANSACTION.to_vec().try_into().expect("it is short")].into();
+        }
         Proposal::new(Fork::Gloas, &contents).expect("Gloas has these containers")
     }
 
-    /// A block whose payload a builder has. It pays a third party.
+    /// A block whose payload a builder has. Its bid pays so many Gwei to that address.
     pub(super) fn block_of_builder(
         &self,
         slot: Slot,
         randao_reveal: SignatureBytes,
         parent: Root,
+        (fees, gwei): (Address, u64),
     ) -> Proposal {
-        let block = self.bare_block(slot, randao_reveal, parent, (5, Address([6; 20])));
+        let mut block = self.bare_block(slot, randao_reveal, parent, (5, fees));
+        block.body.signed_execution_payload_bid.message.value = gwei;
         Proposal::new(Fork::Gloas, &block).expect("Gloas has these containers")
     }
 

@@ -11,8 +11,8 @@ use eth::{
 };
 use qbft::{Draft, Kind};
 
-use super::beacon::{aggregate, contribution, value};
-use super::chain::{Chain, FEE_RECIPIENT, block_root};
+use super::beacon::{Builds, aggregate, contribution, value};
+use super::chain::{Chain, FEE_RECIPIENT, ORPHANED, block_root, old_block};
 use super::fake::key;
 
 /// How a leader lies.
@@ -56,11 +56,21 @@ pub enum Lie {
     Different,
     /// Contributions for another block.
     OtherBlock,
+    /// The block leaves out the last three blocks.
+    StaleParent,
+    /// The block has a commitment without its blob.
+    MissingBlobs,
+    /// The block's payload has no transactions.
+    EmptyPayload,
+    /// The block has a bid of one Gwei.
+    TinyBid,
+    /// The vote is for a block that does not descend from its target.
+    OrphanedHead,
 }
 
 impl Lie {
     /// All of them.
-    pub const ALL: [Lie; 19] = [
+    pub const ALL: [Lie; 24] = [
         Lie::Silence,
         Lie::TwoHeads,
         Lie::OmitsValidators,
@@ -80,6 +90,11 @@ impl Lie {
         Lie::OtherData,
         Lie::Different,
         Lie::OtherBlock,
+        Lie::StaleParent,
+        Lie::MissingBlobs,
+        Lie::EmptyPayload,
+        Lie::TinyBid,
+        Lie::OrphanedHead,
     ];
 
     /// The invalid values that it proposes to its peers by turns. None if a prepared value binds it.
@@ -112,8 +127,27 @@ impl Lie {
                 };
                 let (slot, randao, parent) =
                     (proposal.slot(), proposal.randao_reveal(), proposal.parent_root());
+                let alone =
+                    |proposal| vec![value(Content::Proposer { key: *key, proposal: Arc::new(proposal) })];
+                let (fees, old_contents) = (proposal.fee_recipient(), |fees| {
+                    chain.old_contents(slot, randao, parent, (fees, false))
+                });
                 Some(match self {
                     Lie::Silence => vec![],
+                    Lie::StaleParent => {
+                        vec![block(slot, randao, block_root(Slot(slot.0.checked_sub(4)?), 0), fees)]
+                    }
+                    Lie::MissingBlobs if !chain.is_gloas(slot) => {
+                        let mut contents = old_contents(fees);
+                        contents.block.body.blob_kzg_commitments.push(Default::default()).ok()?;
+                        alone(old_block(&contents))
+                    }
+                    Lie::EmptyPayload => {
+                        alone(chain.built(slot, randao, parent, (fees, Builds::EmptyPayload)))
+                    }
+                    Lie::TinyBid if chain.is_gloas(slot) => {
+                        alone(chain.built(slot, randao, parent, (fees, Builds::Bid(1))))
+                    }
                     Lie::TwoHeads => vec![
                         block(slot, randao, block_root(Slot(slot.0 - 1), 1), FEE_RECIPIENT),
                         block(slot, randao, block_root(Slot(slot.0 - 1), 2), FEE_RECIPIENT),
@@ -132,10 +166,7 @@ impl Lie {
                         vec![value(Content::Proposer { key: *key, proposal })]
                     }
                     // It has the form that blocks had before.
-                    Lie::Different if chain.is_gloas(slot) => {
-                        let proposal = Arc::new(chain.old_block(slot, randao, parent, FEE_RECIPIENT));
-                        vec![value(Content::Proposer { key: *key, proposal })]
-                    }
+                    Lie::Different if chain.is_gloas(slot) => alone(old_block(&old_contents(fees))),
                     Lie::WrongProposer => {
                         let proposal = Arc::clone(proposal);
                         vec![value(Content::Proposer { key: crate::world::fake::key(200), proposal })]
@@ -174,6 +205,9 @@ impl Lie {
             }
             Lie::WrongCommittee => changed(&|datum| datum.duty.committee_index.0 += 1),
             Lie::UnknownBlock => changed(&|datum| datum.data.beacon_block_root = Root([6; 32])),
+            Lie::OrphanedHead => {
+                changed(&|datum| datum.data.beacon_block_root = block_root(duty.slot, ORPHANED))
+            }
             Lie::WrongTarget => changed(&|datum| datum.data.target.root = Root([6; 32])),
             Lie::Surrounding => changed(&|datum| {
                 datum.data.source.epoch.0 = datum.data.source.epoch.0.saturating_sub(1);

@@ -105,6 +105,7 @@ impl World {
             self.nodes[node].fetches.push((self.now, duty));
         }
         let beacon = &self.nodes[node].beacon;
+        let payload_gwei = beacon.builds.reported_gwei().filter(|_| duty.kind == DutyKind::Proposer);
         let value = if beacon.is_up { self.chain.value(duty, what, beacon) } else { None };
         if let Some(Content::Attester(set)) = value.as_ref().map(|value| &value.content)
             && let Some(datum) = set.values().next()
@@ -114,7 +115,7 @@ impl World {
         }
         let asked_ms = self.asks_for_payload_ms(duty, value.as_ref());
         let input = match value {
-            Some(value) => Input::Fetched { duty, value },
+            Some(value) => Input::Fetched { duty, value, payload_gwei },
             None => Input::FetchFailed { duty },
         };
         let after_ms = asked_ms + self.nodes[node].beacon.delay_ms + self.random.between(0, 20);
@@ -123,7 +124,8 @@ impl World {
 
     fn check_block(&mut self, node: usize, duty: Duty, block: Root) {
         let status = self.nodes[node].beacon.block_status(block, duty.slot);
-        self.input_from_beacon(node, Input::BlockChecked { duty, block, status });
+        let position = self.chain.position(duty, block, &self.nodes[node].beacon);
+        self.input_from_beacon(node, Input::BlockChecked { duty, block, status, position });
     }
 
     pub(super) fn publish(&mut self, node: usize, duty: Duty, seats: Vec<Seat>, what: Publication) {
@@ -244,9 +246,7 @@ impl World {
             let pays_us = block.fee_recipient() == self.nodes[node].fee_recipient;
             let is_ours = match block.blinded() {
                 // A block of Gloas says where a builder pays.
-                _ if block.fork() >= Fork::Gloas => {
-                    pays_us && (block.is_self_built() || self.settings.takes_builders)
-                }
+                _ if block.fork() >= Fork::Gloas => pays_us,
                 true => self.settings.takes_builders,
                 false => pays_us,
             };

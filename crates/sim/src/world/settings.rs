@@ -19,6 +19,8 @@ pub struct Settings {
     pub sync_period: u64,
     /// Whether the cluster accepts builders' blocks.
     pub takes_builders: bool,
+    /// The least that a bid has to pay, in Gwei.
+    pub min_bid_gwei: u64,
     /// Whether clients request one complete selection proof at a time.
     pub one_selection_per_request: bool,
     /// Whether clients also ask which of their validators aggregate.
@@ -52,6 +54,7 @@ impl Default for Settings {
             sync_members: 3,
             sync_period: 256,
             takes_builders: false,
+            min_bid_gwei: 0,
             one_selection_per_request: false,
             asks_who_aggregates: false,
             delay_ms: (5, 60),

@@ -11,7 +11,7 @@ use crate::collection::{ByteVector, List};
 use crate::containers::operations::{
     Deposit, Eth1Data, ExecutionRequests, ProposerSlashing, SignedBlsToExecutionChange,
 };
-use crate::proposal::{ProposalContainer, ProposalParts};
+use crate::proposal::{ProposalContainer, ProposalParts, blobs_fit};
 use crate::{
     BeaconBlockHeader, Container, Fork, Graffiti, KzgCommitment, KzgProof, Preset, Root, SignatureBytes,
     SignedVoluntaryExit, Slot, ValidatorIndex,
@@ -212,6 +212,9 @@ impl BeaconBlock {
             randao_reveal: self.body.randao_reveal,
             graffiti: self.body.graffiti,
             fee_recipient: self.body.execution_payload.fee_recipient,
+            blobs_fit: true,
+            is_payload_empty: self.body.execution_payload.transactions.is_empty(),
+            bid_gwei: None,
             is_self_built: false,
             has_payload: true,
             lacks_blobs: false,
@@ -227,7 +230,9 @@ impl ProposalContainer for BlockContents {
     const BLINDED: bool = false;
 
     fn parts(&self) -> ProposalParts {
-        self.block.parts()
+        let commitments = self.block.body.blob_kzg_commitments.len();
+        let blobs_fit = blobs_fit(commitments, self.blobs.len(), self.kzg_proofs.len(), 1);
+        ProposalParts { blobs_fit, ..self.block.parts() }
     }
 }
 
@@ -249,6 +254,9 @@ impl ProposalContainer for BlindedBeaconBlock {
             randao_reveal: self.body.randao_reveal,
             graffiti: self.body.graffiti,
             fee_recipient: self.body.execution_payload_header.fee_recipient,
+            blobs_fit: true,
+            is_payload_empty: false,
+            bid_gwei: None,
             is_self_built: false,
             has_payload: true,
             lacks_blobs: false,

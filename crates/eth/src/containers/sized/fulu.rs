@@ -9,7 +9,7 @@ pub use super::electra::{
 };
 use super::preset::PRESET;
 use crate::collection::List;
-use crate::proposal::{ProposalContainer, ProposalParts};
+use crate::proposal::{CELLS_PER_BLOB, ProposalContainer, ProposalParts, blobs_fit};
 use crate::{Fork, KzgProof, Preset};
 
 /// Proofs for the cells of a block's blobs; `FIELD_ELEMENTS_PER_EXT_BLOB * MAX_BLOB_COMMITMENTS_PER_BLOCK`.
@@ -48,6 +48,8 @@ impl ProposalContainer for BlockContents {
     const BLINDED: bool = false;
 
     fn parts(&self) -> ProposalParts {
-        self.block.parts()
+        let commitments = self.block.body.blob_kzg_commitments.len();
+        let blobs_fit = blobs_fit(commitments, self.blobs.len(), self.kzg_proofs.len(), CELLS_PER_BLOB);
+        ProposalParts { blobs_fit, ..self.block.parts() }
     }
 }

@@ -14,7 +14,7 @@ use crate::containers::gloas::{
     SignedExecutionPayloadBid,
 };
 use crate::containers::operations::{Deposit, Eth1Data, ProposerSlashing, SignedBlsToExecutionChange};
-use crate::proposal::{ProposalContainer, ProposalParts};
+use crate::proposal::{CELLS_PER_BLOB, ProposalContainer, ProposalParts, blobs_fit};
 use crate::{
     AttestationData, BeaconBlockHeader, Container, Fork, Graffiti, PayloadAttestationData, Preset, Root,
     SignatureBytes, SignedVoluntaryExit, Slot, ValidatorIndex,
@@ -173,6 +173,9 @@ impl ProposalContainer for BeaconBlock {
             has_payload: bid.builder_index != SELF_BUILD,
             lacks_blobs: false,
             own_payload_root: None,
+            blobs_fit: true,
+            is_payload_empty: false,
+            bid_gwei: (bid.builder_index != SELF_BUILD).then_some(bid.value),
         }
     }
 }
@@ -188,13 +191,17 @@ impl ProposalContainer for BlockContents {
         let bid = &self.block.body.signed_execution_payload_bid.message;
         let envelope = &self.execution_payload_envelope;
         let is_own = bid.builder_index == SELF_BUILD && envelope.is_promised_by(bid, &block.header);
-        let lacks_blobs = self.blobs.len() != bid.blob_kzg_commitments.len();
+        let (blobs, proofs) = (self.blobs.len(), self.kzg_proofs.len());
+        let lacks_blobs = blobs != bid.blob_kzg_commitments.len();
         ProposalParts {
             fee_recipient: envelope.payload.fee_recipient,
             // The blobs may stay with the node whose beacon node built them.
             has_payload: is_own && (!lacks_blobs || self.blobs.is_empty()),
             lacks_blobs,
             own_payload_root: Some(envelope.root()),
+            blobs_fit: (lacks_blobs && blobs == 0)
+                || blobs_fit(bid.blob_kzg_commitments.len(), blobs, proofs, CELLS_PER_BLOB),
+            is_payload_empty: envelope.payload.transactions.is_empty(),
             ..block
         }
     }

@@ -42,6 +42,7 @@ fn recorder_config(place: &Path, lock: Lock) -> RecorderConfig {
         version: "1".to_owned(),
         me: PeerIndex(1),
         takes_builders: false,
+        min_bid_gwei: 0,
         trusts_ledger: true,
         began: Time(0),
         spec: spec(Preset::Minimal).into(),

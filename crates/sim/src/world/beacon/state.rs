@@ -34,6 +34,33 @@ pub struct Beacon {
     pub invalid_data: Option<InvalidData>,
     /// What it has seen of the latest blocks and payloads.
     pub seen: SeenBlock,
+    /// How many of the latest blocks its own blocks leave out.
+    pub skips: u64,
+    /// What it puts into its blocks.
+    pub builds: Builds,
+}
+
+/// What a payload with transactions usually pays, in Gwei.
+pub const PAYLOAD_GWEI: u64 = 40_000_000;
+
+/// What a beacon node puts into its blocks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Builds {
+    /// An own payload with transactions. It may report what that pays, in Gwei.
+    Payload(Option<u64>),
+    /// An own payload without transactions.
+    EmptyPayload,
+    /// From Gloas on a builder's bid of so many Gwei, whatever it was asked for.
+    Bid(u64),
+}
+
+impl Builds {
+    pub(in crate::world) fn reported_gwei(self) -> Option<u64> {
+        match self {
+            Builds::Payload(reported) => reported,
+            Builds::EmptyPayload | Builds::Bid(_) => None,
+        }
+    }
 }
 
 /// What can be wrong with the attestation data of a beacon node.
@@ -91,6 +118,8 @@ impl Default for Beacon {
             participants: 6,
             invalid_data: None,
             seen: SeenBlock::Full,
+            skips: 0,
+            builds: Builds::Payload(Some(PAYLOAD_GWEI)),
         }
     }
 }

@@ -100,6 +100,7 @@ impl Minute {
             threshold: 3,
             validators: crate::cluster_files::validators(&lock),
             takes_builders: false,
+            min_bid_gwei: 0,
             nonce: [0; 16],
             trusts_ledger: true,
         };
@@ -217,11 +218,11 @@ impl Minute {
                     };
                     self.says(leader, 40, duty, &draft, std::slice::from_ref(&value));
                 }
-                self.later(20, Input::Fetched { duty, value });
+                self.later(20, Input::Fetched { duty, value, payload_gwei: None });
             }
             Output::CheckBlock { duty, block } => {
                 let status = duty::BlockStatus::Known { is_of_slot: block == block_root(duty.slot) };
-                self.later(2, Input::BlockChecked { duty, block, status });
+                self.later(2, Input::BlockChecked { duty, block, status, position: Default::default() });
             }
             Output::Publish { duty, seats, .. } => {
                 *self.published.entry(duty.kind).or_default() += seats.len();
