@@ -1,6 +1,7 @@
 //! Architecture invariants as a test, and the pages and reports that are made from the code.
 //!
 //! - `cargo xtask tidy` fails when the sources and documents are not as ARCHITECTURE.md says;
+//! - `cargo xtask release-check` runs the checks that are too slow for every commit (`docs/develop/testing.md`);
 //! - `cargo xtask reasons` writes `docs/operate/reasons.md`;
 //! - `cargo xtask flags` writes `docs/operate/flags.md`;
 //! - `cargo xtask crash-sweep` kills nodes at their system calls (`docs/develop/crash-sweep.md`);
@@ -25,13 +26,14 @@ mod references;
 mod sources;
 
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 
 fn main() -> ExitCode {
     let root =
         Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask lies in the workspace").to_owned();
     match std::env::args().nth(1).as_deref() {
         Some("tidy") => tidy(&root),
+        Some("release-check") => release_check(&root, std::env::args().skip(2)),
         Some("reasons") => write_reasons(&root),
         Some("flags") => flags::write(&root),
         Some("crash-sweep") => crash_sweep::run(&root, std::env::args().skip(2)),
@@ -41,7 +43,7 @@ fn main() -> ExitCode {
         Some("coverage") => coverage::run(&root, std::env::args().skip(2)),
         _ => {
             eprintln!(
-                "usage: cargo xtask tidy | reasons | flags | crash-sweep [--every N] [--help] | known-bugs [NAME] | mutants [--crate NAME] [--part K/N] [--minutes N | --seconds N] | coverage [--seeds N] | dist [--target TRIPLE] [--program FILE]"
+                "usage: cargo xtask tidy | release-check [STEP…] | reasons | flags | crash-sweep [--every N] [--help] | known-bugs [NAME] | mutants [--crate NAME] [--part K/N] [--minutes N | --seconds N] | coverage [--seeds N] | dist [--target TRIPLE] [--program FILE]"
             );
             ExitCode::from(2)
         }
@@ -67,6 +69,16 @@ fn tidy(root: &Path) -> ExitCode {
     } else {
         eprintln!("tidy: {} complaints", complaints.len());
         ExitCode::FAILURE
+    }
+}
+
+fn release_check(root: &Path, steps: impl Iterator<Item = String>) -> ExitCode {
+    match Command::new("bash").arg(root.join(".ci/release-check")).args(steps).status() {
+        Ok(ended) => ended.code().and_then(|code| u8::try_from(code).ok()).map_or(ExitCode::FAILURE, ExitCode::from),
+        Err(error) => {
+            eprintln!("cannot run bash: {error}");
+            ExitCode::FAILURE
+        }
     }
 }
 

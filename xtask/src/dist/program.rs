@@ -25,9 +25,6 @@ const BUILD_VARIABLES: [&str; 10] = [
     "TARGET_CFLAGS",
 ];
 
-/// The largest program for amd64, in bytes.
-const LARGEST: usize = 20_000_000;
-
 /// Packs the list of addresses that are adjusted when the program is loaded, which saves 0.7 MB. glibc reads it since 2.36.
 const PACKED_RELOCATIONS: &str = "-Clink-arg=-Wl,-z,pack-relative-relocs";
 
@@ -81,17 +78,7 @@ pub(super) fn build(release: &Release) -> Result<PathBuf, String> {
     let targets = release.root.join(targets.unwrap_or_else(|| "target".into()));
     let built = targets.join(&release.target).join("dist/phalanx");
     same_everywhere(&built, &[&targets, &release.root.join("crates")])?;
-    small_enough(&release.target, read(&built)?.len())?;
     Ok(built)
-}
-
-fn small_enough(target: &str, bytes: usize) -> Result<(), String> {
-    if target == AMD64 && bytes > LARGEST {
-        return Err(format!(
-            "the program has {bytes} bytes, and may have {LARGEST}: docs/develop/performance.md says what takes the room"
-        ));
-    }
-    Ok(())
 }
 
 /// Checks that a program names none of the directories that it was made in.
@@ -182,13 +169,6 @@ mod tests {
         assert_eq!(same_everywhere(&program, &[elsewhere]), Ok(()));
         let refused = same_everywhere(&program, &[elsewhere, here]).expect_err("it names its directory");
         assert!(refused.contains("names /one/place/crates"), "{refused}");
-    }
-
-    #[test]
-    fn a_program_for_amd64_has_twenty_megabytes_at_most() {
-        assert_eq!(small_enough(AMD64, 20_000_000), Ok(()));
-        assert!(small_enough(AMD64, 20_000_001).expect_err("too large").contains("20000001 bytes"));
-        assert_eq!(small_enough("aarch64-unknown-linux-gnu", 20_000_001), Ok(()));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use sim::plan::Plan;
 use sim::run::run;
 
-/// Worlds to compare; continuous integration compares more with `cargo sim -- --twice`.
+/// Worlds to compare; the release check compares more with `cargo sim -- --twice`.
 const SEEDS: u64 = 6;
 
 #[test]
