@@ -74,7 +74,9 @@ fn tidy(root: &Path) -> ExitCode {
 
 fn release_check(root: &Path, steps: impl Iterator<Item = String>) -> ExitCode {
     match Command::new("bash").arg(root.join(".ci/release-check")).args(steps).status() {
-        Ok(ended) => ended.code().and_then(|code| u8::try_from(code).ok()).map_or(ExitCode::FAILURE, ExitCode::from),
+        Ok(ended) => {
+            ended.code().and_then(|code| u8::try_from(code).ok()).map_or(ExitCode::FAILURE, ExitCode::from)
+        }
         Err(error) => {
             eprintln!("cannot run bash: {error}");
             ExitCode::FAILURE

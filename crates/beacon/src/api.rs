@@ -176,8 +176,6 @@ pub struct BlockSummary {
     pub parent_root: Root,
     /// Whether its execution payload is not yet verified.
     pub execution_optimistic: bool,
-    /// Whether the beacon node says that it is on the chain of its head.
-    pub is_canonical: bool,
 }
 
 /// The data of a `head` event. `head_v2` has other names for the same roots.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use eth::{AttestationData, Root};
-use qbft::{Config, Extra, Hash, Instance, Message, PeerIndex, Role, Round, Time, Timer};
+use qbft::{Cause, Config, Extra, Hash, Instance, Message, PeerIndex, Role, Round, Time, Timer};
 use slashing::Refusal;
 
 use crate::judge::{Alternative, OwnBlock};
@@ -27,7 +27,7 @@ const PROPOSAL_EXTRA_MS: u32 = 500;
 /// second of the first round.
 const OWN_BLOCK_PATIENCE_MS: i64 = 1_000;
 
-/// The least time that a round must have left when it begins, to count as its leader's turn. After a doubled round the next
+/// The least time that a round must have left once a quorum has come to it, to count as its leader's turn. After a doubled round the next
 /// ones are over before they begin, and the one after them has half a second or more.
 const LEAST_TURN_MS: i64 = 400;
 
@@ -44,6 +44,8 @@ pub(crate) struct Agreement {
     pub(crate) round: Round,
     /// The peers that have led a round in which they had the time to propose, the current round included.
     turns: BTreeSet<PeerIndex>,
+    /// The latest round for which each peer has sent a ROUND_CHANGE.
+    round_changes: BTreeMap<PeerIndex, Round>,
     pub(crate) decided: Option<Hash>,
     /// When to look whether peers have signed a value, and so have decided it.
     pub(crate) follow_at: Option<Time>,
@@ -144,6 +146,7 @@ impl Agreement {
             started: None,
             round: Round::FIRST,
             turns: BTreeSet::new(),
+            round_changes: BTreeMap::new(),
             decided: None,
             follow_at: None,
             own: OwnView::default(),
@@ -208,10 +211,32 @@ impl Agreement {
     }
 
     /// Makes the round the current one.
-    pub(crate) fn enter(&mut self, round: Round, now: Time) {
+    pub(crate) fn enter(&mut self, round: Round, cause: Cause, now: Time) {
         self.round = round;
-        if now.plus_ms(LEAST_TURN_MS) <= self.config.timer.deadline(round, false) {
+        if cause == Cause::Proposal {
             self.count_turn(round);
+        }
+        self.count_turn_if_open(now);
+    }
+
+    /// Notes a peer's ROUND_CHANGE. True if the current round has become a further leader's turn with it.
+    pub(crate) fn count_round_change(&mut self, peer: PeerIndex, round: Round, now: Time) -> bool {
+        let turns = self.turns.len();
+        if usize::from(peer.0) < self.peers {
+            let latest = self.round_changes.entry(peer).or_insert(round);
+            *latest = round.max(*latest);
+            self.count_turn_if_open(now);
+        }
+        self.turns.len() > turns
+    }
+
+    /// Counts the current round if its leader can propose in it: a quorum has come to it, and time is left. The timer alone
+    /// does not show that, since liars can keep a proposal from one node and let it run through rounds by itself.
+    fn count_turn_if_open(&mut self, now: Time) {
+        let arrived = self.round_changes.values().filter(|round| **round >= self.round).count();
+        let has_quorum = self.round == Round::FIRST || arrived >= qbft::quorum(self.peers);
+        if has_quorum && now.plus_ms(LEAST_TURN_MS) <= self.config.timer.deadline(self.round, false) {
+            self.count_turn(self.round);
         }
     }
 

@@ -177,8 +177,6 @@ fn summary(answer: &Answer) -> Result<BlockSummary, Problem> {
     #[derive(Deserialize)]
     struct Named {
         root: Root,
-        #[serde(default)]
-        canonical: bool,
         header: Signed,
     }
     #[derive(Deserialize)]
@@ -190,7 +188,7 @@ fn summary(answer: &Answer) -> Result<BlockSummary, Problem> {
         slot: Slot,
         parent_root: Root,
     }
-    let Entry { execution_optimistic, data: Named { root, canonical, header } } = read::json(answer)?;
+    let Entry { execution_optimistic, data: Named { root, header } } = read::json(answer)?;
     let Header { slot, parent_root } = header.message;
-    Ok(BlockSummary { root, slot, parent_root, execution_optimistic, is_canonical: canonical })
+    Ok(BlockSummary { root, slot, parent_root, execution_optimistic })
 }

@@ -32,11 +32,16 @@ impl Engine {
             }
         }
         self.join(duty, out);
-        let prepared = message.value.filter(|_| message.kind == qbft::Kind::Prepare);
-        let is_vouched_for =
-            prepared.is_some_and(|value| self.agreement(duty).count_prepare(message.source, &value));
+        let now = self.now;
+        let may_weaken_rules = match (message.kind, message.value) {
+            (qbft::Kind::Prepare, Some(value)) => self.agreement(duty).count_prepare(message.source, &value),
+            (qbft::Kind::RoundChange, _) => {
+                self.agreement(duty).count_round_change(message.source, message.round, now)
+            }
+            _ => false,
+        };
         self.drive(duty, qbft::Input::Receive(message), out);
-        if is_vouched_for {
+        if may_weaken_rules {
             self.judge(duty, out);
         }
     }
@@ -89,8 +94,8 @@ impl Engine {
                 }
                 self.judge(duty, out);
             }
-            qbft::Output::RoundStarted { round, .. } => {
-                agreement.enter(round, now);
+            qbft::Output::RoundStarted { round, cause, .. } => {
+                agreement.enter(round, cause, now);
                 self.judge(duty, out);
             }
             // They begin when peers have told their preferences, or when it is certain that a payload has not come: rounds before
@@ -207,17 +212,20 @@ impl Engine {
             // This node's beacon node may be a block behind, so ask it again before the round is over.
             agreement.ask_again(now);
         }
-        if agreement.value_status(&value) == Some(ValueStatus::Refused(reason)) {
-            return;
+        // A block that comes after a doubled round is too late for the votes of its slot, so a refused one adds no time to its
+        // round. But where an honest peer has accepted it, the quorum may be waiting for this node to catch up.
+        let verdict = match may_be_behind && agreement.is_vouched_for(&value) {
+            true => qbft::Input::Verdict { value, accept: false },
+            false => qbft::Input::Dismiss(value),
+        };
+        if agreement.value_status(&value) != Some(ValueStatus::Refused(reason)) {
+            agreement.set_value_status(&value, ValueStatus::Refused(reason));
+            let round = agreement.round;
+            let leader = agreement.leader();
+            out.push(Output::Notice(Notice::ValueRefused { duty, round, leader, reason, refusal }));
         }
-        agreement.set_value_status(&value, ValueStatus::Refused(reason));
-        let round = agreement.round;
-        let leader = agreement.leader();
-        out.push(Output::Notice(Notice::ValueRefused { duty, round, leader, reason, refusal }));
-        // A block that comes after a doubled round is too late for the votes of its slot. Other duties have the time to wait
-        // for a beacon node that is behind.
         if duty.kind == DutyKind::Proposer {
-            self.drive(duty, qbft::Input::Dismiss(value), out);
+            self.drive(duty, verdict, out);
         }
     }
 

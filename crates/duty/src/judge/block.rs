@@ -34,6 +34,8 @@ pub(crate) struct ProposerView<'a> {
     /// Whether an honest peer has accepted the block, or an honest leader has had its round in vain. An old parent and a low
     /// payment are then honest differences between beacon nodes, and this block is better than none.
     pub(crate) is_lenient: bool,
+    /// Whether this is the first round.
+    pub(crate) is_first_round: bool,
 }
 
 /// The block that this node would propose in place of the leader's.
@@ -91,11 +93,21 @@ pub(crate) fn proposer(key: GroupKey, proposal: &Proposal, view: &ProposerView<'
         (Some(_), None) => Judgement::Wait(Reason::ParentUnknown),
         (Some(_), Some(BlockStatus::Unknown)) => Judgement::Refuse(Reason::ParentUnknown),
         (Some(_), Some(BlockStatus::Optimistic)) => Judgement::Wait(Reason::BlockOptimistic),
-        (Some(_), Some(BlockStatus::Known { .. })) if view.is_lenient => Judgement::Accept,
-        (Some(_), Some(BlockStatus::Known { .. })) if is_stale(proposal, view) => {
-            Judgement::Refuse(Reason::StaleParent)
-        }
-        (Some(_), Some(BlockStatus::Known { .. })) => payment(proposal, view),
+        (Some(_), Some(BlockStatus::Known { .. })) => compared(proposal, view),
+    }
+}
+
+/// Holds a valid block against the own chain and the own block.
+fn compared(proposal: &Proposal, view: &ProposerView<'_>) -> Judgement {
+    // A low bid is the one lie that pays. A single honest node without a good block of its own would let it pass, so in the
+    // first round each node that has a block decides for itself.
+    let insists = view.is_first_round
+        && proposal.bid_gwei().is_some()
+        && matches!(view.alternative, Alternative::Built(_));
+    match view.is_lenient {
+        true if !insists => Judgement::Accept,
+        false if is_stale(proposal, view) => Judgement::Refuse(Reason::StaleParent),
+        _ => payment(proposal, view),
     }
 }
 

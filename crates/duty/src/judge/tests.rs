@@ -293,6 +293,7 @@ fn proposer_view(duty: &ProposerSlot) -> ProposerView<'_> {
         min_bid_gwei: 0,
         alternative: Alternative::Missing,
         is_lenient: false,
+        is_first_round: false,
     }
 }
 
@@ -472,6 +473,9 @@ fn a_bid_is_held_against_the_minimum_and_the_own_block() {
                 if is_enough { Judgement::Accept } else { Judgement::Refuse(Reason::PaysTooLittle) };
             let bid = with_bid(gwei);
             assert_eq!(proposer(key(1), &bid, &view()), expected, "{gwei} against {alternative:?}");
+            let vouched = ProposerView { is_lenient: true, is_first_round: true, ..view() };
+            let has_none = matches!(alternative, Alternative::Missing);
+            assert_eq!(proposer(key(1), &bid, &vouched), if has_none { Judgement::Accept } else { expected });
             assert_eq!(
                 proposer(key(1), &bid, &ProposerView { is_lenient: true, ..view() }),
                 Judgement::Accept

@@ -59,6 +59,7 @@ impl Steps for Proposer {
             min_bid_gwei: view.config.min_bid_gwei,
             alternative: proposed.agreement.alternative(view.now),
             is_lenient: proposed.is_late || proposed.is_vouched_for,
+            is_first_round: proposed.agreement.round == qbft::Round::FIRST,
         };
         judge::proposer(*key, proposal, &view)
     }

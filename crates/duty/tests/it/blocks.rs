@@ -58,6 +58,58 @@ fn a_block_that_can_be_seen_to_be_bad_costs_no_more_than_a_silent_leader() {
 }
 
 #[test]
+fn one_node_without_a_good_block_does_not_help_a_liar_to_the_fees() {
+    let weak: [Difference; 2] =
+        [|beacon| beacon.delay_ms = 1_200, |beacon| beacon.builds = Builds::EmptyPayload];
+    for weaken in weak {
+        let mut world = world(4, true, false);
+        let liar = leader(proposing(SLOT), 1, 4);
+        world.nodes[liar].beacon.builds = Builds::Bid(0);
+        weaken(&mut world.nodes[leader(proposing(SLOT), 4, 4)].beacon);
+        assert_eq!(published_by(&mut world, AFTER_ONE_ROUND_MS).expect("a block").bid_gwei(), None);
+    }
+}
+
+/// One node is dead, so the quorum needs the one whose beacon node gets the parent late.
+#[test]
+fn a_node_that_is_behind_stays_in_the_round_of_a_block_that_an_honest_peer_has_accepted() {
+    let mut world = world(4, false, false);
+    let [dead, behind] = [2, 3].map(|round| leader(proposing(SLOT), round, 4));
+    world.crash(dead);
+    let beacon = &mut world.nodes[behind].beacon;
+    (beacon.head, beacon.knows_parents) = (1, false);
+    world.inject(behind, Input::Head(world.chain.head(Slot(SLOT - 1), &world.nodes[behind].beacon)));
+    assert!(published_by(&mut world, 1_600).is_none());
+    world.nodes[behind].beacon.knows_parents = true;
+    assert!(published_by(&mut world, 2_900).is_some());
+    assert_eq!(world.decided_in(behind, proposing(SLOT)), Some(1));
+}
+
+/// Liars can keep their proposals from one node, whose timer then runs through rounds in which nobody else is.
+#[test]
+fn rounds_that_a_node_passes_alone_are_no_turns_of_their_leaders() {
+    let duty = attesting(10);
+    let mut node = Node::started(&crate::node::settings(), (9, 6_000), |config| {
+        (config.peers, config.threshold) = (10, 7)
+    });
+    (0..3).for_each(|epoch| _ = node.resolve(epoch));
+    node.at(10, 4_000);
+    let own = node.vote(10, 0);
+    node.fetched(duty, &own);
+    node.wake_through(node.time(10, 10_100));
+    let duty::Content::Attester(set) = own.content else { panic!("it is an attester's") };
+    let fewer = value(duty::Content::Attester(
+        set.iter().skip(1).map(|(key, datum)| (*key, datum.clone())).collect(),
+    ));
+    let justification = (1..8).map(|peer| said(Kind::RoundChange, peer, 7, None)).collect();
+    let proposal = said(Kind::PrePrepare, leader(duty, 7, 10) as u8, 7, Some(fewer.hash));
+    let outputs = node.hear(duty, qbft::Message { justification, ..proposal }, &[&fewer]);
+    let is_refusal =
+        |notice: &&Notice| matches!(notice, Notice::ValueRefused { reason: Reason::OmitsValidators, .. });
+    assert!(outputs.notices().iter().any(is_refusal), "{outputs:?}");
+}
+
+#[test]
 fn a_bid_below_the_minimum_is_refused_also_where_it_beats_the_own_payload() {
     let bid = 2 * PAYLOAD_GWEI;
     for (min_bid_gwei, expected) in [(bid, Some(bid)), (bid + 1, None)] {

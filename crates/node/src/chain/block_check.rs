@@ -34,11 +34,13 @@ impl ChainClient {
     }
 
     /// Follows the block's ancestors back to the start of the slot's epoch, or until they join the beacon node's own chain.
-    /// Their slots must fall, so that it takes at most an epoch of requests.
+    /// Their slots must fall, so that the way is an epoch long at most.
     async fn checkpoint_of(&self, mut block: BlockSummary, slot: Slot) -> Option<Root> {
         let first = self.config.spec.first_slot(self.config.spec.epoch_of(slot));
         while block.slot > first {
-            if block.is_canonical {
+            // Some beacon nodes call every block canonical that is asked for by its root, so the slot's block is asked for.
+            let canonical = self.config.client.block_at(block.slot).await.ok().flatten();
+            if canonical.is_some_and(|canonical| canonical.root == block.root) {
                 return None;
             }
             block = self.header(block.parent_root).await.filter(|parent| parent.slot < block.slot)?;

@@ -283,12 +283,18 @@ async fn the_engine_learns_where_a_block_stands_in_the_own_chain() {
     let root = |number: u8| Root([number; 32]);
     let chain = chain_answering(move |path| {
         let name = path.rsplit('/').next().unwrap_or_default();
-        let is_named = |number| root(number).to_string() == name || (name, number) == ("head", 12);
+        let is_named = |number: u8| {
+            [root(number).to_string(), number.to_string()].iter().any(|known| known == name)
+                || (name, number) == ("head", 12)
+        };
         let Some((number, parent)) = parents.into_iter().find(|(number, _)| is_named(*number)) else {
             return (404, json!({}));
         };
         let message = json!({ "slot": (number % 100).to_string(), "parent_root": root(parent) });
-        (200, json!({ "data": { "root": root(number), "canonical": number < 100, "header": { "message": message } } }))
+        (
+            200,
+            json!({ "data": { "root": root(number), "canonical": true, "header": { "message": message } } }),
+        )
     })
     .await;
     let position =

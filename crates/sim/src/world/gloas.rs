@@ -78,7 +78,8 @@ impl Chain {
         (envelope.beacon_block_root, envelope.parent_beacon_block_root) = (contents.block.root(), parent);
         (envelope.payload.slot_number, envelope.payload.fee_recipient) = (slot.0, fees);
         if !is_empty {
-            envelope.payload.transactions = vec![TRANSACTION.to_vec().try_into().expect("it is short")].into();
+            envelope.payload.transactions =
+                vec![TRANSACTION.to_vec().try_into().expect("it is short")].into();
         }
         Proposal::new(Fork::Gloas, &contents).expect("Gloas has these containers")
     }
