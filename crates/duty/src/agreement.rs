@@ -79,6 +79,8 @@ pub(crate) struct OwnView {
 pub(crate) struct Held {
     pub(crate) value: Value,
     pub(crate) status: ValueStatus,
+    /// The nodes that have proposed it or voted for it.
+    supporters: BTreeSet<PeerIndex>,
 }
 
 /// Whether this node accepts a value.
@@ -171,7 +173,22 @@ impl Agreement {
 
     /// Keeps a value of our own.
     pub(crate) fn hold(&mut self, value: Value) {
-        self.values.entry(value.hash).or_insert(Held { value, status: ValueStatus::Unasked });
+        let held = Held { value, status: ValueStatus::Unasked, supporters: BTreeSet::new() };
+        self.values.entry(held.value.hash).or_insert(held);
+    }
+
+    /// Notes who has proposed or voted for which value, in the message and in its justification.
+    pub(crate) fn note_supporters(&mut self, message: &Message) {
+        for entry in std::iter::once(message).chain(&message.justification) {
+            if let Some(held) = entry.value.and_then(|hash| self.values.get_mut(&hash)) {
+                held.supporters.insert(entry.source);
+            }
+        }
+    }
+
+    /// How many nodes have proposed the value or voted for it.
+    pub(crate) fn supporters(&self, hash: &Hash) -> usize {
+        self.values.get(hash).map_or(0, |held| held.supporters.len())
     }
 
     pub(crate) fn value(&self, hash: &Hash) -> Option<&Value> {

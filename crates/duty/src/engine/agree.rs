@@ -30,6 +30,7 @@ impl Engine {
             if !self.agreement(duty).holds_all_of(&message) {
                 return;
             }
+            self.agreement(duty).note_supporters(&message);
         }
         self.join(duty, out);
         self.drive(duty, qbft::Input::Receive(message), out);

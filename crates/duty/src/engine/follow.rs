@@ -30,22 +30,33 @@ impl Engine {
         }
     }
 
-    /// The one value that f + 1 peers have signed in full. One of them is honest, and signs only what it has decided. Their
+    /// The value that f + 1 peers have signed in full. One of them is honest, and signs only what it has decided. Their
     /// signatures need not be valid for that, since each comes from its peer's own connection.
     fn decided_by_peers(&self, duty: Duty) -> Option<Hash> {
         let state = self.duties.get(&duty)?;
         let agreement = state.agreement.as_deref()?;
-        let signed = state.signatures.signed_alike(qbft::faults(self.config.peers) + 1);
-        let count =
-            |value: &Value| signed.iter().filter(|(key, signed)| value.content.asks_for(key, signed)).count();
-        let candidates: Vec<&Value> = agreement.values().filter(|value| count(value) > 0).collect();
+        let faults = qbft::faults(self.config.peers);
+        let signed = state.signatures.signed_alike(faults + 1);
+        if signed.is_empty() {
+            return None;
+        }
+        let fits = |value: &&Value| signed.iter().all(|(key, signed)| value.content.asks_for(key, signed));
+        let mut candidates: Vec<&Value> = agreement.values().filter(fits).collect();
+        if candidates.len() > 1 {
+            // A liar can name further values that the signatures fit, but it cannot make an honest node stand for them. The value
+            // that is signed in full is not the better one: the signatures for the rest of a larger one may be on their way.
+            candidates.retain(|value| {
+                agreement.value_status(&value.hash) == Some(ValueStatus::Accepted)
+                    || agreement.supporters(&value.hash) > faults
+            });
+        }
         let [value] = candidates[..] else { return None };
         // Peers may still need this node's vote on it.
         let is_being_checked = matches!(
             agreement.value_status(&value.hash),
             Some(ValueStatus::Waiting | ValueStatus::Consulting)
         );
-        let is_whole = count(value) == value.content.signatures() && count(value) == signed.len();
+        let is_whole = signed.len() == value.content.signatures();
         (is_whole && !is_being_checked).then_some(value.hash)
     }
 }

@@ -85,12 +85,12 @@ fn signatures_of_a_value_that_is_not_here_count_when_it_comes() {
 }
 
 #[test]
-fn signatures_that_fit_two_values_show_none() {
+fn a_liar_that_names_a_part_of_the_value_does_not_keep_the_node_from_following() {
     let (mut node, vote) = short_of_commits();
     let short = omitting(&vote);
     node.hear(DUTY, said(Kind::Commit, 3, 1, Some(short.hash)), &[&short]);
     sign(&mut node, &[1, 2], &vote, 2);
-    assert_eq!(decided_later(&mut node), None);
+    assert_eq!(decided_later(&mut node), Some(vote.hash));
 }
 
 #[test]
