@@ -38,6 +38,10 @@ impl Engine {
 
     /// Steps the duty's consensus instance and carries out its outputs.
     pub(super) fn drive(&mut self, duty: Duty, input: qbft::Input, out: &mut Vec<Output>) {
+        // This step drops the duty. After a long pause its instance would first send a message for every round that it missed.
+        if self.window.deadline(duty) <= self.window.began(self.now) {
+            return;
+        }
         let mut outputs = Vec::new();
         let now = self.now;
         self.agreement(duty).instance.step(now, input, &mut outputs);

@@ -210,6 +210,9 @@ impl Engine {
         let question = Question::Block { slot, randao_reveal: partial.signature };
         self.hold(duty, request, question, out);
         self.answer_held(duty, out);
-        self.add_own(Duty::new(slot, DutyKind::Randao), vec![(key, partial)], out);
+        let revealing = Duty::new(slot, DutyKind::Randao);
+        if self.window.admits(revealing, self.now) {
+            self.add_own(revealing, vec![(key, partial)], out);
+        }
     }
 }
