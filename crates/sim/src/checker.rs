@@ -7,18 +7,20 @@ mod agreement;
 mod bounds;
 mod combination;
 mod invariant;
+mod lifetimes;
 mod slashing;
 
 use std::collections::BTreeSet;
 
 use ::slashing::{Permit, Request, Signable};
 use cluster::GroupKey;
-use duty::{Duty, Engine, PartialSet, Publication, Seat, Signed};
+use duty::{Duty, Engine, Output, PartialSet, Publication, Seat, Signed};
 use eth::{AttestationData, Epoch, Root, SignatureBytes, Slot, Spec};
 use qbft::{Draft, Hash};
 
 use self::agreement::Agreement;
 use self::combination::{Combination, items};
+use self::lifetimes::Lifetimes;
 use self::slashing::{Released, Signature};
 use crate::world::client::{Asked, share};
 use crate::world::cryptography::Cryptography;
@@ -40,6 +42,7 @@ pub struct Checker {
     released: Released,
     agreement: Agreement,
     combination: Combination,
+    lifetimes: Lifetimes,
     violation: Option<Violation>,
 }
 
@@ -54,6 +57,7 @@ impl Checker {
             released: Released::default(),
             agreement: Agreement::default(),
             combination: Combination::new(cryptography),
+            lifetimes: Lifetimes::default(),
             violation: None,
         }
     }
@@ -273,6 +277,20 @@ impl Checker {
             format!("node {node} sets its timer to {wake:?}, now is {now:?}")
         });
         self.note(verdict);
+    }
+
+    pub(crate) fn check_lifetime(&mut self, node: usize, output: &Output, now: duty::Time, spec: &Spec) {
+        let verdict = self.lifetimes.output(node, output, now, spec);
+        self.note(verdict);
+    }
+
+    pub(crate) fn check_reports(&mut self, node: usize, now: duty::Time, spec: &Spec) {
+        let verdict = self.lifetimes.none_is_overdue(node, now, spec);
+        self.note(verdict);
+    }
+
+    pub(crate) fn crashed(&mut self, node: usize) {
+        self.lifetimes.forget(node);
     }
 
     /// Any other invariant, checked by the caller.

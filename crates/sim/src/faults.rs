@@ -1,6 +1,6 @@
 //! Faults that can be injected into a running world.
 
-use eth::Epoch;
+use eth::{Address, Epoch, Slot};
 
 use crate::byzantine::Liar;
 use crate::world::beacon::{Beacon, InvalidData, SeenBlock};
@@ -25,6 +25,8 @@ pub enum Fault {
     Crash,
     /// The node crashes between two outputs of its engine, after so many of them.
     CrashBetween(u32),
+    /// The node's process is suspended for so many milliseconds, and then finds all its inputs.
+    Suspended(i64),
     /// A dead node restarts.
     Start,
     /// The node loses all its connections.
@@ -65,6 +67,12 @@ pub enum Fault {
     Sees(SeenBlock),
     /// A reorganisation changes the duties from the next epoch on.
     Reorganisation,
+    /// The chain justifies no further epoch.
+    LosesFinality,
+    /// The chain justifies epochs again.
+    RegainsFinality,
+    /// The operators make that the fee recipient of all validators, at this node first.
+    FeeRecipient(Address),
     /// The disk has that state from now on.
     Disk(Disk),
     /// The disk is backed up.
@@ -96,6 +104,7 @@ impl Fault {
             Fault::Network { .. } => "network",
             Fault::Crash => "crash",
             Fault::CrashBetween(_) => "crash between outputs",
+            Fault::Suspended(_) => "suspended",
             Fault::Start => "start",
             Fault::Isolated => "isolated",
             Fault::Split(_) => "split",
@@ -116,6 +125,9 @@ impl Fault {
             Fault::InvalidData(_) => "invalid data",
             Fault::Sees(_) => "sees no payload",
             Fault::Reorganisation => "reorganisation",
+            Fault::LosesFinality => "loses finality",
+            Fault::RegainsFinality => "regains finality",
+            Fault::FeeRecipient(_) => "fee recipient",
             Fault::Disk(Disk::Good) => "good disk",
             Fault::Disk(Disk::Full) => "full disk",
             Fault::Disk(Disk::Unsynced) => "unsynced disk",
@@ -140,6 +152,7 @@ impl Fault {
             Fault::Start
                 | Fault::Heal
                 | Fault::BeaconUp
+                | Fault::RegainsFinality
                 | Fault::StopsLying
                 | Fault::Disk(Disk::Good)
                 | Fault::Client(Client::Honest)
@@ -159,9 +172,15 @@ impl World {
             }
             Fault::Crash if runs => self.crash(node),
             Fault::CrashBetween(outputs) if runs => self.nodes[node].crashes_after = Some(outputs),
+            Fault::Suspended(ms) if runs => {
+                let until = &mut self.nodes[node].suspended_until;
+                *until = self.now.plus_ms(ms).max(*until);
+            }
             Fault::Start if !runs => self.start(node),
             Fault::Restore if !runs => self.restore_backup(node),
-            Fault::Crash | Fault::CrashBetween(_) | Fault::Start | Fault::Restore => return false,
+            Fault::Crash | Fault::CrashBetween(_) | Fault::Suspended(_) | Fault::Start | Fault::Restore => {
+                return false;
+            }
             Fault::Backup => {
                 let memory = self.nodes[node].rollback_check.memory.clone();
                 self.nodes[node].copy = Some((self.backup(node), memory));
@@ -184,6 +203,13 @@ impl World {
                 let shuffling = self.chain.shuffling() + 1;
                 self.chain.reorganise(Epoch(epoch.0 + 1), shuffling);
             }
+            Fault::LosesFinality => {
+                // A node whose clock is ahead may have voted in the next slot already, and sources never go back.
+                let epoch = self.spec.epoch_of(Slot(self.slot().0 + 1));
+                self.chain.last_justified.get_or_insert(Epoch(epoch.0.saturating_sub(1)));
+            }
+            Fault::RegainsFinality => return self.chain.last_justified.take().is_some(),
+            Fault::FeeRecipient(address) => self.change_fee_recipient(node, address),
             Fault::Exit => {
                 let (validator, epoch) =
                     (node as u8 % self.settings.validators, self.spec.epoch_of(self.slot()));
@@ -208,7 +234,7 @@ impl World {
         let it = &mut self.nodes[node];
         match fault {
             Fault::BeaconDown => it.beacon.is_up = false,
-            Fault::BeaconUp => it.beacon = Beacon::default(),
+            Fault::BeaconUp => self.repair_beacon(node),
             Fault::BeaconSlow(delay_ms) => it.beacon.delay_ms = delay_ms,
             Fault::OtherFork => it.beacon.fork ^= 1,
             Fault::OtherHead => it.beacon.head = (it.beacon.head + 1) % 3,
@@ -217,7 +243,7 @@ impl World {
             Fault::ThinAggregates => (it.beacon.votes, it.beacon.participants) = (2, 1),
             Fault::NoParents => it.beacon.knows_parents = false,
             Fault::Unverified => it.beacon.unverified = Some(it.beacon.head),
-            Fault::ForeignFees => it.beacon.fee_recipient = eth::Address([0xbb; 20]),
+            Fault::ForeignFees => it.beacon.fee_recipient = Address([0xbb; 20]),
             Fault::InvalidData(invalid_data) => it.beacon.invalid_data = Some(invalid_data),
             Fault::Sees(seen) => it.beacon.seen = seen,
             Fault::Disk(disk) => it.disk = disk,
@@ -226,6 +252,11 @@ impl World {
             Fault::StopsLying => it.lie = None,
             _ => {}
         }
+    }
+
+    fn repair_beacon(&mut self, node: usize) {
+        self.nodes[node].beacon = Beacon::default();
+        self.tell_beacon_the_recipient(node);
     }
 
     /// Changes the speed of the clock without a jump.
@@ -273,19 +304,19 @@ impl World {
         others > 0 && dead.len() + others > qbft::faults(self.settings.nodes)
     }
 
-    /// Ends all faults; these nodes stay dead.
+    /// Ends all faults but a loss of finality; these nodes stay dead.
     pub fn end_faults(&mut self, dead: &[usize]) {
         self.heal();
         self.settings.delay_ms = (1, 100);
         (self.settings.lost, self.settings.duplicated) = (0, 0);
         for node in 0..self.nodes.len() {
+            self.repair_beacon(node);
             let it = &mut self.nodes[node];
             if it.client != Client::SignsAhead {
                 it.client = Client::Honest;
             }
             (it.disk, it.lie) = (Disk::Good, None);
             (it.workers_are_lost, it.crashes_after) = (false, None);
-            it.beacon = Beacon::default();
             it.clock = Clock::default();
             // A duplicate cannot be repaired, only stopped; nor can the disk of its original.
             let is_second = node >= self.settings.nodes;

@@ -1,12 +1,12 @@
 //! Plans: the settings and faults of a world, drawn from its seed.
 
 use duty::Time;
-use eth::Preset;
+use eth::{Address, Preset};
 
 use crate::byzantine::Liar;
 use crate::faults::Fault;
 use crate::trouble::Trouble;
-use crate::world::beacon::{InvalidData, SeenBlock};
+use crate::world::beacon::{FEE_RECIPIENT, InvalidData, SeenBlock};
 use crate::world::client::Client;
 use crate::world::fake::Random;
 use crate::world::lies::Lie;
@@ -120,6 +120,8 @@ impl Plan {
         faults.extend(extra);
         let of_gloas = faults_of_gloas(base, &mut settings, (faults_end, end), faults.len());
         faults.extend(of_gloas);
+        let lasting = lasting_faults(base, settings.nodes, faults_end, faults.len());
+        faults.extend(lasting);
         faults.sort_by_key(|planned| planned.at);
         let count = random.below(qbft::faults(settings.nodes) + 1);
         let mut dead: Vec<usize> = (0..count).map(|_| random.below(settings.nodes)).collect();
@@ -232,6 +234,40 @@ fn faults_of_gloas(
         let at = Time(0).plus_ms(random.between(0, faults_end as i64 * 12_000 - 1));
         let fault = Fault::Sees(SeenBlock::FAULTS[random.below(SeenBlock::FAULTS.len())]);
         Planned { number, at, node: random.below(settings.nodes), fault }
+    });
+    planned.collect()
+}
+
+/// One world of four loses finality, in one of four the fee recipient changes, and in one of four processes are suspended for up to
+/// two epochs. This has a random stream of its own too.
+fn lasting_faults(base: u64, nodes: usize, faults_end: u64, first: usize) -> Vec<Planned> {
+    let mut random = Random::new(base ^ 0x0f1a_fee5);
+    let end_ms = faults_end as i64 * 12_000;
+    let mut faults = Vec::new();
+    if random.one_in(4) {
+        let at_ms = random.between(0, end_ms - 1);
+        faults.push((at_ms, Fault::LosesFinality));
+        if random.one_in(4) {
+            faults.push((random.between(at_ms, end_ms - 1), Fault::RegainsFinality));
+        }
+    }
+    if random.one_in(4) {
+        for _ in 0..random.between(1, 3) {
+            let address = [Address([0xa1; 20]), Address([0xa2; 20]), FEE_RECIPIENT][random.below(3)];
+            faults.push((random.between(0, end_ms - 1), Fault::FeeRecipient(address)));
+        }
+    }
+    if random.one_in(4) {
+        for _ in 0..random.between(1, 3) {
+            let at_ms = random.between(0, end_ms - 1);
+            faults.push((at_ms, Fault::Suspended(random.between(1, (end_ms - at_ms).min(192_000)))));
+        }
+    }
+    let planned = (first..).zip(faults).map(|(number, (at_ms, fault))| Planned {
+        number,
+        at: Time(0).plus_ms(at_ms),
+        node: random.below(nodes),
+        fault,
     });
     planned.collect()
 }

@@ -96,6 +96,8 @@ fn run_to_end(world: &mut World, plan: &Plan, outcome: &mut Outcome) -> Result<(
     world.try_run_until(world.at(votes.start, 0))?;
     let trouble_from = votes.start;
     if world.has_waiting_node() {
+        // Without finality it would wait for two epochs. In the other worlds that lost it, no duty may be missed without it.
+        world.chain.last_justified = None;
         votes.start = votes.start.next_multiple_of(world.spec.slots_per_epoch);
     }
     world.meter = Meter::of(votes.clone());

@@ -17,6 +17,7 @@ pub mod clock;
 pub mod cryptography;
 mod disk;
 pub mod fake;
+mod fees;
 pub mod gloas;
 pub mod lies;
 pub mod network;
@@ -31,7 +32,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use duty::{
     Config, ConsensusMessage, Duty, DutyKind, Engine, Input, Notice, Output, PartialSet, PeerMemory,
-    PeerWatermarks, Publication, Reason, RequestId, Seat, Time, To, ValidatorConfig, WatermarkQueryId,
+    PeerWatermarks, Publication, Reason, RequestId, Seat, Time, To, WatermarkQueryId,
 };
 use eth::{Address, Epoch, Fork, Genesis, Preset, Root, SignedProposal, Slot, Spec, Version};
 use qbft::{Kind, PeerIndex};
@@ -44,6 +45,7 @@ use self::client::{Asked, Client};
 use self::clock::Clock;
 use self::cryptography::Cryptography;
 use self::fake::{Random, keys};
+use self::fees::FeeChange;
 use self::lies::Lie;
 use self::network::{Network, Packet};
 use self::queue::Queue;
@@ -94,6 +96,8 @@ pub struct World {
     askers: BTreeMap<WatermarkQueryId, usize>,
     /// The watermarks that each node knew as the last slots began, kept while a duplicate runs.
     earlier_watermarks: VecDeque<Vec<PeerWatermarks>>,
+    /// The changes of the fee recipient that the operators have made.
+    fee_changes: Vec<FeeChange>,
 }
 
 /// A node with its beacon node, validator client and disk, and a record of what it did.
@@ -152,6 +156,10 @@ pub struct Node {
     pub sent_partials: Vec<(To, PartialSet)>,
     /// The blocks that it published.
     pub blocks: Vec<SignedProposal>,
+    /// The changes of the fee recipient that it knows, each with the epoch in which it learned of it.
+    fee_changes: Vec<FeeChange>,
+    /// Until when its process is suspended. Its inputs wait until then.
+    pub(crate) suspended_until: Time,
     ledger: Option<Ledger<MemoryStore>>,
     asked: BTreeMap<RequestId, (Time, Asked)>,
     own: VecDeque<ConsensusMessage>,
@@ -205,6 +213,7 @@ impl World {
             meter: Meter::default(),
             trouble: None,
             earlier_watermarks: VecDeque::new(),
+            fee_changes: Vec::new(),
             reached: WorldCoverage::default(),
             network: Network::default(),
             now: Time(-500_000_000),
@@ -279,6 +288,8 @@ impl World {
         it.crashes_after = None;
         it.asked.clear();
         it.own.clear();
+        it.suspended_until = Time(i64::MIN);
+        self.checks.crashed(node);
         self.lose_power(node);
         let peer = self.peer(node);
         // Where a second process has the same key, the peer is still connected.
@@ -293,15 +304,13 @@ impl World {
 
     /// Starts the node, and its validator client connects.
     pub fn start(&mut self, node: usize) {
-        let fee_recipient = self.nodes[node].fee_recipient;
+        let validator = self.nodes[node].validator();
         let config = Config {
             spec: self.spec.clone(),
             me: self.peer(node),
             peers: self.settings.nodes,
             threshold: qbft::quorum(self.settings.nodes),
-            validators: keys(self.settings.validators)
-                .map(|key| (key, ValidatorConfig::paying(fee_recipient)))
-                .collect(),
+            validators: keys(self.settings.validators).map(|key| (key, validator.clone())).collect(),
             takes_builders: self.settings.takes_builders,
             nonce: self.nodes[node].nonce(node),
             trusts_ledger: self.nodes[node].rollback_check.trusts_ledger,
@@ -311,6 +320,8 @@ impl World {
         it.engine = Some(engine.remembering(it.rollback_check.memory.clone()));
         it.stage = Stage::Idle;
         self.step(node, Input::Tick);
+        self.learn_fee_changes(node);
+        self.tell_beacon_the_recipient(node);
         for peer in self.peers_of(node) {
             self.connect(node, peer);
         }
@@ -387,6 +398,7 @@ impl World {
         self.keep_watermarks();
         for node in 0..self.nodes.len() {
             self.node_begins_slot(node);
+            self.tell_beacon_the_recipient(node);
             if self.nodes[node].beacon.is_up {
                 self.input_in(node, 300, Input::HeadSlot(Slot(slot.0.saturating_sub(1))));
             }
@@ -403,6 +415,10 @@ impl World {
 
     /// Steps an engine and carries out its outputs. Its own consensus messages return at once.
     fn step(&mut self, node: usize, input: Input) {
+        let Node { suspended_until, restarts, .. } = self.nodes[node];
+        if self.now < suspended_until {
+            return self.schedule(suspended_until, Event::Input { node, restarts, input: Box::new(input) });
+        }
         let mut input = Some(input);
         let mut outputs = std::mem::take(&mut self.outputs);
         while let Some(next) = input.take() {
@@ -425,12 +441,16 @@ impl World {
         self.plan_to_wake(node);
     }
 
-    /// Logs an output. False if the node crashes before it is carried out.
+    /// Logs and checks an output. False if the node crashes before it is carried out.
     fn survives_until(&mut self, node: usize, output: &Output) -> bool {
         self.log.output(self.now, node, output);
         if self.is_honest(node) {
             self.reached.output(output);
+            if let Output::SendPartials { set, .. } = output {
+                self.check_preferences(node, set);
+            }
         }
+        self.checks.check_lifetime(node, output, self.nodes[node].clock.local(self.now), &self.spec);
         match &mut self.nodes[node].crashes_after {
             Some(0) => false,
             Some(outputs) => {
@@ -485,6 +505,8 @@ impl Node {
             votes: Vec::new(),
             sent_partials: Vec::new(),
             blocks: Vec::new(),
+            fee_changes: Vec::new(),
+            suspended_until: Time(i64::MIN),
             ledger: Some(disk::empty(spec, validators)),
             asked: BTreeMap::new(),
             own: VecDeque::new(),

@@ -17,6 +17,8 @@ pub enum Invariant {
     PartialsSignTheDecision,
     OneVotePerRound,
     DutiesBeginOnce,
+    EveryDutyEndsOnce,
+    NothingIsSentAfterTheEnd,
     FeesGoToTheCluster,
     VotesHaveReportedCheckpoints,
     OwnShareOnly,
@@ -63,8 +65,12 @@ impl Invariant {
             Invariant::DutiesBeginOnce => {
                 "a node begins a duty once between two restarts, and at most one slot early"
             }
+            Invariant::EveryDutyEndsOnce => {
+                "a node reports every duty that it expected once, as done or as missed, when it is over at the latest"
+            }
+            Invariant::NothingIsSentAfterTheEnd => "a node sends nothing for a duty that is over",
             Invariant::FeesGoToTheCluster => {
-                "a block that an honest node signs pays the cluster, or a builder if the cluster accepts builders"
+                "what an honest node signs pays a fee recipient that is valid in its epoch, or a builder if the cluster accepts builders"
             }
             Invariant::VotesHaveReportedCheckpoints => {
                 "a vote that an honest node signs has checkpoints that the beacon node of an honest node reported"

@@ -47,9 +47,6 @@ pub fn expected(case: Case) -> Expected {
         Case::Objection(refusal) => of_refusal(refusal)[0],
         Case::Refusal(refusal) => of_refusal(refusal)[1],
         Case::Input(InputKind::PeerReadsNoPlurals | InputKind::WatermarksUnsupported) => OTHER_CLIENTS,
-        Case::Input(InputKind::FeeRecipients) => {
-            Expected::Unreached("the operators of worlds sign no registrations")
-        }
         Case::Notice(NoticeKind::DecidedWithoutStart) => {
             Expected::Unreached("no node decides a duty before it has begun it")
         }

@@ -187,7 +187,7 @@ impl World {
             dependent_root: chain.dependent_root(Epoch(self.spec.epoch_of(slot).0 + 1)),
             proposal_slot: slot,
             validator_index: proposer.validator,
-            fee_recipient: self.nodes[node].fee_recipient,
+            fee_recipient: self.nodes[node].latest_recipient(),
             target_gas_limit: 60_000_000,
         };
         let root = Signed::Preferences(message).signing_root(&self.spec);

@@ -241,7 +241,7 @@ impl World {
         let blocks =
             signed.filter_map(|signed| if let Signed::Block(block) = signed { Some(block) } else { None });
         for block in blocks {
-            let pays_us = block.fee_recipient() == self.nodes[node].fee_recipient;
+            let pays_us = self.is_recipient(node, block.fee_recipient(), block.slot());
             let is_ours = match block.blinded() {
                 // A block of Gloas says where a builder pays.
                 _ if block.fork() >= Fork::Gloas => {

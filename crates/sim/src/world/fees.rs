@@ -1,0 +1,91 @@
+//! Changes of the fee recipient: nodes and beacon nodes learn of them at different moments.
+
+use duty::{Input, PartialSet, Signed, ValidatorConfig};
+use eth::{Address, Epoch, Slot};
+
+use super::fake::keys;
+use super::{Node, World};
+use crate::checker::Invariant;
+
+/// Full epochs in which a former fee recipient stays valid (docs/protocol/registrations.md).
+const GRACE_EPOCHS: u64 = 2;
+
+/// A new fee recipient of all validators, and the epoch of the change.
+pub(super) type FeeChange = (Address, Epoch);
+
+impl Node {
+    /// The fee recipient that the node knows as the latest.
+    pub(super) fn latest_recipient(&self) -> Address {
+        self.fee_changes.last().map_or(self.fee_recipient, |(address, _)| *address)
+    }
+
+    /// What its engine is told of each validator.
+    pub(super) fn validator(&self) -> ValidatorConfig {
+        let mut validator = ValidatorConfig::paying(self.fee_recipient);
+        self.fee_changes.iter().for_each(|(address, epoch)| validator.change_to(*address, *epoch));
+        validator
+    }
+
+    /// Whether a block of the epoch may pay the address. The engine's own rule is not used, since it is what is being checked.
+    fn may_pay(&self, address: Address, epoch: Epoch) -> bool {
+        let addresses = self.fee_changes.iter().map(|(address, _)| *address);
+        let ends = self.fee_changes.iter().map(|(_, changed)| changed.0 + GRACE_EPOCHS);
+        let mut valid = std::iter::once(self.fee_recipient).chain(addresses).zip(ends.chain([u64::MAX]));
+        valid.any(|(valid, last)| valid == address && epoch.0 <= last)
+    }
+}
+
+impl World {
+    /// The operators change the fee recipient at one node. The others learn of it as the next slot begins, or when they start.
+    pub(crate) fn change_fee_recipient(&mut self, node: usize, address: Address) {
+        self.fee_changes.push((address, self.spec.epoch_of(self.slot())));
+        if self.nodes[node].engine.is_some() {
+            self.learn_fee_changes(node);
+        }
+    }
+
+    /// The node takes the changes that it does not know yet. For it they count from now.
+    pub(super) fn learn_fee_changes(&mut self, node: usize) {
+        let epoch = self.spec.epoch_of(self.slot());
+        let it = &mut self.nodes[node];
+        let news = &self.fee_changes[it.fee_changes.len()..];
+        if news.is_empty() {
+            return;
+        }
+        it.fee_changes.extend(news.iter().map(|(address, _)| (*address, epoch)));
+        let validator = it.validator();
+        let changed = keys(self.settings.validators).map(|key| (key, validator.clone())).collect();
+        self.step(node, Input::FeeRecipients(changed));
+    }
+
+    /// A beacon node pays a new recipient from the first, second or third epoch after the change on, so some pay the former one for
+    /// as long as that is allowed. One that pays a stranger goes on doing so.
+    pub(crate) fn tell_beacon_the_recipient(&mut self, node: usize) {
+        let epoch = self.spec.epoch_of(self.slot());
+        let it = &mut self.nodes[node];
+        let paid = it.beacon.fee_recipient;
+        let is_ours =
+            paid == it.fee_recipient || self.fee_changes.iter().any(|(address, _)| *address == paid);
+        let delay = node as u64 % (GRACE_EPOCHS + 1);
+        let told = self.fee_changes.iter().rfind(|(_, changed)| changed.0 + delay < epoch.0);
+        if let Some((address, _)) = told.filter(|_| is_ours) {
+            it.beacon.fee_recipient = *address;
+        }
+    }
+
+    /// Whether the node may sign that the proposer of the slot is paid at that address.
+    pub(super) fn is_recipient(&self, node: usize, address: Address, slot: Slot) -> bool {
+        self.nodes[node].may_pay(address, self.spec.epoch_of(slot))
+    }
+
+    /// Builders pay what a proposer's preferences say.
+    pub(super) fn check_preferences(&mut self, node: usize, set: &PartialSet) {
+        for partial in set.partials.values() {
+            let Signed::Preferences(preferences) = &partial.signed else { return };
+            let is_ours = self.is_recipient(node, preferences.fee_recipient, preferences.proposal_slot);
+            self.checks.ensure(is_ours, Invariant::FeesGoToTheCluster, || {
+                format!("node {node} signed {preferences:?}")
+            });
+        }
+    }
+}
