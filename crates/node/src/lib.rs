@@ -52,6 +52,8 @@ mod monitor;
 mod notices;
 mod peer_watermarks;
 mod peers;
+#[cfg(test)]
+mod read_back;
 pub mod record;
 pub mod relay;
 mod restart;

@@ -86,12 +86,15 @@ impl Node {
         Time(self.spec.slot_start_ns(Slot(slot))).plus_ms(ms)
     }
 
-    /// Gives the engine an input now. What it sends to all comes back to it at once, as in a node.
+    /// Gives the engine an input now. What it sends to all comes back to it at once, as in a node. After every step of every test
+    /// the next wake-up must lie ahead, or the node would spin.
     pub(crate) fn step(&mut self, input: Input) -> Outputs {
         let (mut all, mut inputs) = (Vec::new(), VecDeque::from([input]));
         while let Some(input) = inputs.pop_front() {
             let mut outputs = Vec::new();
             self.engine.step(self.now, input, &mut outputs);
+            let wake = self.engine.deadline(self.now);
+            assert!(wake > self.now, "at {:?} the engine wants to be woken at {wake:?}", self.now);
             for output in &outputs {
                 if let Output::Send { to: To::All, duty, draft, values } = output {
                     let message = draft.clone().signed(ME, Arc::from([]));

@@ -15,6 +15,7 @@ mod samples;
 mod vectors;
 mod watermarks;
 mod wire_aggregates;
+mod wire_caches;
 mod wire_consensus;
 mod wire_contributions;
 mod wire_partials;

@@ -49,3 +49,6 @@ impl fmt::Debug for TrustedKeyring {
         self.keyring.fmt(f)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,143 @@
+//! Tests that the partial signatures which a node stores come back after a restart, for every kind of duty that is stored.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bls::ShareIndex;
+use cluster::GroupKey;
+use duty::{Duty, DutyKind, Partial, PartialSet, Signed};
+use eth::{
+    Epoch, Fork, Genesis, Preset, PublicKeyBytes, Root, SignatureBytes, SignedVoluntaryExit, Slot, Spec,
+    SubcommitteeIndex, SyncAggregatorSelectionData, ValidatorIndex, Version, VoluntaryExit,
+};
+use net::wire::Codec;
+use qbft::PeerIndex;
+
+use crate::exits::PartialExitStore;
+use crate::selection_store::SelectionStore;
+
+fn spec() -> Spec {
+    let genesis = Genesis {
+        genesis_time: 0,
+        genesis_validators_root: Root::ZERO,
+        genesis_fork_version: Version([0, 0, 0, 1]),
+    };
+    Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu)
+}
+
+fn key(validator: u8) -> GroupKey {
+    GroupKey(PublicKeyBytes([validator; 48]))
+}
+
+/// A node's set for two validators.
+fn set(duty: Duty, peer: u8, signed: impl Fn(ValidatorIndex) -> Signed) -> PartialSet {
+    let share = ShareIndex::new(peer + 1).expect("not zero");
+    let partial = |validator: u8| {
+        let signature = SignatureBytes([16 * peer + validator; 96]);
+        (key(validator), Partial { share, signed: signed(ValidatorIndex(validator.into())), signature })
+    };
+    PartialSet { duty, partials: [1, 2].map(partial).into() }
+}
+
+/// The sets of a node's selection proofs for a duty. None for kinds that have none.
+fn selections(duty: Duty, peer: u8) -> Vec<PartialSet> {
+    let slot = duty.slot;
+    match duty.kind {
+        DutyKind::PrepareAggregator => {
+            vec![set(duty, peer, |validator| Signed::CommitteeSelection { slot, validator })]
+        }
+        DutyKind::PrepareSyncContribution => {
+            let data = [0, 3].map(|part| SyncAggregatorSelectionData {
+                slot,
+                subcommittee_index: SubcommitteeIndex(part),
+            });
+            data.map(|data| set(duty, peer, |validator| Signed::SyncSelection { data, validator })).into()
+        }
+        DutyKind::Proposer
+        | DutyKind::Attester
+        | DutyKind::Signature
+        | DutyKind::Exit
+        | DutyKind::BuilderRegistration
+        | DutyKind::Randao
+        | DutyKind::Aggregator
+        | DutyKind::SyncMessage
+        | DutyKind::SyncContribution
+        | DutyKind::InfoSync
+        | DutyKind::PayloadAttestation
+        | DutyKind::ProposerPreferences
+        | DutyKind::Payload
+        | DutyKind::BuilderRequests => Vec::new(),
+    }
+}
+
+/// Starts the store again and again until it finds exactly these sets, since the writer of the last start may still be at work.
+fn restart_finding(
+    ledger: &Path,
+    codec: &Codec,
+    now: Epoch,
+    expected: &[(PeerIndex, PartialSet)],
+) -> SelectionStore {
+    let texts =
+        |sets: &[(PeerIndex, PartialSet)]| sets.iter().map(|set| format!("{set:?}")).collect::<BTreeSet<_>>();
+    let (expected, limit) = (texts(expected), Instant::now() + Duration::from_secs(60));
+    loop {
+        let (store, found) = SelectionStore::open(ledger, codec, now);
+        let found = texts(&found);
+        if found == expected {
+            return store;
+        }
+        assert!(Instant::now() < limit, "epoch {now}: {:?}", found.symmetric_difference(&expected).next());
+        std::thread::yield_now();
+    }
+}
+
+#[test]
+fn selections_of_every_kind_node_and_seat_come_back_after_each_restart_until_their_epoch_is_over() {
+    let place = tempfile::tempdir().expect("a directory");
+    let node = cluster::NodeKey::from_bytes(&[7; 32]).expect("a key").public_key();
+    let (ledger, codec) = (place.path().join("ledger"), Codec::new(vec![node; 4], Arc::new(spec())));
+    let mut stored: Vec<(PeerIndex, PartialSet)> = Vec::new();
+    // The second process adds to the files of the first. Proofs come up to two epochs ahead.
+    for (now, slots) in [(2, &[16, 24, 39][..]), (2, &[23, 31]), (3, &[40]), (4, &[]), (6, &[])] {
+        let now = Epoch(now);
+        stored.retain(|(_, set)| spec().epoch_of(set.duty.slot) >= now);
+        let store = restart_finding(&ledger, &codec, now, &stored);
+        let duties = slots.iter().flat_map(|slot| DutyKind::ALL.map(|kind| Duty::new(Slot(*slot), kind)));
+        for (duty, peer) in duties.flat_map(|duty| [0, 3].map(|peer| (duty, peer))) {
+            for set in selections(duty, peer) {
+                store.store(PeerIndex(peer), &set, &codec, &spec());
+                stored.push((PeerIndex(peer), set));
+            }
+        }
+        restart_finding(&ledger, &codec, now, &stored);
+    }
+}
+
+#[test]
+fn exits_of_every_validator_and_epoch_come_back_until_that_very_one_is_published() {
+    let place = tempfile::tempdir().expect("a directory");
+    let restarted = || PartialExitStore::for_ledger(&place.path().join("ledger"));
+    let mut stored = Vec::new();
+    for epoch in [Epoch(1), Epoch(11)] {
+        let message = |validator_index| VoluntaryExit { epoch, validator_index };
+        let set =
+            set(Duty::new(spec().first_slot(epoch), DutyKind::Exit), 0, |index| Signed::Exit(message(index)));
+        restarted().store(&set);
+        for (key, partial) in set.partials {
+            let message = message(ValidatorIndex(key.0.0[0].into()));
+            stored.push((key, SignedVoluntaryExit { message, signature: partial.signature }));
+        }
+    }
+    while let Some((key, last)) = stored.last().copied() {
+        let found = restarted().load();
+        assert!(
+            found.len() == stored.len() && stored.iter().all(|(_, exit)| found.contains(exit)),
+            "{found:?}"
+        );
+        restarted().delete(&key, last.message.epoch);
+        stored.pop();
+    }
+    assert_eq!(restarted().load(), []);
+}
