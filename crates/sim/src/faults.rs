@@ -172,9 +172,9 @@ impl World {
             }
             Fault::Crash if runs => self.crash(node),
             Fault::CrashBetween(outputs) if runs => self.nodes[node].crashes_after = Some(outputs),
-            Fault::Suspended(ms) if runs => {
-                let until = &mut self.nodes[node].suspended_until;
-                *until = self.now.plus_ms(ms).max(*until);
+            // To prolong a suspension would change the order of the inputs that wait.
+            Fault::Suspended(ms) if runs && self.nodes[node].suspended_until < self.now => {
+                self.nodes[node].suspended_until = self.now.plus_ms(ms);
             }
             Fault::Start if !runs => self.start(node),
             Fault::Restore if !runs => self.restore_backup(node),

@@ -160,6 +160,8 @@ pub struct Node {
     fee_changes: Vec<FeeChange>,
     /// Until when its process is suspended. Its inputs wait until then.
     pub(crate) suspended_until: Time,
+    /// What its clock showed at the last step of its engine. It may have jumped since.
+    stepped_at: Time,
     ledger: Option<Ledger<MemoryStore>>,
     asked: BTreeMap<RequestId, (Time, Asked)>,
     own: VecDeque<ConsensusMessage>,
@@ -428,7 +430,8 @@ impl World {
             if it.program.is_none() {
                 self.reached.input(&next);
             }
-            engine.step(it.clock.local(self.now), next, &mut outputs);
+            it.stepped_at = it.clock.local(self.now);
+            engine.step(it.stepped_at, next, &mut outputs);
             for output in outputs.drain(..) {
                 if !self.survives_until(node, &output) {
                     return self.crash(node);
@@ -450,7 +453,7 @@ impl World {
                 self.check_preferences(node, set);
             }
         }
-        self.checks.check_lifetime(node, output, self.nodes[node].clock.local(self.now), &self.spec);
+        self.checks.check_lifetime(node, output, self.nodes[node].stepped_at, &self.spec);
         match &mut self.nodes[node].crashes_after {
             Some(0) => false,
             Some(outputs) => {
@@ -507,6 +510,7 @@ impl Node {
             blocks: Vec::new(),
             fee_changes: Vec::new(),
             suspended_until: Time(i64::MIN),
+            stepped_at: Time(0),
             ledger: Some(disk::empty(spec, validators)),
             asked: BTreeMap::new(),
             own: VecDeque::new(),

@@ -77,9 +77,7 @@ impl World {
         if let Some(engine) = &it.engine {
             it.stage = Stage::Idle;
             self.checks.check_holdings(node, engine, usize::from(self.settings.validators));
-            if it.suspended_until < self.now {
-                self.checks.check_reports(node, it.clock.local(self.now), &self.spec);
-            }
+            self.checks.check_reports(node, it.stepped_at, &self.spec);
             self.learn_fee_changes(node);
         }
     }

@@ -2,5 +2,6 @@
 
 mod ceremonies;
 mod determinism;
+mod lasting_faults;
 mod liars;
 mod worlds;
