@@ -128,9 +128,20 @@ fn a_value_is_prepared_in_the_step_that_brings_the_last_thing_it_waits_for_and_n
         for (head, order) in heads.flat_map(|head| orders.iter().map(move |order| (head, order))) {
             let mut scene = case.scene(order);
             scene.beacon.head = head;
-            for event in order {
-                let is_early = needed.contains(event) && !scene.said(duty, Kind::Prepare).is_empty();
+            for (place, event) in order.iter().enumerate() {
+                let is_prepared = !scene.said(duty, Kind::Prepare).is_empty();
+                let is_early = is_prepared && needed.contains(event);
                 assert!(!is_early, "{fork} {kind}, head {head}: prepared before {event:?} of {order:?}");
+                // To hear the duties again has every value judged again. That must find nothing left undone, for which a later
+                // event would otherwise make up.
+                if !is_prepared && !order[place..].iter().any(|event| needed.contains(event)) {
+                    scene.with(|node| node.resolve(1));
+                    let is_late = !scene.said(duty, Kind::Prepare).is_empty();
+                    assert!(
+                        !is_late,
+                        "{fork} {kind}, head {head}: it could prepare before {event:?} of {order:?}"
+                    );
+                }
                 case.happens(&mut scene, *event);
             }
             let prepared = scene.said(duty, Kind::Prepare);
