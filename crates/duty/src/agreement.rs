@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use eth::{AttestationData, Root};
-use qbft::{Cause, Config, Extra, Hash, Instance, Message, PeerIndex, Role, Round, Time, Timer};
+use qbft::{Cause, Config, Extra, Hash, Instance, Kind, Message, PeerIndex, Role, Round, Time, Timer};
 use slashing::Refusal;
 
 use crate::judge::{Alternative, OwnBlock};
@@ -100,7 +100,7 @@ pub(crate) struct OwnView {
 pub(crate) struct Held {
     pub(crate) value: Value,
     pub(crate) status: ValueStatus,
-    /// The peers that sent a PREPARE for it while this node had not accepted it.
+    /// The nodes that have proposed it or voted for it.
     supporters: BTreeSet<PeerIndex>,
 }
 
@@ -220,7 +220,7 @@ impl Agreement {
     }
 
     /// Notes a peer's ROUND_CHANGE. True if the current round has become a further leader's turn with it.
-    pub(crate) fn count_round_change(&mut self, peer: PeerIndex, round: Round, now: Time) -> bool {
+    fn count_round_change(&mut self, peer: PeerIndex, round: Round, now: Time) -> bool {
         let turns = self.turns.len();
         if usize::from(peer.0) < self.peers {
             let latest = self.round_changes.entry(peer).or_insert(round);
@@ -245,14 +245,23 @@ impl Agreement {
         self.turns.insert(self.config.leader(round));
     }
 
-    /// Notes a peer's PREPARE. True if the value has become [vouched for](Agreement::is_vouched_for) with it.
-    pub(crate) fn count_prepare(&mut self, peer: PeerIndex, hash: &Hash) -> bool {
-        let open = self.values.get_mut(hash).filter(|held| held.status != ValueStatus::Accepted);
-        let Some(held) = open.filter(|_| usize::from(peer.0) < self.peers) else { return false };
-        held.supporters.insert(peer) && held.supporters.len() == qbft::faults(self.peers) + 1
+    /// Notes what the message shows of its sender's round, and who supports which value in it and in its justification. True
+    /// if a value may now be judged by weaker rules than before.
+    pub(crate) fn take_note(&mut self, message: &Message, now: Time) -> bool {
+        let mut is_news =
+            message.kind == Kind::RoundChange && self.count_round_change(message.source, message.round, now);
+        let enough = qbft::faults(self.peers) + 1;
+        let entries = std::iter::once(message).chain(&message.justification);
+        for entry in entries.filter(|entry| usize::from(entry.source.0) < self.peers) {
+            if let Some(held) = entry.value.and_then(|hash| self.values.get_mut(&hash)) {
+                is_news |=
+                    held.supporters.insert(entry.source) && held.supporters.len() == enough && held.is_open();
+            }
+        }
+        is_news
     }
 
-    /// Whether f + 1 peers have prepared the value, so that an honest one has accepted it.
+    /// Whether f + 1 nodes have proposed the value or voted for it, so that an honest one has accepted it.
     pub(crate) fn is_vouched_for(&self, hash: &Hash) -> bool {
         self.values.get(hash).is_some_and(|held| held.supporters.len() > qbft::faults(self.peers))
     }

@@ -21,6 +21,7 @@ impl Engine {
         if !duty.kind.has_consensus() || !self.window.admits(duty, self.now) {
             return;
         }
+        let mut may_weaken_rules = false;
         if self.agreement(duty).decided.is_none() {
             if let Err((peer, why)) = self.duties.keep(&duty, &message, values) {
                 out.push(Output::Notice(Notice::Fault { peer, duty, why }));
@@ -30,16 +31,10 @@ impl Engine {
             if !self.agreement(duty).holds_all_of(&message) {
                 return;
             }
+            let now = self.now;
+            may_weaken_rules = self.agreement(duty).take_note(&message, now);
         }
         self.join(duty, out);
-        let now = self.now;
-        let may_weaken_rules = match (message.kind, message.value) {
-            (qbft::Kind::Prepare, Some(value)) => self.agreement(duty).count_prepare(message.source, &value),
-            (qbft::Kind::RoundChange, _) => {
-                self.agreement(duty).count_round_change(message.source, message.round, now)
-            }
-            _ => false,
-        };
         self.drive(duty, qbft::Input::Receive(message), out);
         if may_weaken_rules {
             self.judge(duty, out);
@@ -48,6 +43,10 @@ impl Engine {
 
     /// Steps the duty's consensus instance and carries out its outputs.
     pub(super) fn drive(&mut self, duty: Duty, input: qbft::Input, out: &mut Vec<Output>) {
+        // This step drops the duty. After a long pause its instance would first send a message for every round that it missed.
+        if self.window.deadline(duty) <= self.window.began(self.now) {
+            return;
+        }
         let mut outputs = Vec::new();
         let now = self.now;
         self.agreement(duty).instance.step(now, input, &mut outputs);

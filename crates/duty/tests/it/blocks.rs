@@ -207,7 +207,8 @@ fn the_prepares_of_more_peers_than_can_lie_end_the_wait_in_the_same_step() {
     node.proposed(duty, 2, &empty);
     let mut prepared =
         |peer| node.hear(duty, said(Kind::Prepare, peer, 2, Some(empty.hash)), &[&empty]).consulted().len();
-    assert_eq!([1, 1, 9, 2].map(&mut prepared), [0, 0, 0, 1]);
+    let first = leader(duty, 2, 4) as u8;
+    assert_eq!([first, first, 9, 1].map(&mut prepared), [0, 0, 0, 1]);
 }
 
 #[test]

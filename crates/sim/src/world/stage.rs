@@ -77,6 +77,8 @@ impl World {
         if let Some(engine) = &it.engine {
             it.stage = Stage::Idle;
             self.checks.check_holdings(node, engine, usize::from(self.settings.validators));
+            self.checks.check_reports(node, it.stepped_at, &self.spec);
+            self.learn_fee_changes(node);
         }
     }
 }
