@@ -3,6 +3,7 @@
 mod aggregate;
 mod agree;
 mod chain;
+mod delays;
 mod follow;
 mod gather;
 mod proofs;
@@ -262,6 +263,7 @@ impl Engine {
                 randao_incomplete: proposer
                     .is_some_and(|proposer| randao_reveal(self.view(), duty.slot, &proposer.key).is_none()),
                 prerequisite: steps(duty.kind).missing(self.view(), duty.slot, None),
+                delays: self.delays(duty, None),
                 ..Progress::default()
             };
             let reason = miss_cause(duty, None, self.duties.get(&duty), progress).reason;
@@ -431,7 +433,8 @@ impl Engine {
 
     fn report(&self, duty: Duty, state: &DutyState, seat: Seat, cause: Option<MissCause<'_>>) -> Output {
         let participants = state.signatures.shares(&seat);
-        let is_absent = |peer: &PeerIndex| !participants.contains(&share_of(*peer));
+        let is_late = |peer: &PeerIndex| state.late_peers(seat).any(|late| late == *peer);
+        let is_absent = |peer: &PeerIndex| !participants.contains(&share_of(*peer)) && !is_late(peer);
         let absent = (0..self.config.peers).filter_map(|peer| u8::try_from(peer).ok().map(PeerIndex));
         let absent = absent.filter(is_absent).collect();
         let (missed, refusal) =
@@ -457,6 +460,7 @@ impl Engine {
             shares: participants.len(),
             threshold: self.config.threshold,
             prerequisite: steps(duty.kind).missing(self.view(), duty.slot, Some(seat)),
+            delays: self.delays(duty, Some(seat)),
         }
     }
 }

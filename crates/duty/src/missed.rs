@@ -26,6 +26,21 @@ pub(crate) struct Progress {
     pub(crate) threshold: usize,
     /// What is missing of other duties: selections, the decided attestation or a sync committee message.
     pub(crate) prerequisite: Option<Reason>,
+    /// What took the duty's time.
+    pub(crate) delays: Delays,
+}
+
+/// What took the time of a duty. The step at which the time ran out is not to blame for it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Delays {
+    /// The own beacon node built the block too late.
+    pub(crate) block_late: bool,
+    /// The decision left too little time to sign.
+    pub(crate) decided_late: bool,
+    /// The duty is one of the sync committee, and the head of its slot was not verified.
+    pub(crate) head_optimistic: bool,
+    /// Peers whose partial signature came only after the deadline.
+    pub(crate) late_shares: usize,
 }
 
 /// Why a duty was not done.
@@ -45,6 +60,27 @@ impl From<Reason> for MissCause<'_> {
 
 /// Why the duty was not done; by one seat where one is named.
 pub(crate) fn miss_cause<'a>(
+    duty: Duty,
+    seat: Option<&Seat>,
+    state: Option<&'a DutyState>,
+    progress: Progress,
+) -> MissCause<'a> {
+    let stop = stopped_at(duty, seat, state, progress);
+    let Delays { block_late, decided_late, head_optimistic, late_shares } = progress.delays;
+    let is_unsigned = matches!(stop.reason, Reason::ValidatorClientSilent | Reason::PartialsMissing);
+    let are_enough = late_shares > 0 && progress.shares + late_shares >= progress.threshold;
+    match stop.reason {
+        Reason::Undecided if block_late => Reason::BlockLate.into(),
+        _ if is_unsigned && decided_late && block_late => Reason::BlockLate.into(),
+        _ if is_unsigned && decided_late => Reason::DecidedLate.into(),
+        Reason::ValidatorClientSilent if head_optimistic => Reason::HeadOptimistic.into(),
+        Reason::PartialsMissing if are_enough => Reason::PartialsLate.into(),
+        _ => stop,
+    }
+}
+
+/// The step at which the duty stopped, whatever delayed the steps before it.
+fn stopped_at<'a>(
     duty: Duty,
     seat: Option<&Seat>,
     state: Option<&'a DutyState>,
@@ -152,6 +188,7 @@ mod tests {
         shares: 3,
         threshold: 3,
         prerequisite: None,
+        delays: Delays { block_late: false, decided_late: false, head_optimistic: false, late_shares: 0 },
     };
 
     fn key(number: u8) -> GroupKey {

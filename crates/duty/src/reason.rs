@@ -109,6 +109,14 @@ pub enum Reason {
     PayloadMissing,
     /// The own beacon node has seen no block of the slot, so there is no payload to vote on.
     NoBlock,
+    /// The own beacon node built the block too late for the cluster to agree on it and sign it.
+    BlockLate,
+    /// The cluster decided too close to the deadline to sign.
+    DecidedLate,
+    /// Enough partial signatures arrived, but some only after the deadline.
+    PartialsLate,
+    /// Nothing of the sync committee is signed while the own beacon node's head is not verified.
+    HeadOptimistic,
 }
 
 /// The steps of a duty, in their order: a missed one stopped at one of them.
@@ -150,7 +158,7 @@ impl Step {
 
 impl Reason {
     /// Every reason, in the order of the operator's handbook.
-    pub const ALL: [Reason; 51] = [
+    pub const ALL: [Reason; 55] = [
         Reason::NotOurDuty,
         Reason::TooEarly,
         Reason::Expired,
@@ -202,6 +210,10 @@ impl Reason {
         Reason::WrongPreferences,
         Reason::PayloadMissing,
         Reason::NoBlock,
+        Reason::BlockLate,
+        Reason::DecidedLate,
+        Reason::PartialsLate,
+        Reason::HeadOptimistic,
     ];
 
     /// The code, stable across versions.
@@ -260,7 +272,16 @@ impl Reason {
             | Reason::TooManyExits => Step::Sign,
             Reason::PartialsMissing | Reason::HeadsDiffer => Step::Exchange,
             Reason::PublicationFailed => Step::Publish,
+            Reason::BlockLate => Step::Fetch,
+            Reason::DecidedLate => Step::Agree,
+            Reason::PartialsLate => Step::Exchange,
+            Reason::HeadOptimistic => Step::Sign,
         }
+    }
+
+    /// Whether peers had the time to sign a duty that is missed for it. If not, none of them is blamed for a missing signature.
+    pub const fn peers_could_sign(self) -> bool {
+        !matches!(self, Reason::BlockLate | Reason::DecidedLate)
     }
 
     /// What it means and what to do about it.
@@ -516,6 +537,26 @@ impl Reason {
                 "This node's beacon node has seen no block of the slot, so its validators do not vote on a payload. Nothing is \
                  wrong, unless it happens in slots that have a block.",
             ),
+            Reason::BlockLate => (
+                "block_late",
+                "This node's beacon node took so long to build the block that too little time was left to agree on it and \
+                 sign it. Check the load of the beacon node and its execution client, and how long its builders take.",
+            ),
+            Reason::DecidedLate => (
+                "decided_late",
+                "The cluster agreed so close to the deadline that the nodes could not sign in time. The log names the \
+                 rounds that timed out and their leaders: check those nodes and their beacon nodes.",
+            ),
+            Reason::PartialsLate => (
+                "partials_late",
+                "Enough peers signed, but some partial signatures arrived after the deadline. Check this machine's clock \
+                 and load, and the delays between the nodes.",
+            ),
+            Reason::HeadOptimistic => (
+                "head_optimistic",
+                "This node's execution client has not verified the head block, and nothing of the sync committee may be \
+                 signed until it has. Check that the execution client runs and is synced.",
+            ),
         }
     }
 }
@@ -546,6 +587,6 @@ mod tests {
         assert_eq!(codes.len(), Reason::ALL.len());
         assert!(Reason::ALL.iter().all(|reason| reason.text().ends_with('.')));
         assert!(Reason::ALL.windows(2).all(|pair| pair[0] < pair[1]), "each variant is listed, in order");
-        assert_eq!(Reason::NoBlock as usize + 1, Reason::ALL.len());
+        assert_eq!(Reason::HeadOptimistic as usize + 1, Reason::ALL.len());
     }
 }

@@ -19,6 +19,9 @@ const SILENT_SLOTS: u64 = 2;
 /// Slots between requests for the duties of a cluster whose validators are not on the chain yet.
 const ABSENT_SLOTS: u64 = 8;
 
+/// Heads of which it is remembered whether they were verified. Duties of the sync committee are reported two slots later.
+const REMEMBERED_HEADS: usize = 4;
+
 /// The kinds of duties that begin by themselves in their slot.
 const KINDS: [DutyKind; 6] = [
     DutyKind::Proposer,
@@ -36,6 +39,8 @@ pub(crate) struct Schedule {
     /// When the beacon node was last asked for an epoch: at most once a slot, whatever it answers.
     asked: BTreeMap<Epoch, Time>,
     head: Option<Head>,
+    /// Whether the latest heads were optimistic when they were announced, by their slots.
+    optimistic: BTreeMap<Slot, bool>,
     /// The cluster's validators on the chain, as last told.
     validators: BTreeMap<ValidatorIndex, GroupKey>,
     /// The last slot of each kind that was begun: duties begin in rising slot order, so that what is signed for a
@@ -209,6 +214,16 @@ impl Schedule {
         self.outdate_if_proposers_moved(epoch, &head);
         self.head = Some(head);
         self.quiet_until = None;
+        self.optimistic.retain(|slot, _| *slot < head.slot);
+        self.optimistic.insert(head.slot, head.is_optimistic);
+        if self.optimistic.len() > REMEMBERED_HEADS {
+            self.optimistic.pop_first();
+        }
+    }
+
+    /// Whether the block that was the head in a recent slot was announced as optimistic.
+    pub(crate) fn was_optimistic(&self, slot: Slot) -> bool {
+        self.optimistic.range(..=slot).next_back().is_some_and(|(_, is_optimistic)| *is_optimistic)
     }
 
     /// Which of the two roots fixes proposers depends on the fork and on the beacon node's version of the endpoint.

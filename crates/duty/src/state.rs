@@ -1,8 +1,8 @@
 //! All that is known of one duty.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use qbft::Time;
+use qbft::{PeerIndex, Time};
 
 use crate::agreement::Agreement;
 use crate::partials::PartialSignatures;
@@ -23,6 +23,21 @@ pub(crate) struct DutyState {
     pub(crate) requests: Vec<(RequestId, Question)>,
     /// The seats whose signatures this node expects to be published, and whether they were.
     expected: BTreeMap<Seat, bool>,
+    /// When its steps ended, to tell why it was missed.
+    pub(crate) times: Times,
+    /// The peers that signed for an expected seat after the deadline.
+    late: BTreeSet<(Seat, PeerIndex)>,
+}
+
+/// When the steps of a duty first ended.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Times {
+    /// The own beacon node delivered a value.
+    pub(crate) fetched: Option<Time>,
+    /// The cluster decided.
+    pub(crate) decided: Option<Time>,
+    /// A signature was complete.
+    pub(crate) complete: Option<Time>,
 }
 
 /// How far the agreement on the duty has come. A duty without consensus stays idle: it only has signatures.
@@ -99,6 +114,18 @@ impl DutyState {
     /// The seats that were expected, and whether they are done.
     pub(crate) fn expected(&self) -> impl ExactSizeIterator<Item = (&Seat, bool)> {
         self.expected.iter().map(|(seat, done)| (seat, *done))
+    }
+
+    /// Notes that a peer's partial signature came after the deadline, if the seat is expected.
+    pub(crate) fn came_late(&mut self, seat: Seat, peer: PeerIndex) {
+        if self.expected.contains_key(&seat) {
+            self.late.insert((seat, peer));
+        }
+    }
+
+    /// The peers whose partial signature for the seat came after the deadline.
+    pub(crate) fn late_peers(&self, seat: Seat) -> impl Iterator<Item = PeerIndex> {
+        self.late.range((seat, PeerIndex(0))..=(seat, PeerIndex(u8::MAX))).map(|(_, peer)| *peer)
     }
 
     /// Expects nothing more: what became of the duty is reported.

@@ -228,6 +228,7 @@ impl Engine {
     }
 
     fn decided(&mut self, duty: Duty, value: Hash, round: Round, leader: PeerIndex, out: &mut Vec<Output>) {
+        self.note_time(duty, |times| &mut times.decided);
         let agreement = self.agreement(duty);
         agreement.decide(value);
         let duration_ns = agreement.started.map(|started| self.now.0 - started.0);

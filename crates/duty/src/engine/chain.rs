@@ -113,6 +113,7 @@ impl Engine {
     }
 
     pub(super) fn fetched(&mut self, duty: Duty, value: Value, out: &mut Vec<Output>) {
+        self.note_time(duty, |times| &mut times.fetched);
         if duty.kind == DutyKind::InfoSync && self.window.admits(duty, self.now) {
             // It begins with what peers told, and not by the schedule.
             self.begin_agreement(duty, out);

@@ -15,8 +15,11 @@ impl Engine {
     pub(super) fn peer_partials(&mut self, from: PeerIndex, set: PartialSet, out: &mut Vec<Output>) {
         let duty = set.duty;
         let is_known = usize::from(from.0) < self.config.peers;
-        if !is_known || !duty.kind.is_signed() || !self.window.admits(duty, self.now) {
+        if !is_known || !duty.kind.is_signed() {
             return;
+        }
+        if !self.window.admits(duty, self.now) {
+            return self.note_late_partials(from, &set);
         }
         let mut shown = self.shown_proofs(&set);
         let partials = set.partials;

@@ -8,6 +8,7 @@ use crate::{Duty, DutyKind, Output, Seat};
 impl Engine {
     /// Publishes what is complete, and goes on with what has waited for it.
     pub(super) fn complete(&mut self, duty: Duty, complete: Vec<(Seat, Complete)>, out: &mut Vec<Output>) {
+        self.note_time(duty, |times| &mut times.complete);
         let seats: Vec<Seat> = complete.iter().map(|(seat, _)| *seat).collect();
         let publications = steps(duty.kind).publications(self.view(), duty.slot, complete);
         out.extend(publications.into_iter().map(|(seats, what)| Output::Publish { duty, seats, what }));

@@ -6,6 +6,7 @@ mod agreeing;
 mod beacons;
 mod builder_requests;
 mod clients;
+mod delays;
 mod duplicates;
 mod exits;
 mod following;

@@ -123,6 +123,10 @@ const fn of_reason(reason: Reason) -> [Expected; 7] {
         Reason::WrongPreferences => [NOT, NOT, NOT, NOT, NOT, NOT, NOT],
         Reason::PayloadMissing => [NOT, FEW, NOT, NOT, LIARS, LIARS, LIARS],
         Reason::NoBlock => [NOT, NOT, NOT, NOT, YES, NOT, NOT],
+        Reason::BlockLate => [NOT, NOT, NOT, NOT, FEW, NOT, FEW],
+        Reason::DecidedLate | Reason::PartialsLate | Reason::HeadOptimistic => {
+            [NOT, NOT, NOT, NOT, NOT, NOT, FEW]
+        }
     }
 }
 

@@ -1,0 +1,61 @@
+//! What took the time of a duty that was missed. Only reasons depend on it.
+
+use qbft::{PeerIndex, Time};
+
+use super::{Engine, share_of};
+use crate::missed::Delays;
+use crate::state::Times;
+use crate::{Duty, DutyKind, PartialSet, Seat};
+
+/// Signing and the exchange of partial signatures need about this part of a slot: a second of twelve.
+const SIGNING_PART: i64 = 12;
+
+impl Engine {
+    /// What delayed the duty, for one seat where one is named.
+    pub(super) fn delays(&self, duty: Duty, seat: Option<&Seat>) -> Delays {
+        let Some(state) = self.duties.get(&duty) else { return Delays::default() };
+        let sign_from = self.window.deadline(duty).0.saturating_sub(self.window.slot_ns() / SIGNING_PART);
+        let is_of_sync_committee =
+            matches!(duty.kind, DutyKind::SyncMessage | DutyKind::PrepareSyncContribution);
+        let late_shares = |seat: &Seat| {
+            let in_time = state.signatures.shares(seat);
+            state.late_peers(*seat).filter(|peer| !in_time.contains(&share_of(*peer))).count()
+        };
+        Delays {
+            block_late: duty.kind == DutyKind::Proposer && self.is_block_late(duty, state.times),
+            decided_late: state.times.decided.is_some_and(|at| at.0 >= sign_from),
+            head_optimistic: is_of_sync_committee && self.schedule.was_optimistic(duty.slot),
+            late_shares: seat.map_or(0, late_shares),
+        }
+    }
+
+    /// Whether the own beacon node needed half of a proposal's time for the block. Without a quorum of peers a faster one would
+    /// not have helped, unless the block came only after the deadline.
+    fn is_block_late(&self, duty: Duty, times: Times) -> bool {
+        let Some(fetched) = times.fetched else { return false };
+        let (due, deadline) = (self.window.due(duty), self.window.deadline(duty));
+        // The beacon node is asked only when the RANDAO reveal is complete.
+        let reveal = self.duties.get(&Duty::new(duty.slot, DutyKind::Randao));
+        let asked = reveal.and_then(|state| state.times.complete).map_or(due, |at| at.max(due));
+        let has_quorum = self.connected.len() + 1 >= qbft::quorum(self.config.peers);
+        fetched.0 - asked.0 >= (deadline.0 - due.0) / 2 && (has_quorum || fetched >= deadline)
+    }
+
+    /// Notes that a step of the duty has ended now, unless it has before.
+    pub(super) fn note_time(&mut self, duty: Duty, step: impl FnOnce(&mut Times) -> &mut Option<Time>) {
+        if let Some(state) = self.duties.get_mut(&duty) {
+            step(&mut state.times).get_or_insert(self.now);
+        }
+    }
+
+    /// Notes who has signed for a duty that is over but not reported yet, so that the peer is not named as absent.
+    pub(super) fn note_late_partials(&mut self, from: PeerIndex, set: &PartialSet) {
+        if self.now >= self.window.deadline(set.duty)
+            && let Some(state) = self.duties.get_mut(&set.duty)
+        {
+            for (key, partial) in &set.partials {
+                state.came_late(partial.signed.seat(*key), from);
+            }
+        }
+    }
+}
