@@ -205,7 +205,10 @@ async fn sign(
         let signed = request
             .map_err(|(_, why)| Refusal::bad_request(why))
             .and_then(|request| shared.sign(&identifier, &request));
-        shared.count(kind, signed.is_ok());
+        // Nodes name the point at infinity to learn whether a type is known, and want no signature.
+        if identifier != format!("0xc0{}", "00".repeat(47)) {
+            shared.count(kind, signed.is_ok());
+        }
         signed
     });
     let signature = signed.await.expect("signing does not panic")?;

@@ -240,6 +240,20 @@ pub enum SignerError {
         /// What it says.
         message: String,
     },
+    /// The remote signer refuses the kinds of messages that Gloas brings.
+    #[error(
+        "the remote signer {signer} refuses a message of Gloas with status {status} ({message}). From that fork on it would sign \
+         no payloads, votes on payloads or proposer preferences: update it to a release that knows Gloas on this network \
+         (Web3Signer: later than 26.7.0)"
+    )]
+    LacksGloas {
+        /// Its address.
+        signer: String,
+        /// The HTTP status.
+        status: u16,
+        /// What it says.
+        message: String,
+    },
     /// The remote signer's answer is no signature.
     #[error(
         "the answer of the remote signer {signer} is no signature ({why}): check that a signer is at this address"
@@ -272,7 +286,11 @@ pub enum SignerError {
 fn status_remedy(status: u16) -> &'static str {
     match status {
         300..=399 => "it redirects to another address; name that one",
-        401 | 403 => "check the user and the password in its address",
+        401 => "check the user and the password in its address",
+        403 => {
+            "check the user and the password in its address; Web3Signer also has to list the host name of that address in \
+             --http-host-allowlist"
+        }
         404 => "check the path in its address",
         429 | 503 => "it has too much to do or is still starting; see its log",
         _ => "see its log",
@@ -291,6 +309,7 @@ impl SignerError {
             SignerError::WholeKey { .. } => "signer_whole_key",
             SignerError::SlashingProtection { .. } => "signer_slashing_protection",
             SignerError::Failed { .. } => "signer_failed",
+            SignerError::LacksGloas { .. } => "signer_lacks_gloas",
             SignerError::NoSignature { .. } => "signer_no_signature",
             SignerError::NoKeyList { .. } => "signer_no_key_list",
             SignerError::NoRequest { .. } => "signer_no_request",

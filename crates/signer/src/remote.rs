@@ -11,11 +11,15 @@ use std::sync::{PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use cluster::{GroupKey, ShareKey};
-use eth::{PublicKeyBytes, SignatureBytes, Spec};
+use duty::Signed;
+use eth::{
+    Epoch, FAR_FUTURE_EPOCH, Fork, PayloadAttestationData, PublicKeyBytes, SignatureBytes, Spec,
+    ValidatorIndex,
+};
 use futures::future::{BoxFuture, join_all};
 use reqwest::StatusCode;
 use tokio::sync::Semaphore;
-use tokio::time::timeout_at;
+use tokio::time::{timeout, timeout_at};
 use url::Url;
 
 use self::connection::{Answer, Connection, shown};
@@ -27,12 +31,19 @@ use crate::{Error, Signer, SignerError, SigningOrder};
 const AT_ONCE: usize = 32;
 /// Requests that are open at the same time, for all orders together: a long order does not hold up another.
 const CONNECTIONS: usize = 64;
-/// Longest wait for the list of keys.
+/// Longest wait for the list of keys, and for other answers that no duty waits for.
 const KEYS_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest list of keys, for about 80,000 of them.
 const KEYS_MAX: usize = 8 << 20;
 /// Longest answer to a signing request.
 const SIGNATURE_MAX: usize = 4 << 10;
+
+/// The point at infinity, which is no valid public key. No signer can sign for it.
+const NOBODY: PublicKeyBytes = {
+    let mut bytes = [0; 48];
+    bytes[0] = 0xc0;
+    PublicKeyBytes(bytes)
+};
 
 /// Where a remote signer is, and how to trust it. `Debug` shows no credentials.
 #[derive(Clone)]
@@ -120,6 +131,39 @@ impl RemoteSigner {
         }
     }
 
+    /// Finds out whether the signer will sign the messages of Gloas, if that fork is scheduled. Nothing is signed for this: the
+    /// requests name a key that no signer has, and one that understands a request answers that it lacks the key.
+    ///
+    /// # Errors
+    /// [`SignerError::LacksGloas`], or the signer does not answer.
+    pub async fn check_gloas(&self) -> Result<(), SignerError> {
+        let gloas = self.spec.forks.iter().find(|scheduled| scheduled.fork == Fork::Gloas);
+        let Some(epoch) = gloas.map(|gloas| gloas.epoch).filter(|epoch| *epoch != FAR_FUTURE_EPOCH) else {
+            return Ok(());
+        };
+        let data = PayloadAttestationData { slot: self.spec.first_slot(epoch), ..Default::default() };
+        let vote = self.ask_nobody(Signed::PayloadAttestation { data, validator: ValidatorIndex(0) }).await?;
+        if !matches!(vote.status.as_u16(), 400 | 422 | 500 | 501) {
+            return Ok(());
+        }
+        // A signer that answers a message of every fork in the same way objects to the key, not to Gloas.
+        let reveal = self.ask_nobody(Signed::Randao { epoch: Epoch(0) }).await?;
+        match reveal.status {
+            StatusCode::NOT_FOUND => Err(vote.lacks_gloas(self.connection.signer.clone())),
+            _ => Ok(()),
+        }
+    }
+
+    async fn ask_nobody(&self, message: Signed) -> Result<Answer, SignerError> {
+        let signer = || self.connection.signer.clone();
+        let ordered = OrderedMessage::all([(GroupKey(NOBODY), message.into())], &self.spec);
+        let request = Request::new(&ordered[0], &self.spec);
+        let json = request.ok_or_else(|| SignerError::NoRequest { signer: signer() })?.to_json();
+        let path = format!("sign/{NOBODY}");
+        let answer = timeout(KEYS_TIMEOUT, self.connection.post(&path, json, SIGNATURE_MAX));
+        answer.await.map_err(|_| SignerError::TimedOut { signer: signer() })?
+    }
+
     async fn sign_one(&self, message: &OrderedMessage) -> Result<SignatureBytes, SignerError> {
         let key = message.key;
         let share = self.shares.get(&key).ok_or(SignerError::NoShare { key })?;
@@ -137,6 +181,7 @@ impl RemoteSigner {
         }
         match answer.status.as_u16() {
             200 => signature_in(&answer).map_err(|why| SignerError::NoSignature { signer: signer(), why }),
+            400 | 422 if request.is_of_gloas() => Err(answer.lacks_gloas(signer())),
             404 => Err(SignerError::UnknownKey { signer: signer(), key }),
             412 => Err(SignerError::SlashingProtection { signer: signer(), key, message: answer.message() }),
             _ => Err(answer.failure(signer())),

@@ -153,6 +153,10 @@ impl Answer {
     pub(super) fn failure(&self, signer: String) -> SignerError {
         SignerError::Failed { signer, status: self.status.as_u16(), message: self.message() }
     }
+
+    pub(super) fn lacks_gloas(&self, signer: String) -> SignerError {
+        SignerError::LacksGloas { signer, status: self.status.as_u16(), message: self.message() }
+    }
 }
 
 /// What makes the requests.

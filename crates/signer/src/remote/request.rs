@@ -152,6 +152,17 @@ impl<'a> Request<'a> {
         Some(Request { fork_info: self.fork_info, signing_root: self.signing_root, content })
     }
 
+    /// Whether its type came with Gloas.
+    pub(super) fn is_of_gloas(&self) -> bool {
+        matches!(
+            self.content,
+            Content::ExecutionPayloadEnvelope { .. }
+                | Content::PayloadAttestationMessage { .. }
+                | Content::ProposerPreferences { .. }
+                | Content::BuilderRequestAuth { .. }
+        )
+    }
+
     pub(super) fn to_json(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("containers are always writable")
     }

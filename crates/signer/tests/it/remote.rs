@@ -74,6 +74,7 @@ async fn each_refusal_has_its_error_and_remedy() {
         (400, "no slot", "signer_failed", "status 400 (no slot): see its log"),
         (302, "", "signer_failed", "name that one"),
         (401, "", "signer_failed", "check the user and the password"),
+        (403, "", "signer_failed", "--http-host-allowlist"),
         (503, "", "signer_failed", "still starting"),
         (200, "<html>", "signer_no_signature", "check that a signer is at this address"),
         (200, "{}", "signer_no_signature", "missing field `signature`"),
@@ -91,6 +92,46 @@ async fn each_refusal_has_its_error_and_remedy() {
     );
     let error = sign_one(|| Reply::Close).await.expect_err("no answer");
     assert_eq!(error.code(), "signer_unreachable");
+}
+
+#[tokio::test]
+async fn a_signer_that_refuses_the_types_of_a_scheduled_gloas_is_found_without_a_signature() {
+    for (is_scheduled, to_gloas, to_others, expected, requests) in [
+        (false, 400, 404, Ok(()), 0),
+        (true, 404, 404, Ok(()), 1),
+        (true, 400, 404, Err("signer_lacks_gloas"), 2),
+        (true, 500, 404, Err("signer_lacks_gloas"), 2),
+        (true, 400, 400, Ok(()), 2),
+    ] {
+        let server = Server::start(move |request| {
+            answer(
+                if request.body.contains("PAYLOAD_ATTESTATION_MESSAGE") { to_gloas } else { to_others },
+                "",
+            )
+        });
+        let (server, mut spec) = (server.await, spec());
+        for scheduled in
+            spec.forks.iter_mut().filter(|scheduled| is_scheduled && scheduled.fork == Fork::Gloas)
+        {
+            scheduled.epoch = Epoch(1_000);
+        }
+        let signer = RemoteSigner::new(config(&server.url), &lock(1), spec).expect("a sound address");
+        assert_eq!(signer.check_gloas().await.map_err(|why| why.code()), expected, "{to_gloas}, {to_others}");
+        let received = server.received();
+        assert_eq!(received.len(), requests);
+        let nobody = format!("POST /api/v1/eth2/sign/0xc0{} ", "00".repeat(47));
+        assert!(received.iter().all(|request| request.head.starts_with(&nobody)), "{received:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_refused_message_of_gloas_names_the_release_that_is_needed() {
+    let server = Server::start(|_| answer(400, "")).await;
+    let preferences = [(key(1), Message::Duty(Signed::Preferences(Default::default())))];
+    let order = SigningOrder::unslashable(preferences, &spec(), Instant::now() + PATIENCE).expect("harmless");
+    let error = client(&server.url, 1).sign(order).await.remove(0).expect_err("no signature");
+    assert_eq!(error.code(), "signer_lacks_gloas");
+    assert!(error.to_string().contains("later than 26.7.0"), "{error}");
 }
 
 #[tokio::test]
