@@ -219,14 +219,17 @@ impl HeadEvent {
 /// Whether an error message means that the beacon node already has the submitted object. Several nodes of a cluster
 /// submit the same one, so this counts as success, and so does an aggregate with more voters. Beacon nodes word it
 /// differently (`PriorAttestationKnown`, `BLOCK_ERROR_ALREADY_KNOWN`, `AttestationSupersetKnown`, `duplicate block`),
-/// so only letters are compared.
+/// so only letters are compared. Lodestar answers `REPEAT_PROPOSAL` or `duplicate column index` while it imports the block
+/// or its blobs from the network.
 pub fn is_already_known(message: &str) -> bool {
-    const KNOWN: [&str; 6] = [
+    const KNOWN: [&str; 8] = [
         "alreadyknown",
         "priorattestationknown",
         "supersetknown",
         "committeemessageknown",
         "duplicateblock",
+        "repeatproposal",
+        "duplicatecolumnindex",
         "exiterroralreadyexists",
     ];
     let letters = letters(message);
@@ -267,6 +270,8 @@ mod tests {
             "ATTESTATION_ERROR_ATTESTATION_ALREADY_KNOWN",
             "BLOCK_ERROR_ALREADY_KNOWN",
             "block is already known",
+            "BLOCK_ERROR_REPEAT_PROPOSAL",
+            "Cannot addColumn to BlockInputColumns with duplicate column index",
             "Verification: AttestationSupersetKnown(0x12)",
             "AggregatorAlreadyKnown(17)",
             "ATTESTATION_ERROR_ATTESTERS_ALREADY_KNOWN",

@@ -62,6 +62,7 @@ pub use proposers::Acknowledgements;
 pub(crate) use sse::encode as encode_event;
 #[cfg(feature = "fuzzing")]
 pub(crate) use sse::read as read_events;
+pub use subscriptions::Subscription;
 pub(crate) use validators::{ValidatorList, ValidatorQuery};
 
 /// The client. It is cheap to clone; clones share connections and the health of the endpoints.

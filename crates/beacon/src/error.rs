@@ -166,6 +166,12 @@ impl Error {
         matches!(self, Error::Failed { failures, .. } if failures.iter().any(refuses))
     }
 
+    /// Whether an endpoint has the block that was asked for, but has not verified it.
+    pub fn is_unverified(&self) -> bool {
+        let is_unverified = |failure: &EndpointFailure| failure.problem == Problem::Unverified;
+        matches!(self, Error::Failed { failures, .. } if failures.iter().any(is_unverified))
+    }
+
     /// Whether all endpoints are of another network. Waiting does not help then.
     pub fn is_wrong_network(&self) -> bool {
         let is_foreign = |failure: &EndpointFailure| matches!(failure.problem, Problem::WrongNetwork { .. });

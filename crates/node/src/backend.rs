@@ -307,7 +307,10 @@ impl Backend for EngineBackend {
 
 impl validator::Node for EngineBackend {
     async fn head(&self) -> Result<Root, ApiError> {
-        Ok(self.client.head_root().await?)
+        match self.client.head_root().await {
+            Err(error) if error.is_unverified() => Err(validator::optimistic_head()),
+            answer => Ok(answer?),
+        }
     }
 
     async fn attestations_published(&self, slot: Slot) {
@@ -376,7 +379,7 @@ mod tests {
         signers.set_validators([(ValidatorIndex(1), key)].into());
         let (asks, mut asked) = mpsc::channel(1);
         let backend = backend(asks).for_clients(Some(Arc::new(signers)));
-        backend.status.add_slashed([ValidatorIndex(2)]);
+        backend.status.set_slashed([ValidatorIndex(2)]);
         let engine = async {
             let Some(EngineRequest::Submission(Submission::SyncMessages(items), answer)) = asked.recv().await
             else {

@@ -2,11 +2,14 @@
 
 mod block_events;
 mod builders;
+mod done_by_peers;
 mod duties;
 mod fees;
 mod fetch;
 mod inclusion;
 mod publish;
+mod subscriptions;
+mod validators;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicU32;
@@ -20,7 +23,7 @@ use duty::{Head, Input};
 use eth::{
     Address, Graffiti, SignedBuilderRequestAuth, SignedProposerPreferences, Slot, Spec, ValidatorIndex,
 };
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use self::block_events::BlockWatch;
 pub(crate) use self::builders::{Builder, Builders};
@@ -58,6 +61,12 @@ pub(crate) struct ChainConfig {
 struct ChainState {
     /// Indices of the cluster's validators, as far as the beacon node knows them.
     indices: Mutex<BTreeMap<ValidatorIndex, GroupKey>>,
+    /// Refreshes them.
+    validator_query: validators::ValidatorQuery,
+    /// What the beacon nodes should be subscribed to.
+    subscriptions: watch::Sender<subscriptions::Wanted>,
+    /// Duties that peers may have published.
+    open_duties: Mutex<done_by_peers::OpenDuties>,
     /// The latest head event.
     head: Mutex<Option<Head>>,
     /// How many requests in a row for the current epoch's duties had no complete answer.
@@ -79,8 +88,18 @@ impl ChainClient {
         ChainClient { config: Arc::new(config), state: Arc::default() }
     }
 
+    /// Tells the engine of new heads and of duties that peers have published, and keeps the beacon nodes subscribed. Returns when
+    /// the engine has stopped.
+    pub(crate) async fn watch(self, inputs: mpsc::Sender<Input>) {
+        tokio::select! {
+            () = self.clone().watch_heads(inputs.clone()) => {}
+            () = self.watch_open_duties(&inputs) => {}
+            () = self.keep_subscribed() => {}
+        }
+    }
+
     /// Passes every new head to the engine.
-    pub(crate) async fn watch_heads(self, inputs: mpsc::Sender<Input>) {
+    async fn watch_heads(self, inputs: mpsc::Sender<Input>) {
         use beacon::client::EventItem;
         use futures::StreamExt;
         let topics: Vec<&str> = HeadEvent::TOPICS.into_iter().chain(block_events::TOPICS).collect();
@@ -92,6 +111,7 @@ impl ChainClient {
                 EventItem::Event { name, data } => (name, data),
                 EventItem::Connected { endpoint } => {
                     beacon_node = endpoint;
+                    self.state.subscriptions.send_modify(subscriptions::Wanted::connected);
                     continue;
                 }
                 EventItem::Gap(_) => continue,

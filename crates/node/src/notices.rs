@@ -68,7 +68,8 @@ pub(crate) fn log(
         }
         Notice::Expected { duty, key } => tracing::trace!(topic = "tracker", %duty, %key, "expected"),
         Notice::Over(report) => {
-            let absent: Vec<String> = report.absent.iter().map(|peer| peer_name(*peer)).collect();
+            let blamed = report.absent.iter().filter(|_| report.missed.is_none_or(Reason::peers_could_sign));
+            let absent: Vec<String> = blamed.map(|peer| peer_name(*peer)).collect();
             over(report, &absent);
         }
         Notice::LedgerTrusted(_)

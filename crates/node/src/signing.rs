@@ -17,7 +17,7 @@ mod trusted;
 use std::sync::Arc;
 
 use duty::{DutyKind, EpochDuties, Head};
-use eth::{Epoch, ProposerDuty, PtcDuty, Spec, SyncCommitteePosition, SyncDuty};
+use eth::{ProposerDuty, PtcDuty, Spec, SyncCommitteePosition, SyncDuty};
 use signer::{RemoteSigner, Signer};
 use slashing::{Permit, Refusal, Request};
 use tokio::task::JoinHandle;
@@ -49,7 +49,6 @@ pub(crate) struct OwnSigningParts {
 /// The node as its own validator client.
 pub(crate) struct OwnSigning {
     client: Arc<Client<EngineBackend>>,
-    chain: ChainClient,
     spec: Arc<Spec>,
     signers: Arc<Signers>,
     selections: Selections,
@@ -77,7 +76,7 @@ impl OwnSigning {
         let selections = Selections::new(Arc::clone(&client), Arc::clone(&spec));
         let preferring = Preferring::new(preferring::Parts {
             client: Arc::clone(&client),
-            chain: chain.clone(),
+            chain,
             spec: Arc::clone(&spec),
         });
         let more = {
@@ -99,7 +98,7 @@ impl OwnSigning {
             let thread = std::thread::Builder::new().name("keystores".to_owned());
             thread.spawn(decrypt).expect("the system has threads");
         }
-        OwnSigning { client, signers, selections, preferring, chain, spec, tasks }
+        OwnSigning { client, signers, selections, preferring, spec, tasks }
     }
 
     /// What signs.
@@ -109,12 +108,7 @@ impl OwnSigning {
 
     /// Takes the chain's new head.
     pub(crate) fn saw(&self, head: &Head) {
-        self.client.saw(validator::Head {
-            slot: head.slot,
-            block: head.root,
-            previous_dependent_root: head.previous_dependent_root,
-            current_dependent_root: head.current_dependent_root,
-        });
+        self.client.saw(client_head(head));
     }
 
     /// Takes the duties of an epoch. What the beacon node did not tell stays as it was.
@@ -142,19 +136,13 @@ impl OwnSigning {
         if !told.unknown.contains(&DutyKind::SyncMessage) {
             let members: Vec<SyncDuty> =
                 told.sync_members.iter().map(|member| self.sync_duty(member)).collect();
-            let epochs = self.spec.epochs_per_sync_committee_period;
-            let (period, until) = (epoch.0 / epochs, Epoch((epoch.0 / epochs + 1) * epochs));
-            let (chain, announced) = (self.chain.clone(), members.clone());
-            tokio::spawn(async move { chain.announce_sync_members(&announced, until).await });
-            duties.set_sync(period, members);
+            duties.set_sync(epoch.0 / self.spec.epochs_per_sync_committee_period, members);
         }
         if !told.unknown.contains(&DutyKind::Attester) {
             let attesters =
                 Attesters { dependent_root: told.attester_dependent_root, duties: told.attesters.clone() };
             let are_new = duties.attesters(epoch).as_ref() != Some(&attesters);
             if are_new {
-                let (chain, announced) = (self.chain.clone(), attesters.duties.clone());
-                tokio::spawn(async move { chain.announce_attesters(&announced).await });
                 duties.set_attesters(epoch, attesters);
                 self.selections.request(epoch);
             }
@@ -174,6 +162,11 @@ impl OwnSigning {
                 .collect(),
         }
     }
+}
+
+fn client_head(head: &Head) -> validator::Head {
+    let Head { slot, root, previous_dependent_root, current_dependent_root, is_optimistic } = *head;
+    validator::Head { slot, block: root, previous_dependent_root, current_dependent_root, is_optimistic }
 }
 
 impl Drop for OwnSigning {

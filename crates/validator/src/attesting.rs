@@ -20,8 +20,8 @@ const HEAD_START: Duration = Duration::from_millis(250);
 /// Attests with every validator on duty in the slot, and aggregates with those that were selected.
 pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
     let spec = &client.parts.spec;
-    // The node chooses what to vote for, so its root does not matter here.
-    let _ = client.head_of(slot, spec.attestation_due_ns(slot)).await;
+    // The node chooses what to vote for, and refuses a block that is not verified.
+    client.until_head(slot, spec.attestation_due_ns(slot)).await;
     let own = client.parts.signer.validators();
     let duties = client.duties.attesters(spec.epoch_of(slot)).unwrap_or_default().duties;
     let is_own = |duty: &AttesterDuty| duty.slot == slot && client.has(&own, &duty.pubkey);

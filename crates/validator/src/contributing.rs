@@ -39,6 +39,8 @@ async fn contribute_for<N: Node>(
     contributors: Vec<Contributor>,
 ) -> Result<(), Failure> {
     let contribution = client.parts.node.contribution(slot, subcommittee, head).await?;
+    // A block that came after the vote may have made the head optimistic.
+    client.verified_head(slot).await?;
     let asked = (slot, subcommittee, head);
     let found = (contribution.slot(), contribution.subcommittee_index(), contribution.beacon_block_root());
     if found != asked {

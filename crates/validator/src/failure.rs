@@ -23,16 +23,25 @@ pub enum Failure {
     /// The slashing ledger does not permit the signature.
     #[error("the slashing ledger does not permit the signature: {0}")]
     Ledger(Refusal),
+    /// The head is not verified, so nothing of the sync committee is signed.
+    #[error("{}", Reason::HeadOptimistic.text())]
+    HeadOptimistic,
     /// The node's answer does not belong to the duty.
     #[error("the node answers with {0}")]
     OtherDuty(String),
 }
 
+/// What a node answers in place of a head that is not verified.
+pub fn optimistic_head() -> ApiError {
+    ApiError::new(503, Reason::HeadOptimistic.code(), Reason::HeadOptimistic.text())
+}
+
 impl From<ApiError> for Failure {
     fn from(error: ApiError) -> Failure {
-        match error.reason == Reason::WrongSignature.code() {
-            true => Failure::WrongSignature,
-            false => Failure::Node(error),
+        match error.reason {
+            code if code == Reason::WrongSignature.code() => Failure::WrongSignature,
+            code if code == Reason::HeadOptimistic.code() => Failure::HeadOptimistic,
+            _ => Failure::Node(error),
         }
     }
 }
@@ -45,6 +54,7 @@ impl Failure {
             Failure::WrongSignature => "signer_wrong_signature",
             Failure::Signer(error) => error.code(),
             Failure::Ledger(_) => "ledger_refused",
+            Failure::HeadOptimistic => Reason::HeadOptimistic.code(),
             Failure::OtherDuty(_) => "other_duty",
         }
     }

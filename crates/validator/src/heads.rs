@@ -2,7 +2,10 @@
 
 use eth::{Root, Slot};
 
-use crate::{Client, Node};
+use crate::{Client, Failure, Node};
+
+/// How often in a slot the node is asked whether its head is verified. No event announces that.
+const QUERIES_A_SLOT: i64 = 24;
 
 /// A head of the chain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -15,18 +18,56 @@ pub struct Head {
     pub previous_dependent_root: Root,
     /// Fixes the duties of the epoch after the head's; zero where the node does not tell.
     pub current_dependent_root: Root,
+    /// Whether the execution client has not verified the block yet.
+    pub is_optimistic: bool,
 }
 
 impl<N: Node> Client<N> {
-    /// The slot's block as soon as it is the head; `None` if it is not within `due_ns` of the slot's beginning.
-    pub(crate) async fn head_of(&self, slot: Slot, due_ns: i64) -> Option<Root> {
+    /// Waits until the slot's block is the head, at most until `due_ns` after the slot's beginning.
+    pub(crate) async fn until_head(&self, slot: Slot, due_ns: i64) {
         let mut heads = self.heads.subscribe();
         tokio::select! {
-            // The sender lives as long as the client.
-            seen = heads.wait_for(|head| head.slot >= slot && slot > Slot(0)) => {
-                seen.ok().filter(|head| head.slot == slot).map(|head| head.block)
+            _ = heads.wait_for(|head| head.slot >= slot && slot > Slot(0)) => {}
+            () = self.parts.clock.until(self.parts.spec.slot_start_ns(slot) + due_ns) => {}
+        }
+    }
+
+    /// The head as soon as it is known to be verified. Fails if that is not so by the end of the slot.
+    ///
+    /// Light clients trust the sync committee without executing blocks, so its members sign nothing while their head is optimistic
+    /// (`sync/optimistic.md` of the consensus specification).
+    pub(crate) async fn verified_head(&self, slot: Slot) -> Result<Root, Failure> {
+        let end_ns = self.parts.spec.slot_start_ns(Slot(slot.0 + 1));
+        let mut heads = self.heads.subscribe();
+        let announced = async {
+            heads.wait_for(|head| head.slot == slot && !head.is_optimistic).await.map(|head| head.block)
+        };
+        tokio::select! {
+            biased;
+            Ok(block) = announced => Ok(block),
+            asked = self.ask_until_verified(slot, end_ns) => asked,
+            () = self.parts.clock.until(end_ns) => Err(Failure::OtherDuty("no head in time".to_owned())),
+        }
+    }
+
+    async fn ask_until_verified(&self, slot: Slot, end_ns: i64) -> Result<Root, Failure> {
+        let (spec, clock) = (&self.parts.spec, &self.parts.clock);
+        let due_ns = spec.slot_start_ns(slot) + spec.sync_message_due_ns(slot);
+        loop {
+            let answer = self.parts.node.head().await;
+            let (announced, now_ns) = (*self.heads.borrow(), clock.now_ns());
+            // Another beacon node may answer that has not got the slot's block yet. That block is worth waiting for.
+            let awaits_other = |block| announced.slot == slot && announced.block != block && now_ns < due_ns;
+            let why = match answer {
+                Ok(block) if awaits_other(block) => Failure::HeadOptimistic,
+                Ok(block) => return Ok(block),
+                Err(error) => error.into(),
+            };
+            let again_ns = now_ns + spec.slot_duration_ns() / QUERIES_A_SLOT;
+            if again_ns >= end_ns {
+                return Err(why);
             }
-            () = self.parts.clock.until(self.parts.spec.slot_start_ns(slot) + due_ns) => None,
+            clock.until(again_ns).await;
         }
     }
 }

@@ -44,13 +44,13 @@ use tokio::task::JoinSet;
 
 pub use clock::{Clock, WallClock};
 pub use duties::{Attesters, Duties};
-pub use failure::Failure;
+pub use failure::{Failure, optimistic_head};
 pub use heads::Head;
 pub use signing::Permits;
 
 /// The node that a client signs for. It names validators by the keys that the [`Signer`] knows.
 pub trait Node: Backend {
-    /// The head of the chain.
+    /// The head of the chain, if it is verified. Otherwise the error is [`optimistic_head`].
     fn head(&self) -> impl Future<Output = Result<Root, ApiError>> + Send;
 
     /// Ends when the node has published attestations of the slot; at once if it cannot tell.
@@ -136,7 +136,7 @@ impl<N: Node> Client<N> {
             let proposing = if self.parts.signs_ahead { next } else { slot };
             tasks.spawn(proposing::propose(Arc::clone(&self), proposing));
             tasks.spawn(attesting::attest(Arc::clone(&self), slot));
-            tasks.spawn(sync_voting::serve(Arc::clone(&self), slot));
+            tasks.spawn(Arc::clone(&self).serve_sync_committee(slot));
             tasks.spawn(payload_voting::vote(Arc::clone(&self), slot));
             while tasks.try_join_next().is_some() {}
             // After a late wake-up it goes on with the current slot.

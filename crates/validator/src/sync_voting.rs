@@ -13,16 +13,25 @@ use crate::{Client, Failure, Node, contributing};
 /// aggregates are not due. There may be hundreds of proofs.
 const QUIET_PART: i64 = 40;
 
-/// Signs the head with every sync committee member, and contributes with those that were selected.
-pub(crate) async fn serve<N: Node>(client: Arc<Client<N>>, slot: Slot) {
-    let selects_ahead = async {
-        if client.parts.signs_ahead {
-            let next = Slot(slot.0 + 1);
-            client.until_part(QUIET_PART).await;
-            client.select_members_ahead(next, &members(&client, next)).await;
-        }
-    };
-    join(serve_now(&client, slot), selects_ahead).await;
+impl<N: Node> Client<N> {
+    /// Does the sync committee's duties of one slot, as [`Client::run`] does in each: signs the head with every member, and
+    /// contributes with those that were selected. Each signature waits for a verified head, at most until the slot ends.
+    pub async fn serve_sync_committee(self: Arc<Self>, slot: Slot) {
+        join(serve_now(&self, slot), select_ahead(&self, slot)).await;
+    }
+}
+
+/// Selects the next slot's contributors. If that fails, the next slot tries again and reports why.
+async fn select_ahead<N: Node>(client: &Client<N>, slot: Slot) {
+    if !client.parts.signs_ahead {
+        return;
+    }
+    client.until_part(QUIET_PART).await;
+    let next = Slot(slot.0 + 1);
+    let duties = members(client, next);
+    if !duties.is_empty() && client.verified_head(slot).await.is_ok() {
+        client.select_members_ahead(next, &duties).await;
+    }
 }
 
 async fn serve_now<N: Node>(client: &Client<N>, slot: Slot) {
@@ -34,13 +43,18 @@ async fn serve_now<N: Node>(client: &Client<N>, slot: Slot) {
     let selection = async {
         match client.contributors.take(slot, &duties) {
             Some(selected) => Ok(selected),
-            None => client.select_members(slot, &duties).await.map(|(selected, _)| selected),
+            None => {
+                client.verified_head(slot).await?;
+                client.select_members(slot, &duties).await.map(|(selected, _)| selected)
+            }
         }
     };
     match join(selection, vote(client, slot, &duties)).await {
         (Ok(selected), Ok(head)) => contributing::contribute(client, slot, head, selected).await,
         (selected, voted) => {
-            for why in selected.err().into_iter().chain(voted.err()) {
+            let mut failures: Vec<Failure> = selected.err().into_iter().chain(voted.err()).collect();
+            failures.dedup_by_key(|why| why.code());
+            for why in failures {
                 tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "a sync committee duty failed");
             }
         }
@@ -59,10 +73,8 @@ fn members<N: Node>(client: &Client<N>, slot: Slot) -> Vec<SyncDuty> {
 
 /// Signs the head. Returns it.
 async fn vote<N: Node>(client: &Client<N>, slot: Slot, duties: &[SyncDuty]) -> Result<Root, Failure> {
-    let head = match client.head_of(slot, client.parts.spec.sync_message_due_ns(slot)).await {
-        Some(head) => head,
-        None => client.parts.node.head().await?,
-    };
+    client.until_head(slot, client.parts.spec.sync_message_due_ns(slot)).await;
+    let head = client.verified_head(slot).await?;
     client.after_attestations(slot).await;
     let message = |duty: &SyncDuty| {
         (duty.pubkey, Signed::SyncMessage { slot, block: head, validator: duty.validator_index })

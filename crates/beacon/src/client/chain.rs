@@ -143,17 +143,27 @@ impl Client {
         self.first(self.get("block_header", "/eth/v1/beacon/headers/head", Limits::HEADER), summary).await
     }
 
-    /// Root of the head block.
+    /// Root of the head block, from the first endpoint that has verified its head.
     ///
     /// # Errors
-    /// When no endpoint answers.
+    /// When no endpoint answers, or those that do are optimistic ([`Error::is_unverified`]).
     pub async fn head_root(&self) -> Result<Root, Error> {
         #[derive(Deserialize)]
         struct Entry {
+            #[serde(default)]
+            execution_optimistic: bool,
+            data: Named,
+        }
+        #[derive(Deserialize)]
+        struct Named {
             root: Root,
         }
         let call = self.get("beacon_block_root", "/eth/v1/beacon/blocks/head/root", Limits::SMALL);
-        self.first(call, |answer| read::data::<Entry>(answer).map(|entry| entry.root)).await
+        let verified = |answer: &Answer| match read::json(answer)? {
+            Entry { execution_optimistic: true, .. } => Err(Problem::Unverified),
+            Entry { data, .. } => Ok(data.root),
+        };
+        self.first(call, verified).await
     }
 
     pub(crate) fn get(&self, name: &'static str, path: impl Into<String>, limit: usize) -> Call {

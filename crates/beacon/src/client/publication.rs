@@ -70,7 +70,7 @@ impl Client {
     /// after `until`; one in progress may then take as long as other submissions.
     ///
     /// If an endpoint already has the block from another node of the cluster, this counts as success, whatever the
-    /// error says. (Lodestar complains about duplicate data columns.)
+    /// error says.
     ///
     /// # Errors
     /// When no endpoint accepts or has the block by then.

@@ -1,13 +1,53 @@
-//! Subnet subscriptions: those of the validator client, and those for aggregators that the cluster selected.
+//! Subnet subscriptions: those of the validator client, and the node's own.
+
+use std::time::Instant;
 
 use bytes::Bytes;
-use eth::{AttesterDuty, Epoch, SyncDuty};
-use serde_json::{Value, json};
+use eth::{CommitteeIndex, Epoch, Slot, SyncCommitteePosition, ValidatorIndex};
+use serde::Serialize;
 
 use super::Client;
 use super::call::{Call, json_body};
+use super::submit::accepted;
 use crate::api::MediaType;
-use crate::error::Error;
+use crate::error::{Error, Problem};
+
+/// What a beacon node needs to know to join a validator's subnets in time.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(untagged)]
+pub enum Subscription {
+    /// A validator votes in a committee.
+    Attester {
+        /// The slot of the vote.
+        slot: Slot,
+        /// The validator.
+        validator_index: ValidatorIndex,
+        /// Its committee.
+        committee_index: CommitteeIndex,
+        /// How many committees the slot has.
+        #[serde(with = "eth::quoted_u64")]
+        committees_at_slot: u64,
+        /// Whether the beacon node has to collect the committee's votes too.
+        is_aggregator: bool,
+    },
+    /// A validator is a member of a sync committee.
+    SyncMember {
+        /// The first epoch after the committee's period.
+        until_epoch: Epoch,
+        /// The validator.
+        validator_index: ValidatorIndex,
+        /// Its seats.
+        sync_committee_indices: Vec<SyncCommitteePosition>,
+    },
+}
+
+impl Subscription {
+    /// The validator that it is for.
+    pub fn validator(&self) -> ValidatorIndex {
+        let (Self::Attester { validator_index, .. } | Self::SyncMember { validator_index, .. }) = self;
+        *validator_index
+    }
+}
 
 impl Client {
     /// Sends a validator client's subscriptions, a JSON list, to all endpoints, because any of them may be asked for
@@ -16,50 +56,30 @@ impl Client {
     /// # Errors
     /// When no endpoint accepts them.
     pub(crate) async fn subscribe(&self, name: &'static str, body: Bytes) -> Result<(), Error> {
-        let path = format!("/eth/v1/validator/{name}");
-        self.submit_to_all(Call::submit(&self.inner.config, name, path, MediaType::Json, body)).await
+        self.submit_to_all(self.subscription_call(name, body)).await
     }
 
-    /// Prepares all endpoints for the votes of these validators. If they are aggregators, the endpoints also collect the votes of
-    /// their committees.
+    /// Sends subscriptions to the endpoint at this position of [`Client::endpoints`], with one request for each kind. An empty
+    /// list is not sent, because some beacon nodes refuse it.
     ///
     /// # Errors
-    /// When no endpoint accepts them.
-    pub async fn subscribe_attesters(
-        &self,
-        duties: &[AttesterDuty],
-        are_aggregators: bool,
-    ) -> Result<(), Error> {
-        let subscription = |duty: &AttesterDuty| {
-            json!({
-                "validator_index": duty.validator_index,
-                "committee_index": duty.committee_index,
-                "committees_at_slot": duty.committees_at_slot.to_string(),
-                "slot": duty.slot,
-                "is_aggregator": are_aggregators,
-            })
-        };
-        let subscriptions: Vec<Value> = duties.iter().map(subscription).collect();
-        self.subscribe("beacon_committee_subscriptions", json_body(&subscriptions)).await
+    /// The endpoint does not accept all of them.
+    pub async fn subscribe_at(&self, position: usize, subscriptions: &[Subscription]) -> Result<(), Problem> {
+        let (attesters, members): (Vec<_>, Vec<_>) =
+            subscriptions.iter().partition(|each| matches!(each, Subscription::Attester { .. }));
+        let lists =
+            [("beacon_committee_subscriptions", attesters), ("sync_committee_subscriptions", members)];
+        for (name, list) in lists.into_iter().filter(|(_, list)| !list.is_empty()) {
+            let (call, started) = (self.subscription_call(name, json_body(&list)), Instant::now());
+            self.inner.metrics.request(name);
+            let result = self.exchange(&self.inner.endpoints[position], &call, &accepted).await;
+            self.inner.metrics.finished(name, started.elapsed(), result.is_err());
+            result?;
+        }
+        Ok(())
     }
 
-    /// Prepares all endpoints for the messages of these sync committee members, until an epoch.
-    ///
-    /// # Errors
-    /// When no endpoint accepts them.
-    pub async fn subscribe_sync_members(
-        &self,
-        members: &[SyncDuty],
-        until_epoch: Epoch,
-    ) -> Result<(), Error> {
-        let subscription = |duty: &SyncDuty| {
-            json!({
-                "validator_index": duty.validator_index,
-                "sync_committee_indices": duty.validator_sync_committee_indices,
-                "until_epoch": until_epoch,
-            })
-        };
-        let subscriptions: Vec<Value> = members.iter().map(subscription).collect();
-        self.subscribe("sync_committee_subscriptions", json_body(&subscriptions)).await
+    fn subscription_call(&self, name: &'static str, body: Bytes) -> Call {
+        Call::submit(&self.inner.config, name, format!("/eth/v1/validator/{name}"), MediaType::Json, body)
     }
 }

@@ -1,5 +1,8 @@
 //! Validators of a state, by public key or index.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use eth::PublicKeyBytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -13,6 +16,10 @@ use crate::error::{Error, Problem};
 
 /// Ids per GET request. The keys must fit into a request line of 8 KiB.
 const IDS_PER_GET: usize = 64;
+
+/// The wait for a list of validators, unless that for other queries is longer. A beacon node may have to load a whole state
+/// for it.
+const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A list of validators with all fields of its envelope.
 #[derive(Serialize, Deserialize)]
@@ -33,15 +40,22 @@ pub(crate) struct ValidatorQuery {
 }
 
 impl Client {
-    /// The validators of the head state with these keys. Unknown keys are left out.
+    /// The validators of the head state with these keys. Unknown keys are left out. Whatever else a beacon node lists is
+    /// dropped, so there is at most one validator for each key.
     ///
     /// # Errors
     /// When no endpoint answers.
     pub async fn validators_by_pubkey(&self, keys: &[PublicKeyBytes]) -> Result<Vec<Validator>, Error> {
+        if keys.is_empty() {
+            // A query without keys asks for all validators of the chain.
+            return Ok(Vec::new());
+        }
         let ids = keys.iter().map(PublicKeyBytes::to_string).collect();
         let wanted = ValidatorQuery { state: "head".to_owned(), ids, statuses: Vec::new() };
         let listed: ValidatorList<ValidatorEntry> = self.validators(&wanted).await?;
-        Ok(listed.data.into_iter().map(Validator::from).collect())
+        let mut open: BTreeSet<&PublicKeyBytes> = keys.iter().collect();
+        let validators = listed.data.into_iter().map(Validator::from);
+        Ok(validators.filter(|validator| open.remove(&validator.pubkey)).collect())
     }
 
     /// Queries by POST. If the beacon node does not support that, it sends several GET requests and joins the lists.
@@ -52,7 +66,7 @@ impl Client {
         let path = format!("/eth/v1/beacon/states/{}/validators", wanted.state);
         let call =
             Call::ask_json(&self.inner.config, "validators", path, json_body(wanted), Limits::VALIDATORS);
-        match self.first(call, read::json).await {
+        match self.first(patient(call), read::json).await {
             Err(Error::Failed { failures, .. })
                 if failures.iter().any(|failure| is_unknown_route(&failure.problem)) =>
             {
@@ -72,8 +86,8 @@ impl Client {
         for ids in wanted.ids.chunks(IDS_PER_GET).chain(no_ids) {
             let path =
                 format!("/eth/v1/beacon/states/{}/validators?{}", wanted.state, query(ids, &wanted.statuses));
-            let mut part: ValidatorList<E> =
-                self.first(self.get("validators", path, Limits::VALIDATORS), read::json).await?;
+            let call = patient(self.get("validators", path, Limits::VALIDATORS));
+            let mut part: ValidatorList<E> = self.first(call, read::json).await?;
             joined.data.append(&mut part.data);
             joined.rest = part.rest;
         }
@@ -87,6 +101,10 @@ impl Client {
         let path = format!("/eth/v1/beacon/states/{state}/validators/{id}");
         self.first(self.get("validator", path, Limits::HEADER), read::json).await
     }
+}
+
+fn patient(call: Call) -> Call {
+    Call { timeout: call.timeout.max(LIST_TIMEOUT), ..call }
 }
 
 fn query(ids: &[String], statuses: &[String]) -> String {

@@ -106,13 +106,25 @@ async fn validators_are_found_by_post_and_unknown_ones_left_out() {
 }
 
 #[tokio::test]
+async fn the_list_of_validators_may_take_longer_than_other_answers() {
+    let (key, timeout) = (PublicKeyBytes([5; 48]), std::time::Duration::from_millis(200));
+    let slow = move || async move {
+        tokio::time::sleep(2 * timeout).await;
+        Json(json!({ "data": [entry(17, key)] }))
+    };
+    let node = Node::start(Router::new().route("/eth/v1/beacon/states/head/validators", post(slow))).await;
+    let client = crate::node::client_with(beacon::ClientConfig { timeout, ..config([node.url()]) });
+    assert_eq!(client.validators_by_pubkey(&[key]).await.expect("an answer").len(), 1);
+}
+
+#[tokio::test]
 async fn a_node_without_the_post_endpoint_is_asked_by_short_gets() {
     let keys: Vec<PublicKeyBytes> = (0..100).map(|byte| PublicKeyBytes([byte; 48])).collect();
     let path = "/eth/v1/beacon/states/head/validators";
-    let answer = json!({ "data": [entry(1, keys[0])] });
+    let answer = json!({ "data": [entry(1, keys[0]), entry(2, keys[99])] });
     let node = Node::start(Router::new().route(path, get(|| async { Json(answer) }))).await;
     let found = client([node.url()]).validators_by_pubkey(&keys).await.expect("an answer");
-    assert_eq!(found.len(), 2, "one entry from each of two GETs");
+    assert_eq!(found.len(), 2, "both GETs list both validators, and each counts once");
     let asked = node.asked();
     assert!(
         asked[0].starts_with("POST") && asked[1..].iter().all(|line| line.starts_with("GET")),

@@ -296,6 +296,20 @@ async fn a_block_is_verified_if_one_endpoint_has_verified_it() {
 }
 
 #[tokio::test]
+async fn the_head_root_is_that_of_an_endpoint_that_has_verified_its_head() {
+    let with_head = |byte: u8, is_optimistic: bool| {
+        let answer = serde_json::json!({ "execution_optimistic": is_optimistic, "data": { "root": Root([byte; 32]) } });
+        Node::start(Router::new().route("/eth/v1/beacon/blocks/head/root", get(axum::Json(answer))))
+    };
+    let (optimistic, verified) = (with_head(1, true).await, with_head(2, false).await);
+    assert!(client([optimistic.url()]).head_root().await.expect_err("it is optimistic").is_unverified());
+    assert_eq!(
+        client([optimistic.url(), verified.url()]).head_root().await.expect("an answer"),
+        Root([2; 32])
+    );
+}
+
+#[tokio::test]
 async fn credentials_are_sent_in_a_header_and_never_logged() {
     let node = named("home").await;
     let mut url = node.url();

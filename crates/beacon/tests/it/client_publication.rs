@@ -88,6 +88,18 @@ async fn a_slow_beacon_node_does_not_stop_retries_at_another() {
 }
 
 #[tokio::test]
+async fn a_block_that_lodestar_is_importing_from_a_peer_counts_as_published() {
+    for message in [
+        r#"{"code":500,"message":"BLOCK_ERROR_REPEAT_PROPOSAL"}"#,
+        r#"{"code":500,"message":"Cannot addColumn to BlockInputColumns with duplicate column index"}"#,
+    ] {
+        let node = Node::start(answering(vec![(StatusCode::INTERNAL_SERVER_ERROR, message)])).await;
+        client([node.url()]).submit_block(&block(), Instant::now()).await.expect("a peer was first");
+        assert_eq!(node.asked(), ["POST /eth/v2/beacon/blocks"]);
+    }
+}
+
+#[tokio::test]
 async fn status_202_is_checked_for_already_known_and_not_imported() {
     let duplicate = (StatusCode::ACCEPTED, r#"{"code":202,"message":"duplicate block"}"#);
     let node = Node::start(answering(vec![duplicate])).await;

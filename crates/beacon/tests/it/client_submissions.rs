@@ -4,7 +4,8 @@ use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::{get, post};
 use beacon::Error;
-use eth::{AttesterDuty, CommitteeIndex, Fork, SingleAttestation, Slot, ValidatorIndex};
+use beacon::client::Subscription;
+use eth::{CommitteeIndex, Epoch, Fork, SingleAttestation, Slot, SyncCommitteePosition, ValidatorIndex};
 use serde_json::{Value, json};
 
 use crate::node::{Node, client, unused_address};
@@ -103,20 +104,31 @@ async fn a_node_that_knows_every_refused_item_stays_healthy() {
 }
 
 #[tokio::test]
-async fn aggregators_are_subscribed_as_the_api_defines() {
-    let path = "/eth/v1/validator/beacon_committee_subscriptions";
-    let node = Node::start(Router::new().route(path, post(|| async {}))).await;
-    let duty = AttesterDuty {
+async fn subscriptions_are_sent_as_the_api_defines_and_never_as_an_empty_list() {
+    let node = Node::start(Router::new().route("/eth/v1/validator/{list}", post(|| async {}))).await;
+    let (client, validator_index) = (client([node.url()]), ValidatorIndex(12));
+    let aggregator = Subscription::Attester {
         slot: Slot(9),
-        validator_index: ValidatorIndex(12),
+        validator_index,
         committee_index: CommitteeIndex(1),
         committees_at_slot: 4,
-        ..Default::default()
+        is_aggregator: true,
     };
-    client([node.url()]).subscribe_attesters(&[duty], true).await.expect("it takes it");
-    let sent: Value = serde_json::from_slice(&node.requests()[0].body).expect("JSON");
+    let sync_committee_indices = vec![SyncCommitteePosition(3)];
+    let member = Subscription::SyncMember { until_epoch: Epoch(8), validator_index, sync_committee_indices };
+    for list in [vec![], vec![aggregator], vec![member]] {
+        client.subscribe_at(0, &list).await.expect("it takes it");
+    }
+    let paths = ["beacon_committee_subscriptions", "sync_committee_subscriptions"];
+    assert_eq!(node.asked(), paths.map(|list| format!("POST /eth/v1/validator/{list}")));
+    let sent =
+        |request: usize| serde_json::from_slice::<Value>(&node.requests()[request].body).expect("JSON");
     let expected = json!([{
         "validator_index": "12", "committee_index": "1", "committees_at_slot": "4", "slot": "9", "is_aggregator": true
     }]);
-    assert_eq!(sent, expected);
+    assert_eq!(sent(0), expected);
+    assert_eq!(
+        sent(1),
+        json!([{ "validator_index": "12", "sync_committee_indices": ["3"], "until_epoch": "8" }])
+    );
 }

@@ -21,6 +21,8 @@ struct HeadEvent {
     previous_duty_dependent_root: Root,
     #[serde(default)]
     current_duty_dependent_root: Root,
+    #[serde(default)]
+    execution_optimistic: bool,
 }
 
 /// Reads events until the client stops. Reopens a stream that ends.
@@ -62,6 +64,7 @@ fn head_in(event: &[u8]) -> Option<Head> {
         block: event.block,
         previous_dependent_root: event.previous_duty_dependent_root,
         current_dependent_root: event.current_duty_dependent_root,
+        is_optimistic: event.execution_optimistic,
     })
 }
 
@@ -80,8 +83,13 @@ mod tests {
         assert_eq!(head_in(event(" head", 7).replace("data:", "data: ").as_bytes()), head(7));
         let roots = r#""previous_duty_dependent_root":"ROOT","current_duty_dependent_root":"ROOT","state""#;
         let dependent = event("head", 9).replace("\"state\"", &roots.replace("ROOT", &block.to_string()));
-        let expected =
-            Head { slot: Slot(9), block, previous_dependent_root: block, current_dependent_root: block };
+        let expected = Head {
+            slot: Slot(9),
+            block,
+            previous_dependent_root: block,
+            current_dependent_root: block,
+            ..Head::default()
+        };
         assert_eq!(head_in(dependent.as_bytes()), Some(expected));
         assert_eq!(head_in(event("block", 7).as_bytes()), None);
         assert_eq!(head_in(b": keep alive\n\n"), None);

@@ -113,8 +113,17 @@ impl validator::Node for HttpNode {
         struct Block {
             root: Root,
         }
-        let block: Block = self.api.get("eth/v1/beacon/blocks/head/root").await.map_err(refused)?;
-        Ok(block.root)
+        #[derive(Deserialize)]
+        struct Answer {
+            #[serde(default)]
+            execution_optimistic: bool,
+            data: Block,
+        }
+        let (_, body) = self.api.get_any("eth/v1/beacon/blocks/head/root").await.map_err(refused)?;
+        match serde_json::from_slice(&body).map_err(|why| refused(Failure::Answer(why.to_string())))? {
+            Answer { execution_optimistic: true, .. } => Err(validator::optimistic_head()),
+            Answer { data, .. } => Ok(data.root),
+        }
     }
 }
 

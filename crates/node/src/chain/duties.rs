@@ -1,14 +1,12 @@
 //! Fetches the validators' duties of an epoch.
 
 use std::collections::BTreeMap;
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 
-use beacon::api::{Dependent, Validator};
+use beacon::api::Dependent;
 use cluster::GroupKey;
 use duty::{DutyKind, EpochDuties, Input, PayloadMember, ProposerSlot, SyncMember};
 use eth::{AttesterDuty, Epoch, Fork, PtcDuty, Root, Slot, SyncDuty, ValidatorIndex};
-use slashing::Refusal;
 
 use super::ChainClient;
 
@@ -18,43 +16,23 @@ const SOON_SLOTS: u64 = 2;
 impl ChainClient {
     /// Fetches the duties of an epoch. If the answer is incomplete, the engine asks for the rest in the next slot.
     pub(crate) async fn resolve(self, epoch: Epoch) -> Input {
-        let (told, is_whole) = match self.duties(epoch).await {
-            Ok(duties) => {
-                self.note_proposals(duties.proposers.iter().map(|proposer| proposer.slot));
-                let is_whole = duties.unknown.is_empty();
-                (Input::Resolved(duties), is_whole)
-            }
-            Err(error) => {
-                tracing::warn!(topic = "sched", %epoch, %error, "cannot fetch the duties of the epoch yet");
-                (Input::ResolveFailed(epoch), false)
-            }
-        };
-        self.note_answer(epoch, is_whole);
-        told
-    }
-
-    /// Subscribes the committees of these validators, so that the beacon nodes have votes to aggregate.
-    pub(crate) async fn subscribe(&self, aggregators: &[AttesterDuty]) {
-        if let Err(error) = self.config.client.subscribe_attesters(aggregators, true).await {
+        let Some(indices) = self.indices().await else {
             tracing::warn!(
-                topic = "sched", %error,
-                "no beacon node accepts the subscriptions to committees: aggregates may be missed"
+                topic = "sched", %epoch,
+                "cannot fetch the duties of the epoch yet: no beacon node has told the indices of the validators"
             );
+            self.note_answer(epoch, false);
+            return Input::ResolveFailed(epoch);
+        };
+        tokio::spawn(self.clone().subscribe_next_sync_members(epoch, indices.keys().copied().collect()));
+        let duties = self.duties(epoch, indices).await;
+        self.note_proposals(duties.proposers.iter().map(|proposer| proposer.slot));
+        self.subscribe_proposers(&duties.proposers);
+        if !duties.unknown.contains(&DutyKind::Attester) {
+            self.subscribe_attesters(epoch, &duties.attesters);
         }
-    }
-
-    /// Tells the beacon nodes where validators will vote. Only votes that nobody aggregates suffer if they do not take it.
-    pub(crate) async fn announce_attesters(&self, duties: &[AttesterDuty]) {
-        if let Err(error) = self.config.client.subscribe_attesters(duties, false).await {
-            tracing::debug!(topic = "sched", %error, "no beacon node accepts the subscriptions to committees");
-        }
-    }
-
-    /// Tells the beacon nodes which sync committee members there are, until an epoch.
-    pub(crate) async fn announce_sync_members(&self, members: &[SyncDuty], until_epoch: Epoch) {
-        if let Err(error) = self.config.client.subscribe_sync_members(members, until_epoch).await {
-            tracing::debug!(topic = "sched", %error, "no beacon node accepts the subscriptions to sync committees");
-        }
+        self.note_answer(epoch, duties.unknown.is_empty());
+        Input::Resolved(duties)
     }
 
     /// Reports missing duties of the current epoch only after two incomplete answers: the next slot's request may
@@ -80,8 +58,7 @@ impl ChainClient {
         spec.epoch_of(Slot(soon)) >= epoch
     }
 
-    async fn duties(&self, epoch: Epoch) -> Result<EpochDuties, beacon::Error> {
-        let indices = self.refresh_indices().await?;
+    async fn duties(&self, epoch: Epoch, indices: BTreeMap<ValidatorIndex, GroupKey>) -> EpochDuties {
         let list: Vec<ValidatorIndex> = indices.keys().copied().collect();
         let client = &self.config.client;
         let (attesters, proposers, sync, payload_committee) = tokio::join!(
@@ -90,6 +67,9 @@ impl ChainClient {
             client.sync_duties(epoch, &list),
             self.payload_committee(epoch, &list),
         );
+        if let Ok(members) = &sync {
+            self.subscribe_sync_members(epoch, members);
+        }
         let mut missing = BTreeMap::new();
         let attesters = or_missing(DutyKind::Attester, attesters, &mut missing).unwrap_or_else(no_duties);
         let proposers = or_missing(DutyKind::Proposer, proposers, &mut missing).unwrap_or_else(no_duties);
@@ -109,7 +89,9 @@ impl ChainClient {
             duty.pubkey = indices.get(&duty.validator_index)?.0;
             Some(duty)
         };
-        let proposing = proposers.data.into_iter().filter_map(|duty| {
+        let of_epoch =
+            proposers.data.into_iter().filter(|duty| self.config.spec.epoch_of(duty.slot) == epoch);
+        let proposing = of_epoch.filter_map(|duty| {
             let key = *indices.get(&duty.validator_index)?;
             Some(ProposerSlot { slot: duty.slot, key, validator: duty.validator_index })
         });
@@ -123,7 +105,7 @@ impl ChainClient {
             let subcommittees = duty.subcommittees(preset).into_iter().collect();
             Some(SyncMember { key, validator: duty.validator_index, subcommittees })
         };
-        Ok(EpochDuties {
+        EpochDuties {
             epoch,
             attester_dependent_root: attesters.dependent_root,
             attesters: attesters.data.into_iter().filter_map(attesting).collect(),
@@ -133,7 +115,7 @@ impl ChainClient {
             payload_committee: payload_committee.unwrap_or_default().into_iter().filter_map(voting).collect(),
             validators: indices,
             unknown,
-        })
+        }
     }
 
     /// The slots in which these validators vote on payloads: none before Gloas.
@@ -146,56 +128,6 @@ impl ChainClient {
             return Ok(Vec::new());
         }
         Ok(self.config.client.ptc_duties(epoch, validators).await?.data)
-    }
-
-    /// Fetches which validators of the cluster are on the chain, and sends their fee recipients to the beacon nodes.
-    async fn refresh_indices(&self) -> Result<BTreeMap<ValidatorIndex, GroupKey>, beacon::Error> {
-        let keys: Vec<_> = self.config.fee_recipients.keys().map(|key| key.0).collect();
-        let validators = self.config.client.validators_by_pubkey(&keys).await?;
-        let active = validators.iter().filter(|validator| validator.status.is_active()).count();
-        self.config.metrics.active(active);
-        if active == 0 {
-            // Its validator client has no duties to ask for, so its silence is no problem.
-            self.config.status.heard_validator_client(self.config.clock.now());
-        }
-        self.config.metrics.upstream.validators(&validators);
-        self.config.status.history.set_validators(&validators);
-        self.stop_slashed(&validators).await;
-        let known = validators.into_iter().map(|validator| (validator.index, GroupKey(validator.pubkey)));
-        let indices: BTreeMap<_, _> =
-            known.filter(|(_, key)| self.config.fee_recipients.contains_key(key)).collect();
-        *self.state.indices.lock().unwrap_or_else(PoisonError::into_inner) = indices.clone();
-        let chain = self.clone();
-        tokio::spawn(async move {
-            if let Ok(version) = chain.config.client.version().await {
-                chain.config.metrics.upstream.version(version);
-            }
-            chain.tell_fee_recipients().await;
-        });
-        Ok(indices)
-    }
-}
-
-impl ChainClient {
-    /// Stops the duties of validators that are slashed on the chain.
-    async fn stop_slashed(&self, validators: &[Validator]) {
-        let slashed = validators.iter().filter(|validator| validator.status.is_slashed());
-        self.config.status.add_slashed(slashed.clone().map(|validator| validator.index));
-        let slashed: BTreeMap<GroupKey, Refusal> =
-            slashed.map(|validator| (GroupKey(validator.pubkey), Refusal::ValidatorSlashed)).collect();
-        self.config.metrics.slashed(slashed.len());
-        if slashed.is_empty() {
-            return;
-        }
-        let named: Vec<String> = slashed.keys().take(3).map(GroupKey::to_string).collect();
-        tracing::error!(
-            topic = "ledger",
-            validators = slashed.len(),
-            first = named.join(" "),
-            "validators of this cluster are slashed on the chain, and this node does no duty for them any more. Find out what else \
-             signed with their keys before you go on with the others"
-        );
-        self.config.ledger.suspend(slashed).await;
     }
 }
 

@@ -117,7 +117,11 @@ impl ChainClient {
     }
 
     /// Whose votes of this duty a block includes. `None` if the beacon node's committees do not fit the block.
-    async fn voters(&self, duty: Duty, block: &Block) -> Result<Option<Vec<ValidatorIndex>>, beacon::Error> {
+    pub(super) async fn voters(
+        &self,
+        duty: Duty,
+        block: &Block,
+    ) -> Result<Option<Vec<ValidatorIndex>>, beacon::Error> {
         let (client, spec) = (&self.config.client, &self.config.spec);
         if duty.kind == DutyKind::SyncMessage {
             let members = client.sync_committee(spec.epoch_of(block.slot())).await?;
@@ -163,7 +167,7 @@ impl ChainClient {
     }
 
     /// Waits until the last sixth of a slot begins, and returns that slot.
-    async fn quiet_moment(&self) -> Slot {
+    pub(super) async fn quiet_moment(&self) -> Slot {
         let (spec, now) = (&self.config.spec, self.config.clock.now().0);
         let sixth = spec.slot_duration_ns() / 6;
         let slot = spec.slot_at_ns(now + sixth);

@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 mod gloas;
+mod upkeep;
 
 use super::*;
 use crate::clock::Clock;
@@ -27,12 +28,16 @@ use crate::status::Readiness;
 pub(crate) const KEYS: [GroupKey; 2] = [GroupKey(PublicKeyBytes([1; 48])), GroupKey(PublicKeyBytes([2; 48]))];
 const DUTY: Duty = Duty { slot: Slot(5), kind: DutyKind::Attester };
 
-fn genesis() -> Genesis {
+pub(crate) fn genesis() -> Genesis {
     Genesis {
         genesis_time: 0,
         genesis_validators_root: Root([7; 32]),
         genesis_fork_version: Version([0, 0, 0, 1]),
     }
+}
+
+pub(crate) fn local_spec(fork: Fork) -> Spec {
+    Spec::local(Preset::Minimal, genesis(), 6_000, fork)
 }
 
 /// The beacon node gives these answers for the attestation pool in this order, and repeats the last one.
@@ -91,7 +96,7 @@ pub(crate) async fn chain_of(fork: Fork, beacon_node: Router) -> ChainClient {
     let client = Client::new(ClientConfig { endpoints, ..ClientConfig::default() }, &mut Registry::default());
     ChainClient::new(ChainConfig {
         client: client.expect("a client"),
-        spec: Arc::new(Spec::local(Preset::Minimal, genesis(), 6_000, fork)),
+        spec: Arc::new(local_spec(fork)),
         clock: Clock::new(0),
         metrics: metrics(),
         status: Arc::new(Status::new(0, duty::Time(0))),
@@ -104,7 +109,7 @@ pub(crate) async fn chain_of(fork: Fork, beacon_node: Router) -> ChainClient {
     })
 }
 
-fn metrics() -> Metrics {
+pub(crate) fn metrics() -> Metrics {
     let identity =
         Identity { network: String::new(), operators: 4, threshold: 3, validators: 2, ..Identity::default() };
     Metrics::register(&mut Registry::default(), &identity, 0)

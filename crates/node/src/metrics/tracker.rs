@@ -120,11 +120,36 @@ impl Tracker {
             self.attestations_expected.inc_by(*expected as u64);
             self.attestations_succeeded.inc_by(*done as u64);
         }
+        if !missed.iter().all(|reason| reason.peers_could_sign()) {
+            return;
+        }
         for (peer, came) in self.peers.iter().zip(partials) {
             let label = OfPeer { duty: name, peer: peer.clone() };
             self.participation_expected.get_or_create(&label).inc_by(*expected as u64);
             self.participation_success.get_or_create(&label).inc_by(*came as u64);
             self.participation_missed.get_or_create(&label).inc_by(expected.saturating_sub(*came) as u64);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use duty::{Duty, Reason};
+    use eth::Slot;
+
+    use super::*;
+
+    #[test]
+    fn a_peer_misses_only_what_it_had_the_time_to_sign() {
+        for (reason, blamed) in
+            [(Reason::BlockLate, 0), (Reason::DecidedLate, 0), (Reason::PartialsMissing, 1)]
+        {
+            let tracker = Tracker::new(vec!["peer".to_owned()]);
+            let duty = Duty::new(Slot(5), DutyKind::Proposer);
+            tracker.closed(&Tally { duty, expected: 1, done: 0, missed: [reason].into(), partials: vec![0] });
+            let peer = OfPeer { duty: duty.kind.name(), peer: "peer".to_owned() };
+            assert_eq!(tracker.participation_missed.get_or_create(&peer).get(), blamed, "{reason}");
+            assert_eq!(tracker.failed.get_or_create(&OfDuty { duty: duty.kind.name() }).get(), 1);
         }
     }
 }

@@ -23,10 +23,7 @@ impl Runtime {
                 let chain = self.parts.chain.clone();
                 self.tasks.spawn(async move { chain.register(epoch).await });
             }
-            Output::Subscribe(aggregators) => {
-                let chain = self.parts.chain.clone();
-                self.tasks.spawn(async move { chain.subscribe(&aggregators).await });
-            }
+            Output::Subscribe(aggregators) => self.parts.chain.subscribe_aggregators(&aggregators),
             Output::Publish { duty, seats, what } => {
                 let until = self.expiry(duty);
                 self.spawn(|parts| parts.chain.clone().publish(duty, seats, what, until));
@@ -91,6 +88,7 @@ impl Runtime {
         if matches!(notice, Notice::LedgerTrusted(_)) {
             ledger_setup::lacks_nothing(&self.parts.ledger_file);
         }
+        self.parts.chain.noticed(notice);
         self.parts.metrics.count(notice, now, &self.parts.spec);
         self.parts.status.history.noticed(notice, self.parts.me, now, &self.parts.spec);
         if let Notice::Fault { peer, .. } = notice

@@ -1,5 +1,7 @@
 //! Keystores that are right, wrong and another's.
 
+mod reports;
+
 use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};

@@ -313,7 +313,7 @@ impl Shared {
         let (client, spec, status) = (self.client.clone(), Arc::clone(&self.spec), Arc::clone(&self.status));
         [
             tokio::spawn(chain.clone().watch_inclusion()),
-            tokio::spawn(chain.watch_heads(runtime.input_sender())),
+            tokio::spawn(chain.watch(runtime.input_sender())),
             tokio::spawn(restart::watch_forks(client.clone(), spec, slot, restart.clone())),
             tokio::spawn(monitor::watch_beacon(
                 client,

@@ -3,6 +3,7 @@
 #![allow(missing_docs)]
 
 mod node;
+mod optimistic;
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};

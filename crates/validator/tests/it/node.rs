@@ -61,6 +61,13 @@ pub(crate) struct Seen {
     pub(crate) sync_selections: Vec<Slot>,
     /// Each with the number of attestations that were published before.
     pub(crate) sync_messages: Vec<(ValidatorIndex, usize)>,
+    /// The blocks that sync committee messages name.
+    pub(crate) sync_blocks: Vec<Root>,
+    pub(crate) contributions: usize,
+    /// The head that it names when it is asked, and whether that is optimistic.
+    pub(crate) head: Root,
+    pub(crate) is_optimistic: bool,
+    pub(crate) head_queries: usize,
     pub(crate) reveals: Vec<Slot>,
     pub(crate) blocks: Vec<ValidatorIndex>,
     /// Whether blocks are of Gloas.
@@ -87,7 +94,9 @@ fn none<T>() -> Result<T, ApiError> {
 
 impl validator::Node for FakeNode {
     async fn head(&self) -> Result<Root, ApiError> {
-        Ok(Root([8; 32]))
+        let mut seen = self.seen();
+        seen.head_queries += 1;
+        if seen.is_optimistic { Err(validator::optimistic_head()) } else { Ok(seen.head) }
     }
 
     async fn attestations_published(&self, _: Slot) {
@@ -148,23 +157,28 @@ impl Backend for FakeNode {
 
     async fn contribution(
         &self,
-        _: Slot,
-        _: SubcommitteeIndex,
-        _: Root,
+        slot: Slot,
+        subcommittee: SubcommitteeIndex,
+        block: Root,
     ) -> Result<SyncCommitteeContribution, ApiError> {
-        none()
+        let signature = eth::SignatureBytes::ZERO;
+        let contribution =
+            SyncCommitteeContribution::new(Preset::Minimal, slot, block, subcommittee, &[0], signature);
+        Ok(contribution.expect("a subcommittee has places"))
     }
 
     async fn submit_contributions(
         &self,
         items: Vec<SignedContributionAndProof>,
     ) -> Vec<Result<(), ApiError>> {
-        vec![none(); items.len()]
+        self.seen().contributions += items.len();
+        vec![Ok(()); items.len()]
     }
 
     async fn submit_sync_messages(&self, items: Vec<SyncCommitteeMessage>) -> Vec<Result<(), ApiError>> {
         let mut seen = self.seen();
         let before = seen.published;
+        seen.sync_blocks.extend(items.iter().map(|message| message.beacon_block_root));
         seen.sync_messages.extend(items.iter().map(|message| (message.validator_index, before)));
         vec![Ok(()); items.len()]
     }

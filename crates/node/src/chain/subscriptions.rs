@@ -1,0 +1,262 @@
+//! Keeps every beacon node subscribed to the subnets of the cluster's validators.
+//!
+//! A beacon node holds subscriptions in memory only, and no request tells whether it still has them. So the node remembers what
+//! each endpoint has accepted, and sends it again whenever the endpoint may have lost it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use beacon::Problem;
+use beacon::api::{Validator, ValidatorStatus};
+use beacon::client::Subscription;
+use duty::ProposerSlot;
+use eth::{AttesterDuty, Epoch, Slot, Spec, SyncDuty, ValidatorIndex};
+use futures::future::join_all;
+use validator::Clock as _;
+
+use super::ChainClient;
+
+/// Epochs before its period from which on the next sync committee is subscribed, so that beacon nodes find peers in its subnets.
+const SYNC_EPOCHS_AHEAD: u64 = 4;
+
+/// Slots before a proposal in which its validator is subscribed again. From Gloas on, Prysm prepares payloads only for validators
+/// that it knows from a subscription.
+const PROPOSAL_SLOTS_AHEAD: u64 = 2;
+
+/// What the beacon nodes should be subscribed to.
+#[derive(Default)]
+pub(super) struct Wanted {
+    subscriptions: BTreeSet<Subscription>,
+    proposers: BTreeMap<Slot, ValidatorIndex>,
+    /// Validators that have exited or are slashed. They keep their seats in the sync committee, but Prysm refuses every list that
+    /// names one.
+    exited: BTreeSet<ValidatorIndex>,
+    /// How often an event stream was opened. Each time a beacon node may have restarted.
+    connections: u64,
+}
+
+/// Subscriptions that are sent together. A beacon node accepts or refuses a request as a whole.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Batch {
+    Attesters { epoch: Epoch, are_aggregators: bool },
+    SyncMembers { until_epoch: Epoch, have_exited: bool },
+}
+
+/// What one endpoint was sent.
+#[derive(Default)]
+struct Sent {
+    accepted: BTreeSet<Subscription>,
+    /// What it has not accepted in this slot.
+    failed: BTreeSet<Subscription>,
+    connections: u64,
+    slot: Slot,
+}
+
+impl Wanted {
+    /// Sets an epoch's attesters in place of those before a reorganisation.
+    fn set_attesters(&mut self, epoch: Epoch, duties: &[AttesterDuty], spec: &Spec) {
+        self.subscriptions.retain(|each| {
+            !matches!(each, Subscription::Attester { slot, is_aggregator: false, .. } if spec.epoch_of(*slot) == epoch)
+        });
+        let of_epoch = duties.iter().filter(|duty| spec.epoch_of(duty.slot) == epoch);
+        self.subscriptions.extend(of_epoch.map(|duty| attester(duty, false)));
+    }
+
+    /// Sets the members of the sync committee whose period ends before that epoch.
+    fn set_sync_members(&mut self, until: Epoch, members: impl Iterator<Item = SyncDuty>) {
+        self.subscriptions.retain(
+            |each| !matches!(each, Subscription::SyncMember { until_epoch, .. } if *until_epoch == until),
+        );
+        self.subscriptions.extend(members.map(|member| Subscription::SyncMember {
+            until_epoch: until,
+            validator_index: member.validator_index,
+            sync_committee_indices: member.validator_sync_committee_indices,
+        }));
+    }
+
+    /// Takes the statuses of the cluster's validators.
+    pub(super) fn set_statuses(&mut self, validators: &[Validator]) {
+        let has_exited = |validator: &&Validator| {
+            !matches!(validator.status, ValidatorStatus::ActiveOngoing | ValidatorStatus::ActiveExiting)
+        };
+        self.exited = validators.iter().filter(has_exited).map(|validator| validator.index).collect();
+    }
+
+    /// Notes that an event stream was opened.
+    pub(super) fn connected(&mut self) {
+        self.connections += 1;
+    }
+
+    fn drop_past(&mut self, now: Slot, spec: &Spec) {
+        self.proposers.retain(|slot, _| *slot > now);
+        self.subscriptions.retain(|each| match each {
+            Subscription::Attester { slot, .. } => *slot >= now,
+            Subscription::SyncMember { until_epoch, .. } => *until_epoch > spec.epoch_of(now),
+        });
+    }
+
+    fn batch_of(&self, subscription: &Subscription, spec: &Spec) -> Batch {
+        match *subscription {
+            Subscription::Attester { slot, is_aggregator, .. } => {
+                Batch::Attesters { epoch: spec.epoch_of(slot), are_aggregators: is_aggregator }
+            }
+            Subscription::SyncMember { until_epoch, validator_index, .. } => {
+                Batch::SyncMembers { until_epoch, have_exited: self.exited.contains(&validator_index) }
+            }
+        }
+    }
+}
+
+impl Batch {
+    /// Whether the problem is one that some beacon nodes always have with this batch.
+    fn is_expected(self, problem: &Problem) -> bool {
+        matches!(self, Batch::SyncMembers { have_exited: true, .. })
+            && matches!(problem, Problem::Status { code: 400, .. })
+    }
+}
+
+impl Sent {
+    /// What the endpoint has to be sent now.
+    fn due(&mut self, wanted: &Wanted, spec: &Spec) -> BTreeMap<Batch, Vec<Subscription>> {
+        if std::mem::replace(&mut self.connections, wanted.connections) != wanted.connections {
+            self.accepted.clear();
+            self.failed.clear();
+        }
+        let mut batches: BTreeMap<Batch, Vec<Subscription>> = BTreeMap::new();
+        for each in wanted.subscriptions.difference(&self.accepted).filter(|each| !self.failed.contains(each))
+        {
+            batches.entry(wanted.batch_of(each, spec)).or_default().push(each.clone());
+        }
+        batches
+    }
+
+    /// Takes the endpoint's answer.
+    fn answered(&mut self, batch: Batch, subscriptions: Vec<Subscription>, answer: &Result<(), Problem>) {
+        match answer {
+            Err(problem) if !batch.is_expected(problem) => {
+                if matches!(problem, Problem::Unreachable(_) | Problem::Broke(_)) {
+                    // It may be restarting.
+                    self.failed.append(&mut self.accepted);
+                }
+                self.failed.extend(subscriptions);
+            }
+            _ => self.accepted.extend(subscriptions),
+        }
+    }
+
+    /// Once a slot: makes due what has failed, and what a coming proposal needs. Sync committee members are due in each epoch,
+    /// because the restart of an endpoint whose events are not read may go unnoticed.
+    fn renew(&mut self, wanted: &Wanted, now: Slot, spec: &Spec) {
+        let is_new_epoch = spec.epoch_of(std::mem::replace(&mut self.slot, now)) != spec.epoch_of(now);
+        let soon = wanted.proposers.range(Slot(now.0 + 1)..=Slot(now.0 + PROPOSAL_SLOTS_AHEAD));
+        let proposers: BTreeSet<ValidatorIndex> = soon.map(|(_, validator)| *validator).collect();
+        let is_due = |each: &Subscription| match each {
+            Subscription::Attester { .. } => proposers.contains(&each.validator()),
+            Subscription::SyncMember { .. } => is_new_epoch,
+        };
+        self.accepted.retain(|each| wanted.subscriptions.contains(each) && !is_due(each));
+        self.failed.clear();
+    }
+}
+
+impl ChainClient {
+    /// Subscribes the committees of these validators, so that the beacon nodes have votes to aggregate.
+    pub(crate) fn subscribe_aggregators(&self, aggregators: &[AttesterDuty]) {
+        self.want(|wanted| wanted.subscriptions.extend(aggregators.iter().map(|duty| attester(duty, true))));
+    }
+
+    /// Subscribes the attesters of an epoch.
+    pub(super) fn subscribe_attesters(&self, epoch: Epoch, duties: &[AttesterDuty]) {
+        self.want(|wanted| wanted.set_attesters(epoch, duties, &self.config.spec));
+    }
+
+    /// Has these validators subscribed again just before they propose.
+    pub(super) fn subscribe_proposers(&self, proposers: &[ProposerSlot]) {
+        self.want(|wanted| wanted.proposers.extend(proposers.iter().map(|each| (each.slot, each.validator))));
+    }
+
+    /// Subscribes the cluster's members of an epoch's sync committee.
+    pub(super) fn subscribe_sync_members(&self, epoch: Epoch, members: &[SyncDuty]) {
+        let indices = self.known_indices();
+        let own = members.iter().filter(|member| indices.contains_key(&member.validator_index));
+        self.want(|wanted| wanted.set_sync_members(next_period(epoch, &self.config.spec), own.cloned()));
+    }
+
+    /// Subscribes the sync committee that follows that of the epoch, if it begins soon. After a failure, the next request for
+    /// duties tries again.
+    pub(super) async fn subscribe_next_sync_members(self, epoch: Epoch, validators: Vec<ValidatorIndex>) {
+        let next = next_period(epoch, &self.config.spec);
+        if next.0 - epoch.0 > SYNC_EPOCHS_AHEAD {
+            return;
+        }
+        match self.config.client.sync_duties(next, &validators).await {
+            Ok(members) => self.subscribe_sync_members(next, &members),
+            Err(error) => {
+                tracing::debug!(topic = "sched", %error, "cannot fetch the next sync committee yet")
+            }
+        }
+    }
+
+    fn want(&self, change: impl FnOnce(&mut Wanted)) {
+        self.state.subscriptions.send_modify(change);
+    }
+
+    /// Sends each endpoint what it lacks, so that a slow one delays no other. Never returns.
+    pub(super) async fn keep_subscribed(&self) {
+        let endpoints = self.config.client.endpoints().into_iter().enumerate();
+        join_all(endpoints.map(|(position, name)| self.keep_subscribed_at(position, name))).await;
+    }
+
+    async fn keep_subscribed_at(&self, position: usize, endpoint: String) {
+        let (spec, clock) = (&self.config.spec, &self.config.clock);
+        let mut wanted = self.state.subscriptions.subscribe();
+        let mut sent = Sent { slot: self.current_slot(), ..Sent::default() };
+        let mut has_warned = false;
+        loop {
+            // What is past needs no request, so the other endpoints' tasks are not woken.
+            self.state.subscriptions.send_if_modified(|wanted| {
+                wanted.drop_past(self.current_slot(), spec);
+                false
+            });
+            let due = sent.due(&wanted.borrow_and_update(), spec);
+            let has_tried = !due.is_empty();
+            for (batch, subscriptions) in due {
+                let answer = self.config.client.subscribe_at(position, &subscriptions).await;
+                sent.answered(batch, subscriptions, &answer);
+                if let Err(problem) = answer
+                    && !batch.is_expected(&problem)
+                    && !std::mem::replace(&mut has_warned, true)
+                {
+                    tracing::warn!(
+                        topic = "sched", endpoint, %problem,
+                        "this beacon node has not accepted subscriptions to subnets, so it may lack votes to aggregate; \
+                         they are sent again in each slot"
+                    );
+                }
+            }
+            has_warned &= !(has_tried && sent.failed.is_empty());
+            // In the middle of a slot little else is asked of a beacon node.
+            let renew_ns = spec.slot_start_ns(Slot(sent.slot.0 + 1)) + spec.slot_duration_ns() / 2;
+            tokio::select! {
+                _ = wanted.changed() => {}
+                () = clock.until(renew_ns) => {
+                    let now = self.current_slot().max(Slot(sent.slot.0 + 1));
+                    sent.renew(&wanted.borrow(), now, spec);
+                }
+            }
+        }
+    }
+}
+
+fn attester(duty: &AttesterDuty, is_aggregator: bool) -> Subscription {
+    let AttesterDuty { slot, validator_index, committee_index, committees_at_slot, .. } = *duty;
+    Subscription::Attester { slot, validator_index, committee_index, committees_at_slot, is_aggregator }
+}
+
+/// The first epoch of the sync committee period after this epoch's.
+fn next_period(epoch: Epoch, spec: &Spec) -> Epoch {
+    let epochs = spec.epochs_per_sync_committee_period;
+    Epoch((epoch.0 / epochs + 1) * epochs)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,271 @@
+//! What goes on beside the duties: the query for validators, subscriptions, and the search for what peers have published.
+
+use axum::Json;
+use axum::extract::Path;
+use axum::routing::post;
+use duty::{DutyReport, Notice};
+use prometheus_client::encoding::text::encode;
+use tokio::sync::{Notify, Semaphore};
+
+use super::*;
+
+const VALIDATORS: &str = "/eth/v1/beacon/states/head/validators";
+
+fn entry(index: usize, key: GroupKey, status: &str) -> Value {
+    json!({ "index": index.to_string(), "balance": "1", "status": status, "validator": { "pubkey": key } })
+}
+
+/// The cluster's validators have the indices 0 and 1.
+fn listed(statuses: [&str; 2]) -> Value {
+    json!({ "data": [entry(0, KEYS[0], statuses[0]), entry(1, KEYS[1], statuses[1])] })
+}
+
+/// A beacon node at which every validator that is asked for attests in the last slot of each epoch and is in the sync committee.
+fn with_duties() -> Router {
+    let attesters = |Path(epoch): Path<u64>, Json(asked): Json<Vec<ValidatorIndex>>| async move {
+        let slot = Slot(8 * epoch + 7);
+        let duty = |validator_index| eth::AttesterDuty { validator_index, slot, ..Default::default() };
+        Json(
+            json!({ "dependent_root": Root([7; 32]), "data": asked.into_iter().map(duty).collect::<Vec<_>>() }),
+        )
+    };
+    let members = |Json(asked): Json<Vec<ValidatorIndex>>| async move {
+        let duty = |validator_index| eth::SyncDuty {
+            validator_index,
+            validator_sync_committee_indices: vec![eth::SyncCommitteePosition(3)],
+            ..Default::default()
+        };
+        let stranger = ValidatorIndex(99);
+        Json(json!({ "data": asked.into_iter().chain([stranger]).map(duty).collect::<Vec<_>>() }))
+    };
+    Router::new()
+        .route("/eth/v1/beacon/genesis", get(Json(json!({ "data": genesis() }))))
+        .route("/eth/v1/validator/duties/attester/{epoch}", post(attesters))
+        .route("/eth/v1/validator/duties/sync/{epoch}", post(members))
+}
+
+/// The same chain with other settings, before anything has used it.
+fn changed(mut chain: ChainClient, change: impl FnOnce(&mut ChainConfig)) -> ChainClient {
+    change(Arc::get_mut(&mut chain.config).expect("it has no clone yet"));
+    chain
+}
+
+fn with_short_slots(chain: ChainClient) -> ChainClient {
+    changed(chain, |config| Arc::make_mut(&mut config.spec).slot_duration_ms = 50)
+}
+
+/// How many validators attest in the epoch; none if its duties cannot be fetched.
+async fn attesters(chain: &ChainClient, epoch: Epoch) -> Option<usize> {
+    match chain.clone().resolve(epoch).await {
+        Input::Resolved(duties) => Some(duties.attesters.len()),
+        _ => None,
+    }
+}
+
+async fn until(condition: impl AsyncFn() -> bool) {
+    let wait = async {
+        while !condition().await {
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), wait).await.expect("it happens");
+}
+
+#[tokio::test]
+async fn duties_wait_for_the_list_of_validators_only_while_no_index_is_known() {
+    let (answers, queries) = (Arc::new(Semaphore::new(0)), Arc::new(AtomicUsize::new(0)));
+    let (allowed, counted) = (Arc::clone(&answers), Arc::clone(&queries));
+    let slow = move || async move {
+        let is_first = counted.fetch_add(1, Ordering::SeqCst) == 0;
+        allowed.acquire().await.expect("open").forget();
+        Json(listed(["active_ongoing", if is_first { "active_ongoing" } else { "active_slashed" }]))
+    };
+    let chain = with_short_slots(chain_at(with_duties().route(VALIDATORS, post(slow))).await);
+    for _ in 0..2 {
+        assert_eq!(attesters(&chain, Epoch(3)).await, None, "the engine asks again in the next slot");
+    }
+    answers.add_permits(1);
+    until(async || !chain.known_indices().is_empty()).await;
+    assert_eq!(queries.load(Ordering::SeqCst), 1, "one query outlasts the requests for duties");
+
+    // The second query gets no answer for now.
+    for epoch in 3..6 {
+        assert_eq!(attesters(&chain, Epoch(epoch)).await, Some(2));
+    }
+    answers.add_permits(1);
+    until(async || chain.config.status.is_slashed(ValidatorIndex(1))).await;
+    assert_eq!(queries.load(Ordering::SeqCst), 2);
+}
+
+#[tokio::test]
+async fn a_validator_without_an_index_does_not_hold_up_the_others_and_joins_them_later() {
+    let (queries, deposit) = (Arc::new(AtomicUsize::new(0)), Arc::new(Notify::new()));
+    let deposited = Arc::clone(&deposit);
+    let list = move || async move {
+        match queries.fetch_add(1, Ordering::SeqCst) {
+            0 => return Ok(Json(json!({ "data": [entry(0, KEYS[0], "active_ongoing")] }))),
+            1 => return Err(StatusCode::SERVICE_UNAVAILABLE),
+            2 => deposited.notified().await,
+            _ => {}
+        }
+        Ok(Json(listed(["active_ongoing"; 2])))
+    };
+    let chain = chain_at(with_duties().route(VALIDATORS, post(list))).await;
+    for query in ["is answered", "fails", "hangs"] {
+        assert_eq!(attesters(&chain, Epoch(3)).await, Some(1), "the query {query}");
+    }
+    deposit.notify_one();
+    until(async || attesters(&chain, Epoch(3)).await == Some(2)).await;
+}
+
+#[tokio::test]
+async fn validators_that_were_not_asked_for_are_nowhere() {
+    let stranger = |index: usize| entry(index, GroupKey(PublicKeyBytes([index as u8; 48])), "active_slashed");
+    let own_again = |index: usize| entry(index, KEYS[1], "active_slashed");
+    let own = [entry(0, KEYS[0], "active_ongoing"), entry(1, KEYS[1], "active_ongoing")];
+    let all: Vec<Value> = (10..50).map(stranger).chain(own).chain((50..60).map(own_again)).collect();
+    let chain = chain_at(with_duties().route(VALIDATORS, post(Json(json!({ "data": all }))))).await;
+    let mut registry = Registry::default();
+    let chain =
+        changed(chain, |config| config.metrics = Metrics::register(&mut registry, &Identity::default(), 0));
+    let Input::Resolved(duties) = chain.clone().resolve(Epoch(3)).await else { panic!("duties are told") };
+    assert_eq!((duties.validators.len(), duties.attesters.len(), duties.sync_members.len()), (2, 2, 2));
+    assert!((0..60).all(|index| !chain.config.status.is_slashed(ValidatorIndex(index))));
+    let mut text = String::new();
+    encode(&mut text, &registry).expect("a string takes all");
+    for series in ["core_scheduler_validator_balance_gwei{", "core_scheduler_validator_status{"] {
+        assert_eq!(text.matches(series).count(), 2, "{series}");
+    }
+    for line in ["\ncore_scheduler_validators_active 2\n", "\nphalanx_validators_slashed 0\n"] {
+        assert!(text.contains(line), "{line}");
+    }
+}
+
+/// A beacon node that treats subscriptions as Prysm does, and forgets them when it restarts. Validator 1 has exited.
+#[derive(Default)]
+struct Subscribed {
+    /// Validators, with the slot of an attester or the last epoch of a sync committee member.
+    held: Mutex<BTreeSet<(u64, u64)>>,
+    empty_lists: AtomicUsize,
+    /// How many more requests it refuses because it is starting.
+    starting: AtomicUsize,
+    stops: Notify,
+}
+
+impl Subscribed {
+    fn take(&self, list: &[Value]) -> StatusCode {
+        let number =
+            |value: &Value| value.as_str().and_then(|text| text.parse::<u64>().ok()).expect("a number");
+        let is_exited_member =
+            |each: &Value| each["validator_index"] == "1" && each.get("until_epoch").is_some();
+        if self.starting.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok()
+        {
+            return StatusCode::SERVICE_UNAVAILABLE;
+        }
+        self.empty_lists.fetch_add(usize::from(list.is_empty()), Ordering::SeqCst);
+        if list.iter().any(is_exited_member) {
+            return StatusCode::BAD_REQUEST;
+        }
+        let held = |each: &Value| {
+            (number(&each["validator_index"]), number(each.get("slot").unwrap_or(&each["until_epoch"])))
+        };
+        self.held.lock().expect("no panic").extend(list.iter().map(held));
+        StatusCode::OK
+    }
+
+    async fn holds(&self, expected: &[(u64, u64)]) {
+        let expected: BTreeSet<_> = expected.iter().copied().collect();
+        until(async || *self.held.lock().expect("no panic") == expected).await;
+    }
+}
+
+#[tokio::test]
+async fn a_beacon_node_is_subscribed_early_and_again_after_refusals_and_a_restart() {
+    let node = Arc::new(Subscribed::default());
+    let (taking, streaming) = (Arc::clone(&node), Arc::clone(&node));
+    let take = move |Json(list): Json<Vec<Value>>| async move { taking.take(&list) };
+    let events = move || async move {
+        let end = async move {
+            streaming.stops.notified().await;
+            streaming.held.lock().expect("no panic").clear();
+            Ok::<_, std::io::Error>(": the end\n\n")
+        };
+        axum::body::Body::from_stream(futures::stream::once(end))
+    };
+    let routes = with_duties()
+        .route(VALIDATORS, post(Json(listed(["active_ongoing", "exited_unslashed"]))))
+        .route("/eth/v1/events", get(events))
+        .route("/eth/v1/validator/beacon_committee_subscriptions", post(take.clone()))
+        .route("/eth/v1/validator/sync_committee_subscriptions", post(take));
+    let chain = with_short_slots(chain_at(routes).await);
+    let (inputs, _heads) = mpsc::channel(8);
+    let watching = tokio::spawn(chain.clone().watch(inputs));
+    // The first epoch of a period that stays ahead while the test runs.
+    let period = (chain.current_slot().0 / 64 + 1_000) * 8;
+    let last_slot = |epoch: u64| 8 * epoch + 7;
+
+    node.starting.store(5, Ordering::SeqCst);
+    until(async || attesters(&chain, Epoch(period - 5)).await.is_some()).await;
+    let mut expected = vec![(0, last_slot(period - 5)), (1, last_slot(period - 5)), (0, period)];
+    node.holds(&expected).await;
+
+    attesters(&chain, Epoch(period - 4)).await;
+    expected.extend([(0, last_slot(period - 4)), (1, last_slot(period - 4)), (0, period + 8)]);
+    node.holds(&expected).await;
+
+    node.held.lock().expect("no panic").insert((0, 0));
+    node.stops.notify_one();
+    node.holds(&expected).await;
+    assert_eq!(node.empty_lists.load(Ordering::SeqCst), 0);
+    watching.abort();
+}
+
+/// Validator 0 proposes block 6, which has the vote and the sync committee message of validator 1 for slot 5.
+#[tokio::test]
+async fn open_duties_that_a_block_shows_are_done() {
+    let block = json!({ "data": { "message": { "slot": "6", "proposer_index": "0", "body": {
+        "attestations": [{ "data": { "slot": "5" }, "committee_bits": "0x01", "aggregation_bits": "0x06" }],
+        "voluntary_exits": [], "sync_aggregate": { "sync_committee_bits": "0x02" },
+        "execution_payload": { "fee_recipient": Address::ZERO }, "blob_kzg_commitments": [],
+    } } } });
+    let reads = Arc::new(AtomicUsize::new(0));
+    let counted = Arc::clone(&reads);
+    let chain = chain_answering(move |path| match path {
+        VALIDATORS => (200, listed(["active_ongoing"; 2])),
+        "/eth/v2/beacon/blocks/6" => {
+            counted.fetch_add(1, Ordering::SeqCst);
+            (200, block.clone())
+        }
+        "/eth/v1/beacon/states/head/committees" => {
+            (200, json!({ "data": [{ "index": "0", "slot": "5", "validators": ["0", "1"] }] }))
+        }
+        "/eth/v1/beacon/states/head/sync_committees" => {
+            (200, json!({ "data": { "validators": ["0", "1"] } }))
+        }
+        _ => starting(),
+    })
+    .await;
+    chain.indices().await.expect("they are told");
+    let of = |slot, kind| Duty::new(Slot(slot), kind);
+    let (proposing, signing) = (of(6, DutyKind::Proposer), of(5, DutyKind::SyncMessage));
+    let duties = [DUTY, signing, proposing, of(4, DutyKind::Attester), of(4, DutyKind::SyncMessage)];
+    let all = || duties.into_iter().flat_map(|duty| KEYS.map(|key| (duty, key)));
+    all().for_each(|(duty, key)| chain.noticed(&Notice::Expected { duty, key }));
+    let done = chain.done_in(Slot(6)).await.expect("the block is there");
+    let seat = |validator: usize| vec![Seat::from(KEYS[validator])];
+    assert_eq!(done, [(DUTY, seat(1)), (signing, seat(1)), (proposing, seat(0))]);
+
+    for (duty, key) in all() {
+        let (participants, absent) = (Vec::new(), Vec::new());
+        chain.noticed(&Notice::Over(DutyReport {
+            duty,
+            key,
+            missed: None,
+            refusal: None,
+            participants,
+            absent,
+        }));
+    }
+    assert_eq!(chain.done_in(Slot(6)).await.expect("nothing is asked"), []);
+    assert_eq!(reads.load(Ordering::SeqCst), 1, "no block is read while nothing is open");
+}

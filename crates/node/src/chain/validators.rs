@@ -1,0 +1,116 @@
+//! Keeps the indices and statuses of the cluster's validators up to date, beside the requests for their duties.
+//!
+//! The query for validators grows with the cluster and needs the whole head state, so it may be slow. An index does not change,
+//! so duties wait for that query only while indices are missing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use beacon::api::Validator;
+use cluster::GroupKey;
+use eth::ValidatorIndex;
+use slashing::Refusal;
+use tokio::sync::watch;
+
+use super::ChainClient;
+
+/// How long the duties of known validators wait for an answer that may name further ones.
+const WAIT_FOR_MORE: Duration = Duration::from_millis(500);
+
+/// The query for the cluster's validators. At most one runs at a time.
+#[derive(Default)]
+pub(super) struct ValidatorQuery {
+    is_running: AtomicBool,
+    /// Whether the latest query that has ended was answered.
+    is_answered: watch::Sender<bool>,
+    /// The validators that any answer has shown as slashed.
+    slashed: Mutex<BTreeSet<GroupKey>>,
+}
+
+impl ChainClient {
+    /// The cluster's validators that are on the chain. Also begins to refresh them. `None` if none is known and no beacon node
+    /// answers within a slot; the query goes on, so that a later call finds its answer.
+    pub(super) async fn indices(&self) -> Option<BTreeMap<ValidatorIndex, GroupKey>> {
+        let query = &self.state.validator_query;
+        let mut answers = query.is_answered.subscribe();
+        if !query.is_running.swap(true, Ordering::SeqCst) {
+            tokio::spawn(self.clone().refresh_validators());
+        }
+        let known = self.known_indices();
+        let wait = match known.len() {
+            0 => Duration::from_millis(self.config.spec.slot_duration_ms),
+            count if count < self.config.fee_recipients.len() => WAIT_FOR_MORE,
+            _ => return Some(known),
+        };
+        let is_answered = tokio::time::timeout(wait, answers.changed()).await.is_ok() && *answers.borrow();
+        Some(self.known_indices()).filter(|known| is_answered || !known.is_empty())
+    }
+
+    pub(super) fn known_indices(&self) -> BTreeMap<ValidatorIndex, GroupKey> {
+        self.state.indices.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Fetches which validators of the cluster are on the chain, and sends their fee recipients to the beacon nodes.
+    async fn refresh_validators(self) {
+        let keys: Vec<_> = self.config.fee_recipients.keys().map(|key| key.0).collect();
+        let answer = self.config.client.validators_by_pubkey(&keys).await;
+        match &answer {
+            Ok(validators) => self.take_validators(validators).await,
+            Err(error) => {
+                tracing::warn!(topic = "sched", %error, "cannot fetch the indices and statuses of the validators");
+            }
+        }
+        let query = &self.state.validator_query;
+        query.is_running.store(false, Ordering::SeqCst);
+        query.is_answered.send_replace(answer.is_ok());
+        if let Ok(version) = self.config.client.version().await {
+            self.config.metrics.upstream.version(version);
+        }
+        self.tell_fee_recipients().await;
+    }
+
+    /// Takes validators of the lock, each at most once.
+    async fn take_validators(&self, validators: &[Validator]) {
+        let active = validators.iter().filter(|validator| validator.status.is_active()).count();
+        self.config.metrics.active(active);
+        if active == 0 {
+            // Its validator client has no duties to ask for, so its silence is no problem.
+            self.config.status.heard_validator_client(self.config.clock.now());
+        }
+        self.config.metrics.upstream.validators(validators);
+        self.config.status.history.set_validators(validators);
+        self.stop_slashed(validators).await;
+        self.state.subscriptions.send_modify(|wanted| wanted.set_statuses(validators));
+        let indices = validators.iter().map(|validator| (validator.index, GroupKey(validator.pubkey)));
+        *self.state.indices.lock().unwrap_or_else(PoisonError::into_inner) = indices.collect();
+    }
+
+    /// Stops the duties of validators that are slashed on the chain.
+    async fn stop_slashed(&self, validators: &[Validator]) {
+        let slashed = validators.iter().filter(|validator| validator.status.is_slashed());
+        let slashed: BTreeMap<GroupKey, Refusal> =
+            slashed.map(|validator| (GroupKey(validator.pubkey), Refusal::ValidatorSlashed)).collect();
+        {
+            // A withdrawn validator's status does not say any more that it was slashed.
+            let mut ever = self.state.validator_query.slashed.lock().unwrap_or_else(PoisonError::into_inner);
+            ever.extend(slashed.keys());
+            let stopped = validators.iter().filter(|validator| ever.contains(&GroupKey(validator.pubkey)));
+            self.config.status.set_slashed(stopped.map(|validator| validator.index));
+        }
+        self.config.metrics.slashed(slashed.len());
+        if slashed.is_empty() {
+            return;
+        }
+        let named: Vec<String> = slashed.keys().take(3).map(GroupKey::to_string).collect();
+        tracing::error!(
+            topic = "ledger",
+            validators = slashed.len(),
+            first = named.join(" "),
+            "validators of this cluster are slashed on the chain, and this node does no duty for them any more. Find out what else \
+             signed with their keys before you go on with the others"
+        );
+        self.config.ledger.suspend(slashed).await;
+    }
+}
