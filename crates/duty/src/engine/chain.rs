@@ -122,6 +122,7 @@ impl Engine {
         payload_gwei: Option<u64>,
         out: &mut Vec<Output>,
     ) {
+        self.note_time(duty, |times| &mut times.fetched);
         if duty.kind == DutyKind::InfoSync && self.window.admits(duty, self.now) {
             // It begins with what peers told, and not by the schedule.
             self.begin_agreement(duty, out);

@@ -8,6 +8,7 @@ mod beacons;
 mod blocks;
 mod builder_requests;
 mod clients;
+mod delays;
 mod disagreement;
 mod duplicates;
 mod exits;
