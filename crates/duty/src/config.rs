@@ -54,6 +54,13 @@ impl ValidatorConfig {
         self.former_recipients.retain(|(address, last)| *address != fee_recipient && *last >= epoch);
     }
 
+    /// Lets blocks pay this address until the end of that epoch, because published preferences name it.
+    pub fn honour(&mut self, published: Address, epoch: Epoch) {
+        if !self.recipients_in(epoch).contains(&published) {
+            self.former_recipients.push((published, epoch));
+        }
+    }
+
     /// The addresses that a block of the epoch may pay.
     pub fn recipients_in(&self, epoch: Epoch) -> Vec<Address> {
         let former = self.former_recipients.iter().filter(|(_, last)| *last >= epoch);

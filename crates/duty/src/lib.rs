@@ -45,6 +45,7 @@ mod output;
 mod partial;
 mod partials;
 mod permit;
+mod preferred;
 pub mod priority;
 mod reason;
 mod refusals;
@@ -68,6 +69,7 @@ pub use output::{
 };
 pub use partial::{Partial, PartialSet, Seat, Signed};
 pub use partials::BUILDERS_MAX;
+pub use preferred::Preferred;
 pub use qbft::Time;
 pub use reason::{Reason, Step};
 pub use refusals::REFUSALS;

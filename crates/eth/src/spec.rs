@@ -121,6 +121,8 @@ pub struct Spec {
     pub payload_due_bps: u64,
     /// `PAYLOAD_ATTESTATION_DUE_BPS`, likewise.
     pub payload_attestation_due_bps: u64,
+    /// `GAS_LIMIT_SCHEDULE`. It is advice, in which beacon nodes of one chain may differ.
+    pub gas_limit_schedule: crate::GasLimitSchedule,
 }
 
 impl Spec {
@@ -149,6 +151,7 @@ impl Spec {
             due_gloas: DueTimes::DEFAULT_GLOAS,
             payload_due_bps: PAYLOAD_DUE_BPS,
             payload_attestation_due_bps: PAYLOAD_ATTESTATION_DUE_BPS,
+            gas_limit_schedule: crate::GasLimitSchedule::default(),
         }
     }
 

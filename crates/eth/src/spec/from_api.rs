@@ -41,6 +41,7 @@ impl Spec {
             payload_due_bps: answer.basis_points("PAYLOAD_DUE_BPS", PAYLOAD_DUE_BPS)?,
             payload_attestation_due_bps: answer
                 .basis_points("PAYLOAD_ATTESTATION_DUE_BPS", PAYLOAD_ATTESTATION_DUE_BPS)?,
+            gas_limit_schedule: crate::GasLimitSchedule::from_api(spec),
         })
     }
 }

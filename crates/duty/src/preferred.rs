@@ -1,0 +1,164 @@
+//! What the cluster has asked of builders for coming proposals, and which gas limit a node asks for (Gloas).
+//!
+//! The network takes only the first preferences of a proposal, and bids for the slot have to follow them. So once they are
+//! published they hold, whatever has changed since.
+
+use std::collections::BTreeMap;
+
+use cluster::GroupKey;
+use eth::{ProposerPreferences, SignedProposerPreferences, Slot};
+use qbft::PeerIndex;
+
+/// The most preferences that are kept for a slot. Each reorganisation that changes the dependent root adds one.
+const MAX_BRANCHES: usize = 8;
+
+/// The published preferences, and those that peers have signed. The owner passes only slots within a few epochs, and calls
+/// [`Preferred::forget_before`].
+#[derive(Clone, Debug, Default)]
+pub struct Preferred {
+    /// For each slot, the ones that were published last come last.
+    published: BTreeMap<Slot, Vec<(GroupKey, SignedProposerPreferences)>>,
+    of_peers: BTreeMap<Slot, BTreeMap<PeerIndex, ProposerPreferences>>,
+}
+
+fn is_same_proposal(one: &ProposerPreferences, other: &ProposerPreferences) -> bool {
+    (one.proposal_slot, one.validator_index, one.dependent_root)
+        == (other.proposal_slot, other.validator_index, other.dependent_root)
+}
+
+impl Preferred {
+    /// Takes complete preferences and returns those to publish: the earlier ones, if the proposal has some.
+    pub fn publish(
+        &mut self,
+        key: GroupKey,
+        complete: SignedProposerPreferences,
+    ) -> SignedProposerPreferences {
+        let branches = self.published.entry(complete.message.proposal_slot).or_default();
+        let earlier = branches.iter().position(|(_, one)| is_same_proposal(&one.message, &complete.message));
+        let first = earlier.map_or((key, complete), |position| branches.remove(position));
+        branches.push(first);
+        if branches.len() > MAX_BRANCHES {
+            branches.remove(0);
+        }
+        first.1
+    }
+
+    /// The published preferences for the same proposal as these.
+    pub fn published_for(&self, proposal: &ProposerPreferences) -> Option<ProposerPreferences> {
+        let branches = self.published.get(&proposal.proposal_slot)?.iter();
+        branches.map(|(_, one)| one.message).find(|one| is_same_proposal(one, proposal))
+    }
+
+    /// The preferences that were published last for the slot.
+    pub fn latest(&self, slot: Slot) -> Option<SignedProposerPreferences> {
+        self.published.get(&slot)?.last().map(|(_, one)| *one)
+    }
+
+    /// All published preferences. Publishing them in this order restores them.
+    pub fn all(&self) -> impl Iterator<Item = &(GroupKey, SignedProposerPreferences)> {
+        self.published.values().flatten()
+    }
+
+    /// Notes what a peer has signed, in place of what it signed for the slot before.
+    pub fn note_peer(&mut self, peer: PeerIndex, signed: ProposerPreferences) {
+        self.of_peers.entry(signed.proposal_slot).or_default().insert(peer, signed);
+    }
+
+    /// Whether this node gives up the scheduled gas limit of `wanted` for the one in the validator's registration.
+    ///
+    /// Earlier releases, validator clients and nodes whose beacon node has another schedule do not sign the scheduled limit.
+    /// The registered one is the only limit that all nodes know, and preferences with it are better than none. So a node gives
+    /// way if a peer has signed that one and the scheduled one lacks a threshold. Ask only after the peers have had time to
+    /// sign, or the fastest peer decides alone.
+    pub fn gives_way(&self, wanted: &ProposerPreferences, registered: u64, threshold: usize) -> bool {
+        let signers = |target_gas_limit| {
+            let of_peers = self.of_peers.get(&wanted.proposal_slot).into_iter().flat_map(BTreeMap::values);
+            of_peers.filter(|signed| **signed == ProposerPreferences { target_gas_limit, ..*wanted }).count()
+        };
+        signers(registered) > 0 && signers(wanted.target_gas_limit) + 1 < threshold
+    }
+
+    /// Forgets all about earlier slots.
+    pub fn forget_before(&mut self, slot: Slot) {
+        self.published = self.published.split_off(&slot);
+        self.of_peers = self.of_peers.split_off(&slot);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use eth::{Address, PublicKeyBytes, Root};
+
+    use super::*;
+
+    const KEY: GroupKey = GroupKey(PublicKeyBytes([1; 48]));
+    const SLOT: Slot = Slot(9);
+
+    fn paying(recipient: u8, branch: u8) -> SignedProposerPreferences {
+        let message = ProposerPreferences {
+            dependent_root: Root([branch; 32]),
+            proposal_slot: SLOT,
+            fee_recipient: Address([recipient; 20]),
+            ..Default::default()
+        };
+        SignedProposerPreferences { message, ..Default::default() }
+    }
+
+    #[test]
+    fn the_first_preferences_of_a_proposal_hold_also_when_the_chain_returns_to_their_branch() {
+        let mut preferred = Preferred::default();
+        assert_eq!(preferred.publish(KEY, paying(1, 1)), paying(1, 1));
+        assert_eq!(preferred.publish(KEY, paying(2, 2)), paying(2, 2));
+        assert_eq!(preferred.published_for(&paying(2, 1).message), Some(paying(1, 1).message));
+        assert_eq!(preferred.publish(KEY, paying(2, 1)), paying(1, 1));
+        assert_eq!(preferred.latest(SLOT), Some(paying(1, 1)));
+        (3..30).for_each(|branch| _ = preferred.publish(KEY, paying(2, branch)));
+        preferred.forget_before(SLOT);
+        assert_eq!(preferred.all().count(), MAX_BRANCHES);
+        preferred.forget_before(Slot(10));
+        assert_eq!(preferred.all().count(), 0);
+    }
+
+    /// Every cluster of nodes that know the schedule, nodes that sign the registered limit, and nodes that are down or have
+    /// an absurd schedule of their own.
+    #[test]
+    fn a_threshold_arrives_at_one_gas_limit_and_at_the_scheduled_one_if_it_can() {
+        let (scheduled, registered) = (200, 60);
+        let with = |target_gas_limit| ProposerPreferences { target_gas_limit, ..paying(1, 1).message };
+        for nodes in [4, 7, 10] {
+            let threshold = qbft::minimum_threshold(nodes);
+            for (working, knowing) in
+                (threshold..=nodes).flat_map(|all| (0..=all).map(move |some| (all, some)))
+            {
+                let first = |node: usize| match node {
+                    _ if node < knowing => scheduled,
+                    _ if node < working => registered,
+                    _ => 999,
+                };
+                let last = |me: usize| {
+                    let mut preferred = Preferred::default();
+                    for peer in (0..nodes).filter(|peer| *peer != me) {
+                        preferred.note_peer(PeerIndex(peer as u8), with(first(peer)));
+                    }
+                    if preferred.gives_way(&with(first(me)), registered, threshold) {
+                        registered
+                    } else {
+                        first(me)
+                    }
+                };
+                let agreed = if knowing >= threshold { scheduled } else { registered };
+                let signers = (0..working).filter(|node| last(*node) == agreed).count();
+                assert!(signers >= threshold, "{knowing} of {working} of {nodes}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_node_does_not_give_way_to_silence_or_to_another_branch() {
+        let wanted = ProposerPreferences { target_gas_limit: 200, ..paying(1, 1).message };
+        let mut preferred = Preferred::default();
+        preferred
+            .note_peer(PeerIndex(1), ProposerPreferences { target_gas_limit: 60, ..paying(1, 2).message });
+        assert!(!preferred.gives_way(&wanted, 60, 3));
+    }
+}
