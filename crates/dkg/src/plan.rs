@@ -148,6 +148,14 @@ impl Plan {
         }
     }
 
+    /// The lock of the running cluster, if the ceremony changes one.
+    pub fn running_lock(&self) -> Option<&Lock> {
+        match &self.purpose {
+            Purpose::NewCluster => None,
+            Purpose::MoreValidators(old) | Purpose::Reshare(old) => Some(&old.lock),
+        }
+    }
+
     pub(crate) fn purpose(&self) -> &Purpose {
         &self.purpose
     }

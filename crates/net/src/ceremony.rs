@@ -24,6 +24,7 @@ mod host;
 mod inbox;
 mod peer_table;
 mod receive;
+mod registrations;
 mod send;
 mod sync;
 

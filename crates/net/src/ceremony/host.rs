@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use dkg::Output;
+use eth::SignedValidatorRegistration;
 use libp2p::Multiaddr;
 use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
@@ -17,6 +18,7 @@ use super::endorsement_requests::EndorsementRequests;
 use super::inbox::Inbox;
 use super::peer_table::{PeerTable, forward_events};
 use super::receive::{self, CeremonyReceiver, protocols};
+use super::registrations::RegistrationExchange;
 use super::send::{self, CeremonySender};
 use super::sync::{self, LocalStatus, ReportHeader, SyncClient, SyncServer};
 use super::{Codec, Config, Event};
@@ -43,6 +45,7 @@ struct Shared {
     peers: PeerTable,
     sender: CeremonySender,
     endorsement_requests: Arc<EndorsementRequests>,
+    registrations: Arc<RegistrationExchange>,
     tasks: TaskTracker,
     shutdown: CancellationToken,
 }
@@ -77,6 +80,12 @@ impl Host {
 
         let (peers, status) = (PeerTable::new(&roster), watch::Sender::new(LocalStatus::default()));
         let (inbox, endorsement_requests) = (Arc::default(), Arc::default());
+        let registrations = Arc::new(RegistrationExchange {
+            roster: Arc::clone(&roster),
+            control: control.clone(),
+            peers: peers.clone(),
+            offered: watch::Sender::new(None),
+        });
         let context = TaskContext {
             config,
             roster,
@@ -86,6 +95,7 @@ impl Host {
             status,
             inbox,
             endorsement_requests,
+            registrations,
             tasks,
             shutdown,
         };
@@ -95,9 +105,21 @@ impl Host {
         let node = context.forward_events();
         context.tasks.close();
         let (codec, sender) = (context.config.codec(), context.sender());
-        let TaskContext { roster, peers, status, endorsement_requests, tasks, shutdown, .. } = context;
-        let shared =
-            Shared { roster, codec, listening, status, peers, sender, endorsement_requests, tasks, shutdown };
+        let TaskContext {
+            roster, peers, status, endorsement_requests, registrations, tasks, shutdown, ..
+        } = context;
+        let shared = Shared {
+            roster,
+            codec,
+            listening,
+            status,
+            peers,
+            sender,
+            endorsement_requests,
+            registrations,
+            tasks,
+            shutdown,
+        };
         Ok((Host(Arc::new(shared)), node))
     }
 
@@ -130,6 +152,21 @@ impl Host {
                 self.0.codec.outgoing(output).into_iter().for_each(|outgoing| self.0.sender.send(outgoing))
             }
         }
+    }
+
+    /// Sets the changed registrations that peers get when they ask. Until then their requests wait.
+    pub fn offer_registrations(&self, registrations: &[SignedValidatorRegistration]) {
+        self.0.registrations.offer(registrations);
+    }
+
+    /// Asks a peer for its changed registrations, which are not verified. `None` if it has more than `most`, does not answer
+    /// in time, or runs a program without this protocol.
+    pub async fn registrations_of(
+        &self,
+        peer: PeerIndex,
+        most: usize,
+    ) -> Option<Vec<SignedValidatorRegistration>> {
+        self.0.registrations.ask(peer, most).await
     }
 
     /// Aborts the ceremony for all operators: from now on this node answers every report with the reason.
@@ -169,6 +206,7 @@ struct TaskContext {
     status: watch::Sender<LocalStatus>,
     inbox: Arc<Inbox>,
     endorsement_requests: Arc<EndorsementRequests>,
+    registrations: Arc<RegistrationExchange>,
     tasks: TaskTracker,
     shutdown: CancellationToken,
 }
@@ -225,6 +263,7 @@ impl TaskContext {
             peers: self.peers.clone(),
             inbox: Arc::clone(&self.inbox),
             endorsement_requests: Arc::clone(&self.endorsement_requests),
+            registrations: Arc::clone(&self.registrations),
         });
         let serve = move |inbound| {
             let receiver = Arc::clone(&receiver);

@@ -13,6 +13,7 @@ use super::codec::{Codec, Subject, response};
 use super::endorsement_requests::EndorsementRequests;
 use super::inbox::Inbox;
 use super::peer_table::PeerTable;
+use super::registrations::{self, RegistrationExchange};
 use super::sync::{self, SyncServer};
 use super::{Channel, CharonVersion, IncomingMessage};
 use crate::class::Class;
@@ -55,12 +56,16 @@ pub(crate) struct CeremonyReceiver {
     pub(crate) peers: PeerTable,
     pub(crate) inbox: Arc<Inbox>,
     pub(crate) endorsement_requests: Arc<EndorsementRequests>,
+    pub(crate) registrations: Arc<RegistrationExchange>,
 }
 
 /// All protocols that are served.
 pub(crate) fn protocols(charon_version: CharonVersion) -> Vec<StreamProtocol> {
     let channels = OPENED.map(|channel| charon_version.protocol(channel));
-    [sync::PROTOCOL, Class::PeerInfo.protocol()].into_iter().chain(channels).collect()
+    [sync::PROTOCOL, registrations::PROTOCOL, Class::PeerInfo.protocol()]
+        .into_iter()
+        .chain(channels)
+        .collect()
 }
 
 impl CeremonyReceiver {
@@ -70,6 +75,10 @@ impl CeremonyReceiver {
         let channel = OPENED.into_iter().find(|channel| self.charon_version.protocol(*channel) == protocol);
         if protocol == sync::PROTOCOL {
             self.sync_server.serve(from, &mut stream).await;
+        } else if protocol == registrations::PROTOCOL {
+            self.rates.wait(from, 0).await;
+            // After a failure the peer asks again, or does without this node's answer.
+            let _ = timeout(TIMEOUT, self.registrations.answer(&mut stream)).await;
         } else if let Some(channel) = channel {
             let receiving = timeout(TIMEOUT, self.receive(from, channel, &mut stream));
             if let Err(why) = receiving.await.unwrap_or_else(|_| Err("it took too long".into())) {

@@ -5,7 +5,7 @@ use eth::{Container as _, SignedValidatorRegistration};
 use super::reject::Reject;
 
 /// Bytes of one registration.
-const BYTES: usize = 180;
+pub(crate) const BYTES: usize = 180;
 
 /// The most registrations in a message.
 pub(crate) const MAX_COUNT: usize = 1_000;

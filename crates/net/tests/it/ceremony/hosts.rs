@@ -71,6 +71,17 @@ async fn indices_may_have_gaps_but_no_duplicates() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_peer_hands_over_its_registrations_but_not_more_than_were_asked_for() {
+    let (first, second) = two().await;
+    let two = [eth::SignedValidatorRegistration::default(); 2];
+    first.host.offer_registrations(&two);
+    second.host.offer_registrations(&[]);
+    assert_eq!(second.host.registrations_of(FIRST, 2).await, Some(two.to_vec()));
+    assert_eq!(second.host.registrations_of(FIRST, 1).await, None);
+    assert_eq!(first.host.registrations_of(SECOND, 2).await, Some(Vec::new()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn steps_are_reported() {
     let (first, mut second) = two().await;
     for step in 1..4 {

@@ -1,0 +1,81 @@
+//! Hands over the changed registrations of a cluster while it is changed (docs/protocol/registrations.md).
+//!
+//! This is apart from the messages of the ceremony, so that Charon and earlier releases can take part without it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use eth::SignedValidatorRegistration;
+use futures::AsyncWriteExt;
+use libp2p::{Stream, StreamProtocol};
+use qbft::PeerIndex;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use super::peer_table::PeerTable;
+use crate::frame::{self, Budget, Frame, Received};
+use crate::roster::Roster;
+use crate::send::RETRY_PAUSE;
+use crate::streams::Control;
+use crate::wire::registrations::{BYTES, decode, encode};
+
+pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/phalanx/dkg/registrations/1.0.0");
+
+/// How long a peer may take to connect and to answer.
+const TIMEOUT: Duration = Duration::from_secs(15);
+
+/// How often a peer is asked. A program that lacks the protocol may refuse it in a way that looks like a broken stream.
+const ATTEMPTS: usize = 3;
+
+/// Both sides of the protocol.
+pub(crate) struct RegistrationExchange {
+    pub(crate) roster: Arc<Roster>,
+    pub(crate) control: Control,
+    pub(crate) peers: PeerTable,
+    /// This node's answer, once it has one.
+    pub(crate) offered: watch::Sender<Option<Frame>>,
+}
+
+impl RegistrationExchange {
+    pub(crate) fn offer(&self, registrations: &[SignedValidatorRegistration]) {
+        self.offered.send_replace(Some(Frame::new(&encode(registrations))));
+    }
+
+    /// Answers a request, which is an empty message. `None` if the stream fails.
+    pub(crate) async fn answer(&self, stream: &mut Stream) -> Option<()> {
+        read(stream, 0).await?;
+        let offered = self.offered.subscribe().wait_for(Option::is_some).await.ok()?.clone()?;
+        offered.write(stream).await.ok()?;
+        stream.close().await.ok()
+    }
+
+    pub(crate) async fn ask(&self, peer: PeerIndex, most: usize) -> Option<Vec<SignedValidatorRegistration>> {
+        let attempts = async {
+            for _ in 0..ATTEMPTS {
+                let mut states = self.peers.watch();
+                states
+                    .wait_for(|all| all.get(&peer).is_some_and(|peer| peer.session().is_some()))
+                    .await
+                    .ok()?;
+                if let Some(answer) = self.ask_once(peer, most.saturating_mul(BYTES)).await {
+                    return Some(answer);
+                }
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            None
+        };
+        timeout(TIMEOUT, attempts).await.ok()?
+    }
+
+    async fn ask_once(&self, peer: PeerIndex, max_bytes: usize) -> Option<Vec<SignedValidatorRegistration>> {
+        let (_, mut stream) = self.control.open(self.roster.id(peer)?, vec![PROTOCOL]).await.ok()?;
+        Frame::new(&[]).write(&mut stream).await.ok()?;
+        stream.close().await.ok()?;
+        decode(&read(&mut stream, max_bytes).await?.bytes).ok()
+    }
+}
+
+async fn read(stream: &mut Stream, max_bytes: usize) -> Option<Received> {
+    // A budget counts whole kibibytes, and at least one for each message.
+    frame::read(stream, max_bytes, &Budget::new(max_bytes.saturating_add(1 << 10))).await.ok()
+}
