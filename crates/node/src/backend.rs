@@ -16,6 +16,7 @@ use eth::{
 use slashing::Refusal;
 use tokio::sync::{mpsc, oneshot};
 
+use crate::chain::ChainClient;
 use crate::signers::Signers;
 use crate::status::Status;
 
@@ -39,6 +40,8 @@ pub(crate) struct EngineBackend {
     status: Arc<Status>,
     /// What signs for validators in a client's place. Their items are refused.
     signers: Option<Arc<Signers>>,
+    /// Knows which preferences are published.
+    chain: Option<ChainClient>,
 }
 
 impl EngineBackend {
@@ -47,12 +50,17 @@ impl EngineBackend {
         client: Client,
         status: Arc<Status>,
     ) -> EngineBackend {
-        EngineBackend { asks, client, status, signers: None }
+        EngineBackend { asks, client, status, signers: None, chain: None }
     }
 
     /// The backend for validator clients. They must not sign for validators for which these signers do.
     pub(crate) fn for_clients(self, signers: Option<Arc<Signers>>) -> EngineBackend {
         EngineBackend { signers, ..self }
+    }
+
+    /// Holds preferences against those that are published, and against the cluster's gas limit.
+    pub(crate) fn checking_preferences(self, chain: ChainClient) -> EngineBackend {
+        EngineBackend { chain: Some(chain), ..self }
     }
 
     async fn ask(
@@ -102,7 +110,17 @@ impl EngineBackend {
         validator_of: impl Fn(&T) -> ValidatorIndex,
         submission: impl FnOnce(Vec<T>) -> Submission,
     ) -> Vec<Result<(), ApiError>> {
-        let verdicts: Vec<_> = items.iter().map(|item| self.allow(validator_of(item))).collect();
+        self.submit_checked(items, |item| self.allow(validator_of(item)), submission).await
+    }
+
+    /// Submits the items that pass the check.
+    async fn submit_checked<T>(
+        &self,
+        items: Vec<T>,
+        check: impl Fn(&T) -> Result<(), ApiError>,
+        submission: impl FnOnce(Vec<T>) -> Submission,
+    ) -> Vec<Result<(), ApiError>> {
+        let verdicts: Vec<_> = items.iter().map(check).collect();
         let allowed: Vec<T> = items
             .into_iter()
             .zip(&verdicts)
@@ -294,7 +312,11 @@ impl Backend for EngineBackend {
     }
 
     async fn submit_preferences(&self, items: Vec<SignedProposerPreferences>) -> Vec<Result<(), ApiError>> {
-        self.submit_allowed(items, |item| item.message.validator_index, Submission::Preferences).await
+        let check = |item: &SignedProposerPreferences| {
+            self.allow(item.message.validator_index)?;
+            self.chain.as_ref().map_or(Ok(()), |chain| chain.check_client_preferences(&item.message))
+        };
+        self.submit_checked(items, check, Submission::Preferences).await
     }
 
     async fn submit_builder_requests(

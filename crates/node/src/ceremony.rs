@@ -12,6 +12,7 @@
 //! from another operator ([`Options::finished_lock`]).
 
 mod event_loop;
+mod fee_handover;
 mod invitations;
 mod journal_entry;
 mod journaled;
@@ -34,6 +35,7 @@ use tokio_util::sync::CancellationToken;
 use crate::ledger_control::LedgerControl;
 use crate::{Error, PeerAddress, cluster_files, directory, peers};
 use event_loop::CeremonyLoop;
+pub use fee_handover::FeeFiles;
 use invitations::UsedInvitations;
 use journaled::JournaledCeremony;
 
@@ -69,6 +71,8 @@ pub struct Options {
     pub finished_lock: Option<Lock>,
     /// The slashing ledger of this node's old shares, which expire when the new ones begin.
     pub ledger: Option<LedgerControl>,
+    /// The changed fee recipients of a running cluster, which the new directory gets too.
+    pub fee_files: Option<FeeFiles>,
     /// Slots per epoch of the chain: new shares begin with an epoch.
     pub slots_per_epoch: u64,
 }
@@ -118,6 +122,7 @@ pub async fn run(
     if let Some(ledger) = options.ledger.as_ref().filter(|_| !options.plan.is_reshare()) {
         ledger.require_unchanged().await?;
     }
+    let offer = fee_handover::offer(&options)?;
     let mut config = network(&options)?;
     if options.finished_lock.is_none() {
         require_reachable_peer(&config)?;
@@ -132,6 +137,7 @@ pub async fn run(
     peers::require_free(&options.p2p_tcp_addresses)?;
     let invitations = UsedInvitations::watch(&options.invitations, &mut config.host);
     let (host, events) = Host::start(config).await?;
+    host.offer_registrations(&offer);
     let mut event_loop = CeremonyLoop::new(host.clone(), invitations, &options);
     let ended = event_loop.run(&mut ceremony, (first, events), report, stop).await;
     // A stopped node will resume, so it does not say goodbye: its peers must wait for it.

@@ -6,6 +6,7 @@ mod duties;
 mod fees;
 mod fetch;
 mod inclusion;
+mod preferences;
 mod publish;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,9 +18,7 @@ use beacon::api::HeadEvent;
 use beacon::client::Client;
 use cluster::GroupKey;
 use duty::{Head, Input};
-use eth::{
-    Address, Graffiti, SignedBuilderRequestAuth, SignedProposerPreferences, Slot, Spec, ValidatorIndex,
-};
+use eth::{Address, Graffiti, SignedBuilderRequestAuth, Slot, Spec, ValidatorIndex};
 use tokio::sync::mpsc;
 
 use self::block_events::BlockWatch;
@@ -27,6 +26,7 @@ pub(crate) use self::builders::{Builder, Builders};
 use crate::cluster_files::Registrations;
 use crate::ledger::LedgerHandle;
 use crate::metrics::Metrics;
+use crate::preferences::Preferences;
 use crate::status::Status;
 
 /// Talks to the beacon nodes for the engine. Clones share what is known.
@@ -49,6 +49,7 @@ pub(crate) struct ChainConfig {
     pub(crate) builders: Builders,
     pub(crate) graffiti: BTreeMap<GroupKey, Graffiti>,
     pub(crate) registrations: Registrations,
+    pub(crate) preferences: Preferences,
     /// Is told which validators are slashed.
     pub(crate) ledger: LedgerHandle,
 }
@@ -64,8 +65,6 @@ struct ChainState {
     incomplete_answers: AtomicU32,
     /// The coming slots in which the cluster proposes.
     proposals: Mutex<BTreeSet<Slot>>,
-    /// Complete preferences of proposers, by the slots they are for (Gloas).
-    preferences: Mutex<BTreeMap<Slot, SignedProposerPreferences>>,
     /// What proposers show to builders, complete, by slot and the builder's address (Gloas).
     builder_requests: Mutex<BTreeMap<(Slot, String), SignedBuilderRequestAuth>>,
     /// Published votes that no block has included yet.

@@ -82,7 +82,22 @@ pub struct NodeFiles<'a> {
 /// # Errors
 /// The directory is not free or cannot be created, or the files cannot be written.
 pub fn write_node(directory: &Path, node: &NodeFiles<'_>) -> Result<(), Error> {
-    publish(directory, Leftover::Replace, |draft| fill_node(draft, node).map(|()| true))
+    write_node_with(directory, node, &[])
+}
+
+/// Like [`write_node`], with more files that appear together with the others.
+pub(crate) fn write_node_with(
+    directory: &Path,
+    node: &NodeFiles<'_>,
+    more: &[Artefact],
+) -> Result<(), Error> {
+    publish(directory, Leftover::Replace, |draft| {
+        fill_node(draft, node)?;
+        for Artefact { path, mode, bytes } in more {
+            write_file(&draft.join(path), bytes, *mode)?;
+        }
+        sync_directory(draft).map(|()| true)
+    })
 }
 
 /// Writes all nodes. Returns `false` if the caller stopped it.

@@ -18,8 +18,10 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::clock::Clock;
+use crate::fee_recipients::unix_now;
 
 pub(crate) use state::FeeState;
+use state::Now;
 
 /// How often the node looks whether the file has changed.
 const FILE_CHECK: Duration = Duration::from_secs(2);
@@ -84,17 +86,18 @@ impl FeeChanges {
                 _ = file_check.tick() => None,
             };
             let epoch = self.spec.epoch_of(self.spec.slot_at_ns(self.clock.now().0));
+            let now = Now { epoch, unix_s: unix_now() };
             match news {
                 None => {
                     let changed;
-                    (state, changed) = blocking(state, move |state| state.take_from_file(epoch)).await;
-                    self.spread(&state, &changed, "the file").await;
+                    (state, changed) = blocking(state, move |state| state.take_from_file(now)).await;
+                    self.spread(&mut state, &changed, "the file").await;
                 }
                 Some((peer, PeerNews::Connected)) => self.send(net::To::Peer(peer), &state.registrations()),
                 Some((peer, PeerNews::Sent(_))) if forged_in.get(&peer) == Some(&epoch) => {}
                 Some((peer, PeerNews::Sent(sent))) => {
                     let taken;
-                    (state, taken) = blocking(state, move |state| state.take_from_peer(sent, epoch)).await;
+                    (state, taken) = blocking(state, move |state| state.take_from_peer(sent, now)).await;
                     let name = self.host.peer_name(peer);
                     if let Some(problem) = taken.problems.first() {
                         forged_in.insert(peer, epoch);
@@ -105,16 +108,18 @@ impl FeeChanges {
                             "a peer's fee recipient does not count"
                         );
                     }
-                    self.spread(&state, &taken.changed.into_values().collect::<Vec<_>>(), name).await;
+                    self.spread(&mut state, &taken.changed.into_values().collect::<Vec<_>>(), name).await;
                 }
             }
         }
     }
 
-    async fn spread(&self, state: &FeeState, changed: &[SignedValidatorRegistration], from: &str) {
+    async fn spread(&self, state: &mut FeeState, changed: &[SignedValidatorRegistration], from: &str) {
+        if state.honour_published(&self.spec) || !changed.is_empty() {
+            // Sending fails only when the node stops.
+            let _ = self.engine.send(Input::FeeRecipients(state.validators())).await;
+        }
         let Some(first) = changed.first().map(|first| first.message) else { return };
-        // Sending fails only when the node stops.
-        let _ = self.engine.send(Input::FeeRecipients(state.validators())).await;
         self.send(net::To::All, changed);
         tracing::info!(
             topic = "lock", from, validators = changed.len(), fee_recipient = %first.fee_recipient, gas_limit = first.gas_limit,

@@ -1,27 +1,43 @@
 //! Fee recipients and gas limits that changed since the cluster was made.
 //!
 //! The operators sign a new registration of a validator together. It holds from then on in place of the one in the cluster
-//! lock, and the newest one counts. The file has Charon's format and name, and both programs read and write it.
+//! lock, and the newest one counts. None counts before its time: it would keep every correction out until then.
+//! The file has Charon's format and name, and both programs read and write it.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::{SystemTime, UNIX_EPOCH};
 
+use cluster::create::DEFAULT_GAS_LIMIT;
 use cluster::{GroupKey, Lock};
 use duty::Verify;
 use eth::{
-    Container as _, Root, SignedValidatorRegistration, ValidatorRegistration, Version, registration_domain,
-    signing_root,
+    Address, Container as _, Root, SignedValidatorRegistration, ValidatorRegistration, Version,
+    registration_domain, signing_root,
 };
 use serde::{Deserialize, Serialize};
 
 use crate::worker::KeyTable;
-use crate::{Error, directory};
+use crate::{Error, directory, former_recipients};
 
 /// The file's name, next to the cluster lock.
 pub const FILE: &str = "builder_registrations_overrides.json";
 
 /// Longest file that is read; it has room for 100,000 registrations.
 const MAX_BYTES: u64 = 64 << 20;
+
+/// Seconds by which the clocks of two operators may differ.
+pub const CLOCK_TOLERANCE_S: u64 = 60;
+
+/// This machine's time, in Unix seconds.
+pub fn unix_now() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
+}
+
+/// The latest timestamp that an operator with a right clock can have signed by now.
+pub fn latest_time() -> u64 {
+    unix_now() + CLOCK_TOLERANCE_S
+}
 
 /// An entry of the file.
 #[derive(Serialize, Deserialize)]
@@ -60,17 +76,55 @@ pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
     Ok(entries.into_iter().map(|entry| entry.v1).collect())
 }
 
-/// Adds registrations to the file. Of each validator the newest stays.
+/// Adds registrations to the file. Of each of their validators the newest stays, but not one that is dated ahead.
 ///
 /// # Errors
 /// The file cannot be read or written.
 pub fn add(path: &Path, registrations: &[SignedValidatorRegistration]) -> Result<(), Error> {
-    let known = read(path)?;
+    let (added, latest) = (newest(registrations.iter().copied()), latest_time());
+    let (mut concerned, mut all): (Vec<_>, Vec<_>) =
+        read(path)?.into_iter().partition(|known| added.contains_key(&GroupKey(known.message.pubkey)));
+    concerned.retain(|known| known.message.timestamp <= latest);
+    // Of two with one timestamp the added one stays, which the caller has verified.
+    all.extend(newest(added.into_values().chain(concerned)).into_values());
+    all.sort_by_key(|one| one.message.pubkey);
+    directory::replace_file(path, &to_json(all), 0o644)
+}
+
+/// The content of a file with these registrations.
+pub(crate) fn to_json(registrations: Vec<SignedValidatorRegistration>) -> Vec<u8> {
     let entry = |v1: SignedValidatorRegistration| Entry { version: "v1".to_owned(), v1 };
-    let all = newest(known.into_iter().chain(registrations.iter().copied()));
-    let entries: Vec<Entry> = all.into_values().map(entry).collect();
-    let json = serde_json::to_vec_pretty(&entries).expect("registrations are representable in JSON");
-    directory::replace_file(path, &json, 0o644)
+    let entries: Vec<Entry> = registrations.into_iter().map(entry).collect();
+    serde_json::to_vec_pretty(&entries).expect("registrations are representable in JSON")
+}
+
+/// What the lock says of each validator.
+pub fn in_lock(lock: &Lock) -> BTreeMap<GroupKey, ValidatorRegistration> {
+    let of_validator = |validator: &cluster::Validator| {
+        let registration = validator.builder_registration.map(|registration| registration.message);
+        // Locks of old versions have no registrations.
+        let registration = registration.unwrap_or(ValidatorRegistration {
+            fee_recipient: validator.fee_recipient.unwrap_or(Address::ZERO),
+            gas_limit: DEFAULT_GAS_LIMIT,
+            timestamp: 0,
+            pubkey: validator.group_key.0,
+        });
+        (validator.group_key, registration)
+    };
+    lock.validators.iter().map(of_validator).collect()
+}
+
+/// The gas limit that the lock's registrations got because the cluster's definition names none.
+pub(crate) fn unnamed_gas_limit(lock: &Lock) -> Option<u64> {
+    let registration = lock.validators.first()?.builder_registration?;
+    (lock.definition.target_gas_limit == 0).then_some(registration.message.gas_limit)
+}
+
+/// The changed fee recipients that the node with this ledger has last paid. No signature covers them: they only show that the
+/// node knows a change that a file lacks.
+pub fn last_paid(ledger_file: &Path) -> BTreeMap<GroupKey, Address> {
+    let stored = former_recipients::read(&former_recipients::beside(ledger_file));
+    stored.into_iter().map(|(key, validator)| (key, validator.fee_recipient)).collect()
 }
 
 fn newest(
@@ -96,28 +150,39 @@ pub fn root(message: &ValidatorRegistration, fork_version: Version) -> Root {
 pub struct Effective {
     /// The newest valid registration of each validator, where it is newer than the one in the lock.
     pub changed: BTreeMap<GroupKey, SignedValidatorRegistration>,
+    /// Those that are dated after the given time. They are not verified.
+    pub early: Vec<SignedValidatorRegistration>,
     /// What is wrong with the others, in words.
     pub problems: Vec<String>,
 }
 
-/// Compares registrations with the lock, and verifies those that are newer.
-pub fn effective(lock: &Lock, keys: &KeyTable, registrations: Vec<SignedValidatorRegistration>) -> Effective {
-    let in_lock: BTreeMap<GroupKey, u64> = lock
-        .validators
-        .iter()
-        .map(|validator| {
-            let registration = validator.builder_registration.as_ref();
-            (validator.group_key, registration.map_or(0, |registration| registration.message.timestamp))
-        })
-        .collect();
+/// Why a registration of [`Effective::early`] does not count, in words.
+pub fn too_early(early: &ValidatorRegistration, now: u64) -> String {
+    format!(
+        "the registration of {} with the fee recipient {} is dated {} seconds ahead of this machine's clock",
+        early.pubkey,
+        early.fee_recipient,
+        early.timestamp.saturating_sub(now)
+    )
+}
+
+/// Compares registrations with the lock, and verifies those that are newer and not dated after `time`, in Unix seconds.
+pub fn effective(
+    lock: &Lock,
+    keys: &KeyTable,
+    registrations: Vec<SignedValidatorRegistration>,
+    time: u64,
+) -> Effective {
+    let in_lock = in_lock(lock);
     let mut effective = Effective::default();
     let mut candidates = Vec::new();
     for registration in registrations {
         let key = GroupKey(registration.message.pubkey);
         match in_lock.get(&key) {
             None => effective.problems.push(format!("{key} is no validator of this cluster")),
-            Some(timestamp) if registration.message.timestamp > *timestamp => candidates.push(registration),
-            Some(_) => {}
+            Some(known) if registration.message.timestamp <= known.timestamp => {}
+            Some(_) if registration.message.timestamp > time => effective.early.push(registration),
+            Some(_) => candidates.push(registration),
         }
     }
     let claim = |registration: &SignedValidatorRegistration| Verify {
@@ -144,7 +209,7 @@ pub fn effective(lock: &Lock, keys: &KeyTable, registrations: Vec<SignedValidato
 #[cfg(test)]
 pub(crate) mod tests {
     use bls::SecretKey;
-    use eth::{Address, PublicKeyBytes, SignatureBytes};
+    use eth::{PublicKeyBytes, SignatureBytes};
 
     use super::*;
     use crate::cluster_files::key_table;
@@ -180,7 +245,9 @@ pub(crate) mod tests {
             SignedValidatorRegistration { message: registration(0, 9, made + 30, version).message, ..newer };
         let older = registration(1, 7, made, version);
         let foreign = registration(9, 7, made + 10, version);
-        let effective = effective(&lock, &keys, vec![newer, right, forged, older, foreign]);
+        let early = registration(0, 9, made + 31, version);
+        let effective = effective(&lock, &keys, vec![newer, right, early, forged, older, foreign], made + 30);
+        assert_eq!(effective.early, [early]);
         assert_eq!(effective.changed, [(lock.validators[0].group_key, newer)].into());
         assert_eq!(effective.problems.len(), 2, "{:?}", effective.problems);
     }

@@ -35,7 +35,7 @@ pub(super) struct CeremonyLoop {
 
 impl CeremonyLoop {
     pub(super) fn new(host: Host, invitations: UsedInvitations, options: &Options) -> CeremonyLoop {
-        CeremonyLoop { host, jobs: LocalJobs::new(options), invitations, shown: None }
+        CeremonyLoop { jobs: LocalJobs::new(options, host.clone()), host, invitations, shown: None }
     }
 
     /// Runs until the ceremony is over.

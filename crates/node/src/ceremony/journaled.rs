@@ -210,6 +210,7 @@ mod tests {
             invitations: BTreeMap::new(),
             finished_lock: None,
             ledger: None,
+            fee_files: None,
             slots_per_epoch: 32,
         }
     }

@@ -2,20 +2,22 @@
 
 use cluster::{GroupKey, Lock};
 use dkg::{CeremonyResult, Output};
-use eth::{Epoch, Root};
+use eth::{Epoch, Root, SignedValidatorRegistration};
+use net::ceremony::Host;
 use slashing::{Interchange, ValidatorHistory};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
-use super::Options;
 use super::journal_entry::JournalEntry;
 use super::journaled::JournaledCeremony;
+use super::{Options, fee_handover};
 use crate::directory::{self, NodeFiles};
 use crate::ledger_control::LedgerControl;
 use crate::{Error, cluster_files, handover};
 
 pub(super) struct LocalJobs {
     options: Options,
+    host: Host,
     /// The result of a job is an entry for the ceremony, if it needs one.
     running: JoinSet<Result<Option<JournalEntry>, Error>>,
     /// Resolves when the last command to the ledger is done. Commands run in order, so that a promise is not withdrawn before it
@@ -24,18 +26,20 @@ pub(super) struct LocalJobs {
 }
 
 impl LocalJobs {
-    pub(super) fn new(options: &Options) -> LocalJobs {
-        LocalJobs { options: options.clone(), running: JoinSet::new(), ledger_is_free: None }
+    pub(super) fn new(options: &Options, host: Host) -> LocalJobs {
+        LocalJobs { options: options.clone(), host, running: JoinSet::new(), ledger_is_free: None }
     }
 
     /// Starts the job that an output asks for. Outputs for the network are ignored.
     pub(super) fn start(&mut self, output: &Output) {
         match output {
             Output::Store(made) => {
-                let (options, made) = (self.options.clone(), made.clone());
+                let (options, host, made) = (self.options.clone(), self.host.clone(), made.clone());
                 self.running.spawn(async move {
+                    // The peers are still there: they wait until this node has stored its result.
+                    let of_peers = fee_handover::of_peers(&options, &host).await;
                     require_promise(&options, made.last_old_epoch).await?;
-                    let stored = tokio::task::spawn_blocking(move || store(&options, &made)).await;
+                    let stored = tokio::task::spawn_blocking(move || store(&options, &made, of_peers)).await;
                     flatten(stored).map(|()| Some(JournalEntry::Stored))
                 });
             }
@@ -142,11 +146,16 @@ pub(super) async fn finish_with(
     store(
         options,
         &CeremonyResult { lock: lock.clone(), shares, last_old_epoch: ceremony.last_old_epoch() },
+        Vec::new(),
     )?;
     Ok(Some(lock.clone()))
 }
 
-fn store(options: &Options, made: &CeremonyResult) -> Result<(), Error> {
+fn store(
+    options: &Options,
+    made: &CeremonyResult,
+    of_peers: Vec<SignedValidatorRegistration>,
+) -> Result<(), Error> {
     let Options { plan, output_directory, protection, .. } = options;
     // A node that was killed right after the rename finds its own result.
     let written = cluster_files::load_lock(&output_directory.join(directory::LOCK));
@@ -163,7 +172,7 @@ fn store(options: &Options, made: &CeremonyResult) -> Result<(), Error> {
         history: history.as_ref(),
         protection: *protection,
     };
-    directory::write_node(output_directory, &files)
+    directory::write_node_with(output_directory, &files, &fee_handover::files(options, of_peers)?)
 }
 
 /// The declared signing history of the validators, with which the node's ledger begins. `None` if it is unknown: the operator

@@ -1,17 +1,13 @@
 //! Sends fee recipients and builder registrations to the beacon nodes; from Gloas on proposers' preferences in their place.
 
-use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::PoisonError;
 use std::time::Duration;
 
-use beacon::EndpointFailure;
 use beacon::api::ProposerPreparation;
 use beacon::client::Acknowledgements;
 use cluster::GroupKey;
-use cluster::create::DEFAULT_GAS_LIMIT;
-use duty::{EpochDuties, ProposerSlot};
-use eth::{Address, Epoch, Fork, ProposerPreferences, SignedProposerPreferences, Slot, ValidatorIndex};
+use eth::{Address, Epoch, Fork, SignedProposerPreferences, Slot, ValidatorIndex};
 
 use super::ChainClient;
 
@@ -86,61 +82,9 @@ impl ChainClient {
         });
     }
 
-    /// Sends complete preferences to every beacon node.
-    pub(super) async fn submit_preferences(
-        &self,
-        fork: Fork,
-        preferences: &[SignedProposerPreferences],
-    ) -> Result<(), beacon::Error> {
-        let now = self.current_slot();
-        {
-            let mut known = self.state.preferences.lock().unwrap_or_else(PoisonError::into_inner);
-            known.retain(|slot, _| *slot > now);
-            known.extend(preferences.iter().map(|one| (one.message.proposal_slot, *one)));
-        }
-        let answers = self.config.client.submit_proposer_preferences(fork, preferences).await;
-        if answers.iter().any(|(_, result)| result.is_ok()) {
-            return Ok(());
-        }
-        let failure = |(endpoint, result): (String, Result<(), _>)| {
-            result.err().map(|problem| EndpointFailure { endpoint, problem })
-        };
-        let failures = answers.into_iter().filter_map(failure).collect();
-        Err(beacon::Error::Failed { request: "submit_proposer_preferences", failures })
-    }
-
-    /// What the cluster's proposers of an epoch ask of builders, in the slots that have not begun. None before Gloas.
-    pub(crate) async fn wanted_preferences(&self, told: &EpochDuties) -> Vec<ProposerPreferences> {
-        if self.config.spec.fork_at(told.epoch) < Fork::Gloas {
-            return Vec::new();
-        }
-        let registrations = self.config.registrations.verified().await.unwrap_or_default();
-        let gas_limits: BTreeMap<_, _> =
-            registrations.iter().map(|one| (one.message.pubkey, one.message.gas_limit)).collect();
-        let now = self.current_slot();
-        let published = self.state.preferences.lock().unwrap_or_else(PoisonError::into_inner);
-        let preferences = |proposer: &ProposerSlot| {
-            // The network takes only the first preferences for a proposal, also if the fee recipient has changed since.
-            if let Some(SignedProposerPreferences { message, .. }) = published.get(&proposer.slot)
-                && (message.validator_index, message.dependent_root)
-                    == (proposer.validator, told.attester_dependent_root)
-            {
-                return Some(*message);
-            }
-            Some(ProposerPreferences {
-                dependent_root: told.attester_dependent_root,
-                proposal_slot: proposer.slot,
-                validator_index: proposer.validator,
-                fee_recipient: self.fee_recipient(&proposer.key)?,
-                target_gas_limit: *gas_limits.get(&proposer.key.0).unwrap_or(&DEFAULT_GAS_LIMIT),
-            })
-        };
-        told.proposers.iter().filter(|proposer| proposer.slot > now).filter_map(preferences).collect()
-    }
-
     pub(super) fn preferences_of_next_slots(&self) -> Vec<SignedProposerPreferences> {
-        let known = self.state.preferences.lock().unwrap_or_else(PoisonError::into_inner);
-        known.range(self.next_slots()).map(|(_, one)| *one).collect()
+        let (next, preferred) = (self.next_slots(), self.config.preferences.preferred());
+        (next.start().0..=next.end().0).filter_map(|slot| preferred.latest(Slot(slot))).collect()
     }
 
     pub(super) fn current_slot(&self) -> Slot {

@@ -78,7 +78,9 @@ impl ChainClient {
             Publication::PayloadAttestations(votes) => {
                 client.submit_payload_attestations(fork(), votes).await
             }
-            Publication::Preferences(preferences) => self.submit_preferences(fork(), preferences).await,
+            Publication::Preferences(preferences) => {
+                self.submit_preferences(fork(), seats, preferences).await
+            }
             Publication::BuilderRequests(requests) => {
                 self.submit_builder_requests(fork(), seats, requests).await;
                 Ok(())

@@ -100,6 +100,7 @@ pub(crate) async fn chain_of(fork: Fork, beacon_node: Router) -> ChainClient {
         builders: Builders::default(),
         graffiti: BTreeMap::new(),
         registrations: Registrations::trusted(Vec::new()),
+        preferences: Default::default(),
         ledger: crate::ledger::in_memory(&KEYS),
     })
 }

@@ -8,26 +8,19 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use cluster::{GroupKey, Lock};
 use duty::ValidatorConfig;
-use eth::{Address, Epoch, PublicKeyBytes, SignedValidatorRegistration, Spec};
-use serde::{Deserialize, Serialize};
+use eth::{Address, Epoch, SignedValidatorRegistration, Spec};
 
-use crate::cluster_files::{self, Membership, Registrations};
-use crate::fee_recipients::{self, Effective};
+use crate::cluster_files::{Membership, Registrations};
+use crate::fee_recipients::{self, CLOCK_TOLERANCE_S, Effective};
+use crate::preferences::Preferences;
 use crate::worker::KeyTable;
-use crate::{Config, directory};
+use crate::{Config, directory, former_recipients};
 
-/// Beside the ledger: until when former fee recipients are valid. Operators often restart right after a change.
-const FORMER_FILE: &str = "former-fee-recipients.json";
-
-/// Longest such file that is read; it has room for 100,000 validators.
-const MAX_BYTES: usize = 64 << 20;
-
-/// An entry of that file.
-#[derive(Serialize, Deserialize)]
-struct Entry {
-    pubkey: PublicKeyBytes,
-    fee_recipient: Address,
-    former: Vec<(Address, Epoch)>,
+/// The present, as the chain and as registrations count it.
+#[derive(Clone, Copy)]
+pub(super) struct Now {
+    pub(super) epoch: Epoch,
+    pub(super) unix_s: u64,
 }
 
 /// The changes since the lock was made. Its methods read files and verify signatures, so they block.
@@ -41,7 +34,12 @@ pub(crate) struct FeeState {
     overrides_file: PathBuf,
     /// The time and length of that file when it was last read.
     read_at: Option<(SystemTime, u64)>,
+    /// When the next registration in that file is due, in Unix seconds.
+    next_due: Option<u64>,
     former_file: PathBuf,
+    preferences: Preferences,
+    /// The fee recipients that are valid only because published preferences name them, each with the epoch of its proposal.
+    honoured: Vec<(GroupKey, Address, Epoch)>,
 }
 
 impl FeeState {
@@ -50,6 +48,7 @@ impl FeeState {
         config: &Config,
         membership: &Membership,
         registrations: Registrations,
+        preferences: Preferences,
         spec: &Spec,
     ) -> FeeState {
         let mut state = FeeState {
@@ -63,23 +62,44 @@ impl FeeState {
                 .clone()
                 .unwrap_or_else(|| fee_recipients::beside(&config.lock_file)),
             read_at: None,
-            former_file: config.ledger_file.with_file_name(FORMER_FILE),
+            next_due: None,
+            former_file: former_recipients::beside(&config.ledger_file),
+            preferences,
+            honoured: Vec::new(),
         };
-        let changed = state.new_in_file();
+        let changed = state.new_in_file(fee_recipients::unix_now());
         // No signature covers the stored entries, so they count only beside a registration.
-        state.validators = state.stored();
+        state.validators = former_recipients::read(&state.former_file);
         state.validators.retain(|key, _| changed.contains_key(key));
         let written = state.read_at.map_or(UNIX_EPOCH, |(time, _)| time.min(SystemTime::now()));
         let written_s = written.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let slot =
             written_s.saturating_sub(spec.genesis.genesis_time).saturating_mul(1_000) / spec.slot_duration_ms;
         state.apply(&changed, spec.epoch_of(eth::Slot(slot)));
+        state.honour_published(spec);
         state
     }
 
     /// What the engine has to know of the validators that have changed.
     pub(crate) fn validators(&self) -> BTreeMap<GroupKey, ValidatorConfig> {
-        self.validators.clone()
+        let mut validators = self.validators.clone();
+        for (key, address, epoch) in &self.honoured {
+            validators.entry(*key).or_insert_with(|| self.in_lock[key].clone()).honour(*address, *epoch);
+        }
+        validators
+    }
+
+    /// Looks for published preferences whose fee recipient this node would refuse: peers may have learned of a change earlier
+    /// or later than it has. Returns whether the engine has to be told.
+    pub(super) fn honour_published(&mut self, spec: &Spec) -> bool {
+        let refused = |(key, published): &(GroupKey, eth::SignedProposerPreferences)| {
+            let (address, epoch) =
+                (published.message.fee_recipient, spec.epoch_of(published.message.proposal_slot));
+            let validator = self.validators.get(key).or(self.in_lock.get(key))?;
+            (!validator.recipients_in(epoch).contains(&address)).then_some((*key, address, epoch))
+        };
+        let honoured: Vec<_> = self.preferences.preferred().all().filter_map(refused).collect();
+        std::mem::replace(&mut self.honoured, honoured) != self.honoured
     }
 
     /// The registrations that hold in place of the lock's.
@@ -87,24 +107,28 @@ impl FeeState {
         self.registrations.changed().into_values().collect()
     }
 
-    /// Takes what the operator has added to the file, and returns it.
-    pub(super) fn take_from_file(&mut self, epoch: Epoch) -> Vec<SignedValidatorRegistration> {
-        let changed = self.new_in_file();
-        self.apply(&changed, epoch);
+    /// Takes what the operator has added to the file and what has become due there, and returns it.
+    pub(super) fn take_from_file(&mut self, now: Now) -> Vec<SignedValidatorRegistration> {
+        let changed = self.new_in_file(now.unix_s);
+        self.apply(&changed, now.epoch);
         changed.into_values().collect()
     }
 
     /// Takes those of a peer's registrations that are newer and valid, and adds them to the file.
+    ///
+    /// The peer's clock may be a little ahead, and it sends them only once. So those that are due soon wait in the file. Later
+    /// ones are dropped without blame, because earlier releases pass them on.
     pub(super) fn take_from_peer(
         &mut self,
         mut sent: Vec<SignedValidatorRegistration>,
-        epoch: Epoch,
+        now: Now,
     ) -> Effective {
         // Nodes take a lock with more validators one after the other.
         sent.retain(|one| self.in_lock.contains_key(&GroupKey(one.message.pubkey)));
-        let effective = self.newer(sent);
-        self.apply(&effective.changed, epoch);
+        let mut effective = self.newer(sent, now.unix_s + CLOCK_TOLERANCE_S);
         let taken: Vec<_> = effective.changed.values().copied().collect();
+        effective.changed.retain(|_, one| one.message.timestamp <= now.unix_s);
+        self.apply(&effective.changed, now.epoch);
         if !taken.is_empty()
             && let Err(error) = fee_recipients::add(&self.overrides_file, &taken)
         {
@@ -117,25 +141,33 @@ impl FeeState {
     }
 
     /// A file that cannot be used changes nothing.
-    fn new_in_file(&mut self) -> BTreeMap<GroupKey, SignedValidatorRegistration> {
+    fn new_in_file(&mut self, now_s: u64) -> BTreeMap<GroupKey, SignedValidatorRegistration> {
         let found =
             fs::metadata(&self.overrides_file).and_then(|file| Ok((file.modified()?, file.len()))).ok();
-        if std::mem::replace(&mut self.read_at, found) == found {
+        let is_due = self.next_due.is_some_and(|due| due <= now_s);
+        if std::mem::replace(&mut self.read_at, found) == found && !is_due {
             return BTreeMap::new();
         }
         let read = fee_recipients::read(&self.overrides_file);
         let read = read.inspect_err(
             |error| tracing::error!(topic = "lock", %error, "the changed fee recipients do not count"),
         );
-        let Effective { changed, problems } = self.newer(read.unwrap_or_default());
+        let Effective { changed, early, problems } = self.newer(read.unwrap_or_default(), now_s);
+        self.next_due = early.iter().map(|one| one.message.timestamp).min();
+        let file = self.overrides_file.display();
+        if let Some(far) = early.iter().find(|one| one.message.timestamp > now_s + CLOCK_TOLERANCE_S) {
+            tracing::error!(
+                topic = "lock", %file, validators = early.len(), problem = fee_recipients::too_early(&far.message, now_s),
+                "a changed fee recipient does not count before its time: check the clock, or sign the change again"
+            );
+        }
         for problem in problems {
-            let file = self.overrides_file.display();
             tracing::error!(topic = "lock", %file, problem, "a changed fee recipient does not count");
         }
         changed
     }
 
-    fn newer(&self, mut registrations: Vec<SignedValidatorRegistration>) -> Effective {
+    fn newer(&self, mut registrations: Vec<SignedValidatorRegistration>, time: u64) -> Effective {
         registrations.retain(|one| {
             let known = self.registrations.changed_of(&GroupKey(one.message.pubkey));
             known.is_none_or(|known| known.message.timestamp < one.message.timestamp)
@@ -143,7 +175,7 @@ impl FeeState {
         if registrations.is_empty() {
             return Effective::default();
         }
-        fee_recipients::effective(&self.lock, &self.keys, registrations)
+        fee_recipients::effective(&self.lock, &self.keys, registrations, time)
     }
 
     fn apply(&mut self, changed: &BTreeMap<GroupKey, SignedValidatorRegistration>, epoch: Epoch) {
@@ -159,39 +191,31 @@ impl FeeState {
     }
 
     fn store(&self) {
-        let entry = |(key, one): (&GroupKey, &ValidatorConfig)| Entry {
-            pubkey: key.0,
-            fee_recipient: one.fee_recipient,
-            former: one.former_recipients.clone(),
-        };
-        let entries: Vec<Entry> = self.validators.iter().map(entry).collect();
-        let json = serde_json::to_vec(&entries).expect("addresses are representable in JSON");
+        let json = former_recipients::to_json(&self.validators);
         if let Err(error) = directory::replace_file(&self.former_file, &json, 0o644) {
             tracing::warn!(topic = "lock", %error, "cannot store the former fee recipients");
         }
-    }
-
-    /// Without the file, the former recipient is the lock's.
-    fn stored(&self) -> BTreeMap<GroupKey, ValidatorConfig> {
-        let json = cluster_files::read("former fee recipients", &self.former_file, "", MAX_BYTES);
-        let entries: Vec<Entry> = serde_json::from_slice(&json.unwrap_or_default()).unwrap_or_default();
-        let validator = |Entry { pubkey, fee_recipient, former }| {
-            (GroupKey(pubkey), ValidatorConfig { fee_recipient, former_recipients: former })
-        };
-        entries.into_iter().map(validator).collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use eth::{Fork, Genesis, Preset, Root, Version};
+    use eth::Slot;
 
     use super::*;
     use crate::cluster_files::tests::{cluster, config};
     use crate::fee_recipients::tests::registration;
+    use crate::preferences::tests::{signed, spec};
 
-    /// Later than any lock, and than the epoch in which a test runs.
+    /// Later than the epoch in which a test runs.
     const LATER: u64 = 1 << 40;
+
+    /// A time after the test cluster's lock and before any test, in Unix seconds.
+    const SIGNED: u64 = 1_750_000_000;
+
+    fn at(epoch: u64) -> Now {
+        Now { epoch: Epoch(epoch), unix_s: fee_recipients::unix_now() }
+    }
 
     struct Scene {
         place: tempfile::TempDir,
@@ -207,23 +231,19 @@ mod tests {
         }
 
         fn start(&self) -> FeeState {
-            let genesis = Genesis {
-                genesis_time: 0,
-                genesis_validators_root: Root::ZERO,
-                genesis_fork_version: Version([0; 4]),
-            };
-            let spec = Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu);
-            FeeState::load(&self.config, &self.membership, Registrations::trusted(Vec::new()), &spec)
+            let Scene { config, membership, .. } = self;
+            let preferences =
+                Preferences::load(&config.ledger_file, &membership.lock, &membership.key_table(), &spec());
+            FeeState::load(config, membership, Registrations::trusted(Vec::new()), preferences, &spec())
         }
 
         /// The higher the recipient, the newer it is.
         fn paying(&self, recipient: u8) -> SignedValidatorRegistration {
-            registration(
-                0,
-                recipient,
-                LATER + u64::from(recipient),
-                self.membership.lock.definition.fork_version,
-            )
+            self.dated(recipient, SIGNED + u64::from(recipient))
+        }
+
+        fn dated(&self, recipient: u8, timestamp: u64) -> SignedValidatorRegistration {
+            registration(0, recipient, timestamp, self.membership.lock.definition.fork_version)
         }
 
         fn file(&self) -> PathBuf {
@@ -240,10 +260,10 @@ mod tests {
     fn changes_in_the_file_count_at_once_and_former_recipients_outlast_a_restart() {
         let scene = Scene::new();
         let mut state = scene.start();
-        state.take_from_peer(vec![scene.paying(7)], Epoch(LATER));
+        state.take_from_peer(vec![scene.paying(7)], at(LATER));
         fee_recipients::add(&scene.file(), &[scene.paying(8)]).expect("written");
-        assert_eq!(state.take_from_file(Epoch(LATER + 5)), [scene.paying(8)]);
-        assert_eq!(state.take_from_file(Epoch(LATER + 6)), []);
+        assert_eq!(state.take_from_file(at(LATER + 5)), [scene.paying(8)]);
+        assert_eq!(state.take_from_file(at(LATER + 6)), []);
         for state in [state, scene.start()] {
             assert_eq!([7, 8].map(|after| recipients(&state, LATER + after)), [vec![7, 8], vec![8]]);
         }
@@ -262,16 +282,13 @@ mod tests {
         let scene = Scene::new();
         let mut state = scene.start();
         let forged = SignedValidatorRegistration { message: scene.paying(9).message, ..scene.paying(8) };
-        let foreign = registration(9, 9, LATER, scene.membership.lock.definition.fork_version);
-        let taken = state.take_from_peer(vec![forged, foreign, scene.paying(8)], Epoch(1));
+        let foreign = registration(9, 9, SIGNED, scene.membership.lock.definition.fork_version);
+        let taken = state.take_from_peer(vec![forged, foreign, scene.paying(8)], at(1));
         assert_eq!((taken.changed.len(), taken.problems.len()), (1, 1));
-        assert_eq!(
-            state.take_from_peer(vec![scene.paying(7), scene.paying(8)], Epoch(9)),
-            Effective::default()
-        );
+        assert_eq!(state.take_from_peer(vec![scene.paying(7), scene.paying(8)], at(9)), Effective::default());
         assert_eq!(scene.start().registrations(), [scene.paying(8)]);
         fs::write(scene.file(), "[").expect("written");
-        assert_eq!((state.take_from_file(Epoch(9)), recipients(&state, 9)), (vec![], vec![8]));
+        assert_eq!((state.take_from_file(at(9)), recipients(&state, 9)), (vec![], vec![8]));
     }
 
     #[test]
@@ -284,5 +301,62 @@ mod tests {
             .expect("its time is set");
         let state = scene.start();
         assert_eq!((recipients(&state, 12).len(), recipients(&state, 13)), (2, vec![7]));
+    }
+
+    #[test]
+    fn a_registration_counts_from_its_time_on_whether_from_the_file_or_from_a_peer() {
+        for is_from_peer in [false, true] {
+            let scene = Scene::new();
+            let (mut state, soon) = (scene.start(), scene.dated(7, SIGNED + 30));
+            let after = |seconds| Now { epoch: Epoch(1), unix_s: SIGNED + seconds };
+            match is_from_peer {
+                true => assert_eq!(state.take_from_peer(vec![soon], after(0)), Effective::default()),
+                false => fee_recipients::add(&scene.file(), &[soon]).expect("written"),
+            }
+            assert_eq!(
+                [0, 29, 30, 31].map(|seconds| state.take_from_file(after(seconds)).len()),
+                [0, 0, 1, 0]
+            );
+            assert_eq!(state.registrations(), [soon]);
+        }
+    }
+
+    #[test]
+    fn a_registration_with_the_last_timestamp_freezes_nothing() {
+        let scene = Scene::new();
+        let frozen = scene.dated(0, u64::MAX);
+        fs::write(scene.file(), fee_recipients::to_json(vec![frozen])).expect("written");
+        let mut state = scene.start();
+        assert_eq!(state.registrations(), []);
+        assert_eq!(state.take_from_peer(vec![scene.paying(7)], at(1)).changed.len(), 1);
+        let from_old_release = state.take_from_peer(vec![frozen], at(1));
+        assert!(from_old_release.changed.is_empty() && from_old_release.problems.is_empty());
+        assert_eq!(fee_recipients::read(&scene.file()).expect("readable"), [scene.paying(7)]);
+        assert_eq!(scene.start().registrations(), [scene.paying(7)]);
+    }
+
+    #[test]
+    fn a_block_may_pay_what_was_published_for_its_epoch_also_after_a_restart() {
+        let scene = Scene::new();
+        let mut state = scene.start();
+        // The peers learn of the change much later than this node, and publish the former address for epoch 20.
+        state.take_from_peer(vec![scene.paying(7)], at(1));
+        state.take_from_peer(vec![scene.paying(8)], at(5));
+        assert!(!state.honour_published(&spec()));
+        state.preferences.publish(vec![signed(7, 20 * 8)], Slot(19 * 8));
+        assert_eq!([state.honour_published(&spec()), state.honour_published(&spec())], [true, false]);
+        for state in [state, scene.start()] {
+            assert_eq!([20, 21].map(|epoch| recipients(&state, epoch)), [vec![7, 8], vec![8]]);
+        }
+    }
+
+    #[test]
+    fn the_node_of_a_changed_cluster_does_not_take_the_locks_recipient_again() {
+        let scene = Scene::new();
+        fee_recipients::add(&scene.file(), &[scene.paying(7)]).expect("written");
+        let file = former_recipients::beside(&scene.config.ledger_file);
+        let former = former_recipients::handed_over(&file, &[scene.paying(7)]);
+        fs::write(file, former_recipients::to_json(&former)).expect("written");
+        assert_eq!(recipients(&scene.start(), 0), [7]);
     }
 }

@@ -75,6 +75,7 @@ impl Runtime {
                 if let Some(signing_peers) = &self.parts.signing_peers {
                     signing_peers.signed(from, &set);
                 }
+                self.parts.chain.note_preferences(from, &set);
                 self.parts.selections.store(from, &set, self.parts.host.codec(), &self.parts.spec);
                 self.step(Input::Partials { from, set });
             }

@@ -77,20 +77,30 @@ impl Parts {
         self.spec.slot_at_ns(self.client.now_ns())
     }
 
+    /// Signs until all preferences are published or their slots have begun. Until then what is wanted can change, with the fee
+    /// recipient or with the gas limit that peers sign, and nodes that signed at different moments have to sign again.
     async fn sign(self, told: EpochDuties) {
-        let mut pause = 1;
+        let (mut handed_in, mut are_builders_asked) = (Vec::new(), false);
+        let (mut since, mut pause) = (None, 1);
         loop {
             self.client.until_part(QUIET_PART).await;
-            let wanted = self.chain.wanted_preferences(&told).await;
+            let wanted = self.chain.wanted_preferences(&told, *since.get_or_insert(self.slot_now()));
             if wanted.is_empty() {
                 return;
             }
-            let to_builders = self.chain.wanted_builder_requests(&told);
-            if self.client.prefer(wanted).await & self.client.ask_builders(to_builders).await {
+            let new: Vec<_> = wanted.iter().filter(|one| !handed_in.contains(*one)).copied().collect();
+            let are_taken = new.is_empty() || self.client.prefer(new).await;
+            are_builders_asked = are_builders_asked
+                || self.client.ask_builders(self.chain.wanted_builder_requests(&told)).await;
+            let has_failed = !are_taken || !are_builders_asked;
+            if are_taken {
+                handed_in = wanted;
+            }
+            if !has_failed && handed_in.iter().all(|one| self.chain.has_published(one)) {
                 return;
             }
-            self.client.until_slot(Slot(self.slot_now().0 + pause)).await;
-            pause = LONGEST_PAUSE.min(pause * 2);
+            self.client.until_slot(Slot(self.slot_now().0 + if has_failed { pause } else { 1 })).await;
+            pause = if has_failed { LONGEST_PAUSE.min(pause * 2) } else { 1 };
         }
     }
 }

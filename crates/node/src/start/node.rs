@@ -32,6 +32,7 @@ use crate::ledger_control::ControlServer;
 use crate::metrics::{Identity, Metrics};
 use crate::monitor::{self, Monitor};
 use crate::peer_watermarks::WatermarkFile;
+use crate::preferences::Preferences;
 use crate::record::Recorder;
 use crate::restart::{self, RestartRequest};
 use crate::runtime::{Components, Runtime};
@@ -93,9 +94,13 @@ impl Node {
             None => None,
         };
         let (registrations, ledger_of_slashed) = (chain.registrations, ledger.clone());
-        let fees = FeeState::load(config, &membership, registrations.clone(), &shared.spec);
+        let preferences =
+            Preferences::load(&config.ledger_file, &membership.lock, &membership.key_table(), &shared.spec);
+        let fees =
+            FeeState::load(config, &membership, registrations.clone(), preferences.clone(), &shared.spec);
         let (fee_news, news) = PeerQueues::new(host.nodes());
-        let chain = shared.chain_client(config, &membership, graffiti, registrations, ledger_of_slashed);
+        let chain =
+            shared.chain_client(config, &membership, graffiti, registrations, preferences, ledger_of_slashed);
         let (request_sender, requests) = mpsc::channel(REQUESTS);
         let backend = EngineBackend::new(request_sender, shared.client.clone(), Arc::clone(&shared.status));
         let remote_signers = settings::remote_signers(config, &membership, &shared.spec)?;
@@ -114,7 +119,9 @@ impl Node {
         });
         let server = Server::new(
             settings::server(&shared.spec, tls),
-            backend.for_clients(own_signing.as_ref().map(OwnSigning::signers)),
+            backend
+                .for_clients(own_signing.as_ref().map(OwnSigning::signers))
+                .checking_preferences(chain.clone()),
             shared.client.clone(),
             settings::shares(&membership),
             (*shared.spec).clone(),
@@ -215,6 +222,7 @@ impl Shared {
         membership: &Membership,
         graffiti: BTreeMap<GroupKey, Graffiti>,
         registrations: Registrations,
+        preferences: Preferences,
         ledger: LedgerHandle,
     ) -> ChainClient {
         let validators = membership.validators();
@@ -232,6 +240,7 @@ impl Shared {
             },
             graffiti,
             registrations,
+            preferences,
             ledger,
         })
     }
@@ -308,11 +317,12 @@ impl Shared {
         chain: ChainClient,
         runtime: &Runtime,
         restart: &RestartRequest,
-    ) -> [JoinHandle<()>; 5] {
+    ) -> [JoinHandle<()>; 6] {
         let slot = Duration::from_nanos(self.spec.slot_duration_ns().unsigned_abs());
         let (client, spec, status) = (self.client.clone(), Arc::clone(&self.spec), Arc::clone(&self.status));
         [
             tokio::spawn(chain.clone().watch_inclusion()),
+            tokio::spawn(chain.clone().watch_gas_limit_schedule()),
             tokio::spawn(chain.watch_heads(runtime.input_sender())),
             tokio::spawn(restart::watch_forks(client.clone(), spec, slot, restart.clone())),
             tokio::spawn(monitor::watch_beacon(

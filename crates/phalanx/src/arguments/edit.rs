@@ -96,6 +96,10 @@ pub(crate) struct EditFlags {
     /// The slashing ledger of this node, which may be running [default: slashing-ledger.sqlite next to the lock]
     #[arg(long, env = "PHALANX_SLASHING_LEDGER_FILE")]
     pub(crate) slashing_ledger_file: Option<PathBuf>,
+    /// The node's file with changed fee recipients and gas limits [default: builder_registrations_overrides.json next to
+    /// the lock]
+    #[arg(long, env = "PHALANX_OVERRIDES_FILE", value_name = "FILE")]
+    pub(crate) overrides_file: Option<PathBuf>,
     /// Confirm that this operator's node runs nowhere. Without this flag, run the command on the machine of the
     /// running node: its ledger has to promise when the old key shares expire
     #[arg(long, env = "PHALANX_NODE_IS_STOPPED", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]

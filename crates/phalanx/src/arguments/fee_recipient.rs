@@ -44,7 +44,7 @@ pub(crate) struct FeeRecipientSign {
     /// The address that gets the fees of the validators' blocks [default: as now]
     #[arg(long, env = "PHALANX_FEE_RECIPIENT", value_parser = address, value_name = "ADDRESS")]
     pub(crate) fee_recipient: Option<eth::Address>,
-    /// The gas limit asked of builders [default: as now]
+    /// The gas limit asked of builders. From Gloas on, 60000000 follows the network's schedule [default: as now]
     #[arg(long, env = "PHALANX_GAS_LIMIT", value_name = "GAS")]
     pub(crate) gas_limit: Option<u64>,
     /// The cluster lock
@@ -56,6 +56,12 @@ pub(crate) struct FeeRecipientSign {
     /// The file to write, which must not exist [default: fee-recipients-share<k>.json]
     #[arg(long, value_name = "FILE")]
     pub(crate) output: Option<PathBuf>,
+    /// The file with the changed registrations [default: builder_registrations_overrides.json next to the lock]
+    #[arg(long, env = "PHALANX_OVERRIDES_FILE", value_name = "FILE")]
+    pub(crate) overrides_file: Option<PathBuf>,
+    /// Do not ask for a confirmation. Without a terminal none is asked for
+    #[arg(long)]
+    pub(crate) yes: bool,
 }
 
 /// Flags of `phalanx fee-recipient apply`.

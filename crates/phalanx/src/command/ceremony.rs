@@ -87,7 +87,7 @@ pub(crate) fn network(version: eth::Version, testnet: &Testnet) -> anyhow::Resul
     require_runnable(network)
 }
 
-/// The options that all ceremonies share. `ledger` is for changes of a cluster only.
+/// The options that all ceremonies share. `ledger` and `fee_files` are for changes of a cluster only.
 pub(crate) fn options(
     plan: Plan,
     journal_file: PathBuf,
@@ -117,6 +117,7 @@ pub(crate) fn options(
         invitations: BTreeMap::new(),
         finished_lock: flags.finished_lock_file.as_deref().map(cluster_files::load_lock).transpose()?,
         ledger: None,
+        fee_files: None,
         slots_per_epoch: 32,
     })
 }

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use anyhow::Context;
 use cluster::{Enr, Lock, ValidatorAddresses};
 use dkg::{Change, Compatibility, Plan, RunningCluster};
-use node::ceremony::Options;
+use node::ceremony::{FeeFiles, Options};
 use node::epoch_clock::EpochClock;
 use node::ledger_control::LedgerControl;
 use node::{PeerAddress, cluster_files, directory};
@@ -17,6 +17,7 @@ use crate::arguments::{Edit, EditFlags, PeerFlags, ledger_beside};
 use crate::command::ceremony;
 use crate::command::devnet::terminal_log;
 use crate::command::dkg::peer_flags;
+use crate::command::fee_recipient::{self, overrides_file};
 use crate::command::run::start_log;
 use crate::terminal;
 
@@ -37,6 +38,15 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
     let options = options(common, lock, change)?;
     let plan = options.plan.clone();
     let made = ceremony::take_part(options, &common.ceremony.keymanager)?;
+    if let Some(lock) = &made {
+        // The change is made, so the operator gets its result whatever happens here.
+        if let Err(error) = fee_recipient::report_after_edit(lock, common) {
+            eprintln!(
+                "warning: check the fee recipients with `phalanx fee-recipient list`: {}",
+                terminal::in_full(&error)
+            );
+        }
+    }
     print_result(made.as_ref(), &plan, common)?;
     Ok(ExitCode::SUCCESS)
 }
@@ -98,6 +108,8 @@ fn options(common: &EditFlags, lock: Lock, change: Change) -> anyhow::Result<Opt
     let is_operator = lock.share_index(&key.public_key()).is_ok();
     let shares = if is_operator { shares(common, &lock)? } else { Vec::new() };
     let ledger = ledger_beside(&common.lock_file, common.slashing_ledger_file.as_ref());
+    let overrides_file = overrides_file(&common.lock_file, common.overrides_file.as_ref());
+    let fee_files = Some(FeeFiles { overrides_file, ledger_file: ledger.clone() });
     let ledger = is_operator.then_some(LedgerControl {
         ledger,
         lock_hash: lock.lock_hash,
@@ -109,7 +121,7 @@ fn options(common: &EditFlags, lock: Lock, change: Change) -> anyhow::Result<Opt
     let plan = Plan::change(RunningCluster { lock, shares, network, key }, change, compatibility)?;
     let journal = common.private_key_file.with_file_name("change-journal.sqlite");
     let options = ceremony::options(plan, journal, common.output_dir.clone(), &common.ceremony)?;
-    Ok(Options { ledger, slots_per_epoch, ..options })
+    Ok(Options { ledger, fee_files, slots_per_epoch, ..options })
 }
 
 /// This node's shares in the lock's order. The numbers of its keystores do not matter.

@@ -1,13 +1,19 @@
 //! `phalanx fee-recipient sign|apply|list`: the operators exchange files.
 
+mod edit;
+
+use std::fs;
+use std::io::Write;
 use std::path::PathBuf;
+use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
 use crate::beacon_node::{self, HOODI};
-use crate::program::{Running, Said, create, json, keys, run, run_in};
+use crate::program::{ADDRESS, Running, Said, create, json, keys, run, run_in};
 
 const NEW: &str = "0x1111111111111111111111111111111111111111";
+const OVERRIDES: &str = "builder_registrations_overrides.json";
 
 struct Scene {
     place: TempDir,
@@ -39,6 +45,22 @@ impl Scene {
     fn apply(&self, nodes: &[usize]) -> Said {
         let own = ["fee-recipient", "apply", &self.lock()].map(str::to_owned);
         run(own.into_iter().chain(nodes.iter().map(|node| self.file(*node))))
+    }
+
+    fn node(&self, node: usize) -> PathBuf {
+        self.cluster.join(format!("node{node}"))
+    }
+
+    /// Operators 0 to 2 sign a change, in place of the one that they signed before.
+    fn sign_all(&self, what: &[&str]) {
+        (0..3).for_each(|node| drop(fs::remove_file(self.file(node))));
+        self.sign(0, what).well();
+        (1..3).for_each(|node| drop(self.sign(node, &[&self.file(0)]).well()));
+    }
+
+    fn change(&self, what: &[&str]) {
+        self.sign_all(what);
+        self.apply(&[0, 1, 2]).well();
     }
 
     fn list(&self) -> String {
@@ -112,4 +134,129 @@ fn what_cannot_be_signed_is_refused_in_words() {
     forged["share_index"] = 2.into();
     std::fs::write(scene.file(1), forged.to_string()).expect("written");
     scene.apply(&[0, 1]).refused(&["from-1.json", "not by share 2"]);
+}
+
+#[test]
+fn a_file_with_a_harmful_change_is_not_signed() {
+    let scene = Scene::new();
+    scene.sign(0, &["--all", "--gas-limit=61000000"]).well();
+    let honest = json(scene.file(0).as_ref());
+    let in_a_day = node::fee_recipients::unix_now() + 86_400;
+    let cases = [
+        ("timestamp", u64::MAX.to_string(), "seconds ahead"),
+        ("timestamp", in_a_day.to_string(), "seconds ahead"),
+        ("fee_recipient", eth::Address::ZERO.to_string(), "zero address"),
+        (
+            "pubkey",
+            honest["registrations"][0]["message"]["pubkey"].as_str().expect("a key").to_owned(),
+            "named twice",
+        ),
+        ("pubkey", eth::PublicKeyBytes([1; 48]).to_string(), "no validator of this cluster"),
+    ];
+    for (field, value, why) in cases {
+        let mut harmful = honest.clone();
+        harmful["registrations"][1]["message"][field] = value.into();
+        fs::write(scene.file(0), harmful.to_string()).expect("written");
+        scene.sign(1, &[&scene.file(0), "--yes"]).refused(&[why]);
+        assert!(!fs::exists(scene.file(1)).expect("a directory"), "{field}");
+    }
+}
+
+#[test]
+fn the_change_is_shown_once_and_signed_at_a_terminal_only_after_yes() {
+    let scene = Scene::new();
+    let shown = format!("2 validators: fee recipient {ADDRESS} → {NEW}, gas limit stays 60000000");
+    let said = scene.sign(0, &["--all", "--fee-recipient", NEW]).well();
+    assert!(said.stdout.starts_with(&shown) && said.stdout.matches(NEW).count() == 1, "{}", said.stdout);
+    let keystores = scene.node(1).join("validator_keys");
+    let (program, lock) = (env!("CARGO_BIN_EXE_phalanx"), scene.lock());
+    let (from, to, keystores) = (scene.file(0), scene.file(1), keystores.display());
+    let sign = format!(
+        "'{program}' fee-recipient sign '{from}' '{lock}' --validator-keys-dir='{keystores}' --output='{to}'"
+    );
+    for (answer, is_signed) in [("no", false), ("yes", true)] {
+        // `script` of util-linux provides the terminal.
+        let mut script = Command::new("script");
+        script.env_clear().args(["--quiet", "--command", &sign, "/dev/null"]);
+        let mut terminal = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
+        let mut keyboard = terminal.stdin.take().expect("a pipe");
+        writeln!(keyboard, "{answer}").expect("it reads");
+        let screen = Said::from(terminal.wait_with_output().expect("it ends")).stdout;
+        assert!(screen.contains(&shown) && screen.contains("Sign?"), "{screen}");
+        assert_eq!(fs::exists(&to).expect("a directory"), is_signed, "{screen}");
+    }
+}
+
+#[test]
+fn a_change_that_cannot_take_effect_is_not_applied() {
+    let scene = Scene::new();
+    scene.change(&["--all", "--gas-limit=45000000"]);
+    scene.apply(&[0, 1, 2]).well();
+    let outdated = [0, 1, 2].map(|node| fs::read(scene.file(node)).expect("a file"));
+    scene.change(&["--all", "--fee-recipient", NEW]);
+    let before = scene.list();
+    for (node, file) in outdated.iter().enumerate() {
+        fs::write(scene.file(node), file).expect("written");
+    }
+    scene.apply(&[0, 1, 2]).refused(&["nothing was changed", NEW]);
+    assert_eq!(scene.list(), before);
+}
+
+#[test]
+fn a_cluster_whose_file_has_the_last_timestamp_can_change_its_fee_recipient() {
+    let scene = Scene::new();
+    let lock = node::cluster_files::load_lock(&scene.node(0).join("cluster-lock.json")).expect("a lock");
+    let shares =
+        (0..3).map(|node| signer::load_directory(&scene.node(node).join("validator_keys")).expect("shares"));
+    let mut message = lock.validators[0].builder_registration.expect("there is one").message;
+    (message.fee_recipient, message.timestamp) = (eth::Address::ZERO, u64::MAX);
+    let root = node::fee_recipients::root(&message, lock.definition.fork_version);
+    let partial = |(number, shares): (u8, Vec<signer::LoadedKeystore>)| {
+        let share = bls::ShareIndex::new(number).expect("not zero");
+        (share, eth::SignatureBytes(shares[0].secret.sign(root.as_bytes()).to_bytes()))
+    };
+    let partials = (1..).zip(shares).map(partial).collect();
+    let keys = node::cluster_files::key_table(&lock, "lock".as_ref()).expect("valid keys");
+    let combined =
+        keys.combine(&[duty::Combine { key: lock.validators[0].group_key, signing_root: root, partials }]);
+    let frozen =
+        eth::SignedValidatorRegistration { message, signature: combined[0].signature.expect("a threshold") };
+    let file = serde_json::json!([{ "version": "v1", "v1": frozen }]);
+    fs::write(scene.node(0).join(OVERRIDES), file.to_string()).expect("written");
+
+    let listed = run(["fee-recipient", "list", &scene.lock()]).well();
+    assert!(listed.stderr.contains("does not count before its time"), "{}", listed.stderr);
+    assert_eq!(listed.stdout.matches(ADDRESS).count(), 2);
+    scene.change(&["--all", "--fee-recipient", NEW]);
+    assert_eq!(scene.list().matches(NEW).count(), 2);
+}
+
+#[test]
+fn a_change_of_the_gas_limit_alone_never_brings_back_a_former_fee_recipient() {
+    let scene = Scene::new();
+    scene.change(&["--all", "--fee-recipient", NEW]);
+    (0..3).for_each(|node| fs::remove_file(scene.file(node)).expect("removed"));
+    let elsewhere = scene.place.path().join("elsewhere.json");
+    fs::rename(scene.node(0).join(OVERRIDES), &elsewhere).expect("moved");
+    let named = format!("--overrides-file={}", elsewhere.display());
+
+    // The first operator lacks the change, and the second one has it.
+    scene.sign(0, &["--all", "--gas-limit=45000000"]).well();
+    scene.sign(1, &[&scene.file(0), &named]).refused(&[&format!("from {NEW} back to {ADDRESS}")]);
+
+    // The node runs with the flag, and the command lacks it.
+    let (key, _) = keys(&scene.node(0), 0);
+    let paid = serde_json::json!([{ "pubkey": key, "fee_recipient": NEW, "former": [] }]);
+    fs::write(scene.node(0).join("former-fee-recipients.json"), paid.to_string()).expect("written");
+    scene.sign(1, &["--all", "--gas-limit=45000000"]).refused(&[NEW, "--overrides-file"]);
+
+    // The first operator has the change, and the others lack it.
+    scene.sign_all(&["--all", "--gas-limit=45000000", &named]);
+    let as_of = &json(scene.file(2).as_ref())["fee_recipients_as_of"][&key];
+    assert_eq!(
+        as_of.to_string(),
+        json(&elsewhere)[0]["v1"]["message"]["timestamp"].as_str().expect("a time")
+    );
+    scene.apply(&[0, 1, 2]).well();
+    assert_eq!(scene.list().matches(&format!("{NEW} gas limit 45000000")).count(), 2);
 }

@@ -175,15 +175,90 @@ async fn a_changed_fee_recipient_is_in_new_preferences_and_leaves_published_ones
         validator: ValidatorIndex(1),
     };
     let told = duty::EpochDuties { proposers: vec![proposer(20), proposer(30)], ..Default::default() };
-    let first =
-        SignedProposerPreferences { message: chain.wanted_preferences(&told).await[0], ..Default::default() };
-    chain.submit_preferences(Fork::Gloas, &[first]).await.expect("the beacon node takes them");
+    let first = SignedProposerPreferences {
+        message: chain.wanted_preferences(&told, Slot(0))[0],
+        ..Default::default()
+    };
+    chain
+        .submit_preferences(Fork::Gloas, &[KEYS[0].into()], &[first])
+        .await
+        .expect("the beacon node takes them");
     let mut changed = eth::SignedValidatorRegistration::default();
     changed.message.fee_recipient = Address([7; 20]);
     chain.config.registrations.change(&[(KEYS[0], changed)].into());
     let reorganised = duty::EpochDuties { attester_dependent_root: Root([1; 32]), ..told.clone() };
     for (told, paid) in [(told, [0, 7]), (reorganised, [7, 7])] {
-        let wanted = chain.wanted_preferences(&told).await;
+        let wanted = chain.wanted_preferences(&told, Slot(0));
         assert_eq!(wanted.iter().map(|one| one.fee_recipient.0[0]).collect::<Vec<_>>(), paid);
     }
+}
+
+/// A proposal of the first validator, far enough ahead for any test.
+fn proposal(chain: &ChainClient) -> duty::EpochDuties {
+    let slot = Slot(current_slot(chain).0 + 8);
+    chain.state.indices.lock().expect("no panic").insert(ValidatorIndex(1), KEYS[0]);
+    let proposer = duty::ProposerSlot { slot, key: KEYS[0], validator: ValidatorIndex(1) };
+    duty::EpochDuties { proposers: vec![proposer], ..Default::default() }
+}
+
+#[tokio::test]
+async fn preferences_have_the_gas_limit_that_is_scheduled_for_the_proposals_epoch() {
+    let (chain, _) = chain_of_gloas(|_, _| StatusCode::OK.into_response()).await;
+    let told = proposal(&chain);
+    let epoch = chain.config.spec.epoch_of(told.proposers[0].slot);
+    let registered = chain.wanted_preferences(&told, Slot(0))[0];
+    assert_eq!((registered.target_gas_limit, chain.other_gas_limit(&registered)), (60_000_000, None));
+    let schedule = [(epoch, 200_000_000), (eth::Epoch(epoch.0 + 1), 300_000_000)];
+    chain.follow_schedule(eth::GasLimitSchedule(schedule.into()));
+    chain.follow_schedule(eth::GasLimitSchedule::default());
+    assert_eq!(chain.wanted_preferences(&told, Slot(0))[0].target_gas_limit, 200_000_000);
+    assert_eq!(
+        chain.other_gas_limit(&registered),
+        Some(200_000_000),
+        "a client with that limit is warned of"
+    );
+    assert!(chain.check_client_preferences(&registered).is_ok());
+}
+
+#[tokio::test]
+async fn a_client_cannot_hand_in_other_preferences_than_the_published_ones() {
+    let (chain, _) = chain_of_gloas(|_, _| StatusCode::OK.into_response()).await;
+    let message = chain.wanted_preferences(&proposal(&chain), Slot(0))[0];
+    let first = SignedProposerPreferences { message, ..Default::default() };
+    chain
+        .submit_preferences(Fork::Gloas, &[KEYS[0].into()], &[first])
+        .await
+        .expect("the beacon node takes them");
+    let elsewhere = ProposerPreferences { fee_recipient: Address([7; 20]), ..message };
+    let larger = ProposerPreferences { target_gas_limit: 1, ..message };
+    let reorganised = ProposerPreferences { dependent_root: Root([1; 32]), ..elsewhere };
+    let are_taken =
+        [message, elsewhere, larger, reorganised].map(|one| chain.check_client_preferences(&one).is_ok());
+    assert_eq!(are_taken, [true, false, false, true]);
+}
+
+#[tokio::test]
+async fn a_node_gives_way_to_the_registered_gas_limit_only_after_its_peers_had_time() {
+    let (chain, _) = chain_of_gloas(|_, _| StatusCode::OK.into_response()).await;
+    let (place, lock) =
+        (tempfile::tempdir().expect("a directory"), crate::cluster_files::tests::cluster().lock);
+    let config = Arc::into_inner(chain.config).expect("there is no clone");
+    let preferences = crate::preferences::tests::load(place.path(), &lock);
+    let chain = ChainClient::new(ChainConfig { preferences, ..config });
+    let told = proposal(&chain);
+    let registered = chain.wanted_preferences(&told, Slot(0))[0];
+    chain.follow_schedule(eth::GasLimitSchedule([(eth::Epoch(0), 200_000_000)].into()));
+    let partial = duty::Partial {
+        share: bls::ShareIndex::new(2).expect("not zero"),
+        signed: duty::Signed::Preferences(registered),
+        signature: SignatureBytes::ZERO,
+    };
+    let duty = Duty::new(registered.proposal_slot, DutyKind::ProposerPreferences);
+    chain.note_preferences(
+        qbft::PeerIndex(1),
+        &duty::PartialSet { duty, partials: [(KEYS[0], partial)].into() },
+    );
+    let now = current_slot(&chain).0;
+    let limits = [now, now - 2].map(|since| chain.wanted_preferences(&told, Slot(since))[0].target_gas_limit);
+    assert_eq!(limits, [200_000_000, 60_000_000]);
 }

@@ -9,7 +9,9 @@ use eth::{Root, SignedValidatorRegistration, ValidatorRegistration};
 use node::worker::KeyTable;
 use node::{cluster_files, fee_recipients};
 
+use super::changes::require_sound;
 use super::file::PartialRegistrations;
+use super::holding::{Holding, overrides_file};
 use crate::arguments::FeeRecipientApply;
 use crate::command::partials::{self, Gathered};
 use crate::terminal;
@@ -19,9 +21,29 @@ pub(crate) fn apply(arguments: &FeeRecipientApply) -> anyhow::Result<ExitCode> {
     let lock = cluster_files::load_lock(&arguments.lock_file)?;
     let keys = cluster_files::key_table(&lock, &arguments.lock_file)?;
     let registrations = complete(&lock, &keys, gather(&arguments.files, &keys, &lock)?)?;
-    let path = arguments.overrides_file.clone();
-    let path = path.unwrap_or_else(|| fee_recipients::beside(&arguments.lock_file));
+    let messages: Vec<_> = registrations.iter().map(|one| one.message).collect();
+    require_sound(&messages, fee_recipients::unix_now())?;
+    let path = overrides_file(&arguments.lock_file, arguments.overrides_file.as_ref());
+    let before = Holding::read(&lock, &keys, path.clone())?;
+    if let Some((message, known)) = before.first_outdated(&messages) {
+        bail!(
+            "nothing was changed: the change of {} is not newer than the registration that holds, which pays {} with the gas \
+             limit {}. Begin again with `phalanx fee-recipient sign`, at an operator whose `phalanx fee-recipient list` shows that",
+            message.pubkey,
+            known.fee_recipient,
+            known.gas_limit
+        );
+    }
     fee_recipients::add(&path, &registrations)?;
+    let after = Holding::read(&lock, &keys, path.clone())?;
+    if let Some(message) = messages.iter().find(|message| after.of(message) != Some(message)) {
+        bail!(
+            "{}: the change of {} does not take effect, because the file has a later entry for that validator. Remove the \
+             entry if `phalanx fee-recipient list` warns of it, and apply the change again",
+            path.display(),
+            message.pubkey
+        );
+    }
     for SignedValidatorRegistration { message, .. } in &registrations {
         terminal::say(&format!(
             "{} pays {}, gas limit {}",

@@ -1,8 +1,9 @@
 //! The file with one operator's signatures for registrations.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
-use eth::{SignedValidatorRegistration, Version};
+use eth::{PublicKeyBytes, SignedValidatorRegistration, Version};
 use serde::{Deserialize, Serialize};
 
 use crate::command::partials;
@@ -19,6 +20,10 @@ pub(super) struct PartialRegistrations {
     pub(super) fork_version: Version,
     /// The registrations, signed with the share.
     pub(super) registrations: Vec<SignedValidatorRegistration>,
+    /// For a change of the gas limit alone: the timestamp of the registration from which the first operator took each fee
+    /// recipient. An operator that knows a later one sees that the file would undo it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) fee_recipients_as_of: BTreeMap<PublicKeyBytes, u64>,
 }
 
 impl PartialRegistrations {

@@ -1,23 +1,44 @@
 //! `phalanx fee-recipient sign`.
 
-use std::path::PathBuf;
+use std::collections::BTreeMap;
+use std::io::IsTerminal;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, bail};
+use cluster::create::DEFAULT_GAS_LIMIT;
 use cluster::{GroupKey, Lock};
-use eth::{SignedValidatorRegistration, ValidatorRegistration};
+use eth::{PublicKeyBytes, SignedValidatorRegistration, ValidatorRegistration};
 use node::{cluster_files, fee_recipients};
 
+use super::changes::{in_words, require_sound};
 use super::file::PartialRegistrations;
-use crate::arguments::FeeRecipientSign;
+use super::holding::{Holding, overrides_file};
+use crate::arguments::{FeeRecipientSign, ledger_beside};
 use crate::command::{partials, shares};
 use crate::terminal;
+
+/// What is to be signed. It must be the same at all operators.
+struct Change {
+    messages: Vec<ValidatorRegistration>,
+    /// See [`PartialRegistrations::fee_recipients_as_of`].
+    fee_recipients_as_of: BTreeMap<PublicKeyBytes, u64>,
+}
 
 /// Signs registrations with this node's shares and writes the file for the other operators.
 pub(crate) fn sign(arguments: &FeeRecipientSign) -> anyhow::Result<ExitCode> {
     let lock = cluster_files::load_lock(&arguments.lock_file)?;
-    let messages = messages(arguments, &lock)?;
+    let keys = cluster_files::key_table(&lock, &arguments.lock_file)?;
+    let holding =
+        Holding::read(&lock, &keys, overrides_file(&arguments.lock_file, arguments.overrides_file.as_ref()))?;
+    holding.warn();
+    let change = match &arguments.file {
+        Some(path) => from_file(path, &lock)?,
+        None => from_flags(arguments, &holding)?,
+    };
+    require_sound(&change.messages, fee_recipients::unix_now())?;
+    require_kept_recipients(&change, &holding, &ledger_beside(&arguments.lock_file, None))?;
+    confirm(&change.messages, &holding, arguments.yes)?;
     let shares = shares::load(&arguments.validator_keys_dir, &lock, shares::NAME_THEIR_PLACE)?;
     let index = shares::index(&shares, &arguments.validator_keys_dir)?;
     let signed = |message: &ValidatorRegistration| {
@@ -28,14 +49,12 @@ pub(crate) fn sign(arguments: &FeeRecipientSign) -> anyhow::Result<ExitCode> {
     let partial = PartialRegistrations {
         share_index: index.number(),
         fork_version: lock.definition.fork_version,
-        registrations: messages.iter().map(signed).collect::<anyhow::Result<_>>()?,
+        registrations: change.messages.iter().map(signed).collect::<anyhow::Result<_>>()?,
+        fee_recipients_as_of: change.fee_recipients_as_of,
     };
     let path = arguments.output.clone();
     let path = path.unwrap_or_else(|| PathBuf::from(format!("fee-recipients-share{index}.json")));
     partials::write_new(&path, &partial)?;
-    for ValidatorRegistration { pubkey, fee_recipient, gas_limit, .. } in &messages {
-        terminal::say(&format!("{pubkey} pays {fee_recipient}, gas limit {gas_limit}"))?;
-    }
     terminal::say(&format!(
         "{}: signed with share {index}\nThe other operators sign the same with this file: `phalanx fee-recipient sign FILE`. Files \
          of {} operators make the change complete: `phalanx fee-recipient apply`",
@@ -45,39 +64,99 @@ pub(crate) fn sign(arguments: &FeeRecipientSign) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The registrations to sign. They must be the same at all operators.
-fn messages(arguments: &FeeRecipientSign, lock: &Lock) -> anyhow::Result<Vec<ValidatorRegistration>> {
-    if let Some(path) = &arguments.file {
-        let others = PartialRegistrations::read(path)?;
-        if others.fork_version != lock.definition.fork_version {
-            bail!("{}: these registrations are for another network than the cluster's", path.display());
-        }
-        return Ok(others.registrations.iter().map(|registration| registration.message).collect());
+fn from_file(path: &Path, lock: &Lock) -> anyhow::Result<Change> {
+    let others = PartialRegistrations::read(path)?;
+    if others.fork_version != lock.definition.fork_version {
+        bail!("{}: these registrations are for another network than the cluster's", path.display());
     }
+    let messages = others.registrations.iter().map(|registration| registration.message).collect();
+    Ok(Change { messages, fee_recipients_as_of: others.fee_recipients_as_of })
+}
+
+fn from_flags(arguments: &FeeRecipientSign, holding: &Holding) -> anyhow::Result<Change> {
     if arguments.fee_recipient.is_none() && arguments.gas_limit.is_none() {
         bail!("there is nothing to change: add --fee-recipient, --gas-limit or both");
     }
     if arguments.fee_recipient.is_some_and(|address| address.is_zero()) {
         bail!("--fee-recipient: no one controls the zero address, so the fees would be lost");
     }
-    let overrides = fee_recipients::beside(&arguments.lock_file);
-    let (current, _) = super::current(lock, &arguments.lock_file, &overrides)?;
+    if arguments.gas_limit == Some(DEFAULT_GAS_LIMIT) {
+        eprintln!(
+            "note: {DEFAULT_GAS_LIMIT} is the default, which from Gloas on follows the network's gas limit schedule. Any other \
+             value holds as it is"
+        );
+    }
     let wanted: Vec<GroupKey> = match arguments.all {
-        true => current.keys().copied().collect(),
+        true => holding.registrations.keys().copied().collect(),
         false => arguments.validator_public_keys.iter().map(|key| GroupKey(*key)).collect(),
     };
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    let message = |key: &GroupKey| {
-        let known = current.get(key).with_context(|| {
-            format!("{key} is no validator of this cluster; `phalanx cluster show` lists them")
-        })?;
-        Ok(ValidatorRegistration {
+    let now = fee_recipients::unix_now();
+    let mut change = Change { messages: Vec::new(), fee_recipients_as_of: BTreeMap::new() };
+    for key in wanted {
+        let known = known(holding, key.0)?;
+        change.messages.push(ValidatorRegistration {
             fee_recipient: arguments.fee_recipient.unwrap_or(known.fee_recipient),
             gas_limit: arguments.gas_limit.unwrap_or(known.gas_limit),
-            // The newest one counts, also if the clock of an earlier signer was ahead.
-            timestamp: now.max(known.timestamp + 1),
+            // The newest one counts, also if the clock of an earlier signer was a little ahead.
+            timestamp: now.max(known.timestamp.saturating_add(1)),
             pubkey: key.0,
-        })
-    };
-    wanted.iter().map(message).collect()
+        });
+        if arguments.fee_recipient.is_none() {
+            change.fee_recipients_as_of.insert(key.0, known.timestamp);
+        }
+    }
+    Ok(change)
+}
+
+fn known(holding: &Holding, key: PublicKeyBytes) -> anyhow::Result<ValidatorRegistration> {
+    let known = holding.registrations.get(&GroupKey(key)).copied();
+    known.with_context(|| format!("{key} is no validator of this cluster; `phalanx cluster show` lists them"))
+}
+
+/// A registration always names a fee recipient. Refuses a change of the gas limit alone that names an outdated one.
+fn require_kept_recipients(change: &Change, holding: &Holding, ledger_file: &Path) -> anyhow::Result<()> {
+    let missing = holding.missing_changes(ledger_file);
+    for message in &change.messages {
+        let Some(as_of) = change.fee_recipients_as_of.get(&message.pubkey) else { continue };
+        let (key, known) = (message.pubkey, known(holding, message.pubkey)?);
+        if known.timestamp > *as_of && known.fee_recipient != message.fee_recipient {
+            bail!(
+                "this change of the gas limit would take the fees of {key} from {} back to {}: the operator who began it lacks \
+                 the last change. Begin it again here",
+                known.fee_recipient,
+                message.fee_recipient
+            );
+        }
+        let paid = missing.get(&GroupKey(key)).filter(|_| message.fee_recipient == known.fee_recipient);
+        if let Some(paid) = paid {
+            bail!(
+                "this node pays the fees of {key} to {paid}, but {} lacks that change, so the fees would go back to {}. Name \
+                 the node's file with --overrides-file, or begin the change with --fee-recipient too",
+                holding.file.display(),
+                message.fee_recipient
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Shows what changes, and asks if there is a terminal.
+fn confirm(messages: &[ValidatorRegistration], holding: &Holding, is_confirmed: bool) -> anyhow::Result<()> {
+    let pair = |new: &ValidatorRegistration| Ok((known(holding, new.pubkey)?, *new));
+    let changes = in_words(&messages.iter().map(pair).collect::<anyhow::Result<Vec<_>>>()?);
+    terminal::say(&changes)?;
+    if let Some((message, _)) = holding.first_outdated(messages) {
+        eprintln!(
+            "warning: a later registration of {} holds already, so this change cannot be applied",
+            message.pubkey
+        );
+    }
+    if is_confirmed || !std::io::stdin().is_terminal() {
+        return Ok(());
+    }
+    // The operator has to see the changes also when the output goes to a file.
+    if !std::io::stdout().is_terminal() {
+        eprintln!("{changes}");
+    }
+    terminal::confirm("Sign?", "yes")
 }

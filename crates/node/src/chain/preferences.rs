@@ -1,0 +1,184 @@
+//! What the cluster's proposers ask of builders (Gloas): what to sign, what a validator client may hand in, and publication.
+
+use std::sync::PoisonError;
+use std::time::Duration;
+
+use beacon::EndpointFailure;
+use beacon::server::ApiError;
+use cluster::GroupKey;
+use duty::{DutyKind, EpochDuties, PartialSet, ProposerSlot, Seat, Signed};
+use eth::{
+    Fork, GasLimitSchedule, PLAUSIBLE_GAS_LIMITS, ProposerPreferences, SignedProposerPreferences, Slot,
+};
+use qbft::PeerIndex;
+
+use super::ChainClient;
+use crate::preferences::GasLimits;
+
+/// Slots that peers get to sign the scheduled gas limit, before a node gives way to the registered one.
+const PATIENCE_SLOTS: u64 = 2;
+
+/// Epochs after the current one for which peers can have signed preferences.
+const EPOCHS_AHEAD: u64 = 2;
+
+impl ChainClient {
+    /// Sends complete preferences to every beacon node, after they are remembered on disk.
+    pub(super) async fn submit_preferences(
+        &self,
+        fork: Fork,
+        seats: &[Seat],
+        complete: &[SignedProposerPreferences],
+    ) -> Result<(), beacon::Error> {
+        let (preferences, now) = (self.config.preferences.clone(), self.current_slot());
+        let complete = seats.iter().map(|seat| seat.key).zip(complete.iter().copied()).collect();
+        let first = tokio::task::spawn_blocking(move || preferences.publish(complete, now)).await;
+        // The task is cancelled only when the process ends.
+        let Ok(first) = first else { return Ok(()) };
+        if let Some((one, expected)) =
+            first.iter().find_map(|one| Some((one.message, self.other_gas_limit(&one.message)?)))
+        {
+            tracing::warn!(
+                topic = "bcast", slot = %one.proposal_slot, gas_limit = one.target_gas_limit, expected,
+                "the cluster's preferences have another gas limit than this node expects. Unless it was just changed, update all \
+                 nodes and beacon nodes, and check the gas limit of validator clients"
+            );
+        }
+        let answers = self.config.client.submit_proposer_preferences(fork, &first).await;
+        if answers.iter().any(|(_, result)| result.is_ok()) {
+            return Ok(());
+        }
+        let failure = |(endpoint, result): (String, Result<(), _>)| {
+            result.err().map(|problem| EndpointFailure { endpoint, problem })
+        };
+        let failures = answers.into_iter().filter_map(failure).collect();
+        Err(beacon::Error::Failed { request: "submit_proposer_preferences", failures })
+    }
+
+    /// What the cluster's proposers of an epoch ask of builders, in the slots that have not begun. None before Gloas. This node
+    /// began to sign them in the slot `since`.
+    pub(crate) fn wanted_preferences(&self, told: &EpochDuties, since: Slot) -> Vec<ProposerPreferences> {
+        if self.config.spec.fork_at(told.epoch) < Fork::Gloas {
+            return Vec::new();
+        }
+        let (now, threshold) = (self.current_slot(), self.config.preferences.threshold());
+        let preferences = |proposer: &ProposerSlot| {
+            let GasLimits { registered, wanted } = self.gas_limits(&proposer.key, proposer.slot);
+            let wanted = ProposerPreferences {
+                dependent_root: told.attester_dependent_root,
+                proposal_slot: proposer.slot,
+                validator_index: proposer.validator,
+                fee_recipient: self.fee_recipient(&proposer.key)?,
+                target_gas_limit: wanted,
+            };
+            let preferred = self.config.preferences.preferred();
+            let cannot_wait = now.0 >= since.0 + PATIENCE_SLOTS || proposer.slot.0 == now.0 + 1;
+            let unpublished = match cannot_wait && preferred.gives_way(&wanted, registered, threshold) {
+                true => ProposerPreferences { target_gas_limit: registered, ..wanted },
+                false => wanted,
+            };
+            Some(preferred.published_for(&wanted).unwrap_or(unpublished))
+        };
+        told.proposers.iter().filter(|proposer| proposer.slot > now).filter_map(preferences).collect()
+    }
+
+    /// Whether the proposal of these preferences has complete ones.
+    pub(crate) fn has_published(&self, preferences: &ProposerPreferences) -> bool {
+        self.config.preferences.preferred().published_for(preferences).is_some()
+    }
+
+    /// Notes the preferences among the partial signatures of a peer.
+    pub(crate) fn note_preferences(&self, peer: PeerIndex, set: &PartialSet) {
+        if set.duty.kind != DutyKind::ProposerPreferences {
+            return;
+        }
+        let (spec, now) = (&self.config.spec, self.current_slot());
+        let mut preferred = self.config.preferences.preferred();
+        preferred.forget_before(Slot(now.0.saturating_sub(1)));
+        for partial in set.partials.values() {
+            if let Signed::Preferences(signed) = partial.signed
+                && spec.epoch_of(signed.proposal_slot).0 <= spec.epoch_of(now).0 + EPOCHS_AHEAD
+            {
+                preferred.note_peer(peer, signed);
+            }
+        }
+    }
+
+    /// Refuses a validator client's preferences if the proposal has other ones already.
+    ///
+    /// Another gas limit than the cluster's is only warned of. If all clients have it, their preferences are better than none.
+    pub(crate) fn check_client_preferences(&self, signed: &ProposerPreferences) -> Result<(), ApiError> {
+        let ProposerPreferences { proposal_slot: slot, target_gas_limit: gas_limit, .. } = *signed;
+        let published = self.config.preferences.preferred().published_for(signed);
+        if let Some(expected) = self.other_gas_limit(signed) {
+            tracing::warn!(
+                topic = "vapi", %slot, gas_limit, expected,
+                "the validator client's preferences have another gas limit than the cluster's, so too few nodes may sign the \
+                 same: set the expected one in the client"
+            );
+        }
+        match published.filter(|published| published != signed) {
+            None => Ok(()),
+            Some(ProposerPreferences { fee_recipient, target_gas_limit, .. }) => Err(ApiError::new(
+                400,
+                "preferences_published",
+                format!(
+                    "the cluster has published preferences for slot {slot} with the fee recipient {fee_recipient} and the gas \
+                     limit {target_gas_limit}, and the network takes no others: a change holds for later proposals"
+                ),
+            )),
+        }
+    }
+
+    /// The gas limit that the preferences should have, if they have another.
+    pub(super) fn other_gas_limit(&self, signed: &ProposerPreferences) -> Option<u64> {
+        let indices = self.state.indices.lock().unwrap_or_else(PoisonError::into_inner);
+        let key = *indices.get(&signed.validator_index)?;
+        drop(indices);
+        Some(self.gas_limits(&key, signed.proposal_slot).wanted)
+            .filter(|wanted| *wanted != signed.target_gas_limit)
+    }
+
+    fn gas_limits(&self, key: &GroupKey, slot: Slot) -> GasLimits {
+        let changed = self.config.registrations.changed_of(key).map(|one| one.message.gas_limit);
+        let scheduled = self.config.preferences.schedule().at(self.config.spec.epoch_of(slot));
+        self.config.preferences.gas_limits(key, changed, scheduled)
+    }
+
+    /// Reads the gas limit schedule once an epoch: an update of the beacon node can extend it without a fork.
+    pub(crate) async fn watch_gas_limit_schedule(self) {
+        let spec = &self.config.spec;
+        let epoch = Duration::from_millis(spec.slot_duration_ms.saturating_mul(spec.slots_per_epoch));
+        report(&spec.gas_limit_schedule);
+        loop {
+            tokio::time::sleep(epoch).await;
+            if let Ok(reported) = self.config.client.spec().await {
+                self.follow_schedule(reported.gas_limit_schedule);
+            }
+        }
+    }
+
+    /// A beacon node that knows no schedule does not take back the one that another has told.
+    pub(super) fn follow_schedule(&self, reported: GasLimitSchedule) {
+        let mut known = self.config.preferences.schedule();
+        if !reported.0.is_empty() && reported != *known {
+            report(&reported);
+            *known = reported;
+        }
+    }
+}
+
+fn report(schedule: &GasLimitSchedule) {
+    let absurd = schedule.0.iter().find(|(_, limit)| !PLAUSIBLE_GAS_LIMITS.contains(limit));
+    if let Some((epoch, gas_limit)) = absurd {
+        tracing::warn!(
+            topic = "sched", %epoch, gas_limit,
+            "the beacon node's gas limit schedule is not plausible, so the registered gas limit holds from that epoch on: \
+             check the beacon node's configuration"
+        );
+    } else if let Some((epoch, gas_limit)) = schedule.0.last_key_value() {
+        tracing::info!(
+            topic = "sched", %epoch, gas_limit,
+            "the network schedules a gas limit; it holds for validators whose operators chose none"
+        );
+    }
+}

@@ -1,0 +1,65 @@
+//! The file beside the ledger that says until when blocks may pay former fee recipients. Operators often restart right after a
+//! change.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use cluster::GroupKey;
+use duty::ValidatorConfig;
+use eth::{Address, Epoch, PublicKeyBytes, SignedValidatorRegistration};
+use serde::{Deserialize, Serialize};
+
+use crate::cluster_files;
+
+/// The file's name.
+pub(crate) const FILE: &str = "former-fee-recipients.json";
+
+/// Longest such file that is read; it has room for 100,000 validators.
+const MAX_BYTES: usize = 64 << 20;
+
+#[derive(Serialize, Deserialize)]
+struct Entry {
+    pubkey: PublicKeyBytes,
+    fee_recipient: Address,
+    former: Vec<(Address, Epoch)>,
+}
+
+/// The file of the node with this ledger.
+pub(crate) fn beside(ledger_file: &Path) -> PathBuf {
+    ledger_file.with_file_name(FILE)
+}
+
+/// The validators in the file; none if it is missing or damaged.
+pub(crate) fn read(path: &Path) -> BTreeMap<GroupKey, ValidatorConfig> {
+    let json = cluster_files::read("former fee recipients", path, "", MAX_BYTES);
+    let entries: Vec<Entry> = serde_json::from_slice(&json.unwrap_or_default()).unwrap_or_default();
+    let validator = |Entry { pubkey, fee_recipient, former }| {
+        (GroupKey(pubkey), ValidatorConfig { fee_recipient, former_recipients: former })
+    };
+    entries.into_iter().map(validator).collect()
+}
+
+pub(crate) fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
+    let entry = |(key, one): (&GroupKey, &ValidatorConfig)| Entry {
+        pubkey: key.0,
+        fee_recipient: one.fee_recipient,
+        former: one.former_recipients.clone(),
+    };
+    let entries: Vec<Entry> = validators.iter().map(entry).collect();
+    serde_json::to_vec(&entries).expect("addresses are representable in JSON")
+}
+
+/// The file's content for the node of a changed cluster. Without it, that node would take the registrations for a fresh change
+/// and accept the lock's fee recipients for two more epochs.
+pub(crate) fn handed_over(
+    path: &Path,
+    holding: &[SignedValidatorRegistration],
+) -> BTreeMap<GroupKey, ValidatorConfig> {
+    let mut stored = read(path);
+    let validator = |SignedValidatorRegistration { message, .. }: &SignedValidatorRegistration| {
+        let key = GroupKey(message.pubkey);
+        let known = stored.remove(&key).filter(|known| known.fee_recipient == message.fee_recipient);
+        (key, known.unwrap_or(ValidatorConfig::paying(message.fee_recipient)))
+    };
+    holding.iter().map(validator).collect()
+}

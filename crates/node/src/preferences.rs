@@ -1,0 +1,222 @@
+//! What the node remembers of its proposers' preferences, also across a restart, and which gas limit it puts into them (Gloas).
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use cluster::create::DEFAULT_GAS_LIMIT;
+use cluster::{GroupKey, Lock};
+use duty::{Preferred, Signed, Verify};
+use eth::{GasLimitSchedule, PublicKeyBytes, SignedProposerPreferences, Slot, Spec};
+use serde::{Deserialize, Serialize};
+
+use crate::worker::KeyTable;
+use crate::{cluster_files, directory, fee_recipients};
+
+/// The published preferences, beside the ledger.
+const FILE: &str = "published-preferences.json";
+
+/// Longest such file that is read. It has room for eight branches of every slot in three epochs.
+const MAX_BYTES: usize = 1 << 20;
+
+#[derive(Serialize, Deserialize)]
+struct Entry {
+    pubkey: PublicKeyBytes,
+    preferences: SignedProposerPreferences,
+}
+
+/// Clones share what is known. The default has no file and no validators.
+#[derive(Clone, Default)]
+pub(crate) struct Preferences(Arc<Shared>);
+
+#[derive(Default)]
+struct Shared {
+    preferred: Mutex<Preferred>,
+    schedule: Mutex<GasLimitSchedule>,
+    /// Locked while the file is written.
+    file: Mutex<Option<PathBuf>>,
+    /// The gas limits of the lock's registrations.
+    in_lock: BTreeMap<GroupKey, u64>,
+    /// The one of these that nobody chose, because the cluster's definition names none.
+    unnamed: Option<u64>,
+    threshold: usize,
+}
+
+/// The gas limits that a proposal's preferences can have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct GasLimits {
+    /// That of the validator's registration.
+    pub(crate) registered: u64,
+    /// The scheduled one, unless the operators chose the registered one or nothing is scheduled.
+    pub(crate) wanted: u64,
+}
+
+impl Preferences {
+    /// Reads what was published before the restart. Only what a validator of the cluster has signed counts, because the
+    /// addresses in it may be paid.
+    pub(crate) fn load(ledger_file: &Path, lock: &Lock, keys: &KeyTable, spec: &Spec) -> Preferences {
+        let file = ledger_file.with_file_name(FILE);
+        let json = cluster_files::read("published preferences", &file, "", MAX_BYTES).unwrap_or_default();
+        let entries: Vec<Entry> = serde_json::from_slice(&json).unwrap_or_default();
+        let claim = |entry: &Entry| Verify {
+            key: GroupKey(entry.pubkey),
+            share: None,
+            signing_root: Signed::Preferences(entry.preferences.message).signing_root(spec),
+            signature: entry.preferences.signature,
+        };
+        let verdicts = keys.verify(&entries.iter().map(claim).collect::<Vec<_>>());
+        let mut preferred = Preferred::default();
+        for (entry, _) in entries.iter().zip(verdicts).filter(|(_, is_good)| *is_good) {
+            preferred.publish(GroupKey(entry.pubkey), entry.preferences);
+        }
+        let in_lock = fee_recipients::in_lock(lock).into_iter();
+        Preferences(Arc::new(Shared {
+            preferred: Mutex::new(preferred),
+            schedule: Mutex::new(spec.gas_limit_schedule.clone()),
+            file: Mutex::new(Some(file)),
+            in_lock: in_lock.map(|(key, registration)| (key, registration.gas_limit)).collect(),
+            unnamed: fee_recipients::unnamed_gas_limit(lock),
+            threshold: lock.definition.threshold as usize,
+        }))
+    }
+
+    pub(crate) fn preferred(&self) -> MutexGuard<'_, Preferred> {
+        self.0.preferred.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn schedule(&self) -> MutexGuard<'_, GasLimitSchedule> {
+        self.0.schedule.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// How many nodes have to sign the same preferences.
+    pub(crate) fn threshold(&self) -> usize {
+        self.0.threshold
+    }
+
+    /// The gas limits of a validator, given that of its changed registration and the scheduled one. A registration cannot say
+    /// whether its limit was chosen, so the defaults count as not chosen.
+    pub(crate) fn gas_limits(
+        &self,
+        key: &GroupKey,
+        changed: Option<u64>,
+        scheduled: Option<u64>,
+    ) -> GasLimits {
+        let registered = changed.or(self.0.in_lock.get(key).copied()).unwrap_or(DEFAULT_GAS_LIMIT);
+        let is_default = registered == DEFAULT_GAS_LIMIT || Some(registered) == self.0.unnamed;
+        GasLimits { registered, wanted: scheduled.filter(|_| is_default).unwrap_or(registered) }
+    }
+
+    /// Remembers complete preferences on disk, and returns those to publish: earlier ones for the same proposal take the place
+    /// of later ones. It blocks.
+    pub(crate) fn publish(
+        &self,
+        complete: Vec<(GroupKey, SignedProposerPreferences)>,
+        now: Slot,
+    ) -> Vec<SignedProposerPreferences> {
+        let file = self.0.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut preferred = self.preferred();
+        // The block of the last slot may still be under way.
+        preferred.forget_before(Slot(now.0.saturating_sub(1)));
+        let first = complete.into_iter().map(|(key, one)| preferred.publish(key, one)).collect();
+        let entry = |(key, preferences): &(GroupKey, _)| Entry { pubkey: key.0, preferences: *preferences };
+        let entries: Vec<Entry> = preferred.all().map(entry).collect();
+        // The engine's task must not wait for the disk.
+        drop(preferred);
+        let json = serde_json::to_vec(&entries).expect("preferences are representable in JSON");
+        if let Some(Err(error)) = file.as_ref().map(|file| directory::replace_file(file, &json, 0o644)) {
+            tracing::warn!(topic = "bcast", %error, "cannot store the published preferences: a restart would forget them");
+        }
+        first
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use bls::SecretKey;
+    use eth::{Address, Fork, Genesis, Preset, ProposerPreferences, Root, SignatureBytes, Version};
+
+    use super::*;
+    use crate::cluster_files::key_table;
+    use crate::cluster_files::tests::cluster;
+
+    pub(crate) fn spec() -> Spec {
+        let genesis = Genesis {
+            genesis_time: 0,
+            genesis_validators_root: Root::ZERO,
+            genesis_fork_version: Version([0; 4]),
+        };
+        Spec::local(Preset::Minimal, genesis, 12_000, Fork::Gloas)
+    }
+
+    /// Preferences of the test cluster's first validator.
+    pub(crate) fn signed(recipient: u8, slot: u64) -> (GroupKey, SignedProposerPreferences) {
+        let secret = SecretKey::from_wide_be(&[1]).expect("not zero");
+        let message = ProposerPreferences {
+            proposal_slot: Slot(slot),
+            fee_recipient: Address([recipient; 20]),
+            ..Default::default()
+        };
+        let signature = secret.sign(Signed::Preferences(message).signing_root(&spec()).as_bytes());
+        let signed = SignedProposerPreferences { message, signature: SignatureBytes(signature.to_bytes()) };
+        (GroupKey(PublicKeyBytes(secret.public_key().to_bytes())), signed)
+    }
+
+    pub(crate) fn load(place: &Path, lock: &Lock) -> Preferences {
+        let keys = key_table(lock, Path::new("lock")).expect("valid keys");
+        Preferences::load(&place.join("ledger"), lock, &keys, &spec())
+    }
+
+    #[test]
+    fn published_preferences_outlast_a_restart_and_forged_ones_do_not() {
+        let (place, lock) = (tempfile::tempdir().expect("a directory"), cluster().lock);
+        let (key, first) = signed(7, 20);
+        load(place.path(), &lock).publish(vec![signed(7, 3)], Slot(1));
+        assert_eq!(load(place.path(), &lock).publish(vec![(key, first)], Slot(10)), [first]);
+        assert_eq!(load(place.path(), &lock).publish(vec![signed(8, 20)], Slot(11)), [first]);
+
+        let file = place.path().join("published-preferences.json");
+        let stored = std::fs::read_to_string(&file).expect("written");
+        let (root, paid, signature) = (Root::ZERO, Address([7; 20]), first.signature);
+        let message = format!(
+            r#"{{"dependent_root":"{root}","proposal_slot":"20","validator_index":"0","fee_recipient":"{paid}","target_gas_limit":"0"}}"#
+        );
+        let expected = format!(
+            r#"[{{"pubkey":"{key}","preferences":{{"message":{message},"signature":"{signature}"}}}}]"#
+        );
+        assert_eq!(stored, expected);
+        for damaged in [stored.replace(&paid.to_string(), &Address([9; 20]).to_string()), "[".to_owned()] {
+            std::fs::write(&file, damaged).expect("written");
+            assert_eq!(load(place.path(), &lock).preferred().all().count(), 0);
+        }
+    }
+
+    #[test]
+    fn the_schedule_replaces_only_a_gas_limit_that_nobody_chose() {
+        let (place, mut lock) = (tempfile::tempdir().expect("a directory"), cluster().lock);
+        let key = lock.validators[0].group_key;
+        // In millions: what the definition names, what the lock registers, a later change, and the result.
+        let cases = [
+            (60, 60, None, 200),
+            (60, 60, Some(60), 200),
+            (60, 60, Some(45), 45),
+            (60, 60, Some(30), 30),
+            (45, 45, None, 45),
+            (45, 45, Some(60), 200),
+            (30, 30, None, 30),
+            (0, 30, None, 200),
+            (0, 30, Some(30), 200),
+            (0, 30, Some(45), 45),
+        ];
+        let gas = |millions: u64| millions * 1_000_000;
+        for (named, in_lock, changed, wanted) in cases {
+            lock.definition.target_gas_limit = gas(named);
+            lock.validators[0].builder_registration.as_mut().expect("there is one").message.gas_limit =
+                gas(in_lock);
+            let preferences = load(place.path(), &lock);
+            let registered = gas(changed.unwrap_or(in_lock));
+            let limits = |scheduled| preferences.gas_limits(&key, changed.map(gas), scheduled);
+            assert_eq!(limits(Some(gas(200))), GasLimits { registered, wanted: gas(wanted) });
+            assert_eq!(limits(None), GasLimits { registered, wanted: registered });
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! Which changes of registrations may be signed, and how the operator sees them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::bail;
+use eth::{PublicKeyBytes, ValidatorRegistration};
+use node::fee_recipients::{CLOCK_TOLERANCE_S, too_early};
+
+/// The most validators that are listed under a change. Of more, only the number is shown.
+const MAX_LISTED: usize = 3;
+
+/// Refuses what no owner wants. `now` is in Unix seconds.
+pub(super) fn require_sound(messages: &[ValidatorRegistration], now: u64) -> anyhow::Result<()> {
+    if messages.is_empty() {
+        bail!("the change names no validator: begin again with `phalanx fee-recipient sign`");
+    }
+    let mut seen = BTreeSet::new();
+    for message in messages {
+        let key = message.pubkey;
+        if !seen.insert(key) {
+            bail!("{key} is named twice, but only one registration can hold: name each validator once");
+        }
+        if message.fee_recipient.is_zero() {
+            bail!(
+                "{key} would pay the zero address, which no one controls, so the fees would be lost: begin again with \
+                 another --fee-recipient"
+            );
+        }
+        if message.timestamp > now.saturating_add(CLOCK_TOLERANCE_S) {
+            bail!(
+                "{}. Builders refuse it, and it would outrank every correction. Check this clock and that of the operator \
+                 who began the change, and begin again",
+                too_early(message, now)
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Each distinct change once, from pairs of what holds and what is to be signed.
+pub(super) fn in_words(pairs: &[(ValidatorRegistration, ValidatorRegistration)]) -> String {
+    let mut changes: BTreeMap<_, Vec<PublicKeyBytes>> = BTreeMap::new();
+    for (old, new) in pairs {
+        let change = ((old.fee_recipient, new.fee_recipient), (old.gas_limit, new.gas_limit));
+        changes.entry(change).or_default().push(new.pubkey);
+    }
+    let mut lines = Vec::new();
+    for ((recipients, gas_limits), keys) in changes {
+        lines.push(format!(
+            "{}: fee recipient {}, gas limit {}",
+            validators(keys.len()),
+            step(recipients),
+            step(gas_limits)
+        ));
+        if keys.len() <= MAX_LISTED {
+            lines.extend(keys.iter().map(|key| format!("  {key}")));
+        }
+    }
+    lines.join("\n")
+}
+
+fn step<T: PartialEq + std::fmt::Display>((old, new): (T, T)) -> String {
+    if old == new { format!("stays {old}") } else { format!("{old} → {new}") }
+}
+
+/// A number of validators, in words.
+pub(super) fn validators(count: usize) -> String {
+    if count == 1 { "1 validator".to_owned() } else { format!("{count} validators") }
+}
+
+#[cfg(test)]
+mod tests {
+    use eth::Address;
+
+    use super::*;
+
+    fn message(validator: u8, recipient: u8, gas_limit: u64) -> ValidatorRegistration {
+        let (fee_recipient, pubkey) = (Address([recipient; 20]), PublicKeyBytes([validator; 48]));
+        ValidatorRegistration { fee_recipient, gas_limit, timestamp: 1_000, pubkey }
+    }
+
+    #[test]
+    fn one_other_address_among_many_validators_has_a_line_of_its_own() {
+        let recipient = |validator| if validator == 77 { 2 } else { 1 };
+        let pairs: Vec<_> =
+            (0..200).map(|one| (message(one, 1, 60), message(one, recipient(one), 61))).collect();
+        let (old, new, key) = (Address([1; 20]), Address([2; 20]), PublicKeyBytes([77; 48]));
+        let expected = format!(
+            "199 validators: fee recipient stays {old}, gas limit 60 → 61\n\
+             1 validator: fee recipient {old} → {new}, gas limit 60 → 61\n  {key}"
+        );
+        assert_eq!(in_words(&pairs), expected);
+    }
+
+    #[test]
+    fn clocks_may_differ_by_a_minute_and_not_more() {
+        assert_eq!([940, 939].map(|now| require_sound(&[message(1, 1, 60)], now).is_ok()), [true, false]);
+    }
+}

@@ -1,0 +1,69 @@
+//! The registrations that hold, as the lock and the operator's file say.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use cluster::{GroupKey, Lock};
+use eth::{Address, ValidatorRegistration};
+use node::fee_recipients;
+use node::worker::KeyTable;
+
+/// The file with changed registrations: the named one, or the one beside the lock.
+pub(crate) fn overrides_file(lock_file: &Path, named: Option<&PathBuf>) -> PathBuf {
+    named.cloned().unwrap_or_else(|| fee_recipients::beside(lock_file))
+}
+
+pub(super) struct Holding {
+    /// What holds for each validator, or will within the tolerance of clocks.
+    pub(super) registrations: BTreeMap<GroupKey, ValidatorRegistration>,
+    pub(super) file: PathBuf,
+    /// The validators that the file names, whether its entries count or not.
+    named: BTreeSet<GroupKey>,
+    /// Why entries do not count.
+    problems: Vec<String>,
+}
+
+impl Holding {
+    pub(super) fn read(lock: &Lock, keys: &KeyTable, file: PathBuf) -> anyhow::Result<Holding> {
+        let entries = fee_recipients::read(&file)?;
+        let named = entries.iter().map(|entry| GroupKey(entry.message.pubkey)).collect();
+        let effective = fee_recipients::effective(lock, keys, entries, fee_recipients::latest_time());
+        let mut registrations = fee_recipients::in_lock(lock);
+        registrations.extend(effective.changed.into_iter().map(|(key, changed)| (key, changed.message)));
+        let now = fee_recipients::unix_now();
+        let early = effective.early.iter().map(|early| {
+            format!("{}, and does not count before its time", fee_recipients::too_early(&early.message, now))
+        });
+        Ok(Holding { registrations, file, named, problems: early.chain(effective.problems).collect() })
+    }
+
+    /// Prints why entries of the file do not count.
+    pub(super) fn warn(&self) {
+        self.problems.iter().for_each(|problem| eprintln!("warning: {}: {problem}", self.file.display()));
+    }
+
+    /// What holds for the validator of this registration.
+    pub(super) fn of(&self, registration: &ValidatorRegistration) -> Option<&ValidatorRegistration> {
+        self.registrations.get(&GroupKey(registration.pubkey))
+    }
+
+    /// The first of these that neither holds nor can take effect, with the registration that holds in its place.
+    pub(super) fn first_outdated<'a>(
+        &'a self,
+        messages: &'a [ValidatorRegistration],
+    ) -> Option<(&'a ValidatorRegistration, &'a ValidatorRegistration)> {
+        let mut pairs = messages.iter().filter_map(|message| Some((message, self.of(message)?)));
+        pairs.find(|(message, known)| message != known && message.timestamp <= known.timestamp)
+    }
+
+    /// The validators for which the node with this ledger pays a changed fee recipient of which the file knows nothing. That
+    /// node runs with another file.
+    pub(super) fn missing_changes(&self, ledger_file: &Path) -> BTreeMap<GroupKey, Address> {
+        let mut paid = fee_recipients::last_paid(ledger_file);
+        paid.retain(|key, address| {
+            let known = self.registrations.get(key);
+            !self.named.contains(key) && known.is_some_and(|known| known.fee_recipient != *address)
+        });
+        paid
+    }
+}
