@@ -37,6 +37,7 @@ pub mod execution;
 mod exits;
 mod fee_changes;
 pub mod fee_recipients;
+mod former_recipients;
 mod graffiti;
 pub mod handover;
 mod health;
@@ -52,6 +53,7 @@ mod monitor;
 mod notices;
 mod peer_watermarks;
 mod peers;
+mod preferences;
 #[cfg(test)]
 mod read_back;
 pub mod record;
