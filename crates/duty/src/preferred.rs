@@ -68,14 +68,15 @@ impl Preferred {
     ///
     /// Earlier releases, validator clients and nodes whose beacon node has another schedule do not sign the scheduled limit.
     /// The registered one is the only limit that all nodes know, and preferences with it are better than none. So a node gives
-    /// way if a peer has signed that one and the scheduled one lacks a threshold. Ask only after the peers have had time to
-    /// sign, or the fastest peer decides alone.
-    pub fn gives_way(&self, wanted: &ProposerPreferences, registered: u64, threshold: usize) -> bool {
-        let signers = |target_gas_limit| {
-            let of_peers = self.of_peers.get(&wanted.proposal_slot).into_iter().flat_map(BTreeMap::values);
-            of_peers.filter(|signed| **signed == ProposerPreferences { target_gas_limit, ..*wanted }).count()
+    /// way if nothing is published and a peer has signed any other limit. Peers that agree are not counted, because their
+    /// signatures may be wrong. Ask only after the peers have had time to sign, or the fastest peer decides alone.
+    pub fn gives_way(&self, wanted: &ProposerPreferences) -> bool {
+        let has_other_limit = |signed: &ProposerPreferences| {
+            signed != wanted
+                && ProposerPreferences { target_gas_limit: wanted.target_gas_limit, ..*signed } == *wanted
         };
-        signers(registered) > 0 && signers(wanted.target_gas_limit) + 1 < threshold
+        let mut of_peers = self.of_peers.get(&wanted.proposal_slot).into_iter().flat_map(BTreeMap::values);
+        self.published_for(wanted).is_none() && of_peers.any(has_other_limit)
     }
 
     /// Forgets all about earlier slots.
@@ -119,46 +120,46 @@ mod tests {
         assert_eq!(preferred.all().count(), 0);
     }
 
-    /// Every cluster of nodes that know the schedule, nodes that sign the registered limit, and nodes that are down or have
-    /// an absurd schedule of their own.
-    #[test]
-    fn a_threshold_arrives_at_one_gas_limit_and_at_the_scheduled_one_if_it_can() {
-        let (scheduled, registered) = (200, 60);
+    /// What a node signs in the end, if it signed `own` first and its peers these limits. The registered limit is 60.
+    fn last_limit(own: u64, of_peers: &[u64]) -> u64 {
         let with = |target_gas_limit| ProposerPreferences { target_gas_limit, ..paying(1, 1).message };
+        let mut preferred = Preferred::default();
+        (0..).zip(of_peers).for_each(|(peer, limit)| preferred.note_peer(PeerIndex(peer), with(*limit)));
+        if preferred.gives_way(&with(own)) { 60 } else { own }
+    }
+
+    /// Every cluster of nodes with one of two schedules or none, whose other nodes are down or send wrong signatures.
+    #[test]
+    fn a_threshold_arrives_at_one_gas_limit() {
         for nodes in [4, 7, 10] {
             let threshold = qbft::minimum_threshold(nodes);
-            for (working, knowing) in
-                (threshold..=nodes).flat_map(|all| (0..=all).map(move |some| (all, some)))
-            {
-                let first = |node: usize| match node {
-                    _ if node < knowing => scheduled,
-                    _ if node < working => registered,
-                    _ => 999,
-                };
-                let last = |me: usize| {
-                    let mut preferred = Preferred::default();
-                    for peer in (0..nodes).filter(|peer| *peer != me) {
-                        preferred.note_peer(PeerIndex(peer as u8), with(first(peer)));
+            for working in threshold..=nodes {
+                for (high, low) in
+                    (0..=working).flat_map(|high| (0..=working - high).map(move |low| (high, low)))
+                {
+                    let first = [vec![200; high], vec![100; low], vec![60; working - high - low]].concat();
+                    let agreed = if first.iter().all(|limit| *limit == first[0]) { first[0] } else { 60 };
+                    for wrong in [Vec::new(), vec![first[0]; nodes - working]] {
+                        let last = |me: usize| {
+                            last_limit(first[me], &[&first[..me], &first[me + 1..], &wrong[..]].concat())
+                        };
+                        assert!((0..working).all(|me| last(me) == agreed), "{first:?} and {wrong:?}");
                     }
-                    if preferred.gives_way(&with(first(me)), registered, threshold) {
-                        registered
-                    } else {
-                        first(me)
-                    }
-                };
-                let agreed = if knowing >= threshold { scheduled } else { registered };
-                let signers = (0..working).filter(|node| last(*node) == agreed).count();
-                assert!(signers >= threshold, "{knowing} of {working} of {nodes}");
+                }
             }
         }
     }
 
     #[test]
-    fn a_node_does_not_give_way_to_silence_or_to_another_branch() {
+    fn a_node_does_not_give_way_to_silence_or_to_another_branch_or_after_publication() {
         let wanted = ProposerPreferences { target_gas_limit: 200, ..paying(1, 1).message };
         let mut preferred = Preferred::default();
-        preferred
-            .note_peer(PeerIndex(1), ProposerPreferences { target_gas_limit: 60, ..paying(1, 2).message });
-        assert!(!preferred.gives_way(&wanted, 60, 3));
+        assert!(!preferred.gives_way(&wanted));
+        preferred.note_peer(PeerIndex(1), paying(1, 2).message);
+        assert!(!preferred.gives_way(&wanted));
+        preferred.note_peer(PeerIndex(1), paying(1, 1).message);
+        assert!(preferred.gives_way(&wanted));
+        preferred.publish(KEY, SignedProposerPreferences { message: wanted, ..Default::default() });
+        assert!(!preferred.gives_way(&wanted));
     }
 }

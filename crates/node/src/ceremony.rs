@@ -21,6 +21,7 @@ mod local_jobs;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::{Lock, NodePublicKey};
@@ -36,8 +37,10 @@ use crate::ledger_control::LedgerControl;
 use crate::{Error, PeerAddress, cluster_files, directory, peers};
 use event_loop::CeremonyLoop;
 pub use fee_handover::FeeFiles;
+use fee_handover::FeeHandover;
 use invitations::UsedInvitations;
 use journaled::JournaledCeremony;
+use local_jobs::LocalJobs;
 
 /// How long the node stays connected at the end, so that its peers receive the last messages.
 const LINGER: Duration = Duration::from_secs(10);
@@ -96,6 +99,8 @@ pub enum Progress {
     },
     /// This node was stopped after it stored its part. Other operators may still need it.
     LeftEarly,
+    /// The new directory may lack a change of fee recipients. The text names the cause and the remedy.
+    FeesInDoubt(String),
     /// A peer has given up. This node continues: it has signed the lock, and another operator may have the finished one.
     GaveUp {
         /// Whether this node has the finished lock.
@@ -122,7 +127,7 @@ pub async fn run(
     if let Some(ledger) = options.ledger.as_ref().filter(|_| !options.plan.is_reshare()) {
         ledger.require_unchanged().await?;
     }
-    let offer = fee_handover::offer(&options)?;
+    let fees = Arc::new(FeeHandover::begin(options.plan.running_lock(), options.fee_files.as_ref())?);
     let mut config = network(&options)?;
     if options.finished_lock.is_none() {
         require_reachable_peer(&config)?;
@@ -130,16 +135,19 @@ pub async fn run(
     let (mut ceremony, first) =
         JournaledCeremony::open(options.plan.clone(), &config, &options.journal_file)?;
     if let Some(lock) = &options.finished_lock {
-        let made = local_jobs::finish_with(lock, &ceremony, &options).await?;
+        let made = local_jobs::finish_with(lock, &ceremony, &options, &fees).await?;
+        fees.warnings().into_iter().for_each(|warning| report(Progress::FeesInDoubt(warning)));
         ceremony.delete_journal()?;
         return Ok(made);
     }
     peers::require_free(&options.p2p_tcp_addresses)?;
     let invitations = UsedInvitations::watch(&options.invitations, &mut config.host);
     let (host, events) = Host::start(config).await?;
-    host.offer_registrations(&offer);
-    let mut event_loop = CeremonyLoop::new(host.clone(), invitations, &options);
+    host.offer_registrations(&fees.offer());
+    let jobs = LocalJobs::new(&options, host.clone(), Arc::clone(&fees));
+    let mut event_loop = CeremonyLoop::new(host.clone(), invitations, jobs);
     let ended = event_loop.run(&mut ceremony, (first, events), report, stop).await;
+    fees.warnings().into_iter().for_each(|warning| report(Progress::FeesInDoubt(warning)));
     // A stopped node will resume, so it does not say goodbye: its peers must wait for it.
     let is_stopped = matches!(ended, Err(Error::CeremonyStopped));
     host.leave(if is_stopped { Duration::ZERO } else { LINGER }).await;

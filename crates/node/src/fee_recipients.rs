@@ -4,13 +4,13 @@
 //! lock, and the newest one counts. None counts before its time: it would keep every correction out until then.
 //! The file has Charon's format and name, and both programs read and write it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use cluster::create::DEFAULT_GAS_LIMIT;
 use cluster::{GroupKey, Lock};
-use duty::Verify;
+use duty::{ValidatorConfig, Verify};
 use eth::{
     Address, Container as _, Root, SignedValidatorRegistration, ValidatorRegistration, Version,
     registration_domain, signing_root,
@@ -64,7 +64,13 @@ pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
         Err(error) => return Err(failed(error)),
     };
-    let invalid = |why: String| Error::Invalid { what: WHAT, path: path.to_owned(), why };
+    let invalid = |why: String| Error::Invalid {
+        what: WHAT,
+        path: path.to_owned(),
+        why: format!(
+            "{why}. Copy that file from another operator, or remove it if no fee recipient or gas limit was ever changed"
+        ),
+    };
     if length > MAX_BYTES {
         return Err(invalid(format!("it has {length} bytes, and the limit is {MAX_BYTES}")));
     }
@@ -76,18 +82,22 @@ pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
     Ok(entries.into_iter().map(|entry| entry.v1).collect())
 }
 
-/// Adds registrations to the file. Of each of their validators the newest stays, but not one that is dated ahead.
+/// Adds registrations to the file. Of each of their validators the newest one that is due stays, so that it holds after a
+/// restart, and after it the newest one that is due soon. One that is dated further ahead is removed.
 ///
 /// # Errors
 /// The file cannot be read or written.
 pub fn add(path: &Path, registrations: &[SignedValidatorRegistration]) -> Result<(), Error> {
-    let (added, latest) = (newest(registrations.iter().copied()), latest_time());
+    let added: BTreeSet<_> = registrations.iter().map(|one| one.message.pubkey).collect();
     let (mut concerned, mut all): (Vec<_>, Vec<_>) =
-        read(path)?.into_iter().partition(|known| added.contains_key(&GroupKey(known.message.pubkey)));
-    concerned.retain(|known| known.message.timestamp <= latest);
+        read(path)?.into_iter().partition(|known| added.contains(&known.message.pubkey));
+    let now = unix_now();
+    concerned.retain(|known| known.message.timestamp <= now + CLOCK_TOLERANCE_S);
     // Of two with one timestamp the added one stays, which the caller has verified.
-    all.extend(newest(added.into_values().chain(concerned)).into_values());
-    all.sort_by_key(|one| one.message.pubkey);
+    let (due, pending): (Vec<_>, Vec<_>) =
+        registrations.iter().copied().chain(concerned).partition(|one| one.message.timestamp <= now);
+    all.extend(newest(due).into_values().chain(newest(pending).into_values()));
+    all.sort_by_key(|one| (one.message.pubkey, one.message.timestamp));
     directory::replace_file(path, &to_json(all), 0o644)
 }
 
@@ -120,14 +130,25 @@ pub(crate) fn unnamed_gas_limit(lock: &Lock) -> Option<u64> {
     (lock.definition.target_gas_limit == 0).then_some(registration.message.gas_limit)
 }
 
-/// The changed fee recipients that the node with this ledger has last paid. No signature covers them: they only show that the
-/// node knows a change that a file lacks.
-pub fn last_paid(ledger_file: &Path) -> BTreeMap<GroupKey, Address> {
-    let stored = former_recipients::read(&former_recipients::beside(ledger_file));
-    stored.into_iter().map(|(key, validator)| (key, validator.fee_recipient)).collect()
+/// The changed fee recipients that a node has last paid. No signature covers them: they only show that the node knows a change
+/// that a file lacks.
+#[derive(Clone, Debug)]
+pub struct LastPaid {
+    /// Each with the addresses that it paid shortly before.
+    pub validators: BTreeMap<GroupKey, ValidatorConfig>,
+    /// When the node noted them.
+    pub noted: Option<SystemTime>,
 }
 
-fn newest(
+/// What the node with this ledger has last paid.
+pub fn last_paid(ledger_file: &Path) -> LastPaid {
+    let path = former_recipients::beside(ledger_file);
+    let noted = std::fs::metadata(&path).and_then(|file| file.modified()).ok();
+    LastPaid { validators: former_recipients::read(&path), noted }
+}
+
+/// The newest registration of each validator; of two with one timestamp, the first.
+pub(crate) fn newest(
     registrations: impl IntoIterator<Item = SignedValidatorRegistration>,
 ) -> BTreeMap<GroupKey, SignedValidatorRegistration> {
     let mut newest: BTreeMap<GroupKey, SignedValidatorRegistration> = BTreeMap::new();

@@ -39,7 +39,6 @@ struct Shared {
     in_lock: BTreeMap<GroupKey, u64>,
     /// The one of these that nobody chose, because the cluster's definition names none.
     unnamed: Option<u64>,
-    threshold: usize,
 }
 
 /// The gas limits that a proposal's preferences can have.
@@ -76,7 +75,6 @@ impl Preferences {
             file: Mutex::new(Some(file)),
             in_lock: in_lock.map(|(key, registration)| (key, registration.gas_limit)).collect(),
             unnamed: fee_recipients::unnamed_gas_limit(lock),
-            threshold: lock.definition.threshold as usize,
         }))
     }
 
@@ -86,11 +84,6 @@ impl Preferences {
 
     pub(crate) fn schedule(&self) -> MutexGuard<'_, GasLimitSchedule> {
         self.0.schedule.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// How many nodes have to sign the same preferences.
-    pub(crate) fn threshold(&self) -> usize {
-        self.0.threshold
     }
 
     /// The gas limits of a validator, given that of its changed registration and the scheduled one. A registration cannot say
@@ -161,7 +154,7 @@ pub(crate) mod tests {
         (GroupKey(PublicKeyBytes(secret.public_key().to_bytes())), signed)
     }
 
-    pub(crate) fn load(place: &Path, lock: &Lock) -> Preferences {
+    fn load(place: &Path, lock: &Lock) -> Preferences {
         let keys = key_table(lock, Path::new("lock")).expect("valid keys");
         Preferences::load(&place.join("ledger"), lock, &keys, &spec())
     }

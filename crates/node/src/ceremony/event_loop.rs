@@ -9,11 +9,11 @@ use qbft::PeerIndex;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+use super::Progress;
 use super::invitations::UsedInvitations;
 use super::journal_entry::JournalEntry;
 use super::journaled::JournaledCeremony;
 use super::local_jobs::LocalJobs;
-use super::{Options, Progress};
 use crate::Error;
 
 /// Events that are written to disk together, at most.
@@ -34,8 +34,8 @@ pub(super) struct CeremonyLoop {
 }
 
 impl CeremonyLoop {
-    pub(super) fn new(host: Host, invitations: UsedInvitations, options: &Options) -> CeremonyLoop {
-        CeremonyLoop { jobs: LocalJobs::new(options, host.clone()), host, invitations, shown: None }
+    pub(super) fn new(host: Host, invitations: UsedInvitations, jobs: LocalJobs) -> CeremonyLoop {
+        CeremonyLoop { host, jobs, invitations, shown: None }
     }
 
     /// Runs until the ceremony is over.
@@ -184,6 +184,6 @@ fn gave_up(entry: &JournalEntry) -> Option<(PeerIndex, String)> {
     if let JournalEntry::GaveUp(peer, why) = entry { Some((*peer, why.clone())) } else { None }
 }
 
-fn name(host: &Host, peer: PeerIndex) -> String {
+pub(super) fn name(host: &Host, peer: PeerIndex) -> String {
     format!("operator {peer} ({})", host.peer_name(peer))
 }

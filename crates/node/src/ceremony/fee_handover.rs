@@ -1,17 +1,19 @@
 //! Brings changed fee recipients and gas limits into the directory that a change of the cluster writes.
 //!
 //! The new lock repeats the registrations of the old one, so without this the first fee recipients would hold again. Each
-//! node takes the newest registration that it has or that any peer has. One honest operator that knows a change is enough, and
-//! no operator can bring back an older one.
+//! node takes the newest registration that it has or that any peer has. One operator that knows a change and answers is enough,
+//! whatever the others send.
 
 use std::path::PathBuf;
+use std::sync::{Mutex, PoisonError};
 
 use cluster::{Artefact, Lock};
+use dkg::Plan;
 use eth::SignedValidatorRegistration;
 use futures::future::join_all;
 use net::ceremony::Host;
 
-use super::Options;
+use super::event_loop;
 use crate::{Error, cluster_files, directory, fee_recipients, former_recipients};
 
 /// Where the running node keeps its changed fee recipients.
@@ -23,49 +25,96 @@ pub struct FeeFiles {
     pub ledger_file: PathBuf,
 }
 
-/// What this operator's file has. A new cluster has nothing.
-pub(super) fn own(options: &Options) -> Result<Vec<SignedValidatorRegistration>, Error> {
-    options.fee_files.as_ref().map_or(Ok(Vec::new()), |files| fee_recipients::read(&files.overrides_file))
+/// The handover of one ceremony. That of a new cluster does nothing.
+pub(super) struct FeeHandover {
+    running: Option<(Lock, FeeFiles)>,
+    /// What counted in the operator's file when the ceremony began.
+    at_start: Vec<SignedValidatorRegistration>,
+    /// Why the new directory may lack a change.
+    doubts: Mutex<Vec<String>>,
 }
 
-/// What this operator tells its peers: at most one registration for each validator.
-pub(super) fn offer(options: &Options) -> Result<Vec<SignedValidatorRegistration>, Error> {
-    let (Some(lock), Some(files)) = (options.plan.running_lock(), &options.fee_files) else {
-        return Ok(Vec::new());
-    };
-    holding(lock, files, own(options)?)
-}
-
-/// What the peers have, not verified. Those that do not answer are left out.
-pub(super) async fn of_peers(options: &Options, host: &Host) -> Vec<SignedValidatorRegistration> {
-    let Some(lock) = options.plan.running_lock() else { return Vec::new() };
-    let peers = options.plan.participants().filter(|peer| *peer != options.plan.me());
-    let answers = join_all(peers.map(|peer| host.registrations_of(peer, lock.validators.len()))).await;
-    answers.into_iter().flatten().flatten().collect()
-}
-
-/// The files for the new directory; none if nothing has changed. The operator's file is read again, because it may have
-/// changed while the ceremony waited.
-pub(super) fn files(
-    options: &Options,
-    of_peers: Vec<SignedValidatorRegistration>,
-) -> Result<Vec<Artefact>, Error> {
-    let (Some(lock), Some(files)) = (options.plan.running_lock(), &options.fee_files) else {
-        return Ok(Vec::new());
-    };
-    let holding = holding(lock, files, [own(options)?, of_peers].concat())?;
-    if holding.is_empty() {
-        return Ok(Vec::new());
+impl FeeHandover {
+    /// Reads the operator's file, so that a damaged one is refused before anything is promised.
+    pub(super) fn begin(lock: Option<&Lock>, files: Option<&FeeFiles>) -> Result<FeeHandover, Error> {
+        let running = lock.cloned().zip(files.cloned());
+        let at_start = match &running {
+            Some((lock, files)) => holding(lock, files, fee_recipients::read(&files.overrides_file)?)?,
+            None => Vec::new(),
+        };
+        Ok(FeeHandover { running, at_start, doubts: Mutex::default() })
     }
-    let former = former_recipients::handed_over(&former_recipients::beside(&files.ledger_file), &holding);
-    let file =
-        |name: &str, json: Vec<u8>| Artefact { path: name.to_owned(), mode: 0o644, bytes: json.into() };
-    Ok(vec![
-        file(fee_recipients::FILE, fee_recipients::to_json(holding)),
-        file(former_recipients::FILE, former_recipients::to_json(&former)),
-    ])
+
+    /// What this operator tells its peers: the newest registration of each validator.
+    pub(super) fn offer(&self) -> Vec<SignedValidatorRegistration> {
+        fee_recipients::newest(self.at_start.iter().copied()).into_values().collect()
+    }
+
+    /// What the peers have, not verified.
+    pub(super) async fn of_peers(&self, plan: &Plan, host: &Host) -> Vec<SignedValidatorRegistration> {
+        let Some((lock, _)) = &self.running else { return Vec::new() };
+        let ask = |peer| async move {
+            let answer = host.registrations_of(peer, lock.validators.len()).await;
+            (event_loop::name(host, peer), answer)
+        };
+        self.answered(join_all(plan.participants().filter(|peer| *peer != plan.me()).map(ask)).await)
+    }
+
+    /// Joins the answers of the named peers, and notes who gave none.
+    fn answered(
+        &self,
+        answers: Vec<(String, Option<Vec<SignedValidatorRegistration>>)>,
+    ) -> Vec<SignedValidatorRegistration> {
+        let silent: Vec<_> =
+            answers.iter().filter(|(_, answer)| answer.is_none()).map(|(name, _)| name.as_str()).collect();
+        if !silent.is_empty() {
+            self.doubt(format!("no answer about changed fee recipients came from {}", silent.join(", ")));
+        }
+        answers.into_iter().filter_map(|(_, answer)| answer).flatten().collect()
+    }
+
+    /// Notes why the new directory may lack a change.
+    pub(super) fn doubt(&self, why: String) {
+        if self.running.is_some() {
+            self.doubts.lock().unwrap_or_else(PoisonError::into_inner).push(why);
+        }
+    }
+
+    /// The warnings for the operator, each with its remedy.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let warning = |why: &String| {
+            format!(
+                "{why}. If the fee recipients in the new directory are not the current ones, copy {} into it from another operator",
+                fee_recipients::FILE
+            )
+        };
+        self.doubts.lock().unwrap_or_else(PoisonError::into_inner).iter().map(warning).collect()
+    }
+
+    /// The files for the new directory; none if nothing has changed. The operator's file is read again, because it may have
+    /// changed while the ceremony waited. Damage to it must not keep the new shares from being stored.
+    pub(super) fn files(&self, of_peers: Vec<SignedValidatorRegistration>) -> Result<Vec<Artefact>, Error> {
+        let Some((lock, files)) = &self.running else { return Ok(Vec::new()) };
+        let own = fee_recipients::read(&files.overrides_file).unwrap_or_else(|error| {
+            self.doubt(format!("{error}. The new directory has what the file had when the command began"));
+            Vec::new()
+        });
+        let holding = holding(lock, files, [self.at_start.clone(), own, of_peers].concat())?;
+        if holding.is_empty() {
+            return Ok(Vec::new());
+        }
+        let newest: Vec<_> = fee_recipients::newest(holding.iter().copied()).into_values().collect();
+        let former = former_recipients::handed_over(&former_recipients::beside(&files.ledger_file), &newest);
+        let file =
+            |name: &str, json: Vec<u8>| Artefact { path: name.to_owned(), mode: 0o644, bytes: json.into() };
+        Ok(vec![
+            file(fee_recipients::FILE, fee_recipients::to_json(holding)),
+            file(former_recipients::FILE, former_recipients::to_json(&former)),
+        ])
+    }
 }
 
+/// The valid registrations that hold now, and after them those that are due soon.
 fn holding(
     lock: &Lock,
     files: &FeeFiles,
@@ -78,6 +127,52 @@ fn holding(
         return Ok(registrations);
     }
     let keys = cluster_files::key_table(lock, &files.ledger_file.with_file_name(directory::LOCK))?;
-    let effective = fee_recipients::effective(lock, &keys, registrations, fee_recipients::latest_time());
-    Ok(effective.changed.into_values().collect())
+    let due = fee_recipients::effective(lock, &keys, registrations, fee_recipients::unix_now());
+    let pending = fee_recipients::effective(lock, &keys, due.early, fee_recipients::latest_time());
+    Ok(due.changed.into_values().chain(pending.changed.into_values()).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster_files::tests::cluster;
+    use crate::fee_recipients::tests::registration;
+
+    fn files_in(place: &tempfile::TempDir) -> FeeFiles {
+        FeeFiles { overrides_file: place.path().join("overrides"), ledger_file: place.path().join("ledger") }
+    }
+
+    #[test]
+    fn a_damaged_file_is_refused_at_the_start_and_only_warned_of_at_the_end() {
+        let (place, lock) = (tempfile::tempdir().expect("a directory"), cluster().lock);
+        let (files, version) = (files_in(&place), lock.definition.fork_version);
+        let due = registration(0, 7, fee_recipients::unix_now(), version);
+        let pending = registration(0, 8, fee_recipients::latest_time(), version);
+        fee_recipients::add(&files.overrides_file, &[due, pending]).expect("written");
+        let handover = FeeHandover::begin(Some(&lock), Some(&files)).expect("the file is whole");
+        assert_eq!(handover.offer(), [pending]);
+
+        std::fs::write(&files.overrides_file, "[").expect("written");
+        let written = handover.files(Vec::new()).expect("the result is stored");
+        assert_eq!(written[0].bytes[..], fee_recipients::to_json(vec![due, pending])[..]);
+        assert!(handover.warnings()[0].contains("when the command began"));
+        let refusal = FeeHandover::begin(Some(&lock), Some(&files)).err().expect("it is damaged");
+        assert!(refusal.to_string().contains("Copy that file from another operator"), "{refusal}");
+    }
+
+    #[test]
+    fn peers_that_do_not_answer_are_named_also_if_others_know_a_change() {
+        let (place, lock) = (tempfile::tempdir().expect("a directory"), cluster().lock);
+        let handover = FeeHandover::begin(Some(&lock), Some(&files_in(&place))).expect("there is no file");
+        let known = registration(0, 7, fee_recipients::unix_now(), lock.definition.fork_version);
+        handover.answered(vec![("b".to_owned(), Some(Vec::new()))]);
+        assert!(handover.warnings().is_empty());
+        let answers = [("a", None), ("b", Some(vec![known])), ("c", None)];
+        assert_eq!(
+            handover.answered(answers.map(|(name, answer)| (name.to_owned(), answer)).into()),
+            [known]
+        );
+        let warning = handover.warnings().concat();
+        assert!(warning.contains("came from a, c. ") && warning.contains(fee_recipients::FILE), "{warning}");
+    }
 }

@@ -1,5 +1,7 @@
 //! What a ceremony asks of this machine: to store its result, and to control the slashing ledger. Each job is a task.
 
+use std::sync::Arc;
+
 use cluster::{GroupKey, Lock};
 use dkg::{CeremonyResult, Output};
 use eth::{Epoch, Root, SignedValidatorRegistration};
@@ -8,9 +10,10 @@ use slashing::{Interchange, ValidatorHistory};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
+use super::Options;
+use super::fee_handover::FeeHandover;
 use super::journal_entry::JournalEntry;
 use super::journaled::JournaledCeremony;
-use super::{Options, fee_handover};
 use crate::directory::{self, NodeFiles};
 use crate::ledger_control::LedgerControl;
 use crate::{Error, cluster_files, handover};
@@ -18,6 +21,7 @@ use crate::{Error, cluster_files, handover};
 pub(super) struct LocalJobs {
     options: Options,
     host: Host,
+    fees: Arc<FeeHandover>,
     /// The result of a job is an entry for the ceremony, if it needs one.
     running: JoinSet<Result<Option<JournalEntry>, Error>>,
     /// Resolves when the last command to the ledger is done. Commands run in order, so that a promise is not withdrawn before it
@@ -26,8 +30,8 @@ pub(super) struct LocalJobs {
 }
 
 impl LocalJobs {
-    pub(super) fn new(options: &Options, host: Host) -> LocalJobs {
-        LocalJobs { options: options.clone(), host, running: JoinSet::new(), ledger_is_free: None }
+    pub(super) fn new(options: &Options, host: Host, fees: Arc<FeeHandover>) -> LocalJobs {
+        LocalJobs { options: options.clone(), host, fees, running: JoinSet::new(), ledger_is_free: None }
     }
 
     /// Starts the job that an output asks for. Outputs for the network are ignored.
@@ -35,11 +39,13 @@ impl LocalJobs {
         match output {
             Output::Store(made) => {
                 let (options, host, made) = (self.options.clone(), self.host.clone(), made.clone());
+                let fees = Arc::clone(&self.fees);
                 self.running.spawn(async move {
                     // The peers are still there: they wait until this node has stored its result.
-                    let of_peers = fee_handover::of_peers(&options, &host).await;
+                    let of_peers = fees.of_peers(&options.plan, &host).await;
                     require_promise(&options, made.last_old_epoch).await?;
-                    let stored = tokio::task::spawn_blocking(move || store(&options, &made, of_peers)).await;
+                    let stored =
+                        tokio::task::spawn_blocking(move || store(&options, &made, &fees, of_peers)).await;
                     flatten(stored).map(|()| Some(JournalEntry::Stored))
                 });
             }
@@ -128,6 +134,7 @@ pub(super) async fn finish_with(
     lock: &Lock,
     ceremony: &JournaledCeremony,
     options: &Options,
+    fees: &FeeHandover,
 ) -> Result<Option<Lock>, Error> {
     let foreign = |why: &str| Error::Ceremony { why: why.to_owned() };
     if ceremony.is_leaving() {
@@ -146,14 +153,17 @@ pub(super) async fn finish_with(
     store(
         options,
         &CeremonyResult { lock: lock.clone(), shares, last_old_epoch: ceremony.last_old_epoch() },
+        fees,
         Vec::new(),
     )?;
+    fees.doubt("with a finished lock, no peer is asked for changed fee recipients".to_owned());
     Ok(Some(lock.clone()))
 }
 
 fn store(
     options: &Options,
     made: &CeremonyResult,
+    fees: &FeeHandover,
     of_peers: Vec<SignedValidatorRegistration>,
 ) -> Result<(), Error> {
     let Options { plan, output_directory, protection, .. } = options;
@@ -172,7 +182,7 @@ fn store(
         history: history.as_ref(),
         protection: *protection,
     };
-    directory::write_node_with(output_directory, &files, &fee_handover::files(options, of_peers)?)
+    directory::write_node_with(output_directory, &files, &fees.files(of_peers)?)
 }
 
 /// The declared signing history of the validators, with which the node's ledger begins. `None` if it is unknown: the operator

@@ -60,7 +60,7 @@ impl ChainClient {
         if self.config.spec.fork_at(told.epoch) < Fork::Gloas {
             return Vec::new();
         }
-        let (now, threshold) = (self.current_slot(), self.config.preferences.threshold());
+        let now = self.current_slot();
         let preferences = |proposer: &ProposerSlot| {
             let GasLimits { registered, wanted } = self.gas_limits(&proposer.key, proposer.slot);
             let wanted = ProposerPreferences {
@@ -72,7 +72,7 @@ impl ChainClient {
             };
             let preferred = self.config.preferences.preferred();
             let cannot_wait = now.0 >= since.0 + PATIENCE_SLOTS || proposer.slot.0 == now.0 + 1;
-            let unpublished = match cannot_wait && preferred.gives_way(&wanted, registered, threshold) {
+            let unpublished = match cannot_wait && preferred.gives_way(&wanted) {
                 true => ProposerPreferences { target_gas_limit: registered, ..wanted },
                 false => wanted,
             };

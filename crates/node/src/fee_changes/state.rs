@@ -359,4 +359,18 @@ mod tests {
         fs::write(file, former_recipients::to_json(&former)).expect("written");
         assert_eq!(recipients(&scene.start(), 0), [7]);
     }
+
+    #[test]
+    fn a_registration_that_is_not_yet_due_leaves_the_one_that_holds_for_a_restart() {
+        let (scene, now) = (Scene::new(), at(1));
+        let soon = scene.dated(9, now.unix_s + CLOCK_TOLERANCE_S);
+        let mut state = scene.start();
+        for sent in [scene.paying(7), scene.paying(8), soon] {
+            state.take_from_peer(vec![sent], now);
+        }
+        assert_eq!(fee_recipients::read(&scene.file()).expect("readable"), [scene.paying(8), soon]);
+        let mut restarted = scene.start();
+        assert_eq!(restarted.registrations(), [scene.paying(8)]);
+        assert_eq!(restarted.take_from_file(Now { unix_s: soon.message.timestamp, ..now }), [soon]);
+    }
 }

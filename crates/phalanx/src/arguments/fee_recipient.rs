@@ -59,7 +59,12 @@ pub(crate) struct FeeRecipientSign {
     /// The file with the changed registrations [default: builder_registrations_overrides.json next to the lock]
     #[arg(long, env = "PHALANX_OVERRIDES_FILE", value_name = "FILE")]
     pub(crate) overrides_file: Option<PathBuf>,
-    /// Do not ask for a confirmation. Without a terminal none is asked for
+    /// The node's slashing ledger, beside which it notes the fee recipients that it pays [default: slashing-ledger.sqlite next
+    /// to the lock]
+    #[arg(long, env = "PHALANX_SLASHING_LEDGER_FILE")]
+    pub(crate) slashing_ledger_file: Option<PathBuf>,
+    /// Do not ask for a confirmation. Without a terminal only a file that changes the gas limit and returns to a former fee
+    /// recipient needs this
     #[arg(long)]
     pub(crate) yes: bool,
 }
@@ -76,6 +81,10 @@ pub(crate) struct FeeRecipientApply {
     /// The file with the changed registrations [default: builder_registrations_overrides.json next to the lock]
     #[arg(long, env = "PHALANX_OVERRIDES_FILE", value_name = "FILE")]
     pub(crate) overrides_file: Option<PathBuf>,
+    /// The node's slashing ledger, beside which it notes the fee recipients that it pays [default: slashing-ledger.sqlite next
+    /// to the lock]
+    #[arg(long, env = "PHALANX_SLASHING_LEDGER_FILE")]
+    pub(crate) slashing_ledger_file: Option<PathBuf>,
 }
 
 /// Flags of `phalanx fee-recipient list`.

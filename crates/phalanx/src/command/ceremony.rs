@@ -145,9 +145,13 @@ impl ProgressDisplay {
                 bar.set_position(stage.step());
                 bar.set_message(text);
             }
-            (Some(bar), Progress::Refused { .. } | Progress::GaveUp { .. } | Progress::LeftEarly) => {
-                bar.println(text)
-            }
+            (
+                Some(bar),
+                Progress::Refused { .. }
+                | Progress::GaveUp { .. }
+                | Progress::LeftEarly
+                | Progress::FeesInDoubt(_),
+            ) => bar.println(text),
             (None, _) => eprintln!("{text}"),
         }
     }
@@ -169,6 +173,7 @@ fn in_words(progress: &Progress) -> String {
         }
         Progress::Waiting { stage, missing } => format!("{stage}: {} missing", missing.join(", ")),
         Progress::Refused { peer, why } => format!("{peer} refuses this node: {why}"),
+        Progress::FeesInDoubt(warning) => format!("warning: {warning}"),
         Progress::LeftEarly => {
             "this node has its part, but others may not have theirs. If one of them still waits, run the same \
              command again".to_owned()

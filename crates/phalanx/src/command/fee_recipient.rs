@@ -5,6 +5,7 @@ mod apply;
 mod changes;
 mod file;
 mod holding;
+mod kept_recipients;
 mod sign;
 
 use std::process::ExitCode;

@@ -260,3 +260,72 @@ fn a_change_of_the_gas_limit_alone_never_brings_back_a_former_fee_recipient() {
     scene.apply(&[0, 1, 2]).well();
     assert_eq!(scene.list().matches(&format!("{NEW} gas limit 45000000")).count(), 2);
 }
+
+#[test]
+fn a_change_of_the_gas_limit_is_not_applied_over_a_fee_recipient_that_changed_after_it_was_signed() {
+    let scene = Scene::new();
+    scene.sign_all(&["--all", "--fee-recipient", NEW]);
+    let files = || [0, 1, 2].map(|node| fs::read(scene.file(node)).expect("a file"));
+    let restore = |files: [Vec<u8>; 3]| {
+        (0..).zip(files).for_each(|(node, file)| fs::write(scene.file(node), file).expect("written"));
+    };
+    let to_new = files();
+    scene.sign_all(&["--all", "--gas-limit=45000000"]);
+    // The second change has to be the later one, also if both were signed within a second.
+    let time = (node::fee_recipients::unix_now() + 1).to_string();
+    let mut later = json(scene.file(0).as_ref());
+    (0..2).for_each(|one| later["registrations"][one]["message"]["timestamp"] = time.as_str().into());
+    fs::write(scene.file(3), later.to_string()).expect("written");
+    scene.sign_all(&[&scene.file(3)]);
+    let gas_only = files();
+
+    restore(to_new);
+    scene.apply(&[0, 1, 2]).well();
+    restore(gas_only);
+    scene.apply(&[0, 1, 2]).refused(&[&format!("from {NEW} back to {ADDRESS}")]);
+    assert_eq!(scene.list().matches(NEW).count(), 2);
+}
+
+#[test]
+fn a_file_that_is_older_than_what_the_node_pays_does_not_give_the_fee_recipient() {
+    const LAST: &str = "0x3333333333333333333333333333333333333333";
+    let scene = Scene::new();
+    scene.change(&["--all", "--fee-recipient", NEW]);
+    let note = scene.place.path().join("former-fee-recipients.json");
+    let paid =
+        serde_json::json!([{ "pubkey": keys(&scene.node(0), 0).0, "fee_recipient": LAST, "former": [] }]);
+    fs::write(&note, paid.to_string()).expect("written");
+    let ledger = format!("--slashing-ledger-file={}", scene.place.path().join("ledger").display());
+    let gas_only = ["--all", "--gas-limit=45000000", &ledger];
+    scene.sign(3, &gas_only).refused(&[LAST, "--overrides-file"]);
+
+    // The node has been stopped since before the file was written.
+    fs::File::open(note).and_then(|file| file.set_modified(std::time::UNIX_EPOCH)).expect("its time is set");
+    scene.sign(3, &gas_only).well();
+}
+
+#[test]
+fn a_return_to_a_former_fee_recipient_with_another_gas_limit_needs_a_yes_whatever_the_file_says() {
+    const FORMER: &str = "0x3333333333333333333333333333333333333333";
+    let scene = Scene::new();
+    scene.change(&["--all", "--fee-recipient", NEW]);
+    let (key, _) = keys(&scene.node(0), 0);
+    let paid = serde_json::json!([{ "pubkey": key, "fee_recipient": NEW, "former": [[FORMER, "1"]] }]);
+    fs::write(scene.node(0).join("former-fee-recipients.json"), paid.to_string()).expect("written");
+    for (address, as_of) in [(ADDRESS, None), (FORMER, None), (ADDRESS, Some(u64::MAX))] {
+        (0..2).for_each(|node| fs::remove_file(scene.file(node)).expect("removed"));
+        // Earlier releases write this file for a change of the gas limit alone.
+        scene
+            .sign(0, &["--validator-public-keys", &key, "--gas-limit=45000000", "--fee-recipient", address])
+            .well();
+        let mut file = json(scene.file(0).as_ref());
+        if let Some(as_of) = as_of {
+            file["fee_recipients_as_of"][&key] = as_of.into();
+        }
+        fs::write(scene.file(0), file.to_string()).expect("written");
+        scene
+            .sign(1, &[&scene.file(0)])
+            .refused(&[&format!("back to the former address {address}"), "--yes"]);
+        scene.sign(1, &[&scene.file(0), "--yes"]).well();
+    }
+}

@@ -240,24 +240,22 @@ async fn a_client_cannot_hand_in_other_preferences_than_the_published_ones() {
 #[tokio::test]
 async fn a_node_gives_way_to_the_registered_gas_limit_only_after_its_peers_had_time() {
     let (chain, _) = chain_of_gloas(|_, _| StatusCode::OK.into_response()).await;
-    let (place, lock) =
-        (tempfile::tempdir().expect("a directory"), crate::cluster_files::tests::cluster().lock);
-    let config = Arc::into_inner(chain.config).expect("there is no clone");
-    let preferences = crate::preferences::tests::load(place.path(), &lock);
-    let chain = ChainClient::new(ChainConfig { preferences, ..config });
     let told = proposal(&chain);
     let registered = chain.wanted_preferences(&told, Slot(0))[0];
     chain.follow_schedule(eth::GasLimitSchedule([(eth::Epoch(0), 200_000_000)].into()));
-    let partial = duty::Partial {
-        share: bls::ShareIndex::new(2).expect("not zero"),
-        signed: duty::Signed::Preferences(registered),
-        signature: SignatureBytes::ZERO,
-    };
-    let duty = Duty::new(registered.proposal_slot, DutyKind::ProposerPreferences);
-    chain.note_preferences(
-        qbft::PeerIndex(1),
-        &duty::PartialSet { duty, partials: [(KEYS[0], partial)].into() },
-    );
+    // Two peers seem to complete the scheduled limit, but their signatures are wrong. The third has another schedule.
+    for (peer, target_gas_limit) in [(1, 200_000_000), (2, 200_000_000), (3, 100_000_000)] {
+        let partial = duty::Partial {
+            share: bls::ShareIndex::new(peer + 1).expect("not zero"),
+            signed: duty::Signed::Preferences(ProposerPreferences { target_gas_limit, ..registered }),
+            signature: SignatureBytes::ZERO,
+        };
+        let duty = Duty::new(registered.proposal_slot, DutyKind::ProposerPreferences);
+        chain.note_preferences(
+            qbft::PeerIndex(peer),
+            &duty::PartialSet { duty, partials: [(KEYS[0], partial)].into() },
+        );
+    }
     let now = current_slot(&chain).0;
     let limits = [now, now - 2].map(|since| chain.wanted_preferences(&told, Slot(since))[0].target_gas_limit);
     assert_eq!(limits, [200_000_000, 60_000_000]);

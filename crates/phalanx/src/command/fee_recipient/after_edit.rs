@@ -24,7 +24,9 @@ pub(crate) fn report_after_edit(lock: &Lock, flags: &EditFlags) -> anyhow::Resul
     }
     let changed = fee_recipients::read(&holding.file)?;
     let ledger = ledger_beside(&flags.lock_file, flags.slashing_ledger_file.as_ref());
-    if let Some((key, address)) = holding.missing_changes(&ledger).first_key_value() {
+    if let Some((key, address)) =
+        holding.missing_changes(&fee_recipients::last_paid(&ledger)).first_key_value()
+    {
         eprintln!(
             "warning: this node has paid the fees of {key} to {address}, but no operator's file had that change. Copy the \
              node's --overrides-file to {}",

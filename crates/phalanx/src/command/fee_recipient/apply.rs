@@ -1,18 +1,20 @@
 //! `phalanx fee-recipient apply`.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::bail;
 use cluster::{GroupKey, Lock};
-use eth::{Root, SignedValidatorRegistration, ValidatorRegistration};
+use eth::{PublicKeyBytes, Root, SignedValidatorRegistration, ValidatorRegistration};
 use node::worker::KeyTable;
 use node::{cluster_files, fee_recipients};
 
 use super::changes::require_sound;
 use super::file::PartialRegistrations;
 use super::holding::{Holding, overrides_file};
-use crate::arguments::FeeRecipientApply;
+use super::kept_recipients::require_kept_recipients;
+use crate::arguments::{FeeRecipientApply, ledger_beside};
 use crate::command::partials::{self, Gathered};
 use crate::terminal;
 
@@ -20,7 +22,8 @@ use crate::terminal;
 pub(crate) fn apply(arguments: &FeeRecipientApply) -> anyhow::Result<ExitCode> {
     let lock = cluster_files::load_lock(&arguments.lock_file)?;
     let keys = cluster_files::key_table(&lock, &arguments.lock_file)?;
-    let registrations = complete(&lock, &keys, gather(&arguments.files, &keys, &lock)?)?;
+    let (gathered, as_of) = gather(&arguments.files, &keys, &lock)?;
+    let registrations = complete(&lock, &keys, gathered)?;
     let messages: Vec<_> = registrations.iter().map(|one| one.message).collect();
     require_sound(&messages, fee_recipients::unix_now())?;
     let path = overrides_file(&arguments.lock_file, arguments.overrides_file.as_ref());
@@ -34,6 +37,9 @@ pub(crate) fn apply(arguments: &FeeRecipientApply) -> anyhow::Result<ExitCode> {
             known.gas_limit
         );
     }
+    // The fee recipient may have changed since the operators signed.
+    let ledger = ledger_beside(&arguments.lock_file, arguments.slashing_ledger_file.as_ref());
+    require_kept_recipients(&messages, &as_of, &before, &fee_recipients::last_paid(&ledger))?;
     fee_recipients::add(&path, &registrations)?;
     let after = Holding::read(&lock, &keys, path.clone())?;
     if let Some(message) = messages.iter().find(|message| after.of(message) != Some(message)) {
@@ -57,20 +63,25 @@ pub(crate) fn apply(arguments: &FeeRecipientApply) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Reads all files and verifies every signature.
+/// Reads all files and verifies every signature. Also returns the earliest `fee_recipients_as_of` that any file has for each
+/// validator.
 fn gather(
     files: &[PathBuf],
     keys: &KeyTable,
     lock: &Lock,
-) -> anyhow::Result<Gathered<ValidatorRegistration>> {
-    let mut gathered = Gathered::new();
+) -> anyhow::Result<(Gathered<ValidatorRegistration>, BTreeMap<PublicKeyBytes, u64>)> {
+    let (mut gathered, mut as_of) = (Gathered::new(), BTreeMap::new());
     for path in files {
         let partial = PartialRegistrations::read(path)?;
         let signed = partial.registrations.iter().map(|signed| (signed.message, signed.signature)).collect();
         let from = (path.as_path(), partial.share_index);
         partials::gather(&mut gathered, from, signed, keys, |message| to_sign(message, lock))?;
+        for (key, time) in partial.fee_recipients_as_of {
+            let earliest = as_of.entry(key).or_insert(time);
+            *earliest = time.min(*earliest);
+        }
     }
-    Ok(gathered)
+    Ok((gathered, as_of))
 }
 
 fn to_sign(message: &ValidatorRegistration, lock: &Lock) -> (GroupKey, Root) {

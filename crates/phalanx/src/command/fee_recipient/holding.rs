@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use anyhow::Context;
 use cluster::{GroupKey, Lock};
-use eth::{Address, ValidatorRegistration};
-use node::fee_recipients;
+use eth::{Address, PublicKeyBytes, ValidatorRegistration};
+use node::fee_recipients::{self, LastPaid};
 use node::worker::KeyTable;
 
 /// The file with changed registrations: the named one, or the one beside the lock.
@@ -56,14 +57,22 @@ impl Holding {
         pairs.find(|(message, known)| message != known && message.timestamp <= known.timestamp)
     }
 
-    /// The validators for which the node with this ledger pays a changed fee recipient of which the file knows nothing. That
-    /// node runs with another file.
-    pub(super) fn missing_changes(&self, ledger_file: &Path) -> BTreeMap<GroupKey, Address> {
-        let mut paid = fee_recipients::last_paid(ledger_file);
-        paid.retain(|key, address| {
-            let known = self.registrations.get(key);
-            !self.named.contains(key) && known.is_some_and(|known| known.fee_recipient != *address)
-        });
-        paid
+    /// The validators for which the node pays a changed fee recipient that the file lacks. That node runs with another file.
+    /// An entry in a file that is newer than the node's note may be a change that the node has yet to read.
+    pub(super) fn missing_changes(&self, paid: &LastPaid) -> BTreeMap<GroupKey, Address> {
+        let is_newer = std::fs::metadata(&self.file).and_then(|file| file.modified()).ok() > paid.noted;
+        let is_missing = |(key, address): &(GroupKey, Address)| {
+            let differs = self.registrations.get(key).is_some_and(|known| known.fee_recipient != *address);
+            differs && !(is_newer && self.named.contains(key))
+        };
+        paid.validators.iter().map(|(key, one)| (*key, one.fee_recipient)).filter(is_missing).collect()
+    }
+
+    /// What holds for this validator, which has to be one of the cluster.
+    pub(super) fn known(&self, key: PublicKeyBytes) -> anyhow::Result<ValidatorRegistration> {
+        let known = self.registrations.get(&GroupKey(key)).copied();
+        known.with_context(|| {
+            format!("{key} is no validator of this cluster; `phalanx cluster show` lists them")
+        })
     }
 }

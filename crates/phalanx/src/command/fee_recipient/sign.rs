@@ -5,7 +5,7 @@ use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::{Context, bail};
+use anyhow::bail;
 use cluster::create::DEFAULT_GAS_LIMIT;
 use cluster::{GroupKey, Lock};
 use eth::{PublicKeyBytes, SignedValidatorRegistration, ValidatorRegistration};
@@ -14,6 +14,7 @@ use node::{cluster_files, fee_recipients};
 use super::changes::{in_words, require_sound};
 use super::file::PartialRegistrations;
 use super::holding::{Holding, overrides_file};
+use super::kept_recipients::{first_return, require_kept_recipients};
 use crate::arguments::{FeeRecipientSign, ledger_beside};
 use crate::command::{partials, shares};
 use crate::terminal;
@@ -37,8 +38,13 @@ pub(crate) fn sign(arguments: &FeeRecipientSign) -> anyhow::Result<ExitCode> {
         None => from_flags(arguments, &holding)?,
     };
     require_sound(&change.messages, fee_recipients::unix_now())?;
-    require_kept_recipients(&change, &holding, &ledger_beside(&arguments.lock_file, None))?;
-    confirm(&change.messages, &holding, arguments.yes)?;
+    let ledger = ledger_beside(&arguments.lock_file, arguments.slashing_ledger_file.as_ref());
+    let paid = fee_recipients::last_paid(&ledger);
+    require_kept_recipients(&change.messages, &change.fee_recipients_as_of, &holding, &paid)?;
+    // An operator that names the address means it.
+    let returning =
+        first_return(&change.messages, &lock, &holding, &paid).filter(|_| arguments.fee_recipient.is_none());
+    confirm(&change.messages, &holding, returning, arguments.yes)?;
     let shares = shares::load(&arguments.validator_keys_dir, &lock, shares::NAME_THEIR_PLACE)?;
     let index = shares::index(&shares, &arguments.validator_keys_dir)?;
     let signed = |message: &ValidatorRegistration| {
@@ -93,7 +99,7 @@ fn from_flags(arguments: &FeeRecipientSign, holding: &Holding) -> anyhow::Result
     let now = fee_recipients::unix_now();
     let mut change = Change { messages: Vec::new(), fee_recipients_as_of: BTreeMap::new() };
     for key in wanted {
-        let known = known(holding, key.0)?;
+        let known = holding.known(key.0)?;
         change.messages.push(ValidatorRegistration {
             fee_recipient: arguments.fee_recipient.unwrap_or(known.fee_recipient),
             gas_limit: arguments.gas_limit.unwrap_or(known.gas_limit),
@@ -108,41 +114,14 @@ fn from_flags(arguments: &FeeRecipientSign, holding: &Holding) -> anyhow::Result
     Ok(change)
 }
 
-fn known(holding: &Holding, key: PublicKeyBytes) -> anyhow::Result<ValidatorRegistration> {
-    let known = holding.registrations.get(&GroupKey(key)).copied();
-    known.with_context(|| format!("{key} is no validator of this cluster; `phalanx cluster show` lists them"))
-}
-
-/// A registration always names a fee recipient. Refuses a change of the gas limit alone that names an outdated one.
-fn require_kept_recipients(change: &Change, holding: &Holding, ledger_file: &Path) -> anyhow::Result<()> {
-    let missing = holding.missing_changes(ledger_file);
-    for message in &change.messages {
-        let Some(as_of) = change.fee_recipients_as_of.get(&message.pubkey) else { continue };
-        let (key, known) = (message.pubkey, known(holding, message.pubkey)?);
-        if known.timestamp > *as_of && known.fee_recipient != message.fee_recipient {
-            bail!(
-                "this change of the gas limit would take the fees of {key} from {} back to {}: the operator who began it lacks \
-                 the last change. Begin it again here",
-                known.fee_recipient,
-                message.fee_recipient
-            );
-        }
-        let paid = missing.get(&GroupKey(key)).filter(|_| message.fee_recipient == known.fee_recipient);
-        if let Some(paid) = paid {
-            bail!(
-                "this node pays the fees of {key} to {paid}, but {} lacks that change, so the fees would go back to {}. Name \
-                 the node's file with --overrides-file, or begin the change with --fee-recipient too",
-                holding.file.display(),
-                message.fee_recipient
-            );
-        }
-    }
-    Ok(())
-}
-
-/// Shows what changes, and asks if there is a terminal.
-fn confirm(messages: &[ValidatorRegistration], holding: &Holding, is_confirmed: bool) -> anyhow::Result<()> {
-    let pair = |new: &ValidatorRegistration| Ok((known(holding, new.pubkey)?, *new));
+/// Shows what changes, and asks if there is a terminal. A return to a former fee recipient needs an answer or `--yes`.
+fn confirm(
+    messages: &[ValidatorRegistration],
+    holding: &Holding,
+    returning: Option<&ValidatorRegistration>,
+    is_confirmed: bool,
+) -> anyhow::Result<()> {
+    let pair = |new: &ValidatorRegistration| Ok((holding.known(new.pubkey)?, *new));
     let changes = in_words(&messages.iter().map(pair).collect::<anyhow::Result<Vec<_>>>()?);
     terminal::say(&changes)?;
     if let Some((message, _)) = holding.first_outdated(messages) {
@@ -151,7 +130,13 @@ fn confirm(messages: &[ValidatorRegistration], holding: &Holding, is_confirmed: 
             message.pubkey
         );
     }
-    if is_confirmed || !std::io::stdin().is_terminal() {
+    if let Some(ValidatorRegistration { pubkey, fee_recipient, .. }) = returning {
+        eprintln!(
+            "warning: besides the gas limit, this takes the fees of {pubkey} back to the former address {fee_recipient}. Ask \
+             the operator who began it whether that is meant"
+        );
+    }
+    if is_confirmed || (returning.is_none() && !std::io::stdin().is_terminal()) {
         return Ok(());
     }
     // The operator has to see the changes also when the output goes to a file.
