@@ -12,6 +12,8 @@ RUN apt-get update \
     && install --directory --owner phalanx --group phalanx --mode 0700 /var/lib/phalanx
 COPY --from=build /phalanx /usr/bin/phalanx
 COPY packaging/debian/phalanx.toml /etc/phalanx/phalanx.toml
+# The DAppNode package begins with it, as root.
+COPY packaging/dappnode/start /usr/lib/phalanx/dappnode-start
 ENV PHALANX_CONFIG_FILE=/etc/phalanx/phalanx.toml
 USER 3610:3610
 WORKDIR /var/lib/phalanx

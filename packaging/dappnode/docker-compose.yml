@@ -6,6 +6,9 @@ services:
     image: "node.phalanx.public.dappnode.eth:0.1.0"
     restart: unless-stopped
     stop_grace_period: 30s
+    # The entry point gives restored files back to the node's user, and runs the node as that user.
+    user: "0:0"
+    entrypoint: ["/bin/sh", "/usr/lib/phalanx/dappnode-start"]
     command: ["up", "invitation.txt"]
     environment:
       PHALANX_BEACON_NODE_ENDPOINTS: "http://beacon-chain.hoodi.dncore.dappnode:3500"

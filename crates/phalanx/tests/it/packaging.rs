@@ -74,6 +74,55 @@ fn versions_are_those_of_the_workspace() {
     assert!(file(DAPPNODE_COMPOSE).contains(&image), "{DAPPNODE_COMPOSE} has no {image}");
 }
 
+#[test]
+fn the_dappnode_backup_has_what_up_needs_to_know_its_cluster() {
+    let manifest: Value =
+        serde_json::from_str(&file("packaging/dappnode/dappnode_package.json")).expect("JSON");
+    let saved =
+        manifest["backup"].as_array().expect("a list").iter().filter_map(|item| item["path"].as_str());
+    let saved: BTreeSet<&str> =
+        saved.filter_map(|path| path.strip_prefix("/var/lib/phalanx/.charon/")).collect();
+    assert_eq!(
+        saved,
+        ["charon-enr-private-key", "cluster-lock.json", "phalanx.toml", "validator_keys"].into()
+    );
+}
+
+#[test]
+#[expect(clippy::print_stderr, reason = "a skipped test must say so")]
+fn the_dappnode_package_reads_restored_files_and_does_not_run_as_root() {
+    use std::os::unix::fs::{MetadataExt, PermissionsExt};
+
+    let installed = "/usr/lib/phalanx/dappnode-start";
+    assert!(file("Dockerfile").contains(&format!("COPY packaging/dappnode/start {installed}")));
+    assert!(file(DAPPNODE_COMPOSE).contains(installed));
+    let place = tempfile::tempdir().expect("a place");
+    if place.path().metadata().expect("it is there").uid() != 0 {
+        eprintln!("skipped: only root can give files to another user");
+        return;
+    }
+    let (home, program) = (place.path().join("home"), place.path().join("phalanx"));
+    let key = home.join("validator_keys/key");
+    fs::create_dir_all(home.join("validator_keys")).expect("made");
+    fs::write(&key, "secret")
+        .and_then(|()| fs::write(&program, "#!/bin/sh\nid -u\ncat \"$1\"\n"))
+        .expect("written");
+    std::os::unix::fs::symlink(&program, home.join("link")).expect("a link");
+    for (path, mode) in
+        [(place.path(), 0o755), (&program, 0o755), (&home.join("validator_keys"), 0o700), (&key, 0o600)]
+    {
+        fs::set_permissions(path, fs::Permissions::from_mode(mode)).expect("set");
+    }
+    let script = file("packaging/dappnode/start").replace("/var/lib/phalanx", &home.display().to_string());
+    let mut start = std::process::Command::new("/bin/sh");
+    start
+        .env("PATH", format!("{}:/usr/bin:/bin", place.path().display()))
+        .args(["-c", &script, "start"])
+        .arg(&key);
+    assert_eq!(crate::program::finish(&mut start).well().stdout, "3610\nsecret");
+    assert_eq!(program.metadata().expect("it is there").uid(), 0, "a link gives away no other file");
+}
+
 /// Each metric as Prometheus names it, with its labels.
 fn series() -> BTreeMap<String, BTreeSet<String>> {
     let table = metrics_table();
