@@ -82,7 +82,7 @@ impl AddressBook {
 }
 
 /// Whether this is the address of a TCP or QUIC socket, perhaps with the identity of who listens there.
-pub(crate) fn is_dialable(address: &Multiaddr) -> bool {
+pub fn is_dialable(address: &Multiaddr) -> bool {
     let mut parts = address.iter();
     let host = matches!(
         parts.next(),

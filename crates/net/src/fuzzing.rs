@@ -60,6 +60,7 @@ pub fn peer_info_sample() -> Vec<u8> {
         builder_api: true,
         nickname: "north".to_owned(),
         client: "phalanx".to_owned(),
+        is_able: Some(true),
     };
     info.encode()
 }

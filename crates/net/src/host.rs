@@ -59,6 +59,7 @@ struct Shared {
     preference_clients: BTreeMap<PeerIndex, Requester>,
     connected: watch::Receiver<ConnectedPeers>,
     listening: Vec<Multiaddr>,
+    local_info: LocalPeerInfo,
     refresh_peer_info: Arc<Notify>,
     metrics: Metrics,
     tasks: TaskTracker,
@@ -119,7 +120,15 @@ impl Host {
         let preference_clients = context.roster.others().map(preference_client).collect();
         tasks.close();
         let TaskContext {
-            roster, codec, preferences, connected, refresh_peer_info, metrics, shutdown, ..
+            roster,
+            codec,
+            preferences,
+            connected,
+            local_info,
+            refresh_peer_info,
+            metrics,
+            shutdown,
+            ..
         } = context;
         let shared = Shared {
             roster,
@@ -130,6 +139,7 @@ impl Host {
             preference_clients,
             connected,
             listening,
+            local_info,
             refresh_peer_info,
             metrics,
             tasks,
@@ -190,6 +200,11 @@ impl Host {
     /// Asks all connected peers for their information now instead of at the next interval.
     pub fn refresh_peer_info(&self) {
         self.0.refresh_peer_info.notify_waiters();
+    }
+
+    /// Sets what peers are told about whether this node can do its duties. At first it cannot.
+    pub fn set_able(&self, is_able: bool) {
+        self.0.local_info.set_able(is_able);
     }
 
     /// The number of nodes in the cluster, including this one.

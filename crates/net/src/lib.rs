@@ -57,6 +57,7 @@ mod streams;
 mod ticket_lock;
 mod unreachable;
 
+pub use address_book::is_dialable;
 pub use class::Class;
 pub use config::{Config, HostConfig, NodeInfo, PeerConfig, ipv4_and_port, quic_address, tcp_address};
 pub use error::Error;

@@ -95,6 +95,8 @@ struct OfValueRefused {
 pub(crate) struct Identity {
     /// The network's name.
     pub(crate) network: String,
+    /// The hash of the cluster lock.
+    pub(crate) lock_hash: eth::Root,
     /// How many operators there are.
     pub(crate) operators: usize,
     /// Partial signatures that make a group signature.

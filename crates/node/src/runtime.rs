@@ -160,13 +160,16 @@ impl Runtime {
             let now = self.parts.clock.now();
             let wake = self.parts.clock.instant(self.parts.engine.deadline(now));
             tokio::select! {
-                () = shutdown.cancelled() => break,
-                () = tokio::time::sleep_until(Instant::from_std(wake)) => self.step(Input::Tick),
-                Some(input) = self.results.recv() => self.on_job_result(input),
-                Some(request) = requests.recv() => self.on_client_request(request),
-                Some(event) = events.recv() => self.on_peer_event(event),
-                _ = clock_check.tick() => self.check_clock(),
+                           () = shutdown.cancelled() => break,
+                           () = tokio::time::sleep_until(Instant::from_std(wake)) => self.step(Input::Tick),
+                           Some(input) = self.results.recv() => self.on_job_result(input),
+                           Some(request) = requests.recv() => self.on_client_request(request),
+                           Some(event) = events.recv() => self.on_peer_event(event),
+                           _ = clock_check.tick() => {
+            self.check_clock();
+            self.tell_ability();
             }
+                       }
         }
         self.tasks.close();
         self.parts.peer_watermarks.send_replace(self.parts.engine.memory());

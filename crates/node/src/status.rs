@@ -1,6 +1,7 @@
 //! Whether the node is ready, with the codes that operators' alerts use.
 
 mod clocks;
+mod peers;
 mod signing;
 mod start_check;
 
@@ -11,9 +12,12 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use cluster::GroupKey;
 use duty::{Reason, StartCheck, Time};
 use eth::{Epoch, Slot, Spec, ValidatorIndex};
+use signer::Signer;
 use tokio::sync::watch;
 
 use clocks::PeerClocks;
+pub(crate) use peers::PeerReport;
+use peers::PeerReports;
 use signing::SigningCoverage;
 pub(crate) use start_check::start_check_text;
 
@@ -157,6 +161,8 @@ pub struct Status {
     last_epoch: AtomicU64,
     /// The peers' clocks.
     pub(crate) clocks: PeerClocks,
+    /// The peers' locks, and whether they can do their duties.
+    pub(crate) peers: PeerReports,
     /// What is signed with this node's key shares.
     pub(crate) signing: SigningCoverage,
     /// What became of the last epochs' duties.
@@ -192,6 +198,7 @@ impl Status {
             keys_watched: AtomicBool::new(false),
             last_epoch: AtomicU64::new(u64::MAX),
             clocks: PeerClocks::new(needed),
+            peers: PeerReports::default(),
             signing: SigningCoverage::default(),
             history: History::default(),
             signers: OnceLock::new(),
@@ -305,8 +312,23 @@ impl Status {
         self.last_epoch.store(last.map_or(u64::MAX, |last| last.0), Ordering::Relaxed);
     }
 
+    /// Whether the node could do the duties of all `validators` of its lock if they were deposited now.
+    ///
+    /// That differs from being ready in two ways. A missing key share counts before any duty is missed. And the wait after a
+    /// start does not count once the time is confirmed: it then ends by itself, before the chain can activate a validator.
+    pub(crate) fn is_able(&self, now: Time, spec: &Spec, validators: usize) -> bool {
+        let check = *self.start_check.lock().unwrap_or_else(PoisonError::into_inner);
+        let may_wait_for_ever = check.is_some_and(|check| !check.is_time_confirmed);
+        self.readiness_with(may_wait_for_ever, now, spec).is_ready()
+            && self.signers.get().is_none_or(|signers| signers.validators().len() >= validators)
+    }
+
     /// Whether the node is ready now.
     pub fn readiness(&self, now: Time, spec: &Spec) -> Readiness {
+        self.readiness_with(self.unwitnessed.load(Ordering::Relaxed), now, spec)
+    }
+
+    fn readiness_with(&self, is_unwitnessed: bool, now: Time, spec: &Spec) -> Readiness {
         let slot_ns = spec.slot_duration_ns();
         let epoch_ns = slot_ns.saturating_mul(spec.slots_per_epoch as i64);
         let has_quorum = self.connected.load(Ordering::Relaxed) >= self.needed;
@@ -327,7 +349,7 @@ impl Status {
             () if self.duties_unknown.load(Ordering::Relaxed) => Readiness::DutiesUnknown,
             () if peerless_ns > PEERLESS_SLOTS * slot_ns => Readiness::TooFewPeers,
             () if self.runs_twice.load(Ordering::Relaxed) => Readiness::RunsTwice,
-            () if self.unwitnessed.load(Ordering::Relaxed) => Readiness::LedgerUnwitnessed,
+            () if is_unwitnessed => Readiness::LedgerUnwitnessed,
             () if self.keys_watched.load(Ordering::Relaxed) => Readiness::KeysWatched,
             () if silent_ns > 2 * epoch_ns => Readiness::ValidatorClientSilent,
             () if !self.signing.unsigned(epoch).is_empty() => Readiness::KeysMissing,
@@ -459,6 +481,39 @@ mod tests {
         assert_eq!(status.readiness(slots(0), &spec()), Readiness::BeaconNodeFarBehind);
         status.set_beacon(BeaconNode::Up { syncing: false, behind: 0, peers: Some(0) });
         assert_eq!(status.readiness(slots(0), &spec()), Readiness::BeaconNodeAlone);
+    }
+
+    #[test]
+    fn a_node_that_signs_itself_is_able_only_with_all_key_shares() {
+        let status = Status::new(0, Time(0));
+        let is_able = |validators| status.is_able(Time(0), &spec(), validators);
+        assert!(is_able(2), "a validator client signs");
+        let secret = bls::SecretKey::from_bytes(&[1; 32]).expect("a secret key");
+        let keyring = Arc::new(signer::Keyring::of_whole_keys([secret]));
+        status.set_signers(Arc::new(Signers::new(vec![Arc::new(keyring)])));
+        assert!(is_able(1) && !is_able(2));
+        status.set_beacon(BeaconNode::Down);
+        assert!(!is_able(1));
+    }
+
+    #[test]
+    fn a_node_that_has_just_started_is_able_as_soon_as_its_wait_has_an_end() {
+        let status = Status::new(0, Time(0));
+        status.set_withheld(Some(Reason::LedgerUnwitnessed));
+        for is_time_confirmed in [false, true] {
+            let (blocks_from, votes_from, all_from) = (Slot(1), Epoch(1), Epoch(2));
+            status.set_start_check(Some(StartCheck {
+                answered: 0,
+                needed: 2,
+                is_time_confirmed,
+                blocks_from,
+                votes_from,
+                all_from,
+            }));
+            assert_eq!(status.is_able(Time(0), &spec(), 1), is_time_confirmed);
+        }
+        status.set_keys_watched(true);
+        assert!(!status.is_able(Time(0), &spec(), 1), "the wait hides no other problem");
     }
 
     #[test]

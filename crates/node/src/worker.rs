@@ -47,6 +47,11 @@ pub struct ValidatorKeys {
 }
 
 impl KeyTable {
+    /// The number of validators.
+    pub(crate) fn validator_count(&self) -> usize {
+        self.validators.len()
+    }
+
     /// A table of decoded keys.
     pub fn new(threshold: u8, validators: BTreeMap<GroupKey, ValidatorKeys>) -> KeyTable {
         let known = |keys| StoredKeys { shares: Vec::new(), decoded: OnceLock::from(Some(keys)) };

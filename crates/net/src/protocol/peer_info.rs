@@ -2,6 +2,7 @@
 //! (docs/protocol/wire.md 2.5).
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use libp2p::Stream;
@@ -24,15 +25,17 @@ use crate::wire::PeerInfo;
 const SUITE_VERSION: &str = "v1.10.0";
 /// The name of this program in peer information.
 const CLIENT: &str = "phalanx";
+/// The first pause after a peer has said that it cannot do its duties. Mostly it has just started.
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
-/// The information about this node. Only its time changes.
+/// The information about this node. Only its time changes, and whether the node is able to do its duties.
 #[derive(Clone)]
-pub(crate) struct LocalPeerInfo(PeerInfo);
+pub(crate) struct LocalPeerInfo(PeerInfo, Arc<AtomicBool>);
 
 impl LocalPeerInfo {
     pub(crate) fn new(lock_hash: [u8; 32], about: &NodeInfo) -> LocalPeerInfo {
         let now_ns = now_ns();
-        LocalPeerInfo(PeerInfo {
+        let info = PeerInfo {
             version: SUITE_VERSION.to_owned(),
             lock_hash: lock_hash.to_vec(),
             sent_at_ns: now_ns,
@@ -41,7 +44,13 @@ impl LocalPeerInfo {
             builder_api: about.builder_api,
             nickname: about.nickname.clone(),
             client: CLIENT.to_owned(),
-        })
+            is_able: None,
+        };
+        LocalPeerInfo(info, Arc::default())
+    }
+
+    pub(crate) fn set_able(&self, is_able: bool) {
+        self.1.store(is_able, Ordering::Relaxed);
     }
 
     /// Shows this node in the metrics of peer information.
@@ -50,7 +59,8 @@ impl LocalPeerInfo {
     }
 
     fn now(&self) -> Frame {
-        let info = PeerInfo { sent_at_ns: now_ns(), ..self.0.clone() };
+        let is_able = Some(self.1.load(Ordering::Relaxed));
+        let info = PeerInfo { sent_at_ns: now_ns(), is_able, ..self.0.clone() };
         Frame::new(&info.encode())
     }
 }
@@ -91,27 +101,37 @@ impl PeerInfoClient {
     }
 
     async fn query_periodically(&mut self) {
-        let mut shown = None;
+        let mut shown: Option<PeerInfo> = None;
+        let (mut pause, mut last_session) = (FIRST_PAUSE, None);
         loop {
             let peer = self.requester.peer;
             let session = self.connected.wait_for(|peers| peers.contains_key(&peer)).await;
             let Ok(session) = session.map(|peers| peers.get(&peer).copied()) else { return };
-            self.query(&mut shown).await;
+            let is_answered = self.query(&mut shown).await;
+            // A peer that has not answered or is not able is asked again sooner, with pauses that double.
+            let interval = self.requester.limits.peer_info_interval;
+            let is_unable = shown.as_ref().is_some_and(|info| info.is_able == Some(false));
+            let is_new_session = std::mem::replace(&mut last_session, session) != session;
+            let short = if is_new_session { FIRST_PAUSE } else { pause * 2 };
+            pause = if is_unable || !is_answered { short.min(interval) } else { interval };
             let has_reconnected =
                 self.connected.wait_for(|peers| peers.get(&peer).is_some_and(|now| Some(*now) != session));
             tokio::select! {
-                _ = timeout(self.requester.limits.peer_info_interval, has_reconnected) => {}
+                _ = timeout(pause, has_reconnected) => {}
                 () = self.refresh_peer_info.notified() => {}
             }
         }
     }
 
-    async fn query(&self, shown: &mut Option<PeerInfo>) {
+    /// Returns whether the peer has told its information.
+    async fn query(&self, shown: &mut Option<PeerInfo>) -> bool {
         let Requester { peer, event_queues, .. } = &self.requester;
         let begun = Instant::now();
         let Ok(answer) = timeout(self.requester.limits.send_deadline, self.request()).await else {
-            return event_queues.report(*peer, PeerFault::Stalled(Class::PeerInfo));
+            event_queues.report(*peer, PeerFault::Stalled(Class::PeerInfo));
+            return false;
         };
+        let is_answered = answer.is_ok();
         match answer {
             Ok(info) => {
                 let round_trip = begun.elapsed();
@@ -126,6 +146,7 @@ impl PeerInfoClient {
                 tracing::debug!(peer = self.requester.name, %error, "cannot ask for peer information");
             }
         }
+        is_answered
     }
 
     async fn request(&self) -> Result<PeerInfo, RequestError> {

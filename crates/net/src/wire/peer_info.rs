@@ -26,6 +26,8 @@ pub struct PeerInfo {
     pub nickname: String,
     /// The program; empty means Charon.
     pub client: String,
+    /// Whether it can do its duties for all validators of its lock; `None` if its program does not tell.
+    pub is_able: Option<bool>,
 }
 
 /// The most characters of a text. Peers choose these texts, and they become metric labels.
@@ -43,6 +45,7 @@ impl PeerInfo {
             builder_api_enabled: self.builder_api,
             nickname: self.nickname.clone(),
             client: self.client.clone(),
+            is_able: self.is_able,
         };
         info.encode_to_vec()
     }
@@ -63,6 +66,7 @@ impl PeerInfo {
             builder_api: info.builder_api_enabled,
             nickname: shortened(&info.nickname),
             client: shortened(&info.client),
+            is_able: info.is_able,
         })
     }
 
@@ -151,12 +155,22 @@ mod tests {
             builder_api: true,
             nickname: "north".to_owned(),
             client: "phalanx".to_owned(),
+            is_able: None,
         }
     }
 
     #[test]
     fn peer_information_survives_encoding() {
         assert_eq!(PeerInfo::decode(&info().encode()), Ok(info()));
+    }
+
+    #[test]
+    fn whether_a_node_is_able_follows_the_fields_that_older_programs_know() {
+        for (is_able, field) in [(false, [0xc0, 0x3e, 0]), (true, [0xc0, 0x3e, 1])] {
+            let told = PeerInfo { is_able: Some(is_able), ..info() };
+            assert_eq!(told.encode(), [&info().encode()[..], &field].concat());
+            assert_eq!(PeerInfo::decode(&told.encode()), Ok(told));
+        }
     }
 
     #[test]

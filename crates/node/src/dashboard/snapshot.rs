@@ -12,7 +12,7 @@ use super::history::{Known, Outcome, Steps};
 use super::outlook::Outlook;
 use super::verdict::Summary;
 use crate::metrics::Identity;
-use crate::status::{Readiness, Status};
+use crate::status::{PeerReport, Readiness, Status};
 
 /// The part of a slot by which a signature may come after the others without being late: a second on mainnet.
 const LATE_PART: u64 = 12;
@@ -76,6 +76,9 @@ struct Peer<'a> {
     /// What is wrong with it in more than a quarter of the duties, or now.
     #[serde(skip_serializing_if = "Option::is_none")]
     trouble: Option<&'static str>,
+    /// Its lock, and whether it can do its duties, as soon as it has told.
+    #[serde(flatten)]
+    report: Option<PeerReport>,
 }
 
 #[derive(Serialize)]
@@ -105,6 +108,12 @@ impl<'a> Snapshot<'a> {
         let text = status.explain(readiness, now, spec);
         let known = status.history.known();
         let slot = spec.slot_at_ns(now.0);
+        let mut peers = peers(identity, me, &known, slot, spec.slot_duration_ms);
+        let is_able = Some(status.is_able(now, spec, identity.validators));
+        for (index, peer) in (0..=u8::MAX).zip(&mut peers) {
+            let own = peer.is_me.then_some(PeerReport { lock_hash: identity.lock_hash, is_able });
+            peer.report = own.or_else(|| status.peers.get(PeerIndex(index)));
+        }
         Snapshot {
             node: Node {
                 name: &identity.peer_name,
@@ -120,7 +129,7 @@ impl<'a> Snapshot<'a> {
             slot_ms: spec.slot_duration_ms,
             genesis_time: spec.genesis.genesis_time,
             validators: validators(&known),
-            peers: peers(identity, me, &known, slot, spec.slot_duration_ms),
+            peers,
             colours: &COLOURS,
             next: Outlook::of(&known, slot, spec),
             duties: known.duties.iter().rev().map(|(duty, steps)| duty_state(*duty, steps, slot)).collect(),
@@ -154,7 +163,7 @@ fn peers<'a>(identity: &'a Identity, me: usize, known: &Known, slot: Slot, slot_
             () if 4 * late > signed => Some("late"),
             () => None,
         };
-        Peer { name, is_me, is_connected, signed, expected, late, trouble }
+        Peer { name, is_me, is_connected, signed, expected, late, trouble, report: None }
     };
     (0..=u8::MAX).zip(&identity.peers).map(peer).collect()
 }

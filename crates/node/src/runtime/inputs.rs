@@ -93,6 +93,7 @@ impl Runtime {
             }
             net::Event::PeerInfo { peer, info, clock_offset_ns, round_trip } => {
                 self.parts.status.clocks.peer_offset(peer, clock_offset_ns, round_trip);
+                self.parts.status.peers.insert(peer, &info);
                 notices::log_peer_info(self.parts.host.peer_name(peer), &info, clock_offset_ns);
                 self.clock_monitor.peer_time(peer, clock_offset_ns);
                 let doubt_ns = i64::try_from(round_trip.as_nanos() / 2).unwrap_or(i64::MAX);

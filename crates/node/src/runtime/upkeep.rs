@@ -41,6 +41,12 @@ impl Runtime {
         }
     }
 
+    /// Lets peers know whether this node can do its duties. Their advice on deposits depends on it.
+    pub(super) fn tell_ability(&self) {
+        let (now, validators) = (self.parts.clock.now(), self.parts.keys.validator_count());
+        self.parts.host.set_able(self.parts.status.is_able(now, &self.parts.spec, validators));
+    }
+
     /// Reports whether the engine withholds slashable signatures, and what a starting node waits for.
     pub(super) fn note_withheld(&mut self) {
         let check = self.parts.engine.start_check();

@@ -146,6 +146,7 @@ pub(super) fn identity(config: &Config, membership: &Membership) -> Identity {
     let peers = peer_names(config, membership);
     Identity {
         network: network_name(definition.fork_version),
+        lock_hash: membership.lock.lock_hash,
         operators: definition.operators.len(),
         threshold: definition.threshold as usize,
         validators: membership.lock.validators.len(),
