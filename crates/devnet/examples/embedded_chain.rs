@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use devnet::chain::{Chain, ChainConfig};
-use eth::{Preset, PublicKeyBytes};
+use eth::{Hash32, Preset, PublicKeyBytes};
 
 #[tokio::main]
 async fn main() -> ExitCode {
@@ -36,15 +36,23 @@ async fn config(arguments: &[String]) -> Option<ChainConfig> {
     let config = ChainConfig { listen: address.parse().ok()?, ..config };
     match interop {
         Some(_) => Some(config),
-        None => Some(ChainConfig { validators: deposited(Path::new(validators)).await?, ..config }),
+        None => {
+            let (validators, withdrawal_credentials) =
+                deposited(Path::new(validators)).await?.into_iter().unzip();
+            Some(ChainConfig { validators, withdrawal_credentials, ..config })
+        }
     }
 }
 
-/// The validators of a deposit file, as soon as it is there.
-async fn deposited(path: &Path) -> Option<Vec<PublicKeyBytes>> {
+/// The validators of a deposit file with their withdrawal credentials, as soon as it is there.
+async fn deposited(path: &Path) -> Option<Vec<(PublicKeyBytes, Hash32)>> {
     while !path.exists() {
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     let deposits: Vec<serde_json::Value> = serde_json::from_slice(&std::fs::read(path).ok()?).ok()?;
-    deposits.iter().map(|deposit| format!("0x{}", deposit["pubkey"].as_str()?).parse().ok()).collect()
+    let validator = |deposit: &serde_json::Value| {
+        let hex = |field: &str| Some(format!("0x{}", deposit[field].as_str()?));
+        Some((hex("pubkey")?.parse().ok()?, hex("withdrawal_credentials")?.parse().ok()?))
+    };
+    deposits.iter().map(validator).collect()
 }

@@ -280,6 +280,7 @@ async fn chain(options: &Options, files: &Files) -> Result<(Chain, Arc<Spec>), E
         slot_ms: options.slot_ms,
         genesis_time: now + HEADSTART_SECONDS,
         validators: files.group_keys().iter().map(|key| key.0).collect(),
+        withdrawal_credentials: Vec::new(),
         listen: SocketAddr::from(([127, 0, 0, 1], 0)),
         scenario: Scenario::default(),
     };

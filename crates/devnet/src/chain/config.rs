@@ -22,6 +22,8 @@ pub struct ChainConfig {
     pub genesis_time: u64,
     /// The validators, in the order of their indices; all are active from genesis.
     pub validators: Vec<PublicKeyBytes>,
+    /// Their withdrawal credentials, in the same order; zero where the list has none.
+    pub withdrawal_credentials: Vec<eth::Hash32>,
     /// Where the Beacon API listens; port 0 for any that is free.
     pub listen: SocketAddr,
     /// Extra conditions, such as a reorg.
@@ -37,6 +39,7 @@ impl ChainConfig {
             slot_ms,
             genesis_time,
             validators: (0..validators).map(key).collect(),
+            withdrawal_credentials: Vec::new(),
             listen: SocketAddr::from(([127, 0, 0, 1], 0)),
             scenario: Scenario::default(),
         }

@@ -53,6 +53,7 @@ pub(crate) struct ChainState {
     spec: Spec,
     scenario: Scenario,
     validators: Vec<(PublicKeyBytes, PublicKey)>,
+    withdrawal_credentials: Vec<eth::Hash32>,
     indices: BTreeMap<PublicKeyBytes, ValidatorIndex>,
     schedule: Schedule,
     tree: Tree,
@@ -97,6 +98,7 @@ impl ChainState {
             tree: Tree::new(genesis, spec.slots_per_epoch, count, config.scenario.last_justified),
             indices: validators.iter().enumerate().map(index).collect(),
             validators,
+            withdrawal_credentials: config.withdrawal_credentials.clone(),
             spec,
             scenario: config.scenario,
             history: History::default(),
@@ -114,6 +116,10 @@ impl ChainState {
             bodies: VecDeque::new(),
             payloads: VecDeque::new(),
         })
+    }
+
+    pub(crate) fn withdrawal_credentials(&self, index: ValidatorIndex) -> eth::Hash32 {
+        self.withdrawal_credentials.get(index.0 as usize).copied().unwrap_or_default()
     }
 
     pub(crate) fn spec(&self) -> &Spec {

@@ -61,6 +61,7 @@ impl Embedded {
             slot_ms: options.slot_ms,
             genesis_time: now + headstart + u64::from(options.nodes) / 2 + making.as_secs(),
             validators: keys.iter().map(|key| key.0).collect(),
+            withdrawal_credentials: Vec::new(),
             listen: SocketAddr::from(([127, 0, 0, 1], 0)),
             scenario: Scenario {
                 only_aggregates: true,

@@ -109,7 +109,7 @@ fn describe(state: &ChainState, epoch: Epoch, index: ValidatorIndex) -> Option<V
         "status": status(state, epoch, index),
         "validator": {
             "pubkey": state.pubkey(index)?,
-            "withdrawal_credentials": eth::Hash32::ZERO,
+            "withdrawal_credentials": state.withdrawal_credentials(index),
             "effective_balance": balance,
             "slashed": false,
             "activation_eligibility_epoch": Epoch(0),
