@@ -117,4 +117,5 @@ if [ -n "$wrong" ]; then
   grep -i "clock" "$dir/$wrong/log" | head -n 1
 fi
 echo "all machines attest after $(since), with $typed commands typed"
+[ -n "$wrong" ] || wait_for 120 "machine 0 finding its deposit on the chain" grep -q "All deposits are made" "$dir/0/log"
 done=yes

@@ -7,7 +7,7 @@ mod media;
 mod validator;
 
 pub use media::{MediaType, negotiate};
-pub(crate) use validator::ValidatorEntry;
+pub(crate) use validator::{StakeEntry, ValidatorEntry};
 pub use validator::{Validator, ValidatorStatus};
 
 use eth::{Address, Fork, Root, Slot, ValidatorIndex};

@@ -57,7 +57,6 @@ pub use config::ClientConfig;
 pub use events::{EventItem, Events};
 pub use forward::{ByteStream, ForwardBody, Forwarded};
 pub(crate) use liveness::Liveness;
-pub use observation::PendingDeposit;
 pub use proposers::Acknowledgements;
 pub(crate) use sse::encode as encode_event;
 #[cfg(feature = "fuzzing")]

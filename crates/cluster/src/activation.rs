@@ -66,6 +66,33 @@ impl Definition {
         deposit::amounts(&self.deposit_amounts, self.compounding)
     }
 
+    /// The deposits that activate a validator, in Gwei and in the order in which they have to be paid. Each is one of
+    /// [`Definition::deposits_to_sign`].
+    ///
+    /// If one deposit is enough, it is the smallest such one. Otherwise they are the definition's parts with the
+    /// largest last: 1 ETH and then 31 activate a validator, but 31 and then 1 do not. Parts so small that even this
+    /// order fails are followed by one more.
+    ///
+    /// # Errors
+    /// The definition's deposit amounts are invalid: see [`Definition::deposits_to_sign`].
+    pub fn activating_deposits(&self) -> Result<Vec<u64>, Error> {
+        if let Some(enough) = self.deposits_to_sign()?.into_iter().find(|gwei| *gwei >= deposit::FULL_DEPOSIT)
+        {
+            return Ok(vec![enough]);
+        }
+        let mut parts = self.deposit_amounts.clone();
+        parts.sort_unstable();
+        let largest = parts[parts.len() - 1];
+        let mut paid = Vec::new();
+        for part in parts.into_iter().chain([largest]) {
+            paid.push(part);
+            if deposit::Balance::of_first_deposit(paid[0]).activates_with(&paid[1..]) {
+                break;
+            }
+        }
+        Ok(paid)
+    }
+
     /// The lock's entry for the validator at `position`, with its activation messages signed.
     pub fn validator(
         &self,

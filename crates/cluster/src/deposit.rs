@@ -1,6 +1,7 @@
 //! Deposits: amounts, withdrawal credentials, and the file format of the launchpad.
 
-use eth::{Address, Container, DepositData, Hash32};
+use bls::{PublicKey, Signature};
+use eth::{Address, Container, DepositData, Hash32, Version, deposit_domain, signing_root};
 use serde::Serialize;
 
 use crate::json::to_json;
@@ -11,6 +12,9 @@ pub(crate) const GWEI_PER_ETH: u64 = 1_000_000_000;
 pub const FULL_DEPOSIT: u64 = 32 * GWEI_PER_ETH;
 /// The most a compounding validator may hold (EIP-7251).
 const COMPOUNDING_MAXIMUM: u64 = 2048 * GWEI_PER_ETH;
+/// By how much a balance has to exceed the effective balance before that rises: `HYSTERESIS_UPWARD_MULTIPLIER` times
+/// `EFFECTIVE_BALANCE_INCREMENT`, divided by `HYSTERESIS_QUOTIENT`. These are the same in all presets.
+const UPWARD_THRESHOLD: u64 = 5 * GWEI_PER_ETH / 4;
 /// The version of the deposit tool that has this file format.
 const DEPOSIT_CLI_VERSION: &str = "2.7.0";
 
@@ -31,6 +35,58 @@ pub(crate) fn amounts(given: &[u64], compounding: bool) -> Result<Vec<u64>, Erro
     Ok(amounts)
 }
 
+/// The balance of a validator that is not active yet, in Gwei.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Balance {
+    /// What it has.
+    pub actual: u64,
+    /// Its effective balance, which has to reach 32 ETH. It follows the balance in whole ETH, and only when that is
+    /// more than 1.25 ETH above it: after 31 ETH, one more changes nothing.
+    pub effective: u64,
+}
+
+impl Balance {
+    /// The balance of a validator that a deposit of this amount has made.
+    pub fn of_first_deposit(gwei: u64) -> Balance {
+        Balance { actual: gwei, effective: gwei - gwei % GWEI_PER_ETH }
+    }
+
+    /// Whether the validator is sure to be activated when these deposits are credited in this order.
+    ///
+    /// The effective balance is updated once an epoch, and nobody knows in advance which deposits share an epoch. So
+    /// the worst case counts, in which an epoch ends where that leaves the effective balance highest.
+    pub fn activates_with(self, deposits: &[u64]) -> bool {
+        let updated = |effective: u64, actual: u64| match effective.saturating_add(UPWARD_THRESHOLD) < actual
+        {
+            true => actual - actual % GWEI_PER_ETH,
+            false => effective,
+        };
+        let (mut actual, mut highest_short) = (self.actual, self.effective);
+        for amount in deposits {
+            let effective = updated(self.effective, actual);
+            if effective < FULL_DEPOSIT {
+                highest_short = effective;
+            }
+            actual = actual.saturating_add(*amount);
+        }
+        updated(highest_short, actual) >= FULL_DEPOSIT
+    }
+
+    /// The smallest deposit of whole ETH that is sure to activate the validator after these.
+    pub fn missing_after(self, deposits: &[u64]) -> u64 {
+        let mut amounts = (1..=32).map(|eth| eth * GWEI_PER_ETH);
+        amounts.find(|amount| self.activates_with(&[deposits, &[*amount]].concat())).unwrap_or(FULL_DEPOSIT)
+    }
+}
+
+/// Whether the deposit is signed by its key. The chain demands that of a key's first deposit only.
+pub(crate) fn is_signed(deposit: &DepositData, genesis_fork_version: Version) -> bool {
+    let root = signing_root(deposit.message().root(), deposit_domain(genesis_fork_version));
+    let key = PublicKey::from_bytes(deposit.pubkey.as_bytes());
+    let signature = Signature::from_bytes(deposit.signature.as_bytes());
+    matches!((key, signature), (Ok(key), Ok(signature)) if signature.verify(root.as_bytes(), &key))
+}
+
 /// Checks the amount of a deposit to an existing validator.
 ///
 /// # Errors
@@ -49,8 +105,14 @@ pub fn withdrawal_credentials(address: Address, compounding: bool) -> Hash32 {
     Hash32(credentials)
 }
 
+/// The execution address in withdrawal credentials, if they are of a kind that has one.
+pub fn withdrawal_address(credentials: &Hash32) -> Option<Address> {
+    let address = credentials.0.last_chunk().copied().map(Address);
+    address.filter(|_| matches!(credentials.0[0], 0x01 | 0x02))
+}
+
 /// The name of the file with the deposits of this amount.
-pub(crate) fn file_name(gwei: u64) -> String {
+pub fn file_name(gwei: u64) -> String {
     if gwei == FULL_DEPOSIT {
         return "deposit-data.json".to_owned();
     }

@@ -21,6 +21,7 @@
 //! **Read next:** [`Lock::verify`], then [`create`](mod@create), then [`hash`].
 
 pub mod create;
+pub mod funding;
 pub mod hash;
 pub mod k1;
 pub mod network;
@@ -50,7 +51,10 @@ pub use create::{DefinitionOptions, NewCluster, NewNode, Options, Secrets, creat
 pub use definition::{
     Addresses, Creator, Definition, DefinitionCheck, OperatorEntry, ValidatorAddresses, WalletClaim,
 };
-pub use deposit::{FULL_DEPOSIT, check_top_up, withdrawal_credentials};
+pub use deposit::{
+    Balance, FULL_DEPOSIT, check_top_up, file_name as deposit_file_name, withdrawal_address,
+    withdrawal_credentials,
+};
 pub use eip712::Statement;
 pub use encoding::AddressText;
 pub use enr::Enr;

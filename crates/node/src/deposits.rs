@@ -1,100 +1,130 @@
-//! Which of a cluster's deposits the chain has seen. Since Electra a deposit waits in a queue before its validator exists.
+//! Gathers what `cluster::funding` needs for its advice: the states of the cluster's nodes, and what each beacon node
+//! tells about the validators and their deposits.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::num::NonZeroU64;
 
-use beacon::api::{Validator, ValidatorStatus};
-use beacon::client::PendingDeposit;
-use cluster::{FULL_DEPOSIT, GroupKey, Lock};
-use eth::PublicKeyBytes;
+use cluster::Lock;
+use cluster::funding::{NodeState, Observation};
+use eth::{Root, Slot};
+use futures::future::join_all;
+use serde::Deserialize;
 
-use crate::Error;
 use crate::chain_view::{self, Endpoints};
+use crate::clock::Clock;
+use crate::{Error, fetch_status};
 
-/// How old the head of a beacon node may be. A few slots may be empty.
-const MAX_SLOTS_BEHIND: u64 = 32;
-
-/// The validators of a cluster whose stake is not on the chain in full.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct Deposits {
-    /// Those without any deposit.
-    pub unpaid: BTreeSet<GroupKey>,
-    /// Those with too little to be activated, with their balance and queued deposits in Gwei.
-    pub partial: BTreeMap<GroupKey, u64>,
-    /// How many have enough with what is queued.
-    pub queued: usize,
-    /// Why the queue is unknown, if it is. Then any validator may have more than is said here.
-    pub queue_error: Option<String>,
+/// The cluster as a running node sees it: a part of its `/status.json`.
+#[derive(Clone, Debug, Deserialize)]
+pub struct ClusterView {
+    genesis_time: u64,
+    slot_ms: NonZeroU64,
+    peers: Vec<Peer>,
 }
 
-impl Deposits {
-    /// Asks the beacon nodes. `None` while they are syncing: they would not know recent deposits.
+#[derive(Clone, Debug, Deserialize)]
+struct Peer {
+    is_me: bool,
+    is_connected: bool,
+    lock_hash: Option<Root>,
+    is_able: Option<bool>,
+}
+
+/// What the beacon nodes have told.
+#[derive(Debug, Default)]
+pub struct ChainReport {
+    /// One for each beacon node that has answered.
+    pub observations: Vec<Observation>,
+    /// Why beacon nodes could not tell everything, in words and with their names.
+    pub problems: Vec<String>,
+}
+
+impl ClusterView {
+    /// Asks the node at this monitoring address.
     ///
     /// # Errors
-    /// No beacon node of the lock's network tells the validators.
-    pub async fn fetch(endpoints: Endpoints, lock: &Lock) -> Result<Option<Deposits>, Error> {
-        let client = chain_view::client(endpoints, lock)?;
-        let sync = client.syncing().await?;
-        if sync.is_syncing || sync.el_offline || sync.sync_distance.0 > MAX_SLOTS_BEHIND {
-            return Ok(None);
+    /// It does not answer, or not with its state.
+    pub async fn fetch(address: SocketAddr) -> Result<ClusterView, Error> {
+        let status = fetch_status(address).await?;
+        serde_json::from_value(status).map_err(|error| Error::NoStatus { address, why: error.to_string() })
+    }
+
+    /// The position of the node that was asked.
+    pub fn position(&self) -> Option<usize> {
+        self.peers.iter().position(|peer| peer.is_me)
+    }
+
+    /// The state of each operator's node with regard to this lock.
+    pub fn nodes(&self, lock: &Lock) -> Vec<NodeState> {
+        let state =
+            |peer: &Peer| match (peer.lock_hash.filter(|_| peer.is_me || peer.is_connected), peer.is_able) {
+                (None, _) => NodeState::Absent,
+                (Some(hash), _) if hash != lock.lock_hash => NodeState::OtherLock,
+                (_, None) => NodeState::Untold,
+                (_, Some(false)) => NodeState::Unable,
+                (_, Some(true)) => NodeState::Able,
+            };
+        self.peers.iter().map(state).collect()
+    }
+
+    /// Asks each beacon node by itself, so that a head is never taken from one and the deposits from another.
+    pub async fn observe_chain(&self, endpoints: &Endpoints, lock: &Lock) -> ChainReport {
+        let ask =
+            |url: &url::Url| self.observe(Endpoints { urls: vec![url.clone()], ..endpoints.clone() }, lock);
+        let mut report = ChainReport::default();
+        for answer in join_all(endpoints.urls.iter().map(ask)).await {
+            let (observation, problem) = answer.unwrap_or_else(|error| (None, Some(error.to_string())));
+            report.observations.extend(observation);
+            report.problems.extend(problem);
+        }
+        report
+    }
+
+    /// What one beacon node tells, and why that is not everything.
+    async fn observe(
+        &self,
+        endpoint: Endpoints,
+        lock: &Lock,
+    ) -> Result<(Option<Observation>, Option<String>), Error> {
+        let client = chain_view::client(endpoint, lock)?;
+        let name = client.endpoints().concat();
+        let (sync, head) = (client.syncing().await?, client.head().await?);
+        let mut observed = Observation {
+            head: head.slot,
+            present: self.present(),
+            is_verified: !(head.execution_optimistic || sync.is_syncing || sync.el_offline),
+            validators: Default::default(),
+            queue: None,
+        };
+        if !observed.is_fresh() {
+            let why = match observed.is_verified {
+                true => format!(
+                    "has its head in slot {}, and the clock is in slot {}",
+                    head.slot, observed.present
+                ),
+                false => "is syncing, or its execution client has not verified its head".to_owned(),
+            };
+            return Ok((Some(observed), Some(format!("{name} {why}"))));
         }
         let keys: Vec<_> = lock.validators.iter().map(|validator| validator.group_key.0).collect();
-        // The queue has tens of megabytes, and most starts do not need it.
-        if Deposits::count(&keys, &client.validators_by_pubkey(&keys).await?, &[]) == Deposits::default() {
-            return Ok(Some(Deposits::default()));
+        observed.validators = client.stakes(&keys).await?;
+        if !observed.needs_queue(lock) {
+            return Ok((Some(observed), None));
         }
-        // In this order, a deposit that leaves the queue meanwhile is not overlooked.
-        let queue = client.pending_deposits().await;
-        let validators = client.validators_by_pubkey(&keys).await?;
-        let counted = Deposits::count(&keys, &validators, queue.as_deref().unwrap_or_default());
-        Ok(Some(Deposits { queue_error: queue.err().map(|error| error.to_string()), ..counted }))
+        match client.pending_deposits().await {
+            Ok(queue) => observed.queue = Some(queue),
+            Err(error) => return Ok((Some(observed), Some(error.to_string()))),
+        }
+        // A deposit that has left the queue between the two requests would be in neither answer.
+        if client.stakes(&keys).await? != observed.validators {
+            return Ok((None, Some(format!("{name} has credited a deposit while it was asked"))));
+        }
+        Ok((Some(observed), None))
     }
 
-    fn count(keys: &[PublicKeyBytes], validators: &[Validator], queue: &[PendingDeposit]) -> Deposits {
-        let mut paid: BTreeMap<PublicKeyBytes, u64> = keys.iter().map(|key| (*key, 0)).collect();
-        for validator in validators {
-            if validator.status != ValidatorStatus::PendingInitialized || validator.balance >= FULL_DEPOSIT {
-                paid.remove(&validator.pubkey);
-            }
-            paid.entry(validator.pubkey).and_modify(|gwei| *gwei = validator.balance);
-        }
-        for deposit in queue {
-            paid.entry(deposit.pubkey).and_modify(|gwei| *gwei = gwei.saturating_add(deposit.amount));
-        }
-        let paid = paid.iter().map(|(key, gwei)| (GroupKey(*key), *gwei));
-        Deposits {
-            unpaid: paid.clone().filter(|(_, gwei)| *gwei == 0).map(|(key, _)| key).collect(),
-            partial: paid.clone().filter(|(_, gwei)| (1..FULL_DEPOSIT).contains(gwei)).collect(),
-            queued: paid.filter(|(_, gwei)| *gwei >= FULL_DEPOSIT).count(),
-            queue_error: None,
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn balances_and_queued_deposits_add_up_and_an_exited_validator_needs_none() {
-        const ETH: u64 = 1_000_000_000;
-        let keys = [0, 1, 2, 3, 4].map(|byte| PublicKeyBytes([byte; 48]));
-        let known = |key: usize, status, balance| Validator {
-            index: eth::ValidatorIndex(key as u64),
-            pubkey: keys[key],
-            status,
-            balance,
-            activation_epoch: None,
-        };
-        let validators = [
-            known(0, ValidatorStatus::WithdrawalDone, 0),
-            known(1, ValidatorStatus::PendingInitialized, ETH),
-            known(2, ValidatorStatus::PendingInitialized, ETH),
-        ];
-        let queue = [1, 4].map(|key| PendingDeposit { pubkey: keys[key], amount: 31 * ETH });
-        let (unpaid, partial) = ([GroupKey(keys[3])].into(), [(GroupKey(keys[2]), ETH)].into());
-        assert_eq!(
-            Deposits::count(&keys[..4], &validators, &queue),
-            Deposits { unpaid, partial, queued: 1, queue_error: None }
-        );
+    /// The slot by this machine's clock and the running node's constants, which no beacon node can change.
+    fn present(&self) -> Slot {
+        let since_genesis_ms = Clock::new(self.genesis_time).now().0 / 1_000_000;
+        Slot(u64::try_from(since_genesis_ms).unwrap_or(0) / self.slot_ms)
     }
 }

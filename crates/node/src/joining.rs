@@ -36,6 +36,7 @@ pub use beacon_node::{BeaconNode, look_at};
 pub use fingerprint::fingerprint;
 pub use first::First;
 pub use invitation::{Invitation, InvitationError};
+pub use message::is_usable_address;
 pub use other::Other;
 pub use terms::Terms;
 
@@ -113,12 +114,18 @@ fn definition(terms: &Terms, members: &[Member]) -> Result<Definition, Error> {
     terms.definition(&records).map_err(|why| failed(format!("the nodes cannot form this cluster: {why}")))
 }
 
-/// Where the others are.
+/// Where the others are. The addresses are filtered here too, because the first operator's node may have kept others.
 fn peer_addresses(members: &[Member], me: PeerIndex) -> Vec<PeerAddress> {
     let others = (0..=u8::MAX).map(PeerIndex).zip(members).filter(|(peer, _)| *peer != me);
     let addresses = |(peer, member): (PeerIndex, &Member)| {
         let address = move |address: &String| PeerAddress { peer: peer.0, address: address.clone() };
-        member.addresses.iter().map(address).collect::<Vec<_>>()
+        member
+            .addresses
+            .iter()
+            .filter(|address| is_usable_address(address))
+            .take(message::MAX_ADDRESSES)
+            .map(address)
+            .collect::<Vec<_>>()
     };
     others.flat_map(addresses).collect()
 }
@@ -129,4 +136,34 @@ async fn decided(deciding: &mut Option<oneshot::Receiver<bool>>) -> Result<bool,
     let decision = decision.await;
     *deciding = None;
     decision.map_err(|_| failed("the operator has not confirmed yet"))
+}
+
+#[cfg(test)]
+mod tests {
+    use cluster::{Enr, NodeKey};
+
+    use super::*;
+
+    #[test]
+    fn only_plain_addresses_that_can_be_dialled_are_kept_of_another_operator() {
+        let usable =
+            ["192.0.2.1:3610", "[2001:db8::1]:3610", "node.example.org:1", "/ip4/192.0.2.1/udp/1/quic-v1"];
+        let others = [
+            "/ip4/192.0.2.1/tcp/1/http-path/a,b",
+            "/dns/a,b/tcp/1",
+            "/dns/a\u{7f}/tcp/1",
+            "/dns/a\0/tcp/1",
+            "/dns/a b/tcp/1",
+            "/unix/socket",
+            "/ip4/192.0.2.1",
+            "",
+        ];
+        let record = Enr::new(&NodeKey::from_bytes(&[1; 32]).expect("a key"), None, None).to_string();
+        let addresses = others.iter().chain(&usable).map(ToString::to_string).collect();
+        let member = Member { record, addresses };
+        assert_eq!(member.clone().read().expect("the record is valid").0.addresses, usable);
+        // An invited node has the members as the first operator's node sent them.
+        let peers = peer_addresses(&[member], PeerIndex(1));
+        assert_eq!(peers.iter().map(|peer| peer.address.as_str()).collect::<Vec<_>>(), usable);
+    }
 }

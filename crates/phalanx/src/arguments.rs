@@ -30,7 +30,7 @@ pub(crate) use cluster_files::{
 };
 pub(crate) use combine::Combine;
 pub(crate) use create_dkg::CreateDkg;
-pub(crate) use deposit::{Deposit, DepositCombine, DepositSign};
+pub(crate) use deposit::{Deposit, DepositCheck, DepositCombine, DepositSign};
 pub(crate) use devnet::{Devnet, DevnetSigner, PresetName};
 pub(crate) use dkg::{CeremonyFlags, CharonVersion, Dkg, KeymanagerFlags, PeerFlags};
 pub(crate) use edit::{Edit, EditFlags};
@@ -104,7 +104,7 @@ pub(crate) enum Command {
     /// Exit validators from the chain, when enough operators sign
     #[command(subcommand, arg_required_else_help = true)]
     Exit(Exit),
-    /// Sign further deposits for the cluster's validators
+    /// See which deposits are missing, or sign further ones
     #[command(subcommand, arg_required_else_help = true)]
     Deposit(Deposit),
     /// Change the fee recipients and gas limits of the cluster's validators

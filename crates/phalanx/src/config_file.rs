@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use anyhow::{Context, bail};
+use node::{PeerAddress, RelaySource};
 use saphyr_parser::{Event, Parser};
 
 use crate::environment::says_something;
@@ -103,7 +104,8 @@ fn read(path: &Path) -> anyhow::Result<String> {
 
 /// The settings of a file, each with its value; lists are comma separated.
 pub(crate) fn read_toml(path: &Path) -> anyhow::Result<Vec<(String, String)>> {
-    let text = read(path)?;
+    // TOML wants this character escaped, which `phalanx up` has not always done in the addresses of other operators.
+    let text = read(path)?.replace('\u{7f}', "\\u007f");
     // The parser's own text quotes the line, which may have a secret.
     let table: toml::Table = text.parse().map_err(|error: toml::de::Error| {
         let before = text.bytes().take(error.span().map_or(0, |span| span.start));
@@ -114,15 +116,44 @@ pub(crate) fn read_toml(path: &Path) -> anyhow::Result<Vec<(String, String)>> {
         let value = match value {
             toml::Value::Array(items) => {
                 let items = items.into_iter().map(toml_scalar).collect::<Option<Vec<_>>>();
-                items.map(|items| items.join(","))
+                items.map(|items| joined(path, &flag_name(&key), items))
             }
             value => toml_scalar(value),
         };
         let value = value
             .with_context(|| format!("{}: {key} is neither a value nor a list of values", path.display()))?;
+        if value.contains('\0') {
+            bail!("{}: the value of {key} has a NUL character; remove it", path.display());
+        }
         Ok((flag_name(&key), value))
     };
     table.into_iter().map(setting).collect()
+}
+
+/// The items of a list, comma separated. An address that would not come out of such a list as it went in is left out: another
+/// operator may have sent it to `phalanx up`, and must not keep this node from starting.
+fn joined(path: &Path, flag: &str, mut items: Vec<String>) -> String {
+    let is_odd = |character: char| character == ',' || character.is_control() || character.is_whitespace();
+    let is_relay = |text: &str| text.parse::<RelaySource>().is_ok();
+    let breaks_list = |item: &str| match flag {
+        "p2p-peers" => item.split_once('=').is_some_and(|(_, address)| {
+            address.contains(is_odd)
+                && PeerAddress { peer: 0, address: address.to_owned() }.multiaddr().is_ok()
+        }),
+        "p2p-relays" => {
+            is_relay(item) && (item.contains('\0') || !item.split(',').map(str::trim).all(is_relay))
+        }
+        _ => false,
+    };
+    let count = items.len();
+    items.retain(|item| !breaks_list(item));
+    if items.len() < count {
+        eprintln!(
+            "warning: {}: {flag} has an address with a comma, a space or a control character, which is not used. Remove it",
+            path.display()
+        );
+    }
+    items.join(",")
 }
 
 fn toml_scalar(value: toml::Value) -> Option<String> {
@@ -204,6 +235,21 @@ mod tests {
         for empty in ["", "# nothing\n", "---\n"] {
             assert_eq!(settings(read_yaml, empty).as_deref(), Ok(""), "{empty:?}");
         }
+    }
+
+    #[test]
+    fn an_item_may_still_hold_several_addresses() {
+        let toml = r#"p2p-peers = ["1=a:1,2=/ip4/192.0.2.1/tcp/1", "1=/dns/a/tcp/1,3=b:2"]
+            p2p-relays = ["https://a,https://b"]"#;
+        assert_eq!(
+            settings(read_toml, toml).expect("valid"),
+            "p2p-peers=1=a:1,2=/ip4/192.0.2.1/tcp/1,1=/dns/a/tcp/1,3=b:2 p2p-relays=https://a,https://b"
+        );
+        assert!(
+            settings(read_toml, r#"nickname = "a\u0000""#)
+                .expect_err("no variable can hold it")
+                .contains("NUL")
+        );
     }
 
     #[test]

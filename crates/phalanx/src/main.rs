@@ -89,6 +89,7 @@ fn main() -> ExitCode {
             Exit::List(list) => command::exit::list(*list),
         },
         Command::Deposit(deposit) => match deposit {
+            Deposit::Check(check) => command::deposit::check(&check),
             Deposit::Sign(sign) => command::deposit::sign(&sign),
             Deposit::Combine(combine) => command::deposit::combine(&combine),
         },

@@ -1,6 +1,8 @@
 //! Validators as `/eth/v1/beacon/states/{state_id}/validators` lists them.
 
-use eth::{Epoch, PublicKeyBytes, ValidatorIndex};
+use cluster::funding::Registered;
+use cluster::{Balance, GroupKey};
+use eth::{Epoch, Hash32, PublicKeyBytes, ValidatorIndex};
 use serde::{Deserialize, Serialize};
 
 /// A validator of the beacon state.
@@ -84,5 +86,31 @@ impl From<ValidatorEntry> for Validator {
         let ValidatorEntry { index, balance, status, validator } = entry;
         let ValidatorRecord { pubkey, activation_epoch } = validator;
         Validator { index, pubkey, status, balance, activation_epoch }
+    }
+}
+
+/// The JSON entry with what decides about deposits. Duties do not depend on these fields, so they are demanded only here.
+#[derive(Deserialize)]
+pub(crate) struct StakeEntry {
+    #[serde(with = "eth::quoted_u64")]
+    balance: u64,
+    status: ValidatorStatus,
+    validator: StakeRecord,
+}
+
+#[derive(Deserialize)]
+struct StakeRecord {
+    pubkey: PublicKeyBytes,
+    withdrawal_credentials: Hash32,
+    #[serde(with = "eth::quoted_u64")]
+    effective_balance: u64,
+}
+
+impl From<StakeEntry> for (GroupKey, Registered) {
+    fn from(entry: StakeEntry) -> Self {
+        let StakeRecord { pubkey, withdrawal_credentials, effective_balance } = entry.validator;
+        let balance = Balance { actual: entry.balance, effective: effective_balance };
+        let waiting = (entry.status == ValidatorStatus::PendingInitialized).then_some(balance);
+        (GroupKey(pubkey), Registered { withdrawal_credentials, waiting })
     }
 }

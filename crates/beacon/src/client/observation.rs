@@ -3,15 +3,19 @@
 //! Their answers are large, and some providers refuse them. So they go to the healthiest endpoint alone, and count neither for its
 //! health nor for the latency that is watched.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use eth::{Epoch, PublicKeyBytes, Slot, ValidatorIndex};
+use cluster::GroupKey;
+use cluster::funding::Registered;
+use eth::{DepositData, Epoch, PublicKeyBytes, Slot, ValidatorIndex};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::call::{Call, Limits};
 use super::chain::is_unknown;
-use super::{Client, read};
+use super::{Client, ValidatorList, ValidatorQuery, read};
+use crate::api::StakeEntry;
 use crate::api::block::{Block, Committee};
 use crate::error::Error;
 
@@ -20,16 +24,6 @@ const HEAD_STATE: &str = "/eth/v1/beacon/states/head";
 /// Most bytes of the deposit queue, about 300,000 deposits, and the longest wait for it.
 const QUEUE_BYTES: usize = 128 << 20;
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// A deposit in the chain's queue.
-#[derive(Clone, Copy, Debug, Deserialize)]
-pub struct PendingDeposit {
-    /// The validator's key.
-    pub pubkey: PublicKeyBytes,
-    /// The amount in Gwei.
-    #[serde(with = "eth::quoted_u64")]
-    pub amount: u64,
-}
 
 impl Client {
     /// What the block of this slot includes; `None` when the slot has none.
@@ -66,11 +60,22 @@ impl Client {
         self.observe(call).await.map(|entry: Entry| entry.validators)
     }
 
-    /// The deposits that wait to be credited.
+    /// The withdrawal credentials and balances of the validators with these keys. Unknown keys are left out.
+    ///
+    /// # Errors
+    /// When no endpoint answers.
+    pub async fn stakes(&self, keys: &[PublicKeyBytes]) -> Result<BTreeMap<GroupKey, Registered>, Error> {
+        let ids = keys.iter().map(PublicKeyBytes::to_string).collect();
+        let wanted = ValidatorQuery { state: "head".to_owned(), ids, statuses: Vec::new() };
+        let listed: ValidatorList<StakeEntry> = self.validators(&wanted).await?;
+        Ok(listed.data.into_iter().map(Into::into).collect())
+    }
+
+    /// The deposits that wait to be credited, in their order.
     ///
     /// # Errors
     /// When the healthiest endpoint does not tell.
-    pub async fn pending_deposits(&self) -> Result<Vec<PendingDeposit>, Error> {
+    pub async fn pending_deposits(&self) -> Result<Vec<DepositData>, Error> {
         let call = self.get("pending_deposits", format!("{HEAD_STATE}/pending_deposits"), QUEUE_BYTES);
         self.observe(Call { timeout: QUEUE_TIMEOUT, ..call }).await
     }

@@ -1,10 +1,9 @@
 //! The check of a lock's deposits.
 
-use bls::{PublicKey, Signature};
-use eth::Container;
-use eth::{DepositData, deposit_domain, signing_root};
+use eth::{DepositData, Hash32};
 
 use super::{Lock, Validator};
+use crate::deposit::{is_signed, withdrawal_address};
 use crate::{DepositProblem, Error};
 
 impl Lock {
@@ -24,6 +23,14 @@ impl Lock {
         })
     }
 
+    /// Whether these credentials send the stake of the validator at `position` to the address that the definition names.
+    /// Their kind may differ from the definition's, because the owner can switch a validator to compounding.
+    pub fn is_withdrawal(&self, position: usize, credentials: &Hash32) -> bool {
+        let agreed =
+            self.definition.addresses_of(position).and_then(|addresses| addresses.withdrawal.address());
+        agreed.is_some_and(|agreed| !agreed.is_zero() && withdrawal_address(credentials) == Some(agreed))
+    }
+
     fn check_deposit(
         &self,
         position: usize,
@@ -36,13 +43,7 @@ impl Lock {
         if Some(deposit.withdrawal_credentials) != self.definition.withdrawal_credentials(position) {
             return Err(DepositProblem::Withdrawal);
         }
-        let root = signing_root(deposit.message().root(), deposit_domain(self.definition.fork_version));
-        let key = PublicKey::from_bytes(deposit.pubkey.as_bytes());
-        let signature = Signature::from_bytes(deposit.signature.as_bytes());
-        match (key, signature) {
-            (Ok(key), Ok(signature)) if signature.verify(root.as_bytes(), &key) => Ok(()),
-            _ => Err(DepositProblem::Signature),
-        }
+        if is_signed(deposit, self.definition.fork_version) { Ok(()) } else { Err(DepositProblem::Signature) }
     }
 }
 

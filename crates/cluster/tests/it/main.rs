@@ -4,6 +4,7 @@ mod created;
 mod deposits;
 mod enr;
 mod files;
+mod funding;
 mod hostile;
 mod k1;
 mod tampering;

@@ -3,10 +3,10 @@
 use cluster::Enr;
 use serde::{Deserialize, Serialize};
 
-use crate::PeerAddress;
+use crate::config;
 
 /// Addresses of one node, at most, and their longest text.
-const MAX_ADDRESSES: usize = 8;
+pub(super) const MAX_ADDRESSES: usize = 8;
 const MAX_ADDRESS: usize = 200;
 
 /// A node, as it presents itself.
@@ -18,15 +18,21 @@ pub(super) struct Member {
     pub(super) addresses: Vec<String>,
 }
 
+/// Whether an address that another operator has sent can be dialled, and can stand in a list of a flag or of a
+/// configuration file. A multiaddr may contain any character, such as the comma that ends an item of a list.
+pub fn is_usable_address(address: &str) -> bool {
+    let is_plain = |character: char| character.is_ascii_alphanumeric() || ".-_:/[]%".contains(character);
+    address.len() <= MAX_ADDRESS
+        && address.chars().all(is_plain)
+        && config::multiaddr(address).is_ok_and(|address| net::is_dialable(&address))
+}
+
 impl Member {
     /// The record, and only addresses that can be used.
     pub(super) fn read(mut self) -> Result<(Member, Enr), String> {
         let record: Enr =
             self.record.parse().map_err(|error| format!("its node record is invalid: {error}"))?;
-        self.addresses.retain(|address| {
-            let multiaddr = PeerAddress { peer: 0, address: address.clone() }.multiaddr();
-            address.len() <= MAX_ADDRESS && multiaddr.is_ok()
-        });
+        self.addresses.retain(|address| is_usable_address(address));
         self.addresses.truncate(MAX_ADDRESSES);
         Ok((self, record))
     }

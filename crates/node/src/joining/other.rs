@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use super::message::{Answer, Member, Question};
+use super::message::{Answer, Member, Question, is_usable_address};
 use super::{
     Agreement, Connection, Invitation, Operator, Progress, Terms, decided, failed, peer_addresses, places,
     saved,
@@ -146,7 +146,7 @@ impl Other {
         let agreed = self.saved.terms.as_ref().zip(self.saved.members.as_ref());
         let (terms, members) = agreed.ok_or_else(|| failed("the saved set-up is incomplete: start over"))?;
         let mut peers = peer_addresses(members, self.invitation.operator);
-        let known = |address: &&String| !members[0].addresses.contains(address);
+        let known = |address: &&String| !members[0].addresses.contains(address) && is_usable_address(address);
         let more = self.invitation.addresses.iter().filter(known);
         peers.extend(more.map(|address| PeerAddress { peer: FIRST.0, address: address.clone() }));
         Ok(Agreement {

@@ -1,15 +1,21 @@
 //! The arguments of `phalanx deposit`.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::Testnet;
-use super::values::{address, item};
+use super::values::{address, item, listen_address};
+use super::{BeaconNodes, Testnet};
 
 /// The commands for deposits.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Deposit {
+    /// Say what has to be paid so that all validators are activated
+    ///
+    /// It asks the running node about its peers, and each beacon node about the validators and the queue of deposits. It
+    /// ends with 1 if nobody should pay now.
+    Check(Box<DepositCheck>),
     /// Sign further deposits with this node's key shares
     ///
     /// Each operator runs this with the same amounts, and sends the written file to the others. As many files as the
@@ -17,6 +23,19 @@ pub(crate) enum Deposit {
     Sign(Box<DepositSign>),
     /// Combine the operators' files into complete deposits
     Combine(DepositCombine),
+}
+
+/// Flags of `phalanx deposit check`.
+#[derive(Debug, Args)]
+pub(crate) struct DepositCheck {
+    /// The cluster lock
+    #[arg(long, env = "PHALANX_LOCK_FILE", default_value = ".charon/cluster-lock.json")]
+    pub(crate) lock_file: PathBuf,
+    /// The address of metrics and health of the node
+    #[arg(long, env = "PHALANX_MONITORING_ADDRESS", value_parser = listen_address, default_value = "127.0.0.1:3620")]
+    pub(crate) monitoring_address: SocketAddr,
+    #[command(flatten)]
+    pub(crate) beacon: BeaconNodes,
 }
 
 /// Flags of `phalanx deposit sign`.

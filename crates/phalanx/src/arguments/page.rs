@@ -58,7 +58,7 @@ type Adds = fn(Command) -> Command;
 const SHARED: &[(&str, &str, Adds)] = &[
     ("Log", "Log", Log::augment_args),
     ("Testnet", "Custom networks", Testnet::augment_args),
-    ("BeaconNodes", "Beacon nodes of exits", BeaconNodes::augment_args),
+    ("BeaconNodes", "Beacon nodes of exits and deposits", BeaconNodes::augment_args),
     ("PeerFlags", "Peers in a ceremony", PeerFlags::augment_args),
     ("KeymanagerFlags", "Importing keystores", KeymanagerFlags::augment_args),
     ("CeremonyFlags", "Ceremonies", CeremonyFlags::augment_args),

@@ -18,8 +18,8 @@ pub(crate) struct Up {
     /// beside it, whose name ends in -setup
     #[arg(long, env = "PHALANX_DATA_DIR", default_value = ".charon")]
     pub(crate) data_dir: PathBuf,
-    /// Confirm without being asked: the hash of the terms, which accepts whatever nodes join, or the number that all operators
-    /// compare
+    /// Confirm without being asked: the number that all operators have compared. The hash of the terms works too, but lets
+    /// the first operator take all other places and so own the keys
     #[arg(long, env = "PHALANX_ACCEPT_TERMS", value_name = "HASH")]
     pub(crate) accept_terms: Option<String>,
     /// Join with an invitation file that your own first node wrote with --seats, and confirm without being asked

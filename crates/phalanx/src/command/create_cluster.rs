@@ -15,15 +15,14 @@ use node::ledger_setup;
 use signer::{Owner, Protection};
 use slashing::Interchange;
 
+use super::cluster_files::{GWEI, recipients};
+use super::deposit::advice::NOT_YET;
 use super::histories;
 use crate::arguments::{CreateCluster, Testnet};
 use crate::{signals, terminal};
 
 /// Longest file that is examined as a keystore. A keystore has about a thousand bytes.
 const MAX_KEYSTORE_BYTES: u64 = 64 << 10;
-
-/// One ETH in Gwei.
-pub(super) const GWEI: u64 = 1_000_000_000;
 
 /// Makes all files of a cluster.
 pub(crate) fn run(arguments: CreateCluster) -> anyhow::Result<ExitCode> {
@@ -224,6 +223,7 @@ fn print_result(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> any
     lines.extend(
         cluster.lock.validators.iter().map(|validator| format!("  validator {}", validator.group_key)),
     );
+    lines.push(recipients(definition));
     let moving =
         "Move each node directory to its machine and delete it here: together they are the whole keys.";
     lines.push(moving.to_owned());
@@ -231,6 +231,8 @@ fn print_result(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> any
         let never = "Never run the split keys anywhere else again: delete them wherever they are, and start this \
                      cluster only after two epochs of silence.";
         lines.push(never.to_owned());
+    } else {
+        lines.push(NOT_YET.to_owned());
     }
     terminal::say(&lines.join("\n"))
 }

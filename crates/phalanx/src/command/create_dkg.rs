@@ -7,7 +7,8 @@ use anyhow::{Context, bail};
 use cluster::{Definition, DefinitionOptions, Options};
 use node::directory;
 
-use super::create_cluster::{GWEI, network, now, randomness};
+use super::cluster_files::{GWEI, recipients};
+use super::create_cluster::{network, now, randomness};
 use crate::arguments::CreateDkg;
 use crate::terminal;
 
@@ -29,7 +30,12 @@ pub(crate) fn run(arguments: CreateDkg) -> anyhow::Result<ExitCode> {
     fs::create_dir_all(&arguments.output_dir)
         .with_context(|| format!("cannot make the directory {}", arguments.output_dir.display()))?;
     directory::write_file(&path, &definition.to_json(), 0o644)?;
-    terminal::say(&format!("{} is written.\n{}", path.display(), next_step(&definition)))?;
+    terminal::say(&format!(
+        "{} is written.\n{}\n{}",
+        path.display(),
+        recipients(&definition),
+        next_step(&definition)
+    ))?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -11,7 +11,8 @@ use node::{cluster_files, directory};
 
 use crate::arguments::{CeremonyFlags, Dkg, PeerFlags};
 use crate::command::ceremony;
-use crate::command::cluster_files::{require_signed, runtime};
+use crate::command::cluster_files::{recipients, require_signed, runtime};
+use crate::command::deposit::advice::NOT_YET;
 use crate::command::devnet::terminal_log;
 use crate::command::run::start_log;
 use crate::terminal;
@@ -39,6 +40,7 @@ fn options(arguments: &Dkg) -> anyhow::Result<Options> {
     }
     let network = ceremony::network(definition.fork_version, &arguments.wallets.testnet)?;
     let key = cluster_files::load_key(&arguments.data_dir.join(directory::PRIVATE_KEY))?;
+    eprintln!("{}", recipients(&definition));
     let plan = Plan::new(definition, network, key).context("this node cannot take part in the ceremony")?;
     let journal = arguments.data_dir.join("ceremony-journal.sqlite");
     ceremony::options(plan, journal, arguments.output_dir.clone(), &arguments.ceremony)
@@ -64,6 +66,7 @@ fn print_result(lock: &Lock, directory: &Path, common: &CeremonyFlags) -> anyhow
         format!("  {nodes} nodes, {} of which make a signature", definition.threshold),
     ];
     lines.extend(lock.validators.iter().map(|validator| format!("  validator {}", validator.group_key)));
+    lines.extend([recipients(definition), NOT_YET.to_owned()]);
     lines.push(format!(
         "Keep a copy of {place}/{} and {place}/{} where only you can read them. Then run the node{}:",
         directory::KEYSTORES,

@@ -15,6 +15,8 @@ use qbft::PeerIndex;
 
 use crate::arguments::{Edit, EditFlags, PeerFlags, ledger_beside};
 use crate::command::ceremony;
+use crate::command::cluster_files::recipients;
+use crate::command::deposit::advice::NOT_YET;
 use crate::command::devnet::terminal_log;
 use crate::command::dkg::peer_flags;
 use crate::command::run::start_log;
@@ -36,6 +38,7 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
     let change = change(&edit, &lock)?;
     let options = options(common, lock, change)?;
     let plan = options.plan.clone();
+    eprintln!("{}", recipients(plan.new_definition()));
     let made = ceremony::take_part(options, &common.ceremony.keymanager)?;
     print_result(made.as_ref(), &plan, common)?;
     Ok(ExitCode::SUCCESS)
@@ -149,6 +152,7 @@ fn print_result(made: Option<&Lock>, plan: &Plan, common: &EditFlags) -> anyhow:
                 .to_owned(),
         );
     } else {
+        lines.push(NOT_YET.to_owned());
         lines.push(format!(
             "Its old validators keep their ledger. Stop the node and its validator client, move {} into {place}, and \
              start them there. Give the node the same flags as before, except for these{}. Restart one node after the \

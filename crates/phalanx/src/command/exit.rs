@@ -14,7 +14,7 @@ use node::chain_view::Endpoints;
 use crate::arguments::{BeaconNodes, Secret};
 
 /// The beacon nodes of the command line.
-fn endpoints(nodes: &BeaconNodes) -> Endpoints {
+pub(super) fn endpoints(nodes: &BeaconNodes) -> Endpoints {
     Endpoints {
         urls: Secret::all(nodes.beacon_node_endpoints.clone()),
         headers: Secret::all(nodes.beacon_node_headers.clone()),

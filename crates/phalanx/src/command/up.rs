@@ -127,7 +127,7 @@ fn make_keys(arguments: &Up, place: &Place, prepared: Prepared) -> anyhow::Resul
     })?;
     require_same_chain(beacon_node, &agreement.network)?;
     place.write_definition(&agreement.definition)?;
-    configuration::write(place, &agreement, &arguments.run)?;
+    configuration::write(place, &agreement.peers, &agreement.relays, &arguments.run)?;
     let options = ceremony_options(arguments, place, agreement, key)?;
     let lock =
         take_part_until(options, &no_client(), needs_nothing_more())?.context("a new cluster has a lock")?;

@@ -21,6 +21,9 @@ pub(crate) const GENESIS_VALIDATORS_ROOT: Root = Root([
 /// The mock refuses exits of this epoch as too early.
 pub(crate) const TOO_EARLY: &str = "2";
 
+/// With this after its URL, a mock has a head that is 20 slots old, and still calls itself synced.
+pub(crate) const BEHIND: &str = "/behind";
+
 /// The state of a mock.
 struct World {
     genesis: Genesis,
@@ -51,11 +54,9 @@ pub(crate) fn start_of(fork_version: Version, validators: Vec<Value>) -> String 
     serve_all(fork_version, validators, None, Arc::default(), Arc::default())
 }
 
-/// Starts a mock of Hoodi with active validators, and full deposits for others in its queue.
-pub(crate) fn start_with_queue(active: &[String], queued: &[String]) -> String {
-    let validators = active.iter().zip(0..).map(|(key, index)| validator(index, key, "active_ongoing", None));
-    let queue = queued.iter().map(|key| json!({ "pubkey": key, "amount": "32000000000", "slot": "90" }));
-    serve_all(HOODI, validators.collect(), Some(queue.collect()), Arc::default(), Arc::default())
+/// Starts a mock of Hoodi with these validators and this queue of deposits.
+pub(crate) fn start_with_queue(validators: Vec<Value>, queue: Vec<Value>) -> String {
+    serve_all(HOODI, validators, Some(queue), Arc::default(), Arc::default())
 }
 
 /// Starts a mock that reports another fork as soon as the flag is set.
@@ -152,6 +153,9 @@ fn answer(path: &str, body: &[u8], world: &World) -> (&'static str, String) {
     {
         gloas.epoch = Epoch(1_000);
     }
+    let (path, lag) = path.strip_prefix(BEHIND).map_or((path, 0), |path| (path, 20));
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_secs();
+    let slot = (now - genesis.genesis_time) / 12 - lag;
     let data = match path {
         "/eth/v1/beacon/genesis" => json!({
             "genesis_time": genesis.genesis_time.to_string(),
@@ -160,9 +164,13 @@ fn answer(path: &str, body: &[u8], world: &World) -> (&'static str, String) {
         }),
         "/eth/v1/config/spec" => json!(spec.to_api()),
         "/eth/v1/node/syncing" => json!({
-            "head_slot": "100", "sync_distance": "0", "is_syncing": false, "is_optimistic": false,
+            "head_slot": slot.to_string(), "sync_distance": "0", "is_syncing": false, "is_optimistic": false,
             "el_offline": false,
         }),
+        "/eth/v1/beacon/headers/head" => {
+            let message = json!({ "slot": slot.to_string(), "parent_root": Root([2; 32]) });
+            json!({ "root": Root([3; 32]), "header": { "message": message } })
+        }
         "/eth/v1/node/peer_count" => json!({
             "connected": "5", "connecting": "0", "disconnected": "0", "disconnecting": "0",
         }),
@@ -189,6 +197,10 @@ fn answer(path: &str, body: &[u8], world: &World) -> (&'static str, String) {
 pub(crate) fn validator(index: u64, key: &str, status: &str, activation_epoch: Option<u64>) -> Value {
     json!({
         "index": index.to_string(), "balance": "32000000000", "status": status,
-        "validator": { "pubkey": key, "activation_epoch": activation_epoch.map(|epoch| epoch.to_string()) },
+        "validator": {
+            "pubkey": key, "activation_epoch": activation_epoch.map(|epoch| epoch.to_string()),
+            "effective_balance": "32000000000",
+            "withdrawal_credentials": format!("0x01{}{}", "00".repeat(11), &crate::program::ADDRESS[2..]),
+        },
     })
 }

@@ -116,6 +116,8 @@ fn four_operators_make_a_cluster() {
         let said = said.well();
         assert!(said.stdout.contains(&format!("cluster {} is made", lock.lock_hash)), "{}", said.stdout);
         assert!(said.stdout.contains("phalanx run --lock-file"), "what comes next: {}", said.stdout);
+        assert!(said.stderr.contains("The stake goes to 1 withdrawal address"), "{}", said.stderr);
+        assert!(said.stdout.contains("Make no deposit yet"), "{}", said.stdout);
         assert!(said.stderr.contains("waiting for all operators"), "progress: {}", said.stderr);
     }
     // The second run overwrites nothing.

@@ -280,3 +280,21 @@ fn show_describes_a_lock() {
         assert!(said.stdout.contains(part), "{part}: {}", said.stdout);
     }
 }
+
+#[test]
+fn whoever_signs_a_definition_sees_the_address_that_only_its_last_validator_has() {
+    let (scene, hidden) = (Scene { place: tempfile::tempdir().expect("a directory") }, Address([0x22; 20]));
+    let addresses = format!("--withdrawal-addresses={}{hidden}", format!("{},", wallet(1)).repeat(100));
+    let creator = format!("--creator-address={}", wallet(CREATOR));
+    let flags = ["--num-validators=101", &addresses, &creator];
+    let screens = [
+        create_dkg(scene.place.path(), &records(), &flags).well().stdout,
+        cluster("show", &scene.file(), &[]).well().stdout,
+        cluster("typed-data", &scene.file(), &[]).well().stderr,
+        scene.sign(&scene.file(), &key(CREATOR)).well().stderr,
+    ];
+    for screen in screens {
+        assert!(screen.contains(&format!("{hidden}  1 validator\n")), "{screen}");
+        assert!(screen.contains(&format!("{}  100 validators", wallet(1))), "{screen}");
+    }
+}

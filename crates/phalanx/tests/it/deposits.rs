@@ -78,6 +78,11 @@ fn three_of_four_operators_make_further_deposits_by_files() {
     }
     let said = scene.combine(&[0, 1, 3]).well();
     assert_eq!(said.stdout.lines().count(), 2, "{}", said.stdout);
+    for part in
+        [&format!("{}  2 validators", crate::program::ADDRESS), "phalanx deposit check", "the largest last"]
+    {
+        assert!(said.stderr.contains(part) && !said.stderr.contains("WARNING"), "{}", said.stderr);
+    }
     for (name, amount) in
         [("deposit-data-8eth.json", 8_000_000_000_u64), ("deposit-data.json", 32_000_000_000)]
     {
@@ -89,6 +94,14 @@ fn three_of_four_operators_make_further_deposits_by_files() {
     // The cluster was created with the same deposit, so the files are equal.
     let made = read_json(&scene.cluster.join("node0/deposit-data.json"));
     assert_eq!(read_json(&scene.output().join("deposit-data.json")), made);
+}
+
+#[test]
+fn whoever_combines_deposits_for_another_address_than_the_locks_is_warned() {
+    let (scene, elsewhere) = (Scene::new(), "0x1111111111111111111111111111111111111111");
+    (0..3).for_each(|node| drop(scene.sign(node, &["--all", "--withdrawal-addresses", elsewhere]).well()));
+    let said = scene.combine(&[0, 1, 2]).well().stderr;
+    assert!(said.contains(elsewhere) && said.contains("not what the cluster lock says"), "{said}");
 }
 
 #[test]

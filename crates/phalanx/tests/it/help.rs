@@ -3,7 +3,7 @@
 use crate::program::{phalanx, run};
 
 /// The commands with their arguments.
-pub(crate) const COMMANDS: [&[&str]; 38] = [
+pub(crate) const COMMANDS: [&[&str]; 39] = [
     &["up"],
     &["run"],
     &["dkg"],
@@ -30,6 +30,7 @@ pub(crate) const COMMANDS: [&[&str]; 38] = [
     &["exit", "sign"],
     &["exit", "broadcast"],
     &["exit", "list"],
+    &["deposit", "check"],
     &["deposit", "sign"],
     &["deposit", "combine"],
     &["fee-recipient", "sign"],

@@ -8,10 +8,11 @@ use std::process::Command;
 use std::time::Instant;
 
 use cluster::Lock;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::beacon_node;
-use crate::program::{ADDRESS, PATIENCE, Running, Said, finish, json, keys, phalanx};
+use crate::program::{ADDRESS, PATIENCE, Running, Said, finish, json as read_json, keys, phalanx};
 
 struct Machines {
     place: TempDir,
@@ -111,9 +112,10 @@ fn operators_compare_a_number_before_keys_are_made() {
     let machines = Machines::new();
     let page = machines.place.path().join("page");
     let first = machines.first(&[]).stdout(File::create(&page).expect("a file")).spawn().expect("it starts");
-    let told = written(&page, |text| text.contains("--accept-terms"));
+    let told = written(&page, |text| text.contains("--accept-terms") && text.ends_with('\n'));
     let invitations: Vec<&str> = told.lines().filter(|line| line.starts_with("PHALANX1")).collect();
     assert_eq!(invitations.len(), 3, "{told}");
+    assert!(told.contains("take all other places and own the keys"), "{told}");
     // As an argument, from a file, and on standard input.
     let file = machines.place.path().join("invitation");
     fs::write(&file, invitations[1]).expect("written");
@@ -137,7 +139,11 @@ fn operators_compare_a_number_before_keys_are_made() {
     let accept = ["--accept-terms", &numbers[0]];
     finish(&mut machines.up(1, &["--accept-terms", "12345"])).refused(&["has not confirmed"]);
     let mut nodes = vec![Running::start(&mut machines.first(&accept))];
-    nodes.extend((1..4).map(|machine| Running::start(&mut machines.up(machine, &accept))));
+    nodes.extend((1..3).map(|machine| Running::start(&mut machines.up(machine, &accept))));
+    // The hash of the terms confirms too, with a warning.
+    let hash = told.split_whitespace().last().expect("the hash");
+    nodes.push(Running::start(&mut machines.up(3, &["--accept-terms", hash])));
+    nodes[3].wait_for("take all other places and own the keys");
     machines.check(&mut nodes);
 }
 
@@ -189,7 +195,7 @@ fn modules_below(line: &str, screen: &str, width: usize) -> Vec<bool> {
 
 #[test]
 fn operators_at_terminals_get_qr_codes_paste_them_and_type_yes() {
-    let machines = Machines::new();
+    let machines = Machines { beacon_node: beacon_node::start_with_queue(vec![], vec![]), ..Machines::new() };
     let mut terminals = vec![Terminal::start(&machines.first(&[]))];
     for (invitation, machine) in terminals[0].invitations().iter().zip(1..) {
         let code =
@@ -259,44 +265,129 @@ fn corrected_terms_and_newer_invitations_count_until_somebody_relies_on_the_earl
     finish(&mut machines.up(1, &["--new", OTHER])).refused(&["is joining"]);
 }
 
+impl Machines {
+    /// Makes a cluster in this directory whose nodes listen on the machines' ports.
+    fn create(&self, directory: &Path, validators: usize) {
+        let addresses: Vec<String> = self.ports[..4].iter().map(|port| format!("127.0.0.1:{port}")).collect();
+        let mut create = crate::program::create_arguments(directory);
+        create.extend([
+            format!("--num-validators={validators}"),
+            format!("--p2p-addresses={}", addresses.join(",")),
+        ]);
+        let said = crate::program::run(create).well().stdout;
+        assert!(said.contains("Make no deposit yet") && said.contains(ADDRESS), "{said}");
+    }
+
+    /// `phalanx deposit check` on the first machine.
+    fn check_deposits(&self, beacon_nodes: &str) -> Said {
+        let mut check = phalanx();
+        check.args(["deposit", "check", "--beacon-node-endpoints", beacon_nodes, &self.monitoring(0)]);
+        finish(check.arg("--lock-file").arg(self.data(0).join("cluster-lock.json")))
+    }
+
+    /// The lock's deposit of 32 ETH for a validator, as an entry of the chain's queue.
+    fn queued(&self, validator: usize) -> Value {
+        let lock =
+            Lock::parse(&fs::read(self.data(0).join("cluster-lock.json")).expect("a lock")).expect("a lock");
+        json!(lock.validators[validator].deposits.last().expect("a deposit"))
+    }
+}
+
 #[test]
 fn only_deposits_that_the_chain_has_not_seen_are_asked_for() {
     let mut machines = Machines::new();
-    let addresses: Vec<String> = machines.ports[..4].iter().map(|port| format!("127.0.0.1:{port}")).collect();
-    let mut create = crate::program::create_arguments(machines.place.path());
-    create.extend(["--num-validators=3".to_owned(), format!("--p2p-addresses={}", addresses.join(","))]);
-    crate::program::run(create).well();
-    let _others = [1, 2, 3].map(|machine| Running::start(&mut machines.up(machine, &[])));
+    machines.create(machines.place.path(), 3);
     let keys = [0, 1, 2].map(|validator| keys(&machines.data(0), validator).0);
+    let (active, queue) =
+        (beacon_node::validator(0, &keys[0], "active_ongoing", None), [1, 2].map(|it| machines.queued(it)));
+    // They start together so that they have the same genesis.
+    let empty = beacon_node::start_with_queue(vec![], vec![]);
+    let one_missing = beacon_node::start_with_queue(vec![active.clone()], queue[..1].to_vec());
+    let complete = beacon_node::start_with_queue(vec![active], queue.to_vec());
+    let without_queue = beacon_node::start(beacon_node::HOODI);
+    machines.beacon_node.clone_from(&empty);
+    let _others = [1, 2, 3].map(|machine| Running::start(&mut machines.up(machine, &[])));
     let remaining = machines.data(0).join("remaining-deposits/deposit-data.json");
-    let mut told = |beacon_node: String, flags: &[&str]| {
+    let mut told = |beacon_node: String, flags: &[&str], end: &str| {
         machines.beacon_node = beacon_node;
         let first = Terminal::start(&machines.up(0, flags));
-        let screen = first.shows("thing to do.");
+        let screen = first.shows(end);
         first.stop();
         screen
     };
-    let now = "make the deposits now";
+    let (now, end) = ("make the deposits now", "thing to do.");
 
-    let none = told(beacon_node::start_with_queue(&[], &[]), &["--withdrawal-address", ADDRESS]);
+    let none = told(empty, &["--withdrawal-address", ADDRESS], end);
     assert!(
         none.contains(now) && none.contains("node0/deposit-data.json") && !none.contains("no effect"),
         "{none}"
     );
 
-    let some = told(beacon_node::start_with_queue(&keys[..1], &keys[1..2]), &[]);
+    let some = told(one_missing, &[], end);
     assert!(some.contains("remaining-deposits/") && !some.contains("node0/deposit-data.json"), "{some}");
-    let entries = json(&remaining);
+    let entries = read_json(&remaining);
     assert!(entries[0]["pubkey"] == keys[2][2..] && entries.get(1).is_none(), "{entries}");
 
-    let queued = told(beacon_node::start_with_queue(&keys[..1], &keys[1..]), &[]);
+    let queued = told(complete, &[], end);
     assert!(
         queued.contains("2 of 3 validators wait") && !queued.contains(now) && !remaining.exists(),
         "{queued}"
     );
 
     let other = format!("--withdrawal-address=0x{}", "1".repeat(40));
-    let unknown = told(beacon_node::start(beacon_node::HOODI), &[&other]);
-    assert!(unknown.contains("block explorer") && !unknown.contains(now), "{unknown}");
+    let unknown = told(without_queue, &[&other], "block explorer");
+    assert!(!unknown.contains(now) && !unknown.contains("deposit-data"), "{unknown}");
     assert!(unknown.contains("--withdrawal-addresses has no effect"), "{unknown}");
+}
+
+#[test]
+fn no_deposit_is_asked_for_that_could_be_lost() {
+    let machines = Machines { beacon_node: beacon_node::start_with_queue(vec![], vec![]), ..Machines::new() };
+    machines.create(machines.place.path(), 1);
+    let refusal = |beacon_nodes: &str, part: &str| {
+        let said = machines.check_deposits(beacon_nodes);
+        assert!(said.code == Some(1) && said.stdout.contains(part), "{part}: {}{}", said.stdout, said.stderr);
+        assert!(!said.stdout.contains("deposit-data") && !said.stdout.contains(" ETH"), "{}", said.stdout);
+    };
+    let first = Terminal::start(&machines.up(0, &[]));
+    first.shows("the node is running");
+    refusal(&machines.beacon_node, "the node of operator 3 is not connected");
+    let _others = [1, 2, 3].map(|machine| Running::start(&mut machines.up(machine, &[])));
+    first.shows("make the deposits now");
+    assert!(machines.check_deposits(&machines.beacon_node).well().stdout.contains("node0/deposit-data.json"));
+
+    refusal(&format!("{}{}", machines.beacon_node, beacon_node::BEHIND), "no beacon node is at the head");
+    let knows_more = beacon_node::start_with_queue(vec![], vec![machines.queued(0)]);
+    refusal(&format!("{},{knows_more}", machines.beacon_node), "tell different things");
+
+    let key = keys(&machines.data(0), 0).0;
+    let waiting = |balance: u64, effective: u64| {
+        let mut validator = beacon_node::validator(0, &key, "pending_initialized", None);
+        validator["balance"] = json!(format!("{balance}000000000"));
+        validator["validator"]["effective_balance"] = json!(format!("{effective}000000000"));
+        validator
+    };
+    let mut foreign = waiting(1, 1);
+    foreign["validator"]["withdrawal_credentials"] =
+        json!(format!("0x01{}{}", "00".repeat(11), "22".repeat(20)));
+    refusal(&beacon_node::start_with_queue(vec![foreign], vec![]), &format!("{key}: 0x{}", "22".repeat(20)));
+
+    let mut forged = machines.queued(0);
+    forged["signature"] = json!(format!("0x{}", "00".repeat(96)));
+    for (validators, queue, part) in [
+        (vec![waiting(31, 31)], vec![], "add 2 ETH"),
+        (vec![waiting(32, 31)], vec![], "add 1 ETH"),
+        (vec![], vec![forged], "the chain will drop it"),
+    ] {
+        let said = machines.check_deposits(&beacon_node::start_with_queue(validators, queue)).well().stdout;
+        assert!(said.contains(part) && !said.contains("All deposits are made"), "{said}");
+    }
+
+    // The running nodes do not count for the lock of another cluster, as after `edit add-validators`.
+    let other = machines.place.path().join("other");
+    machines.create(&other, 1);
+    fs::rename(other.join("node0/cluster-lock.json"), machines.data(0).join("cluster-lock.json"))
+        .expect("moved");
+    refusal(&machines.beacon_node, "the node of operator 3 runs another cluster lock");
+    first.stop();
 }

@@ -17,11 +17,9 @@ pub(crate) fn sign(arguments: &ClusterSign) -> anyhow::Result<ExitCode> {
     let mut definition = read(&arguments.file)?;
     let runtime = super::runtime()?;
     let verifier = runtime.block_on(WalletVerifier::new(&definition, &arguments.wallets))?;
+    eprintln!("{}", summary::of_definition(&definition));
     let signed = match &arguments.wallet_key_file {
-        Some(path) => {
-            eprintln!("{}", summary::of_definition(&definition));
-            sign_with(&mut definition, &verifier, &wallet(path)?)?
-        }
+        Some(path) => sign_with(&mut definition, &verifier, &wallet(path)?)?,
         None => runtime.block_on(put_in(&mut definition, &verifier, &arguments.signature))?,
     };
     write(&arguments.file, definition, &signed, &verifier)
@@ -44,6 +42,8 @@ pub(crate) fn typed_data(arguments: &ClusterTypedData) -> anyhow::Result<ExitCod
     if documents.is_empty() {
         bail!("{}", nothing_to_sign(&claims));
     }
+    // A wallet shows only a hash of what it signs.
+    eprintln!("{}", summary::of_definition(&definition));
     terminal::say(&documents.join("\n"))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -4,7 +4,10 @@ use std::fmt::Display;
 
 use cluster::{AddressText, Definition, Lock, OperatorEntry, ValidatorAddresses};
 
-use crate::command::create_cluster::GWEI;
+use super::recipients::recipients;
+
+/// One ETH in Gwei.
+pub(in crate::command) const GWEI: u64 = 1_000_000_000;
 
 /// How many validators are listed.
 const MAX_LISTED: usize = 100;
@@ -19,6 +22,7 @@ pub(super) fn of_definition(definition: &Definition) -> String {
     lines.push(format!("{count} validators, which have no keys yet"));
     lines.extend(listed.zip(0..).map(|(addresses, position)| format!("  {position}  {}", paid(addresses))));
     lines.extend(rest(count));
+    lines.push(recipients(definition));
     lines.join("\n")
 }
 
@@ -35,6 +39,7 @@ pub(super) fn of_lock(lock: &Lock) -> String {
         );
     }
     lines.extend(rest(lock.validators.len()));
+    lines.push(recipients(&lock.definition));
     lines.join("\n")
 }
 
@@ -53,6 +58,7 @@ fn head(kind: &str, definition: &Definition) -> Vec<String> {
         let amounts: Vec<String> = amounts.into_iter().map(eth).collect();
         let kind = if definition.compounding { ", compounding" } else { "" };
         lines.push(row("deposits", format!("{} ETH each{kind}", amounts.join(", "))));
+        lines.push(row("to activate", payments(definition)));
     }
     if let Some(creator) = definition.creator.address.address() {
         lines.push(row("creator", format!("{creator}, {}", signed(&definition.creator.config_signature))));
@@ -94,6 +100,12 @@ fn rest(count: usize) -> Option<String> {
 
 fn row(what: &str, value: impl Display) -> String {
     format!("  {what:<16}{value}")
+}
+
+/// What has to be paid for each validator, in the order of payment.
+pub(in crate::command) fn payments(definition: &Definition) -> String {
+    let amounts = definition.activating_deposits().unwrap_or_default();
+    amounts.into_iter().map(|gwei| format!("{} ETH", eth(gwei))).collect::<Vec<_>>().join(", then ")
 }
 
 /// An amount in ETH.

@@ -1,5 +1,6 @@
 //! `phalanx deposit combine`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::atomic::AtomicBool;
@@ -12,7 +13,7 @@ use node::{cluster_files, directory};
 
 use super::file::PartialDeposits;
 use crate::arguments::DepositCombine;
-use crate::command::cluster_files::network;
+use crate::command::cluster_files::{network, stakes};
 use crate::command::partials::{self, Gathered};
 use crate::terminal;
 
@@ -27,7 +28,30 @@ pub(crate) fn combine(arguments: &DepositCombine) -> anyhow::Result<ExitCode> {
     directory::write_new(&arguments.output_dir, &files, &[], &AtomicBool::new(false))?;
     let paths = files.iter().map(|file| arguments.output_dir.join(&file.path).display().to_string());
     terminal::say(&paths.collect::<Vec<_>>().join("\n"))?;
+    eprintln!("{}", before_paying(&lock, &deposits));
     Ok(ExitCode::SUCCESS)
+}
+
+/// What whoever pays the files has to know. This command does not see the chain.
+fn before_paying(lock: &Lock, deposits: &[DepositData]) -> String {
+    let signed: BTreeSet<_> =
+        deposits.iter().map(|deposit| (deposit.pubkey, deposit.withdrawal_credentials)).collect();
+    let addresses = signed.iter().map(|(_, credentials)| (cluster::withdrawal_address(credentials), 1));
+    let mut lines = vec![stakes(addresses)];
+    let positions: BTreeMap<_, _> =
+        lock.validators.iter().map(|validator| validator.group_key.0).zip(0..).collect();
+    for (key, credentials) in &signed {
+        if !positions.get(key).is_some_and(|position| lock.is_withdrawal(*position, credentials)) {
+            lines.push(format!("WARNING: the address for {key} is not what the cluster lock says."));
+        }
+    }
+    lines.push(
+        "Before you pay, run `phalanx deposit check`: the chain keeps the address of a validator's first deposit, whatever \
+         these files say. Of several amounts, pay the largest last. The launchpad takes a file only for a validator without \
+         any deposit; for others, add funds on its page \"Validator actions\"."
+            .to_owned(),
+    );
+    lines.join("\n")
 }
 
 /// Reads all files and verifies every signature.

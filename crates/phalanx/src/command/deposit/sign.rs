@@ -10,7 +10,7 @@ use node::cluster_files;
 
 use super::file::PartialDeposits;
 use crate::arguments::DepositSign;
-use crate::command::create_cluster::GWEI;
+use crate::command::cluster_files::{GWEI, stakes};
 use crate::command::{partials, shares};
 use crate::terminal;
 
@@ -42,6 +42,7 @@ fn messages(arguments: &DepositSign, lock: &Lock) -> anyhow::Result<Vec<DepositM
     amounts.iter().try_for_each(|gwei| cluster::check_top_up(*gwei, compounding))?;
     let wanted = wanted(arguments, lock)?;
     let withdrawals = withdrawals(arguments, lock, &wanted)?;
+    eprintln!("{}", stakes(withdrawals.iter().map(|address| (Some(*address), 1))));
     let to_validator = |((_, key), address): (&(usize, GroupKey), &Address)| {
         let withdrawal_credentials = cluster::withdrawal_credentials(*address, compounding);
         let key = key.0;

@@ -25,6 +25,17 @@ pub(super) enum Consent {
     OwnMachines,
 }
 
+impl Consent {
+    /// Whether it was given without knowing the nodes. `terms` is the hash of the terms.
+    fn accepts_any_nodes(&self, terms: &str) -> bool {
+        match self {
+            Consent::Ask => false,
+            Consent::To(given) => plain(given) == plain(terms),
+            Consent::OwnMachines => true,
+        }
+    }
+}
+
 /// Tells and asks the operator.
 pub(super) struct Person {
     place: Place,
@@ -42,9 +53,14 @@ impl Person {
             Role::First(first) => (first.terms().hash(), 0),
             Role::Other(other) => (other.invitation().terms, other.invitation().operator.0),
         };
+        let consent = Consent::of(arguments);
+        // The first operator can leave out the warning when it passes the hash on, so it is repeated where the hash is used.
+        if consent.accepts_any_nodes(&terms.to_string()) {
+            eprintln!("{}", text::UNCOMPARED);
+        }
         Person {
             place: place.clone(),
-            consent: Consent::of(arguments),
+            consent,
             terms: terms.to_string(),
             seats: arguments.terms.seats.clone(),
             me,
@@ -170,5 +186,12 @@ mod tests {
             assert_eq!(to(bad), None, "{bad}");
         }
         assert_eq!(decide(&Consent::OwnMachines, &names), Some(true));
+    }
+
+    #[test]
+    fn only_consent_to_the_number_covers_the_nodes() {
+        let to = |given: &str| Consent::To(given.to_owned()).accepts_any_nodes("0xab01");
+        assert!(to("AB01") && Consent::OwnMachines.accepts_any_nodes("0xab01"));
+        assert!(!to("12345-67890") && !Consent::Ask.accepts_any_nodes("0xab01"));
     }
 }

@@ -11,7 +11,8 @@ use node::joining::{BeaconNode, First, Other, Terms};
 use super::place::Place;
 use super::{invitation, text};
 use crate::arguments::{TermsFlags, Up};
-use crate::command::create_cluster::{GWEI, network, now, randomness};
+use crate::command::cluster_files::GWEI;
+use crate::command::create_cluster::{network, now, randomness};
 
 /// This operator's part.
 pub(super) enum Role {

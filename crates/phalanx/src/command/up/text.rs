@@ -6,7 +6,7 @@ use std::io::IsTerminal;
 use std::path::Path;
 
 use anyhow::Context;
-use cluster::{AddressText, Definition, Lock};
+use cluster::{Definition, Lock};
 use node::directory;
 use node::joining::{Invitation, Terms};
 use qbft::PeerIndex;
@@ -14,11 +14,16 @@ use qrcode::render::unicode::Dense1x2;
 use qrcode::{EcLevel, QrCode};
 
 use super::place::Place;
-use crate::command::cluster_files::eth;
+use crate::command::cluster_files::{payments, recipients};
 use crate::terminal;
 
-/// Addresses that are listed.
+/// Validators whose keys are listed.
 const MAX_LISTED: usize = 10;
+
+/// What an operator risks who confirms before the nodes are known.
+pub(super) const UNCOMPARED: &str = "WARNING: whoever confirms with the hash of the terms or with --seat accepts any nodes. The first \
+    operator can then take all other places and own the keys. Do so only if all machines have one owner. Otherwise compare the \
+    number with the other operators before anybody makes a deposit.";
 
 /// Operators by their positions.
 pub(super) fn operators(operators: &[PeerIndex]) -> String {
@@ -44,6 +49,7 @@ pub(super) fn invitations(invitations: &BTreeMap<PeerIndex, Invitation>, terms: 
             lines.extend(qr_code(&line));
         }
     }
+    lines.push(UNCOMPARED.to_owned());
     lines.push(format!("The hash of the terms, for --accept-terms: {terms}"));
     lines.join("\n")
 }
@@ -91,8 +97,6 @@ pub(super) fn agreement(definition: &Definition, number: &str, me: u8) -> String
         || format!("a chain with fork version {}", definition.fork_version),
         |network| network.name.into_owned(),
     );
-    let amounts = definition.deposits_to_sign().unwrap_or_default();
-    let amounts: Vec<String> = amounts.into_iter().map(eth).collect();
     let kind = if definition.compounding { ", compounding" } else { "" };
     let row = |what: &str, value: String| format!("  {what:<12}{value}");
     let mut lines = vec![
@@ -102,34 +106,15 @@ pub(super) fn agreement(definition: &Definition, number: &str, me: u8) -> String
             "nodes",
             format!("{}, of which {} make a signature", definition.operators.len(), definition.threshold),
         ),
-        row(
-            "validators",
-            format!("{}, with deposits of {} ETH{kind}", definition.validator_count, amounts.join(" and ")),
-        ),
+        row("validators", format!("{}{kind}", definition.validator_count)),
+        row("deposit", format!("{} for each validator\n", payments(definition))),
+        recipients(definition),
     ];
-    let count = usize::try_from(definition.validator_count).unwrap_or(usize::MAX);
-    let paid: Vec<(String, String)> = (0..count)
-        .filter_map(|validator| definition.addresses_of(validator))
-        .map(|addresses| (address(&addresses.withdrawal), address(&addresses.fee_recipient)))
-        .collect();
-    let is_same = paid.windows(2).all(|pair| pair[0] == pair[1]);
-    let listed = if is_same { 1 } else { MAX_LISTED };
-    for (stake, fees) in paid.iter().take(listed) {
-        lines.push(row("stake to", stake.clone()));
-        lines.push(row("fees to", fees.clone()));
-    }
-    if !is_same && paid.len() > listed {
-        lines.push(format!("  and {} more: `phalanx cluster show` lists them", paid.len() - listed));
-    }
     lines.push(format!(
         "\nThis number stands for all of it and for the keys of all nodes. Compare it with the other operators,\nby phone or \
          face to face and not the way that the invitation came:\n\n    {number}\n\nYou are operator {me}."
     ));
     lines.join("\n")
-}
-
-fn address(text: &AddressText) -> String {
-    text.address().map_or_else(|| "nobody".to_owned(), |address| address.to_string())
 }
 
 /// The result of the key ceremony.
@@ -143,9 +128,54 @@ pub(super) fn made(lock: &Lock, place: &Place) -> String {
             .map(|validator| format!("  validator {}", validator.group_key)),
     );
     lines.push(format!(
-        "Keep a copy of {data}/{} and {data}/{}\nwhere only you can read them. The node starts now.",
+        "Keep a copy of {data}/{} and {data}/{}\nwhere only you can read them. The node starts now. Pay nothing until it says so.",
         directory::KEYSTORES,
         directory::PRIVATE_KEY
     ));
     lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use cluster::{DefinitionOptions, Enr, FormatVersion, Network, NodeKey, Options};
+    use eth::Address;
+
+    use super::*;
+
+    #[test]
+    fn addresses_that_only_the_last_of_many_validators_has_are_on_the_screen() {
+        let addresses =
+            |all: u8, last: u8| [vec![Address([all; 20]); 199], vec![Address([last; 20])]].concat();
+        let hoodi = Network::from_name("hoodi").expect("a known network");
+        let options = Options {
+            withdrawals: addresses(0x11, 0x22),
+            fee_recipients: addresses(0x33, 0x44),
+            deposit_amounts: vec![31_000_000_000, 1_000_000_000],
+            ..Options::new(hoodi, 4, Address::ZERO, Address::ZERO)
+        };
+        let record = |number| Enr::new(&NodeKey::from_bytes(&[number; 32]).expect("a key"), None, None);
+        let nodes = DefinitionOptions {
+            version: FormatVersion::V1_10,
+            dkg_algorithm: "default".to_owned(),
+            validators: 200,
+            records: (1..=4).map(record).collect(),
+            wallets: Vec::new(),
+            creator: None,
+        };
+        let definition = cluster::new_definition(&options, &nodes, &mut |bytes: &mut [u8]| bytes.fill(1))
+            .expect("good options");
+        let expected = "  deposit     1 ETH, then 31 ETH for each validator
+
+The fees go to 2 fee recipients:
+  0x3333333333333333333333333333333333333333  199 validators
+  0x4444444444444444444444444444444444444444  1 validator
+  These are 2 different fee recipients: check each of them.
+The stake goes to 2 withdrawal addresses:
+  0x1111111111111111111111111111111111111111  199 validators
+  0x2222222222222222222222222222222222222222  1 validator
+  These are 2 different withdrawal addresses: check each of them.
+";
+        let screen = agreement(&definition, "12345", 1);
+        assert!(screen.contains(expected), "{screen}");
+    }
 }

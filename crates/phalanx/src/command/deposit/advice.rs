@@ -1,0 +1,357 @@
+//! Puts the advice of `cluster::funding` into words, and provides the deposit files that it names.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use cluster::funding::{Advice, NodeState, Obstacle};
+use cluster::{Lock, Network};
+use eth::Hash32;
+use node::directory;
+use serde_json::Value;
+
+use crate::command::cluster_files::{eth, withdrawal_addresses};
+use crate::terminal;
+
+/// The directory beside the lock with the deposits that are still to be made, if the files beside the lock have others.
+const REMAINING: &str = "remaining-deposits";
+
+/// What a command that writes deposit files says about them.
+pub(in crate::command) const NOT_YET: &str = "Make no deposit yet. When the nodes run, `phalanx deposit check` looks at the chain and says what to pay.";
+
+/// Who reads the advice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::command) enum Reader {
+    /// The operator who makes the deposits of a cluster that runs with `phalanx up`.
+    FirstOperator,
+    /// One of its other operators, who must not pay too.
+    OtherOperator,
+    /// Somebody who has asked.
+    Asker,
+}
+
+/// Removes the files of earlier advice, which may have been paid since.
+pub(in crate::command) fn remove_remaining(data: &Path) {
+    // Mostly there are none.
+    let _ = fs::remove_dir_all(data.join(REMAINING));
+}
+
+/// The advice in words. `data` is the directory of the lock.
+pub(in crate::command) fn advice_text(
+    advice: &Advice,
+    lock: &Lock,
+    nodes: &[NodeState],
+    reader: Reader,
+    data: &Path,
+) -> anyhow::Result<String> {
+    remove_remaining(data);
+    let mut lines = vec![nodes_text(nodes)];
+    if advice.queued > 0 {
+        lines.push(format!(
+            "The deposits of {} of {} validators wait in the chain's queue, which can take weeks. Do not make them again.",
+            advice.queued,
+            lock.validators.len()
+        ));
+    }
+    lines.extend(advice.dropped.iter().map(|key| {
+        format!("A queued deposit for validator {key} does not count: the chain will drop it for its invalid signature.")
+    }));
+    if !advice.asks_for_payment() {
+        lines.push("All deposits are made: nobody has anything to do.".to_owned());
+        return Ok(lines.join("\n"));
+    }
+    if reader == Reader::OtherOperator {
+        lines.push("Operator 0 makes the deposits. You have nothing to do: let this node run.".to_owned());
+        return Ok(lines.join("\n"));
+    }
+    lines.extend(nodes.iter().enumerate().filter(|(_, node)| **node == NodeState::Untold).map(|(operator, _)| {
+        format!(
+            "The program of operator {operator} does not tell whether it is ready. Pay only when that operator has seen \
+             its /readyz answer \"ok\"."
+        )
+    }));
+    lines.push(withdrawal_addresses(&lock.definition));
+    lines.extend(top_ups(advice));
+    if !advice.unpaid.is_empty() {
+        lines.extend(first_deposits(advice, lock, reader, data)?);
+    }
+    lines.push("The other operators have nothing to do.".to_owned());
+    Ok(lines.join("\n"))
+}
+
+fn top_ups(advice: &Advice) -> Vec<String> {
+    let mut lines = Vec::new();
+    for top_up in &advice.top_ups {
+        let when = match top_up.is_registered {
+            true => "Unless somebody has just done so",
+            false => "When its first deposit has left the queue",
+        };
+        lines.push(format!(
+            "Validator {} has {} ETH with what is queued, which is not sure to activate it. {when}, add {} ETH in one deposit.",
+            top_up.key,
+            eth(top_up.paid),
+            eth(top_up.missing)
+        ));
+    }
+    if advice.top_ups.iter().any(|top_up| top_up.paid.saturating_add(top_up.missing) > cluster::FULL_DEPOSIT)
+    {
+        lines.push(
+            "Less may not do: the chain raises an effective balance only when the balance is well above it."
+                .to_owned(),
+        );
+    }
+    if !lines.is_empty() {
+        lines.push(
+            "Add funds on the launchpad's page \"Validator actions\". That needs no file and no signature."
+                .to_owned(),
+        );
+    }
+    lines
+}
+
+fn first_deposits(advice: &Advice, lock: &Lock, reader: Reader, data: &Path) -> anyhow::Result<Vec<String>> {
+    let (place, count) = (provide_files(advice, lock, data)?, advice.unpaid.len());
+    let file = |gwei: u64| place.join(cluster::deposit_file_name(gwei)).display().to_string();
+    let network = lock.definition.network().map_or_else(|| "the chain".into(), |network| network.name);
+    let who = match reader {
+        Reader::FirstOperator => {
+            "Unless you have just sent them, you, operator 0, make the deposits now, once"
+        }
+        _ => "Unless somebody has just sent them, one operator can make the deposits now, once",
+    };
+    let (first, further) = advice.amounts.split_first().context("no deposit activates a validator")?;
+    let mut lines = vec![format!(
+        "\n{who}:\ngive {} to the launchpad of {network}.\nIt pays {} ETH for each of {count} validators.",
+        file(*first),
+        eth(*first)
+    )];
+    if further.is_empty() {
+        lines.push("Pay no other deposit file.".to_owned());
+        return Ok(lines);
+    }
+    lines.push(
+        "Then each needs these deposits, in this order, because a small last one may not activate it:"
+            .to_owned(),
+    );
+    lines.extend(further.iter().map(|gwei| format!("  {} ETH: {}", eth(*gwei), file(*gwei))));
+    lines.push(
+        "The launchpad takes only one file for a validator. Send the further ones to the deposit contract with another \
+         tool, or add these amounts on its page \"Validator actions\" when the validators are on the chain."
+            .to_owned(),
+    );
+    Ok(lines)
+}
+
+/// The directory whose files have exactly the deposits of the advice. Whoever pays a file pays all that is in it, so the
+/// files beside the lock are named only if they are equal to those that follow from the lock.
+fn provide_files(advice: &Advice, lock: &Lock, data: &Path) -> anyhow::Result<PathBuf> {
+    // Of a network without a known name, the files need only the fork version.
+    let network = lock.definition.network().unwrap_or_else(|| Network {
+        name: "custom".into(),
+        genesis_fork_version: lock.definition.fork_version,
+        capella_fork_version: Default::default(),
+        chain_id: 0,
+        genesis_time: 0,
+    });
+    let files = cluster::deposit_files(&advice.deposits, &network);
+    let is_there = |file: &cluster::Artefact| {
+        let found = fs::read(data.join(&file.path)).ok();
+        found.is_some_and(|found| payments_in(&found) == payments_in(&file.bytes))
+    };
+    if files.iter().all(is_there) {
+        return Ok(data.to_owned());
+    }
+    let remaining = data.join(REMAINING);
+    fs::create_dir_all(&remaining)
+        .with_context(|| format!("cannot make the directory {}", remaining.display()))?;
+    for file in files {
+        directory::replace_file(&remaining.join(&file.path), &file.bytes, 0o644)?;
+    }
+    Ok(remaining)
+}
+
+/// The fields of a deposit file that go to the deposit contract.
+fn payments_in(json: &[u8]) -> Option<Vec<[Value; 5]>> {
+    let entries: Vec<Value> = serde_json::from_slice(json).ok()?;
+    let fields = ["pubkey", "withdrawal_credentials", "amount", "signature", "deposit_data_root"];
+    Some(entries.iter().map(|entry| fields.map(|field| entry[field].clone())).collect())
+}
+
+/// Which nodes run the lock and can do their duties.
+pub(in crate::command) fn nodes_text(nodes: &[NodeState]) -> String {
+    let trouble = |(operator, node): (usize, &NodeState)| {
+        let what = match node {
+            NodeState::Absent => "is not connected",
+            NodeState::OtherLock => "runs another cluster lock",
+            NodeState::Unable => "is not ready, or lacks key shares (`phalanx check` there says why)",
+            NodeState::Untold | NodeState::Able => return None,
+        };
+        Some(format!("the node of operator {operator} {what}"))
+    };
+    let troubles: Vec<String> = nodes.iter().enumerate().filter_map(trouble).collect();
+    if troubles.is_empty() {
+        return format!("All {} nodes run and are connected, with the same cluster lock.", nodes.len());
+    }
+    format!(
+        "Only {} of {} nodes can sign: {}.",
+        nodes.len() - troubles.len(),
+        nodes.len(),
+        troubles.join("; ")
+    )
+}
+
+/// Why nobody should pay, and what to do. `problems` are those of the beacon nodes.
+pub(in crate::command) fn obstacle_text(
+    obstacle: &Obstacle,
+    nodes: &[NodeState],
+    problems: &[String],
+) -> String {
+    let problems = terminal::one_line(&problems.join("; "));
+    match obstacle {
+        Obstacle::ForeignCredentials(validators) => {
+            let named = validators.iter().map(|(key, to)| format!("  validator {key}: {}\n", recipient(to)));
+            format!(
+                "WARNING: pay nothing. The stake of these validators does not go to the address in the cluster lock:\n{}The \
+                 chain keeps the withdrawal credentials of a validator's first valid deposit, whatever later ones say. Unless \
+                 you chose them, somebody else can sign with the cluster's keys: make a new cluster.",
+                named.collect::<String>()
+            )
+        }
+        Obstacle::NoFreshHead => format!(
+            "Make no deposit yet: no beacon node is at the head of the chain ({problems}). Wait until one is, and check this \
+             machine's clock."
+        ),
+        Obstacle::Disagreement => {
+            "Make no deposit yet: the beacon nodes tell different things about the validators or their \
+             deposits. If that lasts, one of them is wrong: remove it."
+                .to_owned()
+        }
+        Obstacle::UnknownQueue => format!(
+            "Make no deposit yet: no beacon node tells which deposits are queued ({problems}). Name one that does, or look in a \
+             block explorer whether a validator has a deposit, and with which withdrawal address."
+        ),
+        Obstacle::TooFewNodes => {
+            format!("Make no deposit yet. {} That is not enough for a duty.", nodes_text(nodes))
+        }
+        Obstacle::Amounts(error) => {
+            format!("Pay none of the cluster lock's deposits: {error}. `phalanx deposit sign` makes others.")
+        }
+        Obstacle::NoDeposit(key) => format!(
+            "Pay none of the cluster lock's deposits: it has no valid one for validator {key}. `phalanx deposit sign` makes others."
+        ),
+    }
+}
+
+fn recipient(credentials: &Hash32) -> String {
+    let address = cluster::withdrawal_address(credentials);
+    address.map_or_else(
+        || format!("the credentials {credentials}, which name no address"),
+        |address| address.to_string(),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use cluster::funding::TopUp;
+    use cluster::{Options, Secrets};
+    use eth::Address;
+
+    use super::*;
+    use crate::command::cluster_files::GWEI;
+
+    const READY: [NodeState; 4] = [NodeState::Able; 4];
+
+    /// A lock of two validators with these deposit amounts in ETH, and a directory with its files.
+    fn cluster(amounts: &[u64]) -> (Lock, tempfile::TempDir) {
+        let hoodi = Network::from_name("hoodi").expect("a known network");
+        let options = Options {
+            deposit_amounts: amounts.iter().map(|eth| eth * GWEI).collect(),
+            ..Options::new(hoodi.clone(), 4, Address([1; 20]), Address([2; 20]))
+        };
+        let mut randomness = |bytes: &mut [u8]| getrandom::fill(bytes).expect("the system has randomness");
+        let lock = cluster::create(&options, Secrets::New(2), &mut randomness).expect("good options").lock;
+        let data = tempfile::tempdir().expect("a directory");
+        for file in cluster::deposit_files(lock.validators.iter().flat_map(|it| &it.deposits), &hoodi) {
+            fs::write(data.path().join(&file.path), &*file.bytes).expect("written");
+        }
+        (lock, data)
+    }
+
+    /// The text while the chain has seen nothing, with `.` for the directory.
+    fn unpaid_text(lock: &Lock, nodes: &[NodeState], reader: Reader, data: &Path) -> String {
+        let empty = cluster::funding::Observation {
+            head: eth::Slot(9),
+            present: eth::Slot(9),
+            is_verified: true,
+            validators: Default::default(),
+            queue: Some(Vec::new()),
+        };
+        let advice = cluster::funding::advise(lock, nodes, &[empty]).expect("all is in order");
+        let text = advice_text(&advice, lock, nodes, reader, data).expect("the files can be written");
+        text.replace(&data.display().to_string(), ".")
+    }
+
+    #[test]
+    fn the_first_operator_is_told_one_file_and_the_others_none() {
+        let (lock, data) = cluster(&[]);
+        assert_eq!(
+            unpaid_text(&lock, &READY, Reader::FirstOperator, data.path()),
+            "All 4 nodes run and are connected, with the same cluster lock.\n\
+             The stake goes to 1 withdrawal address:\n  0x0202020202020202020202020202020202020202  2 validators\n\n\
+             Unless you have just sent them, you, operator 0, make the deposits now, once:\n\
+             give ./deposit-data.json to the launchpad of hoodi.\nIt pays 32 ETH for each of 2 validators.\n\
+             Pay no other deposit file.\nThe other operators have nothing to do."
+        );
+        assert!(!unpaid_text(&lock, &READY, Reader::OtherOperator, data.path()).contains(".json"));
+    }
+
+    #[test]
+    fn of_split_amounts_the_largest_goes_last_and_not_to_the_launchpad() {
+        let (lock, data) = cluster(&[31, 1]);
+        let text = unpaid_text(&lock, &READY, Reader::Asker, data.path());
+        let (first, further) = text.split_once("in this order").expect("there are further deposits");
+        assert!(first.contains("give ./deposit-data-1eth.json to the launchpad"), "{text}");
+        assert!(
+            further.contains("31 ETH: ./deposit-data-31eth.json") && further.contains("another tool"),
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn a_deposit_file_that_differs_from_the_lock_is_not_named() {
+        let (lock, data) = cluster(&[]);
+        let path = data.path().join("deposit-data.json");
+        let right = fs::read_to_string(&path).expect("it is there");
+        fs::write(&path, right.replace("0202020202", "0303030303")).expect("written");
+        let text = unpaid_text(&lock, &READY, Reader::Asker, data.path());
+        assert!(text.contains("give ./remaining-deposits/deposit-data.json"), "{text}");
+        assert_eq!(
+            fs::read_to_string(data.path().join(REMAINING).join("deposit-data.json")).ok(),
+            Some(right)
+        );
+    }
+
+    #[test]
+    fn nodes_that_are_missing_or_do_not_tell_are_named_before_the_payment() {
+        let (lock, data) = cluster(&[]);
+        let nodes = [NodeState::Able, NodeState::Untold, NodeState::OtherLock, NodeState::Able];
+        let text = unpaid_text(&lock, &nodes, Reader::Asker, data.path());
+        assert!(
+            text.starts_with("Only 3 of 4 nodes can sign: the node of operator 2 runs another cluster lock."),
+            "{text}"
+        );
+        assert!(text.contains("The program of operator 1 does not tell whether it is ready"), "{text}");
+    }
+
+    #[test]
+    fn a_top_up_names_its_amount_and_no_file() {
+        let (lock, data) = cluster(&[]);
+        let key = lock.validators[0].group_key;
+        let top_up = TopUp { key, paid: 31 * GWEI, missing: 2 * GWEI, is_registered: true };
+        let advice = Advice { top_ups: vec![top_up], ..Advice::default() };
+        let text =
+            advice_text(&advice, &lock, &READY, Reader::Asker, data.path()).expect("no file is written");
+        assert!(text.contains("add 2 ETH in one deposit") && text.contains("Validator actions"), "{text}");
+        assert!(!text.contains(".json"), "{text}");
+    }
+}

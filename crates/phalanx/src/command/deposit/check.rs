@@ -1,0 +1,36 @@
+//! `phalanx deposit check`.
+
+use std::path::Path;
+use std::process::ExitCode;
+
+use anyhow::Context;
+use cluster::funding;
+use node::cluster_files;
+use node::deposits::ClusterView;
+
+use super::advice::{self, Reader};
+use crate::arguments::DepositCheck;
+use crate::command::cluster_files::runtime;
+use crate::command::exit::endpoints;
+use crate::terminal;
+
+/// Says what has to be paid. Fails if nobody should pay now.
+pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
+    let lock = cluster_files::load_lock(&arguments.lock_file)?;
+    lock.verify_all_but_wallets()
+        .with_context(|| format!("the cluster lock {}", arguments.lock_file.display()))?;
+    let runtime = runtime()?;
+    let view = runtime.block_on(ClusterView::fetch(arguments.monitoring_address))?;
+    let chain = runtime.block_on(view.observe_chain(&endpoints(&arguments.beacon), &lock));
+    let (nodes, data) = (view.nodes(&lock), arguments.lock_file.parent().unwrap_or(Path::new("")));
+    match funding::advise(&lock, &nodes, &chain.observations) {
+        Ok(advice) => {
+            terminal::say(&advice::advice_text(&advice, &lock, &nodes, Reader::Asker, data)?)?;
+            Ok(ExitCode::SUCCESS)
+        }
+        Err(obstacle) => {
+            terminal::say(&advice::obstacle_text(&obstacle, &nodes, &chain.problems))?;
+            Ok(ExitCode::FAILURE)
+        }
+    }
+}
