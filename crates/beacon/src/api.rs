@@ -219,21 +219,25 @@ impl HeadEvent {
 /// Whether an error message means that the beacon node already has the submitted object. Several nodes of a cluster
 /// submit the same one, so this counts as success, and so does an aggregate with more voters. Beacon nodes word it
 /// differently (`PriorAttestationKnown`, `BLOCK_ERROR_ALREADY_KNOWN`, `AttestationSupersetKnown`, `duplicate block`),
-/// so only letters are compared. Lodestar answers `REPEAT_PROPOSAL` or `duplicate column index` while it imports the block
-/// or its blobs from the network.
+/// so only letters are compared.
 pub fn is_already_known(message: &str) -> bool {
-    const KNOWN: [&str; 8] = [
+    const KNOWN: [&str; 6] = [
         "alreadyknown",
         "priorattestationknown",
         "supersetknown",
         "committeemessageknown",
         "duplicateblock",
-        "repeatproposal",
-        "duplicatecolumnindex",
         "exiterroralreadyexists",
     ];
     let letters = letters(message);
     KNOWN.iter().any(|known| letters.contains(known))
+}
+
+/// Whether an error message may mean that the beacon node is importing the submitted block from the network. Lodestar says
+/// `REPEAT_PROPOSAL` also of a conflicting block, and `duplicate column index` as soon as one column has arrived.
+pub(crate) fn may_be_importing(message: &str) -> bool {
+    let letters = letters(message);
+    ["repeatproposal", "duplicatecolumnindex"].iter().any(|words| letters.contains(words))
 }
 
 /// Whether an error message means that the validator is already exiting.
@@ -270,8 +274,6 @@ mod tests {
             "ATTESTATION_ERROR_ATTESTATION_ALREADY_KNOWN",
             "BLOCK_ERROR_ALREADY_KNOWN",
             "block is already known",
-            "BLOCK_ERROR_REPEAT_PROPOSAL",
-            "Cannot addColumn to BlockInputColumns with duplicate column index",
             "Verification: AttestationSupersetKnown(0x12)",
             "AggregatorAlreadyKnown(17)",
             "ATTESTATION_ERROR_ATTESTERS_ALREADY_KNOWN",

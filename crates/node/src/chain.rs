@@ -21,7 +21,7 @@ use beacon::client::Client;
 use cluster::GroupKey;
 use duty::{Head, Input};
 use eth::{
-    Address, Graffiti, SignedBuilderRequestAuth, SignedProposerPreferences, Slot, Spec, ValidatorIndex,
+    Address, Graffiti, Root, SignedBuilderRequestAuth, SignedProposerPreferences, Slot, Spec, ValidatorIndex,
 };
 use tokio::sync::{mpsc, watch};
 
@@ -67,6 +67,10 @@ struct ChainState {
     subscriptions: watch::Sender<subscriptions::Wanted>,
     /// Duties that peers may have published.
     open_duties: Mutex<done_by_peers::OpenDuties>,
+    /// The signing roots of the blocks that the cluster has decided on.
+    decided_blocks: Mutex<BTreeMap<Slot, Root>>,
+    /// The published blocks that are being looked for on the chain.
+    watched_blocks: Mutex<BTreeSet<Root>>,
     /// The latest head event.
     head: Mutex<Option<Head>>,
     /// How many requests in a row for the current epoch's duties had no complete answer.

@@ -52,7 +52,8 @@ impl<N: Node> Client<N> {
 
     async fn ask_until_verified(&self, slot: Slot, end_ns: i64) -> Result<Root, Failure> {
         let (spec, clock) = (&self.parts.spec, &self.parts.clock);
-        let due_ns = spec.slot_start_ns(slot) + spec.sync_message_due_ns(slot);
+        // The last moment at which a message still reaches the aggregators before their contributions are due.
+        let due_ns = spec.slot_start_ns(slot) + spec.contribution_due_ns(slot) - spec.slot_duration_ns() / 12;
         loop {
             let answer = self.parts.node.head().await;
             let (announced, now_ns) = (*self.heads.borrow(), clock.now_ns());

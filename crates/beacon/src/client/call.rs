@@ -54,6 +54,8 @@ pub(crate) struct Call {
     pub(crate) hedge_delay: Option<Duration>,
     /// Whether status 503 only says that there is nothing to answer yet.
     pub(crate) may_be_early: bool,
+    /// Whether the answer of an endpoint that is behind is worse than none.
+    pub(crate) needs_sync: bool,
 }
 
 /// A complete answer with a 2xx status.
@@ -85,6 +87,7 @@ impl Call {
             timeout: config.timeout,
             hedge_delay: Some(config.hedge_delay),
             may_be_early: false,
+            needs_sync: false,
         }
     }
 

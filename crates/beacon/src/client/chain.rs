@@ -143,10 +143,10 @@ impl Client {
         self.first(self.get("block_header", "/eth/v1/beacon/headers/head", Limits::HEADER), summary).await
     }
 
-    /// Root of the head block, from the first endpoint that has verified its head.
+    /// Root of the head block, from the first endpoint that has verified its head and is not syncing.
     ///
     /// # Errors
-    /// When no endpoint answers, or those that do are optimistic ([`Error::is_unverified`]).
+    /// When no endpoint answers, or those that do are syncing or optimistic ([`Error::is_unverified`]).
     pub async fn head_root(&self) -> Result<Root, Error> {
         #[derive(Deserialize)]
         struct Entry {
@@ -163,7 +163,7 @@ impl Client {
             Entry { execution_optimistic: true, .. } => Err(Problem::Unverified),
             Entry { data, .. } => Ok(data.root),
         };
-        self.first(call, verified).await
+        self.first(Call { needs_sync: true, ..call }, verified).await
     }
 
     pub(crate) fn get(&self, name: &'static str, path: impl Into<String>, limit: usize) -> Call {

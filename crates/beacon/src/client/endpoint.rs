@@ -84,6 +84,10 @@ impl Endpoint {
         self.health.lock().unwrap_or_else(PoisonError::into_inner).state()
     }
 
+    pub(crate) fn recoveries(&self) -> u64 {
+        self.health.lock().unwrap_or_else(PoisonError::into_inner).recoveries()
+    }
+
     pub(crate) fn take_probe(&self, config: &ClientConfig) -> bool {
         let mut health = self.health.lock().unwrap_or_else(PoisonError::into_inner);
         health.take_probe(Instant::now(), config.recheck_max)

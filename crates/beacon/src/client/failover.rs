@@ -78,9 +78,27 @@ impl Client {
         call: &Call,
         read: &(impl Fn(&Answer) -> Result<T, Problem> + Send + Sync),
     ) -> Result<T, Problem> {
-        let result = self.exchange(endpoint, call, read).await;
+        let mut result = self.exchange(endpoint, call, read).await;
+        if call.needs_sync && result.is_ok() {
+            result = self.refuse_if_behind(endpoint).await.and(result);
+        }
         self.note(endpoint, &result);
         result
+    }
+
+    /// Fails if the endpoint says that it is behind. The health of a fallback may be out of date, because it is seldom asked.
+    async fn refuse_if_behind(&self, endpoint: &Endpoint) -> Result<(), Problem> {
+        if endpoint.position == 0 && endpoint.state() == State::Healthy {
+            return Ok(());
+        }
+        match self.exchange(endpoint, &self.sync_status_call(), &in_sync).await {
+            Err(problem) if problem.is_behind() => Err(problem),
+            _ => Ok(()),
+        }
+    }
+
+    fn sync_status_call(&self) -> Call {
+        Call::get(&self.inner.config, "node_syncing", "/eth/v1/node/syncing", Limits::SMALL)
     }
 
     /// Sends the request to one endpoint of the right network, within the call's time limit.
@@ -140,8 +158,7 @@ impl Client {
     }
 
     async fn probe(&self, endpoint: &Endpoint) {
-        let call = Call::get(&self.inner.config, "node_syncing", "/eth/v1/node/syncing", Limits::SMALL);
-        if self.attempt(endpoint, &call, &in_sync).await.is_ok() {
+        if self.attempt(endpoint, &self.sync_status_call(), &in_sync).await.is_ok() {
             self.set_state(endpoint, State::Healthy, None);
         }
     }

@@ -16,6 +16,8 @@ pub(crate) struct Health {
     /// When an unhealthy endpoint is checked next.
     probe_at: Instant,
     pause: Duration,
+    /// How often it has returned from failing.
+    recoveries: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,11 +30,15 @@ pub(crate) enum State {
 
 impl Health {
     pub(crate) fn new(now: Instant) -> Self {
-        Health { state: State::Healthy, since: now, probe_at: now, pause: FIRST_PAUSE }
+        Health { state: State::Healthy, since: now, probe_at: now, pause: FIRST_PAUSE, recoveries: 0 }
     }
 
     pub(crate) fn state(&self) -> State {
         self.state
+    }
+
+    pub(crate) fn recoveries(&self) -> u64 {
+        self.recoveries
     }
 
     /// Sets the state. Returns whether it has changed.
@@ -46,6 +52,7 @@ impl Health {
             }
             self.probe_at = now + self.pause;
         }
+        self.recoveries += u64::from(self.state == State::Failing);
         (self.state, self.since) = (state, now);
         true
     }
@@ -90,5 +97,6 @@ mod tests {
         health.set(State::Healthy, at(30));
         health.set(State::Failing, at(330));
         assert!(health.take_probe(at(331), longest), "five healthy minutes reset the pause");
+        assert_eq!(health.recoveries(), 2, "the third failure has not ended");
     }
 }

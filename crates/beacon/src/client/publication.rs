@@ -21,6 +21,7 @@ use super::read;
 use super::submit::{Accepted, accepted};
 use crate::api::{
     BLOBS_INCLUDED, BUILDER_URL, BroadcastValidation, MediaType, PAYLOAD_BLINDED, is_already_known,
+    may_be_importing,
 };
 use crate::error::{Error, Problem};
 
@@ -29,6 +30,8 @@ const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(4);
 /// How long another node of the cluster may take to publish a payload.
 const FROM_OTHERS: Duration = Duration::from_millis(1_500);
+/// How long a beacon node may take to import a block that it has begun to receive from the network.
+const IMPORT: Duration = Duration::from_secs(1);
 
 /// How strictly validator clients want the block of a slot to be checked before it is broadcast.
 #[derive(Default)]
@@ -230,14 +233,32 @@ impl Client {
             Err(problem) if problem.is_duplicate() => return Ok(()),
             Err(problem) => problem,
         };
-        let may_have_it = !matches!(problem, Problem::Unreachable(_));
-        if may_have_it && self.has(endpoint, publication.published).await {
+        let has_it = match &problem {
+            Problem::Unreachable(_) => false,
+            Problem::Status { message, .. } | Problem::NotImported(message) if may_be_importing(message) => {
+                self.imports(endpoint, publication.published).await
+            }
+            _ => self.has(endpoint, publication.published).await,
+        };
+        if has_it {
             return Ok(());
         }
         let refused = Err(problem);
         // Only now: a beacon node that already has the block works, whatever it answered.
         self.note_submission(endpoint, &refused);
         refused
+    }
+
+    /// Whether this endpoint has it within the time of an import.
+    async fn imports(&self, endpoint: &Endpoint, published: Published) -> bool {
+        let end = Instant::now() + IMPORT;
+        while !self.has(endpoint, published).await {
+            if Instant::now() >= end {
+                return false;
+            }
+            sleep(FIRST_PAUSE).await;
+        }
+        true
     }
 
     async fn any_has(&self, published: Published) -> bool {

@@ -79,6 +79,11 @@ impl Client {
         Ok(())
     }
 
+    /// How often the endpoint at this position has returned from failing. Each time it may have lost its subscriptions.
+    pub fn recoveries_at(&self, position: usize) -> u64 {
+        self.inner.endpoints[position].recoveries()
+    }
+
     fn subscription_call(&self, name: &'static str, body: Bytes) -> Call {
         Call::submit(&self.inner.config, name, format!("/eth/v1/validator/{name}"), MediaType::Json, body)
     }

@@ -17,8 +17,8 @@ use crate::error::{Error, Problem};
 /// Ids per GET request. The keys must fit into a request line of 8 KiB.
 const IDS_PER_GET: usize = 64;
 
-/// The wait for a list of validators, unless that for other queries is longer. A beacon node may have to load a whole state
-/// for it.
+/// The wait for a list of validators in the background, unless that for other queries is longer. A beacon node may have to load
+/// a whole state for it.
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A list of validators with all fields of its envelope.
@@ -46,37 +46,70 @@ impl Client {
     /// # Errors
     /// When no endpoint answers.
     pub async fn validators_by_pubkey(&self, keys: &[PublicKeyBytes]) -> Result<Vec<Validator>, Error> {
+        self.validators_within(self.inner.config.timeout, keys).await
+    }
+
+    /// Like [`Client::validators_by_pubkey`], with a long time limit. A request that somebody waits for must not use it, because
+    /// it would fail only after its sender has given up.
+    ///
+    /// # Errors
+    /// When no endpoint answers.
+    pub async fn validators_in_background(&self, keys: &[PublicKeyBytes]) -> Result<Vec<Validator>, Error> {
+        self.validators_within(self.inner.config.timeout.max(LIST_TIMEOUT), keys).await
+    }
+
+    async fn validators_within(
+        &self,
+        timeout: Duration,
+        keys: &[PublicKeyBytes],
+    ) -> Result<Vec<Validator>, Error> {
         if keys.is_empty() {
             // A query without keys asks for all validators of the chain.
             return Ok(Vec::new());
         }
         let ids = keys.iter().map(PublicKeyBytes::to_string).collect();
         let wanted = ValidatorQuery { state: "head".to_owned(), ids, statuses: Vec::new() };
-        let listed: ValidatorList<ValidatorEntry> = self.validators(&wanted).await?;
+        let listed: ValidatorList<ValidatorEntry> = self.list_validators(&wanted, timeout).await?;
         let mut open: BTreeSet<&PublicKeyBytes> = keys.iter().collect();
         let validators = listed.data.into_iter().map(Validator::from);
         Ok(validators.filter(|validator| open.remove(&validator.pubkey)).collect())
     }
 
-    /// Queries by POST. If the beacon node does not support that, it sends several GET requests and joins the lists.
+    /// The answer to a validator client's query.
     pub(crate) async fn validators<E>(&self, wanted: &ValidatorQuery) -> Result<ValidatorList<E>, Error>
+    where
+        E: DeserializeOwned + Send,
+    {
+        self.list_validators(wanted, self.inner.config.timeout).await
+    }
+
+    /// Queries by POST. If the beacon node does not support that, it sends several GET requests and joins the lists.
+    async fn list_validators<E>(
+        &self,
+        wanted: &ValidatorQuery,
+        timeout: Duration,
+    ) -> Result<ValidatorList<E>, Error>
     where
         E: DeserializeOwned + Send,
     {
         let path = format!("/eth/v1/beacon/states/{}/validators", wanted.state);
         let call =
             Call::ask_json(&self.inner.config, "validators", path, json_body(wanted), Limits::VALIDATORS);
-        match self.first(patient(call), read::json).await {
+        match self.first(Call { timeout, ..call }, read::json).await {
             Err(Error::Failed { failures, .. })
                 if failures.iter().any(|failure| is_unknown_route(&failure.problem)) =>
             {
-                self.validators_by_get(wanted).await
+                self.validators_by_get(wanted, timeout).await
             }
             result => result,
         }
     }
 
-    async fn validators_by_get<E>(&self, wanted: &ValidatorQuery) -> Result<ValidatorList<E>, Error>
+    async fn validators_by_get<E>(
+        &self,
+        wanted: &ValidatorQuery,
+        timeout: Duration,
+    ) -> Result<ValidatorList<E>, Error>
     where
         E: DeserializeOwned + Send,
     {
@@ -86,7 +119,7 @@ impl Client {
         for ids in wanted.ids.chunks(IDS_PER_GET).chain(no_ids) {
             let path =
                 format!("/eth/v1/beacon/states/{}/validators?{}", wanted.state, query(ids, &wanted.statuses));
-            let call = patient(self.get("validators", path, Limits::VALIDATORS));
+            let call = Call { timeout, ..self.get("validators", path, Limits::VALIDATORS) };
             let mut part: ValidatorList<E> = self.first(call, read::json).await?;
             joined.data.append(&mut part.data);
             joined.rest = part.rest;
@@ -101,10 +134,6 @@ impl Client {
         let path = format!("/eth/v1/beacon/states/{state}/validators/{id}");
         self.first(self.get("validator", path, Limits::HEADER), read::json).await
     }
-}
-
-fn patient(call: Call) -> Call {
-    Call { timeout: call.timeout.max(LIST_TIMEOUT), ..call }
 }
 
 fn query(ids: &[String], statuses: &[String]) -> String {

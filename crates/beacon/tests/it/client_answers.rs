@@ -106,7 +106,7 @@ async fn validators_are_found_by_post_and_unknown_ones_left_out() {
 }
 
 #[tokio::test]
-async fn the_list_of_validators_may_take_longer_than_other_answers() {
+async fn the_list_of_validators_may_take_longer_only_in_the_background() {
     let (key, timeout) = (PublicKeyBytes([5; 48]), std::time::Duration::from_millis(200));
     let slow = move || async move {
         tokio::time::sleep(2 * timeout).await;
@@ -114,7 +114,13 @@ async fn the_list_of_validators_may_take_longer_than_other_answers() {
     };
     let node = Node::start(Router::new().route("/eth/v1/beacon/states/head/validators", post(slow))).await;
     let client = crate::node::client_with(beacon::ClientConfig { timeout, ..config([node.url()]) });
-    assert_eq!(client.validators_by_pubkey(&[key]).await.expect("an answer").len(), 1);
+    assert_eq!(client.validators_in_background(&[key]).await.expect("an answer").len(), 1);
+    let silent = Node::start(Router::new().fallback(std::future::pending::<()>)).await;
+    let client = crate::node::client_with(beacon::ClientConfig { timeout, ..config([silent.url()]) });
+    let Err(beacon::Error::Failed { failures, .. }) = client.validators_by_pubkey(&[key]).await else {
+        panic!("it never answers")
+    };
+    assert_eq!(failures[0].problem, beacon::Problem::TimedOut(timeout));
 }
 
 #[tokio::test]

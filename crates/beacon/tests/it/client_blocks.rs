@@ -53,8 +53,7 @@ async fn a_block_is_sent_as_ssz_or_as_json_if_ssz_is_refused() {
 #[tokio::test]
 async fn a_block_that_the_beacon_node_already_has_counts_as_published() {
     let signed = proposal_with_blobs(Slot(9), 3).sign(SignatureBytes([3; 96]));
-    let refusal =
-        || async { (StatusCode::INTERNAL_SERVER_ERROR, r#"{"message":"cannot process the block"}"#) };
+    let refusal = || async { (StatusCode::INTERNAL_SERVER_ERROR, r#"{"message":"duplicate column index"}"#) };
     let refusing = || Router::new().route("/eth/v2/beacon/blocks", post(refusal));
     let header = |root: Root| {
         let message = json!({ "slot": "9", "proposer_index": "1", "parent_root": Root([0; 32]),
@@ -80,7 +79,7 @@ async fn a_block_that_the_beacon_node_already_has_counts_as_published() {
         let has_it_not = Node::start(router).await;
         let now = Instant::now();
         let error = client([has_it_not.url()]).submit_block(&signed, now).await.expect_err("it is not there");
-        assert!(error.to_string().contains("cannot process the block"), "{error}");
+        assert!(error.to_string().contains("duplicate column index"), "{error}");
     }
 }
 

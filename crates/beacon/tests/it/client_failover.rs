@@ -310,6 +310,22 @@ async fn the_head_root_is_that_of_an_endpoint_that_has_verified_its_head() {
 }
 
 #[tokio::test]
+async fn the_head_root_of_a_syncing_fallback_is_not_taken() {
+    for is_syncing in [true, false] {
+        let head = serde_json::json!({ "data": { "root": Root([2; 32]) } });
+        let status = serde_json::json!({ "data": { "head_slot": "5", "sync_distance": "64", "is_syncing": is_syncing } });
+        let routes = Router::new()
+            .route("/eth/v1/beacon/blocks/head/root", get(axum::Json(head)))
+            .route("/eth/v1/node/syncing", get(axum::Json(status)));
+        let fallback = Node::start(routes).await;
+        let client = client([unused_address().await, fallback.url()]);
+        for _ in 0..2 {
+            assert_eq!(client.head_root().await.ok(), (!is_syncing).then_some(Root([2; 32])));
+        }
+    }
+}
+
+#[tokio::test]
 async fn credentials_are_sent_in_a_header_and_never_logged() {
     let node = named("home").await;
     let mut url = node.url();

@@ -88,15 +88,30 @@ async fn a_slow_beacon_node_does_not_stop_retries_at_another() {
 }
 
 #[tokio::test]
-async fn a_block_that_lodestar_is_importing_from_a_peer_counts_as_published() {
-    for message in [
-        r#"{"code":500,"message":"BLOCK_ERROR_REPEAT_PROPOSAL"}"#,
-        r#"{"code":500,"message":"Cannot addColumn to BlockInputColumns with duplicate column index"}"#,
-    ] {
-        let node = Node::start(answering(vec![(StatusCode::INTERNAL_SERVER_ERROR, message)])).await;
+async fn a_block_that_lodestar_may_be_importing_counts_as_published_only_once_it_has_that_root() {
+    let check = async |message| {
+        let refusal = (StatusCode::INTERNAL_SERVER_ERROR, message);
+        let (root, asked) = (block().block_root(), Arc::new(AtomicUsize::new(0)));
+        let header = move || async move {
+            match asked.fetch_add(1, Ordering::SeqCst) {
+                0 => Err(StatusCode::NOT_FOUND),
+                _ => Ok(axum::Json(json!({ "data": { "root": root } }))),
+            }
+        };
+        let headers = format!("/eth/v1/beacon/headers/{root}");
+        let node = Node::start(answering(vec![refusal]).route(&headers, get(header))).await;
         client([node.url()]).submit_block(&block(), Instant::now()).await.expect("a peer was first");
-        assert_eq!(node.asked(), ["POST /eth/v2/beacon/blocks"]);
-    }
+
+        let node = Node::start(answering(vec![refusal, (StatusCode::OK, "")])).await;
+        client([node.url()]).submit_block(&block(), soon()).await.expect("the second attempt succeeds");
+        assert_eq!(node.asked().iter().filter(|line| line.starts_with("POST")).count(), 2, "{message}");
+    };
+    tokio::join!(
+        check(r#"{"code":500,"message":"BLOCK_ERROR_REPEAT_PROPOSAL"}"#),
+        check(
+            r#"{"code":500,"message":"Cannot addColumn to BlockInputColumns with duplicate column index"}"#
+        ),
+    );
 }
 
 #[tokio::test]

@@ -9,7 +9,8 @@ use std::sync::{MutexGuard, PoisonError};
 use beacon::api::block::Block;
 use cluster::GroupKey;
 use duty::{Duty, DutyKind, Input, Notice, Seat};
-use eth::Slot;
+use eth::{DomainType, Root, Slot};
+use slashing::{Request, Signable};
 use tokio::sync::mpsc;
 
 use super::ChainClient;
@@ -37,6 +38,15 @@ impl ChainClient {
         }
     }
 
+    /// Notes which block the cluster has decided on, from the request for its permit.
+    pub(crate) fn decided(&self, request: &Request) {
+        for item in &request.items {
+            if let Signable::Block { slot } = item.what {
+                self.decided_blocks().insert(slot, item.signing_root);
+            }
+        }
+    }
+
     /// Searches each slot's block for open duties, late in that slot. Returns when the engine has stopped.
     pub(super) async fn watch_open_duties(&self, inputs: &mpsc::Sender<Input>) {
         loop {
@@ -57,6 +67,7 @@ impl ChainClient {
 
     /// The open duties that this slot's block shows to be done. The block is read only if it can show one.
     pub(super) async fn done_in(&self, slot: Slot) -> Result<Vec<(Duty, Vec<Seat>)>, beacon::Error> {
+        self.decided_blocks().retain(|decided, _| *decided >= slot);
         let can_show = |duty: &Duty| match duty.kind {
             DutyKind::Proposer => duty.slot == slot,
             DutyKind::SyncMessage => duty.slot.0 + 1 == slot.0,
@@ -73,11 +84,33 @@ impl ChainClient {
             let signers = self.signers_in(&block, duty).await?;
             let open = self.open_duties().get(&duty).cloned().unwrap_or_default();
             let seats: Vec<Seat> = open.intersection(&signers).copied().map(Seat::from).collect();
-            if !seats.is_empty() {
+            if !seats.is_empty() && (duty.kind != DutyKind::Proposer || self.adopt_block(duty).await) {
                 done.push((duty, seats));
             }
         }
         Ok(done)
+    }
+
+    /// Whether the slot's block counts as the cluster's proposal: any block of the validator does, unless this node knows that
+    /// another was decided. It is then watched like one that this node has published, because it may still be orphaned.
+    async fn adopt_block(&self, duty: Duty) -> bool {
+        let (spec, slot) = (&self.config.spec, duty.slot);
+        let Ok(Some(block)) = self.config.client.block_at(slot).await else {
+            tracing::debug!(topic = "tracker", %slot, "cannot tell the root of the validator's block");
+            return false;
+        };
+        let signing_root =
+            eth::signing_root(block.root, spec.domain(DomainType::BeaconProposer, spec.epoch_of(slot)));
+        if self.decided_blocks().get(&slot).is_some_and(|decided| *decided != signing_root) {
+            tracing::error!(
+                topic = "tracker", %slot, block = %block.root,
+                "the beacon node has a block of the validator that the cluster did not decide on. Find out what else signs \
+                 with its key"
+            );
+            return false;
+        }
+        self.await_block(duty, block.root);
+        true
     }
 
     /// The cluster's validators whose signature for the duty is in the block.
@@ -88,6 +121,10 @@ impl ChainClient {
         };
         let indices = self.state.indices.lock().unwrap_or_else(PoisonError::into_inner);
         Ok(signers.iter().filter_map(|signer| indices.get(signer).copied()).collect())
+    }
+
+    fn decided_blocks(&self) -> MutexGuard<'_, BTreeMap<Slot, Root>> {
+        self.state.decided_blocks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn open_duties(&self) -> MutexGuard<'_, OpenDuties> {

@@ -37,7 +37,7 @@ impl ChainClient {
             Publication::Attestations(votes) => votes.iter().map(|vote| vote.attester_index).collect(),
             Publication::SyncMessages(votes) => votes.iter().map(|vote| vote.validator_index).collect(),
             Publication::Block(block) => {
-                tokio::spawn(self.clone().watch_block(duty, block.block_root()));
+                self.await_block(duty, block.block_root());
                 return;
             }
             _ => return,
@@ -47,6 +47,13 @@ impl ChainClient {
         let mut validators = awaited.remove(&duty).map(|earlier| earlier.validators).unwrap_or_default();
         validators.extend(accepted.map(|(_, validator)| validator));
         awaited.insert(duty, Awaited { validators, next: Slot(duty.slot.0 + 1) });
+    }
+
+    /// Has a published block watched, once, although both this node and a peer may have published it.
+    pub(super) fn await_block(&self, duty: Duty, block: Root) {
+        if self.watched_blocks().insert(block) {
+            tokio::spawn(self.clone().watch_block(duty, block));
+        }
     }
 
     /// Searches new blocks for the awaited votes, once a slot.
@@ -164,6 +171,7 @@ impl ChainClient {
             };
             self.config.status.history.note_inclusion(duty, |inclusion| *inclusion = found);
         }
+        self.watched_blocks().remove(&block);
     }
 
     /// Waits until the last sixth of a slot begins, and returns that slot.
@@ -174,6 +182,10 @@ impl ChainClient {
         let wait_ns = spec.slot_start_ns(Slot(slot.0 + 1)) - sixth - now;
         tokio::time::sleep(Duration::from_nanos(wait_ns.unsigned_abs())).await;
         slot
+    }
+
+    fn watched_blocks(&self) -> MutexGuard<'_, BTreeSet<Root>> {
+        self.state.watched_blocks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn awaited(&self) -> MutexGuard<'_, BTreeMap<Duty, Awaited>> {

@@ -48,6 +48,7 @@ struct Sent {
     /// What it has not accepted in this slot.
     failed: BTreeSet<Subscription>,
     connections: u64,
+    recoveries: u64,
     slot: Slot,
 }
 
@@ -140,6 +141,13 @@ impl Sent {
                 self.failed.extend(subscriptions);
             }
             _ => self.accepted.extend(subscriptions),
+        }
+    }
+
+    /// Takes how often the endpoint has returned from failing. If it has done so again, it may have restarted.
+    fn note_recoveries(&mut self, recoveries: u64) {
+        if std::mem::replace(&mut self.recoveries, recoveries) != recoveries {
+            self.accepted.clear();
         }
     }
 
@@ -240,6 +248,7 @@ impl ChainClient {
                 _ = wanted.changed() => {}
                 () = clock.until(renew_ns) => {
                     let now = self.current_slot().max(Slot(sent.slot.0 + 1));
+                    sent.note_recoveries(self.config.client.recoveries_at(position));
                     sent.renew(&wanted.borrow(), now, spec);
                 }
             }

@@ -25,8 +25,22 @@ pub(super) struct ValidatorQuery {
     is_running: AtomicBool,
     /// Whether the latest query that has ended was answered.
     is_answered: watch::Sender<bool>,
+    /// The latest entry of each validator that any answer has listed.
+    listed: Mutex<BTreeMap<GroupKey, Validator>>,
     /// The validators that any answer has shown as slashed.
     slashed: Mutex<BTreeSet<GroupKey>>,
+}
+
+impl ValidatorQuery {
+    /// All known validators after this answer, by index. No validator leaves the chain, so one that the answer omits stays as it
+    /// was: the beacon node may be behind.
+    fn merge(&self, answer: &[Validator]) -> Vec<Validator> {
+        let mut listed = self.listed.lock().unwrap_or_else(PoisonError::into_inner);
+        listed.extend(answer.iter().map(|validator| (GroupKey(validator.pubkey), validator.clone())));
+        let mut all: Vec<Validator> = listed.values().cloned().collect();
+        all.sort_by_key(|validator| validator.index);
+        all
+    }
 }
 
 impl ChainClient {
@@ -55,7 +69,7 @@ impl ChainClient {
     /// Fetches which validators of the cluster are on the chain, and sends their fee recipients to the beacon nodes.
     async fn refresh_validators(self) {
         let keys: Vec<_> = self.config.fee_recipients.keys().map(|key| key.0).collect();
-        let answer = self.config.client.validators_by_pubkey(&keys).await;
+        let answer = self.config.client.validators_in_background(&keys).await;
         match &answer {
             Ok(validators) => self.take_validators(validators).await,
             Err(error) => {
@@ -72,7 +86,8 @@ impl ChainClient {
     }
 
     /// Takes validators of the lock, each at most once.
-    async fn take_validators(&self, validators: &[Validator]) {
+    async fn take_validators(&self, answer: &[Validator]) {
+        let validators = &self.state.validator_query.merge(answer);
         let active = validators.iter().filter(|validator| validator.status.is_active()).count();
         self.config.metrics.active(active);
         if active == 0 {
@@ -83,7 +98,9 @@ impl ChainClient {
         self.config.status.history.set_validators(validators);
         self.stop_slashed(validators).await;
         self.state.subscriptions.send_modify(|wanted| wanted.set_statuses(validators));
-        let indices = validators.iter().map(|validator| (validator.index, GroupKey(validator.pubkey)));
+        // If two keys have had one index, the latest answer decides.
+        let indices =
+            validators.iter().chain(answer).map(|validator| (validator.index, GroupKey(validator.pubkey)));
         *self.state.indices.lock().unwrap_or_else(PoisonError::into_inner) = indices.collect();
     }
 

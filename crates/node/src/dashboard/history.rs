@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use beacon::api::Validator;
-use duty::{Duty, DutyKind, EpochDuties, Input, Notice, Time};
+use duty::{Duty, DutyKind, EpochDuties, Input, Notice, Seat, Time};
 use eth::{Epoch, Slot, Spec, ValidatorIndex};
 use qbft::PeerIndex;
 use serde::Serialize;
@@ -64,6 +64,9 @@ pub(super) struct Steps {
     pub(super) expected: usize,
     /// How many a beacon node accepted.
     pub(super) done: usize,
+    /// Which those are. One may be found on the chain first, and then be published by this node too.
+    #[serde(skip)]
+    pub(super) done_seats: BTreeSet<Seat>,
     /// Why others were missed.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) missed: BTreeSet<&'static str>,
@@ -188,7 +191,8 @@ impl History {
             }
             Input::Published { duty, seats, accepted: true } => self.step(*duty, now, spec, |steps, at| {
                 steps.published.get_or_insert(at);
-                steps.done += seats.len();
+                steps.done_seats.extend(seats);
+                steps.done = steps.done_seats.len();
             }),
             Input::Resolved(duties) => self.plan(duties),
             _ => {}
@@ -287,6 +291,17 @@ mod tests {
     fn an_operator_is_late_by_comparison_with_the_others() {
         let steps = Steps { signed_by: [(0, 4_000), (1, 4_050), (3, 6_050)].into(), ..Steps::default() };
         assert_eq!([0, 1, 2, 3].map(|peer| steps.delay_of(peer)), [Some(-50), Some(0), None, Some(2_000)]);
+    }
+
+    #[test]
+    fn a_signature_that_is_published_twice_counts_once() {
+        let (spec, history) = (crate::chain::tests::local_spec(Fork::Fulu), History::default());
+        let duty = Duty::new(Slot(5), DutyKind::Attester);
+        for (key, done) in [(1, 1), (1, 1), (2, 2)] {
+            let seats = vec![Seat::from(GroupKey(PublicKeyBytes([key; 48])))];
+            history.happened(&Input::Published { duty, seats, accepted: true }, Time(0), &spec);
+            assert_eq!(history.known().duties[&duty].done, done);
+        }
     }
 
     #[test]

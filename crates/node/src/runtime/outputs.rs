@@ -37,7 +37,10 @@ impl Runtime {
                 }
             }
             Output::Consult { duty, value, request } => self.check_ledger(duty, value, request),
-            Output::Permit { duty, request } => self.request_permit(duty, request),
+            Output::Permit { duty, request } => {
+                self.parts.chain.decided(&request);
+                self.request_permit(duty, request);
+            }
             Output::Verify { job, items } => {
                 self.compute(move |keys| Input::Verified { job, good: keys.verify(&items) });
             }

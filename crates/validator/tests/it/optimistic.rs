@@ -84,17 +84,30 @@ async fn a_head_that_is_verified_late_in_its_slot_is_signed() {
 }
 
 #[tokio::test]
-async fn another_verified_head_replaces_an_optimistic_block_only_when_the_message_is_due() {
+async fn another_verified_head_replaces_an_optimistic_block_only_just_before_contributions_are_due() {
     let world = member(false);
     world.announce(true);
     world.node.seen().is_optimistic = false;
     let work = world.serve();
-    for twelfths in 0..4 {
+    for twelfths in 0..7 {
         world.asks_at(twelfths).await;
     }
     world.assert_nothing_signed();
-    world.asks_at(4).await;
+    world.clock.set(9 * SLOT_NS + SLOT_NS / 24 * 15);
     assert_eq!(world.signed_block().await, Root::ZERO);
+    work.abort();
+}
+
+#[tokio::test]
+async fn a_block_that_is_verified_after_the_message_is_due_is_preferred_to_an_older_head() {
+    let world = member(false);
+    world.announce(true);
+    world.node.seen().is_optimistic = false;
+    let work = world.serve();
+    world.asks_at(4).await;
+    world.asks_at(5).await;
+    world.announce(false);
+    assert_eq!(world.signed_block().await, BLOCK);
     work.abort();
 }
 

@@ -69,6 +69,15 @@ fn what_was_accepted_is_not_sent_again_but_for_sync_members_in_each_epoch_of_the
 }
 
 #[test]
+fn all_is_sent_again_once_after_an_endpoint_has_returned_from_failing() {
+    let mut endpoint = Endpoint::subscribed();
+    endpoint.sent.note_recoveries(1);
+    assert_eq!(endpoint.in_slot(10), [vec![1, 2], vec![3]]);
+    endpoint.sent.note_recoveries(1);
+    assert_eq!(endpoint.in_slot(11), NONE);
+}
+
+#[test]
 fn what_was_not_accepted_is_sent_again_once_a_slot() {
     for failure in [refusal(400), refusal(503), Err(Problem::TimedOut(std::time::Duration::ZERO))] {
         let mut endpoint = Endpoint::new();

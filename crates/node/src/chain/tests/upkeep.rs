@@ -119,6 +119,23 @@ async fn a_validator_without_an_index_does_not_hold_up_the_others_and_joins_them
 }
 
 #[tokio::test]
+async fn a_validator_that_an_answer_omits_keeps_its_index_and_its_status() {
+    let queries = AtomicUsize::new(0);
+    let chain = chain_answering(move |path| match path {
+        VALIDATORS if queries.fetch_add(1, Ordering::SeqCst) == 0 => {
+            (200, listed(["active_ongoing", "active_slashed"]))
+        }
+        VALIDATORS => (200, json!({ "data": [entry(0, KEYS[0], "active_slashed")] })),
+        _ => starting(),
+    })
+    .await;
+    let is_slashed = |index| chain.config.status.is_slashed(ValidatorIndex(index));
+    until(async || chain.indices().await.is_some() && is_slashed(0)).await;
+    assert!(is_slashed(1));
+    assert_eq!(chain.known_indices().into_values().collect::<Vec<_>>(), KEYS);
+}
+
+#[tokio::test]
 async fn validators_that_were_not_asked_for_are_nowhere() {
     let stranger = |index: usize| entry(index, GroupKey(PublicKeyBytes([index as u8; 48])), "active_slashed");
     let own_again = |index: usize| entry(index, KEYS[1], "active_slashed");
@@ -221,21 +238,65 @@ async fn a_beacon_node_is_subscribed_early_and_again_after_refusals_and_a_restar
 }
 
 /// Validator 0 proposes block 6, which has the vote and the sync committee message of validator 1 for slot 5.
-#[tokio::test]
-async fn open_duties_that_a_block_shows_are_done() {
-    let block = json!({ "data": { "message": { "slot": "6", "proposer_index": "0", "body": {
+fn block_6() -> Value {
+    json!({ "data": { "message": { "slot": "6", "proposer_index": "0", "body": {
         "attestations": [{ "data": { "slot": "5" }, "committee_bits": "0x01", "aggregation_bits": "0x06" }],
         "voluntary_exits": [], "sync_aggregate": { "sync_committee_bits": "0x02" },
         "execution_payload": { "fee_recipient": Address::ZERO }, "blob_kzg_commitments": [],
-    } } } });
+    } } } })
+}
+
+const ROOT_6: Root = Root([6; 32]);
+
+fn header_6() -> Value {
+    json!({ "data": { "root": ROOT_6, "header": { "message": { "slot": "6", "parent_root": Root::ZERO } } } })
+}
+
+#[tokio::test]
+async fn a_block_of_peers_counts_unless_another_was_decided_and_is_reported_if_it_is_orphaned() {
+    for (decided, counts) in [(None, true), (Some(ROOT_6), true), (Some(Root([1; 32])), false)] {
+        let headers = AtomicUsize::new(0);
+        let chain = chain_answering(move |path| match path {
+            VALIDATORS => (200, listed(["active_ongoing"; 2])),
+            "/eth/v2/beacon/blocks/6" => (200, block_6()),
+            "/eth/v1/beacon/headers/6" if headers.fetch_add(1, Ordering::SeqCst) == 0 => (200, header_6()),
+            _ => (404, json!({})),
+        });
+        let chain = with_short_slots(chain.await);
+        until(async || chain.indices().await.is_some()).await;
+        let (spec, slot) = (chain.spec(), Slot(6));
+        let (duty, key) = (Duty::new(slot, DutyKind::Proposer), KEYS[0]);
+        let (expected, history) = (Notice::Expected { duty, key }, &chain.config.status.history);
+        chain.noticed(&expected);
+        history.noticed(&expected, qbft::PeerIndex(0), duty::Time(0), &spec);
+        if let Some(root) = decided {
+            let signing_root =
+                eth::signing_root(root, spec.domain(eth::DomainType::BeaconProposer, Epoch(0)));
+            let items = vec![slashing::Item { key, what: slashing::Signable::Block { slot }, signing_root }];
+            chain.decided(&slashing::Request {
+                duty: slashing::DutyId { slot, kind: slashing::Kind::Block },
+                items,
+            });
+        }
+        assert_eq!(chain.done_in(slot).await.expect("the block is there").len(), usize::from(counts));
+        until(async || chain.state.watched_blocks.lock().expect("no panic").is_empty()).await;
+        let mut left_out = None;
+        history.note_inclusion(duty, |inclusion| left_out = Some(inclusion.left_out));
+        assert_eq!(left_out, Some(usize::from(counts)), "{decided:?}");
+    }
+}
+
+#[tokio::test]
+async fn open_duties_that_a_block_shows_are_done() {
     let reads = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&reads);
     let chain = chain_answering(move |path| match path {
         VALIDATORS => (200, listed(["active_ongoing"; 2])),
         "/eth/v2/beacon/blocks/6" => {
             counted.fetch_add(1, Ordering::SeqCst);
-            (200, block.clone())
+            (200, block_6())
         }
+        "/eth/v1/beacon/headers/6" => (200, header_6()),
         "/eth/v1/beacon/states/head/committees" => {
             (200, json!({ "data": [{ "index": "0", "slot": "5", "validators": ["0", "1"] }] }))
         }
