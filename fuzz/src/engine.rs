@@ -147,7 +147,8 @@ fn send_watermarks(world: &mut World, choices: &mut Choices<'_>) {
         (key, Watermark { vote: Some(vote), block: Some(Slot(choices.about(slot.0))) })
     };
     let seen = keys(world.settings.validators).map(&mut mark).collect();
-    let reply = WatermarkReply { at, seen: Some(seen), since: None, duplicate: Some(instance) };
+    let reply =
+        WatermarkReply { at, seen: Some(seen), since: None, linked_since: None, duplicate: Some(instance) };
     let reply = wire::decode_watermark_reply(&wire::encode_watermark_reply(&reply))
         .expect("an encoded reply decodes");
     world.inject(to, Input::WatermarkReply { from, reply });

@@ -188,9 +188,15 @@ pub(crate) fn watermark_seeds() -> Vec<Vec<u8>> {
         (group_key(1), Watermark { vote: Some(vote), block: None }),
         (group_key(2), Watermark { vote: None, block: Some(Slot(SLOT)) }),
     ]);
-    let answered =
-        WatermarkReply { at: Time(5), seen: Some(seen), since: Some(Time(1)), duplicate: Some(instance) };
-    let unasked = WatermarkReply { at: Time(5), seen: None, since: None, duplicate: None };
+    let answered = WatermarkReply {
+        at: Time(5),
+        seen: Some(seen),
+        since: Some(Time(1)),
+        linked_since: Some(Time(2)),
+        duplicate: Some(instance),
+    };
+    let unasked =
+        WatermarkReply { at: Time(5), seen: None, since: None, linked_since: None, duplicate: None };
     vec![
         wire::encode_watermark_query(&query),
         wire::encode_watermark_reply(&answered),

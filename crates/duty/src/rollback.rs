@@ -1,10 +1,12 @@
 //! The rollback check: nodes remember what their peers have signed, so that a ledger that was rolled back and a node that
 //! runs twice are noticed (docs/protocol/rollback-check.md).
 //!
-//! Independent parts: `duplicates` finds peers that run twice, `own_duplicates` tells whether this node does, `trust` whether
+//! Independent parts: `links` knows for which time this node can speak of a peer, `duplicates` finds peers that run twice,
+//! `own_duplicates` tells whether this node does, `trust` whether
 //! its own ledger may be trusted and what may be signed until then, `time_check` whether the time is right.
 
 pub(crate) mod duplicates;
+mod links;
 pub(crate) mod own_duplicates;
 pub(crate) mod time_check;
 pub(crate) mod trust;
@@ -19,6 +21,7 @@ use slashing::{Item, Kind, Signable, Watermark};
 use crate::Reason;
 use crate::window::Window;
 use duplicates::DuplicateDetector;
+use links::Links;
 use own_duplicates::OwnDuplicates;
 use time_check::TimeCheck;
 use trust::{Clearance, Trust};
@@ -34,8 +37,10 @@ pub type PeerWatermarks = BTreeMap<PeerIndex, Watermarks>;
 pub struct PeerMemory {
     /// The highest that has been seen of each peer.
     pub seen: PeerWatermarks,
-    /// Since when nothing was missed.
+    /// Since when the node has listened without a break.
     pub since: Time,
+    /// The peers that were linked to it when this was written, and since when.
+    pub linked: BTreeMap<PeerIndex, Time>,
     /// When this was written.
     pub until: Time,
 }
@@ -67,8 +72,10 @@ pub struct WatermarkReply {
     pub at: Time,
     /// What it has seen of the asking node, if that asked.
     pub seen: Option<Watermarks>,
-    /// Since when it has heard its peers without a break. Older releases do not tell.
+    /// Since when it has listened without a break. Older releases do not tell.
     pub since: Option<Time>,
+    /// Since when the asking node has reached it without a break. Older releases do not tell.
+    pub linked_since: Option<Time>,
     /// The oldest other process of the same node that is running.
     pub duplicate: Option<InstanceId>,
 }
@@ -83,8 +90,9 @@ pub(crate) struct RollbackCheck {
     pub(crate) instance: InstanceId,
     /// Bounded by peers × validators: only what passed the checks of partial signatures comes in.
     seen: PeerWatermarks,
-    /// Since when this node has heard its peers without a break.
+    /// Since when this node has listened without a break.
     listens_since: Time,
+    links: Links,
     /// When the running process of each peer began, as it says itself.
     peers_began: BTreeMap<PeerIndex, Time>,
     /// The highest that this process itself has sent to peers.
@@ -109,6 +117,7 @@ impl RollbackCheck {
             instance,
             seen: PeerWatermarks::new(),
             listens_since: instance.began,
+            links: Links::new(window.slot_ns()),
             peers_began: BTreeMap::new(),
             sent: Watermarks::new(),
             foreign: Watermarks::new(),
@@ -126,12 +135,13 @@ impl RollbackCheck {
     /// Takes in what a former process of this node has seen. After a break of up to `bridged_ns` nothing is missing: peers send
     /// their latest signatures again.
     pub(crate) fn remember(&mut self, memory: PeerMemory, bridged_ns: i64) {
-        let PeerMemory { seen, since, until } = memory;
+        let PeerMemory { seen, since, linked, until } = memory;
         for (peer, seen) in seen {
             seen.into_iter().for_each(|(key, highest)| self.see(peer, key, highest));
         }
         if self.instance.began.0.saturating_sub(until.0) <= bridged_ns {
             self.listens_since = self.listens_since.min(since);
+            self.links.resume(linked, self.instance.began);
         }
     }
 
@@ -143,20 +153,22 @@ impl RollbackCheck {
     /// Takes in which process of a peer is running.
     pub(crate) fn hear(&mut self, peer: PeerIndex, query: &WatermarkQuery, now: Time) {
         self.duplicates.note_query(peer, query, now);
+        self.links.hear(peer, now);
         self.peers_began.insert(peer, query.instance.began);
     }
 
-    /// Takes in a peer's time, and since when it has heard everything.
+    /// Takes in a peer's time, since when it has listened, and since when this node has reached it.
     pub(crate) fn compare_clocks(
         &mut self,
         peer: PeerIndex,
-        (at, since): (Time, Option<Time>),
+        (at, since, linked_since): (Time, Option<Time>, Option<Time>),
         now: Time,
         window: &Window,
     ) {
         self.time.set_clock(peer, at.0.saturating_sub(now.0));
         let since = since.or_else(|| self.peers_began.get(&peer).copied());
         self.trust.listens(peer, since.filter(|_| self.time.agrees(peer, window)));
+        self.trust.linked(peer, linked_since);
     }
 
     /// Notes a signature that this process sends.
@@ -188,7 +200,8 @@ impl RollbackCheck {
 
     /// What is to be kept for the next process.
     pub(crate) fn memory(&self, now: Time) -> PeerMemory {
-        PeerMemory { seen: self.seen.clone(), since: self.listens_since, until: now }
+        let linked = self.links.unbroken(now);
+        PeerMemory { seen: self.seen.clone(), since: self.listens_since, linked, until: now }
     }
 
     pub(crate) fn all_seen(&self) -> &PeerWatermarks {
@@ -207,6 +220,7 @@ impl RollbackCheck {
             at: now,
             seen: query.asks.then(seen),
             since: Some(self.listens_since),
+            linked_since: Some(self.links.since(to, now).unwrap_or(now)),
             duplicate: self.duplicates.other_of(to, &query.instance, now),
         }
     }

@@ -3,6 +3,7 @@
 //! Peers need them to detect an old ledger of their own. A lost or damaged file costs this node nothing, so it is
 //! written outside the signing path and without a sync.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -33,12 +34,15 @@ pub(crate) struct WatermarkFile {
 struct Content {
     lock_hash: Root,
     peers: Vec<Peer>,
-    /// Since when no signature of a peer was missed, and when this was written, in nanoseconds since genesis. Earlier releases
+    /// Since when the node has listened without a break, and when this was written, in nanoseconds since genesis. Earlier releases
     /// lack both.
     #[serde(default)]
     since_ns: i64,
     #[serde(default)]
     until_ns: i64,
+    /// By peer, since when it has reached the node without a break. Earlier releases lack it.
+    #[serde(default)]
+    linked_since_ns: BTreeMap<u8, i64>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -119,6 +123,7 @@ impl WatermarkFile {
             peers: peers.collect(),
             since_ns: memory.since.0,
             until_ns: memory.until.0,
+            linked_since_ns: memory.linked.iter().map(|(peer, since)| (peer.0, since.0)).collect(),
         }
     }
 
@@ -150,7 +155,8 @@ fn memory(content: Content) -> PeerMemory {
     let peers = content.peers.into_iter();
     let seen: PeerWatermarks =
         peers.map(|peer| (PeerIndex(peer.peer), peer.seen.into_iter().map(mark).collect())).collect();
-    PeerMemory { seen, since: Time(content.since_ns), until: Time(content.until_ns) }
+    let linked = content.linked_since_ns.into_iter().map(|(peer, ns)| (PeerIndex(peer), Time(ns))).collect();
+    PeerMemory { seen, since: Time(content.since_ns), linked, until: Time(content.until_ns) }
 }
 
 #[cfg(test)]
@@ -168,7 +174,7 @@ mod tests {
             (key(3), Watermark { vote: None, block: Some(Slot(0)) }),
         ];
         let seen = PeerWatermarks::from([(PeerIndex(2), marks.into()), (PeerIndex(3), [].into())]);
-        PeerMemory { seen, since: Time(-5), until: Time(7) }
+        PeerMemory { seen, since: Time(-5), linked: [(PeerIndex(2), Time(6))].into(), until: Time(7) }
     }
 
     #[test]
@@ -193,8 +199,8 @@ mod tests {
         let lock = "0x2cfb30103c81688bc0de79c96fb02a2b02f4ee9f2602a2eb195fb572df9ed847";
         let ledger = samples.join("b3f0f0c/slashing-ledger.sqlite");
         let seen = WatermarkFile::for_ledger(&ledger, lock.parse().expect("a root")).load();
-        let PeerMemory { seen, since, until } = seen;
-        assert_eq!((since, until), (Time(0), Time(0)), "it does not tell");
+        let PeerMemory { seen, since, linked, until } = seen;
+        assert_eq!((since, linked.len(), until), (Time(0), 0, Time(0)), "it does not tell");
         assert_eq!(seen.keys().copied().collect::<Vec<_>>(), [1, 2, 3].map(PeerIndex));
         assert!(seen.values().all(|marks| marks.len() == 2), "{seen:?}");
     }

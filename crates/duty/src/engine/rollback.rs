@@ -53,6 +53,7 @@ impl Engine {
     /// The same engine, with what a former process had seen of its peers.
     pub fn remembering(mut self, mut memory: PeerMemory) -> Engine {
         memory.seen.retain(|peer, _| self.is_other(*peer));
+        memory.linked.retain(|peer, _| self.is_other(*peer));
         memory.seen.values_mut().for_each(|seen| seen.retain(|key, _| self.is_ours(key)));
         self.rollback.remember(memory, self.window.slot_ns());
         self
@@ -106,9 +107,9 @@ impl Engine {
         if !self.is_other(from) {
             return;
         }
-        let WatermarkReply { at, seen, since, duplicate } = reply;
+        let WatermarkReply { at, seen, since, linked_since, duplicate } = reply;
         self.rollback.echo(from, at);
-        self.rollback.compare_clocks(from, (at, since), self.now, &self.window);
+        self.rollback.compare_clocks(from, (at, since, linked_since), self.now, &self.window);
         self.rollback.own_duplicates.note_reply(from, duplicate, self.now);
         if let Some(mut seen) = seen {
             seen.retain(|key, _| self.is_ours(key));
@@ -187,13 +188,16 @@ impl Engine {
             self.query_all(out);
         }
         self.update_own_duplicates(out);
+        if self.rollback.own_duplicates.is_confirmed() {
+            self.rollback.trust.other_process_runs();
+        }
         let (now, window, RollbackCheck { trust, time, .. }) = (self.now, &self.window, &mut self.rollback);
         if let Some(reason) = trust.settle(time, now, window) {
             out.push(Output::Notice(Notice::LedgerTrusted(reason)));
         }
         // With a wrong clock, a lying peer could raise them to any time.
         if time.is_plausible(qbft::faults(self.config.peers), window)
-            && let Some(floors) = trust.take_floors(self.config.validators.keys().copied(), now)
+            && let Some(floors) = trust.take_floors(self.config.validators.keys().copied(), now, window)
         {
             out.push(Output::FastForward(floors));
         }

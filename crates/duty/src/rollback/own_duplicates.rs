@@ -78,6 +78,11 @@ impl OwnDuplicates {
         self.status == DuplicateStatus::Newer
     }
 
+    /// Whether more peers report another process than may lie.
+    pub(crate) fn is_confirmed(&self) -> bool {
+        matches!(self.status, DuplicateStatus::Older | DuplicateStatus::Newer)
+    }
+
     /// The peers that report another process.
     pub(crate) fn reporters(&self) -> Vec<PeerIndex> {
         self.told.keys().copied().collect()

@@ -2,11 +2,12 @@
 //!
 //! A ledger is written before a partial signature leaves, so no peer can have seen more than it holds, unless it is not
 //! the one that was written last. At the start peers are asked; what they saw raises the ledger's floors before the
-//! first permit. Votes' targets and blocks' slots are raised on the word of a single peer: a false one, bounded by the
-//! present, costs this epoch's duties and no more. A source would cost all until the chain finalizes that epoch; so of
-//! sources as many peers must speak that one of them is honest.
+//! first permit. Votes' targets and blocks' slots are raised on the word of a single peer, but only as far as a former
+//! process can have signed: a false claim costs the duties of the epoch in which the node started, however late it comes. A
+//! source would cost all until the chain finalizes that epoch. So of sources, and of anything after the start, as many peers must
+//! speak that one of them is honest.
 //!
-//! What nobody can tell was signed before some moment: before this process began, or before an honest peer began to listen.
+//! What nobody can tell was signed before some moment: before this process began, or before it was linked to an honest peer.
 //! [`FormerSignatures`] says how high that reaches, and the node signs above it.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -88,8 +89,13 @@ pub(crate) struct Trust {
     reason: Option<TrustReason>,
     /// What each peer has seen, once for each process: a liar cannot raise the floors again and again.
     claims: BTreeMap<PeerIndex, Watermarks>,
-    /// Since when each peer has heard everything, by a clock that agreed with the own one.
+    /// Since when each peer has listened, by a clock that agreed with the own one.
     listening: BTreeMap<PeerIndex, Time>,
+    /// Since when this node has reached each peer, of the peers that tell.
+    linked: BTreeMap<PeerIndex, Time>,
+    /// Until when another process of this node can have signed. It is set when peers' clocks first agree with the own one,
+    /// because a clock that is behind would cut true claims short.
+    others_until: Option<Time>,
     /// Peers that do not speak the protocol.
     mute: BTreeSet<PeerIndex>,
     /// Whether too few peers have seen the latest vote that the ledger lacked: its source is then no floor, and peers' word is not
@@ -130,6 +136,8 @@ impl Trust {
             reason,
             claims: BTreeMap::new(),
             listening: BTreeMap::new(),
+            linked: BTreeMap::new(),
+            others_until: None,
             mute: BTreeSet::new(),
             is_disputed: false,
             missing: None,
@@ -163,12 +171,31 @@ impl Trust {
         self.mute.contains(&peer)
     }
 
-    /// Notes since when the peer has heard everything; none if its clock differs.
+    /// Notes since when the peer has listened; none if its clock differs.
     pub(crate) fn listens(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
             Some(since) => drop(self.listening.insert(peer, since)),
             None => drop(self.listening.remove(&peer)),
         }
+    }
+
+    /// Notes since when this node has reached the peer; none if the peer's release does not tell.
+    pub(crate) fn linked(&mut self, peer: PeerIndex, since: Option<Time>) {
+        match since {
+            Some(since) => drop(self.linked.insert(peer, since)),
+            None => drop(self.linked.remove(&peer)),
+        }
+    }
+
+    /// Since when the peer has seen all that this node signed.
+    fn vouches_since(&self, peer: &PeerIndex) -> Option<Time> {
+        let listening = *self.listening.get(peer)?;
+        Some(self.linked.get(peer).map_or(listening, |linked| listening.max(*linked)))
+    }
+
+    /// Enough peers report another process of this node, so that one can have signed until now.
+    pub(crate) fn other_process_runs(&mut self) {
+        self.others_until = None;
     }
 
     /// Takes in what a peer has seen; true when it claims what cannot have been signed yet.
@@ -220,6 +247,7 @@ impl Trust {
     /// Trusts nothing until peers have answered again.
     pub(crate) fn doubt(&mut self, now: Time) {
         self.ask_again();
+        self.other_process_runs();
         self.reason = None;
         self.missing = None;
         self.is_disputed = false;
@@ -228,10 +256,11 @@ impl Trust {
 
     /// Finds out what the ledger may lack, and returns the reason to trust it when that is new.
     pub(crate) fn settle(&mut self, time: &mut TimeCheck, now: Time, window: &Window) -> Option<TrustReason> {
+        // This is noted even while the ledger is trusted. Otherwise a late dispute would count the limits from its own moment.
+        let confirmed_at = time.confirmed_at(self.size.faults, now, window);
         if self.reason.is_some() {
             return None;
         }
-        let confirmed_at = time.confirmed_at(self.size.faults, now, window);
         let told = self.told_until(now, window);
         let own = confirmed_at.and_then(|at| self.ended(told.is_some(), at, now, window));
         let Some(until) = told.filter(|_| !self.is_disputed).into_iter().chain(own).min() else {
@@ -270,7 +299,7 @@ impl Trust {
         }
         let (spec, epoch_ns) = (window.spec(), window.epoch_ns());
         let is_long_there = |peer: &&PeerIndex| {
-            self.listening.get(peer).is_some_and(|since| after(*since, epoch_ns) <= self.since)
+            self.vouches_since(peer).is_some_and(|since| after(since, epoch_ns) <= self.since)
         };
         let waits_ns = if self.size.faults == 0 { 2 * epoch_ns } else { 0 };
         let missing =
@@ -292,11 +321,15 @@ impl Trust {
         if !are_all_heard && now < self.grace_until(window) {
             return None;
         }
-        let mut since: Vec<Time> =
-            self.claims.keys().filter_map(|peer| self.listening.get(peer)).copied().collect();
+        let mut since: Vec<Time> = self.claims.keys().filter_map(|peer| self.vouches_since(peer)).collect();
         since.sort_unstable();
-        // One of so many is honest, and it has heard everything since then or earlier.
-        since.get(self.size.faults).copied()
+        // One of so many is honest, and it has seen everything since then or earlier.
+        let linked = *since.get(self.size.faults)?;
+        // When all peers have answered, links do not matter: whichever of them the node reached is among them.
+        let listening: Vec<Time> =
+            self.claims.keys().filter_map(|peer| self.listening.get(peer)).copied().collect();
+        let of_all = listening.iter().max().filter(|_| listening.len() == self.size.others);
+        Some(of_all.map_or(linked, |of_all| linked.min(*of_all)))
     }
 
     /// When former processes had ended. None while that is open.
@@ -325,18 +358,21 @@ impl Trust {
         };
     }
 
-    /// The floors to raise now, if there are any; the outcome comes back to [`Trust::raised`].
+    /// The floors to raise now, if there are any; the outcome comes back to [`Trust::raised`]. To be called only while peers'
+    /// clocks agree with the own one.
     pub(crate) fn take_floors(
         &mut self,
         validators: impl Iterator<Item = GroupKey>,
         now: Time,
+        window: &Window,
     ) -> Option<Vec<(GroupKey, Watermark)>> {
+        let others_until = *self.others_until.get_or_insert(now);
         if !matches!(self.raising, Raising::Due(at) if now >= at) {
             return None;
         }
         self.raising = Raising::UnderWay;
-        let common = self.common_floor;
-        let floor = |key: GroupKey| (key, self.claimed_floor(&key).raised_to(common));
+        let (common, former) = (self.common_floor, former_signatures(others_until, window));
+        let floor = |key: GroupKey| (key, self.claimed_floor(&key, former).raised_to(common));
         Some(validators.map(floor).filter(|(_, floor)| *floor != Watermark::default()).collect())
     }
 
@@ -344,18 +380,37 @@ impl Trust {
     fn disputes_source(&self, one: &Behind) -> bool {
         let source = |mark: Watermark| mark.vote.map(|vote| vote.source);
         let highest = self.claims.values().filter_map(|claim| source(*claim.get(&one.key)?)).max();
-        highest > source(self.claimed_floor(&one.key)).max(source(one.ledger))
+        highest > Some(self.agreed_source(&one.key)).max(source(one.ledger))
     }
 
-    /// The validator's floor that follows from the highest that peers claim to have seen.
-    fn claimed_floor(&self, key: &GroupKey) -> Watermark {
+    /// The validator's floor that follows from what peers claim to have seen. A single peer is believed as far as former
+    /// processes reach.
+    fn claimed_floor(&self, key: &GroupKey, former: FormerSignatures) -> Watermark {
         let claims = || self.claims.values().filter_map(|claim| claim.get(key));
-        let mut sources: Vec<Epoch> =
-            claims().filter_map(|highest| highest.vote.map(|vote| vote.source)).collect();
-        sources.sort_unstable();
-        let agreed = sources.into_iter().rev().nth(self.size.faults).unwrap_or(Epoch(0));
-        let highest = claims().copied().fold(Watermark::default(), Watermark::raised_to);
-        Watermark { vote: highest.vote.map(|vote| VoteMark { source: agreed, ..vote }), ..highest }
+        let targets = claims().filter_map(|claim| claim.vote.map(|vote| vote.target));
+        let target = self.believed(targets.collect(), former.last_target());
+        Watermark {
+            vote: target.map(|target| VoteMark { source: self.agreed_source(key), target }),
+            block: self.believed(claims().filter_map(|claim| claim.block).collect(), former.last_slot()),
+        }
+    }
+
+    /// The highest claim up to the limit, or the highest that an honest peer must have made.
+    fn believed<T: Copy + Ord>(&self, claims: Vec<T>, limit: T) -> Option<T> {
+        let highest = claims.iter().max().map(|highest| limit.min(*highest));
+        highest.max(self.agreed(claims))
+    }
+
+    /// The highest source that an honest peer must have seen.
+    fn agreed_source(&self, key: &GroupKey) -> Epoch {
+        let sources = self.claims.values().filter_map(|claim| Some(claim.get(key)?.vote?.source));
+        self.agreed(sources.collect()).unwrap_or(Epoch(0))
+    }
+
+    /// The highest value that more claims reach than peers may lie.
+    fn agreed<T: Ord>(&self, mut claims: Vec<T>) -> Option<T> {
+        claims.sort_unstable();
+        claims.into_iter().rev().nth(self.size.faults)
     }
 
     /// Takes in which validators the ledger was behind for; nothing of it when it could not write.

@@ -83,7 +83,8 @@ fn one_peer_alone_cannot_stop_a_node() {
     world.start(2);
     world.run_until(world.at(10, 500));
     let duplicate = Some(duty::InstanceId { began: Time(0), nonce: [9; 16] });
-    let reply = duty::WatermarkReply { at: world.now, seen: None, since: None, duplicate };
+    let reply =
+        duty::WatermarkReply { at: world.now, seen: None, since: None, linked_since: None, duplicate };
     world.inject(2, duty::Input::WatermarkReply { from: world.peer(0), reply });
     assert_eq!((status(&world, 2), withholds(&world, 2)), (Some(DuplicateStatus::Unconfirmed), None));
 }

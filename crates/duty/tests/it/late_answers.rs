@@ -65,7 +65,13 @@ fn a_permit_is_taken_back_whether_it_comes_before_the_late_answer_or_after_it() 
         }
         let vote = VoteMark { source: Epoch(0), target: Epoch(1) };
         let seen = keys(8).map(|key| (key, Watermark { vote: Some(vote), block: None })).collect();
-        let reply = WatermarkReply { at: world.now, seen: Some(seen), since: None, duplicate: None };
+        let reply = WatermarkReply {
+            at: world.now,
+            seen: Some(seen),
+            since: None,
+            linked_since: None,
+            duplicate: None,
+        };
         world.inject(NODE, Input::WatermarkReply { from: PeerIndex(3), reply });
         world.run_until_slot(15);
 

@@ -191,6 +191,7 @@ fn taken_back(node: &mut Node, keys: impl IntoIterator<Item = GroupKey>) -> Outp
         at: node.now,
         seen: Some(behind.iter().map(|one| (one.key, seen)).collect()),
         since: None,
+        linked_since: None,
         duplicate: None,
     };
     node.step(Input::PeerClock { peer: PeerIndex(2), ahead_ns: 0 });

@@ -140,9 +140,10 @@ fn nodes_that_are_all_restored_at_once_do_not_believe_each_other() {
     }
 }
 
+/// No peer was linked to the node while it was away. A peer that has just started may have forgotten what it saw then.
 #[test]
-fn one_long_running_peer_is_not_enough_and_two_are() {
-    for (restored, slot) in [(&[1, 2, 3][..], 24), (&[2, 3], 20)] {
+fn after_a_long_break_only_all_peers_together_vouch_for_a_ledger() {
+    for (restored, slot) in [(&[1, 2, 3][..], 24), (&[2, 3], 24), (&[2], 19)] {
         let mut world = World::new(Settings { propose_every: 0, ..Settings::default() });
         world.run_until_slot(9);
         restored.iter().for_each(|node| world.crash(*node));

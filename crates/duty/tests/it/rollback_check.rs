@@ -24,7 +24,7 @@ fn voted(target: u64) -> Watermark {
 }
 
 fn reply(node: &Node, seen: Option<Watermarks>, duplicate: Option<InstanceId>) -> WatermarkReply {
-    WatermarkReply { at: node.now, seen, since: Some(Time(-1)), duplicate }
+    WatermarkReply { at: node.now, seen, since: Some(Time(-1)), linked_since: Some(Time(-1)), duplicate }
 }
 
 /// The peer answers that it has seen that.
@@ -280,5 +280,58 @@ fn a_node_that_was_away_for_a_slot_at_most_has_heard_everything() {
             _ => None,
         });
         assert_eq!(told, Some(if is_bridged { since } else { began }));
+    }
+}
+
+/// Since when the node tells the peer that it is linked, when that asks at this moment.
+fn linked_since(node: &mut Node, peer: u8, (slot, ms): (u64, i64)) -> Option<Time> {
+    node.now = node.time(slot, ms);
+    asks(node, peer, 1, None).0.into_iter().find_map(|output| match output {
+        Output::WatermarkReply { reply, .. } => reply.linked_since,
+        _ => None,
+    })
+}
+
+#[test]
+fn a_link_begins_anew_when_a_peer_was_silent_for_more_than_a_slot_and_a_half() {
+    let mut node = Node::before(10);
+    let (first, again) = (node.time(10, 0), node.time(13, 1));
+    assert_eq!(linked_since(&mut node, 1, (10, 0)), Some(first));
+    assert_eq!(linked_since(&mut node, 3, (10, 0)), Some(first));
+    assert_eq!(linked_since(&mut node, 1, (11, 6_000)), Some(first));
+    assert_eq!(linked_since(&mut node, 2, (12, 0)), Some(node.time(12, 0)), "each peer has its own");
+    assert_eq!(linked_since(&mut node, 1, (13, 1)), Some(again));
+
+    // Only links that were whole outlast a restart, and only a short one.
+    let memory = node.engine.memory();
+    assert_eq!(memory.linked.keys().map(|peer| peer.0).collect::<Vec<_>>(), [1, 2]);
+    for (start, is_kept) in [((14, 1), true), ((14, 2), false)] {
+        let mut next = Node::started(&settings(), start, |_| {});
+        next.engine = next.engine.remembering(memory.clone());
+        let (since, now) = (linked_since(&mut next, 1, (15, 0)), next.now);
+        assert_eq!(since, Some(if is_kept { again } else { now }));
+    }
+}
+
+#[test]
+fn only_enough_reports_of_a_second_process_let_one_peer_claim_what_came_after_the_start() {
+    for (reporters, believed) in [(0, 1), (1, 1), (2, 3)] {
+        let mut node = doubtful();
+        [1, 2].into_iter().for_each(|peer| _ = tells(&mut node, peer, NOTHING));
+        node.at(25, 0);
+        let newer = InstanceId { began: node.now, nonce: [9; 16] };
+        for peer in 1..=reporters {
+            node.step(Input::WatermarkReply {
+                from: PeerIndex(peer),
+                reply: reply(&node, None, Some(newer)),
+            });
+        }
+        let floors =
+            tells(&mut node, 3, [(key(1), voted(3))]).0.into_iter().find_map(|output| match output {
+                Output::FastForward(floors) => Some(floors),
+                _ => None,
+            });
+        let vote = VoteMark { source: Epoch(0), target: Epoch(believed) };
+        assert_eq!(floors, Some(vec![(key(1), Watermark { vote: Some(vote), block: None })]), "{reporters}");
     }
 }

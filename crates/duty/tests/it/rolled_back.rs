@@ -4,7 +4,7 @@ use duty::{Notice, PartialSet, Reason, TrustReason, VoteMark, Watermark, Waterma
 use eth::{Epoch, Slot};
 use sim::byzantine::{Context, Delivery, Program};
 use sim::world::network::Packet;
-use sim::world::{Settings, World, attesting};
+use sim::world::{Settings, World, attesting, proposing};
 use slashing::MemoryStore;
 
 const NODE: usize = 2;
@@ -226,6 +226,81 @@ fn a_liar_among_the_witnesses_cannot_silence_a_node_beyond_the_running_epoch() {
     assert!(world.when(NODE, is_false).is_some());
     for slot in 24..32 {
         assert!(world.has_signed(NODE, attesting(slot)), "slot {slot}");
+    }
+}
+
+/// The liar tells what it has seen only from that slot on, and then claims votes and a block of the present.
+#[derive(Debug)]
+struct LateClaim(u64);
+
+impl Program for LateClaim {
+    fn send(&mut self, context: &mut Context<'_>, to: usize, mut packet: Packet, out: &mut Vec<Delivery>) {
+        if let Packet::WatermarkReply(reply) = &mut packet {
+            let slot = context.spec.slot_at_ns(context.now.0);
+            let epoch = context.spec.epoch_of(slot);
+            let seen = Watermark {
+                vote: Some(VoteMark { source: epoch, target: epoch }),
+                block: Some(Slot(slot.0 + 1)),
+            };
+            let claim = sim::world::fake::keys(8).map(|key| (key, seen)).collect();
+            reply.seen = reply.seen.take().and(Some(claim)).filter(|_| slot.0 >= self.0);
+        }
+        out.push(Delivery { to, after_ms: 0, packet });
+    }
+}
+
+#[test]
+fn a_liar_that_answers_epochs_after_the_start_costs_no_duty() {
+    for (restarts, claims_at) in [(false, 9), (false, 24), (true, 25), (true, 41)] {
+        let mut world = world(7);
+        world.corrupt(0, Box::new(LateClaim(claims_at)));
+        if restarts {
+            world.run_until(world.at(17, 6_000));
+            let copy = world.backup(NODE);
+            comes_back_with(&mut world, copy);
+        }
+        world.run_until_slot(claims_at + 10);
+        let answered = world.nodes[NODE].engine.as_ref().map(duty::Engine::answered_by);
+        assert_eq!(answered.map(|peers| peers.len()), Some(3), "the claim has come");
+        for slot in claims_at..claims_at + 8 {
+            for duty in [attesting(slot), proposing(slot)] {
+                assert!(
+                    (1..4).all(|node| world.has_signed(node, duty)),
+                    "{duty}, claimed in slot {claims_at}"
+                );
+            }
+        }
+        world.assert_nothing_missed(claims_at..claims_at + 8);
+    }
+}
+
+/// Peer 1 is cut off while the node signs, peer 0 lies, and peer 3, which saw it, is away when the node comes back.
+#[test]
+fn a_peer_that_was_cut_off_does_not_vouch_for_an_old_ledger() {
+    for is_noticed in [true, false] {
+        let mut world = world(3);
+        world.corrupt(0, Box::new(InventedWatermarks(None)));
+        world.run_until_slot(23);
+        let copy = world.backup(NODE);
+        match is_noticed {
+            true => world.partition(&[&[0, 1, 3], &[0, 2, 3]]),
+            false => world.drop_silently(NODE, 1),
+        }
+        world.run_until(world.at(27, 6_000));
+        assert!((24..28).any(|slot| world.has_signed(NODE, attesting(slot))), "it has voted in epoch 3");
+        let sent = world.nodes[NODE].sent_partials.len();
+        world.crash(NODE);
+        world.heal();
+        world.partition(&[&[0, 1, 2], &[0, 1, 3]]);
+        world.restore(NODE, copy);
+        world.start(NODE);
+        world.run_until_slot(31);
+        let engine = world.nodes[NODE].engine.as_ref().expect("it runs");
+        assert_eq!((engine.answered_by().len(), engine.withholds()), (2, Some(Reason::LedgerUnwitnessed)));
+        world.run_until_slot(36);
+        let sets = world.nodes[NODE].sent_partials[sent..].iter().map(|(_, set)| set.duty);
+        let votes = sets.filter(|duty| *duty == attesting(duty.slot.0));
+        assert_eq!(votes.map(|duty| duty.slot.0 / 8).min(), Some(4), "it votes from the next epoch on");
     }
 }
 

@@ -42,6 +42,7 @@ pub fn encode_watermark_reply(reply: &WatermarkReply) -> Vec<u8> {
         marks,
         duplicate: reply.duplicate.map(encode_instance),
         since_ns: reply.since.map(|since| since.0),
+        linked_since_ns: reply.linked_since.map(|since| since.0),
     };
     reply.encode_to_vec()
 }
@@ -55,12 +56,12 @@ pub fn decode_watermark_reply(bytes: &[u8]) -> Result<WatermarkReply, Reject> {
     if Fields::of(bytes).filter(is_mark).count() > MAX_ENTRIES {
         return Err(Reject::TooManyEntries { limit: MAX_ENTRIES });
     }
-    let proto::WatermarkReply { at_ns, tells, marks, duplicate, since_ns } =
+    let proto::WatermarkReply { at_ns, tells, marks, duplicate, since_ns, linked_since_ns } =
         proto::WatermarkReply::decode(bytes)?;
     let marks = marks.iter().map(decode_mark).collect::<Result<Watermarks, Reject>>()?;
     let duplicate = duplicate.as_ref().map(decode_instance).transpose()?;
-    let since = since_ns.map(Time);
-    Ok(WatermarkReply { at: Time(at_ns), seen: tells.then_some(marks), since, duplicate })
+    let (since, linked_since) = (since_ns.map(Time), linked_since_ns.map(Time));
+    Ok(WatermarkReply { at: Time(at_ns), seen: tells.then_some(marks), since, linked_since, duplicate })
 }
 
 fn encode_instance(instance: InstanceId) -> proto::Instance {
@@ -107,7 +108,13 @@ mod tests {
             (GroupKey(PublicKeyBytes([1; 48])), Watermark { vote: Some(vote), block: None }),
             (GroupKey(PublicKeyBytes([2; 48])), Watermark { vote: None, block: Some(Slot(0)) }),
         ]);
-        WatermarkReply { at: Time(5), seen: Some(seen), since: None, duplicate: Some(instance(4, 9)) }
+        WatermarkReply {
+            at: Time(5),
+            seen: Some(seen),
+            since: None,
+            linked_since: None,
+            duplicate: Some(instance(4, 9)),
+        }
     }
 
     fn hex(bytes: &[u8]) -> String {
@@ -124,7 +131,9 @@ mod tests {
         let expected = format!("080a 1001 {first}{second} 2214 0808 1210{}", nonce("09")).replace(' ', "");
         assert_eq!(hex(&encode_watermark_reply(&reply())), expected);
         let telling = WatermarkReply { since: Some(Time(5)), ..reply() };
-        assert_eq!(hex(&encode_watermark_reply(&telling)), expected + "280a");
+        assert_eq!(hex(&encode_watermark_reply(&telling)), format!("{expected}280a"));
+        let linked = WatermarkReply { linked_since: Some(Time(6)), ..telling };
+        assert_eq!(hex(&encode_watermark_reply(&linked)), expected + "280a300c");
     }
 
     #[test]
@@ -133,7 +142,13 @@ mod tests {
         for query in [query(), bare] {
             assert_eq!(decode_watermark_query(&encode_watermark_query(&query)), Ok(query));
         }
-        let unasked = WatermarkReply { seen: None, since: Some(Time(-2)), duplicate: None, ..reply() };
+        let unasked = WatermarkReply {
+            seen: None,
+            since: Some(Time(-2)),
+            linked_since: Some(Time(3)),
+            duplicate: None,
+            ..reply()
+        };
         let nothing = WatermarkReply { seen: Some(Watermarks::new()), ..unasked.clone() };
         for reply in [reply(), unasked, nothing] {
             assert_eq!(decode_watermark_reply(&encode_watermark_reply(&reply)), Ok(reply));

@@ -31,6 +31,7 @@ async fn a_query_is_answered_on_its_own_stream() {
         at: Time(3),
         seen: Some(Watermarks::new()),
         since: Some(Time(2)),
+        linked_since: Some(Time(2)),
         duplicate: Some(query().instance),
     };
     responder.send(reply.clone());

@@ -101,12 +101,16 @@ impl World {
         }
         let nodes = engine.answered_by().into_iter().flat_map(|peer| self.nodes_of(peer));
         let honest = nodes.filter(|other| !self.checks.liars.contains(&self.nodes[*other].peer));
-        let lacks = |other: &usize| {
-            let held = |key: &GroupKey| ledger.watermark(key).unwrap_or_default();
-            let mut seen = seen_by(*other)?.iter();
-            seen.find(|(key, seen)| !covers(held(key), **seen)).map(|(key, seen)| (*key, *seen, held(key)))
+        let held = |key: &GroupKey| ledger.watermark(key).unwrap_or_default();
+        let lacks = |other: usize| {
+            let seen = seen_by(other).into_iter().flatten();
+            let lacking = seen.filter(|(key, seen)| !covers(held(key), **seen));
+            lacking.map(move |(key, seen)| (other, *key, *seen, held(key)))
         };
-        let lacking = honest.into_iter().find_map(|other| Some((other, lacks(&other)?)));
+        let all: Vec<_> = honest.flat_map(lacks).collect();
+        // Of what another process signed after this one's start, the node believes only more peers than may lie.
+        let doubted = if runs_twice { qbft::faults(self.settings.nodes) } else { 0 };
+        let lacking = all.iter().find(|one| all.iter().filter(|other| other.1 == one.1).count() > doubted);
         self.checks.ensure(lacking.is_none(), Invariant::LedgerHasEverySignature, || {
             format!(
                 "node {node} may sign {duty}, but its ledger lacks signatures that a peer saw: {lacking:?}"

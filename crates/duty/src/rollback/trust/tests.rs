@@ -85,7 +85,7 @@ fn present() -> ChainTime {
 
 /// The floors that the ledger is given.
 fn floor(trust: &mut Trust, after_ns: i64) -> Option<Watermark> {
-    let floors = trust.take_floors([KEY].into_iter(), Time(START.0 + after_ns))?;
+    let floors = trust.take_floors([KEY].into_iter(), Time(START.0 + after_ns), &window())?;
     floors.first().map(|(_, floor)| *floor)
 }
 
@@ -292,11 +292,11 @@ fn a_source_is_raised_to_what_an_honest_peer_must_have_seen() {
 }
 
 #[test]
-fn a_claim_ends_at_the_present_and_is_taken_once() {
+fn a_claim_ends_where_a_former_process_can_have_signed_and_is_taken_once() {
     let mut trust = Starting::among(6, 2).trust;
     let claim = |target| Watermarks::from([(KEY, up_to(target, target, 1 << 40))]);
     assert!(trust.take_claims(PeerIndex(1), claim(1 << 50), &Watermarks::new(), present(), START));
-    assert_eq!(floor(&mut trust, 1), Some(up_to(0, 10, 85)));
+    assert_eq!(floor(&mut trust, 1), Some(up_to(0, 10, 84)));
     assert_eq!(trust.raised(Some(vec![]), START, &window()), Found::default());
     let later = ChainTime { epoch: Epoch(11), slot: Slot(93) };
     assert!(!trust.take_claims(PeerIndex(1), claim(10), &Watermarks::new(), later, START));
@@ -381,4 +381,35 @@ fn a_vote_waits_for_the_chain_only_if_nothing_but_its_source_is_too_early() {
     assert_eq!(waits(up_to(0, 9, 84), votes), [false; 4], "the ledger does not refuse the others yet");
     let block = Signable::Block { slot: Slot(84) };
     assert!(!Clearance::Above(missing, up_to(0, 10, 84)).lacks_source(block));
+}
+
+#[test]
+fn what_lies_after_the_start_is_believed_only_of_more_peers_than_may_lie() {
+    let mut node = Starting::among(6, 2);
+    assert_eq!(floor(&mut node.trust, 0), None);
+    let later = ChainTime { epoch: Epoch(14), slot: Slot(115) };
+    for (peer, claim, believed) in [
+        (1, up_to(0, 14, 115), up_to(0, 10, 84)),
+        (2, up_to(0, 13, 110), up_to(0, 10, 84)),
+        (3, up_to(0, 12, 100), up_to(0, 12, 100)),
+    ] {
+        node.trust.take_claims(PeerIndex(peer), [(KEY, claim)].into(), &Watermarks::new(), later, START);
+        assert_eq!(node.store(4 * EPOCH_NS), Some(believed));
+    }
+}
+
+#[test]
+fn a_peer_vouches_only_for_the_time_of_its_link_unless_all_have_answered() {
+    let mut node = Starting::in_time(3, 1);
+    for (peer, linked) in [(1, LONG_AGO), (2, START)] {
+        node.hear(peer, LONG_AGO, None);
+        node.trust.linked(PeerIndex(peer), Some(linked));
+    }
+    assert_eq!(node.settle(GRACE), None);
+    assert_eq!(node.allows(84, (9, 10)), (false, false));
+    node.hear(3, START, None);
+    assert_eq!(node.settle(GRACE), None, "it may have been restored too");
+    node.trust.listens(PeerIndex(3), Some(LONG_AGO));
+    node.trust.linked(PeerIndex(3), Some(START));
+    assert!(node.settle(GRACE).is_some());
 }

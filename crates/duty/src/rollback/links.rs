@@ -1,0 +1,48 @@
+//! Since when each peer has reached this node without a break. Only for that time has this node seen what the peer signed.
+
+use std::collections::BTreeMap;
+
+use qbft::{PeerIndex, Time};
+
+/// The links to peers, as their queries show them. Connections would not do: one may be dead long before anybody notices.
+#[derive(Debug)]
+pub(crate) struct Links {
+    /// The longest time between two queries of a link without a break.
+    longest_pause_ns: i64,
+    links: BTreeMap<PeerIndex, Link>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Link {
+    since: Time,
+    last_heard: Time,
+}
+
+impl Links {
+    /// Peers ask twice a slot. An interruption of one slot is no break, because they send their latest signatures again.
+    pub(crate) fn new(slot_ns: i64) -> Links {
+        Links { longest_pause_ns: slot_ns.saturating_add(slot_ns / 2), links: BTreeMap::new() }
+    }
+
+    /// Notes a query of the peer.
+    pub(crate) fn hear(&mut self, peer: PeerIndex, now: Time) {
+        let since = self.since(peer, now).unwrap_or(now);
+        self.links.insert(peer, Link { since, last_heard: now });
+    }
+
+    /// Continues the links that a former process had until a moment ago.
+    pub(crate) fn resume(&mut self, unbroken: BTreeMap<PeerIndex, Time>, now: Time) {
+        self.links.extend(unbroken.into_iter().map(|(peer, since)| (peer, Link { since, last_heard: now })));
+    }
+
+    /// Since when the peer is linked; none during a break.
+    pub(crate) fn since(&self, peer: PeerIndex, now: Time) -> Option<Time> {
+        let link = self.links.get(&peer)?;
+        (now.0.saturating_sub(link.last_heard.0) <= self.longest_pause_ns).then_some(link.since)
+    }
+
+    /// All peers that are linked now, and since when.
+    pub(crate) fn unbroken(&self, now: Time) -> BTreeMap<PeerIndex, Time> {
+        self.links.keys().filter_map(|peer| Some((*peer, self.since(*peer, now)?))).collect()
+    }
+}
