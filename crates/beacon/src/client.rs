@@ -3,7 +3,7 @@
 //! Queries go to the first healthy endpoint. If it fails, the next one is asked at once; if it is slow, the next one is
 //! asked as well, and the first good answer wins (`failover.rs`). Submissions go to all endpoints (`submit.rs`), and
 //! each must acknowledge what it needs to build our blocks (`proposers.rs`). Blocks are submitted until their duty ends
-//! (`publication.rs`). An endpoint of another network is refused (`network.rs`). Every answer has a size limit
+//! (`publication.rs`). An endpoint of another chain is refused (`network.rs`). Every answer has a size limit
 //! (`call.rs`).
 
 mod aggregates;
@@ -37,7 +37,7 @@ mod validators;
 
 use std::sync::{Arc, Mutex, RwLock};
 
-use eth::{Genesis, Root};
+use eth::{Genesis, Root, Spec};
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
 
@@ -73,8 +73,10 @@ pub struct Client {
 pub(crate) struct Inner {
     config: ClientConfig,
     endpoints: Vec<Arc<Endpoint>>,
-    /// The genesis that every endpoint must have: that of the first endpoint that answered.
+    /// The genesis that every endpoint must have: the known chain's, or else that of the first endpoint that answered.
     genesis: RwLock<Option<Genesis>>,
+    /// The configuration with which every endpoint must agree up to the present.
+    followed: RwLock<Option<Spec>>,
     metrics: ClientMetrics,
     /// How strictly beacon nodes check our blocks before they broadcast them.
     validation: Mutex<RequestedValidation>,
@@ -96,11 +98,13 @@ impl Client {
         }
         let endpoints = Endpoint::all_of(&config)?;
         let metrics = ClientMetrics::register(registry);
+        let genesis = config.chain.as_ref().map(|known| known.spec.genesis);
         Ok(Client {
             inner: Arc::new(Inner {
                 config,
                 endpoints,
-                genesis: RwLock::default(),
+                genesis: RwLock::new(genesis),
+                followed: RwLock::default(),
                 metrics,
                 validation: Mutex::default(),
                 builder: Mutex::default(),

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use eth::Version;
+use eth::{Difference, Version};
 
 use crate::api::{IndexedFailure, is_already_known};
 
@@ -137,6 +137,8 @@ pub enum Problem {
         /// The one it answered, or why its genesis differs.
         found: String,
     },
+    /// Its constants, or its forks up to the present, are not those of the cluster's chain.
+    OtherChain(Box<Difference>),
 }
 
 impl Error {
@@ -168,7 +170,7 @@ impl Error {
 
     /// Whether all endpoints are of another network. Waiting does not help then.
     pub fn is_wrong_network(&self) -> bool {
-        let is_foreign = |failure: &EndpointFailure| matches!(failure.problem, Problem::WrongNetwork { .. });
+        let is_foreign = |failure: &EndpointFailure| failure.problem.is_other_chain();
         matches!(self, Error::Failed { failures, .. } if failures.iter().all(is_foreign) && !failures.is_empty())
     }
 }
@@ -183,6 +185,11 @@ impl Problem {
             }
             _ => own,
         }
+    }
+
+    /// Whether the endpoint follows another chain than the cluster.
+    pub fn is_other_chain(&self) -> bool {
+        matches!(self, Problem::WrongNetwork { .. } | Problem::OtherChain(_))
     }
 
     /// Whether it refuses the content of the request. Another path or encoding may work.
@@ -249,6 +256,7 @@ impl Problem {
             }
             Problem::NoExecution | Problem::Unverified => "check its execution client",
             Problem::WrongNetwork { .. } => "point to a beacon node of the cluster's network",
+            Problem::OtherChain(_) => "update it, or point to a beacon node of the cluster's network",
         }
     }
 }
@@ -283,6 +291,7 @@ impl fmt::Display for Problem {
             Problem::WrongNetwork { expected, found } => {
                 write!(f, "is of another network: expected genesis fork version {expected}, found {found}")
             }
+            Problem::OtherChain(difference) => write!(f, "is not used, because its {difference}"),
         }?;
         write!(f, "; {}", self.remedy())
     }

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use eth::{Root, Version};
+use eth::{Epoch, Fork, Genesis, KnownChain, Preset, Root, ScheduledFork, Spec, Version};
 
 /// The properties of a chain that cluster files depend on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +38,44 @@ const GENESIS_VALIDATORS_ROOTS: [(&str, Root); 4] = [
     ("hoodi", root("212f13fc4df078b6cb7db228f1c8307566dcecf900867401a92023d7ba99cb5f")),
 ];
 
+/// The version and first epoch of each fork from Altair to Fulu, from the networks' `config.yaml`. Only forks that have taken
+/// place belong here: a scheduled one may be postponed. Nodes learn later forks from their beacon nodes.
+const PAST_FORKS: [(&str, [(u32, u64); 6]); 3] = [
+    (
+        "mainnet",
+        [
+            (0x0100_0000, 74_240),
+            (0x0200_0000, 144_896),
+            (0x0300_0000, 194_048),
+            (0x0400_0000, 269_568),
+            (0x0500_0000, 364_032),
+            (0x0600_0000, 411_392),
+        ],
+    ),
+    (
+        "sepolia",
+        [
+            (0x9000_0070, 50),
+            (0x9000_0071, 100),
+            (0x9000_0072, 56_832),
+            (0x9000_0073, 132_608),
+            (0x9000_0074, 222_464),
+            (0x9000_0075, 272_640),
+        ],
+    ),
+    (
+        "hoodi",
+        [
+            (0x2000_0910, 0),
+            (0x3000_0910, 0),
+            (0x4000_0910, 0),
+            (0x5000_0910, 0),
+            (0x6000_0910, 2_048),
+            (0x7000_0910, 50_688),
+        ],
+    ),
+];
+
 const fn root(hex: &str) -> Root {
     match const_hex::const_decode_to_array(hex.as_bytes()) {
         Ok(bytes) => Root(bytes),
@@ -61,6 +99,23 @@ impl Network {
     pub fn genesis_validators_root(&self) -> Option<Root> {
         let (_, root) = GENESIS_VALIDATORS_ROOTS.into_iter().find(|(name, _)| *name == self.name)?;
         KNOWN.contains(self).then_some(root)
+    }
+
+    /// The constants and past forks of the chain, if they are built in.
+    pub fn chain(&self) -> Option<KnownChain> {
+        let (_, past) = PAST_FORKS.into_iter().find(|(name, _)| *name == self.name)?;
+        let genesis = Genesis {
+            genesis_time: self.genesis_time,
+            genesis_validators_root: self.genesis_validators_root()?,
+            genesis_fork_version: self.genesis_fork_version,
+        };
+        let past = past.map(|(version, epoch)| (Version(version.to_be_bytes()), Epoch(epoch)));
+        let begun = [(self.genesis_fork_version, Epoch(0))].into_iter().chain(past).zip(Fork::ALL);
+        let forks: Vec<_> =
+            begun.map(|((version, epoch), fork)| ScheduledFork { epoch, version, fork }).collect();
+        let settled = forks.last()?.epoch;
+        let defaults = Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Fulu);
+        Some(KnownChain { spec: Spec { config_name: self.name.to_string(), forks, ..defaults }, settled })
     }
 
     /// The known network with this genesis fork version.

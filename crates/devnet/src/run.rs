@@ -129,6 +129,7 @@ impl Run {
         let relay_url = options.relay.clone().or(relay.as_ref().map(Relay::url));
         let mut nodes = Nodes::prepare(options, &files, chain.url(), relay_url)?;
         let (unsigned_data, spec) = (Arc::new(UnsignedDataLog::default()), chain.spec());
+        files.describe_chain(options, &spec)?;
         let signing = Signing::start(options, &files, &mut nodes, &spec, &unsigned_data).await?;
         nodes.start_all()?;
         let clock = Clock::Wall { genesis_time: spec.genesis.genesis_time };

@@ -1,7 +1,7 @@
 //! What the codes of the slashing ledger mean to an operator.
 
 /// Every code of [`slashing::Refusal`], in its order, with what happened and what to do.
-pub const REFUSALS: [(&str, &str); 17] = [
+pub const REFUSALS: [(&str, &str); 18] = [
     (
         "unknown_validator",
         "The validator is not in this node's ledger. Check that the ledger belongs to this cluster lock.",
@@ -14,6 +14,11 @@ pub const REFUSALS: [(&str, &str); 17] = [
     (
         "number_out_of_range",
         "The value names an epoch or a slot that no chain reaches. The beacon node that it came from is wrong: update it.",
+    ),
+    (
+        "beyond_present",
+        "The value is for a slot or an epoch that has not come yet by this machine's clock. Such a signature could keep the \
+         validator from ever voting again. Check the clock; if it is right, report this with the log.",
     ),
     (
         "source_after_target",

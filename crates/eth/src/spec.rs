@@ -1,13 +1,18 @@
 //! A chain's configuration: when it started, how long its slots are, when it forks, when duties are due.
 
 mod constants;
+mod difference;
 mod from_api;
+mod known_chain;
 mod to_api;
 
 use serde::{Deserialize, Serialize};
 
 use crate::primitives::quoted_u64;
 use crate::{Domain, DomainType, Epoch, Fork, ForkVersions, Preset, Root, Slot, Version, compute_domain};
+
+pub use difference::Difference;
+pub use known_chain::KnownChain;
 
 /// The epoch of forks that are not scheduled: `FAR_FUTURE_EPOCH`.
 pub const FAR_FUTURE_EPOCH: Epoch = Epoch(u64::MAX);
@@ -111,7 +116,7 @@ pub struct Spec {
     pub shard_committee_period: u64,
     /// All known forks in order, the first at epoch 0. Includes forks that are not scheduled.
     pub forks: Vec<ScheduledFork>,
-    /// The first scheduled fork that is not in [`Fork::ALL`].
+    /// The first scheduled fork that is not in [`Fork::ALL`]. A change of the slot duration counts as one.
     pub newer_fork: Option<NewerFork>,
     /// When duties are due before Gloas.
     pub due: DueTimes,

@@ -376,7 +376,7 @@ mod tests {
         signers.set_validators([(ValidatorIndex(1), key)].into());
         let (asks, mut asked) = mpsc::channel(1);
         let backend = backend(asks).for_clients(Some(Arc::new(signers)));
-        backend.status.add_slashed([ValidatorIndex(2)]);
+        backend.status.set_slashed([ValidatorIndex(2)]);
         let engine = async {
             let Some(EngineRequest::Submission(Submission::SyncMessages(items), answer)) = asked.recv().await
             else {

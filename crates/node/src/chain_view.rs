@@ -1,15 +1,17 @@
 //! A snapshot of the chain for commands, and the way to submit exits.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::Duration;
 
 use beacon::client::{Client, ClientConfig};
 use cluster::{GroupKey, Lock};
-use eth::{Epoch, SignedVoluntaryExit, Spec};
+use eth::{Epoch, KnownChain, SignedVoluntaryExit, Spec};
 use prometheus_client::registry::Registry;
 use url::Url;
 
 use crate::Error;
+use crate::chain_file::{self, ChainFile};
 use crate::epoch_clock::EpochClock;
 
 pub use beacon::api::{Validator, ValidatorStatus};
@@ -37,12 +39,14 @@ pub struct ChainView {
 }
 
 impl ChainView {
-    /// Fetches the chain's configuration and the validators of the lock.
+    /// Fetches the chain's configuration and the validators of the lock. The constants are the built-in ones, or those that
+    /// a node has stored next to `lock_file`.
     ///
     /// # Errors
     /// No endpoint answers, or all are on another network than the lock.
-    pub async fn fetch(endpoints: Endpoints, lock: &Lock) -> Result<ChainView, Error> {
-        let client = client(endpoints, lock)?;
+    pub async fn fetch(endpoints: Endpoints, lock: &Lock, lock_file: &Path) -> Result<ChainView, Error> {
+        let known = ChainFile::beside(lock_file).known(lock.definition.fork_version)?;
+        let client = client_of(endpoints, lock, known)?;
         let spec = client.spec().await?;
         let keys: Vec<_> = lock.validators.iter().map(|validator| validator.group_key.0).collect();
         let validators = client.validators_by_pubkey(&keys).await?;
@@ -73,16 +77,23 @@ pub async fn submit_exit_to_node(
     lock: &Lock,
     exit: &SignedVoluntaryExit,
 ) -> Result<(), Error> {
-    Ok(client(node, lock)?.submit_exit(exit).await?)
+    // The node has checked its chain itself.
+    Ok(client_of(node, lock, None)?.submit_exit(exit).await?)
 }
 
-/// A client of these endpoints. It refuses servers on another network than the lock's.
+/// A client of these endpoints. It refuses servers on another network than the lock's, or with other constants than the
+/// built-in ones.
 pub(crate) fn client(endpoints: Endpoints, lock: &Lock) -> Result<Client, Error> {
+    client_of(endpoints, lock, chain_file::built_in(lock.definition.fork_version))
+}
+
+fn client_of(endpoints: Endpoints, lock: &Lock, chain: Option<KnownChain>) -> Result<Client, Error> {
     let Endpoints { urls, headers, timeout } = endpoints;
     let config = ClientConfig {
         endpoints: urls,
         headers,
         genesis_fork_version: Some(lock.definition.fork_version),
+        chain,
         timeout,
         submit_timeout: timeout,
         ..ClientConfig::default()

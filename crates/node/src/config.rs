@@ -26,6 +26,8 @@ pub struct Config {
     pub signing_history_file: PathBuf,
     /// Beacon nodes, in order of preference.
     pub beacon_node_endpoints: Vec<Url>,
+    /// Beacon nodes for when those fail. They are not believed about the chain's constants and forks.
+    pub fallback_beacon_node_endpoints: Vec<Url>,
     /// Headers for beacon nodes.
     pub beacon_node_headers: Vec<(String, String)>,
     /// Longest wait for one beacon node's answer.

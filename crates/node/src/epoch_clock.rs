@@ -1,7 +1,8 @@
 //! The current epoch of a chain, by the wall clock.
 
 use cluster::Network;
-use eth::{Epoch, Spec};
+use duty::Time;
+use eth::{Epoch, Slot, Spec};
 
 use crate::clock::Clock;
 
@@ -38,8 +39,16 @@ impl EpochClock {
 
     /// The current epoch; epoch 0 before genesis.
     pub fn current_epoch(&self) -> Epoch {
-        let since_genesis_ms = Clock::new(self.genesis_time).now().0 / 1_000_000;
-        let slot = u64::try_from(since_genesis_ms).unwrap_or(0) / self.slot_duration_ms;
-        Epoch(slot / self.slots_per_epoch)
+        Epoch(self.current_slot().0 / self.slots_per_epoch)
+    }
+
+    /// The current slot; slot 0 before genesis.
+    pub(crate) fn current_slot(&self) -> Slot {
+        self.slot_at(Clock::new(self.genesis_time).now())
+    }
+
+    /// The slot of a time since genesis.
+    pub(crate) fn slot_at(&self, time: Time) -> Slot {
+        Slot(u64::try_from(time.0 / 1_000_000).unwrap_or(0) / self.slot_duration_ms)
     }
 }

@@ -116,16 +116,16 @@ pub enum Error {
         /// What is wrong.
         why: String,
     },
-    /// The beacon node is on another network.
+    /// No beacon node follows the chain whose constants are stored.
     #[error(
-        "the beacon node follows {theirs}, but the cluster lock is for {ours}. Point --beacon-node-endpoints at a \
-         beacon node of that network"
+        "{cause}. If the beacon nodes are right, because a test network began anew, delete {}: the next start takes the \
+         chain's constants from the built-in table, or else from --beacon-node-endpoints", path.display()
     )]
-    WrongNetwork {
-        /// The lock's network.
-        ours: String,
-        /// The beacon node's network.
-        theirs: String,
+    OtherChain {
+        /// How each beacon node differs.
+        cause: beacon::Error,
+        /// The file of the constants.
+        path: PathBuf,
     },
     /// A request to the beacon nodes failed.
     #[error("{0}")]

@@ -7,9 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::GroupKey;
-use slashing::{Behind, Error, Handover, Inherited, Ledger, Permit, Refusal, Request, Store, Watermark};
+use slashing::{
+    Behind, Error, Handover, Inherited, Ledger, Permit, Present, Refusal, Request, Store, Watermark,
+};
 use tokio::sync::{mpsc, oneshot};
 
+use crate::clock::Clock;
 use crate::epoch_clock::EpochClock;
 use crate::handover::{self, Command, Reply};
 
@@ -29,14 +32,15 @@ enum Message {
     Command(Command, EpochClock, oneshot::Sender<Reply>),
     Suspend(BTreeMap<GroupKey, Refusal>),
     Resume(BTreeSet<GroupKey>),
+    Slashed(BTreeSet<GroupKey>),
     PromisedHandover(oneshot::Sender<Option<Handover>>),
     Compact,
     Close(oneshot::Sender<()>),
 }
 
 impl LedgerHandle {
-    /// Starts the thread. `reopen` opens the ledger again from its file.
-    pub fn start<S, F, E>(ledger: Ledger<S>, reopen: F) -> LedgerHandle
+    /// Starts the thread. Nothing is permitted beyond the present of `clock`. `reopen` opens the ledger again from its file.
+    pub fn start<S, F, E>(ledger: Ledger<S>, clock: EpochClock, reopen: F) -> LedgerHandle
     where
         S: Store + Send + 'static,
         F: Fn() -> Result<Ledger<S>, E> + Send + 'static,
@@ -44,7 +48,7 @@ impl LedgerHandle {
     {
         let (requests, mut inbox) = mpsc::channel(CAPACITY);
         let work = move || {
-            let mut thread = LedgerThread::new(ledger, reopen);
+            let mut thread = LedgerThread::new(ledger, clock, reopen);
             while let Some(message) = inbox.blocking_recv() {
                 if let Message::Close(closed) = message {
                     drop(thread);
@@ -87,7 +91,13 @@ impl LedgerHandle {
         let _ = self.requests.send(Message::Suspend(validators)).await;
     }
 
-    /// Ends the suspension of these validators, except of slashed ones.
+    /// Refuses to permit anything for these validators, in place of those that were named before. One wrong answer of a beacon
+    /// node then counts only until the next.
+    pub async fn set_slashed(&self, validators: BTreeSet<GroupKey>) {
+        let _ = self.requests.send(Message::Slashed(validators)).await;
+    }
+
+    /// Ends the suspension of these validators. Slashed ones stay refused.
     pub async fn resume(&self, validators: BTreeSet<GroupKey>) {
         let _ = self.requests.send(Message::Resume(validators)).await;
     }
@@ -141,7 +151,8 @@ pub(crate) fn in_memory(validators: &[GroupKey]) -> LedgerHandle {
     let store = slashing::MemoryStore::new(eth::Root([7; 32]));
     let mut ledger = Ledger::open(store).expect("an empty store opens");
     ledger.register(validators.iter().copied()).expect("memory can be written");
-    LedgerHandle::start(ledger, || Err::<Ledger<slashing::MemoryStore>, _>("it never closes"))
+    let clock = EpochClock { genesis_time: 0, slot_duration_ms: 12_000, slots_per_epoch: 8 };
+    LedgerHandle::start(ledger, clock, || Err::<Ledger<slashing::MemoryStore>, _>("it never closes"))
 }
 
 /// A validator's first vote, as the ledger answers it.
@@ -159,6 +170,9 @@ struct LedgerThread<S: Store, F> {
     /// `None` while it cannot be opened.
     ledger: Option<Ledger<S>>,
     reopen: F,
+    clock: EpochClock,
+    /// Runs on from the wall time at the start, whatever the machine's time is set to.
+    steady_clock: Clock,
     /// The least that the ledger must hold of each validator.
     known: BTreeMap<GroupKey, Watermark>,
     /// What the ledger held before this process permitted anything.
@@ -168,26 +182,41 @@ struct LedgerThread<S: Store, F> {
     unreported: Vec<Behind>,
     /// Validators for which nothing is permitted, with the reason.
     suspended: BTreeMap<GroupKey, Refusal>,
+    /// Validators that are slashed on the chain.
+    slashed: BTreeSet<GroupKey>,
 }
 
 impl<S: Store, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> LedgerThread<S, F> {
-    fn new(ledger: Ledger<S>, reopen: F) -> LedgerThread<S, F> {
+    fn new(ledger: Ledger<S>, clock: EpochClock, reopen: F) -> LedgerThread<S, F> {
         let known = ledger.validators().filter_map(|key| Some((*key, ledger.watermark(key)?))).collect();
         let (promised_handover, inherited) = (ledger.handover(), ledger.inherited().clone());
         LedgerThread {
             ledger: Some(ledger),
             reopen,
+            clock,
+            steady_clock: Clock::new(clock.genesis_time),
             known,
             inherited,
             promised_handover,
             unreported: Vec::new(),
             suspended: BTreeMap::new(),
+            slashed: BTreeSet::new(),
         }
+    }
+
+    /// The present by wall time. If that is set back for a while, the node keeps its own time, and so does the ledger.
+    fn present(&self) -> Present {
+        let slot = self.clock.current_slot().max(self.clock.slot_at(self.steady_clock.now()));
+        Present { slot, slots_per_epoch: self.clock.slots_per_epoch }
     }
 
     fn serve(&mut self, message: Message) {
         self.reopen_if_closed();
-        let LedgerThread { ledger, known, promised_handover, unreported, suspended, .. } = self;
+        let present = self.present();
+        let LedgerThread { ledger, known, promised_handover, unreported, suspended, slashed, .. } = self;
+        if let Some(ledger) = ledger {
+            ledger.set_present(present);
+        }
         let ledger = ledger.as_mut();
         // The sender may be gone. Then its answer is dropped; what was recorded stays.
         match message {
@@ -197,9 +226,13 @@ impl<S: Store, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> LedgerThre
             }
             Message::Permit(mut request, answer) => {
                 let mut refused = Vec::new();
-                request.items.retain(|item| match suspended.get(&item.key) {
+                let why = |key: &GroupKey| match slashed.contains(key) {
+                    true => Some(Refusal::ValidatorSlashed),
+                    false => suspended.get(key).cloned(),
+                };
+                request.items.retain(|item| match why(&item.key) {
                     Some(refusal) => {
-                        refused.push((item.key, refusal.clone()));
+                        refused.push((item.key, refusal));
                         false
                     }
                     None => true,
@@ -233,13 +266,9 @@ impl<S: Store, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> LedgerThre
             }
             // Without a ledger the channel is dropped, which the handle reports as an error.
             Message::PromisedHandover(answer) => drop(ledger.map(|ledger| answer.send(ledger.handover()))),
-            Message::Suspend(mut validators) => {
-                validators.retain(|key, _| suspended.get(key) != Some(&Refusal::ValidatorSlashed));
-                suspended.extend(validators);
-            }
-            Message::Resume(validators) => {
-                suspended.retain(|key, why| *why == Refusal::ValidatorSlashed || !validators.contains(key))
-            }
+            Message::Suspend(validators) => suspended.extend(validators),
+            Message::Resume(validators) => suspended.retain(|key, _| !validators.contains(key)),
+            Message::Slashed(validators) => *slashed = validators,
             Message::Compact => {
                 if let Some(Err(error)) = ledger.map(Ledger::compact) {
                     tracing::warn!(topic = "ledger", %error, "cannot compact the slashing ledger");

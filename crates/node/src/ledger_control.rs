@@ -169,7 +169,7 @@ mod tests {
         };
         let spec = Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Fulu);
         let open = || Ledger::open(MemoryStore::new(Root::ZERO));
-        let ledger = LedgerHandle::start(open().expect("an empty store"), open);
+        let ledger = LedgerHandle::start(open().expect("an empty store"), EpochClock::of(&spec), open);
         let status = Status::new(0, Time(0));
         let epoch_4 = Time(spec.slot_start_ns(spec.first_slot(Epoch(4))));
         status.heard_validator_client(epoch_4);

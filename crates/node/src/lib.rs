@@ -22,7 +22,9 @@
 mod backend;
 pub mod ceremony;
 mod chain;
+pub mod chain_file;
 pub mod chain_view;
+mod chain_watch;
 pub mod check;
 pub mod clock;
 pub mod cluster_files;

@@ -6,10 +6,7 @@
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
-use beacon::client::Client;
-use eth::Spec;
 use tokio_util::sync::CancellationToken;
 
 /// Why the node must restart.
@@ -17,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 pub enum RestartReason {
     /// The machine was suspended, or its time was set.
     Clock,
-    /// The beacon node now reports another fork schedule, for instance after an update.
+    /// A main beacon node now reports another fork schedule, for instance after an update.
     Forks,
 }
 
@@ -55,24 +52,6 @@ impl RestartRequest {
     /// The reason, if a restart was requested.
     pub(crate) fn reason(&self) -> Option<RestartReason> {
         self.reason.get().copied()
-    }
-}
-
-/// Answers in a row that must report another schedule. With several beacon nodes, the updated one may be away for a moment.
-const ANSWERS: u32 = 3;
-
-/// Polls the fork schedule of the beacon nodes and requests a restart when it has changed.
-pub(crate) async fn watch_forks(client: Client, known: Arc<Spec>, every: Duration, restart: RestartRequest) {
-    let mut ticks = tokio::time::interval(every);
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut changed = 0;
-    loop {
-        ticks.tick().await;
-        let Ok(reported) = client.spec().await else { continue };
-        changed = if known.is_outdated_by(&reported) { changed + 1 } else { 0 };
-        if changed >= ANSWERS {
-            restart.request(RestartReason::Forks);
-        }
     }
 }
 

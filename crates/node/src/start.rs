@@ -11,12 +11,14 @@ use std::time::{Duration, Instant};
 use beacon::client::Client;
 use beacon::server::Tls;
 use cluster::GroupKey;
-use eth::{Graffiti, Spec};
+use eth::{Graffiti, KnownChain};
 use qbft::PeerIndex;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use self::node::{Chain, Node};
+use crate::chain_file::ChainFile;
+use crate::chain_watch::{BeaconNodes, NoChain};
 use crate::cluster_files::Membership;
 use crate::monitor::{self, StartupMonitor};
 use crate::restart::RestartRequest;
@@ -37,19 +39,23 @@ pub async fn run(config: Config, stop: CancellationToken) -> Result<(), Error> {
     let setup = Setup::prepare(&config).await?;
     let membership = &setup.membership;
     let mut registry = settings::registry(membership, &config);
-    let client = Client::new(settings::client(&config, membership), &mut registry)?;
+    let file = ChainFile::beside(&config.ledger_file);
+    let known = file.known(membership.lock.definition.fork_version)?;
+    let client = Client::new(settings::client(&config, membership, known.clone()), &mut registry)?;
+    let beacon_nodes = BeaconNodes { client: client.clone(), main: config.beacon_node_endpoints.len(), file };
     let startup_registry = settings::startup_registry(membership, &config);
     let startup_monitor = StartupMonitor::serve(&setup.monitoring, startup_registry);
     // Cancelled with `stop`, and also by parts of the node that have to end it.
     let shutdown = stop.child_token();
     let registrations = membership.registrations(&shutdown);
-    let Some(spec) = wait_for_beacon_node(&client, membership, &shutdown).await? else {
+    let Some(known) = wait_for_beacon_node(&beacon_nodes, known.as_ref(), &shutdown).await? else {
         return registrations.require_valid();
     };
     startup_monitor.end().await;
 
     let restart = RestartRequest::new(shutdown.clone());
-    let chain = Chain { client, spec: Arc::new(spec), registrations: registrations.clone() };
+    let spec = Arc::new(known.spec.clone());
+    let chain = Chain { client, spec, known, beacon_nodes, registrations: registrations.clone() };
     let node = Node::start(&config, setup, chain, registry, (&restart, &shutdown)).await?;
     node.run(shutdown).await;
     tracing::info!(topic = "app", "the node has stopped");
@@ -100,30 +106,32 @@ impl Setup {
     }
 }
 
-/// Waits until a beacon node answers, and returns the chain's configuration. `None` at shutdown.
+/// Waits until a beacon node of the cluster's chain answers, and returns the chain to follow. `None` at shutdown.
 async fn wait_for_beacon_node(
-    client: &Client,
-    membership: &Membership,
+    beacon_nodes: &BeaconNodes,
+    known: Option<&KnownChain>,
     shutdown: &CancellationToken,
-) -> Result<Option<Spec>, Error> {
+) -> Result<Option<KnownChain>, Error> {
     let began = Instant::now();
     let mut logged: Option<(Instant, String)> = None;
     loop {
         let answer = tokio::select! {
             () = shutdown.cancelled() => return Ok(None),
-            spec = client.spec() => spec,
+            chain = beacon_nodes.find_chain(known) => chain,
         };
         let waited_s = began.elapsed().as_secs();
         match answer {
-            Ok(spec) => {
+            Ok(chain) => {
                 if logged.is_some() {
                     tracing::info!(topic = "app", waited_s, "a beacon node answers");
                 }
-                return require_same_network(spec, membership).map(Some);
+                if let Some(fork) = chain.spec.fork_without_blocks() {
+                    tracing::warn!(topic = "app", "{fork}");
+                }
+                return Ok(Some(chain));
             }
-            Err(error) if error.is_wrong_network() => return Err(error.into()),
-            Err(error) => {
-                let error = error.to_string();
+            Err(NoChain::Refused(error)) => return Err(*error),
+            Err(NoChain::NotYet(error)) => {
                 let is_known =
                     |(at, logged): &(Instant, String)| *logged == error && at.elapsed() < BEACON_REMINDER;
                 if !logged.as_ref().is_some_and(is_known) {
@@ -137,17 +145,4 @@ async fn wait_for_beacon_node(
             () = tokio::time::sleep(BEACON_PAUSE) => {}
         }
     }
-}
-
-fn require_same_network(spec: Spec, membership: &Membership) -> Result<Spec, Error> {
-    let ours = membership.lock.definition.fork_version;
-    let theirs = spec.genesis.genesis_fork_version;
-    if ours != theirs {
-        let [ours, theirs] = [ours, theirs].map(settings::network_name);
-        return Err(Error::WrongNetwork { ours, theirs });
-    }
-    if let Some(fork) = spec.fork_without_blocks() {
-        tracing::warn!(topic = "app", "{fork}");
-    }
-    Ok(spec)
 }

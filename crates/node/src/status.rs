@@ -205,9 +205,9 @@ impl Status {
         let _ = self.signers.set(signers);
     }
 
-    /// Records validators that are slashed on the chain.
-    pub(crate) fn add_slashed(&self, validators: impl IntoIterator<Item = ValidatorIndex>) {
-        self.slashed.lock().unwrap_or_else(PoisonError::into_inner).extend(validators);
+    /// Replaces the validators that are slashed on the chain.
+    pub(crate) fn set_slashed(&self, validators: impl IntoIterator<Item = ValidatorIndex>) {
+        *self.slashed.lock().unwrap_or_else(PoisonError::into_inner) = validators.into_iter().collect();
     }
 
     /// Whether the validator is slashed on the chain.

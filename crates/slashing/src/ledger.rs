@@ -11,8 +11,8 @@ use eth::Root;
 
 use crate::history::{History, Novelty};
 use crate::{
-    Batch, Behind, DutyId, Error, Floor, Handover, Item, Permit, Record, Refusal, Request, Signable, Store,
-    Watermark,
+    Batch, Behind, DutyId, Error, Floor, Handover, Item, Permit, Present, Record, Refusal, Request, Signable,
+    Store, Watermark,
 };
 
 pub use import::{Conflict, Imported, Strategy};
@@ -29,6 +29,7 @@ pub struct Ledger<S> {
     histories: BTreeMap<GroupKey, History>,
     inherited: Inherited,
     handover: Option<Handover>,
+    present: Option<Present>,
     is_closed: bool,
 }
 
@@ -66,7 +67,15 @@ impl<S: Store> Ledger<S> {
         let inherited =
             Inherited(histories.iter().map(|(key, history)| (*key, history.watermark())).collect());
         let handover = contents.handover;
-        Ok(Ledger { store, genesis_validators_root, histories, inherited, handover, is_closed: false })
+        Ok(Ledger {
+            store,
+            genesis_validators_root,
+            histories,
+            inherited,
+            handover,
+            present: None,
+            is_closed: false,
+        })
     }
 
     /// The same ledger, reopened by the same process. What this process permitted in the meantime is not inherited.
@@ -93,6 +102,12 @@ impl<S: Store> Ledger<S> {
             self.histories.entry(key).or_default();
         }
         Ok(())
+    }
+
+    /// Tells the ledger the time: it permits nothing beyond it. A node does so before every request. A ledger that was never
+    /// told judges by its records alone, as EIP-3076 does.
+    pub fn set_present(&mut self, present: Present) {
+        self.present = Some(present);
     }
 
     /// Checks every item, records the permitted ones in one durable commit, then grants them.
@@ -264,6 +279,7 @@ impl<S: Store> Ledger<S> {
         let history = self.histories.get(&item.key).ok_or(Refusal::UnknownValidator)?;
         // This comes first: an import may have added later signatures, which must not be repeated.
         self.handover.map_or(Ok(()), |handover| handover.judge(item.what))?;
+        self.present.map_or(Ok(()), |present| present.judge(item.what))?;
         history.judge(item.what, item.signing_root)
     }
 

@@ -20,6 +20,16 @@ pub enum Refusal {
         /// The number.
         number: u64,
     },
+    /// The block's slot or the vote's target has not come yet (see [`Present`](crate::Present)).
+    #[error(
+        "the signature is for slot {slot} or later, but by this machine's clock it is only slot {present}"
+    )]
+    BeyondPresent {
+        /// The slot of the block, or the first slot of the vote's target.
+        slot: Slot,
+        /// The running slot.
+        present: Slot,
+    },
     /// The vote's source is later than its target.
     #[error("source epoch {source_epoch} is after target epoch {target_epoch}")]
     SourceAfterTarget {
@@ -117,10 +127,11 @@ pub enum Refusal {
 
 impl Refusal {
     /// Every code that [`code`](Refusal::code) can return: for documentation, metrics and their tests.
-    pub const CODES: [&'static str; 17] = [
+    pub const CODES: [&'static str; 18] = [
         "unknown_validator",
         "duty_mismatch",
         "number_out_of_range",
+        "beyond_present",
         "source_after_target",
         "double_vote",
         "surrounding",
@@ -143,6 +154,7 @@ impl Refusal {
             Refusal::UnknownValidator => "unknown_validator",
             Refusal::DutyMismatch => "duty_mismatch",
             Refusal::NumberOutOfRange { .. } => "number_out_of_range",
+            Refusal::BeyondPresent { .. } => "beyond_present",
             Refusal::SourceAfterTarget { .. } => "source_after_target",
             Refusal::DoubleVote { .. } => "double_vote",
             Refusal::Surrounding { .. } => "surrounding",

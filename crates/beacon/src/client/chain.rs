@@ -1,16 +1,15 @@
 //! Queries about the chain and the beacon node itself.
 
-use std::collections::BTreeMap;
 use std::sync::PoisonError;
 
-use eth::{Genesis, Root, Slot, Spec};
-use futures::future::join_all;
+use eth::{Checkpoint, Epoch, Genesis, Root, Slot, Spec};
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::Client;
 use super::call::{Answer, Call, Limits};
 use super::failover::in_sync;
+use super::network::read_spec;
 use super::read;
 use crate::api::{BlockSummary, PeerCount, Syncing};
 use crate::error::{Error, Problem};
@@ -30,28 +29,30 @@ impl Client {
         }
     }
 
-    /// The chain's configuration. If endpoints schedule different forks, the newest configuration counts.
+    /// The configuration of the first endpoint that answers and is not refused. [`Client::specs`] asks all of them.
     ///
     /// # Errors
-    /// When no endpoint answers with a valid configuration.
+    /// When no such endpoint answers with a valid configuration.
     pub async fn spec(&self) -> Result<Spec, Error> {
         let genesis = self.genesis().await?;
-        let call = self.get("spec", "/eth/v1/config/spec", Limits::SPEC);
-        let read = move |answer: &Answer| {
-            let values: BTreeMap<String, Value> = read::data(answer)?;
-            Spec::from_api(&values, genesis).map_err(|error| Problem::Malformed(error.to_string()))
+        let admitted = |answer: &Answer| {
+            let spec = read_spec(answer, genesis)?;
+            self.inner.admit_spec(&spec).map(|()| spec)
         };
-        let first = self.first(call.clone(), read).await?;
-        let endpoints = &self.inner.endpoints;
-        let all = endpoints.iter().filter(|_| endpoints.len() > 1);
-        let told = join_all(all.map(|endpoint| self.exchange(endpoint, &call, &read))).await;
-        // If each schedules a fork that the other does not, neither is newer. Then the order of the endpoints decides.
-        let newest =
-            |known: Spec, told: Spec| match known.is_outdated_by(&told) && !told.is_outdated_by(&known) {
-                true => told,
-                false => known,
-            };
-        Ok(told.into_iter().flatten().reduce(newest).unwrap_or(first))
+        self.first(self.get("spec", "/eth/v1/config/spec", Limits::SPEC), admitted).await
+    }
+
+    /// The last epoch that the endpoint at this position in the configuration has finalized; `None` if it does not tell.
+    pub async fn finalized_epoch_at(&self, position: usize) -> Option<Epoch> {
+        #[derive(Deserialize)]
+        struct Checkpoints {
+            finalized: Checkpoint,
+        }
+        let path = "/eth/v1/beacon/states/head/finality_checkpoints";
+        let call = self.get("finality_checkpoints", path, Limits::SMALL);
+        let told =
+            self.exchange(self.inner.endpoints.get(position)?, &call, &read::data::<Checkpoints>).await;
+        told.ok().map(|checkpoints| checkpoints.finalized.epoch)
     }
 
     /// The configuration exactly as the beacon node sends it, because some validator clients compare every key.

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use eth::Version;
+use eth::{KnownChain, Version};
 use url::Url;
 
 /// The configuration of the client. `Debug` shows neither credentials nor header values.
@@ -16,6 +16,8 @@ pub struct ClientConfig {
     /// Genesis fork version of the cluster's network. Endpoints of other networks are refused. `None`: the first
     /// endpoint that answers determines the network.
     pub genesis_fork_version: Option<Version>,
+    /// What is known of the chain. Endpoints with other constants or other settled forks are refused.
+    pub chain: Option<KnownChain>,
     /// Longest wait for one endpoint's answer to a query.
     pub timeout: Duration,
     /// Longest wait for one endpoint to produce a block, which may include asking builders.
@@ -43,6 +45,7 @@ impl Default for ClientConfig {
             endpoints: Vec::new(),
             headers: Vec::new(),
             genesis_fork_version: None,
+            chain: None,
             timeout: Duration::from_secs(2),
             block_timeout: Duration::from_secs(4),
             submit_timeout: Duration::from_secs(2),

@@ -28,7 +28,7 @@ pub(crate) struct Endpoint {
     /// Does not decompress answers. For forwarding.
     raw: reqwest::Client,
     health: Mutex<Health>,
-    /// Whether its genesis was checked since it was last unreachable.
+    /// Whether its chain was checked since it was last unreachable or different.
     pub(super) verified: AtomicBool,
     /// The unsupported event topics that have been logged.
     pub(super) logged_topics: Mutex<BTreeSet<String>>,

@@ -184,6 +184,7 @@ impl Connection {
             if is_due && client.is_behind_others(&self.endpoint) {
                 return Err(Problem::BehindOthers);
             }
+            client.require_same_chain(&self.endpoint).await?;
             if let Some(event) = self.ready.pop_front() {
                 return Ok(event);
             }

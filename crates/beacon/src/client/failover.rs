@@ -153,10 +153,10 @@ impl Client {
         // After these problems another beacon node may answer at the address. A slow or busy one is still the same, and
         // checking its network again would add load.
         let may_be_another = |problem: &Problem| match problem {
-            Problem::Unreachable(_) | Problem::Broke(_) | Problem::WrongNetwork { .. } => true,
+            Problem::Unreachable(_) | Problem::Broke(_) => true,
             // A proxy sends these when its beacon node is down.
             Problem::Status { code, .. } => (502..=504).contains(code),
-            _ => false,
+            other => other.is_other_chain(),
         };
         if result.as_ref().is_err_and(may_be_another) {
             endpoint.forget_network();
@@ -165,7 +165,7 @@ impl Client {
             Ok(_) if endpoint.state() == State::Syncing => return,
             Ok(_) => State::Healthy,
             Err(problem) if problem.is_behind() => State::Syncing,
-            Err(Problem::WrongNetwork { .. }) => State::WrongNetwork,
+            Err(problem) if problem.is_other_chain() => State::WrongNetwork,
             Err(problem) if problem.is_endpoints_fault() => State::Failing,
             Err(_) => return,
         };

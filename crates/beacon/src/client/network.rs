@@ -1,60 +1,144 @@
-//! Checks that an endpoint belongs to the cluster's network.
+//! Checks that an endpoint follows the cluster's chain: the same genesis, the same constants, the same forks so far.
 
-use std::sync::PoisonError;
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError};
+use std::time::{SystemTime, UNIX_EPOCH};
 
-use eth::Genesis;
+use eth::{Epoch, Genesis, Slot, Spec};
+use futures::future::join_all;
+use serde_json::Value;
+use tokio::time::timeout;
 
-use super::Inner;
-use super::call::{Call, Limits};
+use super::call::{Answer, Call, Limits};
 use super::endpoint::Endpoint;
-use super::read;
-use crate::error::Problem;
+use super::health::State;
+use super::{Client, Inner, read};
+use crate::error::{EndpointFailure, Problem};
+
+impl Client {
+    /// From now on uses only endpoints that have this configuration's constants, and its forks up to the present.
+    pub fn follow(&self, spec: &Spec) {
+        *self.inner.genesis.write().unwrap_or_else(PoisonError::into_inner) = Some(spec.genesis);
+        *self.inner.followed.write().unwrap_or_else(PoisonError::into_inner) = Some(spec.clone());
+        self.inner.endpoints.iter().for_each(|endpoint| endpoint.forget_network());
+    }
+
+    /// Asks every endpoint for its configuration, and returns the answers in the configured order, also those that differ from
+    /// the chain's. An endpoint that differs is named in the log, and is not used until it agrees again.
+    pub async fn specs(&self) -> Vec<Result<Spec, EndpointFailure>> {
+        let ask = |endpoint: &Arc<Endpoint>| {
+            let endpoint = Arc::clone(endpoint);
+            async move { self.spec_of(&endpoint).await.map_err(|problem| endpoint.failure(problem)) }
+        };
+        join_all(self.inner.endpoints.iter().map(ask)).await
+    }
+
+    async fn spec_of(&self, endpoint: &Endpoint) -> Result<Spec, Problem> {
+        let inner = &self.inner;
+        let ask = async {
+            let genesis = endpoint.genesis(inner).await?;
+            endpoint.spec(inner, genesis).await
+        };
+        let limit = inner.config.timeout.saturating_mul(2);
+        let told = timeout(limit, ask).await.unwrap_or(Err(Problem::TimedOut(limit)));
+        match told.as_ref().map_err(Problem::clone).and_then(|spec| inner.admit_spec(spec)) {
+            Ok(()) if inner.knows_chain() => endpoint.verified.store(true, Ordering::Release),
+            Err(problem) if problem.is_other_chain() || matches!(problem, Problem::Malformed(_)) => {
+                endpoint.forget_network();
+                self.note::<()>(endpoint, &Err(problem));
+            }
+            _ => {}
+        }
+        told
+    }
+
+    /// Fails if the endpoint has turned out to follow another chain. For streams, which are checked only when they open.
+    pub(super) async fn require_same_chain(&self, endpoint: &Endpoint) -> Result<(), Problem> {
+        if endpoint.state() != State::WrongNetwork {
+            return Ok(());
+        }
+        let limit = self.inner.config.timeout;
+        timeout(limit, endpoint.verify(&self.inner)).await.unwrap_or(Err(Problem::TimedOut(limit)))
+    }
+}
 
 impl Endpoint {
-    /// Compares its genesis with that of the other endpoints, unless this was done since it was last unreachable.
+    /// Compares its chain with the cluster's, unless this was done since it was last unreachable or different.
     pub(crate) async fn verify(&self, inner: &Inner) -> Result<(), Problem> {
         if self.verified.load(Ordering::Acquire) {
             return Ok(());
         }
+        let genesis = self.genesis(inner).await?;
+        if inner.knows_chain() {
+            inner.admit_spec(&self.spec(inner, genesis).await?)?;
+        } else {
+            inner.admit_genesis(genesis)?;
+        }
+        self.verified.store(true, Ordering::Release);
+        Ok(())
+    }
+
+    /// Its genesis, if that has the configured fork version.
+    async fn genesis(&self, inner: &Inner) -> Result<Genesis, Problem> {
         let call = Call::get(&inner.config, "genesis", "/eth/v1/beacon/genesis", Limits::SMALL);
         let answer = self.ask(&call).await.map_err(|problem| match problem {
             Problem::Status { code, message, .. } => Problem::NoGenesis { code, message },
             problem => problem,
         })?;
-        inner.admit(read::genesis(&answer)?)?;
-        self.verified.store(true, Ordering::Release);
-        Ok(())
+        let found = read::genesis(&answer)?;
+        match inner.config.genesis_fork_version {
+            Some(expected) if expected != found.genesis_fork_version => {
+                Err(Problem::WrongNetwork { expected, found: found.genesis_fork_version.to_string() })
+            }
+            _ => Ok(found),
+        }
+    }
+
+    async fn spec(&self, inner: &Inner, genesis: Genesis) -> Result<Spec, Problem> {
+        let call = Call::get(&inner.config, "spec", "/eth/v1/config/spec", Limits::SPEC);
+        read_spec(&self.ask(&call).await?, genesis)
     }
 }
 
 impl Inner {
-    /// Stores the first genesis, and refuses endpoints with a different one.
-    fn admit(&self, found: Genesis) -> Result<(), Problem> {
-        let expected_version = self.config.genesis_fork_version.unwrap_or(found.genesis_fork_version);
-        let foreign = |expected, found: String| Err(Problem::WrongNetwork { expected, found });
-        if found.genesis_fork_version != expected_version {
-            return foreign(expected_version, found.genesis_fork_version.to_string());
-        }
-        let mut known = self.genesis.write().unwrap_or_else(PoisonError::into_inner);
-        match known.as_ref() {
-            None => *known = Some(found),
-            Some(known) if known.genesis_fork_version != found.genesis_fork_version => {
-                return foreign(known.genesis_fork_version, found.genesis_fork_version.to_string());
-            }
-            Some(known) if known.genesis_validators_root != found.genesis_validators_root => {
-                let root = found.genesis_validators_root;
-                return foreign(
-                    known.genesis_fork_version,
-                    format!("it with genesis validators root {root}"),
-                );
-            }
-            Some(known) if known.genesis_time != found.genesis_time => {
-                let time = found.genesis_time;
-                return foreign(known.genesis_fork_version, format!("it with genesis time {time}"));
-            }
-            Some(_) => {}
-        }
-        Ok(())
+    fn knows_chain(&self) -> bool {
+        self.config.chain.is_some() || self.followed.read().unwrap_or_else(PoisonError::into_inner).is_some()
     }
+
+    /// Refuses a configuration that differs from what is known of the chain.
+    pub(super) fn admit_spec(&self, told: &Spec) -> Result<(), Problem> {
+        let known = self.config.chain.as_ref().map_or(Ok(()), |known| known.admit(told));
+        let followed = self.followed.read().unwrap_or_else(PoisonError::into_inner);
+        let followed = followed.as_ref().map_or(Ok(()), |spec| spec.require_same(told, present(spec)));
+        known.and(followed).map_err(|difference| Problem::OtherChain(Box::new(difference)))
+    }
+
+    /// While nothing else is known of the chain: stores the first genesis, and refuses endpoints with a different one.
+    fn admit_genesis(&self, found: Genesis) -> Result<(), Problem> {
+        let mut known = self.genesis.write().unwrap_or_else(PoisonError::into_inner);
+        let known = known.get_or_insert(found);
+        let found = if known.genesis_fork_version != found.genesis_fork_version {
+            found.genesis_fork_version.to_string()
+        } else if known.genesis_validators_root != found.genesis_validators_root {
+            format!("it with genesis validators root {}", found.genesis_validators_root)
+        } else if known.genesis_time != found.genesis_time {
+            format!("it with genesis time {}", found.genesis_time)
+        } else {
+            return Ok(());
+        };
+        Err(Problem::WrongNetwork { expected: known.genesis_fork_version, found })
+    }
+}
+
+pub(super) fn read_spec(answer: &Answer, genesis: Genesis) -> Result<Spec, Problem> {
+    let values: BTreeMap<String, Value> = read::data(answer)?;
+    Spec::from_api(&values, genesis).map_err(read::malformed)
+}
+
+/// The running epoch, by wall time.
+fn present(spec: &Spec) -> Epoch {
+    let now_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    let since_genesis_ms = now_s.saturating_sub(spec.genesis.genesis_time).saturating_mul(1000);
+    spec.epoch_of(Slot(since_genesis_ms / spec.slot_duration_ms))
 }

@@ -137,6 +137,47 @@ async fn the_stream_leaves_a_node_that_is_behind() {
     assert_eq!(next(&mut events).await, event("head", "2"));
 }
 
+#[tokio::test]
+async fn the_stream_leaves_a_node_whose_constants_have_changed() {
+    let genesis = eth::Genesis {
+        genesis_time: 1_700_000_000,
+        genesis_validators_root: eth::Root([0x42; 32]),
+        genesis_fork_version: eth::Version([0, 0, 0, 1]),
+    };
+    let spec = move |slot_ms| eth::Spec::local(eth::Preset::Minimal, genesis, slot_ms, eth::Fork::Fulu);
+    let (slot_ms, told_ms) = tokio::sync::watch::channel(12_000);
+    let tell = move || {
+        std::future::ready(axum::Json(serde_json::json!({ "data": spec(*told_ms.borrow()).to_api() })))
+    };
+    let heads = || async {
+        let heads = stream::unfold((), |()| async {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+            Some((Ok::<_, Infallible>(Bytes::from_static(b"event: head\ndata: 1\n\n")), ()))
+        });
+        ([("content-type", "text/event-stream")], Body::from_stream(heads)).into_response()
+    };
+    let node = Node::start(
+        Router::new().route("/eth/v1/events", get(heads)).route("/eth/v1/config/spec", get(tell)),
+    )
+    .await;
+    let client = client([node.url()]);
+    client.follow(&spec(12_000));
+    let mut events = client.events(&["head"]);
+    assert!(matches!(next(&mut events).await, EventItem::Connected { .. }));
+    assert_eq!(next(&mut events).await, event("head", "1"));
+    slot_ms.send_replace(6_000);
+    assert_eq!(client.specs().await, [Ok(spec(6_000))]);
+    let gap = async {
+        loop {
+            if let EventItem::Gap(failure) = next(&mut events).await {
+                return failure.problem;
+            }
+        }
+    };
+    let problem = tokio::time::timeout(Duration::from_secs(20), gap).await.expect("the stream ends");
+    assert!(matches!(problem, Problem::OtherChain(_)), "{problem}");
+}
+
 /// A beacon node that refuses a request with any topic but these.
 fn knowing(topics: &'static [&'static str]) -> Router {
     let handler = move |uri: axum::http::Uri| async move {

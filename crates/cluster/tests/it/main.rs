@@ -6,6 +6,7 @@ mod enr;
 mod files;
 mod hostile;
 mod k1;
+mod networks;
 mod tampering;
 mod vectors;
 mod versions;

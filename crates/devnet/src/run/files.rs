@@ -6,7 +6,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use bls::{SecretKey, ShareIndex};
 use cluster::{GroupKey, Lock, Network, NewCluster, Secrets};
-use eth::{Address, Version};
+use eth::{Address, Epoch, KnownChain, Spec, Version};
+use node::chain_file::{self, ChainFile};
 use node::directory::{self, WriteOptions};
 use signer::Protection;
 use tempfile::TempDir;
@@ -62,6 +63,20 @@ impl Files {
     /// The directory of one node.
     pub fn node(&self, node: usize) -> PathBuf {
         self.directory.join(format!("node{node}"))
+    }
+
+    /// Stores the chain's constants for each node, if the chain borrows the fork version of a public network. Nodes would
+    /// otherwise hold it against the built-in constants of that network.
+    pub(crate) fn describe_chain(&self, options: &Options, spec: &Spec) -> Result<(), Error> {
+        let public = chain_file::built_in(spec.genesis.genesis_fork_version);
+        if options.beacon_node.is_some() || public.is_none() {
+            return Ok(());
+        }
+        let chain = KnownChain { spec: spec.clone(), settled: Epoch(0) };
+        for node in 0..usize::from(options.nodes) {
+            ChainFile::beside(&self.node(node).join(directory::LEDGER)).write(&chain)?;
+        }
+        Ok(())
     }
 
     /// The validators' whole keys, in their order.

@@ -70,6 +70,7 @@ impl Replacement {
         let first = first_epoch(&place.join("node0"))?;
         let files = tokio::task::spawn_blocking(move || files::gather(place, None, &lock));
         let files = files.await.expect("reading files does not panic")?;
+        files.describe_chain(options, spec)?;
         let mut nodes = Nodes::prepare(options, &files, beacon_node, None)?;
         let signing = Signing::start(options, &files, &mut nodes, spec, unsigned_data).await?;
         nodes.start_all()?;

@@ -98,9 +98,10 @@ impl Answer<'_> {
         Ok(ScheduledFork { epoch, version, fork })
     }
 
-    /// The first scheduled fork with an unknown name.
+    /// The first scheduled fork with an unknown name, or the first change of the slot duration.
     fn newer_fork(&self) -> Result<Option<NewerFork>, SpecError> {
-        let mut first: Option<NewerFork> = None;
+        let change = self.slot_duration_change()?;
+        let mut first = change.map(|epoch| NewerFork { epoch, name: "new_slot_duration".to_owned() });
         for key in self.0.keys() {
             let Some(name) = key.strip_suffix("_FORK_EPOCH").map(str::to_lowercase) else { continue };
             if name.parse::<Fork>().is_ok() {
@@ -108,10 +109,33 @@ impl Answer<'_> {
             }
             let epoch: Epoch = self.parse(key, "an epoch")?;
             if epoch < first.as_ref().map_or(FAR_FUTURE_EPOCH, |first| first.epoch) {
-                first = Some(NewerFork { epoch, name });
+                // The name is shown in logs.
+                let plain = |letter: char| if letter.is_ascii_alphanumeric() { letter } else { '_' };
+                first = Some(NewerFork { epoch, name: name.chars().take(32).map(plain).collect() });
             }
         }
         Ok(first)
+    }
+
+    /// The first epoch from which `SLOT_DURATION_SCHEDULE` (EIP-8198) changes the times of slots. This program counts with one
+    /// duration since genesis. A first entry that repeats that duration changes nothing.
+    fn slot_duration_change(&self) -> Result<Option<Epoch>, SpecError> {
+        let key = "SLOT_DURATION_SCHEDULE";
+        let Some(value) = self.0.get(key).filter(|value| !value.is_null()) else { return Ok(None) };
+        let unreadable = || malformed(key, value, "a list of entries with EPOCH and SLOT_DURATION_MS");
+        let entries: Vec<BTreeMap<String, Value>> =
+            serde_json::from_value(value.clone()).map_err(|_| unreadable())?;
+        let read = |entry: &BTreeMap<String, Value>| {
+            let entry = Answer(entry);
+            Some((entry.parse("EPOCH", "an epoch").ok()?, entry.positive("SLOT_DURATION_MS").ok()?))
+        };
+        let mut entries: Vec<(Epoch, u64)> =
+            entries.iter().map(read).collect::<Option<_>>().ok_or_else(unreadable)?;
+        entries.sort_unstable();
+        let duration_ms = self.slot_duration_ms()?;
+        let is_repeated = entries.first().is_some_and(|(_, first_ms)| *first_ms == duration_ms);
+        let change = entries.get(usize::from(is_repeated)).map(|(epoch, _)| *epoch);
+        Ok(change.filter(|epoch| *epoch != FAR_FUTURE_EPOCH))
     }
 
     fn due(&self, suffix: &str, default: DueTimes) -> Result<DueTimes, SpecError> {

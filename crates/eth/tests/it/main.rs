@@ -6,6 +6,7 @@ mod contributions;
 mod domains;
 mod executable_spec;
 mod hostile;
+mod known_chain;
 mod payloads;
 mod proposals;
 mod selections;

@@ -1,6 +1,6 @@
 //! Fetches the validators' duties of an epoch.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 
@@ -8,7 +8,6 @@ use beacon::api::{Dependent, Validator};
 use cluster::GroupKey;
 use duty::{DutyKind, EpochDuties, Input, PayloadMember, ProposerSlot, SyncMember};
 use eth::{AttesterDuty, Epoch, Fork, PtcDuty, Root, Slot, SyncDuty, ValidatorIndex};
-use slashing::Refusal;
 
 use super::ChainClient;
 
@@ -180,14 +179,14 @@ impl ChainClient {
     /// Stops the duties of validators that are slashed on the chain.
     async fn stop_slashed(&self, validators: &[Validator]) {
         let slashed = validators.iter().filter(|validator| validator.status.is_slashed());
-        self.config.status.add_slashed(slashed.clone().map(|validator| validator.index));
-        let slashed: BTreeMap<GroupKey, Refusal> =
-            slashed.map(|validator| (GroupKey(validator.pubkey), Refusal::ValidatorSlashed)).collect();
+        self.config.status.set_slashed(slashed.clone().map(|validator| validator.index));
+        let slashed: BTreeSet<GroupKey> = slashed.map(|validator| GroupKey(validator.pubkey)).collect();
+        self.config.ledger.set_slashed(slashed.clone()).await;
         self.config.metrics.slashed(slashed.len());
         if slashed.is_empty() {
             return;
         }
-        let named: Vec<String> = slashed.keys().take(3).map(GroupKey::to_string).collect();
+        let named: Vec<String> = slashed.iter().take(3).map(GroupKey::to_string).collect();
         tracing::error!(
             topic = "ledger",
             validators = slashed.len(),
@@ -195,7 +194,6 @@ impl ChainClient {
             "validators of this cluster are slashed on the chain, and this node does no duty for them any more. Find out what else \
              signed with their keys before you go on with the others"
         );
-        self.config.ledger.suspend(slashed).await;
     }
 }
 

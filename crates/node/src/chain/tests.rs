@@ -301,3 +301,25 @@ async fn nothing_is_signed_for_a_slashed_validator() {
     assert_eq!(crate::ledger::vote(&ledger, KEYS[0], 1).await, Ok(()));
     assert_eq!(crate::ledger::vote(&ledger, KEYS[1], 1).await, Err("validator_slashed"));
 }
+
+#[tokio::test]
+async fn one_answer_that_a_validator_is_slashed_counts_only_until_the_next() {
+    let status = Arc::new(std::sync::Mutex::new("active_slashed"));
+    let told = Arc::clone(&status);
+    let chain = chain_answering(move |path| match path {
+        "/eth/v1/beacon/states/head/validators" => {
+            let status = *told.lock().expect("nothing panics");
+            let record =
+                json!({ "index": "0", "balance": "1", "status": status, "validator": { "pubkey": KEYS[0] } });
+            (200, json!({ "data": [record] }))
+        }
+        _ => starting(),
+    })
+    .await;
+    for (told, verdict) in [("active_slashed", Err("validator_slashed")), ("active_ongoing", Ok(()))] {
+        *status.lock().expect("nothing panics") = told;
+        chain.clone().resolve(Epoch(0)).await;
+        assert_eq!(chain.config.status.is_slashed(ValidatorIndex(0)), verdict.is_err());
+        assert_eq!(crate::ledger::vote(&chain.config.ledger, KEYS[0], 1).await, verdict);
+    }
+}

@@ -9,6 +9,7 @@ use prometheus_client::registry::Registry;
 
 use super::{Finding, Verdict};
 use crate::Config;
+use crate::chain_file::ChainFile;
 use crate::epoch_clock::EpochClock;
 
 /// Requests that are measured.
@@ -16,12 +17,19 @@ const REQUESTS: u32 = 5;
 
 /// Examines all beacon nodes. Returns the chain's configuration, if one tells it.
 pub(super) async fn check(config: &Config, network: Option<Version>) -> (Option<Spec>, Vec<Finding>) {
-    let examined = config.beacon_node_endpoints.iter().map(async |url| {
+    let known = network.map_or(Ok(None), |network| ChainFile::beside(&config.ledger_file).known(network));
+    let chain = match known {
+        Ok(chain) => chain,
+        Err(error) => return (None, vec![Finding::new("spec", Verdict::Wrong, error.to_string())]),
+    };
+    let endpoints = config.beacon_node_endpoints.iter().chain(&config.fallback_beacon_node_endpoints);
+    let examined = endpoints.map(async |url| {
         let client = Client::new(
             ClientConfig {
                 endpoints: vec![url.clone()],
                 headers: config.beacon_node_headers.clone(),
                 genesis_fork_version: network,
+                chain: chain.clone(),
                 timeout: config.beacon_node_timeout,
                 ..ClientConfig::default()
             },

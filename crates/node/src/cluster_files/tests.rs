@@ -43,6 +43,7 @@ pub(crate) fn config(place: &Path, cluster: &NewCluster, json: &[u8]) -> Config 
         ledger_file: file("ledger"),
         signing_history_file: file("history"),
         beacon_node_endpoints: Vec::new(),
+        fallback_beacon_node_endpoints: Vec::new(),
         beacon_node_headers: Vec::new(),
         beacon_node_timeout: Duration::ZERO,
         beacon_node_submit_timeout: Duration::ZERO,

@@ -9,7 +9,7 @@ use beacon::client::Client;
 use beacon::server::Server;
 use cluster::GroupKey;
 use duty::{Engine, PeerMemory};
-use eth::{Graffiti, Spec};
+use eth::{Graffiti, KnownChain, Spec};
 use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
 use tokio::net::TcpListener;
@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Setup, settings};
 use crate::backend::{EngineBackend, EngineRequest, REQUESTS};
 use crate::chain::{Builder, Builders, ChainClient, ChainConfig};
+use crate::chain_watch::BeaconNodes;
 use crate::clock::Clock;
 use crate::cluster_files::{Membership, Registrations};
 use crate::epoch_clock::EpochClock;
@@ -33,7 +34,7 @@ use crate::metrics::{Identity, Metrics};
 use crate::monitor::{self, Monitor};
 use crate::peer_watermarks::WatermarkFile;
 use crate::record::Recorder;
-use crate::restart::{self, RestartRequest};
+use crate::restart::RestartRequest;
 use crate::runtime::{Components, Runtime};
 use crate::selection_store::SelectionStore;
 use crate::signing::{OwnSigning, OwnSigningParts};
@@ -51,6 +52,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) struct Chain {
     pub(super) client: Client,
     pub(super) spec: Arc<Spec>,
+    pub(super) known: KnownChain,
+    pub(super) beacon_nodes: BeaconNodes,
     pub(super) registrations: Registrations,
 }
 
@@ -80,6 +83,7 @@ impl Node {
             setup;
         let watched = watched_keys(config, &chain.spec)?;
         let ledger = open_ledger(config, &membership, &chain.spec)?;
+        chain.beacon_nodes.store_at_start(&chain.known)?;
         let control_server = control_server(config, &membership, &chain.spec, &ledger);
         let network = settings::network(config, &membership, peers, external, &chain.spec);
         let (host, events) = net::Host::start(network, &mut registry).await?;
@@ -92,6 +96,7 @@ impl Node {
             Some(marker) => Some(shared.watch_keys(config, &membership, ledger.clone(), marker).await),
             None => None,
         };
+        let fork_watch = chain.beacon_nodes.watch(chain.known, restart.clone());
         let (registrations, ledger_of_slashed) = (chain.registrations, ledger.clone());
         let fees = FeeState::load(config, &membership, registrations.clone(), &shared.spec);
         let (fee_news, news) = PeerQueues::new(host.nodes());
@@ -138,7 +143,8 @@ impl Node {
             slot_ms = shared.spec.slot_duration_ms,
             "the node is running"
         );
-        let mut watchers = Vec::from(shared.watch_upstream(config, chain, &runtime, restart));
+        let mut watchers = Vec::from(shared.watch_upstream(config, chain, &runtime));
+        watchers.push(tokio::spawn(fork_watch));
         let (spec, clock) = (Arc::clone(&shared.spec), shared.clock.clone());
         let fee_changes = FeeChanges { host: host.clone(), engine: runtime.input_sender(), spec, clock };
         watchers.push(tokio::spawn(fee_changes.follow(fees, news)));
@@ -302,19 +308,12 @@ impl Shared {
         Ok((runtime, watermark_writer))
     }
 
-    fn watch_upstream(
-        &self,
-        config: &Config,
-        chain: ChainClient,
-        runtime: &Runtime,
-        restart: &RestartRequest,
-    ) -> [JoinHandle<()>; 5] {
+    fn watch_upstream(&self, config: &Config, chain: ChainClient, runtime: &Runtime) -> [JoinHandle<()>; 4] {
         let slot = Duration::from_nanos(self.spec.slot_duration_ns().unsigned_abs());
-        let (client, spec, status) = (self.client.clone(), Arc::clone(&self.spec), Arc::clone(&self.status));
+        let (client, status) = (self.client.clone(), Arc::clone(&self.status));
         [
             tokio::spawn(chain.clone().watch_inclusion()),
             tokio::spawn(chain.watch_heads(runtime.input_sender())),
-            tokio::spawn(restart::watch_forks(client.clone(), spec, slot, restart.clone())),
             tokio::spawn(monitor::watch_beacon(
                 client,
                 status,
@@ -355,7 +354,7 @@ fn open_ledger(config: &Config, membership: &Membership, spec: &Spec) -> Result<
     let owner = settings::ledger_owner(membership, spec);
     let path = config.ledger_file.clone();
     let ledger = ledger_setup::open_ledger(&path, &config.signing_history_file, &owner)?;
-    Ok(LedgerHandle::start(ledger, move || ledger_setup::open(&path, &owner)))
+    Ok(LedgerHandle::start(ledger, EpochClock::of(spec), move || ledger_setup::open(&path, &owner)))
 }
 
 /// Lets a ceremony use the ledger while the node runs. The node can run without it.

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use beacon::client::ClientConfig;
 use beacon::server::{ServerConfig, Shares, Tls};
 use duty::Time;
-use eth::{Spec, Version};
+use eth::{KnownChain, Spec, Version};
 use prometheus_client::registry::Registry;
 use signer::{Owner, RemoteSigner, RemoteSignerConfig};
 
@@ -72,14 +72,15 @@ fn peer_names(config: &Config, membership: &Membership) -> Vec<String> {
     peers::names(&membership.lock.operators().unwrap_or_default(), &config.peer_names)
 }
 
-pub(super) fn network_name(fork_version: Version) -> String {
+fn network_name(fork_version: Version) -> String {
     let known = cluster::Network::from_fork_version(fork_version);
     known.map_or_else(|| fork_version.to_string(), |network| network.name.into_owned())
 }
 
-pub(super) fn client(config: &Config, membership: &Membership) -> ClientConfig {
+pub(super) fn client(config: &Config, membership: &Membership, chain: Option<KnownChain>) -> ClientConfig {
     ClientConfig {
-        endpoints: config.beacon_node_endpoints.clone(),
+        endpoints: [config.beacon_node_endpoints.as_slice(), &config.fallback_beacon_node_endpoints].concat(),
+        chain,
         headers: config.beacon_node_headers.clone(),
         genesis_fork_version: Some(membership.lock.definition.fork_version),
         timeout: config.beacon_node_timeout,

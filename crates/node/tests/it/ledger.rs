@@ -5,10 +5,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use cluster::GroupKey;
 use eth::{Epoch, PublicKeyBytes, Root, Slot};
+use node::epoch_clock::EpochClock;
 use node::ledger::LedgerHandle;
 use slashing::{DutyId, Fault, Handover, Item, Kind, Ledger, MemoryStore, Refusal, Request, Signable};
 
 const KEY: GroupKey = GroupKey(PublicKeyBytes([1; 48]));
+const CLOCK: EpochClock = EpochClock { genesis_time: 0, slot_duration_ms: 12_000, slots_per_epoch: 32 };
 
 fn vote(target: u64, root: u8) -> Request {
     let what = Signable::Attestation { source: Epoch(0), target: Epoch(target) };
@@ -26,7 +28,7 @@ fn store() -> MemoryStore {
 #[tokio::test]
 async fn permits_are_recorded_and_checks_are_not() {
     let ledger = Ledger::open(store()).expect("it loads");
-    let ledger = LedgerHandle::start(ledger, || Ledger::open(store()));
+    let ledger = LedgerHandle::start(ledger, CLOCK, || Ledger::open(store()));
     for root in [1, 2] {
         assert_eq!(ledger.check(vote(5, root)).await, [Ok(())], "asking commits to nothing");
     }
@@ -48,7 +50,7 @@ async fn after_a_failed_write_nothing_is_permitted_until_the_ledger_is_reopened(
         true => Ledger::open(intact.clone()).map_err(|error| error.to_string()),
         false => Err("the disk is away".to_owned()),
     };
-    let ledger = LedgerHandle::start(Ledger::open(broken).expect("it loads"), reopen);
+    let ledger = LedgerHandle::start(Ledger::open(broken).expect("it loads"), CLOCK, reopen);
     assert_eq!(ledger.permit(vote(5, 1)).await.expect_err("the write failed").code(), "store_failed");
     assert_eq!(ledger.permit(vote(6, 1)).await.expect_err("closed"), Refusal::LedgerClosed);
     assert_eq!(ledger.check(vote(6, 1)).await, [Err(Refusal::LedgerClosed)]);
@@ -65,8 +67,9 @@ async fn a_reopened_older_copy_gets_the_missing_records() {
     assert_eq!(ledger.permit(vote(5, 1)).expect("the store works").granted().len(), 1);
     let mut failing = ledger.into_store();
     failing.fail_next(Fault::Write);
-    let ledger =
-        LedgerHandle::start(Ledger::open(failing).expect("it loads"), move || Ledger::open(copy.clone()));
+    let ledger = LedgerHandle::start(Ledger::open(failing).expect("it loads"), CLOCK, move || {
+        Ledger::open(copy.clone())
+    });
     assert_eq!(ledger.permit(vote(6, 1)).await.expect_err("the write failed").code(), "store_failed");
     // The copy has neither the vote nor the promise.
     let code = async |request| {
@@ -80,4 +83,17 @@ async fn a_reopened_older_copy_gets_the_missing_records() {
     assert_eq!(behind.iter().map(|behind| behind.key).collect::<Vec<_>>(), [KEY], "peers are asked again");
     ledger.close().await;
     assert_eq!(ledger.permit(vote(7, 1)).await.expect_err("it is closed"), Refusal::LedgerClosed);
+}
+
+#[tokio::test]
+async fn nothing_is_permitted_beyond_wall_time_also_after_the_ledger_was_opened_again() {
+    let (now, mut failing) = (CLOCK.current_epoch().0, store());
+    failing.fail_next(Fault::Write);
+    let ledger =
+        LedgerHandle::start(Ledger::open(failing).expect("it loads"), CLOCK, || Ledger::open(store()));
+    assert!(matches!(ledger.check(vote(now + 3, 1)).await[..], [Err(Refusal::BeyondPresent { .. })]));
+    assert_eq!(ledger.permit(vote(now, 1)).await.expect_err("the write failed").code(), "store_failed");
+    let ahead = ledger.permit(vote(now + 3, 1)).await.expect("open again");
+    assert!(matches!(ahead.refused(), [(KEY, Refusal::BeyondPresent { .. })]), "{ahead:?}");
+    assert_eq!(ledger.permit(vote(now, 1)).await.expect("the store works").granted().len(), 1);
 }

@@ -49,7 +49,11 @@ impl Setup {
     fn ledger(&self) -> LedgerHandle {
         let path = self.ledger.clone();
         let open = move || ledger_setup::open(&path, &owner());
-        LedgerHandle::start(open().expect("the owner's ledger"), open)
+        LedgerHandle::start(
+            open().expect("the owner's ledger"),
+            EpochClock { genesis_time: 0, ..CLOCK },
+            open,
+        )
     }
 
     fn server(&self, ledger: &LedgerHandle) -> ControlServer {

@@ -5,6 +5,7 @@
     reason = "these tests live on disks and threads"
 )]
 
+mod chain_file;
 mod directory;
 mod joining;
 mod ledger;

@@ -73,6 +73,9 @@ pub(crate) struct SlashingImport {
     /// Keep only the highest epochs and slots. The node signs nothing below them.
     #[arg(long)]
     pub(crate) minimal: bool,
+    /// Import signatures that lie far in the future, too. Their validators sign nothing until then.
+    #[arg(long)]
+    pub(crate) accept_future: bool,
 }
 
 #[derive(Debug, Args)]

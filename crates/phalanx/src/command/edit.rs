@@ -8,6 +8,7 @@ use anyhow::Context;
 use cluster::{Enr, Lock, ValidatorAddresses};
 use dkg::{Change, Compatibility, Plan, RunningCluster};
 use node::ceremony::Options;
+use node::chain_file::ChainFile;
 use node::epoch_clock::EpochClock;
 use node::ledger_control::LedgerControl;
 use node::{PeerAddress, cluster_files, directory};
@@ -93,11 +94,12 @@ fn position(lock: &Lock, record: &Enr) -> anyhow::Result<PeerIndex> {
 fn options(common: &EditFlags, lock: Lock, change: Change) -> anyhow::Result<Options> {
     let network = ceremony::network(lock.definition.fork_version, &common.testnet)?;
     let key = cluster_files::load_key(&common.private_key_file)?;
-    let clock = EpochClock::of_network(&network);
+    let ledger = ledger_beside(&common.lock_file, common.slashing_ledger_file.as_ref());
+    let known = ChainFile::beside(&ledger).known(lock.definition.fork_version)?;
+    let clock = known.map(|known| EpochClock::of(&known.spec)).or_else(|| EpochClock::of_network(&network));
     let slots_per_epoch = clock.map_or(common.testnet_slots_per_epoch, |clock| clock.slots_per_epoch);
     let is_operator = lock.share_index(&key.public_key()).is_ok();
     let shares = if is_operator { shares(common, &lock)? } else { Vec::new() };
-    let ledger = ledger_beside(&common.lock_file, common.slashing_ledger_file.as_ref());
     let ledger = is_operator.then_some(LedgerControl {
         ledger,
         lock_hash: lock.lock_hash,

@@ -127,15 +127,14 @@ pub(crate) fn start_log(log: &Log) -> anyhow::Result<node::logging::Counters> {
 pub(super) fn config(arguments: Run, log_counters: node::logging::Counters) -> anyhow::Result<node::Config> {
     check_nickname(&arguments.nickname)?;
     let ledger_file = ledger_beside(&arguments.lock_file, arguments.slashing_ledger_file.as_ref());
-    let mut beacon_node_endpoints = Secret::all(arguments.beacon_node_endpoints);
-    beacon_node_endpoints.extend(Secret::all(arguments.fallback_beacon_node_endpoints));
     let (ip, host) = (arguments.p2p_external_ip, arguments.p2p_external_hostname);
     Ok(node::Config {
         signing_history_file: arguments.lock_file.with_file_name(node::directory::SIGNING_HISTORY),
         lock_file: arguments.lock_file,
         private_key_file: arguments.private_key_file,
         ledger_file,
-        beacon_node_endpoints,
+        beacon_node_endpoints: Secret::all(arguments.beacon_node_endpoints),
+        fallback_beacon_node_endpoints: Secret::all(arguments.fallback_beacon_node_endpoints),
         beacon_node_headers: Secret::all(arguments.beacon_node_headers),
         beacon_node_timeout: arguments.beacon_node_timeout,
         beacon_node_submit_timeout: arguments.beacon_node_submit_timeout,

@@ -1,12 +1,14 @@
 //! `phalanx slashing init|import|export|show|resume`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use cluster::{GroupKey, Lock, Network};
-use eth::Root;
+use eth::{Epoch, KnownChain, Root};
+use node::chain_file::ChainFile;
+use node::epoch_clock::EpochClock;
 use node::{cluster_files, directory, ledger_setup};
 use signer::{Owner, SqliteStore};
 use slashing::{Interchange, Ledger, Strategy, Watermark};
@@ -101,10 +103,18 @@ pub(crate) fn import(arguments: &SlashingImport) -> anyhow::Result<ExitCode> {
         Owner { genesis_validators_root, lock_hash: lock.lock_hash, validators: validators().collect() };
     let place = declaration(&arguments.file);
     let history = complete(arguments, &place, &owner, history)?;
+    let cannot_import = || format!("cannot import {}", histories::names(&files));
+    if !arguments.accept_future
+        && let Err(ahead) = require_past(&history, &lock, &path)
+    {
+        // The flag would not help a history that is invalid.
+        ledger_setup::check_import(&owner, &history).with_context(cannot_import)?;
+        return Err(ahead.context(cannot_import()));
+    }
     let is_new = !exists(&path)?;
     let strategy = if arguments.minimal { Strategy::Minimal } else { Strategy::Complete };
-    let outcome = ledger_setup::import(&path, &place, &owner, &history, strategy)
-        .with_context(|| format!("cannot import {}", histories::names(&files)))?;
+    let outcome =
+        ledger_setup::import(&path, &place, &owner, &history, strategy).with_context(cannot_import)?;
     histories::warn_of(&outcome.imported.conflicts);
     let count = outcome.imported.validators.len();
     if !outcome.missing.is_empty() {
@@ -128,6 +138,32 @@ pub(crate) fn import(arguments: &SlashingImport) -> anyhow::Result<ExitCode> {
     let made = if is_new { ", newly made" } else { "" };
     terminal::say(&format!("{count} validators' histories are in {}{made}", path.display()))?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Epochs by which an imported history may lie ahead. That of new key shares begins some epochs ahead, at their handover.
+const EPOCHS_AHEAD: u64 = 64;
+
+/// Refuses a history that lies far in the future, if the chain's time is known. An import cannot be taken back.
+fn require_past(history: &Interchange, lock: &Lock, ledger: &Path) -> anyhow::Result<()> {
+    let Some(KnownChain { spec, .. }) = ChainFile::beside(ledger).known(lock.definition.fork_version)? else {
+        return Ok(());
+    };
+    let present = EpochClock::of(&spec).current_epoch();
+    let ours: BTreeSet<_> = lock.validators.iter().map(|validator| validator.group_key.0).collect();
+    for validator in history.data.iter().filter(|validator| ours.contains(&validator.pubkey)) {
+        let votes = validator.signed_attestations.iter().map(|vote| vote.target_epoch.max(vote.source_epoch));
+        let blocks = validator.signed_blocks.iter().map(|block| spec.epoch_of(block.slot));
+        let last = votes.chain(blocks).max().unwrap_or(Epoch(0));
+        if last.0 > present.0.saturating_add(EPOCHS_AHEAD) {
+            bail!(
+                "the history says that {} has signed in epoch {last}, but it is only epoch {present}. The validator could \
+                 sign nothing until then, so nothing was imported. Check the file and this machine's clock. If that \
+                 signature really exists, it must be imported: add --accept-future",
+                validator.pubkey
+            );
+        }
+    }
+    Ok(())
 }
 
 /// The network of the ledger, if there is one, or of the lock. For an unknown network, the one that the history

@@ -2,11 +2,10 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use eth::{Epoch, Fork, Genesis, Preset, Root, Spec, Version};
+use eth::{Genesis, Root, Spec, Version};
 use serde_json::{Value, json};
 
 /// Hoodi's genesis fork version, the network of the test clusters.
@@ -28,8 +27,26 @@ struct World {
     /// The deposit queue, if the mock tells it.
     queue: Option<Vec<Value>>,
     exits: Arc<Mutex<Vec<Value>>>,
-    /// Whether the mock is updated, and reports when Gloas begins.
-    is_updated: Arc<AtomicBool>,
+    told: Told,
+}
+
+/// The configuration that a mock reports in place of Hoodi's.
+type Told = Arc<Mutex<Option<Spec>>>;
+
+/// Hoodi's configuration. Nodes refuse a beacon node of Hoodi that has another.
+pub(crate) fn hoodi() -> Spec {
+    node::chain_file::built_in(HOODI).expect("it is built in").spec
+}
+
+/// The running slot of Hoodi.
+fn current_slot() -> u64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_secs();
+    (now - hoodi().genesis.genesis_time) / 12
+}
+
+/// The running epoch of Hoodi.
+pub(crate) fn current_epoch() -> u64 {
+    current_slot() / 32
 }
 
 /// Starts a mock and returns its URL. It runs as long as the test program.
@@ -58,10 +75,10 @@ pub(crate) fn start_with_queue(active: &[String], queued: &[String]) -> String {
     serve_all(HOODI, validators.collect(), Some(queue.collect()), Arc::default(), Arc::default())
 }
 
-/// Starts a mock that reports another fork as soon as the flag is set.
-pub(crate) fn start_to_be_updated(fork_version: Version) -> (String, Arc<AtomicBool>) {
-    let is_updated = Arc::new(AtomicBool::new(false));
-    (serve_all(fork_version, Vec::new(), None, Arc::default(), Arc::clone(&is_updated)), is_updated)
+/// Starts a mock that reports this configuration, until the test replaces it.
+pub(crate) fn start_telling(spec: Spec) -> (String, Told) {
+    let (fork_version, told) = (spec.genesis.genesis_fork_version, Arc::new(Mutex::new(Some(spec))));
+    (serve_all(fork_version, Vec::new(), None, Arc::default(), Arc::clone(&told)), told)
 }
 
 fn serve_all(
@@ -69,17 +86,12 @@ fn serve_all(
     validators: Vec<Value>,
     queue: Option<Vec<Value>>,
     exits: Arc<Mutex<Vec<Value>>>,
-    is_updated: Arc<AtomicBool>,
+    told: Told,
 ) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_secs();
-    let genesis = Genesis {
-        genesis_time: now - 1_200,
-        genesis_validators_root: GENESIS_VALIDATORS_ROOT,
-        genesis_fork_version: fork_version,
-    };
-    let world = Arc::new(World { genesis, validators, queue, exits, is_updated });
+    let genesis = Genesis { genesis_fork_version: fork_version, ..hoodi().genesis };
+    let world = Arc::new(World { genesis, validators, queue, exits, told });
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
             let world = Arc::clone(&world);
@@ -145,13 +157,9 @@ fn serve(stream: TcpStream, world: &World) {
 }
 
 fn answer(path: &str, body: &[u8], world: &World) -> (&'static str, String) {
-    let genesis = world.genesis;
-    let mut spec = Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Fulu);
-    if world.is_updated.load(Ordering::Relaxed)
-        && let Some(gloas) = spec.forks.iter_mut().find(|scheduled| scheduled.fork == Fork::Gloas)
-    {
-        gloas.epoch = Epoch(1_000);
-    }
+    let told = world.told.lock().expect("no test panics here").clone();
+    let spec = told.unwrap_or_else(|| Spec { genesis: world.genesis, ..hoodi() });
+    let genesis = spec.genesis;
     let data = match path {
         "/eth/v1/beacon/genesis" => json!({
             "genesis_time": genesis.genesis_time.to_string(),
@@ -160,7 +168,7 @@ fn answer(path: &str, body: &[u8], world: &World) -> (&'static str, String) {
         }),
         "/eth/v1/config/spec" => json!(spec.to_api()),
         "/eth/v1/node/syncing" => json!({
-            "head_slot": "100", "sync_distance": "0", "is_syncing": false, "is_optimistic": false,
+            "head_slot": current_slot().to_string(), "sync_distance": "0", "is_syncing": false, "is_optimistic": false,
             "el_offline": false,
         }),
         "/eth/v1/node/peer_count" => json!({
@@ -185,7 +193,7 @@ fn answer(path: &str, body: &[u8], world: &World) -> (&'static str, String) {
     ("200 OK", answer.to_string())
 }
 
-/// A validator on the chain, which is in its fourth epoch. Some beacon nodes do not report the activation epoch.
+/// A validator on the chain. Some beacon nodes do not report the activation epoch.
 pub(crate) fn validator(index: u64, key: &str, status: &str, activation_epoch: Option<u64>) -> Value {
     json!({
         "index": index.to_string(), "balance": "32000000000", "status": status,

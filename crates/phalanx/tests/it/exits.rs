@@ -8,7 +8,7 @@ use eth::{PublicKeyBytes, SignedVoluntaryExit};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::beacon_node::{HOODI, TOO_EARLY, nowhere, start_of, start_with, validator};
+use crate::beacon_node::{HOODI, TOO_EARLY, current_epoch, nowhere, start_of, start_with, validator};
 use crate::program::{Said, create, json, keys, run};
 
 /// A cluster of four with two validators, and a beacon node that knows them.
@@ -72,7 +72,7 @@ fn is_good(scene: &Scene, exit: &Value, validator: usize) -> bool {
     // The fork versions of the mock's chain.
     let domain = eth::compute_domain(
         eth::DomainType::VoluntaryExit,
-        eth::Version([3, 0, 0, 0]),
+        eth::Version([0x40, 0, 0x09, 0x10]),
         crate::beacon_node::GENESIS_VALIDATORS_ROOT,
     );
     let root = eth::signing_root(eth::Container::root(&exit.message), domain);
@@ -174,8 +174,10 @@ fn all_selects_the_validators_that_can_exit_and_lists_the_others() {
     let (place, cluster) = create(&["--num-validators=7"]);
     let node = cluster.join("node0");
     let keys: Vec<String> = (0..7).map(|validator| keys(&node, validator).0).collect();
+    let activated = current_epoch() - 3;
+    let too_young = format!("is too young: the chain accepts its exit from epoch {} on", activated + 256);
     let validators = [
-        ("active_ongoing", Some(0), "is too young: the chain accepts its exit from epoch 256 on"),
+        ("active_ongoing", Some(activated), too_young.as_str()),
         ("pending_queued", Some(u64::MAX), "waits for its activation"),
         ("active_exiting", None, "is exiting already"),
         ("active_slashed", None, "was slashed"),

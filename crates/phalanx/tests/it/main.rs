@@ -8,6 +8,7 @@
 mod beacon_node;
 mod ceremony;
 mod ceremony_kills;
+mod chain_constants;
 mod check;
 mod cluster_files;
 mod combine;

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::sync::atomic::Ordering;
+
+use eth::{Epoch, Fork, ScheduledFork, Version};
 
 use crate::beacon_node::{self, HOODI};
 use crate::documents::metrics_table;
@@ -131,10 +132,13 @@ fn a_ledger_that_was_deleted_does_not_look_new() {
 #[test]
 fn a_node_restarts_when_its_beacon_node_reports_another_fork_schedule() {
     let place = node_directory();
-    let (url, is_updated) = beacon_node::start_to_be_updated(HOODI);
+    let mut spec = beacon_node::hoodi();
+    let (url, told) = beacon_node::start_telling(spec.clone());
     let mut running = Running::start(&mut run_in(place.path(), &url));
     running.wait_for("the node is running");
-    is_updated.store(true, Ordering::Relaxed);
+    let epoch = Epoch(beacon_node::current_epoch() + 1_000);
+    spec.forks.push(ScheduledFork { epoch, version: Version([0x80, 0, 0x09, 0x10]), fork: Fork::Gloas });
+    *told.lock().expect("the mock does not panic") = Some(spec);
     running.wait_for("reports another fork schedule than before");
     running.wait_for("the node is running");
     let (code, said) = running.end("TERM");

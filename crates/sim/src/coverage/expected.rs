@@ -141,6 +141,7 @@ const fn of_refusal(refusal: RefusalKind) -> [Expected; 2] {
         RefusalKind::UnknownValidator => [FIRST, FIRST],
         RefusalKind::DutyMismatch => [FIRST, FIRST],
         RefusalKind::NumberOutOfRange => [FIRST, FIRST],
+        RefusalKind::BeyondPresent => [FIRST, FIRST],
         RefusalKind::SourceAfterTarget => [FIRST, FIRST],
         RefusalKind::DoubleVote => [YES, YES],
         RefusalKind::Surrounding => [LONG, LONG],

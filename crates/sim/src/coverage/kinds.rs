@@ -233,6 +233,7 @@ kinds! {
         Refusal::UnknownValidator => UnknownValidator,
         Refusal::DutyMismatch => DutyMismatch,
         Refusal::NumberOutOfRange { .. } => NumberOutOfRange,
+        Refusal::BeyondPresent { .. } => BeyondPresent,
         Refusal::SourceAfterTarget { .. } => SourceAfterTarget,
         Refusal::DoubleVote { .. } => DoubleVote,
         Refusal::Surrounding { .. } => Surrounding,

@@ -1,8 +1,8 @@
 //! Simulated disks of ledgers, and their faults.
 
 use cluster::GroupKey;
-use eth::{Root, Spec};
-use slashing::{DutyId, Fault, Item, Ledger, MemoryStore, Request, Signable};
+use eth::{Root, Slot, Spec};
+use slashing::{DutyId, Fault, Item, Ledger, MemoryStore, Present, Request, Signable};
 
 use super::World;
 use super::fake::keys;
@@ -56,7 +56,7 @@ impl World {
         self.nodes[node].ledger = Some(ledger);
     }
 
-    /// The ledger, reopened if it closed itself. None while the disk cannot be read.
+    /// The ledger, reopened if it closed itself, and told the time of the node's clock. None while the disk cannot be read.
     pub(super) fn open_ledger(&mut self, node: usize) -> Option<&mut Ledger<MemoryStore>> {
         let disk = self.nodes[node].disk;
         let is_closed = self.nodes[node].ledger.as_ref().is_some_and(Ledger::is_closed);
@@ -77,11 +77,16 @@ impl World {
             let reopened = self.nodes[node].ledger.take();
             self.nodes[node].ledger = reopened.map(|ledger| ledger.continuing(inherited));
         }
-        self.nodes[node].ledger.as_mut()
+        let slot = self.spec.slot_at_ns(self.nodes[node].clock.local(self.now).0);
+        let ledger = self.nodes[node].ledger.as_mut()?;
+        ledger.set_present(Present { slot, slots_per_epoch: self.spec.slots_per_epoch });
+        Some(ledger)
     }
 
-    /// The node's ledger.
+    /// The node's ledger, in which a test may record anything. The node tells it the time again before each use.
     pub fn ledger(&mut self, node: usize) -> &mut Ledger<MemoryStore> {
-        self.nodes[node].ledger.as_mut().expect("a node has a ledger")
+        let ledger = self.nodes[node].ledger.as_mut().expect("a node has a ledger");
+        ledger.set_present(Present { slot: Slot(u64::MAX), slots_per_epoch: self.spec.slots_per_epoch });
+        ledger
     }
 }

@@ -7,6 +7,7 @@ mod interchange;
 mod marks;
 mod oracle;
 mod power_loss;
+mod present;
 mod properties;
 mod setting;
 mod store_faults;

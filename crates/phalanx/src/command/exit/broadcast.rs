@@ -32,7 +32,7 @@ pub(crate) fn broadcast(arguments: ExitBroadcast) -> anyhow::Result<ExitCode> {
     }
     let runtime = runtime()?;
     runtime.block_on(async {
-        let chain = ChainView::fetch(super::endpoints(&arguments.beacon), &lock).await?;
+        let chain = ChainView::fetch(super::endpoints(&arguments.beacon), &lock, &arguments.lock_file).await?;
         // Combine all exits before publishing the first, so that a wrong file stops the command in time.
         let complete: Vec<_> = by_validator(partials)
             .into_iter()

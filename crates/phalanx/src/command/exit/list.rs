@@ -34,7 +34,11 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
     let lock = cluster_files::load_lock(&arguments.lock_file)?;
     let partials = file::read_all(&[], arguments.from_dir.as_deref())?;
     let runtime = runtime()?;
-    let chain = runtime.block_on(ChainView::fetch(super::endpoints(&arguments.beacon), &lock))?;
+    let chain = runtime.block_on(ChainView::fetch(
+        super::endpoints(&arguments.beacon),
+        &lock,
+        &arguments.lock_file,
+    ))?;
     let partials: Vec<PartialExit> = partials.into_iter().map(|(_, partial)| partial).collect();
     let rows: Vec<Row> =
         lock.validators.iter().map(|validator| row(&chain, validator.group_key, &partials)).collect();

@@ -24,7 +24,7 @@ pub(crate) fn sign(arguments: ExitSign) -> anyhow::Result<ExitCode> {
 }
 
 async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
-    let chain = ChainView::fetch(super::endpoints(&arguments.beacon), lock).await?;
+    let chain = ChainView::fetch(super::endpoints(&arguments.beacon), lock, &arguments.lock_file).await?;
     let wanted = wanted(arguments, lock, &chain)?;
     let epoch = match arguments.exit_epoch.map(Epoch) {
         Some(epoch) if epoch > chain.epoch() => {

@@ -1,0 +1,36 @@
+//! The built-in constants of public networks.
+
+use cluster::Network;
+use cluster::network::KNOWN;
+use eth::{DomainType, Epoch, Fork};
+
+#[test]
+fn built_in_chains_forked_at_the_announced_times() {
+    // Unix times of Electra and Fulu.
+    for (name, times) in [
+        ("mainnet", [1_746_612_311, 1_764_798_551]),
+        ("sepolia", [1_741_159_776, 1_760_427_360]),
+        ("hoodi", [1_742_999_832, 1_761_677_592]),
+    ] {
+        let network = Network::from_name(name).expect("it is known");
+        let chain = network.chain().expect("it is built in");
+        let spec = &chain.spec;
+        for (fork, time) in [Fork::Electra, Fork::Fulu].into_iter().zip(times) {
+            let epoch = spec.epoch_of(spec.slot_at_ns((time - network.genesis_time as i64) * 1_000_000_000));
+            assert!(spec.fork_at(epoch) == fork && spec.fork_at(Epoch(epoch.0 - 1)) < fork, "{name}, {fork}");
+        }
+        assert!(
+            spec.fork_at(Epoch(chain.settled.0 - 1)) < Fork::Fulu,
+            "what came later is left to be learned"
+        );
+        let exits = spec.fork_versions(DomainType::VoluntaryExit, chain.settled);
+        assert_eq!(exits.current_version, network.capella_fork_version);
+    }
+}
+
+#[test]
+fn a_network_that_only_has_a_known_name_is_not_built_in() {
+    assert_eq!(KNOWN.iter().filter_map(Network::chain).count(), 3);
+    let hoodi = Network::from_name("hoodi").expect("it is known");
+    assert_eq!(Network { genesis_time: 1, ..hoodi }.chain(), None);
+}

@@ -1,0 +1,93 @@
+//! Compares two configurations of what should be one chain.
+
+use std::fmt::Display;
+
+use super::from_api::{epoch_key, version_key};
+use super::{DueTimes, FAR_FUTURE_EPOCH, Spec};
+use crate::{Epoch, Fork};
+
+/// The first value in which a beacon node's configuration differs from the chain's.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{key} is {told}, but the chain has {known}")]
+pub struct Difference {
+    /// The name of the value in the Beacon API.
+    pub key: String,
+    /// What the chain has.
+    pub known: String,
+    /// What the beacon node says.
+    pub told: String,
+}
+
+impl Spec {
+    /// Checks that `told` describes the same chain up to and including an epoch: it has the same constants, and the same forks
+    /// until then. Later forks may differ, because beacon nodes learn of them with their updates.
+    ///
+    /// # Errors
+    /// The first [`Difference`].
+    pub fn require_same(&self, told: &Spec, until: Epoch) -> Result<(), Difference> {
+        self.require_same_constants(told)?;
+        for fork in Fork::ALL {
+            let epoch_in = |spec: &Spec| {
+                let scheduled = spec.forks.iter().find(|scheduled| scheduled.fork == fork);
+                scheduled.map_or(FAR_FUTURE_EPOCH, |scheduled| scheduled.epoch)
+            };
+            if !has_begun(epoch_in(self).min(epoch_in(told)), until) {
+                continue;
+            }
+            same(&epoch_key(fork), shown(epoch_in(self)), shown(epoch_in(told)))?;
+            same(&version_key(fork), self.version_of(fork), told.version_of(fork))?;
+            // The due times of Gloas come with the fork, and may change until it begins.
+            if fork == Fork::Gloas {
+                same_due_times("_GLOAS", &self.due_gloas, &told.due_gloas)?;
+                same("PAYLOAD_DUE_BPS", self.payload_due_bps, told.payload_due_bps)?;
+                let key = "PAYLOAD_ATTESTATION_DUE_BPS";
+                same(key, self.payload_attestation_due_bps, told.payload_attestation_due_bps)?;
+            }
+        }
+        let [ours, theirs] =
+            [self, told].map(|spec| spec.newer_fork.as_ref().map_or(FAR_FUTURE_EPOCH, |newer| newer.epoch));
+        match told.newer_fork.as_ref().or(self.newer_fork.as_ref()) {
+            Some(newer) if has_begun(ours.min(theirs), until) => {
+                same(&format!("{}_FORK_EPOCH", newer.name.to_uppercase()), shown(ours), shown(theirs))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn require_same_constants(&self, told: &Spec) -> Result<(), Difference> {
+        let (ours, theirs) = (&self.genesis, &told.genesis);
+        same("genesis_fork_version", ours.genesis_fork_version, theirs.genesis_fork_version)?;
+        same("genesis_validators_root", ours.genesis_validators_root, theirs.genesis_validators_root)?;
+        same("genesis_time", ours.genesis_time, theirs.genesis_time)?;
+        same("PRESET_BASE", self.preset, told.preset)?;
+        same("SLOT_DURATION_MS", self.slot_duration_ms, told.slot_duration_ms)?;
+        same("SLOTS_PER_EPOCH", self.slots_per_epoch, told.slots_per_epoch)?;
+        let key = "EPOCHS_PER_SYNC_COMMITTEE_PERIOD";
+        same(key, self.epochs_per_sync_committee_period, told.epochs_per_sync_committee_period)?;
+        same("SHARD_COMMITTEE_PERIOD", self.shard_committee_period, told.shard_committee_period)?;
+        same_due_times("", &self.due, &told.due)
+    }
+}
+
+fn has_begun(fork: Epoch, until: Epoch) -> bool {
+    fork <= until && fork != FAR_FUTURE_EPOCH
+}
+
+fn shown(epoch: Epoch) -> String {
+    if epoch == FAR_FUTURE_EPOCH { "none".to_owned() } else { epoch.to_string() }
+}
+
+fn same_due_times(suffix: &str, known: &DueTimes, told: &DueTimes) -> Result<(), Difference> {
+    let key = |name: &str| format!("{name}_DUE_BPS{suffix}");
+    same(&key("ATTESTATION"), known.attestation_bps, told.attestation_bps)?;
+    same(&key("AGGREGATE"), known.aggregate_bps, told.aggregate_bps)?;
+    same(&key("SYNC_MESSAGE"), known.sync_message_bps, told.sync_message_bps)?;
+    same(&key("CONTRIBUTION"), known.contribution_bps, told.contribution_bps)
+}
+
+fn same<T: PartialEq + Display>(key: &str, known: T, told: T) -> Result<(), Difference> {
+    if known == told {
+        return Ok(());
+    }
+    Err(Difference { key: key.to_owned(), known: known.to_string(), told: told.to_string() })
+}

@@ -1,0 +1,156 @@
+//! What beacon nodes may add to a known chain, and what they cannot change.
+
+use std::collections::BTreeMap;
+
+use eth::{Epoch, FAR_FUTURE_EPOCH, Fork, Genesis, KnownChain, Preset, Root, Spec, SpecError, Version};
+use serde_json::{Value, json};
+
+const PRESENT: Epoch = Epoch(1_000);
+
+fn fulu() -> Spec {
+    let genesis = Genesis {
+        genesis_time: 1_700_000_000,
+        genesis_validators_root: Root([7; 32]),
+        genesis_fork_version: Version([0, 0, 0, 1]),
+    };
+    Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu)
+}
+
+fn read(key: &str, value: Value) -> Result<Spec, SpecError> {
+    let mut answer: BTreeMap<_, _> =
+        fulu().to_api().into_iter().map(|(key, text)| (key, json!(text))).collect();
+    answer.insert(key.to_owned(), value);
+    Spec::from_api(&answer, fulu().genesis)
+}
+
+fn with(key: &str, value: impl ToString) -> Spec {
+    read(key, json!(value.to_string())).expect("a valid configuration")
+}
+
+fn gloas_at(epoch: u64) -> Spec {
+    with("GLOAS_FORK_EPOCH", epoch)
+}
+
+/// A chain of which a node has seen epoch 500 finalized.
+fn known(spec: Spec) -> KnownChain {
+    KnownChain { spec, settled: Epoch(500) }
+}
+
+#[test]
+fn no_constant_and_no_settled_fork_can_be_changed() {
+    let keys = [
+        ("SLOT_DURATION_MS", "6000"),
+        ("SLOTS_PER_EPOCH", "4"),
+        ("EPOCHS_PER_SYNC_COMMITTEE_PERIOD", "9"),
+        ("SHARD_COMMITTEE_PERIOD", "1"),
+        ("ATTESTATION_DUE_BPS", "9000"),
+        ("AGGREGATE_DUE_BPS", "9000"),
+        ("SYNC_MESSAGE_DUE_BPS", "9000"),
+        ("CONTRIBUTION_DUE_BPS", "9000"),
+        ("CAPELLA_FORK_VERSION", "0x03000002"),
+        ("FULU_FORK_EPOCH", "501"),
+        ("GLOAS_FORK_EPOCH", "500"),
+        ("ZETA_FORK_EPOCH", "500"),
+    ];
+    let born = |genesis| Spec { genesis, ..fulu() };
+    let others = [
+        ("genesis_time", born(Genesis { genesis_time: 1, ..fulu().genesis })),
+        ("genesis_validators_root", born(Genesis { genesis_validators_root: Root::ZERO, ..fulu().genesis })),
+        ("genesis_fork_version", born(Genesis { genesis_fork_version: Version([9; 4]), ..fulu().genesis })),
+        ("PRESET_BASE", Spec { preset: Preset::Mainnet, ..fulu() }),
+    ];
+    for (key, told) in keys.map(|(key, value)| (key, with(key, value))).into_iter().chain(others) {
+        assert_eq!(known(fulu()).admit(&told).map_err(|difference| difference.key), Err(key.to_owned()));
+        assert_eq!(known(fulu()).follow(&[Some(&told)], PRESENT), None, "{key}");
+        assert_eq!(known(fulu()).follow(&[Some(&told), Some(&fulu())], PRESENT), Some(fulu()), "{key}");
+    }
+    let missed = known(gloas_at(400)).admit(&fulu()).expect_err("it has missed a fork");
+    assert_eq!(missed.to_string(), "GLOAS_FORK_EPOCH is none, but the chain has 400");
+    assert_eq!(known(fulu()).admit(&with("CONFIG_NAME", "other")), Ok(()), "the name is only for people");
+}
+
+#[test]
+fn what_belongs_to_a_fork_may_change_until_the_fork_begins() {
+    for (key, value) in [
+        ("GLOAS_FORK_VERSION", "0x07000002"),
+        ("ATTESTATION_DUE_BPS_GLOAS", "9000"),
+        ("PAYLOAD_DUE_BPS", "9000"),
+        ("PAYLOAD_ATTESTATION_DUE_BPS", "9000"),
+    ] {
+        let mut told = with(key, value);
+        assert_eq!(fulu().require_same(&told, FAR_FUTURE_EPOCH), Ok(()), "the fork is not scheduled");
+        told.forks.last_mut().expect("Gloas").epoch = Epoch(600);
+        assert_eq!(gloas_at(600).require_same(&told, Epoch(599)), Ok(()));
+        assert_eq!(gloas_at(600).require_same(&told, Epoch(600)).expect_err("it has begun").key, key);
+    }
+}
+
+#[test]
+fn forks_after_the_settled_epoch_are_learned_postponed_and_dropped() {
+    for (before, told, story) in [
+        (fulu(), gloas_at(2_000), "it is scheduled"),
+        (fulu(), gloas_at(501), "it came while the node was off, or its beacon node out of date"),
+        (fulu(), with("ZETA_FORK_EPOCH", 501), "the release is too old for it"),
+        (gloas_at(2_000), gloas_at(3_000), "it is postponed"),
+        (gloas_at(900), gloas_at(3_000), "it was postponed while the node was off"),
+        (gloas_at(2_000), fulu(), "it is dropped"),
+    ] {
+        assert_eq!(known(before).follow(&[Some(&told)], PRESENT), Some(told), "{story}");
+    }
+}
+
+#[test]
+fn of_several_beacon_nodes_the_newest_counts_for_the_future_and_the_confirming_one_for_the_past() {
+    let (old, ahead, later, past) = (fulu(), gloas_at(2_000), gloas_at(3_000), gloas_at(900));
+    for (before, main, expected) in [
+        (&old, [Some(&old), Some(&ahead)], &ahead),
+        (&old, [Some(&later), Some(&ahead)], &later),
+        (&old, [Some(&old), Some(&past)], &old),
+        (&old, [Some(&past), Some(&old)], &old),
+        (&past, [Some(&old), Some(&past)], &past),
+        (&ahead, [Some(&old), None], &ahead),
+        (&ahead, [Some(&later), None], &later),
+        (&past, [Some(&old), None], &old),
+    ] {
+        assert_eq!(known(before.clone()).follow(&main, PRESENT).as_ref(), Some(expected));
+    }
+    assert_eq!(known(old).follow(&[None, None], PRESENT), None);
+}
+
+#[test]
+fn forks_are_settled_by_finality_but_never_ahead_and_never_unknown_ones() {
+    for (spec, finalized, settled) in [
+        (fulu(), 998, 998),
+        (fulu(), 3, 500),
+        (fulu(), u64::MAX, 1_000),
+        (with("ZETA_FORK_EPOCH", 700), 998, 699),
+    ] {
+        let mut chain = known(spec);
+        chain.settle(Epoch(finalized), PRESENT);
+        assert_eq!(chain.settled, Epoch(settled));
+    }
+}
+
+#[test]
+fn a_change_of_the_slot_duration_is_an_unknown_fork() {
+    let entry =
+        |epoch: u64, ms: u64| json!({ "EPOCH": epoch.to_string(), "SLOT_DURATION_MS": ms.to_string() });
+    for (schedule, change) in [
+        (json!([]), None),
+        (json!([entry(0, 12_000)]), None),
+        (json!([entry(0, 12_000), entry(u64::MAX, 6_000)]), None),
+        (json!([entry(0, 12_000), entry(70, 6_000)]), Some(70)),
+        (json!([entry(90, 4_000), entry(70, 12_000), entry(0, 12_000)]), Some(70)),
+        (json!([{ "EPOCH": 70, "SLOT_DURATION_MS": 6_000 }]), Some(70)),
+        (json!([entry(0, 6_000)]), Some(0)),
+    ] {
+        let spec = read("SLOT_DURATION_SCHEDULE", schedule.clone()).expect("usable until then");
+        let refused = spec.check_known(Epoch(u64::MAX - 1)).err();
+        assert_eq!(refused.map(|newer| newer.epoch.0), change, "{schedule}");
+        let stored = spec.to_api().into_iter().map(|(key, text)| (key, json!(text))).collect();
+        assert_eq!(Spec::from_api(&stored, spec.genesis), Ok(spec));
+    }
+    for unreadable in [json!("soon"), json!([{ "EPOCH": "70" }]), json!([entry(0, 0)])] {
+        assert!(matches!(read("SLOT_DURATION_SCHEDULE", unreadable), Err(SpecError::Malformed { .. })));
+    }
+}

@@ -1,0 +1,121 @@
+//! What a node knows of its chain before it asks a beacon node: the built-in table, and a file next to the slashing ledger.
+//!
+//! It is a file of its own, so that commands can read it while the node holds the ledger, and earlier releases still open the
+//! ledger.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use cluster::Network;
+use eth::{Epoch, Genesis, KnownChain, Spec, Version};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::{Error, directory};
+
+/// The file name, next to the slashing ledger.
+const FILE: &str = "chain.json";
+
+/// Longest file that is read. It has about 8 kB.
+const MAX_BYTES: u64 = 1 << 20;
+
+/// The stored constants and forks of one node's chain.
+#[derive(Clone, Debug)]
+pub struct ChainFile {
+    path: PathBuf,
+}
+
+/// `genesis` and `spec` have the form of the Beacon API's answers.
+#[derive(Serialize, Deserialize)]
+struct Content {
+    genesis: Genesis,
+    settled_epoch: Epoch,
+    spec: BTreeMap<String, Value>,
+}
+
+/// The built-in constants of the public network with this genesis fork version, if there are any.
+pub fn built_in(network: Version) -> Option<KnownChain> {
+    Network::from_fork_version(network)?.chain()
+}
+
+impl ChainFile {
+    /// The file in the directory of this one: the slashing ledger, or the cluster lock where a command knows no ledger.
+    pub fn beside(file: &Path) -> ChainFile {
+        ChainFile { path: file.with_file_name(FILE) }
+    }
+
+    /// Where it is.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// What is known of the chain with this genesis fork version. `None` if it is not built in, and no node has run here.
+    ///
+    /// For a public network the file only adds later forks, and is left out if it contradicts the built-in table. But a file with
+    /// another genesis validators root describes a test chain that borrows the fork version. No node writes such a file itself.
+    ///
+    /// # Errors
+    /// The chain is not built in, and the file is damaged or of another network.
+    pub fn known(&self, network: Version) -> Result<Option<KnownChain>, Error> {
+        let stored = self.read(network);
+        let Some(built_in) = built_in(network) else { return stored };
+        let root = |chain: &KnownChain| chain.spec.genesis.genesis_validators_root;
+        let why = match stored {
+            Ok(None) => return Ok(Some(built_in)),
+            Ok(Some(stored)) if root(&stored) != root(&built_in) => return Ok(Some(stored)),
+            Ok(Some(stored)) => match built_in.admit(&stored.spec) {
+                Ok(()) => {
+                    return Ok(Some(KnownChain { settled: stored.settled.max(built_in.settled), ..stored }));
+                }
+                Err(difference) => difference.to_string(),
+            },
+            Err(error) => error.to_string(),
+        };
+        let path = self.path.display();
+        tracing::warn!(topic = "app", %path, why, "the built-in constants of the network replace the stored ones");
+        Ok(Some(built_in))
+    }
+
+    fn read(&self, network: Version) -> Result<Option<KnownChain>, Error> {
+        let (what, path) = ("the file of the chain's constants", self.path.clone());
+        let invalid = |why: String| Error::Invalid {
+            what,
+            path: path.clone(),
+            why: format!("{why}. Delete it: the next start takes the constants from --beacon-node-endpoints"),
+        };
+        let cannot_read =
+            |cause| Error::Read { what, path: path.clone(), cause, remedy: "Check its permissions" };
+        match fs::metadata(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(cause) => return Err(cannot_read(cause)),
+            Ok(file) if file.len() > MAX_BYTES => {
+                return Err(invalid(format!("it has {} bytes", file.len())));
+            }
+            Ok(_) => {}
+        }
+        let json = fs::read(&path).map_err(cannot_read)?;
+        let Content { genesis, settled_epoch, spec } =
+            serde_json::from_slice(&json).map_err(|error| invalid(error.to_string()))?;
+        if genesis.genesis_fork_version != network {
+            let found = genesis.genesis_fork_version;
+            return Err(invalid(format!(
+                "it has the genesis fork version {found}, the cluster lock {network}"
+            )));
+        }
+        let spec = Spec::from_api(&spec, genesis).map_err(|error| invalid(error.to_string()))?;
+        Ok(Some(KnownChain { spec, settled: settled_epoch }))
+    }
+
+    /// Replaces the file, durably and all at once.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn write(&self, chain: &KnownChain) -> Result<(), Error> {
+        let spec = chain.spec.to_api().into_iter().map(|(key, value)| (key, Value::from(value))).collect();
+        let content = Content { genesis: chain.spec.genesis, settled_epoch: chain.settled, spec };
+        let json = serde_json::to_vec_pretty(&content).expect("text and numbers always make JSON");
+        directory::replace_file(&self.path, &json, 0o644)
+    }
+}

@@ -1,0 +1,258 @@
+//! A node with beacon nodes that tell the truth about their chain, or not.
+
+use std::sync::{Arc, Mutex};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use axum::extract::State;
+use axum::http::{StatusCode, Uri};
+use axum::{Json, Router};
+use beacon::ClientConfig;
+use eth::{Fork, Genesis, NewerFork, Preset, Root, Version};
+use prometheus_client::registry::Registry;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use url::Url;
+
+use super::*;
+
+const NETWORK: Version = Version([0, 0, 0, 1]);
+
+/// Slots are short, so that the node asks often. The chain began so long ago that epochs of the past are plenty.
+fn truth() -> Spec {
+    let genesis = Genesis {
+        genesis_time: 1_700_000_000,
+        genesis_validators_root: Root([7; 32]),
+        genesis_fork_version: NETWORK,
+    };
+    Spec::local(Preset::Minimal, genesis, 20, Fork::Fulu)
+}
+
+fn gloas_at(epoch: Epoch) -> Spec {
+    let mut spec = truth();
+    spec.forks.last_mut().expect("Gloas").epoch = epoch;
+    spec
+}
+
+fn ahead() -> Epoch {
+    Epoch(1 << 50)
+}
+
+/// Each is of another chain than the true one.
+fn lies() -> [Spec; 3] {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_secs();
+    [
+        Spec { slot_duration_ms: 10, ..gloas_at(ahead()) },
+        Spec { newer_fork: Some(NewerFork { epoch: Epoch(1), name: "zeta".to_owned() }), ..truth() },
+        Spec { genesis: Genesis { genesis_time: now, ..truth().genesis }, ..truth() },
+    ]
+}
+
+/// A beacon node. Without a configuration it is down.
+#[derive(Clone)]
+struct Mock {
+    url: Url,
+    spec: Arc<Mutex<Option<Spec>>>,
+    finalized: Arc<Mutex<Epoch>>,
+    /// How often it was asked for its genesis.
+    asked: watch::Sender<u32>,
+}
+
+impl Mock {
+    async fn start(spec: Option<Spec>) -> Mock {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let url = format!("http://{}", listener.local_addr().expect("an address")).parse().expect("a URL");
+        let (spec, finalized) = (Arc::new(Mutex::new(spec)), Arc::new(Mutex::new(Epoch(500))));
+        let mock = Mock { url, spec, finalized, asked: watch::Sender::new(0) };
+        let router = Router::new().fallback(answer).with_state(mock.clone());
+        tokio::spawn(async move { axum::serve(listener, router).await });
+        mock
+    }
+
+    fn tell(&self, spec: Option<Spec>) {
+        *self.spec.lock().expect("nothing panics") = spec;
+    }
+
+    /// Waits until the node has had more answers than a restart needs, or has asked for one.
+    async fn is_heard(&self, shutdown: &CancellationToken) {
+        let (before, mut asked) = (*self.asked.borrow(), self.asked.subscribe());
+        shutdown.run_until_cancelled(asked.wait_for(|asked| *asked > before + 3 * ANSWERS)).await;
+    }
+}
+
+async fn answer(State(mock): State<Mock>, uri: Uri) -> Result<Json<Value>, StatusCode> {
+    let spec = mock.spec.lock().expect("nothing panics").clone().ok_or(StatusCode::BAD_GATEWAY)?;
+    let data = match uri.path().rsplit('/').next() {
+        Some("genesis") => {
+            mock.asked.send_modify(|asked| *asked += 1);
+            json!(spec.genesis)
+        }
+        Some("spec") => json!(spec.to_api()),
+        Some("version") => json!({ "version": mock.url.as_str() }),
+        Some("finality_checkpoints") => {
+            json!({ "finalized": { "epoch": *mock.finalized.lock().expect("nothing panics"), "root": Root::ZERO } })
+        }
+        _ => return Err(StatusCode::NOT_FOUND),
+    };
+    Ok(Json(json!({ "data": data })))
+}
+
+/// The directory of a node, and its two beacon nodes.
+struct Scene {
+    place: TempDir,
+    first: Mock,
+    second: Mock,
+    /// How many of them are main ones.
+    main: usize,
+}
+
+/// A node that has started.
+struct Started {
+    client: Client,
+    chain: KnownChain,
+    shutdown: CancellationToken,
+}
+
+impl Scene {
+    async fn new(first: Option<Spec>, second: Option<Spec>, main: usize) -> Scene {
+        let place = tempfile::tempdir().expect("a directory");
+        Scene { place, first: Mock::start(first).await, second: Mock::start(second).await, main }
+    }
+
+    fn file(&self) -> ChainFile {
+        ChainFile::beside(&self.place.path().join("ledger"))
+    }
+
+    fn stored(&self) -> Option<KnownChain> {
+        self.file().known(NETWORK).expect("it is intact")
+    }
+
+    async fn try_start(&self) -> Result<Started, NoChain> {
+        let (known, endpoints) = (self.stored(), vec![self.first.url.clone(), self.second.url.clone()]);
+        let patient = Duration::from_secs(30);
+        let config = ClientConfig {
+            endpoints,
+            chain: known.clone(),
+            timeout: patient,
+            hedge_delay: patient,
+            ..ClientConfig::default()
+        };
+        let client = Client::new(config, &mut Registry::default()).expect("usable endpoints");
+        let nodes = BeaconNodes { client: client.clone(), main: self.main, file: self.file() };
+        let chain = nodes.find_chain(known.as_ref()).await?;
+        nodes.store_at_start(&chain).expect("the disk works");
+        let shutdown = CancellationToken::new();
+        let watching = nodes.watch(chain.clone(), RestartRequest::new(shutdown.clone()));
+        tokio::spawn(shutdown.clone().run_until_cancelled_owned(watching));
+        Ok(Started { client, chain, shutdown })
+    }
+
+    async fn start(&self) -> Started {
+        self.try_start().await.unwrap_or_else(|_| panic!("the node starts"))
+    }
+}
+
+impl Drop for Started {
+    fn drop(&mut self) {
+        self.shutdown.cancel();
+    }
+}
+
+#[tokio::test]
+async fn a_second_beacon_node_that_changes_is_named_and_not_used_and_restarts_nothing() {
+    for (lie, main) in lies().into_iter().flat_map(|lie| [(lie.clone(), 1), (lie, 2)]) {
+        let scene = Scene::new(Some(truth()), Some(truth()), main).await;
+        let node = scene.start().await;
+        scene.second.is_heard(&node.shutdown).await;
+        scene.second.tell(Some(lie));
+        scene.first.is_heard(&node.shutdown).await;
+        scene.first.tell(None);
+        scene.second.is_heard(&node.shutdown).await;
+        let refused = node.client.version().await.expect_err("the only one that answers differs").to_string();
+        let name = scene.second.url.as_str().trim_end_matches('/');
+        assert!(refused.contains(&format!("{name} is not used, because its ")), "{refused}");
+        assert!(!node.shutdown.is_cancelled(), "no restart");
+
+        scene.second.tell(Some(truth()));
+        assert_eq!(node.client.version().await.expect("it agrees again"), scene.second.url.as_str());
+    }
+}
+
+#[tokio::test]
+async fn the_first_start_takes_the_constants_from_a_main_beacon_node_only() {
+    for lie in lies() {
+        let scene = Scene::new(None, Some(lie), 1).await;
+        let Err(NoChain::NotYet(why)) = scene.try_start().await else { panic!("it waits") };
+        assert!(why.contains("A fallback cannot stand in"), "{why}");
+        assert_eq!(scene.stored(), None);
+        scene.first.tell(Some(truth()));
+        let node = scene.start().await;
+        assert_eq!(scene.stored(), Some(KnownChain { spec: truth(), settled: Epoch(500) }));
+        scene.first.tell(None);
+        node.client.version().await.expect_err("the fallback is not used");
+    }
+}
+
+#[tokio::test]
+async fn later_starts_keep_the_stored_constants() {
+    for lie in lies() {
+        let scene = Scene::new(Some(truth()), Some(lie.clone()), 1).await;
+        drop(scene.start().await);
+        scene.first.tell(None);
+        assert!(matches!(scene.try_start().await, Err(NoChain::NotYet(_))), "the main one may come back");
+        scene.first.tell(Some(lie));
+        let Err(NoChain::Refused(error)) = scene.try_start().await else { panic!("all differ") };
+        assert!(error.to_string().contains("but the chain has") && error.to_string().contains("chain.json"));
+
+        scene.second.tell(Some(gloas_at(ahead())));
+        let node = scene.start().await;
+        assert_eq!(node.chain.spec, truth(), "a fallback that agrees so far is enough, and teaches nothing");
+        assert_eq!(node.client.version().await.expect("an answer"), scene.second.url.as_str());
+    }
+}
+
+#[tokio::test]
+async fn a_fork_ahead_restarts_the_node_only_if_a_main_beacon_node_schedules_it() {
+    let scene = Scene::new(Some(truth()), Some(gloas_at(ahead())), 1).await;
+    let mut node = scene.start().await;
+    scene.first.is_heard(&node.shutdown).await;
+    assert!(!node.shutdown.is_cancelled());
+    // It is scheduled, postponed, and dropped.
+    for told in [gloas_at(ahead()), gloas_at(Epoch(ahead().0 + 1)), truth()] {
+        scene.first.tell(Some(told.clone()));
+        scene.first.is_heard(&node.shutdown).await;
+        assert!(node.shutdown.is_cancelled());
+        node = scene.start().await;
+        assert_eq!(node.chain.spec, told);
+    }
+}
+
+#[tokio::test]
+async fn a_fork_that_was_missed_is_learned_and_stays_once_it_is_final() {
+    let scene = Scene::new(Some(truth()), None, 1).await;
+    drop(scene.start().await);
+    scene.first.tell(Some(gloas_at(Epoch(600))));
+    let node = scene.start().await;
+    assert_eq!(node.chain.spec, gloas_at(Epoch(600)));
+
+    *scene.first.finalized.lock().expect("nothing panics") = Epoch(600);
+    let settled = async {
+        while scene.stored().is_some_and(|stored| stored.settled < Epoch(600)) {
+            scene.first.is_heard(&node.shutdown).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), settled).await.expect("finality is stored");
+    scene.first.tell(Some(truth()));
+    scene.first.is_heard(&node.shutdown).await;
+    assert!(!node.shutdown.is_cancelled());
+    node.client.version().await.expect_err("it has forgotten the fork");
+}
+
+#[tokio::test]
+async fn nothing_is_settled_while_main_beacon_nodes_disagree_about_the_past() {
+    let scene = Scene::new(Some(gloas_at(Epoch(400))), Some(truth()), 2).await;
+    assert_eq!(scene.start().await.chain.settled, Epoch(0));
+    scene.first.tell(Some(truth()));
+    assert_eq!(scene.start().await.chain, KnownChain { spec: truth(), settled: Epoch(500) });
+}
