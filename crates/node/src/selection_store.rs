@@ -159,6 +159,13 @@ mod tests {
     }
 
     #[test]
+    fn the_selections_of_a_released_node_are_read() {
+        let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../phalanx/tests/samples");
+        let sets = load(&samples.join("8878174").join(DIRECTORY), &codec(), Epoch(0));
+        assert_eq!(sets.iter().map(|(peer, _)| *peer).collect::<Vec<_>>(), [PeerIndex(1); 4]);
+    }
+
+    #[test]
     fn selections_of_this_epoch_are_there_after_a_restart() {
         let (place, codec) = (tempfile::tempdir().expect("a directory"), codec());
         let ledger = place.path().join("ledger");

@@ -2,10 +2,13 @@
 
 use std::fs;
 use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
 
+use eth::{Fork, Genesis, Preset, Spec, Version};
 use tempfile::TempDir;
 
-use crate::program::{json, run};
+use crate::beacon_node::start_telling;
+use crate::program::{Running, finish, json, run, run_in};
 
 /// Copies a sample, because opening a ledger writes to it.
 fn copy_of(release: &str) -> TempDir {
@@ -30,7 +33,12 @@ fn copy(from: &Path, to: &Path) {
 
 #[test]
 fn the_directory_of_a_released_node_opens_whole() {
-    let place = copy_of("b3f0f0c");
+    for (release, steps) in [("b3f0f0c", 110), ("8878174", 216)] {
+        opens_whole(&copy_of(release), steps);
+    }
+}
+
+fn opens_whole(place: &TempDir, steps: usize) {
     let path = |name: &str| place.path().join(name).display().to_string();
     let lock = path("cluster-lock.json");
 
@@ -43,7 +51,7 @@ fn the_directory_of_a_released_node_opens_whole() {
     assert_eq!(now, then, "the ledger holds all that it held");
 
     let replayed = run(["replay", &path("record")]).well();
-    assert!(replayed.stderr.contains("110 steps"), "{}", replayed.stderr);
+    assert!(replayed.stderr.contains(&format!("{steps} steps")), "{}", replayed.stderr);
 }
 
 #[test]
@@ -53,4 +61,43 @@ fn recordings_of_every_release_are_replayed() {
         assert!(replayed.stderr.contains(&format!("{steps} steps")), "{release}: {}", replayed.stderr);
         assert!(replayed.stdout.contains("the beacon node tells the duties of epoch 0"), "{release}");
     }
+}
+
+/// That release stored no constants. Its chain is not a public one, so the first start takes them from the beacon node.
+#[test]
+fn a_node_starts_in_a_released_directory_and_holds_to_its_chain_from_then_on() {
+    let place = copy_of("8878174");
+    let path = |name: &str| place.path().join(name);
+    let (history, former) = (json(&path("exported-history.json")), json(&path("former-fee-recipients.json")));
+    // The chain is about to begin, so that nothing in the directory is out of date.
+    let genesis = Genesis {
+        genesis_time: SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_secs() + 1,
+        genesis_validators_root: serde_json::from_value(
+            history["metadata"]["genesis_validators_root"].clone(),
+        )
+        .expect("a root"),
+        genesis_fork_version: Version([0, 0, 0, 1]),
+    };
+    let spec = Spec::local(Preset::Minimal, genesis, 60_000, Fork::Fulu);
+    let (url, told) = start_telling(spec.clone());
+    fs::remove_dir_all(path("record")).expect("it was there");
+    let mut running = Running::start(&mut run_in(place.path(), &url));
+    running.wait_for("the node is running");
+    let (code, said) = running.end("TERM");
+    assert_eq!((code, said.contains("cannot read")), (Some(0), false), "{said}");
+
+    let lock = format!("--lock-file={}", path("cluster-lock.json").display());
+    let exported = run(["slashing", "export", &lock, "-"]).well().stdout;
+    assert_eq!(serde_json::from_str::<serde_json::Value>(&exported).expect("JSON"), history);
+    let ledger = fs::read(path("slashing-ledger.sqlite")).expect("it is there");
+    assert_eq!(ledger[60..64], [0, 0, 0, 1], "the schema version is still the one that the release opens");
+    assert_eq!(run(["fee-recipient", "list", &lock]).well().stdout.matches(&"22".repeat(20)).count(), 2);
+    assert_eq!(json(&path("former-fee-recipients.json")), former);
+    let witness = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/samples/8878174/witness.json");
+    assert_eq!(json(&path("witness.json"))["peers"], json(&witness)["peers"]);
+
+    *told.lock().expect("the mock does not panic") = Some(Spec { slot_duration_ms: 30_000, ..spec });
+    let difference = "SLOT_DURATION_MS is 30000, but the chain has 60000";
+    finish(&mut run_in(place.path(), &url)).refused(&[difference, "chain.json"]);
+    run(["exit", "list", &lock, "--beacon-node-endpoints", &url]).refused(&[difference]);
 }
