@@ -212,7 +212,7 @@ impl Status {
         let _ = self.signers.set(signers);
     }
 
-    /// Sets the validators that are slashed on the chain.
+    /// Replaces the validators that are slashed on the chain.
     pub(crate) fn set_slashed(&self, validators: impl IntoIterator<Item = ValidatorIndex>) {
         *self.slashed.lock().unwrap_or_else(PoisonError::into_inner) = validators.into_iter().collect();
     }

@@ -7,6 +7,7 @@ mod files;
 mod funding;
 mod hostile;
 mod k1;
+mod networks;
 mod tampering;
 mod vectors;
 mod versions;

@@ -11,7 +11,6 @@ use std::time::Duration;
 use beacon::api::Validator;
 use cluster::GroupKey;
 use eth::ValidatorIndex;
-use slashing::Refusal;
 use tokio::sync::watch;
 
 use super::ChainClient;
@@ -27,8 +26,6 @@ pub(super) struct ValidatorQuery {
     is_answered: watch::Sender<bool>,
     /// The latest entry of each validator that any answer has listed.
     listed: Mutex<BTreeMap<GroupKey, Validator>>,
-    /// The validators that any answer has shown as slashed.
-    slashed: Mutex<BTreeSet<GroupKey>>,
 }
 
 impl ValidatorQuery {
@@ -107,20 +104,14 @@ impl ChainClient {
     /// Stops the duties of validators that are slashed on the chain.
     async fn stop_slashed(&self, validators: &[Validator]) {
         let slashed = validators.iter().filter(|validator| validator.status.is_slashed());
-        let slashed: BTreeMap<GroupKey, Refusal> =
-            slashed.map(|validator| (GroupKey(validator.pubkey), Refusal::ValidatorSlashed)).collect();
-        {
-            // A withdrawn validator's status does not say any more that it was slashed.
-            let mut ever = self.state.validator_query.slashed.lock().unwrap_or_else(PoisonError::into_inner);
-            ever.extend(slashed.keys());
-            let stopped = validators.iter().filter(|validator| ever.contains(&GroupKey(validator.pubkey)));
-            self.config.status.set_slashed(stopped.map(|validator| validator.index));
-        }
+        self.config.status.set_slashed(slashed.clone().map(|validator| validator.index));
+        let slashed: BTreeSet<GroupKey> = slashed.map(|validator| GroupKey(validator.pubkey)).collect();
+        self.config.ledger.set_slashed(slashed.clone()).await;
         self.config.metrics.slashed(slashed.len());
         if slashed.is_empty() {
             return;
         }
-        let named: Vec<String> = slashed.keys().take(3).map(GroupKey::to_string).collect();
+        let named: Vec<String> = slashed.iter().take(3).map(GroupKey::to_string).collect();
         tracing::error!(
             topic = "ledger",
             validators = slashed.len(),
@@ -128,6 +119,5 @@ impl ChainClient {
             "validators of this cluster are slashed on the chain, and this node does no duty for them any more. Find out what else \
              signed with their keys before you go on with the others"
         );
-        self.config.ledger.suspend(slashed).await;
     }
 }
