@@ -79,9 +79,12 @@ impl BeaconNodes {
         })
     }
 
-    /// Settles the forks that all main beacon nodes that answer have finalized. One that differs tells no finality, because the
-    /// client does not use it. So nothing is settled while they disagree.
+    /// Settles the forks that all main beacon nodes have finalized. One that differs tells no finality, because the client does
+    /// not use it. So nothing is settled while they disagree, nor while one is away that might disagree.
     async fn settle(&self, chain: &mut KnownChain, told: &[Told]) {
+        if told[..self.main].iter().any(Result::is_err) {
+            return;
+        }
         let is_admitted =
             |position: &usize| told[*position].as_ref().is_ok_and(|spec| chain.admit(spec).is_ok());
         let asked =
@@ -182,7 +185,7 @@ fn choose(known: Option<&KnownChain>, main: &[Told], fallbacks: &[Told]) -> Opti
     let first = || Some(KnownChain { spec: (*main.iter().flatten().next()?).clone(), settled: Epoch(0) });
     let known = known.cloned().or_else(first)?;
     let epoch = present(&known.spec);
-    if let Some(spec) = known.follow(&main, epoch) {
+    if let Some(spec) = known.follow_at_start(&main, epoch) {
         return Some(KnownChain { spec, ..known });
     }
     // A fallback that agrees with what is known lets the node start with that.

@@ -118,8 +118,9 @@ pub enum Error {
     },
     /// No beacon node follows the chain whose constants are stored.
     #[error(
-        "{cause}. If the beacon nodes are right, because a test network began anew, delete {}: the next start takes the \
-         chain's constants from the built-in table, or else from --beacon-node-endpoints", path.display()
+        "{cause}. If the beacon nodes are right, because a test network began anew or a false fork was stored, delete {}: \
+         the next start takes the chain's constants from the built-in table, or else from --beacon-node-endpoints. \
+         Never do that to accept another length of slots on the same chain", path.display()
     )]
     OtherChain {
         /// How each beacon node differs.

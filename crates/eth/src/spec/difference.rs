@@ -36,13 +36,6 @@ impl Spec {
             }
             same(&epoch_key(fork), shown(epoch_in(self)), shown(epoch_in(told)))?;
             same(&version_key(fork), self.version_of(fork), told.version_of(fork))?;
-            // The due times of Gloas come with the fork, and may change until it begins.
-            if fork == Fork::Gloas {
-                same_due_times("_GLOAS", &self.due_gloas, &told.due_gloas)?;
-                same("PAYLOAD_DUE_BPS", self.payload_due_bps, told.payload_due_bps)?;
-                let key = "PAYLOAD_ATTESTATION_DUE_BPS";
-                same(key, self.payload_attestation_due_bps, told.payload_attestation_due_bps)?;
-            }
         }
         let [ours, theirs] =
             [self, told].map(|spec| spec.newer_fork.as_ref().map_or(FAR_FUTURE_EPOCH, |newer| newer.epoch));
@@ -64,8 +57,8 @@ impl Spec {
         same("SLOTS_PER_EPOCH", self.slots_per_epoch, told.slots_per_epoch)?;
         let key = "EPOCHS_PER_SYNC_COMMITTEE_PERIOD";
         same(key, self.epochs_per_sync_committee_period, told.epochs_per_sync_committee_period)?;
-        same("SHARD_COMMITTEE_PERIOD", self.shard_committee_period, told.shard_committee_period)?;
-        same_due_times("", &self.due, &told.due)
+        // The due times of Gloas are not compared: honest clients report different ones, and a wrong one loses nothing for good.
+        same_due_times(&self.due, &told.due)
     }
 }
 
@@ -77,8 +70,8 @@ fn shown(epoch: Epoch) -> String {
     if epoch == FAR_FUTURE_EPOCH { "none".to_owned() } else { epoch.to_string() }
 }
 
-fn same_due_times(suffix: &str, known: &DueTimes, told: &DueTimes) -> Result<(), Difference> {
-    let key = |name: &str| format!("{name}_DUE_BPS{suffix}");
+fn same_due_times(known: &DueTimes, told: &DueTimes) -> Result<(), Difference> {
+    let key = |name: &str| format!("{name}_DUE_BPS");
     same(&key("ATTESTATION"), known.attestation_bps, told.attestation_bps)?;
     same(&key("AGGREGATE"), known.aggregate_bps, told.aggregate_bps)?;
     same(&key("SYNC_MESSAGE"), known.sync_message_bps, told.sync_message_bps)?;

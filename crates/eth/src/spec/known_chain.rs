@@ -41,6 +41,21 @@ impl KnownChain {
         Some(if may_be_missing { with_forks_of(&self.spec, newest) } else { newest.clone() })
     }
 
+    /// The same for a node that starts, and may have missed a fork. A beacon node that was not updated confirms the old forks, so
+    /// the first one is believed if it only adds a fork that this release knows.
+    pub fn follow_at_start(&self, main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
+        let adds_a_fork = |told: &&Spec| {
+            self.admit(told).is_ok()
+                && told.check_known(present).is_ok()
+                && self.spec.is_outdated_by(told)
+                && !told.is_outdated_by(&self.spec)
+        };
+        match main.first().copied().flatten().filter(adds_a_fork) {
+            Some(told) => KnownChain { spec: told.clone(), settled: self.settled }.follow(main, present),
+            None => self.follow(main, present),
+        }
+    }
+
     /// Makes the forks certain that the chain has finalized. An unknown fork never becomes certain: the release that knows it
     /// has to learn it anew.
     pub fn settle(&mut self, finalized: Epoch, present: Epoch) {

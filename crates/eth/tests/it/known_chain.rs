@@ -42,7 +42,6 @@ fn no_constant_and_no_settled_fork_can_be_changed() {
         ("SLOT_DURATION_MS", "6000"),
         ("SLOTS_PER_EPOCH", "4"),
         ("EPOCHS_PER_SYNC_COMMITTEE_PERIOD", "9"),
-        ("SHARD_COMMITTEE_PERIOD", "1"),
         ("ATTESTATION_DUE_BPS", "9000"),
         ("AGGREGATE_DUE_BPS", "9000"),
         ("SYNC_MESSAGE_DUE_BPS", "9000"),
@@ -70,18 +69,37 @@ fn no_constant_and_no_settled_fork_can_be_changed() {
 }
 
 #[test]
-fn what_belongs_to_a_fork_may_change_until_the_fork_begins() {
-    for (key, value) in [
-        ("GLOAS_FORK_VERSION", "0x07000002"),
-        ("ATTESTATION_DUE_BPS_GLOAS", "9000"),
-        ("PAYLOAD_DUE_BPS", "9000"),
-        ("PAYLOAD_ATTESTATION_DUE_BPS", "9000"),
+fn the_version_of_a_fork_may_change_until_the_fork_begins() {
+    let mut told = with("GLOAS_FORK_VERSION", "0x07000002");
+    assert_eq!(fulu().require_same(&told, FAR_FUTURE_EPOCH), Ok(()), "the fork is not scheduled");
+    told.forks.last_mut().expect("Gloas").epoch = Epoch(600);
+    assert_eq!(gloas_at(600).require_same(&told, Epoch(599)), Ok(()));
+    assert_eq!(
+        gloas_at(600).require_same(&told, Epoch(600)).expect_err("it has begun").key,
+        "GLOAS_FORK_VERSION"
+    );
+}
+
+#[test]
+fn a_beacon_node_with_other_due_times_of_gloas_is_still_of_the_chain() {
+    for key in ["ATTESTATION_DUE_BPS_GLOAS", "PAYLOAD_DUE_BPS", "PAYLOAD_ATTESTATION_DUE_BPS"] {
+        let mut told = with(key, 9_000);
+        told.forks.last_mut().expect("Gloas").epoch = Epoch(400);
+        assert_eq!(known(gloas_at(400)).admit(&told), Ok(()), "{key}");
+    }
+}
+
+/// A beacon node that was not updated confirms the forks that the node knew when it stopped.
+#[test]
+fn at_a_start_the_first_main_beacon_node_may_add_a_fork_that_has_begun_but_drop_none() {
+    let (old, past, unknown) = (fulu(), gloas_at(900), with("ZETA_FORK_EPOCH", 900));
+    for (before, main, expected) in [
+        (&old, [Some(&past), Some(&old)], &past),
+        (&old, [Some(&old), Some(&past)], &old),
+        (&past, [Some(&old), Some(&past)], &past),
+        (&old, [Some(&unknown), Some(&old)], &old),
     ] {
-        let mut told = with(key, value);
-        assert_eq!(fulu().require_same(&told, FAR_FUTURE_EPOCH), Ok(()), "the fork is not scheduled");
-        told.forks.last_mut().expect("Gloas").epoch = Epoch(600);
-        assert_eq!(gloas_at(600).require_same(&told, Epoch(599)), Ok(()));
-        assert_eq!(gloas_at(600).require_same(&told, Epoch(600)).expect_err("it has begun").key, key);
+        assert_eq!(known(before.clone()).follow_at_start(&main, PRESENT).as_ref(), Some(expected));
     }
 }
 

@@ -364,9 +364,13 @@ async fn one_answer_that_a_validator_is_slashed_counts_only_until_the_next() {
         *status.lock().expect("nothing panics") = told;
         // The statuses are refreshed beside the duties.
         let is_taken = async {
-            while chain.indices().await.is_none() || crate::ledger::vote(&chain.config.ledger, KEYS[0], 1).await != verdict {}
+            while chain.indices().await.is_none()
+                || crate::ledger::vote(&chain.config.ledger, KEYS[0], 1).await != verdict
+            {}
         };
-        tokio::time::timeout(std::time::Duration::from_secs(60), is_taken).await.expect("the ledger follows the answer");
+        tokio::time::timeout(std::time::Duration::from_secs(60), is_taken)
+            .await
+            .expect("the ledger follows the answer");
         assert_eq!(chain.config.status.is_slashed(ValidatorIndex(0)), verdict.is_err());
     }
 }

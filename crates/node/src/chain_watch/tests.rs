@@ -256,3 +256,16 @@ async fn nothing_is_settled_while_main_beacon_nodes_disagree_about_the_past() {
     scene.first.tell(Some(truth()));
     assert_eq!(scene.start().await.chain, KnownChain { spec: truth(), settled: Epoch(500) });
 }
+
+#[tokio::test]
+async fn a_fork_that_one_main_beacon_node_invents_while_the_other_is_away_is_taken_back() {
+    let scene = Scene::new(Some(truth()), Some(truth()), 2).await;
+    drop(scene.start().await);
+    scene.first.tell(None);
+    scene.second.tell(Some(gloas_at(Epoch(600))));
+    *scene.second.finalized.lock().expect("nothing panics") = Epoch(700);
+    assert_eq!(scene.start().await.chain.settled, Epoch(500));
+    scene.first.tell(Some(truth()));
+    scene.second.tell(None);
+    assert_eq!(scene.start().await.chain.spec, truth());
+}

@@ -50,9 +50,21 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
                 terminal::in_full(&error)
             );
         }
+        if let Err(error) = keep_chain(lock, common) {
+            eprintln!("warning: copy chain.json from beside the ledger into the new directory: {error}");
+        }
     }
     print_result(made.as_ref(), &plan, common)?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Brings the chain's stored constants into the new directory, whose node would otherwise take them from a beacon node anew.
+fn keep_chain(lock: &Lock, common: &EditFlags) -> Result<(), Box<node::Error>> {
+    let old = ChainFile::beside(&ledger_beside(&common.lock_file, common.slashing_ledger_file.as_ref()));
+    if let Some(known) = old.known(lock.definition.fork_version)?.filter(|_| old.path().exists()) {
+        ChainFile::beside(&common.output_dir.join(directory::LOCK)).write(&known)?;
+    }
+    Ok(())
 }
 
 fn change(edit: &Edit, lock: &Lock) -> anyhow::Result<Change> {
