@@ -3,11 +3,12 @@
 //! Duties and validators come from the beacon node, with their keys replaced (`duties.rs`, `validators.rs`).
 //! Attestation data, aggregates, contributions and blocks come from the [`Backend`] when the cluster has decided on
 //! them (`attestations.rs`, `aggregates.rs`, `sync.rs`, `blocks.rs`, `payloads.rs`, `payload_committee.rs`), and so do the
-//! combined selection proofs (`selections.rs`). Other requests are forwarded to one beacon node (`proxy.rs`) or to all (`subscriptions.rs`).
-//! `routes.rs` lists all routes.
+//! combined selection proofs (`selections.rs`). Queries and some submissions are forwarded to one beacon node (`proxy.rs`),
+//! subscriptions to all (`subscriptions.rs`). `routes.rs` lists all routes, and `admission.rs` says what is refused before.
 //!
 //! Each item of a submitted list is checked on its own (`batch.rs`).
 
+mod admission;
 mod aggregates;
 mod answer;
 mod api_error;
@@ -58,7 +59,7 @@ use node::PolledAnswers;
 pub use api_error::ApiError;
 pub use backend::{Backend, ProposalRequest};
 pub use config::ServerConfig;
-pub use listen::serve;
+pub use listen::{is_serving_connection, serve};
 pub use shares::Shares;
 pub use tls::{Tls, TlsError, TlsFiles};
 

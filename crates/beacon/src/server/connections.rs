@@ -1,4 +1,4 @@
-//! Limits the open connections of the validator API. When a new one comes and the limit is reached, the connection that
+//! Limits the open connections of an HTTP server. When a new one comes and the limit is reached, the connection that
 //! was idle longest is closed, so that forgotten or hostile connections do not keep a validator client out.
 
 use std::collections::BTreeMap;
@@ -83,7 +83,7 @@ impl ConnectionLimiter {
             open.by_number.values().filter_map(|connection| Some((connection.idle_since()?, connection)));
         let longest = idle.min_by_key(|(since, _)| *since);
         if let Some((_, connection)) = longest.filter(|(since, _)| since.elapsed() >= IDLE_MIN) {
-            tracing::debug!("Validator API has reached its connection limit; closing the longest idle one");
+            tracing::debug!("an HTTP server has reached its connection limit; closing the longest idle one");
             connection.evicted.cancel();
         }
     }

@@ -33,6 +33,16 @@ const HEADERS_MAX: usize = 100;
 /// Pause after a failed accept, for instance when the limit on open files is reached.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
+tokio::task_local! {
+    /// Marks the task of one connection.
+    static CONNECTION: ();
+}
+
+/// Whether the caller runs in the task of one connection. A panic there closes that connection and leaves all else running.
+pub fn is_serving_connection() -> bool {
+    CONNECTION.try_with(|()| ()).is_ok()
+}
+
 /// Serves until `shutdown`. Running requests then have the drain timeout to end.
 ///
 /// # Errors
@@ -50,7 +60,8 @@ pub async fn serve(
     while let Some((stream, peer, slot)) = next(&listener, &limiter, &shutdown).await {
         while tasks.try_join_next().is_some() {}
         let (handler, shutdown) = (handler.clone(), shutdown.clone());
-        tasks.spawn(async move { handler.handle(stream, peer, &slot.connection, &shutdown).await });
+        let serving = async move { handler.handle(stream, peer, &slot.connection, &shutdown).await };
+        tasks.spawn(CONNECTION.scope((), serving));
     }
     let drained = async { while tasks.join_next().await.is_some() {} };
     // Event streams never end by themselves. Dropping the set aborts what still runs.
@@ -156,7 +167,7 @@ impl ConnectionHandler {
             }
         };
         if let Err(error) = ended {
-            tracing::debug!("Validator API connection ended: {error}");
+            tracing::debug!("an HTTP connection ended: {error}");
         }
     }
 

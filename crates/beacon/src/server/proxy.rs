@@ -1,4 +1,4 @@
-//! Forwards all other requests to a beacon node and streams both bodies.
+//! Forwards queries and a list of submissions to a beacon node, and streams both bodies.
 
 use std::io;
 use std::sync::Arc;
@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use axum::body::{Body, BodyDataStream};
 use axum::extract::{Request, State};
+use axum::http::Method;
 use axum::response::Response;
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, TryStreamExt, stream};
@@ -18,6 +19,27 @@ use crate::client::ForwardBody;
 /// A body up to this size is buffered, so that it can be sent to a second beacon node if the first one fails.
 const KEPT_MAX: usize = 1 << 20;
 
+/// The paths to which a POST is forwarded; `*` stands for one segment. Any other POST might change the beacon node's settings,
+/// or bypass the cluster.
+const FORWARDED_POSTS: [&str; 13] = [
+    // Queries of the Beacon API that have a body.
+    "/eth/v1/beacon/states/*/validator_balances",
+    "/eth/v1/beacon/states/*/validator_identities",
+    "/eth/v1/beacon/states/*/builders",
+    "/eth/v1/beacon/rewards/attestations/*",
+    "/eth/v1/beacon/rewards/sync_committee/*",
+    // Messages that no key share signs, and whose signatures the beacon node verifies.
+    "/eth/v1/beacon/pool/attester_slashings",
+    "/eth/v2/beacon/pool/attester_slashings",
+    "/eth/v1/beacon/pool/proposer_slashings",
+    "/eth/v1/beacon/pool/bls_to_execution_changes",
+    "/eth/v1/beacon/execution_payload_bids",
+    // Queries that validator clients send to beacon nodes of their own make.
+    "/nimbus/v1/timesync",
+    "/prysm/validators/performance",
+    "/prysm/v1/validators/performance",
+];
+
 /// The fallback of all routes.
 pub(crate) async fn proxy<B: Backend>(
     State(app): State<Arc<App<B>>>,
@@ -25,6 +47,13 @@ pub(crate) async fn proxy<B: Backend>(
 ) -> Result<Response, ApiError> {
     let started = Instant::now();
     let (head, body) = request.into_parts();
+    if head.method == Method::POST && !is_forwarded_post(head.uri.path()) {
+        // Validator clients take 404 for a route that the beacon node lacks, and do without it.
+        return Err(ApiError::not_found(format!(
+            "a POST to {:.128} is not forwarded; send it to the beacon node itself",
+            head.uri.path()
+        )));
+    }
     let wait = app.config.body_timeout;
     let late = |_| ApiError::new(408, "slow_body", format!("the body did not arrive within {wait:?}"));
     let body = timeout(wait, begin(body)).await.map_err(late)??;
@@ -35,6 +64,14 @@ pub(crate) async fn proxy<B: Backend>(
     *response.status_mut() = answer.status;
     *response.headers_mut() = answer.headers;
     Ok(response)
+}
+
+fn is_forwarded_post(path: &str) -> bool {
+    FORWARDED_POSTS.iter().any(|pattern| {
+        let mut segments = path.split('/');
+        let fits = |expected| segments.next().is_some_and(|segment| expected == "*" || expected == segment);
+        pattern.split('/').all(fits) && segments.next().is_none()
+    })
 }
 
 /// Buffers the body up to the limit. A larger one is streamed.

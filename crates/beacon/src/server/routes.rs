@@ -1,19 +1,20 @@
-//! All routes of the validator API. Requests for other paths are forwarded to a beacon node.
+//! All routes of the validator API. Requests for other paths go to the proxy, which forwards some of them.
 
 use std::sync::Arc;
 
 use axum::Router;
 use axum::handler::Handler;
-use axum::middleware::from_fn_with_state;
+use axum::middleware::{from_fn_with_state, map_request};
 use axum::routing::{MethodRouter, get, post};
 
 use super::observe::{Observed, observe};
 use super::{
-    App, Backend, aggregates, attestations, blocks, duties, events, exits, liveness, node, payload_committee,
-    payloads, preferences, proxy, selections, subscriptions, sync, unsupported, validators,
+    App, Backend, admission, aggregates, attestations, blocks, duties, events, exits, liveness, node,
+    payload_committee, payloads, preferences, proxy, selections, subscriptions, sync, unsupported,
+    validators,
 };
 
-/// All routes. A known path with another method is forwarded, too.
+/// All routes. A known path with another method goes to the proxy, too.
 pub(crate) fn router<B: Backend>(app: Arc<App<B>>) -> Router {
     let table = Table { router: Router::new(), app: app.clone() };
     let table = duty_routes(table);
@@ -27,7 +28,8 @@ pub(crate) fn router<B: Backend>(app: Arc<App<B>>) -> Router {
     let through = Observed { name: "proxy", app: app.clone() };
     let through = from_fn_with_state(through, observe::<B>);
     let fallback = proxy::proxy::<B>.layer(through);
-    table.router.method_not_allowed_fallback(fallback.clone()).fallback(fallback).with_state(app)
+    let router = table.router.method_not_allowed_fallback(fallback.clone()).fallback(fallback);
+    router.layer(map_request(admission::admit)).with_state(app)
 }
 
 fn duty_routes<B: Backend>(table: Table<B>) -> Table<B> {

@@ -16,6 +16,7 @@ mod client_variants;
 mod node;
 mod samples;
 mod script;
+mod server_admission;
 mod server_aggregates;
 mod server_attestations;
 mod server_blocks;

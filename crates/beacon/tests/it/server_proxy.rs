@@ -63,11 +63,10 @@ async fn a_compressed_answer_is_forwarded_unchanged() {
 #[tokio::test]
 async fn large_bodies_are_streamed_in_both_directions() {
     let echo = |body: Body| async move { Body::from_stream(body.into_data_stream()) };
-    let node = Node::start(Router::new().route("/eth/v1/debug/echo", any(echo))).await;
+    let node = Node::start(Router::new().route(REWARDS, any(echo))).await;
     let api = Api::start(client([node.url()])).await;
     let chunks = (0..96u8).map(|byte| Ok::<_, Infallible>(Bytes::from(vec![byte; 64 << 10])));
-    let request =
-        api.http.post(api.url("/eth/v1/debug/echo")).body(reqwest::Body::wrap_stream(stream::iter(chunks)));
+    let request = api.http.post(api.url(REWARDS)).body(reqwest::Body::wrap_stream(stream::iter(chunks)));
     let back = request.send().await.expect("an answer").bytes().await.expect("a body");
     assert_eq!(back.len(), 96 * (64 << 10));
     assert!(back.chunks(64 << 10).zip(0..96).all(|(chunk, byte)| chunk.iter().all(|found| *found == byte)));
@@ -136,7 +135,7 @@ async fn an_unsupported_request_is_answered_by_the_beacon_node() {
     let unsupported = || async {
         (StatusCode::NOT_IMPLEMENTED, "Only supported by distributed validator middleware clients")
     };
-    let path = "/eth/v1/beacon/something_new";
+    let path = "/eth/v1/beacon/states/head/builders";
     let node = Node::start(Router::new().route(path, post(unsupported))).await;
     let api = Api::start(client([node.url()])).await;
     let response = api.post(path, "application/json").body("[]").send().await.expect("an answer");

@@ -8,7 +8,7 @@ use crate::backend::{Api, refusal};
 use crate::node::{Node, client};
 
 /// A beacon node that knows every path.
-async fn agreeable() -> Node {
+pub(crate) async fn agreeable() -> Node {
     let anything = any(|| async { axum::Json(json!({ "data": [] })) });
     let syncing = get(|| async {
         axum::Json(json!({ "data": { "head_slot": "9", "sync_distance": "0", "is_syncing": false } }))

@@ -1,0 +1,61 @@
+//! Refuses requests that no validator client sends, before a route is chosen for them.
+//!
+//! The API has no password, and what it forwards reaches the beacon node with this node's credentials. So a web page must not
+//! be able to use it, and no path may mean one thing here and another at the beacon node.
+
+use std::net::IpAddr;
+
+use axum::extract::Request;
+use axum::http::header::{HOST, ORIGIN, USER_AGENT};
+use axum::http::uri::Authority;
+use axum::http::{HeaderMap, Method};
+
+use super::ApiError;
+
+/// Passes a request on, or refuses it.
+pub(crate) async fn admit(request: Request) -> Result<Request, ApiError> {
+    if is_from_web_page(request.headers()) {
+        let message = "the validator API answers no web page; send the request from a validator client, or from \
+                       another program that sets no Origin header";
+        return Err(ApiError::new(403, "web_page", message));
+    }
+    let (method, path) = (request.method(), request.uri().path());
+    if ![Method::GET, Method::HEAD, Method::POST].contains(method) {
+        let message = format!("the Beacon API has no method {:.16}; use GET or POST", method.as_str());
+        return Err(ApiError::new(405, "bad_method", message));
+    }
+    if !is_normal(path) {
+        return Err(ApiError::bad_request(format!(
+            "the path {path:.128} is not in normal form; write it as the Beacon API does, with single slashes between \
+             segments of letters, digits and -._~"
+        )));
+    }
+    Ok(request)
+}
+
+/// Whether a browser sends the request on behalf of a page.
+///
+/// Browsers name the page's origin in every POST, but not in every GET. They mark a GET for the local machine with
+/// `Sec-Fetch-Site`. A page whose own name was pointed at this machine gets neither header, and shows in `Host`. Validator
+/// clients use any name there, such as that of a container or of a reverse proxy, so only browsers are held to it.
+fn is_from_web_page(headers: &HeaderMap) -> bool {
+    let is_browser = headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"));
+    headers.contains_key(ORIGIN)
+        || headers.get("sec-fetch-site").is_some_and(|site| site != "none")
+        || (is_browser && !headers.get(HOST).is_some_and(|host| is_address(host.as_bytes())))
+}
+
+/// Whether the host is an IP address or `localhost`, which no name server can point elsewhere.
+fn is_address(host: &[u8]) -> bool {
+    Authority::try_from(host).is_ok_and(|authority| {
+        let name = authority.host().trim_matches(['[', ']']);
+        name.parse::<IpAddr>().is_ok() || name.eq_ignore_ascii_case("localhost")
+    })
+}
+
+/// Whether every URL library and every server leaves the path as it is. The Beacon API needs no escapes in paths.
+fn is_normal(path: &str) -> bool {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
+    let is_segment = |segment: &str| !matches!(segment, "" | "." | "..") && segment.bytes().all(is_plain);
+    path.strip_prefix('/').is_some_and(|rest| rest.is_empty() || rest.split('/').all(is_segment))
+}
