@@ -1,7 +1,6 @@
 //! Decodes messages of peers outside the network tasks, at a limited rate per peer, and queues the results for the node.
 
 use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,6 +9,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use crate::class::Class;
+use crate::containment::contain;
 use crate::event::EventQueues;
 use crate::fault::PeerFault;
 use crate::limits::Limits;
@@ -68,16 +68,15 @@ impl Decoder {
         let mut limiter = Arc::clone(limiter).lock_owned().await;
         rate_limit::wait(limiter.take(bytes.len(), Instant::now())).await;
         if bytes.len() <= SMALL {
-            let decode = AssertUnwindSafe(|| decode(&self.codec, &bytes));
-            return catch_unwind(decode).map_err(|_| PeerFault::BrokeDecoder(class));
+            return contain(|| decode(&self.codec, &bytes)).ok_or(PeerFault::BrokeDecoder(class));
         }
         let codec = Arc::clone(&self.codec);
         let decoded = tokio::task::spawn_blocking(move || {
-            let decoded = decode(&codec, &bytes);
+            let decoded = contain(|| decode(&codec, &bytes));
             drop(limiter);
             decoded
         });
-        decoded.await.map_err(|_| PeerFault::BrokeDecoder(class))
+        decoded.await.ok().flatten().ok_or(PeerFault::BrokeDecoder(class))
     }
 
     /// Counts and reports a fault, if the peer is to blame.

@@ -1,7 +1,7 @@
 //! The events that the network sends to the node, and the queues they wait in.
 //!
 //! Each peer has one bounded queue per message class, and the queues are read in turn. A peer that floods this node
-//! fills only its own queue.
+//! fills only its own queue. A message counts towards its peer's budget of bytes for as long as it waits there.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,12 +11,13 @@ use eth::SignedValidatorRegistration;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream, SelectAll};
 use qbft::PeerIndex;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::class::Class;
 use crate::fault::PeerFault;
+use crate::frame::BUDGET_UNIT;
 use crate::roster::Roster;
 use crate::wire::PeerInfo;
 
@@ -91,9 +92,31 @@ impl WatermarkResponder {
 /// The connected peers, each with the number of its session. A peer that reconnects gets a new number.
 pub(crate) type ConnectedPeers = BTreeMap<PeerIndex, u64>;
 
+/// An event in a queue.
+struct Queued {
+    event: Event,
+    /// The part of its peer's budget that its message takes, if a message caused it.
+    reserved: Option<OwnedSemaphorePermit>,
+}
+
+/// A message of more bytes than this waits until the node has read all earlier events. So the channel to the node, which all
+/// peers share, holds at most one of them.
+const LARGE: usize = 1 << 20;
+
+impl Queued {
+    /// Sends the event to the node, and frees its part of the budget. Returns whether the node still reads.
+    async fn hand_over(self, node: &mpsc::Sender<Event>) -> bool {
+        let bytes = self.reserved.as_ref().map_or(0, |reserved| reserved.num_permits() * BUDGET_UNIT);
+        let room = if bytes > LARGE { node.max_capacity() } else { 1 };
+        let Ok(mut places) = node.reserve_many(room).await else { return false };
+        places.next().expect("at least one place was reserved").send(self.event);
+        true
+    }
+}
+
 /// The writing ends of the event queues.
 #[derive(Clone)]
-pub(crate) struct EventQueues(BTreeMap<(PeerIndex, Class), mpsc::Sender<Event>>);
+pub(crate) struct EventQueues(BTreeMap<(PeerIndex, Class), mpsc::Sender<Queued>>);
 
 impl EventQueues {
     /// Queues for `capacity` events for all peers of `roster`, and their reader.
@@ -111,10 +134,16 @@ impl EventQueues {
     }
 
     /// Queues the event; waits while the queue is full.
-    pub(crate) async fn send(&self, peer: PeerIndex, class: Class, event: Event) {
+    pub(crate) async fn send(
+        &self,
+        peer: PeerIndex,
+        class: Class,
+        event: Event,
+        reserved: Option<OwnedSemaphorePermit>,
+    ) {
         if let Some(queue) = self.0.get(&(peer, class)) {
             // It fails only when the host shuts down.
-            let _ = queue.send(event).await;
+            let _ = queue.send(Queued { event, reserved }).await;
         }
     }
 
@@ -122,15 +151,15 @@ impl EventQueues {
     pub(crate) fn report(&self, peer: PeerIndex, fault: PeerFault) {
         tracing::debug!(%peer, %fault, "peer at fault");
         if let Some(queue) = self.0.get(&(peer, fault.class())) {
-            let _ = queue.try_send(Event::Fault { peer, fault });
+            let _ = queue.try_send(Queued { event: Event::Fault { peer, fault }, reserved: None });
         }
     }
 }
 
 /// The reading ends of the event queues.
-pub(crate) struct EventReader(SelectAll<BoxStream<'static, Event>>);
+pub(crate) struct EventReader(SelectAll<BoxStream<'static, Queued>>);
 
-fn events_of(mut queue: mpsc::Receiver<Event>) -> BoxStream<'static, Event> {
+fn events_of(mut queue: mpsc::Receiver<Queued>) -> BoxStream<'static, Queued> {
     stream::poll_fn(move |cx| queue.poll_recv(cx)).boxed()
 }
 
@@ -154,7 +183,7 @@ impl EventReader {
                     let current = connected.borrow_and_update().clone();
                     let events = differences(&known, &current);
                     known = current;
-                    events
+                    events.into_iter().map(|event| Queued { event, reserved: None }).collect()
                 }
                 Some(event) = self.0.next() => vec![event],
                 else => return,
@@ -162,7 +191,7 @@ impl EventReader {
             for event in events {
                 tokio::select! {
                     () = shutdown.cancelled() => return,
-                    sent = node.send(event) => if sent.is_err() { return },
+                    is_read = event.hand_over(&node) => if !is_read { return },
                 }
             }
         }
@@ -190,9 +219,50 @@ fn differences(known: &ConnectedPeers, current: &ConnectedPeers) -> Vec<Event> {
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt;
+
     use super::*;
+    use crate::frame::{self, Budget, Frame};
 
     const PEER: PeerIndex = PeerIndex(2);
+
+    #[test]
+    fn waiting_messages_are_bounded_in_bytes() {
+        let (queue, queued) = mpsc::channel(64);
+        let queues = EventQueues([((PEER, Class::Partials), queue)].into());
+        let (_connections, connected) = watch::channel(ConnectedPeers::new());
+        let (events, mut node) = mpsc::channel(16);
+        let reader = EventReader(stream::select_all([events_of(queued)]));
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().expect("a runtime");
+        let _entered = runtime.enter();
+        let mut forwarding = Box::pin(reader.forward(connected, events, CancellationToken::new()));
+
+        let mut message = Vec::new();
+        runtime.block_on(Frame::new(&vec![0; 2 * LARGE]).write(&mut message)).expect("a vector takes all");
+        let budget = Budget::new(6 * LARGE);
+        let mut is_read = || {
+            let mut bytes = message.as_slice();
+            let Some(read) = frame::read(&mut bytes, usize::MAX, &budget).now_or_never() else {
+                return false;
+            };
+            let reserved = Some(read.expect("a whole frame").reserved);
+            queues
+                .send(PEER, Class::Partials, Event::Connected(PEER), reserved)
+                .now_or_never()
+                .expect("room");
+            assert!(forwarding.as_mut().now_or_never().is_none());
+            true
+        };
+        // One is in the channel to the node, and three use up the budget.
+        assert_eq!((0..10).take_while(|_| is_read()).count(), 4);
+        assert_eq!(node.len(), 1);
+        for _ in 0..4 {
+            assert!(node.try_recv().is_ok(), "none is lost");
+            assert!(forwarding.as_mut().now_or_never().is_none());
+        }
+        let is_free = frame::read(&mut message.as_slice(), usize::MAX, &budget).now_or_never().is_some();
+        assert!(is_free && node.is_empty());
+    }
 
     #[test]
     fn a_quick_reconnection_is_reported() {

@@ -74,7 +74,7 @@ impl Frame {
 pub(crate) struct Budget(Arc<Semaphore>);
 
 /// The unit in which budgets are counted, in bytes.
-const BUDGET_UNIT: usize = 1024;
+pub(crate) const BUDGET_UNIT: usize = 1024;
 
 impl Budget {
     pub(crate) fn new(bytes: usize) -> Budget {
@@ -93,7 +93,7 @@ impl Budget {
 #[derive(Debug)]
 pub(crate) struct Received {
     pub(crate) bytes: Bytes,
-    /// Dropped when the message has been handled.
+    /// Dropped when the message has been handled, or has left its queue for the node.
     pub(crate) reserved: OwnedSemaphorePermit,
 }
 

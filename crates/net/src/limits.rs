@@ -7,8 +7,8 @@ use crate::error::Error;
 /// Limits of size, number and time.
 ///
 /// Most limits are per peer, so a peer that floods or stalls this node only harms itself. One hostile peer can occupy
-/// `bytes_per_peer` for frames, and in addition what it sends on streams that wait for a slot: yamux allows up to 1 GiB
-/// per connection.
+/// `bytes_per_peer` for frames, and in addition what it sends on streams that are not being read: the windows of one
+/// connection are at most 272 MiB together (`multiplexer.rs`).
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// Connections of one peer. When another one is made, the oldest is closed. As many again may still be closing.
@@ -22,7 +22,7 @@ pub struct Limits {
     pub negotiating_streams: usize,
     /// Inbound streams of one peer that are being read or verified.
     pub streams_per_peer: usize,
-    /// Bytes of inbound frames of one peer that are being read or verified. At least the largest frame.
+    /// Bytes of inbound frames of one peer that are being read or verified, or wait for the node. At least the largest frame.
     pub bytes_per_peer: usize,
     /// The largest consensus frame, in bytes (docs/protocol/wire.md 2.4).
     pub consensus_frame: usize,

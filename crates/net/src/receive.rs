@@ -80,12 +80,11 @@ impl MessageReceiver {
             let deadline = Instant::now() + self.limits.receive_deadline;
             let reading = frame::read_after(first, stream, shared_stream::LARGEST, budget);
             let received = self.read(from, class, deadline, reading).await?;
-            let bytes = received.bytes.clone();
             let handled = match class {
                 Class::Consensus => {
-                    timeout_at(deadline, consensus::receive(&self.decoder, from, bytes)).await
+                    timeout_at(deadline, consensus::receive(&self.decoder, from, received)).await
                 }
-                _ => timeout_at(deadline, partials::receive(&self.decoder, from, bytes)).await,
+                _ => timeout_at(deadline, partials::receive(&self.decoder, from, received)).await,
             };
             // The next message may be a good one.
             if let Err(fault) = handled.unwrap_or(Err(PeerFault::Overrun(class))) {
@@ -119,15 +118,17 @@ impl MessageReceiver {
         let budget = self.budgets.get(&from).ok_or(PeerFault::Overrun(class))?;
         let reading = frame::read(stream, class.frame_limit(&self.limits), budget);
         let received = self.read(from, class, deadline, reading).await?;
-        let (decoder, bytes) = (&self.decoder, received.bytes.clone());
+        let decoder = &self.decoder;
         let handling = async {
             match class {
-                Class::Consensus => consensus::receive(decoder, from, bytes).await?,
-                Class::Partials => partials::receive(decoder, from, bytes).await?,
-                Class::Registrations => registrations::receive(decoder, from, bytes).await?,
+                Class::Consensus => consensus::receive(decoder, from, received).await?,
+                Class::Partials => partials::receive(decoder, from, received).await?,
+                Class::Registrations => registrations::receive(decoder, from, received).await?,
                 Class::PeerInfo => peer_info::respond(&self.local_info, stream).await,
-                Class::Preferences => self.preferences.receive(decoder, from, bytes, stream).await?,
-                Class::Watermarks => watermarks::receive(decoder, from, bytes, stream).await?,
+                Class::Preferences => {
+                    self.preferences.receive(decoder, from, received.bytes.clone(), stream).await?
+                }
+                Class::Watermarks => watermarks::receive(decoder, from, received, stream).await?,
             }
             // Closing tells the peer that its message was read. A failure means that the peer is gone.
             let _ = stream.close().await;

@@ -10,17 +10,17 @@ use cluster::NodeKey;
 use futures::StreamExt;
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
-use libp2p::{
-    Multiaddr, Swarm, SwarmBuilder, connection_limits, identify, noise, ping, relay, tcp, tls, yamux,
-};
+use libp2p::{Multiaddr, Swarm, SwarmBuilder, connection_limits, identify, noise, ping, relay, tcp, tls};
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use self::metrics::Metrics;
+use crate::containment;
 use crate::error::Error;
 use crate::mesh;
+use crate::multiplexer::Yamux;
 use crate::relay::Contained;
 use crate::roster::key_pair;
 
@@ -200,11 +200,7 @@ impl Relaying {
 fn build(config: &RelayHostConfig) -> Result<Swarm<Behaviour>, Error> {
     let limits = config.limits;
     let transport = |error: &dyn std::fmt::Display| Error::Transport(error.to_string());
-    let muxer = || {
-        let mut muxer = yamux::Config::default();
-        muxer.set_max_num_streams(STREAMS_PER_CONNECTION);
-        muxer
-    };
+    let muxer = || Yamux { streams: STREAMS_PER_CONNECTION };
     let keys = key_pair(&config.key);
     let (public_key, version) = (keys.public(), config.version.clone());
     let relay = relay::Behaviour::new(public_key.to_peer_id(), relay_config(&limits));
@@ -231,8 +227,10 @@ fn build(config: &RelayHostConfig) -> Result<Swarm<Behaviour>, Error> {
         .with_quic()
         .with_behaviour(|_| behaviour)
         .map_err(|error| transport(&error))?;
-    let swarm_limits = |swarm: libp2p::swarm::Config| {
-        swarm.with_idle_connection_timeout(IDLE).with_max_negotiating_inbound_streams(NEGOTIATING_STREAMS)
+    let swarm_limits = |_| {
+        containment::swarm_config()
+            .with_idle_connection_timeout(IDLE)
+            .with_max_negotiating_inbound_streams(NEGOTIATING_STREAMS)
     };
     Ok(builder.with_swarm_config(swarm_limits).build())
 }

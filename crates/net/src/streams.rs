@@ -21,6 +21,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::containment::contained;
 use crate::limits::Limits;
 pub(crate) use handler::Handler;
 
@@ -86,7 +87,7 @@ pub(crate) async fn serve<F: Future<Output = ()> + Send + 'static>(
     let tasks = TaskTracker::new();
     while let Some(Some(inbound)) = shutdown.run_until_cancelled(streams.recv()).await {
         let (serving, shutdown) = (serve(inbound), shutdown.clone());
-        tasks.spawn(async move { shutdown.run_until_cancelled(serving).await });
+        tasks.spawn(contained(async move { shutdown.run_until_cancelled(serving).await }));
     }
     tasks.close();
     tasks.wait().await;

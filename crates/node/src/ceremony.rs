@@ -114,6 +114,7 @@ pub async fn run(
     report: &mut (dyn FnMut(Progress) + Send),
     stop: CancellationToken,
 ) -> Result<Option<Lock>, Error> {
+    let _vital = crate::panics::Vital::begin();
     require_free_output(&options)?;
     if let Some(ledger) = options.ledger.as_ref().filter(|_| !options.plan.is_reshare()) {
         ledger.require_unchanged().await?;

@@ -43,8 +43,8 @@ pub struct Config {
     /// For how many epochs the node watches, at its first start, whether another client votes with keys that were split; 0:
     /// not at all.
     pub doppelganger_epochs: u64,
-    /// The address of the validator API.
-    pub validator_api_address: SocketAddr,
+    /// The address of the validator API; `None`: it does not listen.
+    pub validator_api_address: Option<SocketAddr>,
     /// The TLS files of the validator API; `None`: plain HTTP.
     pub validator_api_tls: Option<TlsFiles>,
     /// The address of metrics and health.

@@ -20,7 +20,7 @@ use axum::middleware::{Next, from_fn};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use futures::Stream;
+use tokio::sync::Semaphore;
 
 use self::snapshot::Snapshot;
 use crate::monitor::Monitor;
@@ -30,6 +30,9 @@ pub(crate) use history::{History, Inclusion};
 
 /// The shortest pause between two events of one page.
 const BETWEEN_EVENTS: Duration = Duration::from_secs(3);
+
+/// Pages that may follow the node at once. Each keeps a connection busy, and scrapers need the others.
+static FOLLOWERS: Semaphore = Semaphore::const_new(16);
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
@@ -68,8 +71,12 @@ async fn chart(State(monitor): State<Monitor>, Query(wanted): Query<chart::Wante
 }
 
 /// Sends an event when something has changed. The slot counts too, so a page that hears nothing knows that the node is gone.
-async fn events(State(monitor): State<Monitor>) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
-    let events = futures::stream::unfold((monitor, None), |(monitor, told)| async move {
+async fn events(State(monitor): State<Monitor>) -> Response {
+    let Ok(follower) = FOLLOWERS.try_acquire() else {
+        return (StatusCode::SERVICE_UNAVAILABLE, "too many pages follow this node: close one")
+            .into_response();
+    };
+    let events = futures::stream::unfold((monitor, None, follower), |(monitor, told, follower)| async move {
         loop {
             tokio::time::sleep(BETWEEN_EVENTS).await;
             let (now, count) = (monitor.clock.now(), monitor.status.history.changes());
@@ -77,13 +84,13 @@ async fn events(State(monitor): State<Monitor>) -> Sse<impl Stream<Item = Result
                 Some((count, monitor.status.readiness(now, &monitor.spec), monitor.spec.slot_at_ns(now.0)));
             if state != told {
                 return Some((
-                    Ok(Event::default().event("change").data(count.to_string())),
-                    (monitor, state),
+                    Ok::<_, Infallible>(Event::default().event("change").data(count.to_string())),
+                    (monitor, state, follower),
                 ));
             }
         }
     });
-    Sse::new(events).keep_alive(KeepAlive::default())
+    Sse::new(events).keep_alive(KeepAlive::default()).into_response()
 }
 
 /// Refuses pages of other origins, and names that may have been pointed at this machine to read from it.

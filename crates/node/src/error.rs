@@ -233,6 +233,19 @@ pub enum Error {
         /// The cause.
         why: String,
     },
+    /// The node would have no signatures of its key shares.
+    #[error(
+        "with --no-validator-api nothing would sign: add --validator-keys-dir or --web3signer-url, or leave the flag out"
+    )]
+    NothingSigns,
+    /// A part of the node has ended although the node was to go on.
+    #[error(
+        "{part} has ended, so the node has stopped. This is a bug: please report it, and restart the node"
+    )]
+    PartEnded {
+        /// The part, in words.
+        part: &'static str,
+    },
     /// The node has shut down in order and must be restarted.
     #[error("{reason}: the node must restart")]
     RestartNeeded {

@@ -126,6 +126,11 @@ impl LedgerHandle {
         let _ = self.requests.send(Message::Compact).await;
     }
 
+    /// Returns when the thread has ended.
+    pub(crate) async fn ended(&self) {
+        self.requests.closed().await;
+    }
+
     /// Closes the ledger. If the disk allows, the ledger is then a single file without a write-ahead log.
     pub async fn close(&self) {
         let (closed, is_closed) = oneshot::channel();

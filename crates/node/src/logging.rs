@@ -1,11 +1,13 @@
 //! The log for people, as logfmt or as JSON; and counts of warnings and errors by topic.
 
+mod output;
 mod repeats;
 
 use std::fmt::{self, Write as _};
 use std::io::IsTerminal;
 use std::path::Path;
-use std::sync::Mutex;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -15,14 +17,20 @@ use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
-use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::layer::{Context, SubscriberExt};
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry as Registered, fmt as layer};
 
+use self::output::Output;
 use self::repeats::Repeats;
+
+/// How long the end of the process waits for each destination of the log.
+const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The destinations of the log once it has started: standard error, and perhaps a file.
+static OUTPUTS: OnceLock<Vec<Arc<Output>>> = OnceLock::new();
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,11 +70,12 @@ struct OfTopic {
     topic: String,
 }
 
-/// Warnings and errors, by topic.
+/// Warnings and errors by topic, and lost lines.
 #[derive(Clone, Debug, Default)]
 pub struct Counters {
     warnings: Family<OfTopic, Counter>,
     errors: Family<OfTopic, Counter>,
+    dropped: Counter,
 }
 
 impl Counters {
@@ -74,10 +83,16 @@ impl Counters {
     pub fn register(&self, registry: &mut Registry) {
         registry.register("app_log_warn", "Warnings logged", self.warnings.clone());
         registry.register("app_log_error", "Errors logged", self.errors.clone());
+        registry.register(
+            "phalanx_log_lines_dropped",
+            "Log lines that were not written",
+            self.dropped.clone(),
+        );
     }
 }
 
-/// Starts the log on standard error and, if given, in a file. To be called once.
+/// Starts the log on standard error and, if given, in a file. To be called once, and followed by [`flush`] or
+/// [`last_words`] before the process ends.
 ///
 /// # Errors
 /// The level is invalid, the file cannot be written, or a log was started before.
@@ -91,7 +106,7 @@ pub fn start(options: &Options, file: Option<&Path>) -> Result<Counters, String>
     };
     // When debugging, repeated lines matter too.
     let tells_all = ["debug", "trace"].contains(&options.level.to_ascii_lowercase().as_str());
-    let lines = |writer: BoxMakeWriter, ansi: bool| -> Box<dyn Layer<Registered> + Send + Sync> {
+    let lines = |writer: Arc<Output>, ansi: bool| -> Box<dyn Layer<Registered> + Send + Sync> {
         let lines = layer::layer().with_writer(writer);
         let lines: Box<dyn Layer<Registered> + Send + Sync> = match options.format {
             Format::Console => Box::new(lines.with_target(false).with_ansi(ansi)),
@@ -100,12 +115,48 @@ pub fn start(options: &Options, file: Option<&Path>) -> Result<Counters, String>
         };
         Box::new(lines.with_filter((!tells_all).then(Repeats::default)))
     };
-    let stderr = lines(BoxMakeWriter::new(std::io::stderr), ansi);
-    let file = file.map(open).transpose()?.map(|file| lines(BoxMakeWriter::new(Mutex::new(file)), false));
-    let layers: Vec<_> = std::iter::once(stderr).chain(file).collect();
+    let stderr = output("standard error", std::io::stderr(), &counters)?;
+    let file = file.map(|path| output("--log-output-path", open(path)?, &counters)).transpose()?;
+    let outputs: Vec<_> = std::iter::once(stderr).chain(file).collect();
+    let layers: Vec<_> =
+        outputs.iter().cloned().zip([ansi, false]).map(|(to, ansi)| lines(to, ansi)).collect();
     let started = tracing_subscriber::registry().with(layers).with(filter).with(counters.clone()).try_init();
     started.map_err(|error| error.to_string())?;
+    OUTPUTS.get_or_init(|| outputs);
     Ok(counters)
+}
+
+fn output(
+    name: &'static str,
+    destination: impl std::io::Write + Send + 'static,
+    counters: &Counters,
+) -> Result<Arc<Output>, String> {
+    let report = move |lines: u64| {
+        tracing::warn!(
+            topic = "log",
+            lines,
+            destination = name,
+            "log lines were lost; check the program that reads the log, or the disk"
+        );
+    };
+    Output::start(destination, counters.dropped.clone(), report)
+        .map_err(|error| format!("cannot start the thread that writes the log: {error}"))
+}
+
+/// Waits until the log's lines are written, unless their reader has stalled.
+pub fn flush() {
+    OUTPUTS.get().into_iter().flatten().for_each(|output| output.drain(LAST_LINES_TIMEOUT));
+}
+
+/// Writes why the process ends to standard error, after the log's lines and at any log level. A reader that has stalled does not
+/// keep the process from ending.
+pub fn last_words(text: &str) {
+    let line = format!("{text}\n").into_bytes();
+    match OUTPUTS.get() {
+        Some(outputs) => outputs[0].insist(line),
+        None => drop(std::io::Write::write_all(&mut std::io::stderr(), &line)),
+    }
+    flush();
 }
 
 /// Makes a filter from a level. Libraries log only errors, unless the operator names them; `yamux` logs an error
@@ -236,7 +287,7 @@ impl Visit for Pairs<'_, '_> {
 mod tests {
     use super::*;
     use std::io;
-    use std::sync::Arc;
+    use std::sync::Mutex;
 
     #[derive(Clone, Default)]
     struct Page(Arc<Mutex<Vec<u8>>>);

@@ -10,6 +10,7 @@ use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
 use beacon::client::Client;
+use beacon::server::ServerConfig;
 use duty::Input;
 use eth::Spec;
 use prometheus_client::encoding::text::encode;
@@ -24,6 +25,7 @@ use crate::clock::Clock;
 use crate::execution::ExecutionNode;
 use crate::health::HealthChecks;
 use crate::metrics::{Identity, Metrics};
+use crate::open_files::OpenFiles;
 use crate::status::{BeaconNode, Readiness, Status};
 
 /// The pause between questions for the execution client's version.
@@ -61,8 +63,7 @@ impl Monitor {
             .route("/readyz", get(readyz))
             .merge(pages)
             .with_state(self);
-        let served = axum::serve(listener, router).with_graceful_shutdown(shutdown.cancelled_owned()).await;
-        if let Err(error) = served {
+        if let Err(error) = serve(listener, router, shutdown).await {
             tracing::error!(topic = "monitor", %error, "the monitoring endpoint stopped");
         }
     }
@@ -80,6 +81,17 @@ impl Monitor {
         self.metrics.unsigned(&self.status.unsigned(now, &self.spec));
         readiness
     }
+}
+
+/// Serves with limits, since anybody who reaches the address may connect.
+async fn serve(listener: TcpListener, router: Router, shutdown: CancellationToken) -> std::io::Result<()> {
+    let limits = ServerConfig {
+        connections_max: OpenFiles::of_process().monitoring_connections(),
+        bodies_max: 1 << 20,
+        drain_timeout: Duration::from_secs(1),
+        ..ServerConfig::default()
+    };
+    beacon::server::serve(listener, router, &limits, shutdown).await
 }
 
 async fn metrics(State(monitor): State<Monitor>) -> impl IntoResponse {
@@ -131,11 +143,7 @@ impl StartupMonitor {
 
     fn start(listener: &TcpListener, router: Router) -> StartupMonitor {
         let ended = CancellationToken::new();
-        let served = second_handle(listener).map(|listener| {
-            axum::serve(listener, router)
-                .with_graceful_shutdown(ended.clone().cancelled_owned())
-                .into_future()
-        });
+        let served = second_handle(listener).map(|listener| serve(listener, router, ended.clone()));
         let task = tokio::spawn(async move {
             if let Err(error) = async { served?.await }.await {
                 tracing::warn!(
@@ -160,10 +168,7 @@ impl StartupMonitor {
     /// Stops serving. Open connections may delay it by a second.
     pub(crate) async fn end(self) {
         drop(self.ended);
-        let mut task = self.task;
-        if tokio::time::timeout(Duration::from_secs(1), &mut task).await.is_err() {
-            task.abort();
-        }
+        let _ = self.task.await;
     }
 }
 
@@ -200,9 +205,9 @@ pub(crate) async fn watch_beacon(
     }
 }
 
-/// Shows the version of the execution client, which may be updated while the node runs.
+/// Shows the version of the execution client, which may be updated while the node runs. Never returns.
 pub(crate) async fn watch_execution_node(url: Option<url::Url>, metrics: Metrics) {
-    let Some(node) = url.map(ExecutionNode::at) else { return };
+    let Some(node) = url.map(ExecutionNode::at) else { return std::future::pending().await };
     let mut ticks = tokio::time::interval(BETWEEN_VERSIONS);
     loop {
         ticks.tick().await;

@@ -6,8 +6,10 @@
 //!   phalanx replay ◄── a new engine gets the same inputs in the same order ◄──┘
 //! ```
 //!
-//! The recorder never delays a duty: what does not fit into the channel is left out and counted. No input holds a secret.
+//! The recorder never delays a duty: what exceeds the allowance of its source is left out and counted. No input holds a
+//! secret.
 
+mod allowance;
 mod input_copy;
 mod line;
 mod lines;
@@ -16,7 +18,6 @@ mod schema;
 mod signature_mark;
 mod writer;
 
-pub(crate) use input_copy::InputCopy;
 pub use lines::Lines;
 pub(crate) use writer::{Recorder, RecorderConfig};
 

@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 pub use net::RelayLimits;
 
 use crate::monitor::{StartupMonitor, listen};
+use crate::open_files::OpenFiles;
 use crate::{Error, peers};
 
 /// What an operator configures.
@@ -38,6 +39,16 @@ pub struct RelayOptions {
 /// # Errors
 /// When an address cannot be listened on.
 pub async fn run(options: RelayOptions, shutdown: CancellationToken) -> Result<(), Error> {
+    let _vital = crate::panics::Vital::begin();
+    let files = OpenFiles::of_process();
+    let connections = files.relay_connections(options.limits.connections);
+    if connections < options.limits.connections {
+        tracing::warn!(
+            topic = "relay",
+            connections,
+            "the limit of open files allows fewer connections than --p2p-max-connections; raise it (ulimit -n)"
+        );
+    }
     let web = listen("the relay's addresses", "--http-address", options.http_address).await?;
     let monitoring = match options.monitoring_address {
         Some(address) => Some(listen("monitoring", "--monitoring-address", address).await?),
@@ -47,7 +58,7 @@ pub async fn run(options: RelayOptions, shutdown: CancellationToken) -> Result<(
     let config = RelayHostConfig {
         listen: peers::listen(&options.p2p_tcp_addresses, &options.p2p_udp_addresses),
         external: peers::external(&options.p2p_external)?,
-        limits: options.limits,
+        limits: RelayLimits { connections, ..options.limits },
         version: env!("CARGO_PKG_VERSION").to_owned(),
         key: options.key.clone(),
     };
@@ -70,6 +81,7 @@ pub async fn run(options: RelayOptions, shutdown: CancellationToken) -> Result<(
         idle_timeout: std::time::Duration::from_secs(10),
         write_timeout: std::time::Duration::from_secs(10),
         bodies_max: 1 << 20,
+        connections_max: files.api_connections(),
         ..ServerConfig::default()
     };
     let served = serve(web, router, &limits, shutdown).await;

@@ -31,9 +31,9 @@ use crate::fee_changes::PeerQueues;
 use crate::key_watch::SigningPeers;
 use crate::ledger::LedgerHandle;
 use crate::metrics::Metrics;
-use crate::record::{InputCopy, Recorder};
+use crate::record::Recorder;
 use crate::restart::RestartRequest;
-use crate::selection_store::SelectionStore;
+use crate::selection_store::{OfferedSelections, SelectionStore};
 use crate::signing::OwnSigning;
 use crate::status::Status;
 use crate::worker::KeyTable;
@@ -140,7 +140,7 @@ impl Runtime {
         self.result_sender.clone()
     }
 
-    /// Runs until the shutdown.
+    /// Runs until the shutdown, or until the network has ended.
     pub(crate) async fn run(
         mut self,
         mut requests: mpsc::Receiver<EngineRequest>,
@@ -164,7 +164,10 @@ impl Runtime {
                 () = tokio::time::sleep_until(Instant::from_std(wake)) => self.step(Input::Tick),
                 Some(input) = self.results.recv() => self.on_job_result(input),
                 Some(request) = requests.recv() => self.on_client_request(request),
-                Some(event) = events.recv() => self.on_peer_event(event),
+                event = events.recv() => match event {
+                    Some(event) => self.on_peer_event(event),
+                    None => break,
+                },
                 _ = clock_check.tick() => self.check_clock(),
             }
         }
@@ -174,25 +177,40 @@ impl Runtime {
 
     /// Feeds the engine an input, and then the consensus messages that it sent to itself.
     fn step(&mut self, input: Input) {
+        self.step_from(None, input);
+    }
+
+    /// Like `step`. `from` is the peer that sent the input, if one did.
+    fn step_from(&mut self, from: Option<qbft::PeerIndex>, input: Input) {
         let mut outputs = Vec::new();
-        self.feed(input, &mut outputs);
+        self.feed(from, input, &mut outputs);
         while let Some(message) = self.own.pop_front() {
-            self.feed(Input::Consensus(message), &mut outputs);
+            self.feed(None, Input::Consensus(message), &mut outputs);
         }
         self.note_slot();
         self.note_withheld();
     }
 
     /// Feeds the engine one input and carries out its outputs.
-    fn feed(&mut self, input: Input, outputs: &mut Vec<Output>) {
+    fn feed(&mut self, from: Option<qbft::PeerIndex>, input: Input, outputs: &mut Vec<Output>) {
         let Components { engine, clock, recorder, .. } = &mut self.parts;
         let now = clock.now();
         if let Some(recorder) = recorder {
-            recorder.record(now, engine.next_job().0, InputCopy::of(&input));
+            recorder.record(now, engine.next_job().0, from, &input);
         }
+        let offered = from.and_then(|_| OfferedSelections::of(&input));
         engine.step(now, input, outputs);
+        if let Some((from, set)) = offered.and_then(|offered| offered.if_taken(outputs, &self.parts.keys)) {
+            self.store_selections(from, &set);
+        }
         for output in outputs.drain(..) {
             self.carry_out(output);
         }
+    }
+
+    /// Keeps a set for a restart, if it has selection proofs.
+    fn store_selections(&self, from: qbft::PeerIndex, set: &PartialSet) {
+        let Components { selections, host, spec, clock, .. } = &self.parts;
+        selections.store(from, set, host.codec(), spec, spec.epoch_of(spec.slot_at_ns(clock.now().0)));
     }
 }

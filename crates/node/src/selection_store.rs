@@ -3,17 +3,23 @@
 //! Peers send theirs once an epoch, and some never repeat them. Without them a restarted node could not tell which validators
 //! aggregate, and would aggregate nothing until the next epoch. The engine verifies what comes from disk like what comes from
 //! peers. A lost or damaged file costs at most that, so nothing waits for the disk.
+//!
+//! Only sets that the engine has taken are stored, and only the clock says which files are past: no peer decides either.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
-use duty::{DutyKind, PartialSet};
+use duty::{DutyKind, Input, Notice, Output, PartialSet};
 use eth::{Epoch, Spec};
 use net::wire::Codec;
 use qbft::PeerIndex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::worker::KeyTable;
 
 /// The directory, next to the slashing ledger.
 const DIRECTORY: &str = "selections";
@@ -24,14 +30,64 @@ const MAX_BYTES: u64 = 16 << 20;
 /// Sets that may wait for the disk. More are not stored.
 const WAITING: usize = 1_024;
 
+/// The most bytes of those sets together.
+const WAITING_BYTES: usize = 16 << 20;
+
+/// Epochs after the current one for which the engine takes selection proofs.
+const EPOCHS_AHEAD: u64 = 2;
+
+/// A peer's selection proofs that the engine is about to judge.
+pub(crate) struct OfferedSelections(PeerIndex, PartialSet);
+
+impl OfferedSelections {
+    /// A copy of the input's selection proofs, if it has any.
+    pub(crate) fn of(input: &Input) -> Option<OfferedSelections> {
+        match input {
+            Input::Partials { from, set } if has_selections(set) => {
+                Some(OfferedSelections(*from, set.clone()))
+            }
+            _ => None,
+        }
+    }
+
+    /// The proofs for the cluster's validators, if the engine's outputs for that input show that it took any.
+    pub(crate) fn if_taken(self, outputs: &[Output], keys: &KeyTable) -> Option<(PeerIndex, PartialSet)> {
+        let OfferedSelections(from, mut set) = self;
+        let is_taken = |output: &Output| matches!(output, Output::Notice(Notice::PartialsStored { duty, .. }) if *duty == set.duty);
+        outputs.iter().any(is_taken).then(|| {
+            set.partials.retain(|key, _| keys.has(key));
+            (from, set)
+        })
+    }
+}
+
+fn has_selections(set: &PartialSet) -> bool {
+    matches!(set.duty.kind, DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution)
+}
+
+/// Whether a restart in the epoch `now` could use the proofs of that epoch.
+fn is_current(epoch: Epoch, now: Epoch) -> bool {
+    epoch.0.checked_sub(now.0).is_some_and(|ahead| ahead <= EPOCHS_AHEAD)
+}
+
+/// A set on its way to the disk.
+struct Entry {
+    file: String,
+    bytes: Vec<u8>,
+    /// The epoch by the node's clock.
+    now: Epoch,
+    _waiting: OwnedSemaphorePermit,
+}
+
 /// Stores the sets of this node and its peers.
 #[derive(Debug)]
 pub(crate) struct SelectionStore {
-    sender: SyncSender<(String, Vec<u8>)>,
+    sender: SyncSender<Entry>,
+    waiting_bytes: Arc<Semaphore>,
 }
 
 impl SelectionStore {
-    /// Reads what is stored for the current epoch and later ones, deletes the rest, and starts to write.
+    /// Reads what is stored for the current epoch and the next ones, deletes the rest, and starts to write.
     pub(crate) fn open(
         ledger: &Path,
         codec: &Codec,
@@ -43,15 +99,20 @@ impl SelectionStore {
         let write = move || write_all(&directory, &receiver);
         let thread = std::thread::Builder::new().name("selections".to_owned());
         thread.spawn(write).expect("the system has threads");
-        (SelectionStore { sender }, sets)
+        (SelectionStore { sender, waiting_bytes: Arc::new(Semaphore::new(WAITING_BYTES)) }, sets)
     }
 
     /// Stores a set, if it has selection proofs.
-    pub(crate) fn store(&self, from: PeerIndex, set: &PartialSet, codec: &Codec, spec: &Spec) {
-        if matches!(set.duty.kind, DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution) {
-            let name = file_name(spec.epoch_of(set.duty.slot), from);
-            // A disk that is too slow costs no more than a lost file.
-            let _ = self.sender.try_send((name, codec.encode_partials(set)));
+    pub(crate) fn store(&self, from: PeerIndex, set: &PartialSet, codec: &Codec, spec: &Spec, now: Epoch) {
+        let epoch = spec.epoch_of(set.duty.slot);
+        if !has_selections(set) || !is_current(epoch, now) {
+            return;
+        }
+        let bytes = codec.encode_partials(set);
+        let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
+        // A disk that is too slow costs no more than a lost file.
+        if let Ok(_waiting) = Arc::clone(&self.waiting_bytes).try_acquire_many_owned(size) {
+            let _ = self.sender.try_send(Entry { file: file_name(epoch, from), bytes, now, _waiting });
         }
     }
 }
@@ -70,7 +131,7 @@ fn load(directory: &Path, codec: &Codec, now: Epoch) -> Vec<(PeerIndex, PartialS
     let mut sets = Vec::new();
     for path in files(directory) {
         match parse_name(&path) {
-            Some((epoch, peer)) if epoch >= now => {
+            Some((epoch, peer)) if is_current(epoch, now) => {
                 let lines = fs::read_to_string(&path).unwrap_or_default();
                 let decoded = lines.lines().filter_map(|line| {
                     // A crash may have cut the last line off.
@@ -93,17 +154,14 @@ fn files(directory: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// Writes until the store is dropped. Files of past epochs go when one of a later epoch begins.
-fn write_all(directory: &Path, receiver: &Receiver<(String, Vec<u8>)>) {
+/// Writes until the store is dropped. Files of past epochs go whenever a new file begins.
+fn write_all(directory: &Path, receiver: &Receiver<Entry>) {
     let mut open: BTreeMap<String, (File, u64)> = BTreeMap::new();
-    while let Ok((name, bytes)) = receiver.recv() {
+    while let Ok(Entry { file: name, bytes, now, _waiting }) = receiver.recv() {
         if !open.contains_key(&name) {
             let Some(file) = begin(directory, &name) else { continue };
             open.insert(name.clone(), file);
-            let latest = files(directory).iter().filter_map(|path| Some(parse_name(path)?.0)).max();
-            let is_past = |path: &Path| {
-                parse_name(path).zip(latest).is_some_and(|((epoch, _), latest)| epoch.0 + 2 < latest.0)
-            };
+            let is_past = |path: &Path| parse_name(path).is_some_and(|(epoch, _)| epoch < now);
             for path in files(directory).iter().filter(|path| is_past(path)) {
                 let _ = fs::remove_file(path);
             }
@@ -128,8 +186,6 @@ fn begin(directory: &Path, name: &str) -> Option<(File, u64)> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use cluster::GroupKey;
     use duty::{Duty, Partial, Signed};
     use eth::{Fork, Genesis, Preset, PublicKeyBytes, Root, SignatureBytes, Slot, ValidatorIndex, Version};
@@ -166,7 +222,7 @@ mod tests {
         assert!(sets.is_empty());
         for (slot, peer) in [(8, 1), (16, 1), (17, 2), (25, 0)] {
             let peer_index = PeerIndex(peer);
-            store.store(peer_index, &set(slot, peer, DutyKind::PrepareAggregator), &codec, &spec());
+            store.store(peer_index, &set(slot, peer, DutyKind::PrepareAggregator), &codec, &spec(), Epoch(2));
         }
         let expected = [(PeerIndex(1), Slot(16)), (PeerIndex(2), Slot(17)), (PeerIndex(0), Slot(25))];
         drop(store);
@@ -184,5 +240,65 @@ mod tests {
         let text = fs::read_to_string(&path).expect("readable");
         fs::write(&path, format!("{text}{}", &text[..21])).expect("written");
         assert_eq!(found(), expected);
+    }
+
+    fn names(directory: &Path) -> Vec<String> {
+        let name = |path: &PathBuf| path.file_name().expect("a name").to_string_lossy().into_owned();
+        files(directory).iter().map(name).collect()
+    }
+
+    /// A store without a thread, and the queue that the thread would read.
+    fn stalled(waiting_bytes: usize) -> (SelectionStore, Receiver<Entry>) {
+        let (sender, receiver) = sync_channel(WAITING);
+        (SelectionStore { sender, waiting_bytes: Arc::new(Semaphore::new(waiting_bytes)) }, receiver)
+    }
+
+    #[test]
+    fn only_the_clock_makes_files_past() {
+        let (place, codec) = (tempfile::tempdir().expect("a directory"), codec());
+        let write = |sets: &[(u64, u64)]| {
+            let (store, receiver) = stalled(WAITING_BYTES);
+            for (epoch, now) in sets {
+                let set = set(8 * epoch, 1, DutyKind::PrepareAggregator);
+                store.store(PeerIndex(1), &set, &codec, &spec(), Epoch(*now));
+            }
+            drop(store);
+            write_all(place.path(), &receiver);
+            names(place.path())
+        };
+        // An earlier release stored sets of any epoch.
+        fs::write(place.path().join("900-3"), "").expect("written");
+        assert_eq!(write(&[(2, 2), (500, 2), (4, 2)]), ["2-1", "4-1", "900-3"]);
+        assert_eq!(write(&[(3, 3)]), ["3-1", "4-1", "900-3"]);
+        assert_eq!(load(place.path(), &codec, Epoch(3)).len(), 2);
+        assert_eq!(names(place.path()), ["3-1", "4-1"]);
+    }
+
+    #[test]
+    fn sets_that_wait_for_a_stalled_disk_are_bounded_in_bytes() {
+        let (codec, set) = (codec(), set(16, 1, DutyKind::PrepareAggregator));
+        let (store, receiver) = stalled(3 * codec.encode_partials(&set).len());
+        for _ in 0..2 {
+            (0..10).for_each(|_| store.store(PeerIndex(1), &set, &codec, &spec(), Epoch(2)));
+            assert_eq!(receiver.try_iter().count(), 3);
+        }
+    }
+
+    #[test]
+    fn only_what_the_engine_took_is_stored() {
+        let lock = crate::cluster_files::tests::cluster().lock;
+        let (ours, keys) = (lock.validators[0].group_key, KeyTable::of_verified(&lock));
+        let mut offered = set(16, 1, DutyKind::PrepareAggregator);
+        let partial = offered.partials.values().next().expect("one proof").clone();
+        let taken = |duty| Output::Notice(Notice::PartialsStored { duty, share: partial.share, count: 1 });
+        offered.partials.insert(ours, partial.clone());
+        let input = Input::Partials { from: PeerIndex(1), set: offered.clone() };
+        let stored = |outputs: &[Output]| {
+            let (_, set) = OfferedSelections::of(&input)?.if_taken(outputs, &keys)?;
+            Some(set.partials.into_keys().collect::<Vec<_>>())
+        };
+        assert_eq!(stored(&[]), None);
+        assert_eq!(stored(&[taken(Duty::new(Slot(16), DutyKind::Attester))]), None);
+        assert_eq!(stored(&[taken(offered.duty)]), Some(vec![ours]));
     }
 }

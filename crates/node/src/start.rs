@@ -32,8 +32,9 @@ const BEACON_REMINDER: Duration = Duration::from_secs(60);
 /// Runs a node until the shutdown.
 ///
 /// # Errors
-/// The node cannot start; or it has shut down to be restarted ([`Error::RestartNeeded`]).
+/// The node cannot start, or has lost a part; or it has shut down to be restarted ([`Error::RestartNeeded`]).
 pub async fn run(config: Config, stop: CancellationToken) -> Result<(), Error> {
+    let _vital = crate::panics::Vital::begin();
     let setup = Setup::prepare(&config).await?;
     let membership = &setup.membership;
     let mut registry = settings::registry(membership, &config);
@@ -51,7 +52,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> Result<(), Error> {
     let restart = RestartRequest::new(shutdown.clone());
     let chain = Chain { client, spec: Arc::new(spec), registrations: registrations.clone() };
     let node = Node::start(&config, setup, chain, registry, (&restart, &shutdown)).await?;
-    node.run(shutdown).await;
+    node.run(shutdown).await?;
     tracing::info!(topic = "app", "the node has stopped");
     if stop.is_cancelled() {
         return Ok(());
@@ -68,7 +69,7 @@ struct Setup {
     external: Vec<net::Multiaddr>,
     tls: Option<Tls>,
     keystores: Option<Keystores>,
-    validator_api: TcpListener,
+    validator_api: Option<TcpListener>,
     monitoring: TcpListener,
 }
 
@@ -93,8 +94,13 @@ impl Setup {
         });
         let keystores = keystores.transpose()?;
         let listen = monitor::listen;
-        let validator_api =
-            listen("the validator API", "--validator-api-address", config.validator_api_address).await?;
+        let validator_api = match config.validator_api_address {
+            Some(address) => Some(listen("the validator API", "--validator-api-address", address).await?),
+            None if keystores.is_none() && config.remote_signers.is_empty() => {
+                return Err(Error::NothingSigns);
+            }
+            None => None,
+        };
         let monitoring = listen("monitoring", "--monitoring-address", config.monitoring_address).await?;
         Ok(Setup { membership, graffiti, peers, external, tls, keystores, validator_api, monitoring })
     }

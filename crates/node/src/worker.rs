@@ -70,6 +70,11 @@ impl KeyTable {
         }
     }
 
+    /// Whether this is a validator of the cluster.
+    pub(crate) fn has(&self, validator: &GroupKey) -> bool {
+        self.validators.contains_key(validator)
+    }
+
     fn keys(&self, validator: &GroupKey) -> Option<&ValidatorKeys> {
         let StoredKeys { shares, decoded } = self.validators.get(validator)?;
         let decode = || {

@@ -371,6 +371,9 @@ pub(crate) struct Run {
     /// The address of the validator API.
     #[arg(long, env = "PHALANX_VALIDATOR_API_ADDRESS", value_parser = listen_address, default_value = "127.0.0.1:3600", help_heading = "Services")]
     pub(crate) validator_api_address: SocketAddr,
+    /// Do not listen for validator clients: the node signs with its keystores or a remote signer
+    #[arg(long, env = "PHALANX_NO_VALIDATOR_API", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Services")]
+    pub(crate) no_validator_api: bool,
     /// The certificate of the validator API, PEM. With it the API accepts only TLS
     #[arg(
         long,

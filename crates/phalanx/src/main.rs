@@ -43,6 +43,11 @@ use arguments::{
 
 fn main() -> ExitCode {
     environment::tidy();
+    if let Err(error) = node::process::prepare() {
+        eprintln!(
+            "warning: a core dump of this process could contain keys ({error}): allow the system call prctl"
+        );
+    }
     rustls::crypto::ring::default_provider().install_default().ok();
     if let Err(error) = config_file::load(environment::is_flag) {
         eprintln!("error: {}", terminal::in_full(&error));
@@ -54,6 +59,10 @@ fn main() -> ExitCode {
         Ok(arguments) => arguments,
         Err(error) => error.exit(),
     };
+    // The devnet has to outlive a panic, to stop the nodes that it has started.
+    if !matches!(arguments.command, Command::Devnet(_)) {
+        node::panics::end_the_process();
+    }
     let done = match arguments.command {
         Command::Up(up) => command::up::up(*up),
         Command::Run(run) => command::run::run(*run, &environment::ignored_in(&matches)),
@@ -104,9 +113,12 @@ fn main() -> ExitCode {
         Command::Version => command::version::run(),
     };
     match done {
-        Ok(code) => code,
+        Ok(code) => {
+            node::logging::flush();
+            code
+        }
         Err(error) => {
-            eprintln!("error: {}", terminal::in_full(&error));
+            node::logging::last_words(&format!("error: {}", terminal::in_full(&error)));
             ExitCode::FAILURE
         }
     }

@@ -18,7 +18,7 @@ pub struct Keyring {
     secrets: RwLock<Secrets>,
 }
 
-/// Secrets in memory that is not swapped to disk, where the system allows that.
+/// Secrets in memory that is neither swapped to disk nor written into core dumps, where the system allows that.
 struct Secrets {
     /// Ends before the memory is freed: only memory that is still there can be unlocked.
     _locked: Option<region::LockGuard>,
@@ -39,7 +39,15 @@ impl Secrets {
     fn with_capacity(validators: usize) -> Secrets {
         // No memory at all cannot be locked.
         let keys: Vec<SecretKey> = Vec::with_capacity(validators.max(1));
-        let locked = region::lock(keys.as_ptr(), keys.capacity() * size_of::<SecretKey>());
+        let bytes = keys.capacity() * size_of::<SecretKey>();
+        #[cfg(target_os = "linux")]
+        if let Err(error) = leave_out_of_dumps(keys.as_ptr().cast(), bytes) {
+            tracing::warn!(
+                topic = "sign", %error,
+                "a dump of this process would contain the key shares: allow the system call madvise"
+            );
+        }
+        let locked = region::lock(keys.as_ptr(), bytes);
         if let Err(error) = &locked {
             tracing::warn!(
                 topic = "sign", %error,
@@ -62,6 +70,17 @@ impl Secrets {
     fn get(&self, key: &GroupKey) -> Option<&SecretKey> {
         self.keys.get(*self.positions.get(key)?)
     }
+}
+
+/// Leaves the pages of this memory out of core dumps, also of those that a debugger makes.
+#[cfg(target_os = "linux")]
+fn leave_out_of_dumps(start: *const u8, bytes: usize) -> std::io::Result<()> {
+    let page = region::page::floor(start);
+    // SAFETY: this advice changes neither the content of the pages nor the access to them.
+    let result = unsafe {
+        libc::madvise(page.cast_mut().cast(), start.addr() - page.addr() + bytes, libc::MADV_DONTDUMP)
+    };
+    if result == 0 { Ok(()) } else { Err(std::io::Error::last_os_error()) }
 }
 
 impl Keyring {
@@ -179,8 +198,8 @@ impl Lookup {
 mod tests {
     use super::*;
 
-    /// Whether the system never swaps the memory at this address to disk.
-    fn is_locked(address: usize) -> bool {
+    /// Whether the kernel has this flag for the memory at this address.
+    fn has_flag(address: usize, wanted: &str) -> bool {
         let maps = std::fs::read_to_string("/proc/self/smaps").expect("Linux has it");
         let mut is_in_range = false;
         for line in maps.lines() {
@@ -191,20 +210,23 @@ mod tests {
             {
                 is_in_range = (start..end).contains(&address);
             } else if is_in_range && first == "VmFlags:" {
-                return rest.split(' ').any(|flag| flag == "lo");
+                return rest.split(' ').any(|flag| flag == wanted);
             }
         }
         panic!("no memory at {address:x}")
     }
 
     #[test]
-    fn no_secret_is_swapped_to_disk() {
+    fn no_secret_is_swapped_to_disk_or_dumped() {
         // Some pages, and less than any system allows to lock.
         for validators in [0, 1, 1000] {
             let secrets = Secrets::with_capacity(validators);
             let first = secrets.keys.as_ptr().addr();
             let last = first + validators.saturating_sub(1) * size_of::<SecretKey>();
-            assert!(is_locked(first) && is_locked(last), "{validators} validators");
+            // Locked, and left out of dumps.
+            for flag in ["lo", "dd"] {
+                assert!(has_flag(first, flag) && has_flag(last, flag), "{flag}, {validators} validators");
+            }
         }
     }
 }

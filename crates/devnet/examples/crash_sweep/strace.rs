@@ -119,6 +119,15 @@ async fn attached(child: &mut Child, id: u32) -> Result<(), Error> {
     Err(Error::Tracing(format!("strace does not attach to {id}: {said}")))
 }
 
+/// Whether this process has the capability `CAP_SYS_PTRACE`.
+fn may_trace_any_process() -> bool {
+    const CAP_SYS_PTRACE: u64 = 1 << 19;
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let effective =
+        status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("CapEff:")?.trim(), 16).ok());
+    effective.is_some_and(|capabilities| capabilities & CAP_SYS_PTRACE != 0)
+}
+
 /// The reason why this machine cannot run a sweep, if there is one: `strace` is missing, or may not trace and kill.
 pub(crate) async fn why_not(directory: &Path) -> Option<String> {
     if !cfg!(target_os = "linux") {
@@ -126,6 +135,11 @@ pub(crate) async fn why_not(directory: &Path) -> Option<String> {
     }
     if Command::new("strace").arg("-V").stdout(Stdio::null()).status().await.is_err() {
         return Some("strace is not installed".to_owned());
+    }
+    if !may_trace_any_process() {
+        return Some(
+            "only root may watch a node, because it keeps other processes out of its memory".to_owned(),
+        );
     }
     let script = "while :; do echo; sleep 0.05; done";
     let mut command = Command::new("sh");

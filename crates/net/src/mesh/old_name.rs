@@ -5,8 +5,8 @@
 //! multiplexer. A stream begins with the same line in both directions, and then names a protocol, so the letter has a fixed
 //! place.
 
+use std::convert::Infallible;
 use std::io;
-use std::iter;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
@@ -14,10 +14,10 @@ use futures::future::MapOk;
 use futures::{AsyncRead, AsyncWrite, TryFutureExt};
 use libp2p::core::muxing::{StreamMuxer, StreamMuxerEvent};
 use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo};
-use libp2p::yamux;
 
 use super::batched::Batched;
 use crate::class::OLD_PREFERENCES;
+use crate::multiplexer::{Connection, Yamux};
 
 /// The place of a protocol name's first letter in a stream: after `/multistream/1.0.0` and a line feed, and after the
 /// lengths of that line and of the name.
@@ -27,7 +27,7 @@ const LETTER: u8 = b'c';
 
 /// Yamux, with the name changed in its streams. Its frames leave together.
 #[derive(Clone)]
-pub(super) struct Multiplexer(pub(super) yamux::Config);
+pub(super) struct Multiplexer(pub(super) Yamux);
 
 /// A connection with the name changed in its streams.
 pub(super) struct Muxer<M>(pub(super) M);
@@ -42,7 +42,7 @@ pub(super) struct Substream<S> {
 
 impl UpgradeInfo for Multiplexer {
     type Info = &'static str;
-    type InfoIter = iter::Once<&'static str>;
+    type InfoIter = [&'static str; 1];
 
     fn protocol_info(&self) -> Self::InfoIter {
         self.0.protocol_info()
@@ -52,10 +52,9 @@ impl UpgradeInfo for Multiplexer {
 type Wrapped<F, M> = MapOk<F, fn(M) -> Muxer<M>>;
 
 impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrade<C> for Multiplexer {
-    type Output = Muxer<yamux::Muxer<Batched<C>>>;
-    type Error = io::Error;
-    type Future =
-        Wrapped<<yamux::Config as InboundConnectionUpgrade<Batched<C>>>::Future, yamux::Muxer<Batched<C>>>;
+    type Output = Muxer<Connection<Batched<C>>>;
+    type Error = Infallible;
+    type Future = Wrapped<<Yamux as InboundConnectionUpgrade<Batched<C>>>::Future, Connection<Batched<C>>>;
 
     fn upgrade_inbound(self, connection: C, info: &'static str) -> Self::Future {
         self.0.upgrade_inbound(Batched::new(connection), info).map_ok(Muxer as fn(_) -> _)
@@ -63,10 +62,9 @@ impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrad
 }
 
 impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> OutboundConnectionUpgrade<C> for Multiplexer {
-    type Output = Muxer<yamux::Muxer<Batched<C>>>;
-    type Error = io::Error;
-    type Future =
-        Wrapped<<yamux::Config as OutboundConnectionUpgrade<Batched<C>>>::Future, yamux::Muxer<Batched<C>>>;
+    type Output = Muxer<Connection<Batched<C>>>;
+    type Error = Infallible;
+    type Future = Wrapped<<Yamux as OutboundConnectionUpgrade<Batched<C>>>::Future, Connection<Batched<C>>>;
 
     fn upgrade_outbound(self, connection: C, info: &'static str) -> Self::Future {
         self.0.upgrade_outbound(Batched::new(connection), info).map_ok(Muxer as fn(_) -> _)

@@ -10,16 +10,17 @@ use libp2p::multiaddr::Protocol;
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
 use libp2p::{
     Multiaddr, PeerId, Swarm, SwarmBuilder, Transport as _, connection_limits, dcutr, identify, noise, ping,
-    quic, relay, tcp, tls, yamux,
+    quic, relay, tcp, tls,
 };
 
 use super::old_name::{Multiplexer, Muxer};
 use crate::config::{HostConfig, Software};
 use crate::error::Error;
 use crate::limits::Limits;
+use crate::multiplexer::Yamux;
 use crate::relay::Contained;
 use crate::roster::key_pair;
-use crate::{gate, streams};
+use crate::{containment, gate, streams};
 
 /// Everything that happens on connections.
 #[derive(NetworkBehaviour)]
@@ -91,11 +92,7 @@ fn build(
     let limits = host.limits;
     let keys = key_pair(&host.key);
     let transport = |error: &dyn std::fmt::Display| Error::Transport(error.to_string());
-    let muxer = || {
-        let mut muxer = yamux::Config::default();
-        muxer.set_max_num_streams(STREAMS_PER_CONNECTION);
-        Multiplexer(muxer)
-    };
+    let muxer = || Multiplexer(Yamux { streams: STREAMS_PER_CONNECTION });
     let public_key = keys.public();
     let me = public_key.to_peer_id();
     let behaviour = |relay_client| Behaviour {
@@ -140,7 +137,7 @@ fn build(
         .with_behaviour(|_, relay_client| behaviour(relay_client))
         .map_err(|error| transport(&error))?;
     Ok(builder
-        .with_swarm_config(|swarm| swarm_limits(swarm, &limits))
+        .with_swarm_config(|_| swarm_limits(containment::swarm_config(), &limits))
         .with_connection_timeout(limits.dial_deadline)
         .build())
 }

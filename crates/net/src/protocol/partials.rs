@@ -1,6 +1,5 @@
 //! Partial signatures, one set per stream, one way (docs/protocol/wire.md 5).
 
-use bytes::Bytes;
 use duty::DutyKind;
 use qbft::PeerIndex;
 
@@ -8,6 +7,7 @@ use crate::class::Class;
 use crate::decode::Decoder;
 use crate::event::Event;
 use crate::fault::PeerFault;
+use crate::frame::Received;
 
 /// Whether only Phalanx nodes exchange partial signatures of the duty: other programs have not settled its number or its form
 /// (docs/protocol/wire.md 3.1).
@@ -16,7 +16,11 @@ pub(crate) const fn is_among_phalanx(kind: DutyKind) -> bool {
 }
 
 /// Decodes a received set and queues its valid entries for the node, which verifies the signatures later.
-pub(crate) async fn receive(decoder: &Decoder, from: PeerIndex, bytes: Bytes) -> Result<(), PeerFault> {
+pub(crate) async fn receive(
+    decoder: &Decoder,
+    from: PeerIndex,
+    Received { bytes, reserved }: Received,
+) -> Result<(), PeerFault> {
     let class = Class::Partials;
     let decoded =
         decoder.decode(from, class, bytes, move |codec, bytes| codec.partial_set(bytes, from)).await?;
@@ -28,7 +32,10 @@ pub(crate) async fn receive(decoder: &Decoder, from: PeerIndex, bytes: Bytes) ->
         decoder.report_fault(from, PeerFault::Entry { class, entry, reject });
     }
     if !decoded.set.partials.is_empty() {
-        decoder.event_queues.send(from, class, Event::Partials { from, set: decoded.set }).await;
+        decoder
+            .event_queues
+            .send(from, class, Event::Partials { from, set: decoded.set }, Some(reserved))
+            .await;
     }
     Ok(())
 }

@@ -9,7 +9,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::request::{RequestError, Requester};
+use super::request::{RequestError, Requester, decode_answer};
 use crate::class::Class;
 use crate::config::NodeInfo;
 use crate::event::{ConnectedPeers, Event};
@@ -119,7 +119,7 @@ impl PeerInfoClient {
                 self.roster.set_program(*peer, info.client == CLIENT);
                 self.show(&info, clock_offset_ns, shown.replace(info.clone()));
                 let event = Event::PeerInfo { peer: *peer, info, clock_offset_ns, round_trip };
-                event_queues.send(*peer, Class::PeerInfo, event).await;
+                event_queues.send(*peer, Class::PeerInfo, event, None).await;
             }
             Err(RequestError::Peer(fault)) => event_queues.report(*peer, fault),
             Err(RequestError::Network(error)) => {
@@ -130,8 +130,7 @@ impl PeerInfoClient {
 
     async fn request(&self) -> Result<PeerInfo, RequestError> {
         let answer = self.requester.request(|| self.local_info.now()).await?;
-        PeerInfo::decode(&answer)
-            .map_err(|reject| RequestError::Peer(PeerFault::Message { class: Class::PeerInfo, reject }))
+        decode_answer(Class::PeerInfo, || PeerInfo::decode(&answer))
     }
 
     fn show(&self, info: &PeerInfo, clock_offset_ns: i64, before: Option<PeerInfo>) {

@@ -16,7 +16,7 @@ use qbft::PeerIndex;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-use super::request::{RequestError, Requester};
+use super::request::{RequestError, Requester, decode_answer};
 use crate::class::{Class, OLD_PREFERENCES};
 use crate::decode::Decoder;
 use crate::fault::PeerFault;
@@ -162,7 +162,7 @@ impl Exchange {
             error => error,
         })?;
         let refused = |reject| RequestError::Peer(PeerFault::Message { class, reject });
-        let told = codec.preferences(&answer, peer.peer).map_err(refused)?;
+        let told = decode_answer(class, || codec.preferences(&answer, peer.peer))?;
         match told.preferences.duty == own.preferences.duty {
             true => Ok(told),
             false => Err(refused(wire::Reject::Malformed("answer: it is for another slot"))),

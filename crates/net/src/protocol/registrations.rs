@@ -1,19 +1,26 @@
 //! Registrations that change fee recipients, between Phalanx nodes, one way (docs/protocol/registrations.md).
 
-use bytes::Bytes;
 use qbft::PeerIndex;
 
 use crate::class::Class;
 use crate::decode::Decoder;
 use crate::event::Event;
 use crate::fault::PeerFault;
+use crate::frame::Received;
 use crate::wire::registrations::decode;
 
 /// Decodes registrations and queues them for the node, which verifies them.
-pub(crate) async fn receive(decoder: &Decoder, from: PeerIndex, bytes: Bytes) -> Result<(), PeerFault> {
+pub(crate) async fn receive(
+    decoder: &Decoder,
+    from: PeerIndex,
+    Received { bytes, reserved }: Received,
+) -> Result<(), PeerFault> {
     let class = Class::Registrations;
     let decoded = decoder.decode(from, class, bytes, |_, bytes| decode(bytes)).await?;
     let registrations = decoded.map_err(|reject| PeerFault::Message { class, reject })?;
-    decoder.event_queues.send(from, class, Event::Registrations { from, registrations }).await;
+    decoder
+        .event_queues
+        .send(from, class, Event::Registrations { from, registrations }, Some(reserved))
+        .await;
     Ok(())
 }

@@ -7,6 +7,7 @@ use qbft::PeerIndex;
 use tokio::time::Instant;
 
 use crate::class::Class;
+use crate::containment::contain;
 use crate::event::EventQueues;
 use crate::fault::PeerFault;
 use crate::frame::{self, Budget, Frame};
@@ -14,6 +15,7 @@ use crate::limits::Limits;
 use crate::metrics::Metrics;
 use crate::send::{SendError, stream_error};
 use crate::streams::Control;
+use crate::wire::Reject;
 
 /// Sends requests of one class to one peer.
 #[derive(Clone)]
@@ -76,4 +78,13 @@ impl Requester {
         self.metrics.received(&self.name, class, answer.bytes.len());
         Ok(answer.bytes)
     }
+}
+
+/// Decodes the answer of a peer. It is the peer's fault if the decoder refuses the answer, or panics.
+pub(crate) fn decode_answer<T>(
+    class: Class,
+    decode: impl FnOnce() -> Result<T, Reject>,
+) -> Result<T, RequestError> {
+    let decoded = contain(decode).ok_or(RequestError::Peer(PeerFault::BrokeDecoder(class)))?;
+    decoded.map_err(|reject| RequestError::Peer(PeerFault::Message { class, reject }))
 }

@@ -4,19 +4,18 @@
 //! The answer goes back on the stream of the query. If an operator runs two nodes with one key, the peer is connected to
 //! both, and only the stream leads to the node that asked.
 
-use bytes::Bytes;
 use duty::{WatermarkQuery, WatermarkReply};
 use libp2p::Stream;
 use qbft::PeerIndex;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
-use super::request::{RequestError, Requester};
+use super::request::{RequestError, Requester, decode_answer};
 use crate::class::Class;
 use crate::decode::Decoder;
 use crate::event::{Event, WatermarkResponder};
 use crate::fault::PeerFault;
-use crate::frame::{Frame, FrameError};
+use crate::frame::{Frame, FrameError, Received};
 use crate::send::{SendError, stream_error};
 use crate::streams::OpenError;
 use crate::wire;
@@ -39,7 +38,7 @@ pub enum WatermarkQueryError {
 pub(crate) async fn receive(
     decoder: &Decoder,
     from: PeerIndex,
-    bytes: Bytes,
+    Received { bytes, reserved }: Received,
     stream: &mut Stream,
 ) -> Result<(), PeerFault> {
     let class = Class::Watermarks;
@@ -47,7 +46,7 @@ pub(crate) async fn receive(
     let query = query.map_err(|reject| PeerFault::Message { class, reject })?;
     let (responder, answer) = oneshot::channel();
     let event = Event::WatermarkQuery { from, query, responder: WatermarkResponder(responder) };
-    decoder.event_queues.send(from, class, event).await;
+    decoder.event_queues.send(from, class, event, Some(reserved)).await;
     if let Ok(reply) = answer.await {
         // A write fails only when the peer is gone.
         let _ = Frame::new(&wire::encode_watermark_reply(&reply)).write(stream).await;
@@ -95,7 +94,6 @@ impl WatermarkClient {
             }
             error => error,
         })?;
-        let reply = wire::decode_watermark_reply(&answer);
-        reply.map_err(|reject| RequestError::Peer(PeerFault::Message { class: Class::Watermarks, reject }))
+        decode_answer(Class::Watermarks, || wire::decode_watermark_reply(&answer))
     }
 }

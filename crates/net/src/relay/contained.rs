@@ -1,6 +1,5 @@
 //! Keeps faults of a libp2p behaviour from ending the host.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::task::{Context, Poll};
 
 use libp2p::core::Endpoint;
@@ -11,6 +10,8 @@ use libp2p::swarm::{
     ToSwarm,
 };
 use libp2p::{Multiaddr, PeerId, relay};
+
+use crate::containment::contain;
 
 /// A behaviour that loses an event instead of panicking.
 ///
@@ -89,8 +90,7 @@ impl<B: NetworkBehaviour> NetworkBehaviour for Contained<B> {
         connection: ConnectionId,
         event: THandlerOutEvent<Self>,
     ) {
-        let handling = AssertUnwindSafe(|| self.0.on_connection_handler_event(peer, connection, event));
-        if catch_unwind(handling).is_err() {
+        if contain(|| self.0.on_connection_handler_event(peer, connection, event)).is_none() {
             tracing::debug!(%peer, "an event of a relayed connection was lost");
         }
     }

@@ -11,6 +11,8 @@ const MESSAGES: usize = 8192;
 const VALUES: usize = 64;
 /// Bytes of values in the cache.
 const VALUE_BYTES: usize = 64 << 20;
+/// Bytes from which a value is kept only until the end of its slot.
+const LARGE_VALUE: usize = 64 << 10;
 
 #[derive(Default)]
 pub(super) struct Cache {
@@ -55,11 +57,32 @@ impl Cache {
             self.value_bytes -= oldest.bytes.len();
         }
     }
+
+    pub(super) fn forget_large_values(&mut self) {
+        self.values.retain(|(_, value)| value.bytes.len() < LARGE_VALUE);
+        self.value_bytes = self.values.iter().map(|(_, value)| value.bytes.len()).sum();
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn large_values_are_forgotten_and_small_ones_stay() {
+        let mut cache = Cache::default();
+        let encodings = [LARGE_VALUE, LARGE_VALUE - 1].map(|length| vec![0; length]);
+        for bytes in &encodings {
+            let content = duty::Content::Attester(std::collections::BTreeMap::new().into());
+            cache.remember(
+                DutyKind::Attester,
+                Value { hash: qbft::Hash([0; 32]), content, bytes: bytes[..].into() },
+            );
+        }
+        cache.forget_large_values();
+        assert_eq!(encodings.map(|bytes| cache.value(DutyKind::Attester, &bytes).is_some()), [false, true]);
+        assert_eq!(cache.value_bytes, LARGE_VALUE - 1);
+    }
 
     #[test]
     fn old_messages_are_dropped_from_the_cache() {

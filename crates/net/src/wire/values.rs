@@ -90,6 +90,11 @@ impl Codec {
         Ok(value)
     }
 
+    /// Frees the cached copies of blocks and other large values. One that comes again is decoded again.
+    pub fn forget_large_values(&self) {
+        self.cache().forget_large_values();
+    }
+
     fn content(&self, kind: DutyKind, set: &BTreeMap<&[u8], &[u8]>) -> Result<Content, Reject> {
         let preset = self.spec.preset;
         match kind {

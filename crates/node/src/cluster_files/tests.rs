@@ -51,7 +51,7 @@ pub(crate) fn config(place: &Path, cluster: &NewCluster, json: &[u8]) -> Config 
         validator_keys_password_file: None,
         remote_signers: Vec::new(),
         doppelganger_epochs: 2,
-        validator_api_address: anywhere,
+        validator_api_address: Some(anywhere),
         validator_api_tls: None,
         monitoring_address: anywhere,
         p2p_tcp_addresses: Vec::new(),

@@ -137,6 +137,7 @@ impl First {
         operator: &mut dyn Operator,
         stop: CancellationToken,
     ) -> Result<Agreement, Error> {
+        let _vital = crate::panics::Vital::begin();
         if !self.saved.is_agreed {
             peers::require_free(&connection.listen)?;
             self.renew_expired()?;

@@ -120,6 +120,7 @@ impl Other {
         operator: &mut dyn Operator,
         stop: CancellationToken,
     ) -> Result<Agreement, Error> {
+        let _vital = crate::panics::Vital::begin();
         if !self.saved.is_accepted {
             peers::require_free(&connection.listen)?;
             let (host, _questions) = Host::start(self.network(connection)?).await?;

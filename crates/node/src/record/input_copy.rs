@@ -1,10 +1,12 @@
 //! An input on its way to the writer: copied fast, encoded later.
 
 use bls::ShareIndex;
-use duty::{ConsensusMessage, Duty, Input, PartialSet, Question, RequestId, Submission, Value};
+use cluster::GroupKey;
+use duty::{ConsensusMessage, Duty, Input, PartialSet, Question, RequestId, Signed, Submission, Value};
 use eth::SignatureBytes;
 use net::wire::{Codec, encode_consensus};
 use qbft::PeerIndex;
+use slashing::Watermark;
 
 use super::line::duty_name;
 use super::schema::{Bytes, Line};
@@ -12,6 +14,59 @@ use super::signature_mark::{MARK, mark, mark_own};
 
 /// The share number that a recorded set has, whoever sent it.
 const FIRST_SHARE: ShareIndex = ShareIndex::new(1).expect("1 is not 0");
+
+/// About the bytes of an input without what it lists.
+pub(super) const INPUT_BYTES: usize = 1 << 10;
+
+/// About the bytes of a signature or duty in a list, with what it is for.
+const ITEM_BYTES: usize = 512;
+
+/// The bytes of an aggregate of all committees.
+const AGGREGATE_BYTES: usize = 17 << 10;
+
+/// About the bytes that a copy of the input keeps in memory.
+pub(super) fn size_of_copy(input: &Input) -> usize {
+    let items = |count: usize| count * ITEM_BYTES;
+    let listed = match input {
+        Input::Consensus(ConsensusMessage { message, values, .. }) => {
+            let signed = message.justification.iter().chain([message]).map(|one| ITEM_BYTES + one.wire.len());
+            signed.chain(values.iter().map(|value| value.bytes.len())).sum()
+        }
+        Input::Partials { set, .. } => {
+            let sizes = set.partials.values().map(|partial| match &partial.signed {
+                Signed::Block(block) => block.to_ssz().len(),
+                Signed::Aggregate(aggregate) => aggregate.size() / 8,
+                Signed::BuilderRequest(_) => eth::BUILDER_DATA_MAX,
+                _ => 0,
+            });
+            items(set.partials.len()) + sizes.sum::<usize>()
+        }
+        Input::Fetched { value, .. } => value.bytes.len(),
+        Input::Resolved(duties) => duties.validators.len() * ITEM_BYTES / 2,
+        Input::WatermarkReply { reply, .. } => {
+            reply.seen.as_ref().map_or(0, |seen| seen.len() * size_of::<(GroupKey, Watermark)>())
+        }
+        Input::Ask { question, .. } => match question {
+            Question::CommitteeSelections(list) => items(list.len()),
+            Question::SyncSelections(list) => items(list.len()),
+            Question::Aggregators(list) => items(list.len()),
+            _ => 0,
+        },
+        Input::Submit { submission, .. } => match submission {
+            Submission::Block(block) => block.proposal().to_ssz().len(),
+            Submission::Aggregates(list) => list.len() * AGGREGATE_BYTES,
+            Submission::BuilderRequests(list) => list.len() * (ITEM_BYTES + eth::BUILDER_DATA_MAX),
+            Submission::Attestations(list) => items(list.len()),
+            Submission::SyncMessages(list) => items(list.len()),
+            Submission::Contributions(list) => items(list.len()),
+            Submission::PayloadAttestations(list) => items(list.len()),
+            Submission::Preferences(list) => items(list.len()),
+            Submission::Exit(_) | Submission::Payload(_) => 0,
+        },
+        _ => 0,
+    };
+    INPUT_BYTES + listed
+}
 
 /// A copy of an input.
 pub(crate) enum InputCopy {

@@ -9,20 +9,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use cluster::GroupKey;
-use duty::{Time, ValidatorConfig};
+use duty::{Input, Time, ValidatorConfig};
 use eth::Spec;
 use net::wire::Codec;
-use tokio::sync::mpsc;
+use qbft::PeerIndex;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use zstd::stream::raw::CParameter;
 use zstd::stream::write::Encoder;
 
-use super::input_copy::InputCopy;
+use super::allowance::{Allowances, WAITING_BYTES};
+use super::input_copy::{INPUT_BYTES, InputCopy, size_of_copy};
 use super::lines::MAX_LINE;
 use super::schema::{Bytes, Cluster, Entry, Header, Line};
 use super::{DIRECTORY, FORMAT};
-
-/// Inputs that may wait for the writer.
-const WAITING: usize = 16_384;
 
 /// Bytes after which the next file begins, whatever the time.
 const MAX_FILE_BYTES: u64 = 64 << 20;
@@ -43,13 +42,17 @@ const LEVEL: i32 = 3;
 /// reader. Most of what a node is told comes again within a slot: each peer sends the same.
 const WINDOW_LOG: u32 = 23;
 
+/// A line of this many bytes has a block with blobs or many transactions in it. A few such lines fill the whole window, which the
+/// other lines of a small cluster take hours to do.
+const LARGE_LINE: usize = 512 << 10;
+
 /// What a recorder has to know.
 pub(crate) struct RecorderConfig {
     pub(crate) ledger: PathBuf,
     /// How long a file is written.
     pub(crate) minutes: u64,
     pub(crate) version: String,
-    pub(crate) me: qbft::PeerIndex,
+    pub(crate) me: PeerIndex,
     pub(crate) takes_builders: bool,
     pub(crate) trusts_ledger: bool,
     pub(crate) began: Time,
@@ -62,6 +65,7 @@ pub(crate) struct RecorderConfig {
 /// The runtime's end of the recorder.
 pub(crate) struct Recorder {
     sender: mpsc::Sender<Message>,
+    allowances: Allowances,
     lost: Arc<AtomicU64>,
 }
 
@@ -70,6 +74,8 @@ enum Message {
         at: Time,
         next_job: u64,
         input: InputCopy,
+        /// Its part of the allowance of its source.
+        waiting: OwnedSemaphorePermit,
     },
     /// What has been told so far is to be on its way to the disk.
     Flush,
@@ -81,7 +87,9 @@ impl Recorder {
         if config.minutes == 0 {
             return None;
         }
-        let (sender, messages) = mpsc::channel(WAITING);
+        // There is room for all that the allowances admit, so that no source displaces another.
+        let (sender, messages) = mpsc::channel(config.peers.len().max(1) * WAITING_BYTES / INPUT_BYTES);
+        let allowances = Allowances::new(config.spec.slot_duration_ns());
         let lost = Arc::new(AtomicU64::new(0));
         let counted = Arc::clone(&lost);
         tokio::task::spawn_blocking(move || Writer::new(config, counted).run(messages));
@@ -95,12 +103,15 @@ impl Recorder {
                 let _ = writer.try_send(Message::Flush);
             }
         });
-        Some(Recorder { sender, lost })
+        Some(Recorder { sender, allowances, lost })
     }
 
-    /// Records an input before the engine sees it.
-    pub(crate) fn record(&self, at: Time, next_job: u64, input: InputCopy) {
-        if self.sender.try_send(Message::Input { at, next_job, input }).is_err() {
+    /// Records an input before the engine sees it. `from` is the peer that sent it, if one did.
+    pub(crate) fn record(&mut self, at: Time, next_job: u64, from: Option<PeerIndex>, input: &Input) {
+        let waiting = self.allowances.take(from, size_of_copy(input), at);
+        let message =
+            waiting.map(|waiting| Message::Input { at, next_job, input: InputCopy::of(input), waiting });
+        if message.is_none_or(|message| self.sender.try_send(message).is_err()) {
             self.lost.fetch_add(1, Ordering::Relaxed);
         }
     }
@@ -124,9 +135,33 @@ struct Open {
     began: Time,
     /// Its length when it was last flushed.
     bytes: u64,
+    /// When the latest large line was written, if the window may still hold one.
+    large_line_at: Option<Time>,
+}
+
+/// Begins a frame of zstd at the end of the file.
+fn begin_frame(file: File) -> io::Result<Encoder<'static, File>> {
+    let mut output = Encoder::new(file, LEVEL)?;
+    output.include_checksum(true)?;
+    output.set_parameter(CParameter::WindowLog(WINDOW_LOG))?;
+    output.long_distance_matching(true)?;
+    Ok(output)
 }
 
 impl Open {
+    /// Writes a line. A slot after the last large one no peer repeats it any more, so a new frame begins: that gives the memory
+    /// of the window back to the system.
+    fn write(&mut self, line: &str, at: Time, slot_ns: i64) -> io::Result<()> {
+        if self.large_line_at.take_if(|large| at.0 - large.0 >= slot_ns).is_some() {
+            self.output.do_finish()?;
+            self.output = begin_frame(self.output.get_ref().try_clone()?)?;
+        }
+        if line.len() >= LARGE_LINE {
+            self.large_line_at = Some(at);
+        }
+        self.output.write_all(line.as_bytes())
+    }
+
     fn flush(&mut self) -> io::Result<()> {
         self.output.flush()?;
         self.bytes = self.output.get_ref().metadata()?.len();
@@ -147,7 +182,7 @@ impl Writer {
         while let Some(message) = next(&mut messages) {
             let written = match message {
                 Message::Flush => self.flush(),
-                Message::Input { at, next_job, input } => {
+                Message::Input { at, next_job, input, waiting: _until_written } => {
                     latest = at;
                     self.write(at, next_job, input)
                 }
@@ -188,7 +223,7 @@ impl Writer {
         }
         line.push('\n');
         if let Some(file) = &mut self.file {
-            file.output.write_all(line.as_bytes())?;
+            file.write(&line, at, self.config.spec.slot_duration_ns())?;
         }
         self.remember(&entry.input, line);
         Ok(())
@@ -216,10 +251,7 @@ impl Writer {
     }
 
     fn begin_at(&self, path: &Path, at: Time, next_job: u64) -> io::Result<Open> {
-        let mut output = Encoder::new(File::create(path)?, LEVEL)?;
-        output.include_checksum(true)?;
-        output.set_parameter(CParameter::WindowLog(WINDOW_LOG))?;
-        output.long_distance_matching(true)?;
+        let mut output = begin_frame(File::create(path)?)?;
         let RecorderConfig {
             version,
             me,
@@ -257,7 +289,7 @@ impl Writer {
         for line in self.context.values() {
             output.write_all(line.as_bytes())?;
         }
-        let mut file = Open { output, began: at, bytes: 0 };
+        let mut file = Open { output, began: at, bytes: 0, large_line_at: None };
         file.flush()?;
         Ok(file)
     }
@@ -303,4 +335,40 @@ pub(super) fn recordings(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files: Vec<_> = entries.filter(is_one).collect();
     files.sort();
     Ok(files)
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use bls::ShareIndex;
+    use duty::{Duty, DutyKind, Partial, PartialSet, Signed};
+    use eth::{Epoch, PublicKeyBytes, SignatureBytes, Slot};
+
+    use super::*;
+
+    /// Signatures for 2,000 validators, which count as about one MiB.
+    pub(crate) fn large_input() -> Input {
+        let partial = |number: u16| {
+            let mut key = [0; 48];
+            key[..2].copy_from_slice(&number.to_be_bytes());
+            let (share, signed) = (ShareIndex::new(2).expect("not zero"), Signed::Randao { epoch: Epoch(0) });
+            (GroupKey(PublicKeyBytes(key)), Partial { share, signed, signature: SignatureBytes::ZERO })
+        };
+        let set = PartialSet {
+            duty: Duty::new(Slot(0), DutyKind::Randao),
+            partials: (0..2_000).map(partial).collect(),
+        };
+        Input::Partials { from: PeerIndex(1), set }
+    }
+
+    #[test]
+    fn with_a_stalled_writer_a_peers_large_messages_are_left_out_and_other_inputs_are_not() {
+        let (sender, stalled) = mpsc::channel(1_000);
+        let mut recorder = Recorder { sender, allowances: Allowances::new(1), lost: Arc::default() };
+        let large = large_input();
+        (0..100).for_each(|slot| recorder.record(Time(slot), 0, Some(PeerIndex(1)), &large));
+        assert_eq!((stalled.len(), recorder.lost.load(Ordering::Relaxed)), (32, 68));
+        recorder.record(Time(100), 0, Some(PeerIndex(2)), &large);
+        recorder.record(Time(100), 0, None, &Input::Tick);
+        assert_eq!(stalled.len(), 34);
+    }
 }

@@ -30,7 +30,8 @@ impl Runtime {
                 _ => {}
             }
         }
-        self.step(input);
+        let from = if let Input::WatermarkReply { from, .. } = input { Some(from) } else { None };
+        self.step_from(from, input);
         if are_validators_known {
             for exit in std::mem::take(&mut self.stored_exits) {
                 // The answer is dropped: no client waits for it.
@@ -70,13 +71,12 @@ impl Runtime {
 
     pub(super) fn on_peer_event(&mut self, event: net::Event) {
         match event {
-            net::Event::Consensus { message, .. } => self.step(Input::Consensus(message)),
+            net::Event::Consensus { from, message } => self.step_from(Some(from), Input::Consensus(message)),
             net::Event::Partials { from, set } => {
                 if let Some(signing_peers) = &self.parts.signing_peers {
                     signing_peers.signed(from, &set);
                 }
-                self.parts.selections.store(from, &set, self.parts.host.codec(), &self.parts.spec);
-                self.step(Input::Partials { from, set });
+                self.step_from(Some(from), Input::Partials { from, set });
             }
             net::Event::Registrations { from, registrations } => {
                 self.parts.fee_news.tell(from, PeerNews::Sent(registrations));
@@ -106,7 +106,7 @@ impl Runtime {
                 self.next_query += 1;
                 let id = WatermarkQueryId(self.next_query);
                 self.query = Some((id, responder));
-                self.step(Input::WatermarkQuery { from, id, query });
+                self.step_from(Some(from), Input::WatermarkQuery { from, id, query });
             }
             net::Event::Fault { peer, .. } if !self.may_log_fault(peer) => {}
             net::Event::Fault { peer, fault } => {

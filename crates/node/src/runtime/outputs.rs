@@ -79,7 +79,7 @@ impl Runtime {
             self.parts.status.signing.signed(epoch, set.partials.keys().copied());
         }
         if to == To::All {
-            self.parts.selections.store(self.parts.me, set, self.parts.host.codec(), &self.parts.spec);
+            self.store_selections(self.parts.me, set);
         }
         let expires = self.expiry(set.duty);
         self.parts.host.send_partials(recipients(to), set, expires);

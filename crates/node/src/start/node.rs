@@ -10,6 +10,7 @@ use beacon::server::Server;
 use cluster::GroupKey;
 use duty::{Engine, PeerMemory};
 use eth::{Graffiti, Spec};
+use futures::future::select_all;
 use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
 use tokio::net::TcpListener;
@@ -38,7 +39,7 @@ use crate::runtime::{Components, Runtime};
 use crate::selection_store::SelectionStore;
 use crate::signing::{OwnSigning, OwnSigningParts};
 use crate::status::Status;
-use crate::{Config, Error, dashboard, handover, key_watch, ledger_setup};
+use crate::{Config, Error, dashboard, handover, key_watch, ledger_setup, memory};
 
 /// How long open connections may delay the end of the node.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -62,7 +63,8 @@ pub(super) struct Node {
     host: net::Host,
     ledger: LedgerHandle,
     control_server: Option<ControlServer>,
-    /// Tasks that watch the beacon nodes, the execution node and the fee recipients. They have to be aborted.
+    /// Tasks that watch the beacon nodes, the execution node, the fee recipients and the memory. They have to be aborted, and
+    /// one that ends by itself stops the node.
     watchers: Vec<JoinHandle<()>>,
     /// Tasks that end by themselves at the shutdown.
     services: [JoinHandle<()>; 3],
@@ -142,6 +144,9 @@ impl Node {
         let (spec, clock) = (Arc::clone(&shared.spec), shared.clock.clone());
         let fee_changes = FeeChanges { host: host.clone(), engine: runtime.input_sender(), spec, clock };
         watchers.push(tokio::spawn(fee_changes.follow(fees, news)));
+        let releasing =
+            memory::release_each_slot(host.clone(), shared.clock.clone(), Arc::clone(&shared.spec));
+        watchers.push(tokio::spawn(releasing));
         let services = [
             tokio::spawn(shared.monitor(registry).serve(monitoring, dashboard::routes(), shutdown.clone())),
             tokio::spawn(serve_validator_api(server, validator_api, shutdown.clone())),
@@ -150,12 +155,21 @@ impl Node {
         Ok(Node { runtime, requests, events, host, ledger, control_server, watchers, services })
     }
 
-    /// Runs until the shutdown, then stops all parts.
-    pub(super) async fn run(self, shutdown: CancellationToken) {
+    /// Runs until the shutdown, or until a part ends without one. Then it stops all parts.
+    pub(super) async fn run(mut self, shutdown: CancellationToken) -> Result<(), Error> {
         // As a task, it goes on where a message woke it. Otherwise each message would have to wake this thread.
-        let running = tokio::spawn(self.runtime.run(self.requests, self.events, shutdown));
-        if let Err(error) = running.await {
-            std::panic::resume_unwind(error.into_panic());
+        let mut running = tokio::spawn(self.runtime.run(self.requests, self.events, shutdown.clone()));
+        let part = tokio::select! {
+            biased;
+            _ = &mut running => "the network or the duty engine",
+            () = self.ledger.ended() => "the thread of the slashing ledger",
+            _ = select_all(&mut self.watchers) => "a task that watches the chain, the fee recipients or the memory",
+            _ = select_all(&mut self.services) => "the validator API, monitoring or the store of watermarks",
+        };
+        let ended = if shutdown.is_cancelled() { Ok(()) } else { Err(Error::PartEnded { part }) };
+        shutdown.cancel();
+        if !running.is_finished() {
+            let _ = running.await;
         }
         self.watchers.iter().for_each(JoinHandle::abort);
         drop(self.control_server);
@@ -163,7 +177,9 @@ impl Node {
         let _ = tokio::time::timeout(CLOSE_TIMEOUT, self.ledger.close()).await;
         self.host.shutdown().await;
         // Answers on open connections are useless now, so they do not delay the end for long.
-        let _ = tokio::time::timeout(DRAIN_TIMEOUT, futures::future::join_all(self.services)).await;
+        let open = self.services.into_iter().filter(|service| !service.is_finished());
+        let _ = tokio::time::timeout(DRAIN_TIMEOUT, futures::future::join_all(open)).await;
+        ended
     }
 }
 
@@ -378,10 +394,14 @@ fn control_server(
 
 async fn serve_validator_api(
     server: Server<EngineBackend>,
-    listener: TcpListener,
+    listener: Option<TcpListener>,
     shutdown: CancellationToken,
 ) {
+    let Some(listener) = listener else { return shutdown.cancelled().await };
     if let Err(error) = server.serve(listener, shutdown).await {
         tracing::error!(topic = "vapi", %error, "the validator API stopped");
     }
 }
+
+#[cfg(test)]
+mod tests;

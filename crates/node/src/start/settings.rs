@@ -12,6 +12,7 @@ use signer::{Owner, RemoteSigner, RemoteSignerConfig};
 
 use crate::cluster_files::Membership;
 use crate::metrics::{Identity, Metrics};
+use crate::open_files::OpenFiles;
 use crate::status::Readiness;
 use crate::{Config, Error, ledger_setup, peers, record};
 
@@ -19,7 +20,8 @@ use crate::{Config, Error, ledger_setup, peers, record};
 /// receive the engine's reason.
 pub(super) fn server(spec: &Spec, tls: Option<Tls>) -> ServerConfig {
     let slot = Duration::from_nanos(spec.slot_duration_ns().unsigned_abs());
-    ServerConfig { tls, request_timeout: 3 * slot, ..ServerConfig::default() }
+    let connections_max = OpenFiles::of_process().api_connections();
+    ServerConfig { tls, request_timeout: 3 * slot, connections_max, ..ServerConfig::default() }
 }
 
 /// This node's key shares, and those of the other nodes: so the server recognises a validator client that has the keystores of
@@ -111,6 +113,8 @@ pub(super) fn network(
     external: Vec<net::Multiaddr>,
     spec: &Arc<Spec>,
 ) -> net::Config {
+    let mut limits = net::Limits::default();
+    limits.pending_connections = OpenFiles::of_process().handshakes(limits.pending_connections);
     let host = net::HostConfig {
         key: membership.key.clone(),
         me: membership.me,
@@ -118,7 +122,7 @@ pub(super) fn network(
         listen: peers::listen(&config.p2p_tcp_addresses, &config.p2p_udp_addresses),
         external,
         relays: peers::relays(&config.p2p_relays),
-        limits: net::Limits::default(),
+        limits,
         refused: None,
     };
     net::Config {

@@ -80,6 +80,7 @@ fn restart(
     if let Some(lock_hash) = verified {
         command.env(VERIFIED_LOCK, lock_hash.to_string());
     }
+    node::logging::flush();
     anyhow::Error::new(command.exec()).context("cannot restart this program; start it yourself")
 }
 
@@ -148,7 +149,7 @@ pub(super) fn config(arguments: Run, log_counters: node::logging::Counters) -> a
             arguments.web3signer_cert_file.zip(arguments.web3signer_key_file),
         ),
         doppelganger_epochs: arguments.doppelganger_epochs,
-        validator_api_address: arguments.validator_api_address,
+        validator_api_address: (!arguments.no_validator_api).then_some(arguments.validator_api_address),
         validator_api_tls: arguments.vc_tls_cert_file.zip(arguments.vc_tls_key_file).map(
             |(certificate, key)| node::TlsFiles {
                 certificate,

@@ -104,6 +104,7 @@ fn the_flags_of_run_are_these() {
         "peer-names",
         "config-file",
         "validator-api-address",
+        "no-validator-api",
         "vc-tls-cert-file",
         "vc-tls-key-file",
         "vc-tls-client-ca-file",

@@ -24,6 +24,7 @@ mod fee_recipients;
 mod help;
 mod mounts;
 mod packaging;
+mod process;
 mod program;
 mod relay;
 mod released;

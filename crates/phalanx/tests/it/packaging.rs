@@ -64,6 +64,14 @@ fn flags_and_variables_exist() {
 }
 
 #[test]
+fn the_service_allows_no_core_dump_and_enough_open_files() {
+    let service = file("packaging/debian/phalanx.service");
+    for setting in ["LimitCORE=0", "LimitNOFILE=65536"] {
+        assert!(service.lines().any(|line| line == setting), "{setting}");
+    }
+}
+
+#[test]
 fn versions_are_those_of_the_workspace() {
     let rust = format!("FROM rust:{}-", env!("CARGO_PKG_RUST_VERSION"));
     assert!(file("Dockerfile").contains(&rust), "the Dockerfile has no {rust}");

@@ -160,6 +160,11 @@ impl Running {
         }
     }
 
+    /// The id of the process.
+    pub(crate) fn id(&self) -> u32 {
+        self.child.id()
+    }
+
     /// All lines so far.
     pub(crate) fn heard(&self) -> String {
         self.heard.join("\n")

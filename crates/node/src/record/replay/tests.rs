@@ -7,9 +7,10 @@ use eth::{CommitteeIndex, Fork, Genesis, Preset, SignatureBytes, Slot, Version};
 
 use self::minute::Minute;
 use super::*;
+use crate::record::input_copy::InputCopy;
 use crate::record::schema::Line;
 use crate::record::writer::Writer;
-use crate::record::{DIRECTORY, InputCopy, Recorder, RecorderConfig};
+use crate::record::{DIRECTORY, Recorder, RecorderConfig};
 
 fn spec(preset: Preset) -> Spec {
     let genesis = Genesis {
@@ -272,9 +273,9 @@ fn an_older_recording_that_is_recorded_again_replays_the_same() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_node_leaves_what_it_was_told_until_a_moment_ago() {
     let place = tempfile::tempdir().expect("a directory");
-    let recorder = Recorder::start(recorder_config(place.path(), lock())).expect("it records");
+    let mut recorder = Recorder::start(recorder_config(place.path(), lock())).expect("it records");
     for (at, input) in inputs() {
-        recorder.record(Time(at), 0, InputCopy::of(&input));
+        recorder.record(Time(at), 0, None, &input);
     }
     // The recorder does not end before this is found.
     let is_written = || {
@@ -285,6 +286,22 @@ async fn a_killed_node_leaves_what_it_was_told_until_a_moment_ago() {
         tokio::task::yield_now().await;
     }
     drop(recorder);
+}
+
+#[test]
+fn a_slot_after_large_lines_the_writer_gives_up_its_window_and_the_file_stays_whole() {
+    const SLOT: i64 = 12_000_000_000;
+    let large = crate::record::writer::tests::large_input;
+    for (last, has_one_frame) in [(2 * SLOT - 2, true), (2 * SLOT - 1, false)] {
+        let place = tempfile::tempdir().expect("a directory");
+        let file = record(place.path(), &[(0, large()), (SLOT - 1, large()), (last, Input::Tick)]);
+        let packed = std::fs::read(&file).expect("readable");
+        let first_frame = zstd::zstd_safe::find_frame_compressed_size(&packed).expect("a whole frame");
+        assert_eq!(first_frame == packed.len(), has_one_frame);
+        let lines: Vec<_> = Lines::open(&file).expect("readable").map(|line| line.expect("whole")).collect();
+        assert_eq!(lines.len(), 4);
+        assert!(lines.iter().eq(unpacked(&file).lines().map(str::as_bytes)));
+    }
 }
 
 #[test]

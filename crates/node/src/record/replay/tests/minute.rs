@@ -24,7 +24,7 @@ use qbft::{Draft, Kind, PeerIndex, Round};
 use slashing::{Ledger, MemoryStore};
 
 use super::{lock, recorder_config, spec, the_file, without_signatures};
-use crate::record::InputCopy;
+use crate::record::input_copy::InputCopy;
 use crate::record::writer::Writer;
 
 const ME: PeerIndex = PeerIndex(1);

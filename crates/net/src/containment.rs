@@ -1,0 +1,47 @@
+//! Marks the work in which a panic costs one message, stream or connection and nothing else.
+//!
+//! A node ends when one of its tasks panics. A peer or a relay that finds a way to make a decoder or a library panic must not
+//! be able to end it like that, so whatever handles their bytes runs contained.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use futures::future::BoxFuture;
+
+tokio::task_local! {
+    static CONTAINED: ();
+}
+
+/// Whether the network would survive a panic of the caller.
+pub fn is_contained() -> bool {
+    CONTAINED.try_with(|()| ()).is_ok()
+}
+
+/// Does the work. `None` if it panics.
+pub(crate) fn contain<T>(work: impl FnOnce() -> T) -> Option<T> {
+    CONTAINED.sync_scope((), || catch_unwind(AssertUnwindSafe(work)).ok())
+}
+
+/// Marks the future of a task that serves one stream or connection.
+pub(crate) fn contained<F: Future>(task: F) -> impl Future<Output = F::Output> {
+    CONTAINED.scope((), task)
+}
+
+/// The configuration of a swarm whose connections run in contained tasks.
+pub(crate) fn swarm_config() -> libp2p::swarm::Config {
+    libp2p::swarm::Config::with_executor(|connection: BoxFuture<'static, ()>| {
+        tokio::spawn(contained(connection));
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_the_marked_work_is_contained() {
+        assert_eq!(contain(is_contained), Some(true));
+        assert_eq!(contain(|| panic!("a decoder's mistake")), None::<()>);
+        assert!(contained(async { is_contained() }).await);
+        assert!(!is_contained(), "neither a panic nor a task leaves the mark behind");
+    }
+}

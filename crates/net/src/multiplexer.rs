@@ -1,0 +1,130 @@
+//! Yamux as the multiplexer of a libp2p connection, with a limit on what the other side may send before it is read.
+//!
+//! libp2p's own adapter cannot set that limit, and lets the windows of one connection grow to 1 GiB.
+
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker};
+
+use futures::future::{Ready, ok};
+use futures::{AsyncRead, AsyncWrite};
+use libp2p::core::muxing::{StreamMuxer, StreamMuxerEvent};
+use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo};
+use yamux::{ConnectionError, Mode, Stream};
+
+/// Bytes by which the windows of all streams of a connection may grow together, beyond the 256 KiB with which the protocol
+/// opens each. That is enough for 1 Gbit/s at a round trip of 130 ms.
+const WINDOW_GROWTH: usize = 16 << 20;
+
+/// Streams that the other side has opened and that libp2p has not taken yet. Further ones are reset.
+const BACKLOG: usize = 256;
+
+/// Turns a secured connection into a [`Connection`].
+#[derive(Clone, Copy)]
+pub(crate) struct Yamux {
+    /// The most streams that are open at once.
+    pub(crate) streams: usize,
+}
+
+/// A connection that carries streams.
+pub(crate) struct Connection<C> {
+    yamux: yamux::Connection<C>,
+    backlog: VecDeque<Stream>,
+    /// Waits for a stream in the backlog.
+    taker: Option<Waker>,
+}
+
+impl Yamux {
+    fn over<C: AsyncRead + AsyncWrite + Unpin>(self, socket: C, mode: Mode) -> Connection<C> {
+        let mut config = yamux::Config::default();
+        config.set_max_num_streams(self.streams);
+        let first_windows = self.streams * yamux::DEFAULT_CREDIT as usize;
+        config.set_max_connection_receive_window(Some(first_windows + WINDOW_GROWTH));
+        Connection {
+            yamux: yamux::Connection::new(socket, config, mode),
+            backlog: VecDeque::new(),
+            taker: None,
+        }
+    }
+}
+
+impl UpgradeInfo for Yamux {
+    type Info = &'static str;
+    type InfoIter = [&'static str; 1];
+
+    fn protocol_info(&self) -> Self::InfoIter {
+        ["/yamux/1.0.0"]
+    }
+}
+
+impl<C: AsyncRead + AsyncWrite + Unpin> InboundConnectionUpgrade<C> for Yamux {
+    type Output = Connection<C>;
+    type Error = Infallible;
+    type Future = Ready<Result<Connection<C>, Infallible>>;
+
+    fn upgrade_inbound(self, socket: C, _: &'static str) -> Self::Future {
+        ok(self.over(socket, Mode::Server))
+    }
+}
+
+impl<C: AsyncRead + AsyncWrite + Unpin> OutboundConnectionUpgrade<C> for Yamux {
+    type Output = Connection<C>;
+    type Error = Infallible;
+    type Future = Ready<Result<Connection<C>, Infallible>>;
+
+    fn upgrade_outbound(self, socket: C, _: &'static str) -> Self::Future {
+        ok(self.over(socket, Mode::Client))
+    }
+}
+
+impl<C: AsyncRead + AsyncWrite + Unpin> Connection<C> {
+    /// Reads and writes the frames of all streams, until the socket has to wait or the other side opens a stream.
+    fn exchange(&mut self, cx: &mut Context<'_>) -> Result<(), ConnectionError> {
+        let Poll::Ready(opened) = self.yamux.poll_next_inbound(cx) else { return Ok(()) };
+        let stream = opened.unwrap_or(Err(ConnectionError::Closed))?;
+        if self.backlog.len() < BACKLOG {
+            self.backlog.push_back(stream);
+            self.taker.take().into_iter().for_each(Waker::wake);
+        }
+        // More frames may be waiting, and the socket wakes nobody for them.
+        cx.waker().wake_by_ref();
+        Ok(())
+    }
+}
+
+impl<C: AsyncRead + AsyncWrite + Unpin> StreamMuxer for Connection<C> {
+    type Substream = Stream;
+    type Error = ConnectionError;
+
+    fn poll(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<StreamMuxerEvent, ConnectionError>> {
+        self.exchange(cx)?;
+        Poll::Pending
+    }
+
+    fn poll_inbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<Stream, ConnectionError>> {
+        if self.backlog.is_empty() {
+            self.exchange(cx)?;
+        }
+        let stream = self.backlog.pop_front();
+        self.taker = stream.is_none().then(|| cx.waker().clone());
+        stream.map_or(Poll::Pending, |stream| Poll::Ready(Ok(stream)))
+    }
+
+    fn poll_outbound(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<Stream, ConnectionError>> {
+        self.yamux.poll_new_outbound(cx)
+    }
+
+    fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), ConnectionError>> {
+        self.yamux.poll_close(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,91 @@
+//! Gives freed memory back to the system. Left to itself, glibc would keep all that the largest blocks ever took.
+
+use std::sync::Arc;
+
+use duty::Time;
+use eth::{Slot, Spec};
+
+use crate::clock::Clock;
+
+/// Gives each allocation of a blob's size or more its own mapping, which returns to the system when it is freed.
+///
+/// glibc begins with the same threshold, but raises it to the largest allocation that was ever freed, and from then on keeps
+/// twice as much unused in the heap of each thread. Setting the threshold switches that off.
+pub(crate) fn map_large_allocations() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    // SAFETY: it takes two numbers, and only changes how later allocations are served.
+    unsafe {
+        libc::mallopt(libc::M_MMAP_THRESHOLD, 128 << 10);
+    }
+}
+
+/// Once a slot, drops the network's copies of the slot's blocks and returns the free pages inside the heaps. Allocations wait
+/// meanwhile, so it is done late in the slot, when no duty is due. Never returns.
+pub(crate) async fn release_each_slot(host: net::Host, clock: Clock, spec: Arc<Spec>) {
+    let before_slot_ns = spec.slot_duration_ns() / 12;
+    let mut slot = Slot(0);
+    loop {
+        slot = Slot(slot.max(spec.slot_at_ns(clock.now().0)).0 + 1);
+        let quiet = clock.instant(Time(spec.slot_start_ns(slot) - before_slot_ns));
+        tokio::time::sleep_until(quiet.into()).await;
+        host.codec().forget_large_values();
+        // It fails only when the process ends.
+        let _ = tokio::task::spawn_blocking(return_free_pages).await;
+    }
+}
+
+/// Blocks arrive in small pieces, which leave free pages between allocations that last.
+fn return_free_pages() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    // SAFETY: it takes the allocator's own locks, and touches only memory that is free.
+    unsafe {
+        libc::malloc_trim(0);
+    }
+}
+
+#[cfg(test)]
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod tests {
+    use std::hint::black_box;
+
+    use super::*;
+
+    /// Marks the process that measures. In the first one other tests allocate too.
+    const ALONE: &str = "MEASURES_MEMORY";
+
+    fn resident_kib() -> usize {
+        let status = std::fs::read_to_string("/proc/self/status").expect("Linux has it");
+        let kib = |line: &str| line.strip_prefix("RssAnon:")?.trim().strip_suffix(" kB")?.parse().ok();
+        status.lines().find_map(kib).expect("Linux tells it")
+    }
+
+    #[test]
+    fn the_memory_of_large_blocks_returns_to_the_system() {
+        if std::env::var_os(ALONE).is_none() {
+            let mut test = std::process::Command::new(std::env::current_exe().expect("this test's program"));
+            let ended = test.arg("the_memory_of_large_blocks").env(ALONE, "1").output().expect("it starts");
+            let said = String::from_utf8_lossy(&ended.stdout);
+            return assert!(ended.status.success() && said.contains("1 passed"), "{said}");
+        }
+        map_large_allocations();
+        let idle = resident_kib();
+        drop(black_box(vec![1_u8; 8 << 20]));
+        // A block is whole, or in the pieces in which it arrives. Only the whole ones return by themselves.
+        for (size, count) in [(3 << 20, 8), (16 << 10, 1_500)] {
+            // Small things that are made in between outlive the blocks.
+            let lasting = |number| vec![1_u8; if number % 100 == 0 || count < 100 { 2 << 10 } else { 0 }];
+            let (blocks, _lasting): (Vec<_>, Vec<_>) =
+                (0..count).map(|number| black_box((vec![1_u8; size], lasting(number)))).unzip();
+            assert!(resident_kib() > idle + (20 << 10));
+            drop(blocks);
+            if count > 100 {
+                return_free_pages();
+            }
+            assert!(
+                resident_kib() < idle + (2 << 10),
+                "{size}: {} KiB, and {idle} KiB before",
+                resident_kib()
+            );
+        }
+    }
+}

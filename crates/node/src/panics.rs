@@ -1,0 +1,69 @@
+//! Ends the process when any of its threads or tasks panics, so that the service manager restarts it.
+//!
+//! Otherwise the process would live on without its ledger, its network or its signing, and seem healthy. No task has to be
+//! registered for this. The exception is work that serves one connection or message of somebody else: a panic there costs only
+//! that, or others could end the node at will.
+
+use std::backtrace::{Backtrace, BacktraceStatus};
+use std::panic::PanicHookInfo;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use crate::logging;
+
+/// How many [`Vital`] there are.
+static VITAL: AtomicUsize = AtomicUsize::new(0);
+
+/// While this lives, a panic ends the process. Afterwards it does not, because tasks may panic when their runtime is taken down
+/// around them, and that must not spoil a clean end or a restart.
+pub(crate) struct Vital(());
+
+impl Vital {
+    pub(crate) fn begin() -> Vital {
+        VITAL.fetch_add(1, Ordering::SeqCst);
+        Vital(())
+    }
+}
+
+impl Drop for Vital {
+    fn drop(&mut self) {
+        VITAL.fetch_sub(1, Ordering::SeqCst);
+    }
+}
+
+/// Lets a panic end the process with code 1, for as long as a node, a ceremony or a relay runs in it.
+///
+/// It ends at once, as if it were killed. Nothing is lost by that: whatever was released has been synced before.
+pub fn end_the_process() {
+    let usual = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        if VITAL.load(Ordering::SeqCst) == 0 {
+            usual(panic);
+        } else if net::is_contained() || beacon::server::is_serving_connection() {
+            let why = describe(panic);
+            tracing::error!(
+                topic = "app",
+                why,
+                "a message or connection was lost to a bug; please report it"
+            );
+        } else {
+            let mut words =
+                format!("error: {}. This is a bug: please report it, and restart Phalanx", describe(panic));
+            let backtrace = Backtrace::capture();
+            if backtrace.status() == BacktraceStatus::Captured {
+                words = format!("{words}\n{backtrace}");
+            }
+            logging::last_words(&words);
+            std::process::exit(1);
+        }
+    }));
+}
+
+fn describe(panic: &PanicHookInfo<'_>) -> String {
+    let thread = std::thread::current();
+    let place = panic.location().map_or_else(|| "an unknown place".to_owned(), ToString::to_string);
+    let message = panic.payload_as_str().unwrap_or_default();
+    format!("the thread {:?} panicked at {place}: {message:?}", thread.name().unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,62 @@
+//! A node does not outlive any of its parts.
+
+use eth::{Fork, Genesis, Preset, Root};
+
+use super::*;
+use crate::cluster_files::tests::{cluster, config};
+
+/// Starts a node whose beacon node never answers, does this to it, and runs it to its end.
+async fn end_after(act: impl AsyncFnOnce(&Node, &CancellationToken)) -> Result<(), Error> {
+    let (place, cluster) = (tempfile::tempdir().expect("a directory"), cluster());
+    let silent = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let url = format!("http://{}", silent.local_addr().expect("it is bound")).parse().expect("a URL");
+    let config = Config {
+        beacon_node_endpoints: vec![url],
+        beacon_node_timeout: Duration::from_secs(60),
+        is_after_charon: true,
+        ..config(place.path(), &cluster, &cluster.lock.to_json())
+    };
+    let genesis = Genesis {
+        genesis_time: settings::unix_now() - 1_000,
+        genesis_validators_root: Root([7; 32]),
+        genesis_fork_version: cluster.lock.definition.fork_version,
+    };
+    let setup = Setup::prepare(&config).await?;
+    let (mut registry, shutdown) = (Registry::default(), CancellationToken::new());
+    let chain = Chain {
+        client: Client::new(settings::client(&config, &setup.membership), &mut registry)?,
+        spec: Arc::new(Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu)),
+        registrations: setup.membership.registrations(&shutdown),
+    };
+    let restart = RestartRequest::new(shutdown.clone());
+    let node = Node::start(&config, setup, chain, registry, (&restart, &shutdown)).await?;
+    act(&node, &shutdown).await;
+    tokio::time::timeout(Duration::from_secs(120), node.run(shutdown)).await.expect("the node ends")
+}
+
+#[track_caller]
+fn assert_lost(ended: Result<(), Error>, named: &str) {
+    assert!(matches!(ended, Err(Error::PartEnded { part }) if part.contains(named)), "{named}: {ended:?}");
+}
+
+#[tokio::test]
+async fn the_end_of_any_part_stops_the_node_with_an_error() {
+    let (mut watchers, mut services) = (0, 0);
+    let stop = async |node: &Node, shutdown: &CancellationToken| {
+        (watchers, services) = (node.watchers.len(), node.services.len());
+        // Every task gets its turn first: none ends by itself.
+        tokio::task::yield_now().await;
+        assert!(!node.watchers.iter().chain(&node.services).any(JoinHandle::is_finished));
+        shutdown.cancel();
+    };
+    end_after(stop).await.expect("a shutdown is no error");
+
+    assert_lost(end_after(async |node, _| node.ledger.close().await).await, "ledger");
+    assert_lost(end_after(async |node, _| node.host.shutdown().await).await, "network");
+    for watcher in 0..watchers {
+        assert_lost(end_after(async |node, _| node.watchers[watcher].abort()).await, "watches");
+    }
+    for service in 0..services {
+        assert_lost(end_after(async |node, _| node.services[service].abort()).await, "monitoring");
+    }
+}
