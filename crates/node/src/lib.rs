@@ -50,12 +50,16 @@ pub mod ledger;
 pub mod ledger_control;
 pub mod ledger_setup;
 pub mod logging;
+mod memory;
 mod metrics;
 mod monitor;
 mod notices;
+mod open_files;
+pub mod panics;
 mod peer_watermarks;
 mod peers;
 mod preferences;
+pub mod process;
 #[cfg(test)]
 mod read_back;
 pub mod record;

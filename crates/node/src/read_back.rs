@@ -107,7 +107,7 @@ fn selections_of_every_kind_node_and_seat_come_back_after_each_restart_until_the
         let duties = slots.iter().flat_map(|slot| DutyKind::ALL.map(|kind| Duty::new(Slot(*slot), kind)));
         for (duty, peer) in duties.flat_map(|duty| [0, 3].map(|peer| (duty, peer))) {
             for set in selections(duty, peer) {
-                store.store(PeerIndex(peer), &set, &codec, &spec());
+                store.store(PeerIndex(peer), &set, &codec, &spec(), now);
                 stored.push((PeerIndex(peer), set));
             }
         }

@@ -283,8 +283,13 @@ impl Scene {
 
     /// A peer that has listened since before genesis tells what it has seen of this node.
     pub(crate) fn peer_tells(&mut self, peer: u8, seen: Watermarks) {
-        let reply =
-            WatermarkReply { at: self.node.now, seen: Some(seen), since: Some(Time(-1)), duplicate: None };
+        let reply = WatermarkReply {
+            at: self.node.now,
+            seen: Some(seen),
+            since: Some(Time(-1)),
+            linked_since: None,
+            duplicate: None,
+        };
         self.step(Input::WatermarkReply { from: PeerIndex(peer), reply });
     }
 

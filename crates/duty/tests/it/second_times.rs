@@ -40,7 +40,13 @@ fn go_to(scene: &mut Scene, slot: u64, ms: i64) {
 /// These peers say which other process of this node they hear, if any.
 fn report(scene: &mut Scene, peers: &[u8], duplicate: Option<InstanceId>) {
     for peer in peers {
-        let reply = WatermarkReply { at: scene.node.now, seen: None, since: Some(Time(-1)), duplicate };
+        let reply = WatermarkReply {
+            at: scene.node.now,
+            seen: None,
+            since: Some(Time(-1)),
+            linked_since: None,
+            duplicate,
+        };
         scene.step(Input::WatermarkReply { from: PeerIndex(*peer), reply });
     }
 }
