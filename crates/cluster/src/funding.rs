@@ -3,7 +3,8 @@
 //! A deposit cannot be taken back, so [`advise`] asks for one only if all of this holds:
 //!
 //! 1. The chain is seen at a head that is fresh by the clock, and all beacon nodes with such a head agree.
-//! 2. No validator of the lock has, or will get, other withdrawal credentials than the lock names.
+//! 2. No validator of the lock has, or will get, other withdrawal credentials than the lock names. Exempt is one that
+//!    needs no payment and has no deposit in the lock: its key was split, and it had its credentials before.
 //! 3. Enough nodes run this very lock and are able to do their duties.
 //! 4. The amount activates the validator, in whichever epochs the chain credits its deposits.
 //!
@@ -71,7 +72,7 @@ pub enum NodeState {
     OtherLock,
     /// It runs the lock, and says that it cannot do its duties.
     Unable,
-    /// It runs the lock, but its program does not tell whether it can do its duties.
+    /// It runs the lock, but does not tell whether it can do its duties: a validator client signs, or its program is another.
     Untold,
     /// It runs the lock, and says that it can do its duties.
     Able,
@@ -107,6 +108,8 @@ pub struct Advice {
     pub queued: usize,
     /// The validators with a queued deposit that the chain will drop for its signature.
     pub dropped: Vec<GroupKey>,
+    /// The credentials that are not those of the lock, of validators that need no payment and have no deposit in the lock.
+    pub other_credentials: BTreeMap<GroupKey, Hash32>,
 }
 
 impl Advice {
@@ -144,8 +147,9 @@ pub enum Obstacle {
     TooFewNodes,
     /// The lock's deposit amounts cannot activate a validator.
     Amounts(Error),
-    /// The lock has no valid deposit for this validator, or names no withdrawal address for it.
-    NoDeposit(GroupKey),
+    /// The chain and the nodes allow the payments of this advice, but the lock lacks a valid deposit or a withdrawal address
+    /// for an unpaid validator. The advice has no deposits.
+    NoDeposit(Box<Advice>),
 }
 
 /// Says what has to be paid for the validators of the lock. `nodes` has an entry for each operator, and `observations`
@@ -159,8 +163,13 @@ pub fn advise(lock: &Lock, nodes: &[NodeState], observations: &[Observation]) ->
     for (position, standing) in agreed_standings(lock, observations)?.into_iter().enumerate() {
         let key = lock.validators[position].group_key;
         advice.dropped.extend(standing.has_dropped.then_some(key));
+        let other = standing.credentials.filter(|credentials| !lock.is_withdrawal(position, credentials));
+        advice.other_credentials.extend(other.map(|credentials| (key, credentials)));
         match standing.funds {
-            Funds::None => unpaid.push((position, key)),
+            Funds::None => {
+                unpaid.push(position);
+                advice.unpaid.push(key);
+            }
             Funds::Short(top_up) => advice.top_ups.push(top_up),
             Funds::Queued => advice.queued += 1,
             Funds::Enough => {}
@@ -169,18 +178,21 @@ pub fn advise(lock: &Lock, nodes: &[NodeState], observations: &[Observation]) ->
     if !unpaid.is_empty() {
         advice.amounts = lock.definition.activating_deposits().map_err(Obstacle::Amounts)?;
     }
-    let mut distinct = advice.amounts.clone();
-    distinct.dedup();
-    for (position, key) in unpaid {
-        advice.unpaid.push(key);
-        for amount in &distinct {
-            advice.deposits.push(signed_deposit(lock, position, *amount).ok_or(Obstacle::NoDeposit(key))?);
-        }
-    }
     if advice.asks_for_payment() && !has_enough_nodes(lock, nodes) {
         return Err(Obstacle::TooFewNodes);
     }
-    Ok(advice)
+    let mut distinct = advice.amounts.clone();
+    distinct.dedup();
+    let mut deposits = Vec::new();
+    for position in unpaid {
+        for amount in &distinct {
+            let Some(signed) = signed_deposit(lock, position, *amount) else {
+                return Err(Obstacle::NoDeposit(Box::new(advice)));
+            };
+            deposits.push(signed);
+        }
+    }
+    Ok(Advice { deposits, ..advice })
 }
 
 /// What a validator will have when the chain has worked through its queue.
@@ -224,7 +236,10 @@ fn require_own_credentials(lock: &Lock, standings: &[Standing]) -> Result<(), Ob
     let foreign = standings.iter().enumerate().filter_map(|(position, standing)| {
         let credentials =
             standing.credentials.filter(|credentials| !lock.is_withdrawal(position, credentials))?;
-        Some((lock.validators[position].group_key, credentials))
+        let validator = &lock.validators[position];
+        let is_exempt =
+            validator.deposits.is_empty() && matches!(standing.funds, Funds::Enough | Funds::Queued);
+        (!is_exempt).then_some((validator.group_key, credentials))
     });
     let foreign: BTreeMap<GroupKey, Hash32> = foreign.collect();
     if foreign.is_empty() { Ok(()) } else { Err(Obstacle::ForeignCredentials(foreign)) }

@@ -202,8 +202,8 @@ impl Host {
         self.0.refresh_peer_info.notify_waiters();
     }
 
-    /// Sets what peers are told about whether this node can do its duties. At first it cannot.
-    pub fn set_able(&self, is_able: bool) {
+    /// Sets what peers are told about whether this node can do its duties. At first it cannot. `None` tells nothing.
+    pub fn set_able(&self, is_able: Option<bool>) {
         self.0.local_info.set_able(is_able);
     }
 

@@ -316,11 +316,16 @@ impl Status {
     ///
     /// That differs from being ready in two ways. A missing key share counts before any duty is missed. And the wait after a
     /// start does not count once the time is confirmed: it then ends by itself, before the chain can activate a validator.
-    pub(crate) fn is_able(&self, now: Time, spec: &Spec, validators: usize) -> bool {
+    ///
+    /// `None` if nothing is known to be wrong, but a validator client signs. Until a validator is active, the node cannot see
+    /// whether that client runs and has all key shares.
+    pub(crate) fn is_able(&self, now: Time, spec: &Spec, validators: usize) -> Option<bool> {
         let check = *self.start_check.lock().unwrap_or_else(PoisonError::into_inner);
         let may_wait_for_ever = check.is_some_and(|check| !check.is_time_confirmed);
-        self.readiness_with(may_wait_for_ever, now, spec).is_ready()
-            && self.signers.get().is_none_or(|signers| signers.validators().len() >= validators)
+        if !self.readiness_with(may_wait_for_ever, now, spec).is_ready() {
+            return Some(false);
+        }
+        self.signers.get().map(|signers| signers.validators().len() >= validators)
     }
 
     /// Whether the node is ready now.
@@ -487,13 +492,13 @@ mod tests {
     fn a_node_that_signs_itself_is_able_only_with_all_key_shares() {
         let status = Status::new(0, Time(0));
         let is_able = |validators| status.is_able(Time(0), &spec(), validators);
-        assert!(is_able(2), "a validator client signs");
+        assert_eq!(is_able(2), None, "a validator client may never have run");
         let secret = bls::SecretKey::from_bytes(&[1; 32]).expect("a secret key");
         let keyring = Arc::new(signer::Keyring::of_whole_keys([secret]));
         status.set_signers(Arc::new(Signers::new(vec![Arc::new(keyring)])));
-        assert!(is_able(1) && !is_able(2));
+        assert_eq!((is_able(1), is_able(2)), (Some(true), Some(false)));
         status.set_beacon(BeaconNode::Down);
-        assert!(!is_able(1));
+        assert_eq!(is_able(1), Some(false));
     }
 
     #[test]
@@ -510,10 +515,10 @@ mod tests {
                 votes_from,
                 all_from,
             }));
-            assert_eq!(status.is_able(Time(0), &spec(), 1), is_time_confirmed);
+            assert_eq!(status.is_able(Time(0), &spec(), 1), (!is_time_confirmed).then_some(false));
         }
         status.set_keys_watched(true);
-        assert!(!status.is_able(Time(0), &spec(), 1), "the wait hides no other problem");
+        assert_eq!(status.is_able(Time(0), &spec(), 1), Some(false), "the wait hides no other problem");
     }
 
     #[test]

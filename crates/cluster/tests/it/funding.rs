@@ -264,9 +264,34 @@ fn a_deposit_of_the_lock_is_verified_before_it_is_asked_for() {
     for wrong in [unsigned(OWNER, 32), deposit(STRANGER, 32), deposit(OWNER, 31)] {
         let mut lock = lock();
         lock.validators[0].deposits = vec![wrong];
-        assert_eq!(
-            advise(&lock, &ABLE, &[seen(None, &[])]),
-            Err(Obstacle::NoDeposit(lock.validators[0].group_key))
-        );
+        let needed = Advice {
+            unpaid: vec![lock.validators[0].group_key],
+            amounts: vec![32 * ETH],
+            ..Advice::default()
+        };
+        assert_eq!(advise(&lock, &ABLE, &[seen(None, &[])]), Err(Obstacle::NoDeposit(Box::new(needed))));
+        assert_eq!(advise(&lock, &[NodeState::Absent; 4], &[seen(None, &[])]), Err(Obstacle::TooFewNodes));
+    }
+}
+
+#[test]
+fn other_credentials_of_a_funded_split_key_are_named_and_hold_up_no_other_validator() {
+    let mut lock = lock_with(&[], 2);
+    let (new, split) = (lock.validators[0].group_key, lock.validators[1].group_key);
+    let mut bls_credentials = withdrawal_credentials(OWNER, false);
+    bls_credentials.0[0] = 0;
+    for credentials in [bls_credentials, withdrawal_credentials(STRANGER, false)] {
+        let chain = |waiting: Option<Balance>| {
+            let validator = Registered { withdrawal_credentials: credentials, waiting };
+            [Observation { validators: BTreeMap::from([(split, validator)]), ..seen(None, &[]) }]
+        };
+        let named = BTreeMap::from([(split, credentials)]);
+        let obstacle = Err(Obstacle::ForeignCredentials(named.clone()));
+        lock.validators[1].deposits.clear();
+        let told = advise(&lock, &ABLE, &chain(None)).expect("the split key needs no payment");
+        assert_eq!((told.unpaid, told.other_credentials), (vec![new], named));
+        assert_eq!(advise(&lock, &ABLE, &chain(Some(Balance::of_first_deposit(ETH)))), obstacle);
+        lock.validators[1].deposits.push(deposit(OWNER, 32));
+        assert_eq!(advise(&lock, &ABLE, &chain(None)), obstacle);
     }
 }

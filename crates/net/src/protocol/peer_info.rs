@@ -1,8 +1,7 @@
 //! Peer information: each node asks each peer once a minute. The request contains the node's own information
 //! (docs/protocol/wire.md 2.5).
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use libp2p::Stream;
@@ -30,7 +29,7 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
 /// The information about this node. Only its time changes, and whether the node is able to do its duties.
 #[derive(Clone)]
-pub(crate) struct LocalPeerInfo(PeerInfo, Arc<AtomicBool>);
+pub(crate) struct LocalPeerInfo(PeerInfo, Arc<Mutex<Option<bool>>>);
 
 impl LocalPeerInfo {
     pub(crate) fn new(lock_hash: [u8; 32], about: &NodeInfo) -> LocalPeerInfo {
@@ -46,11 +45,11 @@ impl LocalPeerInfo {
             client: CLIENT.to_owned(),
             is_able: None,
         };
-        LocalPeerInfo(info, Arc::default())
+        LocalPeerInfo(info, Arc::new(Mutex::new(Some(false))))
     }
 
-    pub(crate) fn set_able(&self, is_able: bool) {
-        self.1.store(is_able, Ordering::Relaxed);
+    pub(crate) fn set_able(&self, is_able: Option<bool>) {
+        *self.1.lock().unwrap_or_else(PoisonError::into_inner) = is_able;
     }
 
     /// Shows this node in the metrics of peer information.
@@ -59,7 +58,7 @@ impl LocalPeerInfo {
     }
 
     fn now(&self) -> Frame {
-        let is_able = Some(self.1.load(Ordering::Relaxed));
+        let is_able = *self.1.lock().unwrap_or_else(PoisonError::into_inner);
         let info = PeerInfo { sent_at_ns: now_ns(), is_able, ..self.0.clone() };
         Frame::new(&info.encode())
     }

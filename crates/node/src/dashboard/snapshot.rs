@@ -109,7 +109,7 @@ impl<'a> Snapshot<'a> {
         let known = status.history.known();
         let slot = spec.slot_at_ns(now.0);
         let mut peers = peers(identity, me, &known, slot, spec.slot_duration_ms);
-        let is_able = Some(status.is_able(now, spec, identity.validators));
+        let is_able = status.is_able(now, spec, identity.validators);
         for (index, peer) in (0..=u8::MAX).zip(&mut peers) {
             let own = peer.is_me.then_some(PeerReport { lock_hash: identity.lock_hash, is_able });
             peer.report = own.or_else(|| status.peers.get(PeerIndex(index)));

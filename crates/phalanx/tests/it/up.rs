@@ -356,9 +356,13 @@ fn no_deposit_is_asked_for_that_could_be_lost() {
     first.shows("make the deposits now");
     assert!(machines.check_deposits(&machines.beacon_node).well().stdout.contains("node0/deposit-data.json"));
 
+    let remaining = machines.data(0).join("remaining-deposits");
+    fs::create_dir(&remaining).expect("made");
     refusal(&format!("{}{}", machines.beacon_node, beacon_node::BEHIND), "no beacon node is at the head");
+    assert!(!remaining.exists(), "the files of earlier advice are removed");
     let knows_more = beacon_node::start_with_queue(vec![], vec![machines.queued(0)]);
     refusal(&format!("{},{knows_more}", machines.beacon_node), "tell different things");
+    refusal(&knows_more, "All deposits are made");
 
     let key = keys(&machines.data(0), 0).0;
     let waiting = |balance: u64, effective: u64| {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use cluster::funding::{Advice, NodeState, Obstacle};
-use cluster::{Lock, Network};
+use cluster::{GroupKey, Lock, Network};
 use eth::Hash32;
 use node::directory;
 use serde_json::Value;
@@ -36,11 +36,12 @@ pub(in crate::command) fn remove_remaining(data: &Path) {
     let _ = fs::remove_dir_all(data.join(REMAINING));
 }
 
-/// The advice in words. `data` is the directory of the lock.
+/// The advice in words. `problems` are those of the beacon nodes, and `data` is the directory of the lock.
 pub(in crate::command) fn advice_text(
     advice: &Advice,
     lock: &Lock,
     nodes: &[NodeState],
+    problems: &[String],
     reader: Reader,
     data: &Path,
 ) -> anyhow::Result<String> {
@@ -56,6 +57,7 @@ pub(in crate::command) fn advice_text(
     lines.extend(advice.dropped.iter().map(|key| {
         format!("A queued deposit for validator {key} does not count: the chain will drop it for its invalid signature.")
     }));
+    lines.extend(other_credentials(advice));
     if !advice.asks_for_payment() {
         lines.push("All deposits are made: nobody has anything to do.".to_owned());
         return Ok(lines.join("\n"));
@@ -64,12 +66,8 @@ pub(in crate::command) fn advice_text(
         lines.push("Operator 0 makes the deposits. You have nothing to do: let this node run.".to_owned());
         return Ok(lines.join("\n"));
     }
-    lines.extend(nodes.iter().enumerate().filter(|(_, node)| **node == NodeState::Untold).map(|(operator, _)| {
-        format!(
-            "The program of operator {operator} does not tell whether it is ready. Pay only when that operator has seen \
-             its /readyz answer \"ok\"."
-        )
-    }));
+    lines.extend(untold_nodes(nodes));
+    lines.extend(problems_text(problems));
     lines.push(withdrawal_addresses(&lock.definition));
     lines.extend(top_ups(advice));
     if !advice.unpaid.is_empty() {
@@ -77,6 +75,58 @@ pub(in crate::command) fn advice_text(
     }
     lines.push("The other operators have nothing to do.".to_owned());
     Ok(lines.join("\n"))
+}
+
+fn other_credentials(advice: &Advice) -> Vec<String> {
+    let line = |(key, to): (&GroupKey, &Hash32)| {
+        format!(
+            "Validator {key} needs no payment. Its stake goes to {}, and not to the address in the cluster lock.",
+            recipient(to)
+        )
+    };
+    advice.other_credentials.iter().map(line).collect()
+}
+
+fn untold_nodes(nodes: &[NodeState]) -> Vec<String> {
+    let line = |(operator, _): (usize, &NodeState)| {
+        format!(
+            "The program of operator {operator} does not tell whether it is ready to sign. Pay only when that operator has \
+             confirmed that its /readyz answers \"ok\", and that the validator client runs and has loaded all keystores."
+        )
+    };
+    nodes.iter().enumerate().filter(|(_, node)| **node == NodeState::Untold).map(line).collect()
+}
+
+/// Keeps the reader from believing that all beacon nodes have confirmed what perhaps only one has told.
+fn problems_text(problems: &[String]) -> Option<String> {
+    (!problems.is_empty()).then(|| {
+        format!(
+            "Not all beacon nodes have confirmed this ({}). Unless you trust the others, mend that and ask again.",
+            terminal::one_line(&problems.join("; "))
+        )
+    })
+}
+
+/// What to do if all is in order except for the deposits of the lock.
+fn no_deposit_text(advice: &Advice, nodes: &[NodeState], problems: &[String]) -> String {
+    let mut lines = vec![
+        "Pay none of the cluster lock's deposits: it lacks a valid one. The chain and the nodes allow a payment.".to_owned(),
+        nodes_text(nodes),
+    ];
+    lines.extend(other_credentials(advice));
+    lines.extend(untold_nodes(nodes));
+    lines.extend(problems_text(problems));
+    lines.extend(top_ups(advice));
+    let amounts: Vec<String> = advice.amounts.iter().map(|gwei| format!("{} ETH", eth(*gwei))).collect();
+    lines.push(format!("Each of these validators needs {}:", amounts.join(", then ")));
+    lines.extend(advice.unpaid.iter().map(|key| format!("  {key}")));
+    lines.push(
+        "`phalanx deposit sign` and `phalanx deposit combine` make such deposits. Unless somebody has just done so, one \
+         operator may pay them now, once, from combined files with exactly these validators and amounts, and with the right \
+         withdrawal address."
+            .to_owned(),
+    );
+    lines.join("\n")
 }
 
 fn top_ups(advice: &Advice) -> Vec<String> {
@@ -206,19 +256,20 @@ pub(in crate::command) fn obstacle_text(
     nodes: &[NodeState],
     problems: &[String],
 ) -> String {
-    let problems = terminal::one_line(&problems.join("; "));
+    let listed = terminal::one_line(&problems.join("; "));
     match obstacle {
         Obstacle::ForeignCredentials(validators) => {
             let named = validators.iter().map(|(key, to)| format!("  validator {key}: {}\n", recipient(to)));
             format!(
                 "WARNING: pay nothing. The stake of these validators does not go to the address in the cluster lock:\n{}The \
                  chain keeps the withdrawal credentials of a validator's first valid deposit, whatever later ones say. Unless \
-                 you chose them, somebody else can sign with the cluster's keys: make a new cluster.",
-                named.collect::<String>()
+                 you chose them, somebody else can sign with the cluster's keys: make a new cluster.{}",
+                named.collect::<String>(),
+                problems_text(problems).map(|text| format!("\n{text}")).unwrap_or_default()
             )
         }
         Obstacle::NoFreshHead => format!(
-            "Make no deposit yet: no beacon node is at the head of the chain ({problems}). Wait until one is, and check this \
+            "Make no deposit yet: no beacon node is at the head of the chain ({listed}). Wait until one is, and check this \
              machine's clock."
         ),
         Obstacle::Disagreement => {
@@ -227,7 +278,7 @@ pub(in crate::command) fn obstacle_text(
                 .to_owned()
         }
         Obstacle::UnknownQueue => format!(
-            "Make no deposit yet: no beacon node tells which deposits are queued ({problems}). Name one that does, or look in a \
+            "Make no deposit yet: no beacon node tells which deposits are queued ({listed}). Name one that does, or look in a \
              block explorer whether a validator has a deposit, and with which withdrawal address."
         ),
         Obstacle::TooFewNodes => {
@@ -236,9 +287,7 @@ pub(in crate::command) fn obstacle_text(
         Obstacle::Amounts(error) => {
             format!("Pay none of the cluster lock's deposits: {error}. `phalanx deposit sign` makes others.")
         }
-        Obstacle::NoDeposit(key) => format!(
-            "Pay none of the cluster lock's deposits: it has no valid one for validator {key}. `phalanx deposit sign` makes others."
-        ),
+        Obstacle::NoDeposit(advice) => no_deposit_text(advice, nodes, problems),
     }
 }
 
@@ -287,7 +336,7 @@ mod tests {
             queue: Some(Vec::new()),
         };
         let advice = cluster::funding::advise(lock, nodes, &[empty]).expect("all is in order");
-        let text = advice_text(&advice, lock, nodes, reader, data).expect("the files can be written");
+        let text = advice_text(&advice, lock, nodes, &[], reader, data).expect("the files can be written");
         text.replace(&data.display().to_string(), ".")
     }
 
@@ -341,6 +390,33 @@ mod tests {
             "{text}"
         );
         assert!(text.contains("The program of operator 1 does not tell whether it is ready"), "{text}");
+        assert!(text.contains("has loaded all keystores"), "{text}");
+    }
+
+    #[test]
+    fn problems_and_other_credentials_are_named_with_each_payment() {
+        let (lock, data) = cluster(&[]);
+        let (new, split) = (lock.validators[0].group_key, lock.validators[1].group_key);
+        let advice = Advice {
+            unpaid: vec![new],
+            amounts: vec![32 * GWEI],
+            other_credentials: [(split, cluster::withdrawal_credentials(Address([3; 20]), false))].into(),
+            ..Advice::default()
+        };
+        let problems = ["the first is down".to_owned()];
+        let asked =
+            advice_text(&advice, &lock, &READY, &problems, Reader::Asker, data.path()).expect("a text");
+        let foreign =
+            obstacle_text(&Obstacle::ForeignCredentials(advice.other_credentials.clone()), &READY, &problems);
+        let unsigned = obstacle_text(&Obstacle::NoDeposit(Box::new(advice)), &READY, &problems);
+        for text in [&asked, &foreign, &unsigned] {
+            assert!(text.contains("the first is down") && text.contains("0x0303030303"), "{text}");
+        }
+        assert!(!asked.contains("WARNING"), "{asked}");
+        assert!(
+            unsigned.contains(&format!("needs 32 ETH:\n  {new}\n")) && unsigned.contains("may pay"),
+            "{unsigned}"
+        );
     }
 
     #[test]
@@ -350,7 +426,7 @@ mod tests {
         let top_up = TopUp { key, paid: 31 * GWEI, missing: 2 * GWEI, is_registered: true };
         let advice = Advice { top_ups: vec![top_up], ..Advice::default() };
         let text =
-            advice_text(&advice, &lock, &READY, Reader::Asker, data.path()).expect("no file is written");
+            advice_text(&advice, &lock, &READY, &[], Reader::Asker, data.path()).expect("no file is written");
         assert!(text.contains("add 2 ETH in one deposit") && text.contains("Validator actions"), "{text}");
         assert!(!text.contains(".json"), "{text}");
     }

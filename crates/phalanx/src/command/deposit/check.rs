@@ -19,14 +19,23 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
     let lock = cluster_files::load_lock(&arguments.lock_file)?;
     lock.verify_all_but_wallets()
         .with_context(|| format!("the cluster lock {}", arguments.lock_file.display()))?;
+    let data = arguments.lock_file.parent().unwrap_or(Path::new(""));
+    advice::remove_remaining(data);
     let runtime = runtime()?;
     let view = runtime.block_on(ClusterView::fetch(arguments.monitoring_address))?;
     let chain = runtime.block_on(view.observe_chain(&endpoints(&arguments.beacon), &lock));
-    let (nodes, data) = (view.nodes(&lock), arguments.lock_file.parent().unwrap_or(Path::new("")));
+    let nodes = view.nodes(&lock);
     match funding::advise(&lock, &nodes, &chain.observations) {
         Ok(advice) => {
-            terminal::say(&advice::advice_text(&advice, &lock, &nodes, Reader::Asker, data)?)?;
-            Ok(ExitCode::SUCCESS)
+            terminal::say(&advice::advice_text(
+                &advice,
+                &lock,
+                &nodes,
+                &chain.problems,
+                Reader::Asker,
+                data,
+            )?)?;
+            Ok(if advice.asks_for_payment() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
         }
         Err(obstacle) => {
             terminal::say(&advice::obstacle_text(&obstacle, &nodes, &chain.problems))?;

@@ -74,7 +74,7 @@ fn wait_for_advice(data: &Path, monitoring: SocketAddr, endpoints: &Endpoints) -
             Ok(advice) => {
                 let reader =
                     if view.position() == Some(0) { Reader::FirstOperator } else { Reader::OtherOperator };
-                return advice::advice_text(&advice, &lock, &nodes, reader, data);
+                return advice::advice_text(&advice, &lock, &nodes, &chain.problems, reader, data);
             }
             Err(obstacle) => obstacle,
         };
