@@ -31,7 +31,14 @@ fn metric(address: &str, name: &str) -> u64 {
 #[test]
 fn a_node_cannot_be_dumped_also_after_it_has_restarted_itself() {
     let (place, address) = (node_directory(), free_address());
-    let (url, is_updated) = beacon_node::start_to_be_updated(HOODI);
+    let mut spec = beacon_node::hoodi();
+    let (url, told) = beacon_node::start_telling(spec.clone());
+    let epoch = eth::Epoch(beacon_node::current_epoch() + 1_000);
+    spec.forks.push(eth::ScheduledFork {
+        epoch,
+        version: eth::Version([0x80, 0, 0x09, 0x10]),
+        fork: eth::Fork::Gloas,
+    });
     let mut command = run_in(place.path(), &url);
     // Linux gives the files in /proc of such a process to root, so the process must not have root's ids itself.
     if place.path().metadata().expect("it exists").uid() == 0 {
@@ -44,7 +51,7 @@ fn a_node_cannot_be_dumped_also_after_it_has_restarted_itself() {
         let of_dumpable = fs::metadata(format!("/proc/{}", running.id())).expect("it runs");
         assert_ne!((owner.uid(), owner.gid()), (of_dumpable.uid(), of_dumpable.gid()));
         assert!(metric(&address, "process_open_fds") > 3);
-        is_updated.store(true, std::sync::atomic::Ordering::Relaxed);
+        *told.lock().expect("the mock does not panic") = Some(spec.clone());
     }
 }
 
