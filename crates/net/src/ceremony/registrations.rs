@@ -79,3 +79,11 @@ async fn read(stream: &mut Stream, max_bytes: usize) -> Option<Received> {
     // A budget counts whole kibibytes, and at least one for each message.
     frame::read(stream, max_bytes, &Budget::new(max_bytes.saturating_add(1 << 10))).await.ok()
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_protocol_has_its_documented_name() {
+        assert_eq!(super::PROTOCOL.as_ref(), "/phalanx/dkg/registrations/1.0.0");
+    }
+}

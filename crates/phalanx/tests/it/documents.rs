@@ -21,7 +21,8 @@ pub(crate) fn metrics_table() -> String {
 
 #[test]
 fn every_flag_in_the_guides_exists() {
-    let known: BTreeSet<String> = COMMANDS.into_iter().flat_map(flags).collect();
+    let of_web3signer = "http-host-allowlist".to_owned();
+    let known: BTreeSet<String> = COMMANDS.into_iter().flat_map(flags).chain([of_web3signer]).collect();
     for name in [
         "beacon-nodes.md",
         "ceremony.md",
