@@ -93,6 +93,9 @@ pub(crate) struct Trust {
     listening: BTreeMap<PeerIndex, Time>,
     /// Since when this node has reached each peer, of the peers that tell.
     linked: BTreeMap<PeerIndex, Time>,
+    /// The earliest moment since which peers have vouched for this process. A peer that restarts or changes its answer later
+    /// does not take that back.
+    vouched: Option<Time>,
     /// Until when another process of this node can have signed. It is set when peers' clocks first agree with the own one,
     /// because a clock that is behind would cut true claims short.
     others_until: Option<Time>,
@@ -137,6 +140,7 @@ impl Trust {
             claims: BTreeMap::new(),
             listening: BTreeMap::new(),
             linked: BTreeMap::new(),
+            vouched: None,
             others_until: None,
             mute: BTreeSet::new(),
             is_disputed: false,
@@ -242,6 +246,7 @@ impl Trust {
     /// Asks all peers again what they have seen that this process has not signed.
     pub(crate) fn ask_again(&mut self) {
         self.claims.clear();
+        self.vouched = None;
     }
 
     /// Trusts nothing until peers have answered again.
@@ -261,7 +266,8 @@ impl Trust {
         if self.reason.is_some() {
             return None;
         }
-        let told = self.told_until(now, window);
+        let told = self.vouched.into_iter().chain(self.told_until(now, window)).min();
+        self.vouched = told;
         let own = confirmed_at.and_then(|at| self.ended(told.is_some(), at, now, window));
         let Some(until) = told.filter(|_| !self.is_disputed).into_iter().chain(own).min() else {
             self.missing = None;

@@ -413,3 +413,19 @@ fn a_peer_vouches_only_for_the_time_of_its_link_unless_all_have_answered() {
     node.trust.linked(PeerIndex(3), Some(START));
     assert!(node.settle(GRACE).is_some());
 }
+
+#[test]
+fn a_peer_that_restarts_does_not_take_back_what_it_has_vouched_for() {
+    let mut node = Starting::in_time(3, 1);
+    let an_epoch_ago = Time(START.0 - EPOCH_NS);
+    [1, 2].into_iter().for_each(|peer| node.hear(peer, an_epoch_ago, None));
+    node.settle(GRACE);
+    node.store(GRACE);
+    assert_eq!(node.allows(84, (9, 10)), (true, true));
+    node.trust.listens(PeerIndex(2), Some(Time(START.0 + GRACE)));
+    node.settle(2 * GRACE);
+    assert_eq!(node.allows(84, (9, 10)), (true, true));
+    node.trust.doubt(Time(START.0 + 2 * GRACE));
+    node.settle(4 * GRACE);
+    assert_eq!(node.allows(84, (9, 10)), (false, false), "after a doubt peers have to vouch anew");
+}
