@@ -229,3 +229,8 @@ fn network(options: &Options) -> Result<net::ceremony::Config, Error> {
         nickname: options.nickname.clone(),
     })
 }
+
+/// An operator as messages name it.
+fn name(host: &Host, peer: PeerIndex) -> String {
+    format!("operator {peer} ({})", host.peer_name(peer))
+}

@@ -9,11 +9,11 @@ use qbft::PeerIndex;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use super::Progress;
 use super::invitations::UsedInvitations;
 use super::journal_entry::JournalEntry;
 use super::journaled::JournaledCeremony;
 use super::local_jobs::LocalJobs;
+use super::{Progress, name};
 use crate::Error;
 
 /// Events that are written to disk together, at most.
@@ -182,8 +182,4 @@ async fn next(
 
 fn gave_up(entry: &JournalEntry) -> Option<(PeerIndex, String)> {
     if let JournalEntry::GaveUp(peer, why) = entry { Some((*peer, why.clone())) } else { None }
-}
-
-pub(super) fn name(host: &Host, peer: PeerIndex) -> String {
-    format!("operator {peer} ({})", host.peer_name(peer))
 }

@@ -13,7 +13,7 @@ use eth::SignedValidatorRegistration;
 use futures::future::join_all;
 use net::ceremony::Host;
 
-use super::event_loop;
+use super::name;
 use crate::{Error, cluster_files, directory, fee_recipients, former_recipients};
 
 /// Where the running node keeps its changed fee recipients.
@@ -55,7 +55,7 @@ impl FeeHandover {
         let Some((lock, _)) = &self.running else { return Vec::new() };
         let ask = |peer| async move {
             let answer = host.registrations_of(peer, lock.validators.len()).await;
-            (event_loop::name(host, peer), answer)
+            (name(host, peer), answer)
         };
         self.answered(join_all(plan.participants().filter(|peer| *peer != plan.me()).map(ask)).await)
     }

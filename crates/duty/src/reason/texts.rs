@@ -1,0 +1,286 @@
+//! The code of each reason, and what it tells the operator.
+
+use super::Reason;
+
+impl Reason {
+    /// What a silent validator client means where a selection is to be proved: most often it runs and signs all else.
+    pub(super) const NO_SELECTION_ASKED: &'static str = "This node's validator client did not ask for this selection, so it will \
+        not aggregate. Unless it is down, switch its distributed mode on: --distributed for Lighthouse, Lodestar, Nimbus \
+        and Prysm, --Xobol-dvt-integration-enabled=true for Teku. Vouch and Vero have none. Lighthouse 8.1 asks for no \
+        selections in epochs in whose first slot none of its validators attests.";
+
+    pub(super) const fn entry(self) -> (&'static str, &'static str) {
+        match self {
+            Reason::NotOurDuty => (
+                "not_our_duty",
+                "No validator of this cluster has this duty in this slot. Nothing to do, unless the validator client \
+                 holds keys of another cluster.",
+            ),
+            Reason::TooEarly => (
+                "too_early",
+                "The slot is further ahead than this duty may be. Check the clocks of this machine and of the validator client.",
+            ),
+            Reason::Expired => ("expired", "The deadline of the duty has passed. Check clocks and load."),
+            Reason::BeaconNodeSilent => (
+                "beacon_node_silent",
+                "The beacon node did not deliver the data to agree on. Check that it is up, synced and fast enough.",
+            ),
+            Reason::Undecided => (
+                "undecided",
+                "The cluster did not agree in time: too few peers were reachable, or their beacon nodes disagree. \
+                 Check the peers' connections and this node's beacon node.",
+            ),
+            Reason::RandaoIncomplete => (
+                "randao_incomplete",
+                "Fewer partial RANDAO reveals than the threshold arrived, so no block could be asked for. Check that \
+                 enough peers' validator clients are running.",
+            ),
+            Reason::LedgerRefused => (
+                "ledger_refused",
+                "The slashing ledger refused to have the decided value signed. Its own code and message, beside this \
+                 one, name the rule.",
+            ),
+            Reason::LedgerUnavailable => (
+                "ledger_unavailable",
+                "The slashing ledger could not be written. Check free space and health of the disk; nothing is \
+                 signed until it works again. The node tries by itself.",
+            ),
+            Reason::ValidatorClientSilent => (
+                "validator_client_silent",
+                "The cluster decided, but this node's validator client did not sign. Check that it runs, that it is \
+                 pointed at this node and that it holds this node's key shares. If the node signs by itself or with a \
+                 remote signer, /readyz and the log have the cause.",
+            ),
+            Reason::PartialsMissing => (
+                "partials_missing",
+                "Fewer partial signatures than the threshold arrived. Check the peers named as missing.",
+            ),
+            Reason::PublicationFailed => (
+                "publication_failed",
+                "The beacon node did not take the complete signature. Its log says why.",
+            ),
+            Reason::WrongSignature => (
+                "wrong_signature",
+                "The signature is not by this node's share of the validator's key. Check that the validator client \
+                 holds the shares of this node and no others, and that it is on the right network.",
+            ),
+            Reason::NotTheDecidedValue => (
+                "not_the_decided_value",
+                "What was signed is not what the cluster decided. Point the validator client at this node only.",
+            ),
+            Reason::TooManyRequests => (
+                "too_many_requests",
+                "More requests are waiting than this node holds. Make the validator client poll less.",
+            ),
+            Reason::WrongKindOfValue => (
+                "wrong_kind_of_value",
+                "The leader proposed an empty value, or one of another kind than the duty.",
+            ),
+            Reason::ForeignValidator => (
+                "foreign_validator",
+                "The leader's value names a validator that is not on duty in this slot.",
+            ),
+            Reason::OmitsValidators => (
+                "omits_validators",
+                "The leader's value leaves out validators that are on duty in this slot.",
+            ),
+            Reason::WrongCommittee => (
+                "wrong_committee",
+                "The leader's value gives a validator another committee or position than this node's beacon node.",
+            ),
+            Reason::WrongSlot => ("wrong_slot", "The leader's value is for another slot."),
+            Reason::WrongEpoch => {
+                ("wrong_epoch", "Source or target epoch of the leader's value are not the slot's.")
+            }
+            Reason::CheckpointsDiffer => (
+                "checkpoints_differ",
+                "Source or target of the leader's value are not what this node's beacon node says. If it happens \
+                 often, one of the beacon nodes follows another fork.",
+            ),
+            Reason::DutiesUnknown => (
+                "duties_unknown",
+                "The beacon node has not told the duties of this slot yet. Check that it is synced.",
+            ),
+            Reason::OwnViewMissing => (
+                "own_view_missing",
+                "This node's beacon node has not said what it would sign, so the leader's value cannot be checked.",
+            ),
+            Reason::WrongProposer => ("wrong_proposer", "The block is by another proposer than the slot's."),
+            Reason::ParentUnknown => {
+                ("parent_unknown", "The parent of the leader's block is unknown to this node's beacon node.")
+            }
+            Reason::WrongRandao => {
+                ("wrong_randao", "The RANDAO reveal in the leader's block is not the validator's.")
+            }
+            Reason::WrongFeeRecipient => (
+                "wrong_fee_recipient",
+                "A block or a proposer's preferences name another fee recipient than `phalanx fee-recipient list` shows. Check \
+                 the one set at the leader's beacon node, or for preferences in the validator client.",
+            ),
+            Reason::LedgerRefusesValue => (
+                "would_be_slashable",
+                "The slashing ledger refuses the leader's value for every validator in it. Its own code and message, \
+                 beside this one, name the rule.",
+            ),
+            Reason::StartedLate => (
+                "started_late",
+                "This node started while the duty may have been under way, so it does not vote in it; it only learns \
+                 the decision.",
+            ),
+            Reason::SelectionsMissing => (
+                "selections_missing",
+                "Fewer partial selection proofs than the threshold arrived, so nobody can tell who \
+                 aggregates. Check that enough peers run their validator clients with the switch for \
+                 distributed validators on.",
+            ),
+            Reason::NotAnAggregator => {
+                ("not_an_aggregator", "The validator is not selected to aggregate in this slot.")
+            }
+            Reason::AttestationUndecided => (
+                "attestation_undecided",
+                "The cluster did not decide in time what to attest to, so there was nothing to \
+                 aggregate.",
+            ),
+            Reason::HeadsDiffer => (
+                "heads_differ",
+                "Enough validator clients signed a sync committee message, but not for the same head \
+                 block. It happens when a block is late; if it happens often, one of the beacon nodes \
+                 lags.",
+            ),
+            Reason::SyncMessageIncomplete => (
+                "sync_message_incomplete",
+                "The validator's sync committee message was not complete when contributions were due, \
+                 so it is not known for which block to contribute.",
+            ),
+            Reason::OtherBlock => (
+                "other_block",
+                "The leader's contribution is for another block than the cluster's own sync committee \
+                 message.",
+            ),
+            Reason::AggregatesDiffer => (
+                "aggregates_differ",
+                "The leader's value gives validators of one committee different aggregates, or none \
+                 with a vote.",
+            ),
+            Reason::ThinAggregate => (
+                "thin_aggregate",
+                "The leader's aggregate has less than half of the votes that this node's beacon node \
+                 knows.",
+            ),
+            Reason::SignedOtherwise => (
+                "signed_otherwise",
+                "This node's share has signed something else for the same duty before. Do not run two \
+                 validator clients with the same keys.",
+            ),
+            Reason::BuilderNotWanted => (
+                "builder_not_wanted",
+                "The leader's block comes from a builder, but this node is configured to take none. \
+                 Set the builder API alike on all nodes.",
+            ),
+            Reason::TooManyExits => (
+                "too_many_exits",
+                "More exits of this validator wait for signatures than this node holds. Let all \
+                 operators sign for the same epoch.",
+            ),
+            Reason::LedgerUnwitnessed => (
+                "ledger_unwitnessed",
+                "This node has started, and too few peers have told yet what they have seen of its signatures, so an old \
+                 slashing ledger could not be noticed. /readyz says from when on it signs: mostly from the next epoch on. \
+                 Check the connections to the peers, and the clock.",
+            ),
+            Reason::RunTwice => (
+                "run_twice",
+                "Peers hear two nodes with this node's key, and this one was started later. Stop one of the two; \
+                 this one signs again three slots after the other has gone.",
+            ),
+            Reason::SharesExpired => (
+                "turn_over",
+                "The cluster was changed, and its new key shares sign instead of this node's. Run the node of the new \
+                 lock and stop this one.",
+            ),
+            Reason::HeadUnknown => (
+                "head_unknown",
+                "The head block that the leader's value votes for is unknown to this node's beacon node, or too old. If \
+                 it happens often, the beacon node gets blocks late; if only with one leader, talk to its operator.",
+            ),
+            Reason::SelectionIncomplete => (
+                "selection_incomplete",
+                "The validator client did not ask the cluster for the complete selection proof and put the one of its \
+                 own key share in its place, so what it aggregated is of no use. Its keys are right. Switch its \
+                 distributed mode on; Vouch and Vero have none.",
+            ),
+            Reason::BlockOptimistic => (
+                "block_optimistic",
+                "This node's execution client has not verified the block that is voted for or built on, so the node waits \
+                 and asks again. If it lasts, check that the execution client runs and is synced.",
+            ),
+            Reason::PayloadDiffers => (
+                "payload_differs",
+                "The leader's beacon node and this node's disagree on whether the payload of the block that is voted for \
+                 was there. Nodes see payloads at different moments; if it happens often, one of the beacon nodes gets \
+                 them late.",
+            ),
+            Reason::PayloadTooEarly => (
+                "payload_too_early",
+                "The vote says that the payload of a block of its own slot was there, which the network rejects. The \
+                 leader's beacon node is wrong: tell its operator to update it.",
+            ),
+            Reason::WrongPreferences => (
+                "wrong_preferences",
+                "What the leader says that the nodes' preferences have in common does not follow from them. No duty \
+                 depends on it; tell the leader's operator to update its node.",
+            ),
+            Reason::BlobsMissing => (
+                "blobs_missing",
+                "The leader's block does not come with as many blobs and proofs as it has commitments, so nobody could \
+                 import it. The leader's beacon node is wrong: tell its operator.",
+            ),
+            Reason::StaleParent => (
+                "stale_parent",
+                "The leader's block leaves out two or more blocks that this node's beacon node has, so the chain would \
+                 probably orphan it. The leader's beacon node may be behind: tell its operator.",
+            ),
+            Reason::PaysTooLittle => (
+                "pays_too_little",
+                "The leader's block has a bid below --builder-min-bid, or a bid or an empty payload that this node's own \
+                 block clearly beats. Set the flags for builders alike on all nodes, and have the leader's operator check \
+                 its execution client.",
+            ),
+            Reason::HeadOffTarget => (
+                "head_off_target",
+                "The head of the leader's vote does not descend from its target, so the network would reject the vote. If \
+                 this happens again with the same leader, tell its operator.",
+            ),
+            Reason::PayloadMissing => (
+                "payload_missing",
+                "The leader's block promises a payload that does not come with it and that no builder has, so nobody \
+                 could publish it. The leader's beacon node is wrong: tell its operator.",
+            ),
+            Reason::NoBlock => (
+                "no_block",
+                "This node's beacon node has seen no block of the slot, so its validators do not vote on a payload. Nothing is \
+                 wrong, unless it happens in slots that have a block.",
+            ),
+            Reason::BlockLate => (
+                "block_late",
+                "This node's beacon node took so long to build the block that too little time was left to agree on it and \
+                 sign it. Check the load of the beacon node and its execution client, and how long its builders take.",
+            ),
+            Reason::DecidedLate => (
+                "decided_late",
+                "The cluster agreed so close to the deadline that the nodes could not sign in time. The log names the \
+                 rounds that timed out and their leaders: check those nodes and their beacon nodes.",
+            ),
+            Reason::PartialsLate => (
+                "partials_late",
+                "Enough peers signed, but some partial signatures arrived after the deadline. Check this machine's clock \
+                 and load, and the delays between the nodes.",
+            ),
+            Reason::HeadOptimistic => (
+                "head_optimistic",
+                "This node's execution client has not verified the head block, and nothing of the sync committee may be \
+                 signed until it has. Check that the execution client runs and is synced.",
+            ),
+        }
+    }
+}
