@@ -117,7 +117,8 @@ impl BeaconNodes {
             ticks.tick().await;
             let told = self.client.specs().await;
             let epoch = present(&chain.spec);
-            let followed = chain.follow(&answers(&told[..self.main]), epoch);
+            // A restart is due exactly when a start would choose another schedule.
+            let followed = chain.follow_at_start(&answers(&told[..self.main]), epoch);
             let is_changed =
                 followed.is_some_and(|spec| chain.spec.require_same(&spec, FAR_FUTURE_EPOCH).is_err());
             changed = if is_changed { changed + 1 } else { 0 };

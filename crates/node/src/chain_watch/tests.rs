@@ -269,3 +269,15 @@ async fn a_fork_that_one_main_beacon_node_invents_while_the_other_is_away_is_tak
     scene.second.tell(None);
     assert_eq!(scene.start().await.chain.spec, truth());
 }
+
+#[tokio::test]
+async fn a_node_returns_to_the_fork_of_its_first_beacon_node_when_that_is_back() {
+    let scene = Scene::new(Some(truth()), Some(truth()), 2).await;
+    drop(scene.start().await);
+    scene.first.tell(None);
+    let node = scene.start().await;
+    scene.first.tell(Some(gloas_at(Epoch(600))));
+    scene.first.is_heard(&node.shutdown).await;
+    assert!(node.shutdown.is_cancelled());
+    assert_eq!(scene.start().await.chain.spec, gloas_at(Epoch(600)));
+}
