@@ -32,7 +32,7 @@ pub enum Error {
     Cluster(#[from] cluster::Error),
     /// The cluster's files cannot be written.
     #[error(transparent)]
-    Files(#[from] node::Error),
+    Files(#[from] store::Error),
     /// The program of the nodes cannot be started.
     #[error("cannot start {program}: {why}")]
     Spawn {
@@ -45,7 +45,7 @@ pub enum Error {
     #[error("{0}")]
     NotReady(String),
     /// The given beacon node does not answer, or its answer is invalid.
-    #[error("beacon node {}: {why}", node::shown_url(url))]
+    #[error("beacon node {}: {why}", https::web::shown(url))]
     BeaconNode {
         /// Its URL.
         url: Url,

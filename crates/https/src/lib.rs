@@ -1,11 +1,15 @@
 //! What all HTTP connections of the node share: whose certificates are accepted, how a client is configured, and why a request
 //! failed.
 //!
-//! **Never here:** an address, a request or an API. The crates that talk to beacon nodes, signers and relays have those.
+//! [`web`] makes single requests with limits, and [`execution`] makes JSON-RPC calls with them.
+//!
+//! **Never here:** an address or the meaning of a response. The crates that talk to beacon nodes, signers and relays have those.
 
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "this crate does I/O")]
 
 mod certificates;
+pub mod execution;
+pub mod web;
 
 use std::error::Error;
 

@@ -3,9 +3,10 @@
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use https::BodyError;
 use reqwest::{Client, RequestBuilder};
 use url::Url;
+
+use crate::BodyError;
 
 /// Longest wait for a complete answer.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -13,13 +14,19 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest wait where the server has to decrypt keystores first.
 const LONG_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Fetches at most `max_bytes`. Errors never contain the address.
-pub(crate) async fn get(url: &Url, max_bytes: usize) -> Result<Vec<u8>, String> {
+/// Fetches at most `max_bytes`.
+///
+/// # Errors
+/// The request fails or the response is too long. The text names the cause and never contains the address.
+pub async fn get(url: &Url, max_bytes: usize) -> Result<Vec<u8>, String> {
     ask(client(url)?.get(url.clone()), max_bytes).await
 }
 
 /// Fetches a page of a server that listens on this address, which may stand for all of this machine's.
-pub(crate) async fn get_at(mut address: SocketAddr, path: &str, max_bytes: usize) -> Result<Vec<u8>, String> {
+///
+/// # Errors
+/// The request fails or the response is too long. The text names the cause and never contains the address.
+pub async fn get_at(mut address: SocketAddr, path: &str, max_bytes: usize) -> Result<Vec<u8>, String> {
     if address.ip().is_unspecified() {
         address.set_ip(if address.is_ipv4() {
             Ipv4Addr::LOCALHOST.into()
@@ -31,28 +38,33 @@ pub(crate) async fn get_at(mut address: SocketAddr, path: &str, max_bytes: usize
 }
 
 /// Like `get`, with a bearer token.
-pub(crate) async fn get_as(token: &str, url: &Url, max_bytes: usize) -> Result<Vec<u8>, String> {
+///
+/// # Errors
+/// The request fails or the response is too long. The text names the cause and never contains the address.
+pub async fn get_as(token: &str, url: &Url, max_bytes: usize) -> Result<Vec<u8>, String> {
     ask(client(url)?.get(url.clone()).bearer_auth(token), max_bytes).await
 }
 
 /// Sends JSON with a bearer token and returns the answer, which may take minutes.
-pub(crate) async fn post_as(
+///
+/// # Errors
+/// The request fails or the response is too long. The text names the cause and never contains the address.
+pub async fn post_as(
     token: &str,
     url: &Url,
-    question: &impl serde::Serialize,
+    request: &impl serde::Serialize,
     max_bytes: usize,
 ) -> Result<Vec<u8>, String> {
-    let question = client(url)?.post(url.clone()).timeout(LONG_TIMEOUT).bearer_auth(token).json(question);
-    ask(question, max_bytes).await
+    let request = client(url)?.post(url.clone()).timeout(LONG_TIMEOUT).bearer_auth(token).json(request);
+    ask(request, max_bytes).await
 }
 
 /// Sends JSON and returns the answer.
-pub(crate) async fn post(
-    url: &Url,
-    question: &serde_json::Value,
-    max_bytes: usize,
-) -> Result<Vec<u8>, String> {
-    ask(client(url)?.post(url.clone()).json(question), max_bytes).await
+///
+/// # Errors
+/// The request fails or the response is too long. The text names the cause and never contains the address.
+pub async fn post(url: &Url, request: &serde_json::Value, max_bytes: usize) -> Result<Vec<u8>, String> {
+    ask(client(url)?.post(url.clone()).json(request), max_bytes).await
 }
 
 /// The address without its secrets. Providers put access keys into the path too.
@@ -65,12 +77,12 @@ pub fn shown(url: &Url) -> String {
 }
 
 fn client(url: &Url) -> Result<Client, String> {
-    let tls = if url.scheme() == "https" { Some(https::client_tls()?) } else { None };
-    https::client(tls).timeout(TIMEOUT).build().map_err(|error| problem(&error))
+    let tls = if url.scheme() == "https" { Some(crate::client_tls()?) } else { None };
+    crate::client(tls).timeout(TIMEOUT).build().map_err(|error| problem(&error))
 }
 
-async fn ask(question: RequestBuilder, max_bytes: usize) -> Result<Vec<u8>, String> {
-    let answer = question.send().await.map_err(|error| problem(&error))?;
+async fn ask(request: RequestBuilder, max_bytes: usize) -> Result<Vec<u8>, String> {
+    let answer = request.send().await.map_err(|error| problem(&error))?;
     let status = answer.status();
     if status.is_redirection() {
         return Err(format!("it redirects to another address ({status}). Name that address instead"));
@@ -85,7 +97,7 @@ async fn ask(question: RequestBuilder, max_bytes: usize) -> Result<Vec<u8>, Stri
         };
         return Err(format!("it answers {status}; {remedy}"));
     }
-    https::read_body(answer, max_bytes).await.map_err(|error| match error {
+    crate::read_body(answer, max_bytes).await.map_err(|error| match error {
         BodyError::TooLarge => format!("its answer is longer than {max_bytes} bytes"),
         BodyError::Broken(error) => problem(&error),
     })
@@ -96,8 +108,8 @@ fn problem(error: &reqwest::Error) -> String {
     if error.is_timeout() {
         return "it did not answer completely in time".to_owned();
     }
-    if let Some(why) = https::certificate_refusal(error) {
-        return format!("its TLS certificate is not accepted: {why}; {}", https::CERTIFICATE_REMEDY);
+    if let Some(why) = crate::certificate_refusal(error) {
+        return format!("its TLS certificate is not accepted: {why}; {}", crate::CERTIFICATE_REMEDY);
     }
-    https::innermost(error)
+    crate::innermost(error)
 }

@@ -26,6 +26,7 @@ pub mod ceremony;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;
 pub mod joining;
+pub mod peers;
 pub mod wire;
 
 mod address_book;
@@ -71,6 +72,7 @@ pub use host::{Host, To};
 pub use libp2p::{Multiaddr, PeerId};
 pub use limits::Limits;
 pub use peer_name::peer_names;
+pub use peers::PeerAddress;
 pub use protocol::watermarks::WatermarkQueryError;
 pub use relay::{RelayConfig, RelaySource, RelaySourceError};
 pub use relay_host::{RelayHost, RelayHostConfig, RelayLimits};

@@ -1,35 +1,125 @@
 //! The addresses and names of the operators' nodes.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::net::SocketAddr;
 
 use cluster::{Enr, Operator};
 use qbft::PeerIndex;
 
-use crate::{Error, PeerAddress, config};
+/// A flag about peers has an invalid value.
+#[derive(Debug, thiserror::Error)]
+#[error("{flag}: {why}")]
+pub struct SettingError {
+    flag: &'static str,
+    why: String,
+}
+
+/// An address cannot be bound.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot listen on {address} for {what}: {cause}. {} with {flag}", listen_remedy(cause))]
+pub struct ListenError {
+    /// The service.
+    pub what: &'static str,
+    /// The flag that sets the address.
+    pub flag: &'static str,
+    /// The address.
+    pub address: SocketAddr,
+    /// The system's error.
+    pub cause: io::Error,
+}
+
+/// What to do about an address that cannot be bound. The message continues with the flag.
+fn listen_remedy(cause: &io::Error) -> &'static str {
+    match cause.kind() {
+        io::ErrorKind::AddrNotAvailable => {
+            "This machine does not have that address: name one that it has, or 0.0.0.0 for all,"
+        }
+        io::ErrorKind::PermissionDenied => {
+            "Only privileged programs may use ports below 1024: choose a higher one"
+        }
+        _ => "Stop the program that uses it, or choose another address",
+    }
+}
+
+/// The address of a peer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PeerAddress {
+    /// Its position among the operators, from 0.
+    pub peer: u8,
+    /// `host:port`, or a multiaddr.
+    pub address: String,
+}
+
+impl std::str::FromStr for PeerAddress {
+    type Err = String;
+
+    /// Reads `INDEX=HOST:PORT` or `INDEX=/ip4/…/tcp/…`.
+    fn from_str(text: &str) -> Result<PeerAddress, String> {
+        let expected = || format!("{text:?} is not of the form INDEX=HOST:PORT");
+        let (peer, address) = text.split_once('=').ok_or_else(expected)?;
+        let peer = peer.trim().parse().map_err(|_| expected())?;
+        let address = PeerAddress { peer, address: address.trim().to_owned() };
+        address.multiaddr().map(|_| address)
+    }
+}
+
+impl PeerAddress {
+    /// The address as libp2p writes it.
+    ///
+    /// # Errors
+    /// It is neither `host:port` nor a multiaddr. An address that was parsed from text is valid.
+    pub fn multiaddr(&self) -> Result<crate::Multiaddr, String> {
+        multiaddr(&self.address)
+    }
+}
+
+/// A `host:port` or multiaddr as libp2p writes it.
+///
+/// # Errors
+/// The text is neither of the two.
+pub fn multiaddr(text: &str) -> Result<crate::Multiaddr, String> {
+    let expected = || format!("{text:?} is neither HOST:PORT nor a multiaddr");
+    if text.starts_with('/') {
+        return text.parse().map_err(|_| expected());
+    }
+    if let Ok(socket) = text.parse() {
+        return Ok(crate::tcp_address(socket));
+    }
+    let (host, port) = text.rsplit_once(':').ok_or_else(expected)?;
+    let port: u16 = port.parse().map_err(|_| expected())?;
+    let is_host = |c: char| c.is_ascii_alphanumeric() || c == '.' || c == '-' || c == '_';
+    if host.is_empty() || !host.chars().all(is_host) {
+        return Err(expected());
+    }
+    format!("/dns/{host}/tcp/{port}").parse().map_err(|_| expected())
+}
 
 /// The addresses of the operators' nodes. An address from `--p2p-peers` replaces the one in the operator's record:
 /// while a cluster is changed, another program of the operator may listen there.
-pub(crate) fn configured<'a>(
+///
+/// # Errors
+/// An address is invalid, or names an operator that does not exist.
+pub fn configured<'a>(
     operators: impl IntoIterator<Item = (PeerIndex, &'a Operator)>,
     known: &[PeerAddress],
-) -> Result<Vec<net::PeerConfig>, Error> {
-    let peer = |(index, operator): (PeerIndex, &Operator)| net::PeerConfig {
+) -> Result<Vec<crate::PeerConfig>, SettingError> {
+    let peer = |(index, operator): (PeerIndex, &Operator)| crate::PeerConfig {
         index,
         public_key: operator.public_key,
         addresses: enr_address(&operator.enr).into_iter().collect(),
         name: None,
     };
-    let mut peers: Vec<net::PeerConfig> = operators.into_iter().map(peer).collect();
-    let mut told = BTreeSet::new();
+    let mut peers: Vec<crate::PeerConfig> = operators.into_iter().map(peer).collect();
+    let mut replaced = BTreeSet::new();
     for known in known {
-        let setting = |why| Error::Setting { flag: "--p2p-peers", why };
+        let setting = |why| SettingError { flag: "--p2p-peers", why };
         let address = known.multiaddr().map_err(setting)?;
         let last = peers.last().map_or(0, |peer| peer.index.0);
         let missing = || setting(format!("there is no operator {}, only 0 to {last}", known.peer));
         let peer = peers.iter_mut().find(|peer| peer.index.0 == known.peer);
         let peer = peer.ok_or_else(missing)?;
-        if told.insert(peer.index) {
+        if replaced.insert(peer.index) {
             peer.addresses.clear();
         }
         peer.addresses.push(address);
@@ -38,25 +128,24 @@ pub(crate) fn configured<'a>(
 }
 
 /// The addresses to listen on for peers.
-pub(crate) fn listen(tcp: &[SocketAddr], udp: &[SocketAddr]) -> Vec<net::Multiaddr> {
-    let quic = udp.iter().copied().map(net::quic_address);
-    tcp.iter().copied().map(net::tcp_address).chain(quic).collect()
+pub fn listen(tcp: &[SocketAddr], udp: &[SocketAddr]) -> Vec<crate::Multiaddr> {
+    let quic = udp.iter().copied().map(crate::quic_address);
+    tcp.iter().copied().map(crate::tcp_address).chain(quic).collect()
 }
 
 /// The configured relays. A relay that cannot be asked for its address must not stop the node.
-pub(crate) fn relays(sources: &[net::RelaySource]) -> net::RelayConfig {
-    let is_secure =
-        |source: &net::RelaySource| matches!(source, net::RelaySource::Url(url) if url.scheme() == "https");
+pub fn relays(sources: &[crate::RelaySource]) -> crate::RelayConfig {
+    let is_secure = |source: &crate::RelaySource| matches!(source, crate::RelaySource::Url(url) if url.scheme() == "https");
     let tls = sources.iter().any(is_secure).then(https::client_tls).transpose();
     let tls = tls.unwrap_or_else(|why| {
         tracing::warn!(topic = "p2p", why, "relays with an https:// address cannot be asked");
         None
     });
-    net::RelayConfig { sources: sources.to_vec(), tls }
+    crate::RelayConfig { sources: sources.to_vec(), tls }
 }
 
 /// Warns of peers that this node cannot dial, if it has no relay either. If they dial this node, all is well.
-pub(crate) fn warn_of_unknown(peers: &[net::PeerConfig], me: PeerIndex, has_relays: bool) {
+pub fn warn_of_unknown(peers: &[crate::PeerConfig], me: PeerIndex, has_relays: bool) {
     if has_relays {
         return;
     }
@@ -69,23 +158,29 @@ pub(crate) fn warn_of_unknown(peers: &[net::PeerConfig], me: PeerIndex, has_rela
 }
 
 /// The addresses under which peers reach this node.
-pub(crate) fn external(addresses: &[String]) -> Result<Vec<net::Multiaddr>, Error> {
-    let setting = |why| Error::Setting { flag: "--p2p-external-hostname", why };
-    addresses.iter().map(|address| config::multiaddr(address).map_err(setting)).collect()
+///
+/// # Errors
+/// An address is invalid.
+pub fn external(addresses: &[String]) -> Result<Vec<crate::Multiaddr>, SettingError> {
+    let setting = |why| SettingError { flag: "--p2p-external-hostname", why };
+    addresses.iter().map(|address| multiaddr(address).map_err(setting)).collect()
 }
 
 /// The names of the operators' nodes in logs and metrics, in the lock's order: the given ones, if there is one for each.
-pub(crate) fn names(operators: &[Operator], given: &[String]) -> Vec<String> {
+pub fn names(operators: &[Operator], given: &[String]) -> Vec<String> {
     if given.len() == operators.len() {
         return given.to_vec();
     }
-    let ids: Vec<_> = operators.iter().map(|operator| net::peer_id(&operator.public_key)).collect();
-    net::peer_names(&ids)
+    let ids: Vec<_> = operators.iter().map(|operator| crate::peer_id(&operator.public_key)).collect();
+    crate::peer_names(&ids)
 }
 
 /// Gives the peers the operator's names, if there are any. They become labels of metrics, so they are plain and distinct.
-pub(crate) fn name(peers: &mut [net::PeerConfig], names: &[String]) -> Result<(), Error> {
-    let refuse = |why| Err(Error::Setting { flag: "--peer-names", why });
+///
+/// # Errors
+/// A name is not plain, or there is not exactly one distinct name for each node.
+pub fn name(peers: &mut [crate::PeerConfig], names: &[String]) -> Result<(), SettingError> {
+    let refuse = |why| Err(SettingError { flag: "--peer-names", why });
     let is_plain = |name: &str| {
         (1..=64).contains(&name.len()) && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
     };
@@ -105,16 +200,54 @@ pub(crate) fn name(peers: &mut [net::PeerConfig], names: &[String]) -> Result<()
 
 /// Checks that the addresses for peers are free. They are bound only after a beacon node has answered, and the
 /// operator should not have to wait for the error.
-pub(crate) fn require_free(addresses: &[SocketAddr]) -> Result<(), Error> {
+///
+/// # Errors
+/// An address cannot be bound.
+pub fn require_free(addresses: &[SocketAddr]) -> Result<(), ListenError> {
     for address in addresses {
         let listen =
-            |cause| Error::Listen { what: "peers", flag: "--p2p-tcp-address", address: *address, cause };
+            |cause| ListenError { what: "peers", flag: "--p2p-tcp-address", address: *address, cause };
         std::net::TcpListener::bind(address).map(drop).map_err(listen)?;
     }
     Ok(())
 }
 
 /// The address in an operator's record.
-fn enr_address(enr: &Enr) -> Option<net::Multiaddr> {
-    Some(net::tcp_address((enr.ip?, enr.tcp?).into()))
+fn enr_address(enr: &Enr) -> Option<crate::Multiaddr> {
+    Some(crate::tcp_address((enr.ip?, enr.tcp?).into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn peers_are_given_by_position_and_address() {
+        let peer: PeerAddress = "2=127.0.0.1:3610".parse().expect("valid");
+        assert_eq!(peer.multiaddr().expect("valid").to_string(), "/ip4/127.0.0.1/tcp/3610");
+        let peer: PeerAddress = "3=node.example.org:3610".parse().expect("valid");
+        assert_eq!(peer.multiaddr().expect("valid").to_string(), "/dns/node.example.org/tcp/3610");
+        for wrong in ["", "1", "x=1.2.3.4:5", "1=", "1=host", "1=host:99999", "1=/no/such", "1=a b:3"] {
+            assert!(wrong.parse::<PeerAddress>().is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn the_remedy_for_an_address_depends_on_the_cause() {
+        let listen = |kind: io::ErrorKind| {
+            let address = SocketAddr::from(([127, 0, 0, 1], 80));
+            ListenError { what: "peers", flag: "--p2p-tcp-address", address, cause: kind.into() }.to_string()
+        };
+        for (kind, part) in [
+            (io::ErrorKind::AddrInUse, "Stop the program"),
+            (io::ErrorKind::AddrNotAvailable, "does not have that address"),
+            (io::ErrorKind::PermissionDenied, "choose a higher one"),
+        ] {
+            assert!(
+                listen(kind).contains(part) && listen(kind).ends_with("--p2p-tcp-address"),
+                "{}",
+                listen(kind)
+            );
+        }
+    }
 }

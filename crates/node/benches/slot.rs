@@ -20,9 +20,9 @@ use eth::{
     Root, SignatureBytes, SingleAttestation, Slot, Spec, ValidatorIndex, Version,
 };
 use net::wire::{Codec, encode_consensus, sign, value};
-use node::worker::{KeyTable, ValidatorKeys};
 use qbft::{Draft, Kind, PeerIndex, Round};
 use sha2::{Digest, Sha256};
+use signer::{KeyTable, ValidatorKeys};
 use slashing::{Ledger, MemoryStore};
 
 const NODES: u8 = 4;

@@ -13,12 +13,12 @@ use eth::{
     SignedProposerPreferences, SignedVoluntaryExit, SingleAttestation, Slot, SubcommitteeIndex,
     SyncCommitteeContribution, SyncCommitteeMessage, SyncCommitteeSelection, ValidatorIndex,
 };
+use signer::Signers;
 use slashing::Refusal;
+use telemetry::status::Status;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::chain::ChainClient;
-use crate::signers::Signers;
-use crate::status::Status;
 
 /// Requests that may wait for the engine.
 pub(crate) const REQUESTS: usize = 1_024;

@@ -5,10 +5,8 @@ mod block_events;
 mod builders;
 mod done_by_peers;
 mod duties;
-mod fees;
 mod fetch;
 mod inclusion;
-mod preferences;
 mod publish;
 mod subscriptions;
 mod validators;
@@ -27,24 +25,23 @@ use tokio::sync::{mpsc, watch};
 
 use self::block_events::BlockWatch;
 pub(crate) use self::builders::{Builder, Builders};
-use crate::cluster_files::Registrations;
-use crate::ledger::LedgerHandle;
-use crate::metrics::Metrics;
-use crate::preferences::Preferences;
-use crate::status::Status;
+use store::fees::{Preferences, Registrations};
+use store::ledger::LedgerHandle;
+use telemetry::metrics::Metrics;
+use telemetry::status::Status;
 
 /// Talks to the beacon nodes for the engine. Clones share what is known.
 #[derive(Clone)]
 pub(crate) struct ChainClient {
-    config: Arc<ChainConfig>,
-    state: Arc<ChainState>,
+    pub(crate) config: Arc<ChainConfig>,
+    pub(crate) state: Arc<ChainState>,
 }
 
 /// What a [`ChainClient`] needs.
 pub(crate) struct ChainConfig {
     pub(crate) client: Client,
     pub(crate) spec: Arc<Spec>,
-    pub(crate) clock: crate::clock::Clock,
+    pub(crate) clock: store::clock::Clock,
     pub(crate) metrics: Metrics,
     pub(crate) status: Arc<Status>,
     /// As the lock has them.
@@ -59,9 +56,9 @@ pub(crate) struct ChainConfig {
 
 /// What the beacon nodes have reported.
 #[derive(Default)]
-struct ChainState {
+pub(crate) struct ChainState {
     /// Indices of the cluster's validators, as far as the beacon node knows them.
-    indices: Mutex<BTreeMap<ValidatorIndex, GroupKey>>,
+    pub(crate) indices: Mutex<BTreeMap<ValidatorIndex, GroupKey>>,
     /// Refreshes them.
     validator_query: validators::ValidatorQuery,
     /// What the beacon nodes should be subscribed to.
@@ -77,18 +74,22 @@ struct ChainState {
     /// How many requests in a row for the current epoch's duties had no complete answer.
     incomplete_answers: AtomicU32,
     /// The coming slots in which the cluster proposes.
-    proposals: Mutex<BTreeSet<Slot>>,
+    pub(crate) proposals: Mutex<BTreeSet<Slot>>,
     /// What proposers show to builders, complete, by slot and the builder's address (Gloas).
     builder_requests: Mutex<BTreeMap<(Slot, String), SignedBuilderRequestAuth>>,
     /// Published votes that no block has included yet.
     awaited: Mutex<BTreeMap<duty::Duty, inclusion::Awaited>>,
     /// Locked while fee recipients are sent to the beacon nodes.
-    sending_fee_recipients: tokio::sync::Mutex<()>,
+    pub(crate) sending_fee_recipients: tokio::sync::Mutex<()>,
 }
 
 impl ChainClient {
     pub(crate) fn new(config: ChainConfig) -> ChainClient {
         ChainClient { config: Arc::new(config), state: Arc::default() }
+    }
+
+    pub(crate) fn current_slot(&self) -> Slot {
+        self.config.spec.slot_at_ns(self.config.clock.now().0)
     }
 
     /// Tells the engine of new heads and of duties that peers have published, and keeps the beacon nodes subscribed. Returns when

@@ -10,10 +10,10 @@ use beacon::EndpointFailure;
 use beacon::client::Client;
 use eth::{Epoch, FAR_FUTURE_EPOCH, KnownChain, Spec};
 use futures::future::join_all;
+use store::chain_file::{self, ChainFile};
+use store::clock::EpochClock;
 
 use crate::Error;
-use crate::chain_file::{self, ChainFile};
-use crate::epoch_clock::EpochClock;
 use crate::restart::{RestartReason, RestartRequest};
 
 /// Answers in a row that must report another schedule before the node restarts.
@@ -202,7 +202,7 @@ fn present(spec: &Spec) -> Epoch {
     EpochClock::of(spec).current_epoch()
 }
 
-fn warn_of_disk(error: &Error) {
+fn warn_of_disk(error: &store::Error) {
     tracing::warn!(topic = "app", %error, "cannot store the chain's forks; the next start learns them from a beacon node again");
 }
 

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use beacon::server::TlsFiles;
-use net::RelaySource;
+use net::{PeerAddress, RelaySource};
 use signer::RemoteSignerConfig;
+use store::cluster_files::MembershipConfig;
+use telemetry::logging::Counters;
 use url::Url;
-
-use crate::logging::Counters;
 
 /// What an operator configures. Error messages name the flags of the command line.
 ///
@@ -96,68 +96,15 @@ pub struct Config {
     pub log_counters: Counters,
 }
 
-/// The address of a peer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PeerAddress {
-    /// Its position among the operators, from 0.
-    pub peer: u8,
-    /// `host:port`, or a multiaddr.
-    pub address: String,
-}
-
-impl std::str::FromStr for PeerAddress {
-    type Err = String;
-
-    /// Reads `INDEX=HOST:PORT` or `INDEX=/ip4/…/tcp/…`.
-    fn from_str(text: &str) -> Result<PeerAddress, String> {
-        let expected = || format!("{text:?} is not of the form INDEX=HOST:PORT");
-        let (peer, address) = text.split_once('=').ok_or_else(expected)?;
-        let peer = peer.trim().parse().map_err(|_| expected())?;
-        let address = PeerAddress { peer, address: address.trim().to_owned() };
-        address.multiaddr().map(|_| address)
-    }
-}
-
-impl PeerAddress {
-    /// The address as libp2p writes it.
-    ///
-    /// # Errors
-    /// It is neither `host:port` nor a multiaddr. An address that was parsed from text is valid.
-    pub fn multiaddr(&self) -> Result<net::Multiaddr, String> {
-        multiaddr(&self.address)
-    }
-}
-
-/// A `host:port` or multiaddr as libp2p writes it.
-pub(crate) fn multiaddr(text: &str) -> Result<net::Multiaddr, String> {
-    let expected = || format!("{text:?} is neither HOST:PORT nor a multiaddr");
-    if text.starts_with('/') {
-        return text.parse().map_err(|_| expected());
-    }
-    if let Ok(socket) = text.parse() {
-        return Ok(net::tcp_address(socket));
-    }
-    let (host, port) = text.rsplit_once(':').ok_or_else(expected)?;
-    let port: u16 = port.parse().map_err(|_| expected())?;
-    let is_host = |c: char| c.is_ascii_alphanumeric() || c == '.' || c == '-' || c == '_';
-    if host.is_empty() || !host.chars().all(is_host) {
-        return Err(expected());
-    }
-    format!("/dns/{host}/tcp/{port}").parse().map_err(|_| expected())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn peers_are_given_by_position_and_address() {
-        let peer: PeerAddress = "2=127.0.0.1:3610".parse().expect("valid");
-        assert_eq!(peer.multiaddr().expect("valid").to_string(), "/ip4/127.0.0.1/tcp/3610");
-        let peer: PeerAddress = "3=node.example.org:3610".parse().expect("valid");
-        assert_eq!(peer.multiaddr().expect("valid").to_string(), "/dns/node.example.org/tcp/3610");
-        for wrong in ["", "1", "x=1.2.3.4:5", "1=", "1=host", "1=host:99999", "1=/no/such", "1=a b:3"] {
-            assert!(wrong.parse::<PeerAddress>().is_err(), "{wrong}");
+impl Config {
+    /// What is needed to read the lock and the key.
+    pub fn membership(&self) -> MembershipConfig {
+        MembershipConfig {
+            lock_file: self.lock_file.clone(),
+            private_key_file: self.private_key_file.clone(),
+            ledger_file: self.ledger_file.clone(),
+            wallets_verified: self.wallets_verified,
+            no_verify: self.no_verify,
         }
     }
 }

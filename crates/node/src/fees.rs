@@ -1,8 +1,17 @@
-//! Puts changed fee recipients and gas limits into effect while the node runs (docs/protocol/registrations.md).
+//! Fee recipients and gas limits while the node runs (docs/protocol/registrations.md).
 //!
-//! They come from the operator's file or from a peer, and go on to the engine and all peers. Beacon nodes learn them with the
-//! next regular request.
+//! | module | does |
+//! |---|---|
+//! | this one | takes changes from the operator's file and from peers, and passes them to the engine and all peers |
+//! | `state` | knows which fee recipients are valid |
+//! | `beacon_nodes` | sends fee recipients and builder registrations to the beacon nodes, with their regular requests |
+//! | `proposer_preferences` | chooses, checks and publishes proposer preferences (Gloas) |
+//!
+//! **Never here:** the format of a file, or the verification of its signatures. Commands need those without a running node, so
+//! they belong in `store::fees`.
 
+mod beacon_nodes;
+mod proposer_preferences;
 mod state;
 
 use std::collections::BTreeMap;
@@ -14,11 +23,9 @@ use eth::{Epoch, SignedValidatorRegistration, Spec};
 use futures::StreamExt as _;
 use futures::stream::{self, BoxStream, SelectAll};
 use qbft::PeerIndex;
+use store::clock::{Clock, unix_now};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior};
-
-use crate::clock::Clock;
-use crate::fee_recipients::unix_now;
 
 pub(crate) use state::FeeState;
 use state::Now;

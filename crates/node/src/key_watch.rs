@@ -16,16 +16,13 @@ use duty::{DutyKind, PartialSet};
 use eth::{Epoch, Slot, Spec, ValidatorIndex};
 use qbft::PeerIndex;
 use slashing::{Interchange, Refusal};
+use store::clock::Clock;
+use store::ledger::LedgerHandle;
+use store::{ledger_setup, names};
+use telemetry::status::Status;
 use tokio::sync::watch;
-use validator::Clock as _;
 
-use crate::clock::Clock;
-use crate::ledger::LedgerHandle;
-use crate::status::Status;
-use crate::{Error, directory, ledger_setup};
-
-/// The marker, beside the slashing ledger, while the watch is not over.
-const MARKER: &str = "keys-watched";
+use crate::Error;
 
 /// What the watch needs.
 pub(crate) struct KeyWatchParts {
@@ -47,24 +44,24 @@ pub(crate) struct KeyWatchParts {
 /// # Errors
 /// A declared history cannot be read, or the marker cannot be written.
 pub(crate) fn begin(ledger: &Path, declaration: &Path, now: Epoch) -> Result<Option<PathBuf>, Error> {
-    let marker = ledger.with_file_name(MARKER);
+    let marker = ledger.with_file_name(names::KEYS_WATCHED);
     if marker.exists() {
         return Ok(Some(marker));
     }
     let is_first = !ledger_setup::exists(ledger)?;
     let declared = ledger_setup::declared(ledger, declaration)?;
-    let is_split = declaration.with_file_name(directory::KEYS_SPLIT).exists();
+    let is_split = declaration.with_file_name(names::KEYS_SPLIT).exists();
     if !is_first || !declared.is_some_and(|(_, history)| is_split || has_signed_before(&history, now)) {
         return Ok(None);
     }
-    fs::write(&marker, "").map_err(|cause| Error::Write { path: marker.clone(), cause })?;
+    fs::write(&marker, "").map_err(|cause| store::Error::Write { path: marker.clone(), cause })?;
     Ok(Some(marker))
 }
 
 /// Ends a watch that the operator does not want.
 pub(crate) fn skip(ledger: &Path) {
     // Usually there is none.
-    let _ = fs::remove_file(ledger.with_file_name(MARKER));
+    let _ = fs::remove_file(ledger.with_file_name(names::KEYS_WATCHED));
 }
 
 /// Whether the keys signed before, elsewhere: the only sign of keys that another program has split. A history that reaches

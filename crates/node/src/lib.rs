@@ -9,7 +9,8 @@
 //! ```
 //!
 //! **Never here:** a decision. The engine and the slashing ledger decide what is signed, when and why. This crate connects the
-//! parts, and carries inputs and outputs between them.
+//! parts, and carries inputs and outputs between them. Nor the format of a file (`store`), what is shown to operators
+//! (`telemetry`), or work that needs no running node (`setup`).
 //!
 //! **Read next:** `start/node.rs` for what a node consists of, then `runtime.rs`.
 
@@ -20,67 +21,32 @@
 )]
 
 mod backend;
-pub mod ceremony;
 mod chain;
-pub mod chain_file;
-pub mod chain_view;
 mod chain_watch;
-pub mod check;
-pub mod clock;
-pub mod cluster_files;
+mod clock_monitor;
 mod config;
-mod cores;
-mod dashboard;
-pub mod deposits;
-pub mod directory;
-pub mod epoch_clock;
 mod error;
-pub mod execution;
-mod exits;
-mod fee_changes;
-pub mod fee_recipients;
-mod former_recipients;
-mod graffiti;
-pub mod handover;
-mod health;
-pub mod joining;
-mod key_watch;
-pub mod keymanager;
-pub mod ledger;
-pub mod ledger_control;
-pub mod ledger_setup;
-pub mod logging;
-mod memory;
-mod metrics;
-mod monitor;
-mod notices;
-mod open_files;
-pub mod panics;
-mod peer_watermarks;
-mod peers;
-mod preferences;
-pub mod process;
+mod fees;
 #[cfg(test)]
-mod read_back;
-pub mod record;
+#[path = "../../store/src/fixtures.rs"]
+mod fixtures;
+mod graffiti;
+mod key_watch;
+mod listen;
+mod memory;
+mod open_files;
+pub mod process;
 pub mod relay;
 mod restart;
 mod runtime;
-mod selection_store;
-mod signers;
 mod signing;
 mod start;
-pub mod status;
-pub mod usage;
-mod web;
-pub mod worker;
+#[cfg(test)]
+mod testing;
+mod upstream;
 
 pub use beacon::server::TlsFiles;
-pub use config::{Config, PeerAddress};
-pub use dashboard::fetch_status;
+pub use config::Config;
 pub use error::Error;
-pub use net::{RelaySource, RelaySourceError};
 pub use restart::RestartReason;
-pub use signer::RemoteSignerConfig;
 pub use start::run;
-pub use web::shown as shown_url;

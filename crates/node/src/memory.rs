@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use duty::Time;
 use eth::{Slot, Spec};
-
-use crate::clock::Clock;
+use store::clock::Clock;
 
 /// Gives each allocation of a blob's size or more its own mapping, which returns to the system when it is freed.
 ///

@@ -10,11 +10,15 @@ use net::{RelayHost, RelayHostConfig};
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
 
+use crate::listen::listen;
+
 pub use net::RelayLimits;
 
-use crate::monitor::{StartupMonitor, listen};
+use net::peers;
+use telemetry::monitor::StartupMonitor;
+
+use crate::Error;
 use crate::open_files::OpenFiles;
-use crate::{Error, peers};
 
 /// What an operator configures.
 pub struct RelayOptions {
@@ -39,7 +43,7 @@ pub struct RelayOptions {
 /// # Errors
 /// When an address cannot be listened on.
 pub async fn run(options: RelayOptions, shutdown: CancellationToken) -> Result<(), Error> {
-    let _vital = crate::panics::Vital::begin();
+    let _vital = telemetry::panics::Vital::begin();
     let files = OpenFiles::of_process();
     let connections = files.relay_connections(options.limits.connections);
     if connections < options.limits.connections {

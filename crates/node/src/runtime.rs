@@ -18,6 +18,14 @@ use duty::{
     WatermarkQueryId,
 };
 use eth::SignedVoluntaryExit;
+use signer::KeyTable;
+use store::clock::Clock;
+use store::exits::PartialExitStore;
+use store::ledger::LedgerHandle;
+use store::selections::{OfferedSelections, SelectionStore};
+use telemetry::metrics::Metrics;
+use telemetry::record::Recorder;
+use telemetry::status::Status;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -25,18 +33,11 @@ use tokio_util::task::TaskTracker;
 
 use crate::backend::EngineRequest;
 use crate::chain::ChainClient;
-use crate::clock::{Clock, ClockMonitor};
-use crate::exits::PartialExitStore;
-use crate::fee_changes::PeerQueues;
+use crate::clock_monitor::ClockMonitor;
+use crate::fees::PeerQueues;
 use crate::key_watch::SigningPeers;
-use crate::ledger::LedgerHandle;
-use crate::metrics::Metrics;
-use crate::record::Recorder;
 use crate::restart::RestartRequest;
-use crate::selection_store::{OfferedSelections, SelectionStore};
 use crate::signing::OwnSigning;
-use crate::status::Status;
-use crate::worker::KeyTable;
 
 /// Job results that may wait for the engine.
 const RESULTS: usize = 4_096;

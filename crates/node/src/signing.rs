@@ -18,17 +18,16 @@ use std::sync::Arc;
 
 use duty::{DutyKind, EpochDuties, Head};
 use eth::{ProposerDuty, PtcDuty, Spec, SyncCommitteePosition, SyncDuty};
-use signer::{RemoteSigner, Signer};
+use signer::{RemoteSigner, Signer, Signers};
 use slashing::{Permit, Refusal, Request};
+use store::clock::Clock;
+use store::ledger::LedgerHandle;
+use telemetry::status::Status;
 use tokio::task::JoinHandle;
 use validator::{Attesters, Client, Parts, Permits};
 
 use crate::backend::EngineBackend;
 use crate::chain::ChainClient;
-use crate::clock::Clock;
-use crate::ledger::LedgerHandle;
-use crate::signers::Signers;
-use crate::status::Status;
 
 pub(crate) use keystores::Keystores;
 use preferring::Preferring;
@@ -70,7 +69,7 @@ impl OwnSigning {
             signer: Arc::<Signers>::clone(&signers),
             permits: Arc::new(ledger),
             spec: Arc::clone(&spec),
-            clock: Arc::new(clock),
+            clock: Arc::new(ClientClock(clock)),
             signs_ahead: true,
         });
         let selections = Selections::new(Arc::clone(&client), Arc::clone(&spec));
@@ -178,6 +177,19 @@ impl Drop for OwnSigning {
 impl Permits for LedgerHandle {
     fn permit(&self, request: Request) -> futures::future::BoxFuture<'_, Result<Permit, Refusal>> {
         Box::pin(LedgerHandle::permit(self, request))
+    }
+}
+
+/// The node's clock as the validator client uses it.
+struct ClientClock(Clock);
+
+impl validator::Clock for ClientClock {
+    fn now_ns(&self) -> i64 {
+        self.0.now().0
+    }
+
+    fn until(&self, time_ns: i64) -> futures::future::BoxFuture<'_, ()> {
+        Box::pin(self.0.until(time_ns))
     }
 }
 

@@ -12,18 +12,21 @@ use beacon::client::Client;
 use beacon::server::Tls;
 use cluster::GroupKey;
 use eth::{Graffiti, KnownChain};
+use net::peers;
 use qbft::PeerIndex;
+use store::chain_file::ChainFile;
+use store::cluster_files::Membership;
+use store::ledger_setup;
+use telemetry::monitor::StartupMonitor;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use self::node::{Chain, Node};
-use crate::chain_file::ChainFile;
 use crate::chain_watch::{BeaconNodes, NoChain};
-use crate::cluster_files::Membership;
-use crate::monitor::{self, StartupMonitor};
+use crate::listen::listen;
 use crate::restart::RestartRequest;
 use crate::signing::Keystores;
-use crate::{Config, Error, graffiti, ledger_setup, peers};
+use crate::{Config, Error, graffiti};
 
 /// The pause between two requests to a beacon node that does not answer yet.
 const BEACON_PAUSE: Duration = Duration::from_secs(1);
@@ -36,7 +39,7 @@ const BEACON_REMINDER: Duration = Duration::from_secs(60);
 /// # Errors
 /// The node cannot start, or has lost a part; or it has shut down to be restarted ([`Error::RestartNeeded`]).
 pub async fn run(config: Config, stop: CancellationToken) -> Result<(), Error> {
-    let _vital = crate::panics::Vital::begin();
+    let _vital = telemetry::panics::Vital::begin();
     let setup = Setup::prepare(&config).await?;
     let membership = &setup.membership;
     let mut registry = settings::registry(membership, &config);
@@ -50,7 +53,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> Result<(), Error> {
     let shutdown = stop.child_token();
     let registrations = membership.registrations(&shutdown);
     let Some(known) = wait_for_beacon_node(&beacon_nodes, known.as_ref(), &shutdown).await? else {
-        return registrations.require_valid();
+        return Ok(registrations.require_valid()?);
     };
     startup_monitor.end().await;
 
@@ -81,7 +84,7 @@ struct Setup {
 
 impl Setup {
     async fn prepare(config: &Config) -> Result<Setup, Error> {
-        let membership = Membership::load(config)?;
+        let membership = Membership::load(&config.membership())?;
         let graffiti = graffiti::of_validators(config.graffiti.as_deref(), &membership.lock)?;
         let (ledger, history) = (&config.ledger_file, &config.signing_history_file);
         if config.is_after_charon && ledger_setup::trace_of_phalanx(ledger, history)?.is_none() {
@@ -99,7 +102,7 @@ impl Setup {
             Keystores::read(directory, config.validator_keys_password_file.as_deref(), &membership)
         });
         let keystores = keystores.transpose()?;
-        let listen = monitor::listen;
+
         let validator_api = match config.validator_api_address {
             Some(address) => Some(listen("the validator API", "--validator-api-address", address).await?),
             None if keystores.is_none() && config.remote_signers.is_empty() => {

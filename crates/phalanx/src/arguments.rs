@@ -22,7 +22,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use node::PeerAddress;
+use net::PeerAddress;
 use url::Url;
 
 pub(crate) use cluster_files::{
@@ -413,7 +413,7 @@ pub(crate) struct Run {
     pub(crate) p2p_udp_address: Vec<SocketAddr>,
     /// Relays through which peers meet that cannot connect directly: URLs, or multiaddrs with the relay's identity.
     #[arg(long, env = "PHALANX_P2P_RELAYS", value_delimiter = ',', help_heading = "Peers")]
-    pub(crate) p2p_relays: Vec<Secret<node::RelaySource>>,
+    pub(crate) p2p_relays: Vec<Secret<net::RelaySource>>,
     /// This node's IP address for peers; with the port of the first --p2p-tcp-address.
     #[arg(long, env = "PHALANX_P2P_EXTERNAL_IP", help_heading = "Peers")]
     pub(crate) p2p_external_ip: Option<IpAddr>,

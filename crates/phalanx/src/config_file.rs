@@ -8,8 +8,9 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use anyhow::{Context, bail};
-use node::{PeerAddress, RelaySource};
+use net::{PeerAddress, RelaySource};
 use saphyr_parser::{Event, Parser};
+use store::names;
 
 use crate::environment::says_something;
 
@@ -17,7 +18,6 @@ use crate::environment::says_something;
 pub(crate) const FLAG: &str = "--config-file";
 pub(crate) const VARIABLE: &str = "PHALANX_CONFIG_FILE";
 
-const OURS: &str = "phalanx.toml";
 /// The files that Charon reads, of which the first counts.
 const CHARONS: [(&str, Reader); 4] = [
     ("charon.json", read_yaml),
@@ -42,7 +42,8 @@ static FROM_FILES: OnceLock<Vec<(String, PathBuf)>> = OnceLock::new();
 pub(crate) fn load(is_flag: impl Fn(&str) -> bool) -> anyhow::Result<()> {
     let mut loaded = Vec::new();
     let named = named_file(std::env::args());
-    let ours = named.clone().or_else(|| Some(PathBuf::from(OURS)).filter(|path| path.is_file()));
+    let ours =
+        named.clone().or_else(|| Some(PathBuf::from(names::CONFIGURATION)).filter(|path| path.is_file()));
     if let Some(path) = ours {
         let settings = read_toml(&path)?;
         if let Some((key, _)) = settings.iter().find(|(key, _)| !is_flag(key)) {

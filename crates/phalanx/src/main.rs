@@ -61,7 +61,7 @@ fn main() -> ExitCode {
     };
     // The devnet has to outlive a panic, to stop the nodes that it has started.
     if !matches!(arguments.command, Command::Devnet(_)) {
-        node::panics::end_the_process();
+        telemetry::panics::end_the_process();
     }
     let done = match arguments.command {
         Command::Up(up) => command::up::up(*up),
@@ -115,11 +115,11 @@ fn main() -> ExitCode {
     };
     match done {
         Ok(code) => {
-            node::logging::flush();
+            telemetry::logging::flush();
             code
         }
         Err(error) => {
-            node::logging::last_words(&format!("error: {}", terminal::in_full(&error)));
+            telemetry::logging::last_words(&format!("error: {}", terminal::in_full(&error)));
             ExitCode::FAILURE
         }
     }

@@ -28,7 +28,7 @@ impl StopSignals {
         self.next().await;
         shutdown.cancel();
         self.next().await;
-        node::logging::last_words("error: stopped before everything was closed");
+        telemetry::logging::last_words("error: stopped before everything was closed");
         std::process::exit(1);
     }
 

@@ -29,12 +29,15 @@ use dkg::{Plan, Stage};
 use net::RelaySource;
 pub use net::ceremony::CharonVersion;
 use net::ceremony::Host;
+use net::{PeerAddress, peers};
 use qbft::PeerIndex;
 use signer::Protection;
+use store::ledger_control::LedgerControl;
+use store::names;
+use store::{cluster_files, directory};
 use tokio_util::sync::CancellationToken;
 
-use crate::ledger_control::LedgerControl;
-use crate::{Error, PeerAddress, cluster_files, directory, peers};
+use crate::Error;
 use event_loop::CeremonyLoop;
 pub use fee_handover::FeeFiles;
 use fee_handover::FeeHandover;
@@ -123,7 +126,7 @@ pub async fn run(
     report: &mut (dyn FnMut(Progress) + Send),
     stop: CancellationToken,
 ) -> Result<Option<Lock>, Error> {
-    let _vital = crate::panics::Vital::begin();
+    let _vital = telemetry::panics::Vital::begin();
     require_free_output(&options)?;
     if let Some(ledger) = options.ledger.as_ref().filter(|_| !options.plan.is_reshare()) {
         ledger.require_unchanged().await?;
@@ -199,13 +202,13 @@ fn require_reachable_peer(config: &net::ceremony::Config) -> Result<(), Error> {
 
 /// Refuses an output directory that is not free, unless an earlier run of this ceremony wrote it.
 fn require_free_output(options: &Options) -> Result<(), Error> {
-    let written = cluster_files::load_lock(&options.output_directory.join(directory::LOCK));
+    let written = cluster_files::load_lock(&options.output_directory.join(names::LOCK));
     let is_ours =
         |lock: Lock| lock.definition.definition_hash == options.plan.new_definition().definition_hash;
     if options.journal_file.exists() && written.is_ok_and(is_ours) {
         return Ok(());
     }
-    directory::require_free_for_node(&options.output_directory)
+    Ok(directory::require_free_for_node(&options.output_directory)?)
 }
 
 fn network(options: &Options) -> Result<net::ceremony::Config, Error> {

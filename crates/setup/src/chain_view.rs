@@ -8,11 +8,11 @@ use beacon::client::{Client, ClientConfig};
 use cluster::{GroupKey, Lock};
 use eth::{Epoch, KnownChain, SignedVoluntaryExit, Spec};
 use prometheus_client::registry::Registry;
+use store::chain_file::{self, ChainFile};
+use store::clock::EpochClock;
 use url::Url;
 
 use crate::Error;
-use crate::chain_file::{self, ChainFile};
-use crate::epoch_clock::EpochClock;
 
 pub use beacon::api::{Validator, ValidatorStatus};
 

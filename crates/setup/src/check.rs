@@ -8,10 +8,55 @@ mod running;
 mod signers;
 mod upstream;
 
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use net::PeerAddress;
+use signer::RemoteSignerConfig;
+use store::cluster_files::{Membership, MembershipConfig};
+use telemetry::status::Readiness;
+use url::Url;
+
 use self::running::RunningNode;
-use crate::Config;
-use crate::cluster_files::Membership;
-use crate::status::Readiness;
+
+/// The part of a node's configuration that is examined.
+///
+/// It has no `Debug`, because addresses and headers of beacon nodes may contain secrets.
+pub struct Config {
+    /// The lock, the key and the slashing ledger.
+    pub files: MembershipConfig,
+    /// A signing history that is imported when the ledger is created.
+    pub signing_history_file: PathBuf,
+    /// Beacon nodes, in order of preference.
+    pub beacon_node_endpoints: Vec<Url>,
+    /// Beacon nodes for when those fail. They are not believed about the chain's constants and forks.
+    pub fallback_beacon_node_endpoints: Vec<Url>,
+    /// Headers for beacon nodes.
+    pub beacon_node_headers: Vec<(String, String)>,
+    /// Longest wait for one beacon node's answer.
+    pub beacon_node_timeout: Duration,
+    /// The directory of this node's keystores, if the node signs with its own key shares.
+    pub validator_keys_dir: Option<PathBuf>,
+    /// The password of keystores that have no password file beside them.
+    pub validator_keys_password_file: Option<PathBuf>,
+    /// Remote signers that have this node's key shares, or a part of them.
+    pub remote_signers: Vec<RemoteSignerConfig>,
+    /// The address of metrics and health.
+    pub monitoring_address: SocketAddr,
+    /// The addresses to listen on for peers; empty: outgoing connections only.
+    pub p2p_tcp_addresses: Vec<SocketAddr>,
+    /// The addresses to listen on for peers over QUIC.
+    pub p2p_udp_addresses: Vec<SocketAddr>,
+    /// Addresses of peers that replace those in the lock.
+    pub p2p_peers: Vec<PeerAddress>,
+    /// Whether to accept blocks from builders.
+    pub builder_api: bool,
+    /// Builders that proposers ask for payloads from Gloas on. All operators have to name the same.
+    pub builder_urls: Vec<Url>,
+    /// What this node calls all nodes, in the lock's order; empty: names that follow from their keys.
+    pub peer_names: Vec<String>,
+}
 
 /// What was found out about one thing.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
@@ -59,14 +104,14 @@ impl Finding {
 
 /// Examines the machine, the beacon nodes and builders, the node's files, what signs, and the peers.
 pub async fn check(config: &Config) -> Vec<Finding> {
-    let membership = match Membership::load(config) {
+    let membership = match Membership::load(&config.files) {
         Ok(membership) => membership,
         Err(error) => return without_cluster(config, Verdict::Wrong, error.to_string()).await,
     };
     let node = RunningNode::ask(config, &membership).await;
     let node = node.as_ref();
     let mut findings = vec![clock(node)];
-    findings.extend(disk::check(&config.ledger_file));
+    findings.extend(disk::check(&config.files.ledger_file));
     let (lock, me) = (&membership.lock, membership.me);
     let (validators, operators) = (lock.validators.len(), lock.definition.operators.len());
     let text = format!("{validators} validators, {operators} operators; this is operator {me}");
@@ -85,14 +130,14 @@ pub async fn check(config: &Config) -> Vec<Finding> {
 pub async fn check_before_joining(config: &Config) -> Vec<Finding> {
     let text = format!(
         "there is no {} yet: `phalanx up` makes it. If this node has a cluster, name its --data-dir or --lock-file",
-        config.lock_file.display()
+        config.files.lock_file.display()
     );
     without_cluster(config, Verdict::Poor, text).await
 }
 
 async fn without_cluster(config: &Config, verdict: Verdict, why: String) -> Vec<Finding> {
     let mut findings = vec![clock(None)];
-    findings.extend(disk::check_nearest(&config.ledger_file));
+    findings.extend(disk::check_nearest(&config.files.ledger_file));
     findings.push(Finding::new("cluster files", verdict, why));
     findings.extend(upstream::check(config, None).await.1);
     findings.extend(builders::check(config, None).await);

@@ -9,10 +9,11 @@ use cluster::funding::{NodeState, Observation};
 use eth::{Root, Slot};
 use futures::future::join_all;
 use serde::Deserialize;
+use store::clock::Clock;
+use telemetry::fetch_status;
 
+use crate::Error;
 use crate::chain_view::{self, Endpoints};
-use crate::clock::Clock;
-use crate::{Error, fetch_status};
 
 /// The cluster as a running node sees it: a part of its `/status.json`.
 #[derive(Clone, Debug, Deserialize)]
@@ -46,7 +47,8 @@ impl ClusterView {
     /// It does not answer, or not with its state.
     pub async fn fetch(address: SocketAddr) -> Result<ClusterView, Error> {
         let status = fetch_status(address).await?;
-        serde_json::from_value(status).map_err(|error| Error::NoStatus { address, why: error.to_string() })
+        serde_json::from_value(status)
+            .map_err(|error| telemetry::Error::NoStatus { address, why: error.to_string() }.into())
     }
 
     /// The position of the node that was asked.

@@ -1,18 +1,14 @@
 //! Asks an execution node whether a smart-contract wallet has signed (ERC-1271).
 
 use eth::Address;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use https::execution::{Refusal, Rpc};
+use serde_json::json;
 use url::Url;
 
-use crate::{Error, web};
+use crate::Error;
 
-/// Longest answer that is read.
-const MAX_BYTES: usize = 64 * 1024;
 /// The selector of `isValidSignature(bytes32,bytes)`, which is also the contract's answer for a valid signature.
 const SELECTOR: [u8; 4] = [0x16, 0x26, 0xba, 0x7e];
-/// Letters of a version that are shown.
-const LONGEST_VERSION: usize = 100;
 /// Bytes of a word in the contract ABI.
 const WORD: usize = 32;
 
@@ -21,49 +17,22 @@ const WORD: usize = 32;
 /// It has no `Debug`, because providers put access keys into the address.
 #[derive(Clone)]
 pub struct ExecutionNode {
-    url: Url,
-}
-
-/// The answer of a JSON-RPC server.
-#[derive(Deserialize)]
-struct Answer {
-    result: Option<String>,
-    error: Option<Refusal>,
-}
-
-#[derive(Deserialize)]
-struct Refusal {
-    code: i64,
-    message: String,
+    rpc: Rpc,
 }
 
 impl ExecutionNode {
-    /// The node at this address. Nothing is asked of it yet.
-    pub(crate) fn at(url: Url) -> ExecutionNode {
-        ExecutionNode { url }
-    }
-
-    /// The name and version of its program.
-    pub(crate) async fn version(&self) -> Result<String, Error> {
-        let version = self
-            .ask("web3_clientVersion", json!([]))
-            .await?
-            .map_err(|refusal| self.failed(refusal.message))?;
-        Ok(version.chars().filter(|letter| !letter.is_control()).take(LONGEST_VERSION).collect())
-    }
-
     /// Checks that the node answers and follows the chain.
     ///
     /// # Errors
     /// The node does not answer, is no execution node, or follows another chain.
     pub async fn connect(url: Url, chain_id: u64) -> Result<ExecutionNode, Error> {
-        let node = ExecutionNode { url };
+        let rpc = Rpc(url);
         let found =
-            node.ask("eth_chainId", json!([])).await?.map_err(|refusal| node.failed(refusal.message))?;
+            rpc.call("eth_chainId", json!([])).await?.map_err(|refusal| rpc.failed(refusal.message))?;
         let digits = found.trim_start_matches("0x");
         match u64::from_str_radix(digits, 16) {
-            Ok(found) if found == chain_id => Ok(node),
-            _ => Err(node.failed(format!("it follows chain {found}, not {chain_id:#x}"))),
+            Ok(found) if found == chain_id => Ok(ExecutionNode { rpc }),
+            _ => Err(rpc.failed(format!("it follows chain {found}, not {chain_id:#x}")).into()),
         }
     }
 
@@ -80,34 +49,11 @@ impl ExecutionNode {
     ) -> Result<bool, Error> {
         let call =
             json!({ "to": wallet.to_string(), "data": const_hex::encode_prefixed(call(digest, signature)) });
-        match self.ask("eth_call", json!([call, "latest"])).await? {
+        match self.rpc.call("eth_call", json!([call, "latest"])).await? {
             Ok(word) => Ok(is_agreement(&word)),
-            Err(refusal) if refusal.is_revert() => Ok(false),
-            Err(refusal) => Err(self.failed(refusal.message)),
+            Err(refusal) if is_revert(&refusal) => Ok(false),
+            Err(refusal) => Err(self.rpc.failed(refusal.message).into()),
         }
-    }
-
-    async fn ask(&self, method: &str, parameters: Value) -> Result<Result<String, Refusal>, Error> {
-        let question = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": parameters });
-        let json = web::post(&self.url, &question, MAX_BYTES).await.map_err(|why| self.failed(why))?;
-        match serde_json::from_slice(&json) {
-            Ok(Answer { error: Some(refusal), .. }) => Ok(Err(refusal)),
-            Ok(Answer { result: Some(result), .. }) => Ok(Ok(result)),
-            _ => Err(self.failed("its answer is no JSON-RPC".to_owned())),
-        }
-    }
-
-    fn failed(&self, why: String) -> Error {
-        let why = why.chars().filter(|letter| !letter.is_control()).take(200).collect();
-        // Providers put access keys into the path.
-        Error::ExecutionNode { url: self.url.origin().ascii_serialization(), why }
-    }
-}
-
-impl Refusal {
-    /// Whether the contract reverted the call. Execution clients report that in different ways.
-    fn is_revert(&self) -> bool {
-        self.code == 3 || self.message.to_lowercase().contains("revert")
     }
 }
 
@@ -127,6 +73,11 @@ fn call(digest: &[u8; 32], signature: &[u8]) -> Vec<u8> {
 fn is_agreement(word: &str) -> bool {
     const_hex::decode(word)
         .is_ok_and(|word| word.len() == WORD && word[..4] == SELECTOR && word[4..] == [0; 28])
+}
+
+/// Whether the contract reverted the call. Execution clients report that in different ways.
+fn is_revert(refusal: &Refusal) -> bool {
+    refusal.code == 3 || refusal.message.to_lowercase().contains("revert")
 }
 
 #[cfg(test)]

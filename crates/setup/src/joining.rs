@@ -26,10 +26,11 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use cluster::{Definition, Network, NodePublicKey};
+use net::{PeerAddress, RelaySource};
 use qbft::PeerIndex;
 use tokio::sync::oneshot;
 
-use crate::{Error, PeerAddress, RelaySource};
+use crate::Error;
 use message::Member;
 
 pub use beacon_node::{BeaconNode, look_at};

@@ -5,11 +5,12 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use cluster::text::shown;
+use https::web;
 use serde::{Deserialize, Serialize};
 use url::{Host, Url};
 use zeroize::Zeroizing;
 
-use crate::{Error, web};
+use crate::Error;
 
 /// Keystores in one request. The client decrypts all of them before it answers.
 const BATCH: usize = 4;
@@ -138,7 +139,13 @@ fn read(path: &Path) -> Result<String, Error> {
 }
 
 fn unreadable(path: &Path, cause: std::io::Error) -> Error {
-    Error::Read { what: "keystore", path: path.to_owned(), cause, remedy: "Import the keystores by hand" }
+    store::Error::Read {
+        what: "keystore",
+        path: path.to_owned(),
+        cause,
+        remedy: "Import the keystores by hand",
+    }
+    .into()
 }
 
 #[cfg(test)]

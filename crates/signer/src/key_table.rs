@@ -48,7 +48,7 @@ pub struct ValidatorKeys {
 
 impl KeyTable {
     /// The number of validators.
-    pub(crate) fn validator_count(&self) -> usize {
+    pub fn validator_count(&self) -> usize {
         self.validators.len()
     }
 
@@ -60,7 +60,7 @@ impl KeyTable {
     }
 
     /// A table for a lock that an earlier start verified, byte for byte.
-    pub(crate) fn of_verified(lock: &Lock) -> KeyTable {
+    pub fn of_verified(lock: &Lock) -> KeyTable {
         let validators = lock.validators.iter().map(|validator| {
             let known = StoredKeys { shares: validator.shares.clone(), decoded: OnceLock::new() };
             (validator.group_key, known)
@@ -76,7 +76,7 @@ impl KeyTable {
     }
 
     /// Whether this is a validator of the cluster.
-    pub(crate) fn has(&self, validator: &GroupKey) -> bool {
+    pub fn has(&self, validator: &GroupKey) -> bool {
         self.validators.contains_key(validator)
     }
 
@@ -124,7 +124,7 @@ impl KeyTable {
     fn verify_each(&self, items: &[&Verify]) -> Vec<bool> {
         let claims: Vec<Option<Claim<'_>>> = items.iter().map(|item| self.claim(item)).collect();
         let known: Vec<Claim<'_>> = claims.iter().flatten().copied().collect();
-        let mut verdicts = bls::verify_batch(&known, seed()).into_iter();
+        let mut verdicts = bls::verify_batch(&known, batch_seed()).into_iter();
         let mut verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner);
         let is_good = |(item, claim): (&&Verify, &Option<Claim<'_>>)| {
             let Some(signature) = claim.and_then(|_| verdicts.next()?) else { return false };
@@ -169,7 +169,7 @@ impl KeyTable {
                 })
             })
             .collect();
-        let mut outcomes = bls::combine_batch(self.threshold, &known, seed()).into_iter();
+        let mut outcomes = bls::combine_batch(self.threshold, &known, batch_seed()).into_iter();
         let finish = |parsed: &Parsed<'_>| {
             let mut culprits = parsed.malformed.clone();
             let outcome = parsed.keys.and_then(|_| outcomes.next());
@@ -211,7 +211,7 @@ struct Parsed<'a> {
 
 /// Fresh randomness for one batch. If a sender could predict the coefficients, it could make wrong signatures cancel
 /// out.
-pub(crate) fn seed() -> [u8; 32] {
+pub fn batch_seed() -> [u8; 32] {
     let mut seed = [0; 32];
     getrandom::fill(&mut seed).expect("the operating system has randomness");
     seed

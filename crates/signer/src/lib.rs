@@ -14,7 +14,10 @@
 //!   dkg::Ceremony's inputs ──► CeremonyJournal     encrypted, until the keys are made
 //! ```
 //!
-//! Never here: slashing rules (`slashing`), the combination of signatures (`bls`), sockets but those to a remote signer, an
+//! [`Signers`] assigns each validator to one of several signers. [`KeyTable`] has the cluster's public keys, and verifies and
+//! combines partial signatures with them.
+//!
+//! Never here: slashing rules (`slashing`), the arithmetic of signatures (`bls`), sockets but those to a remote signer, an
 //! empty ledger without a request, a secret in an error or a log line.
 //!
 //! Words: the *ledger file* is the signing history on disk; its *owner* the network and lock that a node runs; a *key
@@ -26,14 +29,17 @@
 
 mod ceremony_journal;
 mod error;
+mod key_table;
 mod keyring;
 mod keystore;
 mod ledger_file;
 mod order;
 mod remote;
+mod signers;
 
 pub use ceremony_journal::{CeremonyJournal, Entry};
 pub use error::{Error, remedy};
+pub use key_table::{KeyTable, OwnSignature, ValidatorKeys, batch_seed};
 pub use keyring::Keyring;
 pub use keystore::{
     Keystore, KeystoreDirectory, KeystoreFault, LoadedKeystore, Protection, load_directory, random_password,
@@ -42,3 +48,4 @@ pub use keystore::{
 pub use ledger_file::{Owner, SqliteStore};
 pub use order::{Message, NeedsPermit, OrderedMessage, Signer, SignerError, SigningOrder};
 pub use remote::{RemoteKeys, RemoteSigner, RemoteSignerConfig};
+pub use signers::{Signers, VALIDATOR_CLIENT};

@@ -7,13 +7,14 @@ use std::sync::{Arc, PoisonError, RwLock};
 use cluster::GroupKey;
 use eth::{SignatureBytes, ValidatorIndex};
 use futures::future::{BoxFuture, join_all};
-use signer::{Signer, SignerError, SigningOrder};
+
+use crate::{Signer, SignerError, SigningOrder};
 
 /// What signs for a validator of which no signer has a share.
-pub(crate) const VALIDATOR_CLIENT: &str = "the validator client";
+pub const VALIDATOR_CLIENT: &str = "the validator client";
 
 /// The signers of a node, in order of preference.
-pub(crate) struct Signers {
+pub struct Signers {
     signers: Vec<Arc<dyn Signer>>,
     /// Which of them signs for a validator.
     assigned: RwLock<BTreeMap<GroupKey, usize>>,
@@ -24,7 +25,7 @@ pub(crate) struct Signers {
 }
 
 impl Signers {
-    pub(crate) fn new(signers: Vec<Arc<dyn Signer>>) -> Signers {
+    pub fn new(signers: Vec<Arc<dyn Signer>>) -> Signers {
         let signers = Signers {
             signers,
             assigned: RwLock::default(),
@@ -37,7 +38,7 @@ impl Signers {
 
     /// Assigns each validator to the first signer that has its key share. To be called when a signer has other shares than
     /// before.
-    pub(crate) fn assign(&self) {
+    pub fn assign(&self) {
         // Held throughout, so that an older assignment of another thread cannot replace this one.
         let mut last = self.last.write().unwrap_or_else(PoisonError::into_inner);
         let mut assigned = BTreeMap::new();
@@ -57,19 +58,19 @@ impl Signers {
     }
 
     /// Sets the validators on the chain.
-    pub(crate) fn set_validators(&self, validators: BTreeMap<ValidatorIndex, GroupKey>) {
+    pub fn set_validators(&self, validators: BTreeMap<ValidatorIndex, GroupKey>) {
         *self.validators.write().unwrap_or_else(PoisonError::into_inner) = validators;
     }
 
     /// Whether one of them signs for the validator.
-    pub(crate) fn sign_for(&self, validator: ValidatorIndex) -> bool {
+    pub fn sign_for(&self, validator: ValidatorIndex) -> bool {
         let validators = self.validators.read().unwrap_or_else(PoisonError::into_inner);
         let assigned = self.assigned.read().unwrap_or_else(PoisonError::into_inner);
         validators.get(&validator).is_some_and(|key| assigned.contains_key(key))
     }
 
     /// What should sign for a validator, for operators. If no signer ever had its key share, any of them may be meant to.
-    pub(crate) fn name_for(&self, key: &GroupKey) -> String {
+    pub fn name_for(&self, key: &GroupKey) -> String {
         if let Some(position) = self.last.read().unwrap_or_else(PoisonError::into_inner).get(key) {
             return self.signers[*position].name();
         }

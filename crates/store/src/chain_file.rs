@@ -4,19 +4,15 @@
 //! ledger.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use cluster::Network;
 use eth::{Epoch, Genesis, KnownChain, Spec, Version};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{Error, directory};
-
-/// The file name, next to the slashing ledger.
-const FILE: &str = "chain.json";
+use crate::{Error, directory, names};
 
 /// Longest file that is read. It has about 8 kB.
 const MAX_BYTES: u64 = 1 << 20;
@@ -43,7 +39,7 @@ pub fn built_in(network: Version) -> Option<KnownChain> {
 impl ChainFile {
     /// The file in the directory of this one: the slashing ledger, or the cluster lock where a command knows no ledger.
     pub fn beside(file: &Path) -> ChainFile {
-        ChainFile { path: file.with_file_name(FILE) }
+        ChainFile { path: file.with_file_name(names::CHAIN) }
     }
 
     /// Where it is.

@@ -1,8 +1,8 @@
 //! Reads and verifies the cluster files of a node.
 
-mod registrations;
+mod cores;
 mod source;
-mod verified;
+pub(crate) mod verified;
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -14,20 +14,32 @@ use cluster::{BatchContext, Check, GroupKey, Lock, NodeKey, ShareKey};
 use duty::ValidatorConfig;
 use eth::Address;
 use qbft::PeerIndex;
-use tokio_util::sync::CancellationToken;
+use signer::{KeyTable, ValidatorKeys, batch_seed};
 use zeroize::Zeroizing;
 
+use self::cores::Cores;
 use self::verified::VerifiedMarker;
-use crate::cores::Cores;
-use crate::worker::{KeyTable, ValidatorKeys, seed};
-use crate::{Config, Error};
-
-pub(crate) use registrations::Registrations;
+use crate::Error;
 
 pub use source::{load_cluster_file, load_definition, read_definition};
 
 /// Longest file with a private key.
 const MAX_KEY_BYTES: usize = 4096;
+
+/// Where a node's lock and key are, and how much of the lock is verified.
+#[derive(Clone, Debug)]
+pub struct MembershipConfig {
+    /// The cluster lock.
+    pub lock_file: PathBuf,
+    /// The node's secp256k1 key.
+    pub private_key_file: PathBuf,
+    /// The slashing ledger. The marker of a verified lock lies beside it.
+    pub ledger_file: PathBuf,
+    /// Whether the wallets' signatures in the lock were verified already.
+    pub wallets_verified: bool,
+    /// Whether to accept a lock whose hashes and signatures do not verify.
+    pub no_verify: bool,
+}
 
 /// The cluster as this node sees it.
 pub struct Membership {
@@ -39,12 +51,12 @@ pub struct Membership {
     /// This node's position among the operators.
     pub me: PeerIndex,
     /// The number of its key shares.
-    pub(crate) share: bls::ShareIndex,
-    lock_file: PathBuf,
+    pub share: bls::ShareIndex,
+    pub(crate) lock_file: PathBuf,
     keys: Arc<KeyTable>,
     /// To be written when the builder registrations are verified too. `None` if it exists, or if the operator skips
     /// the checks.
-    marker: Option<VerifiedMarker>,
+    pub(crate) marker: Option<VerifiedMarker>,
 }
 
 impl Membership {
@@ -52,8 +64,8 @@ impl Membership {
     ///
     /// # Errors
     /// Lock or key cannot be read or is not valid, or they do not belong together ([`Error::ForeignKey`]). An unsafe
-    /// threshold is refused even with [`Config::no_verify`].
-    pub fn load(config: &Config) -> Result<Membership, Error> {
+    /// threshold is refused even with [`MembershipConfig::no_verify`].
+    pub fn load(config: &MembershipConfig) -> Result<Membership, Error> {
         let (lock, json) = read_lock(&config.lock_file)?;
         let key = load_key(&config.private_key_file);
         let marker = key.as_ref().ok().filter(|_| !config.no_verify);
@@ -93,17 +105,6 @@ impl Membership {
         Arc::clone(&self.keys)
     }
 
-    /// The builder registrations of the lock. If they are not verified yet, this starts to verify them; a wrong one
-    /// shuts the node down.
-    pub(crate) fn registrations(&self, ending: &CancellationToken) -> Registrations {
-        match self.marker.clone() {
-            None => Registrations::trusted(registrations::held_by(&self.lock)),
-            Some(marker) => {
-                Registrations::verify(Arc::clone(&self.lock), &self.lock_file, marker, ending.clone())
-            }
-        }
-    }
-
     /// What the engine needs to know of each validator, as the lock has it.
     pub fn validators(&self) -> BTreeMap<GroupKey, ValidatorConfig> {
         validators(&self.lock)
@@ -118,7 +119,7 @@ impl Membership {
 }
 
 /// What the engine needs to know of each validator of the lock.
-pub(crate) fn validators(lock: &Lock) -> BTreeMap<GroupKey, ValidatorConfig> {
+pub fn validators(lock: &Lock) -> BTreeMap<GroupKey, ValidatorConfig> {
     let configured = lock.validators.iter().map(|validator| {
         let fee_recipient = validator.fee_recipient.unwrap_or(Address::ZERO);
         (validator.group_key, ValidatorConfig::paying(fee_recipient))
@@ -127,7 +128,7 @@ pub(crate) fn validators(lock: &Lock) -> BTreeMap<GroupKey, ValidatorConfig> {
 }
 
 /// Verifies everything in the lock except its builder registrations, unless the operator skips the checks.
-fn verify(lock: &Lock, config: &Config) -> Result<KeyTable, Error> {
+fn verify(lock: &Lock, config: &MembershipConfig) -> Result<KeyTable, Error> {
     if config.no_verify {
         tracing::warn!(topic = "lock", "--no-verify: using the cluster lock without checking it");
         return key_table(lock, &config.lock_file);
@@ -149,7 +150,7 @@ pub fn key_table(lock: &Lock, path: &Path) -> Result<KeyTable, Error> {
 }
 
 fn table(lock: &Lock, checks: &[Check], path: &Path) -> Result<KeyTable, Error> {
-    let keys = lock.verify_batched(checks, &BatchContext { workers: &Cores, seed: seed() });
+    let keys = lock.verify_batched(checks, &BatchContext { workers: &Cores, seed: batch_seed() });
     let keys = keys.map_err(|error| invalid("cluster lock", path, error))?;
     let parsed = lock.validators.iter().zip(keys);
     let table = parsed.map(|(validator, keys)| {
@@ -195,7 +196,10 @@ pub fn load_secret_key(what: &'static str, path: &Path, missing: &'static str) -
 
 /// Reads a file of limited size. `missing` says what to do if it does not exist; for other errors that follows from
 /// the cause.
-pub(crate) fn read(
+///
+/// # Errors
+/// The file cannot be read, or is longer than `max_bytes`.
+pub fn read(
     what: &'static str,
     path: &Path,
     missing: &'static str,
@@ -215,9 +219,9 @@ pub(crate) fn read(
     Ok(bytes)
 }
 
-fn invalid(what: &'static str, path: &Path, why: impl std::fmt::Display) -> Error {
+pub(crate) fn invalid(what: &'static str, path: &Path, why: impl std::fmt::Display) -> Error {
     Error::Invalid { what, path: path.to_owned(), why: why.to_string() }
 }
 
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;

@@ -13,27 +13,14 @@ use cluster::{Artefact, Lock, Network, NewCluster, NodeKey};
 use signer::Protection;
 use slashing::Interchange;
 
-use crate::Error;
+use crate::{Error, names};
 
 pub use files::{replace_file, write_new};
 pub use publish::require_free;
-pub(crate) use publish::require_free_for_node;
+pub use publish::require_free_for_node;
 use publish::{Leftover, publish};
 
-/// The cluster lock.
-pub const LOCK: &str = "cluster-lock.json";
-/// The node's private key.
-pub const PRIVATE_KEY: &str = "charon-enr-private-key";
-/// The directory with the keystores of the node's shares.
-pub const KEYSTORES: &str = "validator_keys";
-/// The slashing ledger.
-pub const LEDGER: &str = "slashing-ledger.sqlite";
-/// The declared signing history, which the first start imports into the ledger.
-pub const SIGNING_HISTORY: &str = "signing-history.json";
-/// Beside the declared history: says that the whole keys existed before the cluster did.
-pub const KEYS_SPLIT: &str = "keys-split";
-
-/// What [`KEYS_SPLIT`] tells whoever opens it.
+/// What [`names::KEYS_SPLIT`] tells whoever opens it.
 const KEYS_SPLIT_TEXT: &str = "These keys were split. At its first start the node watches whether another client still votes with them.\n";
 
 /// Options for writing a new cluster.
@@ -86,11 +73,10 @@ pub fn write_node(directory: &Path, node: &NodeFiles<'_>) -> Result<(), Error> {
 }
 
 /// Like [`write_node`], with more files that appear together with the others.
-pub(crate) fn write_node_with(
-    directory: &Path,
-    node: &NodeFiles<'_>,
-    more: &[Artefact],
-) -> Result<(), Error> {
+///
+/// # Errors
+/// See [`write_node`].
+pub fn write_node_with(directory: &Path, node: &NodeFiles<'_>, more: &[Artefact]) -> Result<(), Error> {
     publish(directory, Leftover::Replace, |draft| {
         fill_node(draft, node)?;
         for Artefact { path, mode, bytes } in more {
@@ -113,7 +99,7 @@ fn fill(draft: &Path, cluster: &NewCluster, writing: WriteOptions<'_>) -> Result
             &NodeFiles { lock, new_validators, network, key, shares, history, protection },
         )?;
         if is_split {
-            write_file(&directory.join(KEYS_SPLIT), KEYS_SPLIT_TEXT.as_bytes(), 0o644)?;
+            write_file(&directory.join(names::KEYS_SPLIT), KEYS_SPLIT_TEXT.as_bytes(), 0o644)?;
             sync_directory(&directory)?;
         }
         if !progress(index + 1, cluster.nodes.len()) {
@@ -124,14 +110,14 @@ fn fill(draft: &Path, cluster: &NewCluster, writing: WriteOptions<'_>) -> Result
 }
 
 fn fill_node(directory: &Path, node: &NodeFiles<'_>) -> Result<(), Error> {
-    let keystores = directory.join(KEYSTORES);
+    let keystores = directory.join(names::KEYSTORES);
     make_private(directory)?;
     make_private(&keystores)?;
     for Artefact { path, mode, bytes } in node.lock.artefacts(node.key, node.network, node.new_validators) {
         write_file(&directory.join(path), &bytes, mode)?;
     }
     if let Some(history) = node.history {
-        write_file(&directory.join(SIGNING_HISTORY), history.to_json().as_bytes(), 0o644)?;
+        write_file(&directory.join(names::SIGNING_HISTORY), history.to_json().as_bytes(), 0o644)?;
     }
     signer::write_directory(&keystores, node.shares, node.protection)?;
     sync_directory(directory)

@@ -7,28 +7,25 @@ use cluster::GroupKey;
 use duty::{PartialSet, Signed};
 use eth::{Epoch, SignedVoluntaryExit};
 
-use crate::{Error, directory};
-
-/// The directory, next to the slashing ledger.
-pub(crate) const DIRECTORY: &str = "exits";
+use crate::{Error, directory, names};
 
 /// Longest file that is read. An exit has about three hundred bytes.
 const MAX_BYTES: u64 = 4_096;
 
 /// The store. Clones share the directory.
 #[derive(Clone, Debug)]
-pub(crate) struct PartialExitStore {
+pub struct PartialExitStore {
     directory: PathBuf,
 }
 
 impl PartialExitStore {
     /// The store next to this ledger. The directory is created with the first exit.
-    pub(crate) fn for_ledger(ledger: &Path) -> PartialExitStore {
-        PartialExitStore { directory: ledger.with_file_name(DIRECTORY) }
+    pub fn for_ledger(ledger: &Path) -> PartialExitStore {
+        PartialExitStore { directory: ledger.with_file_name(names::EXITS) }
     }
 
     /// Reads the stored exits. Files that are no exits are named in the log and stay where they are.
-    pub(crate) fn load(&self) -> Vec<SignedVoluntaryExit> {
+    pub fn load(&self) -> Vec<SignedVoluntaryExit> {
         let Ok(entries) = fs::read_dir(&self.directory) else { return Vec::new() };
         let paths = entries.filter_map(|entry| Some(entry.ok()?.path()));
         let mut paths: Vec<_> =
@@ -50,7 +47,7 @@ impl PartialExitStore {
     }
 
     /// Stores the exits of a set that this node sends.
-    pub(crate) fn store(&self, set: &PartialSet) {
+    pub fn store(&self, set: &PartialSet) {
         for (key, partial) in &set.partials {
             let Signed::Exit(message) = partial.signed else { continue };
             let exit = SignedVoluntaryExit { message, signature: partial.signature };
@@ -81,7 +78,7 @@ impl PartialExitStore {
     }
 
     /// Deletes an exit that is published or will never be accepted.
-    pub(crate) fn delete(&self, key: &GroupKey, epoch: Epoch) {
+    pub fn delete(&self, key: &GroupKey, epoch: Epoch) {
         // The file is missing if another operator submitted the exit.
         let _ = fs::remove_file(self.path(key, epoch));
     }
@@ -138,7 +135,7 @@ mod tests {
         let place = tempfile::tempdir().expect("a directory");
         let exits = PartialExitStore::for_ledger(&place.path().join("ledger"));
         exits.store(&set(5));
-        let damaged = place.path().join(DIRECTORY).join("damaged.json");
+        let damaged = place.path().join(names::EXITS).join("damaged.json");
         fs::write(&damaged, "{").expect("written");
         fs::write(damaged.with_file_name("huge.json"), vec![b' '; 5_000]).expect("written");
         assert_eq!(exits.load().len(), 1);

@@ -1,12 +1,26 @@
-//! Fee recipients and gas limits that changed since the cluster was made.
+//! The files about fee recipients and gas limits.
 //!
-//! The operators sign a new registration of a validator together. It holds from then on in place of the one in the cluster
-//! lock, and the newest one counts. None counts before its time: it would keep every correction out until then.
-//! The file has Charon's format and name, and both programs read and write it.
+//! | module | holds |
+//! |---|---|
+//! | this one | the registrations that the operators have signed since the cluster was made |
+//! | `registrations` | the registrations in the cluster lock, and the newer ones that are in effect |
+//! | [`former`] | until when a block may pay a former fee recipient |
+//! | `proposer_preferences` | the proposer preferences that were published (Gloas) |
+//!
+//! **Never here:** a task or a request. Whatever follows changes while the node runs, or sends them to the engine, the peers and
+//! the beacon nodes, belongs in `node::fees`.
+//!
+//! The operators sign a new registration of a validator together. It replaces the one in the cluster lock, and the newest one
+//! counts. No registration counts before its timestamp, because it would keep every correction out until then. The file has
+//! Charon's format and name, and both programs read and write it.
+
+pub mod former;
+mod proposer_preferences;
+mod registrations;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use cluster::create::DEFAULT_GAS_LIMIT;
 use cluster::{GroupKey, Lock};
@@ -16,23 +30,19 @@ use eth::{
     registration_domain, signing_root,
 };
 use serde::{Deserialize, Serialize};
+use signer::KeyTable;
 
-use crate::worker::KeyTable;
-use crate::{Error, directory, former_recipients};
+use crate::clock::unix_now;
+use crate::{Error, directory, names};
 
-/// The file's name, next to the cluster lock.
-pub const FILE: &str = "builder_registrations_overrides.json";
+pub use proposer_preferences::{GasLimits, Preferences};
+pub use registrations::Registrations;
 
 /// Longest file that is read; it has room for 100,000 registrations.
 const MAX_BYTES: u64 = 64 << 20;
 
 /// Seconds by which the clocks of two operators may differ.
 pub const CLOCK_TOLERANCE_S: u64 = 60;
-
-/// This machine's time, in Unix seconds.
-pub fn unix_now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
-}
 
 /// The latest timestamp that an operator with a right clock can have signed by now.
 pub fn latest_time() -> u64 {
@@ -49,7 +59,7 @@ struct Entry {
 
 /// The file of a cluster, beside its lock.
 pub fn beside(lock_file: &Path) -> PathBuf {
-    lock_file.with_file_name(FILE)
+    lock_file.with_file_name(names::FEE_OVERRIDES)
 }
 
 /// The registrations in the file; none if there is no file.
@@ -102,7 +112,7 @@ pub fn add(path: &Path, registrations: &[SignedValidatorRegistration]) -> Result
 }
 
 /// The content of a file with these registrations.
-pub(crate) fn to_json(registrations: Vec<SignedValidatorRegistration>) -> Vec<u8> {
+pub fn to_json(registrations: Vec<SignedValidatorRegistration>) -> Vec<u8> {
     let entry = |v1: SignedValidatorRegistration| Entry { version: "v1".to_owned(), v1 };
     let entries: Vec<Entry> = registrations.into_iter().map(entry).collect();
     serde_json::to_vec_pretty(&entries).expect("registrations are representable in JSON")
@@ -142,13 +152,13 @@ pub struct LastPaid {
 
 /// What the node with this ledger has last paid.
 pub fn last_paid(ledger_file: &Path) -> LastPaid {
-    let path = former_recipients::beside(ledger_file);
+    let path = former::beside(ledger_file);
     let noted = std::fs::metadata(&path).and_then(|file| file.modified()).ok();
-    LastPaid { validators: former_recipients::read(&path), noted }
+    LastPaid { validators: former::read(&path), noted }
 }
 
 /// The newest registration of each validator; of two with one timestamp, the first.
-pub(crate) fn newest(
+pub fn newest(
     registrations: impl IntoIterator<Item = SignedValidatorRegistration>,
 ) -> BTreeMap<GroupKey, SignedValidatorRegistration> {
     let mut newest: BTreeMap<GroupKey, SignedValidatorRegistration> = BTreeMap::new();
@@ -228,31 +238,10 @@ pub fn effective(
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
-    use bls::SecretKey;
-    use eth::{PublicKeyBytes, SignatureBytes};
-
+mod tests {
     use super::*;
     use crate::cluster_files::key_table;
-    use crate::cluster_files::tests::cluster;
-
-    /// The registration of a validator of the test cluster, whose whole keys are 1, 2 and 3.
-    pub(crate) fn registration(
-        validator: u8,
-        recipient: u8,
-        timestamp: u64,
-        fork_version: Version,
-    ) -> SignedValidatorRegistration {
-        let secret = SecretKey::from_wide_be(&[validator + 1]).expect("not zero");
-        let message = ValidatorRegistration {
-            fee_recipient: Address([recipient; 20]),
-            gas_limit: 60_000_000,
-            timestamp,
-            pubkey: PublicKeyBytes(secret.public_key().to_bytes()),
-        };
-        let signature = secret.sign(root(&message, fork_version).as_bytes());
-        SignedValidatorRegistration { message, signature: SignatureBytes(signature.to_bytes()) }
-    }
+    use crate::fixtures::{cluster, registration};
 
     #[test]
     fn the_newest_valid_registration_of_a_validator_counts() {

@@ -8,13 +8,12 @@ use eth::Epoch;
 use serde::{Deserialize, Serialize};
 use slashing::{Handover, Interchange, Ledger, Store};
 
-use crate::epoch_clock::EpochClock;
-use crate::status::Status;
+use crate::clock::EpochClock;
 
 /// What a ceremony asks of the ledger of the old key shares. The names are those on the control socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Command {
+pub enum Command {
     /// Confirm that no handover is promised.
     Unchanged,
     /// Report the latest epoch that it may have signed in.
@@ -28,7 +27,7 @@ pub(crate) enum Command {
 /// The ledger's reply. The names are those on the control socket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Reply {
+pub enum Reply {
     /// It may have signed up to this epoch.
     SignedUpTo(Epoch),
     /// Done, and durable.
@@ -86,26 +85,6 @@ pub fn initial_history(
     slots_per_epoch: u64,
 ) -> Interchange {
     Handover { last_epoch: last, slots_per_epoch }.history(validators)
-}
-
-/// Reports a promised handover to the health endpoint and, if there is one, to the log. To be called once an epoch.
-pub(crate) fn report(promised: Option<Handover>, epoch: Epoch, status: &Status) {
-    status.set_last_epoch(promised.map(|handover| handover.last_epoch));
-    let Some(Handover { last_epoch: last, .. }) = promised else { return };
-    if epoch > last {
-        tracing::warn!(
-            topic = "ledger", %last,
-            "the cluster was changed, and the key shares of this node have expired: run the node of the new cluster lock and \
-             stop this one"
-        );
-    } else {
-        let epochs_left = last.0 - epoch.0 + 1;
-        tracing::warn!(
-            topic = "ledger", %last, epochs_left,
-            "the cluster is being changed, and the key shares of this node expire after this epoch: have the node of the new \
-             cluster lock ready by then"
-        );
-    }
 }
 
 #[cfg(test)]

@@ -12,8 +12,7 @@ use slashing::{
 };
 use tokio::sync::{mpsc, oneshot};
 
-use crate::clock::Clock;
-use crate::epoch_clock::EpochClock;
+use crate::clock::{Clock, EpochClock};
 use crate::handover::{self, Command, Reply};
 
 /// Requests that may wait for the thread. There are a handful in each slot.
@@ -113,7 +112,7 @@ impl LedgerHandle {
     }
 
     /// Executes a command of a ceremony.
-    pub(crate) async fn execute(&self, command: Command, clock: EpochClock) -> Reply {
+    pub async fn execute(&self, command: Command, clock: EpochClock) -> Reply {
         let (answer, answered) = oneshot::channel();
         let closed = || Reply::Refused(Refusal::LedgerClosed.to_string());
         if self.requests.send(Message::Command(command, clock, answer)).await.is_err() {
@@ -122,8 +121,11 @@ impl LedgerHandle {
         answered.await.unwrap_or_else(|_| closed())
     }
 
-    /// The handover that the ledger has promised, if any. Fails when the ledger cannot be opened.
-    pub(crate) async fn promised_handover(&self) -> Result<Option<Handover>, Refusal> {
+    /// The handover that the ledger has promised, if any.
+    ///
+    /// # Errors
+    /// The ledger cannot be opened.
+    pub async fn promised_handover(&self) -> Result<Option<Handover>, Refusal> {
         let (answer, answered) = oneshot::channel();
         let sent = self.requests.send(Message::PromisedHandover(answer)).await;
         sent.map_err(|_| Refusal::LedgerClosed)?;
@@ -137,7 +139,7 @@ impl LedgerHandle {
     }
 
     /// Returns when the thread has ended.
-    pub(crate) async fn ended(&self) {
+    pub async fn ended(&self) {
         self.requests.closed().await;
     }
 
@@ -148,27 +150,6 @@ impl LedgerHandle {
             let _ = is_closed.await;
         }
     }
-}
-
-/// A ledger in memory that knows these validators.
-#[cfg(test)]
-pub(crate) fn in_memory(validators: &[GroupKey]) -> LedgerHandle {
-    let store = slashing::MemoryStore::new(eth::Root([7; 32]));
-    let mut ledger = Ledger::open(store).expect("an empty store opens");
-    ledger.register(validators.iter().copied()).expect("memory can be written");
-    let clock = EpochClock { genesis_time: 0, slot_duration_ms: 12_000, slots_per_epoch: 8 };
-    LedgerHandle::start(ledger, clock, || Err::<Ledger<slashing::MemoryStore>, _>("it never closes"))
-}
-
-/// A validator's first vote, as the ledger answers it.
-#[cfg(test)]
-pub(crate) async fn vote(ledger: &LedgerHandle, key: GroupKey, target: u64) -> Result<(), &'static str> {
-    use eth::{Epoch, Root, Slot};
-    let what = slashing::Signable::Attestation { source: Epoch(0), target: Epoch(target) };
-    let duty = slashing::DutyId { slot: Slot(target * 8), kind: slashing::Kind::Attestation };
-    let items = vec![slashing::Item { key, what, signing_root: Root([1; 32]) }];
-    let permit = ledger.permit(Request { duty, items }).await.expect("memory can be written");
-    permit.refused().first().map_or(Ok(()), |(_, refusal)| Err(refusal.code()))
 }
 
 struct LedgerThread<S: Store, F> {

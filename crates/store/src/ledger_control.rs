@@ -19,7 +19,7 @@ use slashing::Ledger;
 pub use server::ControlServer;
 
 use crate::Error;
-use crate::epoch_clock::EpochClock;
+use crate::clock::EpochClock;
 use crate::handover::{self, Command, Reply};
 use crate::ledger_setup::exists;
 
@@ -147,40 +147,5 @@ impl LedgerControl {
 
     fn error(&self, reason: String) -> Error {
         Error::LedgerControl { ledger: self.ledger.clone(), lock: self.lock_hash, reason }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use duty::Time;
-    use eth::{Fork, Genesis, Preset, Spec, Version};
-    use slashing::MemoryStore;
-
-    use super::*;
-    use crate::ledger::LedgerHandle;
-    use crate::status::{Readiness, Status};
-
-    #[tokio::test]
-    async fn a_node_whose_shares_have_expired_is_not_ready() {
-        let genesis = Genesis {
-            genesis_time: 0,
-            genesis_validators_root: Root::ZERO,
-            genesis_fork_version: Version([0, 0, 0, 1]),
-        };
-        let spec = Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Fulu);
-        let open = || Ledger::open(MemoryStore::new(Root::ZERO));
-        let ledger = LedgerHandle::start(open().expect("an empty store"), EpochClock::of(&spec), open);
-        let status = Status::new(0, Time(0));
-        let epoch_4 = Time(spec.slot_start_ns(spec.first_slot(Epoch(4))));
-        status.heard_validator_client(epoch_4);
-        for (command, readiness) in [
-            (Command::Promise(Epoch(3)), Readiness::SharesExpired),
-            (Command::Release, Readiness::Ready),
-            (Command::Promise(Epoch(4)), Readiness::Ready),
-        ] {
-            assert_eq!(ledger.execute(command, EpochClock::of(&spec)).await, Reply::Done);
-            handover::report(ledger.promised_handover().await.expect("it is open"), Epoch(4), &status);
-            assert_eq!(status.readiness(epoch_4, &spec), readiness, "{command:?}");
-        }
     }
 }

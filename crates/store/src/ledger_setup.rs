@@ -30,7 +30,7 @@ use crate::{Error, directory};
 use declaration::Declaration;
 
 pub use after_charon::{declare_after_charon, trace_of_phalanx};
-pub(crate) use after_charon::{lacks_nothing, may_lack_charon};
+pub use after_charon::{lacks_nothing, may_lack_charon};
 
 /// Checks that there is a ledger, or a readable declaration to create it from. Opens and writes nothing.
 ///
@@ -287,7 +287,10 @@ fn in_memory(
 }
 
 /// Whether the name exists, even as a link to a disk that is not mounted.
-pub(crate) fn exists(path: &Path) -> Result<bool, Error> {
+///
+/// # Errors
+/// The directory cannot be read.
+pub fn exists(path: &Path) -> Result<bool, Error> {
     match path.symlink_metadata() {
         Ok(_) => Ok(true),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),

@@ -15,17 +15,14 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::Error;
-
-/// The file name, next to the slashing ledger.
-const FILE: &str = "witness.json";
+use crate::{Error, names};
 
 /// Longest file that is read. An entry has about two hundred bytes.
 const MAX_BYTES: u64 = 256 << 20;
 
 /// The file of one cluster.
 #[derive(Clone, Debug)]
-pub(crate) struct WatermarkFile {
+pub struct WatermarkFile {
     path: PathBuf,
     lock_hash: Root,
 }
@@ -64,12 +61,12 @@ struct Mark {
 
 impl WatermarkFile {
     /// The file next to this ledger, for the cluster with this lock.
-    pub(crate) fn for_ledger(ledger: &Path, lock_hash: Root) -> WatermarkFile {
-        WatermarkFile { path: ledger.with_file_name(FILE), lock_hash }
+    pub fn for_ledger(ledger: &Path, lock_hash: Root) -> WatermarkFile {
+        WatermarkFile { path: ledger.with_file_name(names::PEER_WATERMARKS), lock_hash }
     }
 
     /// Reads the file. The result is empty if it cannot be read or belongs to another cluster.
-    pub(crate) fn load(&self) -> PeerMemory {
+    pub fn load(&self) -> PeerMemory {
         match self.read() {
             Ok(content) if content.lock_hash == self.lock_hash => memory(content),
             Ok(_) => PeerMemory::default(),
@@ -101,7 +98,7 @@ impl WatermarkFile {
     /// Replaces the file.
     pub(crate) fn write(&self, memory: &PeerMemory) -> Result<(), Error> {
         let json = serde_json::to_vec(&self.content(memory)).expect("marks always make JSON");
-        let draft = self.path.with_extension("draft");
+        let draft = self.path.with_file_name(names::PEER_WATERMARKS_DRAFT);
         let write = || {
             fs::write(&draft, json)?;
             fs::rename(&draft, &self.path)
@@ -128,7 +125,7 @@ impl WatermarkFile {
     }
 
     /// Starts a task that writes the latest value of the channel, until the channel closes.
-    pub(crate) fn store_latest(self, mut latest: watch::Receiver<PeerMemory>) -> JoinHandle<()> {
+    pub fn store_latest(self, mut latest: watch::Receiver<PeerMemory>) -> JoinHandle<()> {
         tokio::spawn(async move {
             let mut is_warned = false;
             while latest.changed().await.is_ok() {

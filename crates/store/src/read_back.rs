@@ -16,7 +16,7 @@ use net::wire::Codec;
 use qbft::PeerIndex;
 
 use crate::exits::PartialExitStore;
-use crate::selection_store::SelectionStore;
+use crate::selections::SelectionStore;
 
 fn spec() -> Spec {
     let genesis = Genesis {

@@ -17,12 +17,10 @@ use duty::{DutyKind, Input, Notice, Output, PartialSet};
 use eth::{Epoch, Spec};
 use net::wire::Codec;
 use qbft::PeerIndex;
+use signer::KeyTable;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::worker::KeyTable;
-
-/// The directory, next to the slashing ledger.
-const DIRECTORY: &str = "selections";
+use crate::names;
 
 /// Longest file. There is one for each peer and epoch; 10,000 validators take 4 MB.
 const MAX_BYTES: u64 = 16 << 20;
@@ -37,11 +35,11 @@ const WAITING_BYTES: usize = 16 << 20;
 const EPOCHS_AHEAD: u64 = 2;
 
 /// A peer's selection proofs that the engine is about to judge.
-pub(crate) struct OfferedSelections(PeerIndex, PartialSet);
+pub struct OfferedSelections(PeerIndex, PartialSet);
 
 impl OfferedSelections {
     /// A copy of the input's selection proofs, if it has any.
-    pub(crate) fn of(input: &Input) -> Option<OfferedSelections> {
+    pub fn of(input: &Input) -> Option<OfferedSelections> {
         match input {
             Input::Partials { from, set } if has_selections(set) => {
                 Some(OfferedSelections(*from, set.clone()))
@@ -51,7 +49,7 @@ impl OfferedSelections {
     }
 
     /// The proofs for the cluster's validators, if the engine's outputs for that input show that it took any.
-    pub(crate) fn if_taken(self, outputs: &[Output], keys: &KeyTable) -> Option<(PeerIndex, PartialSet)> {
+    pub fn if_taken(self, outputs: &[Output], keys: &KeyTable) -> Option<(PeerIndex, PartialSet)> {
         let OfferedSelections(from, mut set) = self;
         let is_taken = |output: &Output| matches!(output, Output::Notice(Notice::PartialsStored { duty, .. }) if *duty == set.duty);
         outputs.iter().any(is_taken).then(|| {
@@ -81,19 +79,15 @@ struct Entry {
 
 /// Stores the sets of this node and its peers.
 #[derive(Debug)]
-pub(crate) struct SelectionStore {
+pub struct SelectionStore {
     sender: SyncSender<Entry>,
     waiting_bytes: Arc<Semaphore>,
 }
 
 impl SelectionStore {
     /// Reads what is stored for the current epoch and the next ones, deletes the rest, and starts to write.
-    pub(crate) fn open(
-        ledger: &Path,
-        codec: &Codec,
-        now: Epoch,
-    ) -> (SelectionStore, Vec<(PeerIndex, PartialSet)>) {
-        let directory = ledger.with_file_name(DIRECTORY);
+    pub fn open(ledger: &Path, codec: &Codec, now: Epoch) -> (SelectionStore, Vec<(PeerIndex, PartialSet)>) {
+        let directory = ledger.with_file_name(names::SELECTIONS);
         let sets = load(&directory, codec, now);
         let (sender, receiver) = sync_channel(WAITING);
         let write = move || write_all(&directory, &receiver);
@@ -103,7 +97,7 @@ impl SelectionStore {
     }
 
     /// Stores a set, if it has selection proofs.
-    pub(crate) fn store(&self, from: PeerIndex, set: &PartialSet, codec: &Codec, spec: &Spec, now: Epoch) {
+    pub fn store(&self, from: PeerIndex, set: &PartialSet, codec: &Codec, spec: &Spec, now: Epoch) {
         let epoch = spec.epoch_of(set.duty.slot);
         if !has_selections(set) || !is_current(epoch, now) {
             return;
@@ -217,7 +211,7 @@ mod tests {
     #[test]
     fn the_selections_of_a_released_node_are_read() {
         let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../phalanx/tests/samples");
-        let sets = load(&samples.join("8878174").join(DIRECTORY), &codec(), Epoch(0));
+        let sets = load(&samples.join("8878174").join(names::SELECTIONS), &codec(), Epoch(0));
         assert_eq!(sets.iter().map(|(peer, _)| *peer).collect::<Vec<_>>(), [PeerIndex(1); 4]);
     }
 
@@ -234,16 +228,16 @@ mod tests {
         let expected = [(PeerIndex(1), Slot(16)), (PeerIndex(2), Slot(17)), (PeerIndex(0), Slot(25))];
         drop(store);
         let found = || {
-            let sets = load(&place.path().join(DIRECTORY), &codec, Epoch(2));
+            let sets = load(&place.path().join(names::SELECTIONS), &codec, Epoch(2));
             sets.into_iter().map(|(peer, set)| (peer, set.duty.slot)).collect::<Vec<_>>()
         };
         while found().len() < expected.len() {
             std::thread::yield_now();
         }
         assert_eq!(found(), expected);
-        assert!(!place.path().join(DIRECTORY).join("1-1").exists(), "a past epoch");
+        assert!(!place.path().join(names::SELECTIONS).join("1-1").exists(), "a past epoch");
         // The end of a file that a crash cut off does no harm.
-        let path = place.path().join(DIRECTORY).join("2-1");
+        let path = place.path().join(names::SELECTIONS).join("2-1");
         let text = fs::read_to_string(&path).expect("readable");
         fs::write(&path, format!("{text}{}", &text[..21])).expect("written");
         assert_eq!(found(), expected);
@@ -293,7 +287,7 @@ mod tests {
 
     #[test]
     fn only_what_the_engine_took_is_stored() {
-        let lock = crate::cluster_files::tests::cluster().lock;
+        let lock = crate::fixtures::cluster().lock;
         let (ours, keys) = (lock.validators[0].group_key, KeyTable::of_verified(&lock));
         let mut offered = set(16, 1, DutyKind::PrepareAggregator);
         let partial = offered.partials.values().next().expect("one proof").clone();

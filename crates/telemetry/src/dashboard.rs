@@ -4,7 +4,7 @@
 //! allows no other script.
 
 mod chart;
-mod history;
+
 mod outlook;
 mod snapshot;
 mod verdict;
@@ -20,13 +20,12 @@ use axum::middleware::{Next, from_fn};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use https::web;
 use tokio::sync::Semaphore;
 
 use self::snapshot::Snapshot;
+use crate::Error;
 use crate::monitor::Monitor;
-use crate::{Error, web};
-
-pub(crate) use history::{History, Inclusion};
 
 /// The shortest pause between two events of one page.
 const BETWEEN_EVENTS: Duration = Duration::from_secs(3);
@@ -38,7 +37,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /// The page, its data, and the events that tell it to load them again.
-pub(crate) fn routes() -> Router<Monitor> {
+pub fn routes() -> Router<Monitor> {
     Router::new()
         .route("/", get(|| file("text/html; charset=utf-8", include_str!("dashboard/page.html"))))
         .route("/dashboard.css", get(|| file("text/css", include_str!("dashboard/page.css"))))

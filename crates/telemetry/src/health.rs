@@ -1,6 +1,6 @@
 //! Health checks: rules over the node's own metrics, for dashboards and alerts. Names and severities are Charon's.
 
-pub(crate) mod scrapes;
+mod scrapes;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,8 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
-use self::scrapes::{Scrape, Scrapes};
+pub use self::scrapes::Scrape;
+use self::scrapes::Scrapes;
 use crate::metrics::Identity;
 
 /// How often the checks are made.
@@ -141,13 +142,14 @@ fn is_of_blocks(labels: &str) -> bool {
 
 /// The outcomes of the checks.
 #[derive(Clone, Default)]
-pub(crate) struct HealthChecks {
+pub struct HealthChecks {
     failing: Family<Labels, Gauge>,
     failed: Family<Labels, Counter>,
 }
 
 impl HealthChecks {
-    pub(crate) fn register(registry: &mut Registry) -> HealthChecks {
+    /// Adds the outcomes to the metrics.
+    pub fn register(registry: &mut Registry) -> HealthChecks {
         let checks = HealthChecks::default();
         registry.register("app_health_checks", "1 for each health check that fails", checks.failing.clone());
         let failed = "How often each health check has failed";

@@ -26,61 +26,61 @@ const KINDS: [DutyKind; 7] = [
 
 /// The history of a node. Parts of the node write it while others read.
 #[derive(Debug, Default)]
-pub(crate) struct History {
+pub struct History {
     known: Mutex<Known>,
     changes: AtomicU64,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Known {
-    pub(super) duties: BTreeMap<Duty, Steps>,
-    pub(super) planned: BTreeMap<Epoch, Planned>,
-    pub(super) validators: Vec<Validator>,
-    pub(super) connected: BTreeSet<PeerIndex>,
+pub(crate) struct Known {
+    pub(crate) duties: BTreeMap<Duty, Steps>,
+    pub(crate) planned: BTreeMap<Epoch, Planned>,
+    pub(crate) validators: Vec<Validator>,
+    pub(crate) connected: BTreeSet<PeerIndex>,
 }
 
 /// The steps of a duty, each at its time in milliseconds from the start of the slot.
 #[derive(Clone, Debug, Default, Serialize)]
-pub(super) struct Steps {
+pub(crate) struct Steps {
     /// The beacon node delivered what to agree on.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) fetched: Option<i64>,
+    pub(crate) fetched: Option<i64>,
     /// The cluster agreed.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) decided: Option<i64>,
+    pub(crate) decided: Option<i64>,
     /// In this round.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) round: Option<u64>,
+    pub(crate) round: Option<u64>,
     /// This node signed.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) signed: Option<i64>,
+    pub(crate) signed: Option<i64>,
     /// Enough nodes signed.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) complete: Option<i64>,
+    pub(crate) complete: Option<i64>,
     /// A beacon node accepted it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) published: Option<i64>,
+    pub(crate) published: Option<i64>,
     /// How many signatures it needs: one for each validator, or for each of its subcommittees.
-    pub(super) expected: usize,
+    pub(crate) expected: usize,
     /// How many a beacon node accepted.
-    pub(super) done: usize,
+    pub(crate) done: usize,
     /// Which those are. One may be found on the chain first, and then be published by this node too.
     #[serde(skip)]
-    pub(super) done_seats: BTreeSet<Seat>,
+    pub(crate) done_seats: BTreeSet<Seat>,
     /// Why others were missed.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(super) missed: BTreeSet<&'static str>,
+    pub(crate) missed: BTreeSet<&'static str>,
     /// The peers that signed.
-    pub(super) signers: BTreeSet<u8>,
+    pub(crate) signers: BTreeSet<u8>,
     /// When the first signature of each came.
-    pub(super) signed_by: BTreeMap<u8, i64>,
+    pub(crate) signed_by: BTreeMap<u8, i64>,
     #[serde(flatten)]
-    pub(super) inclusion: Inclusion,
+    pub(crate) inclusion: Inclusion,
 }
 
 impl Steps {
     /// How the duty of this slot stands now.
-    pub(super) fn outcome(&self, slot: Slot, now: Slot) -> Outcome {
+    pub(crate) fn outcome(&self, slot: Slot, now: Slot) -> Outcome {
         let is_over = slot.0 + 1 < now.0 || !self.missed.is_empty() || self.inclusion.left_out > 0;
         match self.succeeded() {
             _ if self.expected == 0 => Outcome::None,
@@ -92,12 +92,12 @@ impl Steps {
     }
 
     /// How many of the expected signatures were published, without those that the chain is known to lack.
-    pub(super) fn succeeded(&self) -> usize {
+    pub(crate) fn succeeded(&self) -> usize {
         self.done.saturating_sub(self.inclusion.left_out).min(self.expected)
     }
 
     /// By how many milliseconds a peer signed after half of the signers. A late block delays all alike, so it counts for none.
-    pub(super) fn delay_of(&self, peer: u8) -> Option<i64> {
+    pub(crate) fn delay_of(&self, peer: u8) -> Option<i64> {
         let at = self.signed_by.get(&peer)?;
         let mut times: Vec<i64> = self.signed_by.values().copied().collect();
         times.sort_unstable();
@@ -108,7 +108,7 @@ impl Steps {
 /// How a duty stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Outcome {
+pub(crate) enum Outcome {
     None,
     Open,
     Done,
@@ -118,19 +118,19 @@ pub(super) enum Outcome {
 
 /// What blocks show of a duty's published signatures. Of the rest nothing is known.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-pub(crate) struct Inclusion {
+pub struct Inclusion {
     /// How many the chain includes.
-    pub(crate) included: usize,
+    pub included: usize,
     /// The first block with any of them.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) included_in: Option<Slot>,
+    pub included_in: Option<Slot>,
     /// How many it should include by now, and does not.
-    pub(crate) left_out: usize,
+    pub left_out: usize,
 }
 
 impl Inclusion {
     /// Counts what one more block includes.
-    pub(crate) fn add(&mut self, block: Slot, found: usize, left_out: usize) {
+    pub fn add(&mut self, block: Slot, found: usize, left_out: usize) {
         self.included += found;
         self.included_in = self.included_in.or((found > 0).then_some(block));
         self.left_out = left_out;
@@ -139,18 +139,18 @@ impl Inclusion {
 
 /// The duties of an epoch that the beacon node told.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Planned {
-    pub(super) proposals: Vec<(Slot, ValidatorIndex)>,
-    pub(super) attesting: BTreeSet<Slot>,
-    pub(super) payload_votes: BTreeSet<Slot>,
-    pub(super) sync_members: usize,
+pub(crate) struct Planned {
+    pub(crate) proposals: Vec<(Slot, ValidatorIndex)>,
+    pub(crate) attesting: BTreeSet<Slot>,
+    pub(crate) payload_votes: BTreeSet<Slot>,
+    pub(crate) sync_members: usize,
     /// The kinds that it has never told.
-    pub(super) unknown: BTreeSet<DutyKind>,
+    pub(crate) unknown: BTreeSet<DutyKind>,
 }
 
 impl History {
     /// Takes what the engine noticed at this time.
-    pub(crate) fn noticed(&self, notice: &Notice, me: PeerIndex, now: Time, spec: &Spec) {
+    pub fn noticed(&self, notice: &Notice, me: PeerIndex, now: Time, spec: &Spec) {
         match notice {
             Notice::Expected { duty, .. } => self.step(*duty, now, spec, |steps, _| steps.expected += 1),
             Notice::Decided { duty, round, .. } => self.step(*duty, now, spec, |steps, at| {
@@ -182,7 +182,7 @@ impl History {
     }
 
     /// Takes what happened at this time.
-    pub(crate) fn happened(&self, input: &Input, now: Time, spec: &Spec) {
+    pub fn happened(&self, input: &Input, now: Time, spec: &Spec) {
         match input {
             Input::Fetched { duty, .. } => {
                 self.step(*duty, now, spec, |steps, at| {
@@ -200,7 +200,7 @@ impl History {
     }
 
     /// Takes what a block shows of a duty, unless the duty is forgotten.
-    pub(crate) fn note_inclusion(&self, duty: Duty, note: impl FnOnce(&mut Inclusion)) {
+    pub fn note_inclusion(&self, duty: Duty, note: impl FnOnce(&mut Inclusion)) {
         if let Some(steps) = self.known().duties.get_mut(&duty) {
             note(&mut steps.inclusion);
         }
@@ -208,23 +208,23 @@ impl History {
     }
 
     /// Takes the cluster's validators on the chain.
-    pub(crate) fn set_validators(&self, validators: &[Validator]) {
+    pub fn set_validators(&self, validators: &[Validator]) {
         self.known().validators = validators.to_vec();
         self.changed();
     }
 
     /// Takes the connected peers.
-    pub(crate) fn set_connected(&self, connected: BTreeSet<PeerIndex>) {
+    pub fn set_connected(&self, connected: BTreeSet<PeerIndex>) {
         self.known().connected = connected;
         self.changed();
     }
 
     /// Counts the changes.
-    pub(super) fn changes(&self) -> u64 {
+    pub(crate) fn changes(&self) -> u64 {
         self.changes.load(Ordering::Relaxed)
     }
 
-    pub(super) fn known(&self) -> MutexGuard<'_, Known> {
+    pub(crate) fn known(&self) -> MutexGuard<'_, Known> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -295,7 +295,13 @@ mod tests {
 
     #[test]
     fn a_signature_that_is_published_twice_counts_once() {
-        let (spec, history) = (crate::chain::tests::local_spec(Fork::Fulu), History::default());
+        let genesis = eth::Genesis {
+            genesis_time: 0,
+            genesis_validators_root: eth::Root([7; 32]),
+            genesis_fork_version: eth::Version([0, 0, 0, 1]),
+        };
+        let (spec, history) =
+            (Spec::local(eth::Preset::Minimal, genesis, 6_000, Fork::Fulu), History::default());
         let duty = Duty::new(Slot(5), DutyKind::Attester);
         for (key, done) in [(1, 1), (1, 1), (2, 2)] {
             let seats = vec![Seat::from(GroupKey(PublicKeyBytes([key; 48])))];

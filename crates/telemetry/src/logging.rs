@@ -164,7 +164,19 @@ pub fn last_words(text: &str) {
 fn filter(level: &str) -> Result<EnvFilter, String> {
     let lower = level.to_ascii_lowercase();
     let is_plain = ["trace", "debug", "info", "warn", "error"].contains(&lower.as_str());
-    let crates = ["node", "net", "beacon", "signer", "validator", "devnet", "phalanx"];
+    let crates = [
+        "node",
+        "store",
+        "telemetry",
+        "setup",
+        "net",
+        "beacon",
+        "signer",
+        "validator",
+        "mockchain",
+        "devnet",
+        "phalanx",
+    ];
     // `tracing` would take an unknown word for a target, and log nothing else.
     let is_word = |part: &&str| part.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     let is_known = |word: &str| {
@@ -183,7 +195,12 @@ fn filter(level: &str) -> Result<EnvFilter, String> {
             .iter()
             .fold("warn,libp2p=error,yamux=off".to_owned(), |all, name| format!("{all},{name}={lower}"))
     } else {
-        level.to_owned()
+        // To an operator these crates are parts of `node`. A directive that names one of them comes later, and wins.
+        let of_node = level.split(',').filter_map(|part| part.strip_prefix("node"));
+        let levels = of_node.filter(|rest| rest.is_empty() || rest.starts_with('='));
+        let parts =
+            levels.flat_map(|rest| ["store", "telemetry", "setup"].map(|name| format!("{name}{rest},")));
+        parts.collect::<String>() + level
     };
     EnvFilter::try_new(&directives).map_err(|error| format!("--log-level {level:?}: {error}"))
 }
@@ -337,5 +354,15 @@ mod tests {
             let refused = filter(level).expect_err(level);
             assert!(refused.contains("--log-level"), "{refused}");
         }
+    }
+
+    #[test]
+    fn a_filter_for_the_node_covers_the_crates_of_its_parts() {
+        let directives = filter("node=debug,store=trace,warn").expect("a filter").to_string();
+        let directives: Vec<&str> = directives.split(',').collect();
+        for expected in ["node=debug", "setup=debug", "telemetry=debug", "store=trace"] {
+            assert!(directives.contains(&expected), "{directives:?}");
+        }
+        assert!(!directives.contains(&"store=debug"), "{directives:?}");
     }
 }

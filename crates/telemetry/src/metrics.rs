@@ -20,11 +20,11 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 
-pub(crate) use self::blocks::BlockMetrics;
+pub use self::blocks::BlockMetrics;
 use self::preferences::PreferenceMetrics;
 use self::rollback::RollbackMetrics;
 use self::tracker::Tracker;
-use self::upstream::UpstreamMetrics;
+pub use self::upstream::UpstreamMetrics;
 
 /// There is only one consensus protocol and one kind of timer.
 const PROTOCOL: &str = "/charon/consensus/qbft/2.0.0";
@@ -92,30 +92,30 @@ struct OfValueRefused {
 
 /// Constant labels that identify the node.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Identity {
+pub struct Identity {
     /// The network's name.
-    pub(crate) network: String,
+    pub network: String,
     /// The hash of the cluster lock.
-    pub(crate) lock_hash: eth::Root,
+    pub lock_hash: eth::Root,
     /// How many operators there are.
-    pub(crate) operators: usize,
+    pub operators: usize,
     /// Partial signatures that make a group signature.
-    pub(crate) threshold: usize,
+    pub threshold: usize,
     /// How many validators there are.
-    pub(crate) validators: usize,
+    pub validators: usize,
     /// This node's name among its peers.
-    pub(crate) peer_name: String,
+    pub peer_name: String,
     /// The version of this program.
-    pub(crate) version: String,
+    pub version: String,
     /// The commit it was built from.
-    pub(crate) git_hash: String,
+    pub git_hash: String,
     /// Every peer's name, in the operators' order.
-    pub(crate) peers: Vec<String>,
+    pub peers: Vec<String>,
 }
 
 /// The node's own metrics. The I/O crates register theirs.
 #[derive(Clone)]
-pub(crate) struct Metrics {
+pub struct Metrics {
     peers: Vec<String>,
     slot: Gauge,
     epoch: Gauge,
@@ -147,9 +147,9 @@ pub(crate) struct Metrics {
     rollback: RollbackMetrics,
     preferences: PreferenceMetrics,
     /// Of blocks that the beacon node hears of.
-    pub(crate) blocks: BlockMetrics,
+    pub blocks: BlockMetrics,
     /// Of the beacon node and the validators.
-    pub(crate) upstream: UpstreamMetrics,
+    pub upstream: UpstreamMetrics,
 }
 
 /// The time from which a duty's delay is counted, as in Charon's metrics: the due time if clients wait for it,
@@ -179,7 +179,7 @@ fn short_histogram() -> Histogram {
 
 impl Metrics {
     /// Registers the metrics and sets the constant ones.
-    pub(crate) fn register(registry: &mut Registry, identity: &Identity, started_unix_s: u64) -> Metrics {
+    pub fn register(registry: &mut Registry, identity: &Identity, started_unix_s: u64) -> Metrics {
         register_identity(registry, identity, started_unix_s);
         registry.register_collector(Box::new(process::ProcessMetrics));
         let metrics = Metrics {
@@ -283,36 +283,39 @@ impl Metrics {
         registry.register("core_bcast_broadcast_delay_seconds", delay, self.broadcast_delay.clone());
     }
 
-    pub(crate) fn slot(&self, slot: u64, epoch: u64) {
+    /// Sets the current slot and epoch.
+    pub fn slot(&self, slot: u64, epoch: u64) {
         self.slot.set(slot as i64);
         self.epoch.set(epoch as i64);
     }
 
-    pub(crate) fn active(&self, count: usize) {
+    /// Sets how many validators are active.
+    pub fn active(&self, count: usize) {
         self.active.set(count as i64);
     }
 
-    pub(crate) fn ready(&self, code: i64) {
+    /// Sets the code of the readiness.
+    pub fn ready(&self, code: i64) {
         self.readyz.set(code);
     }
 
     /// Whether slashable signatures are withheld.
-    pub(crate) fn withhold(&self, withholds: bool) {
+    pub fn withhold(&self, withholds: bool) {
         self.rollback.withhold(withholds);
     }
 
     /// The epoch from which a starting node signs votes; 0 when it does not wait.
-    pub(crate) fn votes_from(&self, epoch: u64) {
+    pub fn votes_from(&self, epoch: u64) {
         self.rollback.votes_from(epoch);
     }
 
     /// Beacon nodes that have not acknowledged the fee recipients.
-    pub(crate) fn unacknowledged_fees(&self, endpoints: usize) {
+    pub fn unacknowledged_fees(&self, endpoints: usize) {
         self.unacknowledged_fees.set(endpoints as i64);
     }
 
     /// Sets how many validators are slashed.
-    pub(crate) fn slashed(&self, validators: usize) {
+    pub fn slashed(&self, validators: usize) {
         self.slashed.set(validators as i64);
     }
 
@@ -325,26 +328,26 @@ impl Metrics {
     }
 
     /// The builder registrations were sent, and a beacon node accepted them or none did.
-    pub(crate) fn registered(&self, is_accepted: bool) {
+    pub fn registered(&self, is_accepted: bool) {
         self.registration_requests.inc();
         let outcome = if is_accepted { &self.registrations } else { &self.registration_errors };
         outcome.inc();
     }
 
     /// How far wall time is ahead of the node's clock.
-    pub(crate) fn clock_drift(&self, drift_ns: i64) {
+    pub fn clock_drift(&self, drift_ns: i64) {
         self.clock_drift.set(drift_ns as f64 / 1e9);
     }
 
     /// A beacon node accepted a publication.
-    pub(crate) fn published(&self, duty: Duty, spec: &Spec, now: Time) {
+    pub fn published(&self, duty: Duty, spec: &Spec, now: Time) {
         let label = of(duty);
         self.broadcasts.get_or_create(&label).inc();
         self.broadcast_delay.get_or_create(&label).observe(delay_s(spec, duty, now));
     }
 
     /// Counts what the engine noticed.
-    pub(crate) fn count(&self, notice: &Notice, now: Time, spec: &Spec) {
+    pub fn count(&self, notice: &Notice, now: Time, spec: &Spec) {
         match notice {
             Notice::RoundTimeout { duty, .. } => {
                 self.round_timeouts.get_or_create(&of(*duty)).inc();

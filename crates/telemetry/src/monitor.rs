@@ -16,20 +16,17 @@ use eth::Spec;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
+use setup::execution::ExecutionNode;
+use store::clock::Clock;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::clock::Clock;
-use crate::execution::ExecutionNode;
 use crate::health::HealthChecks;
 use crate::metrics::{Identity, Metrics};
 use crate::open_files::OpenFiles;
 use crate::status::{BeaconNode, Readiness, Status};
-
-/// The pause between questions for the execution client's version.
-const BETWEEN_VERSIONS: Duration = Duration::from_secs(600);
 
 /// What the endpoint reports.
 #[derive(Clone)]
@@ -175,56 +172,4 @@ impl StartupMonitor {
 fn second_handle(listener: &TcpListener) -> std::io::Result<TcpListener> {
     use std::os::fd::AsFd;
     TcpListener::from_std(std::net::TcpListener::from(listener.as_fd().try_clone_to_owned()?))
-}
-
-/// Polls the state of the beacon node.
-pub(crate) async fn watch_beacon(
-    client: Client,
-    status: Arc<Status>,
-    metrics: Metrics,
-    every: Duration,
-    inputs: mpsc::Sender<Input>,
-) {
-    let mut ticks = tokio::time::interval(every);
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    loop {
-        ticks.tick().await;
-        let beacon = match client.syncing().await {
-            Err(_) => BeaconNode::Down,
-            Ok(sync) => {
-                let peers = client.peer_count().await.ok().map(|count| count.connected);
-                metrics.upstream.peers(peers.unwrap_or(0));
-                if inputs.send(Input::HeadSlot(sync.head_slot)).await.is_err() {
-                    return;
-                }
-                let syncing = sync.is_syncing || sync.is_optimistic || sync.el_offline;
-                BeaconNode::Up { syncing, behind: sync.sync_distance.0, peers }
-            }
-        };
-        status.set_beacon(beacon);
-    }
-}
-
-/// Shows the version of the execution client, which may be updated while the node runs. Never returns.
-pub(crate) async fn watch_execution_node(url: Option<url::Url>, metrics: Metrics) {
-    let Some(node) = url.map(ExecutionNode::at) else { return std::future::pending().await };
-    let mut ticks = tokio::time::interval(BETWEEN_VERSIONS);
-    loop {
-        ticks.tick().await;
-        match node.version().await {
-            Ok(version) => metrics.upstream.execution_version(version),
-            Err(error) => {
-                tracing::debug!(topic = "app", %error, "the execution node does not tell its version")
-            }
-        }
-    }
-}
-
-/// Opens a listener. The error names the flag for another address.
-pub(crate) async fn listen(
-    what: &'static str,
-    flag: &'static str,
-    address: SocketAddr,
-) -> Result<TcpListener, crate::Error> {
-    TcpListener::bind(address).await.map_err(|cause| crate::Error::Listen { what, flag, address, cause })
 }

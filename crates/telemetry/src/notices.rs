@@ -1,16 +1,19 @@
-//! Logs what the engine noticed.
+//! Logs what the engine noticed, what peers report about themselves, and a promised handover of key shares.
 
 mod rollback;
 
 use duty::{Duty, DutyKind, DutyReport, Notice, Reason};
+use eth::Epoch;
 use qbft::PeerIndex;
-use slashing::Refusal;
+use slashing::{Handover, Refusal};
+
+use crate::status::Status;
 
 /// Rounds whose timeout is logged as information. Later ones are only logged for debugging.
 const TOLD_ROUNDS: u64 = 4;
 
 /// Logs a notice. If the leader of a round is not connected, the timeout is expected and not logged as information.
-pub(crate) fn log(
+pub fn log(
     notice: &Notice,
     peer_name: impl Fn(PeerIndex) -> String,
     is_connected: impl Fn(PeerIndex) -> bool,
@@ -128,7 +131,7 @@ fn done(duty: &Duty, key: &cluster::GroupKey, shares: &[u8]) {
 }
 
 /// Logs what a peer reports about itself.
-pub(crate) fn log_peer_info(peer: &str, info: &net::wire::PeerInfo, clock_offset_ns: i64) {
+pub fn log_peer_info(peer: &str, info: &net::wire::PeerInfo, clock_offset_ns: i64) {
     let offset_ms = clock_offset_ns / 1_000_000;
     tracing::debug!(topic = "peerinfo", peer, version = info.version, offset_ms, "received peer info");
     if offset_ms.abs() > 500 {
@@ -138,5 +141,62 @@ pub(crate) fn log_peer_info(peer: &str, info: &net::wire::PeerInfo, clock_offset
             offset_ms,
             "the clocks of this node and of a peer differ. Check time sync on both machines"
         );
+    }
+}
+
+/// Reports a promised handover to the health endpoint and, if there is one, to the log. To be called once an epoch.
+pub fn report_handover(promised: Option<Handover>, epoch: Epoch, status: &Status) {
+    status.set_last_epoch(promised.map(|handover| handover.last_epoch));
+    let Some(Handover { last_epoch: last, .. }) = promised else { return };
+    if epoch > last {
+        tracing::warn!(
+            topic = "ledger", %last,
+            "the cluster was changed, and the key shares of this node have expired: run the node of the new cluster lock and \
+             stop this one"
+        );
+    } else {
+        let epochs_left = last.0 - epoch.0 + 1;
+        tracing::warn!(
+            topic = "ledger", %last, epochs_left,
+            "the cluster is being changed, and the key shares of this node expire after this epoch: have the node of the new \
+             cluster lock ready by then"
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use duty::Time;
+    use eth::{Fork, Genesis, Preset, Root, Spec, Version};
+    use slashing::{Ledger, MemoryStore};
+    use store::clock::EpochClock;
+    use store::handover::{Command, Reply};
+    use store::ledger::LedgerHandle;
+
+    use super::*;
+    use crate::status::Readiness;
+
+    #[tokio::test]
+    async fn a_node_whose_shares_have_expired_is_not_ready() {
+        let genesis = Genesis {
+            genesis_time: 0,
+            genesis_validators_root: Root::ZERO,
+            genesis_fork_version: Version([0, 0, 0, 1]),
+        };
+        let spec = Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Fulu);
+        let open = || Ledger::open(MemoryStore::new(Root::ZERO));
+        let ledger = LedgerHandle::start(open().expect("an empty store"), EpochClock::of(&spec), open);
+        let status = Status::new(0, Time(0));
+        let epoch_4 = Time(spec.slot_start_ns(spec.first_slot(Epoch(4))));
+        status.heard_validator_client(epoch_4);
+        for (command, readiness) in [
+            (Command::Promise(Epoch(3)), Readiness::SharesExpired),
+            (Command::Release, Readiness::Ready),
+            (Command::Promise(Epoch(4)), Readiness::Ready),
+        ] {
+            assert_eq!(ledger.execute(command, EpochClock::of(&spec)).await, Reply::Done);
+            report_handover(ledger.promised_handover().await.expect("it is open"), Epoch(4), &status);
+            assert_eq!(status.readiness(epoch_4, &spec), readiness, "{command:?}");
+        }
     }
 }

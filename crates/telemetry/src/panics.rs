@@ -15,10 +15,11 @@ static VITAL: AtomicUsize = AtomicUsize::new(0);
 
 /// While this lives, a panic ends the process. Afterwards it does not, because tasks may panic when their runtime is taken down
 /// around them, and that must not spoil a clean end or a restart.
-pub(crate) struct Vital(());
+pub struct Vital(());
 
 impl Vital {
-    pub(crate) fn begin() -> Vital {
+    /// Makes panics end the process until the result is dropped.
+    pub fn begin() -> Vital {
         VITAL.fetch_add(1, Ordering::SeqCst);
         Vital(())
     }

@@ -19,10 +19,7 @@ mod signature_mark;
 mod writer;
 
 pub use lines::Lines;
-pub(crate) use writer::{Recorder, RecorderConfig};
-
-/// The directory, beside the slashing ledger.
-pub const DIRECTORY: &str = "record";
+pub use writer::{Recorder, RecorderConfig};
 
 /// The version of the format that is written: the first thing in every file. Format 2 is read, too: the same lines, not
 /// packed, and the whole lock in the header.

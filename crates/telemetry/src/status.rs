@@ -15,14 +15,15 @@ use eth::{Epoch, Slot, Spec, ValidatorIndex};
 use signer::Signer;
 use tokio::sync::watch;
 
-use clocks::PeerClocks;
+pub use clocks::PeerClocks;
 pub(crate) use peers::PeerReport;
-use peers::PeerReports;
-use signing::SigningCoverage;
-pub(crate) use start_check::start_check_text;
+pub use peers::PeerReports;
+pub use signing::SigningCoverage;
+pub use start_check::start_check_text;
 
-use crate::dashboard::History;
-use crate::signers::{Signers, VALIDATOR_CLIENT};
+use signer::{Signers, VALIDATOR_CLIENT};
+
+use crate::history::History;
 
 /// How long a quorum of peers may be missing, in slots. A peer that restarts must cause no alert.
 const PEERLESS_SLOTS: i64 = 6;
@@ -160,17 +161,17 @@ pub struct Status {
     /// The last epoch in which this node's key shares sign.
     last_epoch: AtomicU64,
     /// The peers' clocks.
-    pub(crate) clocks: PeerClocks,
+    pub clocks: PeerClocks,
     /// The peers' locks, and whether they can do their duties.
-    pub(crate) peers: PeerReports,
+    pub peers: PeerReports,
     /// What is signed with this node's key shares.
-    pub(crate) signing: SigningCoverage,
+    pub signing: SigningCoverage,
     /// What became of the last epochs' duties.
-    pub(crate) history: History,
+    pub history: History,
     /// The node's own signers, if it has any.
     signers: OnceLock<Arc<Signers>>,
     /// The newest slot of which attestations are published.
-    pub(crate) attested: watch::Sender<Slot>,
+    pub attested: watch::Sender<Slot>,
     /// The validators that are slashed on the chain.
     slashed: Mutex<BTreeSet<ValidatorIndex>>,
 }
@@ -208,17 +209,17 @@ impl Status {
     }
 
     /// Sets the node's own signers. Later calls have no effect.
-    pub(crate) fn set_signers(&self, signers: Arc<Signers>) {
+    pub fn set_signers(&self, signers: Arc<Signers>) {
         let _ = self.signers.set(signers);
     }
 
     /// Replaces the validators that are slashed on the chain.
-    pub(crate) fn set_slashed(&self, validators: impl IntoIterator<Item = ValidatorIndex>) {
+    pub fn set_slashed(&self, validators: impl IntoIterator<Item = ValidatorIndex>) {
         *self.slashed.lock().unwrap_or_else(PoisonError::into_inner) = validators.into_iter().collect();
     }
 
     /// Whether the validator is slashed on the chain.
-    pub(crate) fn is_slashed(&self, validator: ValidatorIndex) -> bool {
+    pub fn is_slashed(&self, validator: ValidatorIndex) -> bool {
         self.slashed.lock().unwrap_or_else(PoisonError::into_inner).contains(&validator)
     }
 
@@ -288,7 +289,7 @@ impl Status {
     }
 
     /// Records what the node waits for until it trusts its ledger.
-    pub(crate) fn set_start_check(&self, check: Option<StartCheck>) {
+    pub fn set_start_check(&self, check: Option<StartCheck>) {
         *self.start_check.lock().unwrap_or_else(PoisonError::into_inner) = check;
     }
 
@@ -303,7 +304,7 @@ impl Status {
     }
 
     /// Records whether the node watches if another client signs with its validators' keys.
-    pub(crate) fn set_keys_watched(&self, are_watched: bool) {
+    pub fn set_keys_watched(&self, are_watched: bool) {
         self.keys_watched.store(are_watched, Ordering::Relaxed);
     }
 
@@ -319,7 +320,7 @@ impl Status {
     ///
     /// `None` if nothing is known to be wrong, but a validator client signs. Until a validator is active, the node cannot see
     /// whether that client runs and has all key shares.
-    pub(crate) fn is_able(&self, now: Time, spec: &Spec, validators: usize) -> Option<bool> {
+    pub fn is_able(&self, now: Time, spec: &Spec, validators: usize) -> Option<bool> {
         let check = *self.start_check.lock().unwrap_or_else(PoisonError::into_inner);
         let may_wait_for_ever = check.is_some_and(|check| !check.is_time_confirmed);
         if !self.readiness_with(may_wait_for_ever, now, spec).is_ready() {

@@ -6,11 +6,17 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use cluster::{GroupKey, Lock};
+use devnet::Error;
+use devnet::chain::{Chain, ChainConfig, Clock, Scenario};
+use devnet::run::files::{self, FEE_RECIPIENT, Files};
+use devnet::run::nodes::Nodes;
+use devnet::run::readiness;
+use devnet::vc::{UnsignedDataLog, ValidatorClient, ValidatorClientConfig};
 use duty::DutyKind;
 use eth::{Preset, Slot, Spec, ValidatorIndex};
 use net::wire::Codec;
-use node::status::Readiness;
 use qbft::PeerIndex;
+use telemetry::status::Readiness;
 use tokio::time::timeout;
 
 use crate::call::Target;
@@ -18,12 +24,6 @@ use crate::disk::log_of;
 use crate::observer::PeerObserver;
 use crate::options::Options;
 use crate::threads::Threads;
-use devnet::Error;
-use devnet::chain::{Chain, ChainConfig, Clock, Scenario};
-use devnet::run::files::{self, FEE_RECIPIENT, Files};
-use devnet::run::nodes::Nodes;
-use devnet::run::readiness;
-use devnet::vc::{UnsignedDataLog, ValidatorClient, ValidatorClientConfig};
 
 /// The node that is killed.
 pub(crate) const VICTIM: usize = 3;
@@ -78,7 +78,7 @@ impl Cluster {
         let clients = clients(&files, &nodes, &shown);
         let clock = Clock::Wall { genesis_time: spec.genesis.genesis_time };
         readiness::wait(&mut nodes, &clients, &clock, true).await?;
-        let ledger = files.node(VICTIM).join(node::directory::LEDGER);
+        let ledger = files.node(VICTIM).join(store::names::LEDGER);
         let observer = observer(&files, &spec, shown)?;
         let keys = files.group_keys().to_vec();
         Ok(Cluster { spec, clock, observer, chain, nodes, _clients: clients, keys, ledger, _files: files })
@@ -91,7 +91,7 @@ impl Cluster {
 
     /// The newest file of the victim's recording.
     pub(crate) fn recording(&self) -> Option<PathBuf> {
-        let directory = self.ledger.with_file_name(node::record::DIRECTORY);
+        let directory = self.ledger.with_file_name(store::names::RECORD);
         std::fs::read_dir(directory).ok()?.flatten().map(|entry| entry.path()).max()
     }
 
@@ -305,12 +305,12 @@ fn clients(files: &Files, nodes: &Nodes, shown: &Arc<UnsignedDataLog>) -> Vec<Va
 }
 
 fn observer(files: &Files, spec: &Arc<Spec>, shown: Arc<UnsignedDataLog>) -> Result<PeerObserver, Error> {
-    let path = files.node(VICTIM).join(node::directory::LOCK);
+    let path = files.node(VICTIM).join(store::names::LOCK);
     let json = std::fs::read(&path).map_err(|why| Error::File { path, why })?;
     let operators = Lock::parse(&json)?.operators()?;
     let codec =
         Codec::new(operators.into_iter().map(|operator| operator.public_key).collect(), Arc::clone(spec));
-    let directories = peers().map(|peer| files.node(peer).join(node::record::DIRECTORY)).collect();
+    let directories = peers().map(|peer| files.node(peer).join(store::names::RECORD)).collect();
     let victim = PeerIndex(u8::try_from(VICTIM).expect("a handful of nodes"));
     Ok(PeerObserver::new(codec, Arc::clone(spec), victim, directories, shown))
 }

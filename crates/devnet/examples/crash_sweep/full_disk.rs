@@ -42,7 +42,7 @@ pub(crate) async fn sweep(
     match Disk::in_memory(&scratch.join("disk")) {
         Err(why) => skip("a disk that is full or read only", &why, report, progress),
         Ok(disk) => {
-            move_to(cluster, &disk.path.join(node::directory::LEDGER), report).await?;
+            move_to(cluster, &disk.path.join(store::names::LEDGER), report).await?;
             full(cluster, &disk, scratch, report, progress).await?;
             read_only(cluster, &disk, report, progress).await?;
             move_to(cluster, &home, report).await?;
@@ -51,7 +51,7 @@ pub(crate) async fn sweep(
     match Disk::in_file(&scratch.join("image"), &scratch.join("turning")) {
         Err(why) => skip("a disk that turns read only under the running node", &why, report, progress),
         Ok(disk) => {
-            move_to(cluster, &disk.path.join(node::directory::LEDGER), report).await?;
+            move_to(cluster, &disk.path.join(store::names::LEDGER), report).await?;
             turned_read_only(cluster, &disk, scratch, report, progress).await?;
             move_to(cluster, &home, report).await?;
         }

@@ -7,7 +7,7 @@ use std::process::Stdio;
 
 use cluster::{Lock, Network, NodeKey, Secrets};
 use futures::future::try_join_all;
-use node::directory;
+use store::{directory, names};
 use tokio::process::Command;
 
 use super::ports;
@@ -35,8 +35,8 @@ pub(super) async fn run(
         finish(node, program, command)
     });
     try_join_all(taking_part).await?;
-    let path = directory.join("node0").join(directory::LOCK);
-    Ok(node::cluster_files::load_lock(&path)?)
+    let path = directory.join("node0").join(names::LOCK);
+    Ok(store::cluster_files::load_lock(&path)?)
 }
 
 /// Writes each operator's key and the definition.
@@ -50,7 +50,7 @@ fn prepare(places: &[PathBuf], cluster_options: &cluster::Options, validators: u
         let failed = |why| Error::File { path: place.clone(), why };
         std::fs::create_dir_all(place).map_err(failed)?;
         let key: &NodeKey = &node.key;
-        directory::write_file(&place.join(directory::PRIVATE_KEY), key.to_text().as_bytes(), 0o600)?;
+        directory::write_file(&place.join(names::PRIVATE_KEY), key.to_text().as_bytes(), 0o600)?;
         directory::write_file(&place.join("cluster-definition.json"), &definition, 0o644)?;
     }
     Ok(())

@@ -7,9 +7,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use bls::{SecretKey, ShareIndex};
 use cluster::{GroupKey, Lock, Network, NewCluster, Secrets};
 use eth::{Address, Epoch, KnownChain, Spec, Version};
-use node::chain_file::{self, ChainFile};
-use node::directory::{self, WriteOptions};
 use signer::Protection;
+use store::chain_file::{self, ChainFile};
+use store::directory::{self, WriteOptions};
+use store::names;
 use tempfile::TempDir;
 
 use super::{Options, ceremony};
@@ -74,7 +75,7 @@ impl Files {
         }
         let chain = KnownChain { spec: spec.clone(), settled: Epoch(0) };
         for node in 0..usize::from(options.nodes) {
-            ChainFile::beside(&self.node(node).join(directory::LEDGER)).write(&chain)?;
+            ChainFile::beside(&self.node(node).join(names::LEDGER)).write(&chain)?;
         }
         Ok(())
     }
@@ -153,7 +154,7 @@ pub(super) fn gather(directory: PathBuf, temporary: Option<TempDir>, lock: &Lock
 }
 
 fn load_shares(node: &Path) -> Result<Vec<SecretKey>, Error> {
-    let loaded = signer::load_directory(&node.join(directory::KEYSTORES)).map_err(node::Error::from)?;
+    let loaded = signer::load_directory(&node.join(names::KEYSTORES)).map_err(store::Error::from)?;
     Ok(loaded.into_iter().map(|found| found.secret).collect())
 }
 

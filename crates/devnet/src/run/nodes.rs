@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use node::usage::Usage;
+use telemetry::usage::Usage;
 use tokio::process::{Child, Command};
 use url::Url;
 
@@ -315,8 +315,8 @@ impl Surroundings<'_> {
     fn arguments(&self) -> Result<Vec<String>, Error> {
         let file = |name: &str| self.directory.join(name).display().to_string();
         let flags = [
-            ("--lock-file", file(node::directory::LOCK)),
-            ("--private-key-file", file(node::directory::PRIVATE_KEY)),
+            ("--lock-file", file(store::names::LOCK)),
+            ("--private-key-file", file(store::names::PRIVATE_KEY)),
             ("--beacon-node-endpoints", self.beacon_node.to_string()),
             ("--validator-api-address", self.validator_api.to_string()),
             ("--monitoring-address", self.monitoring.to_string()),

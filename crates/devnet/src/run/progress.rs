@@ -115,7 +115,7 @@ impl fmt::Display for Progress {
                 write!(f, "creating a cluster of {nodes} nodes with {validators} validators")
             }
             Progress::Starting { beacon_node, directory } => {
-                write!(f, "starting on {}, files in {}", node::shown_url(beacon_node), directory.display())
+                write!(f, "starting on {}, files in {}", https::web::shown(beacon_node), directory.display())
             }
             Progress::Ready { first, until, dashboard } => {
                 let until = until.as_secs_f64();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use node::status::Readiness;
+use telemetry::status::Readiness;
 
 use super::nodes::Nodes;
 use crate::Error;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use cluster::{Enr, Lock, NodeKey};
 use eth::{Epoch, Spec};
 use futures::future::try_join_all;
-use node::{cluster_files, directory, ledger_setup};
+use store::{cluster_files, directory, ledger_setup, names};
 use tokio::process::Command;
 use tokio::task::JoinHandle;
 use url::Url;
@@ -80,7 +80,7 @@ impl Replacement {
 
 /// The first epoch of the new shares, from their signing history.
 fn first_epoch(node: &Path) -> Result<Epoch, Error> {
-    let history = ledger_setup::read_history(&node.join(directory::SIGNING_HISTORY))?;
+    let history = ledger_setup::read_history(&node.join(names::SIGNING_HISTORY))?;
     let votes = history.data.iter().flat_map(|validator| &validator.signed_attestations);
     let last = votes.map(|vote| vote.target_epoch).max();
     last.map(|last| Epoch(last.0 + 1))
@@ -96,12 +96,12 @@ async fn run_ceremony(
 ) -> Result<Lock, Error> {
     let failed = |why| Error::File { path: place.to_owned(), why };
     std::fs::create_dir_all(place).map_err(failed)?;
-    let lock_file = old[0].join(directory::LOCK);
+    let lock_file = old[0].join(names::LOCK);
     let lock = cluster_files::load_lock(&lock_file)?;
     let mut randomness =
         |bytes: &mut [u8]| getrandom::fill(bytes).expect("the operating system has randomness");
     let key = NodeKey::generate(&mut randomness)?;
-    let key_file = place.join(directory::PRIVATE_KEY);
+    let key_file = place.join(names::PRIVATE_KEY);
     directory::write_file(&key_file, key.to_text().as_bytes(), 0o600)?;
     let leaving = &lock.definition.operators[old.len() - 1].enr;
     let joining = Enr::new(&key, None, None).to_string();
@@ -109,8 +109,8 @@ async fn run_ceremony(
     let addresses = ports::free(old.len())?;
     let taking_part = old.iter().enumerate().map(|(node, directory)| {
         let is_new = node + 1 == old.len();
-        let key_file = if is_new { key_file.clone() } else { directory.join(directory::PRIVATE_KEY) };
-        let lock_file = if is_new { &lock_file } else { &directory.join(directory::LOCK) };
+        let key_file = if is_new { key_file.clone() } else { directory.join(names::PRIVATE_KEY) };
+        let lock_file = if is_new { &lock_file } else { &directory.join(names::LOCK) };
         let mut command = Command::new(program);
         command.args(["edit", "replace-operator", "--insecure-keys"]);
         command.args(["--old-operator-enr", leaving, "--new-operator-enr", &joining]);
@@ -122,5 +122,5 @@ async fn run_ceremony(
         ceremony::finish(node, program, command)
     });
     try_join_all(taking_part).await?;
-    Ok(cluster_files::load_lock(&place.join("node0").join(directory::LOCK))?)
+    Ok(cluster_files::load_lock(&place.join("node0").join(names::LOCK))?)
 }

@@ -51,7 +51,7 @@ impl SignedBy {
     /// The directory of the keystores with which a node signs itself, if any. In a mixed cluster it has only some of
     /// them.
     pub(super) fn keystores(self, node: usize, directory: &Path) -> Result<Option<PathBuf>, Error> {
-        let all = directory.join(node::directory::KEYSTORES);
+        let all = directory.join(store::names::KEYSTORES);
         match self {
             SignedBy::Client | SignedBy::RemoteSigner => return Ok(None),
             SignedBy::Own => return Ok(Some(all)),

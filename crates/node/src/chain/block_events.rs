@@ -5,8 +5,7 @@ use std::time::Duration;
 use duty::Time;
 use eth::{Root, Slot, Spec};
 use serde::Deserialize;
-
-use crate::metrics::BlockMetrics;
+use telemetry::metrics::BlockMetrics;
 
 /// Events beside heads. A beacon node that does not know a topic sends the others.
 pub(super) const TOPICS: [&str; 3] = ["block", "block_gossip", "chain_reorg"];

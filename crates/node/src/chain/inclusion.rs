@@ -10,9 +10,9 @@ use std::time::Duration;
 use beacon::api::block::Block;
 use duty::{Duty, DutyKind, Publication};
 use eth::{Epoch, Root, Slot, ValidatorIndex};
+use telemetry::history::Inclusion;
 
 use super::ChainClient;
-use crate::dashboard::Inclusion;
 
 /// Slots after which a block is looked for the last time. A reorganisation rarely goes further back.
 const SLOTS: u64 = 6;

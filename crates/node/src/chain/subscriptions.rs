@@ -11,7 +11,6 @@ use beacon::client::Subscription;
 use duty::ProposerSlot;
 use eth::{AttesterDuty, Epoch, Slot, Spec, SyncDuty, ValidatorIndex};
 use futures::future::join_all;
-use validator::Clock as _;
 
 use super::ChainClient;
 

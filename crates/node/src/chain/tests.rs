@@ -20,10 +20,11 @@ use tokio::time::Instant;
 mod gloas;
 mod upkeep;
 
+use store::clock::Clock;
+use telemetry::metrics::Identity;
+use telemetry::status::Readiness;
+
 use super::*;
-use crate::clock::Clock;
-use crate::metrics::Identity;
-use crate::status::Readiness;
 
 pub(crate) const KEYS: [GroupKey; 2] = [GroupKey(PublicKeyBytes([1; 48])), GroupKey(PublicKeyBytes([2; 48]))];
 const DUTY: Duty = Duty { slot: Slot(5), kind: DutyKind::Attester };
@@ -105,7 +106,7 @@ pub(crate) async fn chain_of(fork: Fork, beacon_node: Router) -> ChainClient {
         graffiti: BTreeMap::new(),
         registrations: Registrations::trusted(Vec::new()),
         preferences: Default::default(),
-        ledger: crate::ledger::in_memory(&KEYS),
+        ledger: crate::testing::in_memory(&KEYS),
     })
 }
 
@@ -342,8 +343,8 @@ async fn nothing_is_signed_for_a_slashed_validator() {
     // A watch over split keys begins and ends.
     ledger.suspend(KEYS.map(|key| (key, slashing::Refusal::KeysWatched)).into()).await;
     ledger.resume(KEYS.into()).await;
-    assert_eq!(crate::ledger::vote(&ledger, KEYS[0], 1).await, Ok(()));
-    assert_eq!(crate::ledger::vote(&ledger, KEYS[1], 1).await, Err("validator_slashed"));
+    assert_eq!(crate::testing::vote(&ledger, KEYS[0], 1).await, Ok(()));
+    assert_eq!(crate::testing::vote(&ledger, KEYS[1], 1).await, Err("validator_slashed"));
 }
 
 #[tokio::test]
@@ -365,7 +366,7 @@ async fn one_answer_that_a_validator_is_slashed_counts_only_until_the_next() {
         // The statuses are refreshed beside the duties.
         let is_taken = async {
             while chain.indices().await.is_none()
-                || crate::ledger::vote(&chain.config.ledger, KEYS[0], 1).await != verdict
+                || crate::testing::vote(&chain.config.ledger, KEYS[0], 1).await != verdict
             {}
         };
         tokio::time::timeout(std::time::Duration::from_secs(60), is_taken)

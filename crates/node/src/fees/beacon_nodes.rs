@@ -9,7 +9,7 @@ use beacon::client::Acknowledgements;
 use cluster::GroupKey;
 use eth::{Address, Epoch, Fork, SignedProposerPreferences, Slot, ValidatorIndex};
 
-use super::ChainClient;
+use crate::chain::ChainClient;
 
 /// Slots before a proposal in which its preferences are sent again.
 const REMINDED_SLOTS: u64 = 2;
@@ -19,14 +19,14 @@ const PAUSES_S: [u64; 6] = [1, 2, 4, 8, 16, 32];
 
 impl ChainClient {
     /// Where the validator's fees go now.
-    pub(super) fn fee_recipient(&self, key: &GroupKey) -> Option<Address> {
+    pub(crate) fn fee_recipient(&self, key: &GroupKey) -> Option<Address> {
         let changed = self.config.registrations.changed_of(key).map(|one| one.message.fee_recipient);
         changed.or_else(|| self.config.fee_recipients.get(key).copied())
     }
 
     /// Sends the fee recipients until every beacon node has acknowledged them. A block from a node without them would
     /// pay its fees to the zero address.
-    pub(super) async fn tell_fee_recipients(&self) {
+    pub(crate) async fn tell_fee_recipients(&self) {
         let Ok(_sending) = self.state.sending_fee_recipients.try_lock() else { return };
         let preparations = self.preparations();
         if preparations.is_empty() {
@@ -57,7 +57,7 @@ impl ChainClient {
 
     /// Sends them again in the middle of the slot, when little else is done: a restarted beacon node has forgotten
     /// them.
-    pub(super) fn remind_of_fee_recipients(&self) {
+    pub(crate) fn remind_of_fee_recipients(&self) {
         let chain = self.clone();
         tokio::spawn(async move {
             // A beacon node that catches up sends many heads at once.
@@ -82,13 +82,9 @@ impl ChainClient {
         });
     }
 
-    pub(super) fn preferences_of_next_slots(&self) -> Vec<SignedProposerPreferences> {
+    pub(crate) fn preferences_of_next_slots(&self) -> Vec<SignedProposerPreferences> {
         let (next, preferred) = (self.next_slots(), self.config.preferences.preferred());
         (next.start().0..=next.end().0).filter_map(|slot| preferred.latest(Slot(slot))).collect()
-    }
-
-    pub(super) fn current_slot(&self) -> Slot {
-        self.config.spec.slot_at_ns(self.config.clock.now().0)
     }
 
     fn is_gloas(&self) -> bool {
@@ -97,7 +93,7 @@ impl ChainClient {
     }
 
     /// Notes slots in which the cluster proposes.
-    pub(super) fn note_proposals(&self, slots: impl Iterator<Item = Slot>) {
+    pub(crate) fn note_proposals(&self, slots: impl Iterator<Item = Slot>) {
         let now = self.current_slot();
         let mut proposals = self.state.proposals.lock().unwrap_or_else(PoisonError::into_inner);
         proposals.extend(slots);

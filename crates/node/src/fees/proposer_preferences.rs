@@ -11,9 +11,9 @@ use eth::{
     Fork, GasLimitSchedule, PLAUSIBLE_GAS_LIMITS, ProposerPreferences, SignedProposerPreferences, Slot,
 };
 use qbft::PeerIndex;
+use store::fees::GasLimits;
 
-use super::ChainClient;
-use crate::preferences::GasLimits;
+use crate::chain::ChainClient;
 
 /// Slots that peers get to sign the scheduled gas limit, before a node gives way to the registered one.
 const PATIENCE_SLOTS: u64 = 2;
@@ -23,7 +23,7 @@ const EPOCHS_AHEAD: u64 = 2;
 
 impl ChainClient {
     /// Sends complete preferences to every beacon node, after they are remembered on disk.
-    pub(super) async fn submit_preferences(
+    pub(crate) async fn submit_preferences(
         &self,
         fork: Fork,
         seats: &[Seat],
@@ -130,7 +130,7 @@ impl ChainClient {
     }
 
     /// The gas limit that the preferences should have, if they have another.
-    pub(super) fn other_gas_limit(&self, signed: &ProposerPreferences) -> Option<u64> {
+    pub(crate) fn other_gas_limit(&self, signed: &ProposerPreferences) -> Option<u64> {
         let indices = self.state.indices.lock().unwrap_or_else(PoisonError::into_inner);
         let key = *indices.get(&signed.validator_index)?;
         drop(indices);
@@ -158,7 +158,7 @@ impl ChainClient {
     }
 
     /// A beacon node that knows no schedule does not take back the one that another has told.
-    pub(super) fn follow_schedule(&self, reported: GasLimitSchedule) {
+    pub(crate) fn follow_schedule(&self, reported: GasLimitSchedule) {
         let mut known = self.config.preferences.schedule();
         if !reported.0.is_empty() && reported != *known {
             report(&reported);

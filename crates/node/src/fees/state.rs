@@ -9,12 +9,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use cluster::{GroupKey, Lock};
 use duty::ValidatorConfig;
 use eth::{Address, Epoch, SignedValidatorRegistration, Spec};
+use signer::KeyTable;
+use store::cluster_files::Membership;
+use store::directory;
+use store::fees::{self, CLOCK_TOLERANCE_S, Effective, Preferences, Registrations, former};
 
-use crate::cluster_files::{Membership, Registrations};
-use crate::fee_recipients::{self, CLOCK_TOLERANCE_S, Effective};
-use crate::preferences::Preferences;
-use crate::worker::KeyTable;
-use crate::{Config, directory, former_recipients};
+use crate::Config;
 
 /// The present, as the chain and as registrations count it.
 #[derive(Clone, Copy)]
@@ -57,19 +57,16 @@ impl FeeState {
             in_lock: membership.validators(),
             registrations,
             validators: BTreeMap::new(),
-            overrides_file: config
-                .overrides_file
-                .clone()
-                .unwrap_or_else(|| fee_recipients::beside(&config.lock_file)),
+            overrides_file: config.overrides_file.clone().unwrap_or_else(|| fees::beside(&config.lock_file)),
             read_at: None,
             next_due: None,
-            former_file: former_recipients::beside(&config.ledger_file),
+            former_file: former::beside(&config.ledger_file),
             preferences,
             honoured: Vec::new(),
         };
-        let changed = state.new_in_file(fee_recipients::unix_now());
+        let changed = state.new_in_file(store::clock::unix_now());
         // No signature covers the stored entries, so they count only beside a registration.
-        state.validators = former_recipients::read(&state.former_file);
+        state.validators = former::read(&state.former_file);
         state.validators.retain(|key, _| changed.contains_key(key));
         let written = state.read_at.map_or(UNIX_EPOCH, |(time, _)| time.min(SystemTime::now()));
         let written_s = written.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
@@ -130,7 +127,7 @@ impl FeeState {
         effective.changed.retain(|_, one| one.message.timestamp <= now.unix_s);
         self.apply(&effective.changed, now.epoch);
         if !taken.is_empty()
-            && let Err(error) = fee_recipients::add(&self.overrides_file, &taken)
+            && let Err(error) = fees::add(&self.overrides_file, &taken)
         {
             tracing::warn!(
                 topic = "lock", %error,
@@ -148,7 +145,7 @@ impl FeeState {
         if std::mem::replace(&mut self.read_at, found) == found && !is_due {
             return BTreeMap::new();
         }
-        let read = fee_recipients::read(&self.overrides_file);
+        let read = fees::read(&self.overrides_file);
         let read = read.inspect_err(
             |error| tracing::error!(topic = "lock", %error, "the changed fee recipients do not count"),
         );
@@ -157,7 +154,7 @@ impl FeeState {
         let file = self.overrides_file.display();
         if let Some(far) = early.iter().find(|one| one.message.timestamp > now_s + CLOCK_TOLERANCE_S) {
             tracing::error!(
-                topic = "lock", %file, validators = early.len(), problem = fee_recipients::too_early(&far.message, now_s),
+                topic = "lock", %file, validators = early.len(), problem = fees::too_early(&far.message, now_s),
                 "a changed fee recipient does not count before its time: check the clock, or sign the change again"
             );
         }
@@ -175,7 +172,7 @@ impl FeeState {
         if registrations.is_empty() {
             return Effective::default();
         }
-        fee_recipients::effective(&self.lock, &self.keys, registrations, time)
+        fees::effective(&self.lock, &self.keys, registrations, time)
     }
 
     fn apply(&mut self, changed: &BTreeMap<GroupKey, SignedValidatorRegistration>, epoch: Epoch) {
@@ -191,7 +188,7 @@ impl FeeState {
     }
 
     fn store(&self) {
-        let json = former_recipients::to_json(&self.validators);
+        let json = former::to_json(&self.validators);
         if let Err(error) = directory::replace_file(&self.former_file, &json, 0o644) {
             tracing::warn!(topic = "lock", %error, "cannot store the former fee recipients");
         }
@@ -203,9 +200,8 @@ mod tests {
     use eth::Slot;
 
     use super::*;
-    use crate::cluster_files::tests::{cluster, config};
-    use crate::fee_recipients::tests::registration;
-    use crate::preferences::tests::{signed, spec};
+    use crate::fixtures::{cluster, registration, signed, spec};
+    use crate::testing::config;
 
     /// Later than the epoch in which a test runs.
     const LATER: u64 = 1 << 40;
@@ -214,7 +210,7 @@ mod tests {
     const SIGNED: u64 = 1_750_000_000;
 
     fn at(epoch: u64) -> Now {
-        Now { epoch: Epoch(epoch), unix_s: fee_recipients::unix_now() }
+        Now { epoch: Epoch(epoch), unix_s: store::clock::unix_now() }
     }
 
     struct Scene {
@@ -227,7 +223,7 @@ mod tests {
         fn new() -> Scene {
             let (place, cluster) = (tempfile::tempdir().expect("a directory"), cluster());
             let config = config(place.path(), &cluster, &cluster.lock.to_json());
-            Scene { place, membership: Membership::load(&config).expect("it is right"), config }
+            Scene { place, membership: Membership::load(&config.membership()).expect("it is right"), config }
         }
 
         fn start(&self) -> FeeState {
@@ -247,7 +243,7 @@ mod tests {
         }
 
         fn file(&self) -> PathBuf {
-            fee_recipients::beside(&self.config.lock_file)
+            fees::beside(&self.config.lock_file)
         }
     }
 
@@ -261,7 +257,7 @@ mod tests {
         let scene = Scene::new();
         let mut state = scene.start();
         state.take_from_peer(vec![scene.paying(7)], at(LATER));
-        fee_recipients::add(&scene.file(), &[scene.paying(8)]).expect("written");
+        fees::add(&scene.file(), &[scene.paying(8)]).expect("written");
         assert_eq!(state.take_from_file(at(LATER + 5)), [scene.paying(8)]);
         assert_eq!(state.take_from_file(at(LATER + 6)), []);
         for state in [state, scene.start()] {
@@ -294,7 +290,7 @@ mod tests {
     #[test]
     fn an_old_change_does_not_make_the_locks_recipient_valid_again() {
         let scene = Scene::new();
-        fee_recipients::add(&scene.file(), &[scene.paying(7)]).expect("written");
+        fees::add(&scene.file(), &[scene.paying(7)]).expect("written");
         let in_epoch_10 = UNIX_EPOCH + std::time::Duration::from_secs(10 * 8 * 12);
         fs::File::open(scene.file())
             .and_then(|file| file.set_modified(in_epoch_10))
@@ -311,7 +307,7 @@ mod tests {
             let after = |seconds| Now { epoch: Epoch(1), unix_s: SIGNED + seconds };
             match is_from_peer {
                 true => assert_eq!(state.take_from_peer(vec![soon], after(0)), Effective::default()),
-                false => fee_recipients::add(&scene.file(), &[soon]).expect("written"),
+                false => fees::add(&scene.file(), &[soon]).expect("written"),
             }
             assert_eq!(
                 [0, 29, 30, 31].map(|seconds| state.take_from_file(after(seconds)).len()),
@@ -325,13 +321,13 @@ mod tests {
     fn a_registration_with_the_last_timestamp_freezes_nothing() {
         let scene = Scene::new();
         let frozen = scene.dated(0, u64::MAX);
-        fs::write(scene.file(), fee_recipients::to_json(vec![frozen])).expect("written");
+        fs::write(scene.file(), fees::to_json(vec![frozen])).expect("written");
         let mut state = scene.start();
         assert_eq!(state.registrations(), []);
         assert_eq!(state.take_from_peer(vec![scene.paying(7)], at(1)).changed.len(), 1);
         let from_old_release = state.take_from_peer(vec![frozen], at(1));
         assert!(from_old_release.changed.is_empty() && from_old_release.problems.is_empty());
-        assert_eq!(fee_recipients::read(&scene.file()).expect("readable"), [scene.paying(7)]);
+        assert_eq!(fees::read(&scene.file()).expect("readable"), [scene.paying(7)]);
         assert_eq!(scene.start().registrations(), [scene.paying(7)]);
     }
 
@@ -353,10 +349,10 @@ mod tests {
     #[test]
     fn the_node_of_a_changed_cluster_does_not_take_the_locks_recipient_again() {
         let scene = Scene::new();
-        fee_recipients::add(&scene.file(), &[scene.paying(7)]).expect("written");
-        let file = former_recipients::beside(&scene.config.ledger_file);
-        let former = former_recipients::handed_over(&file, &[scene.paying(7)]);
-        fs::write(file, former_recipients::to_json(&former)).expect("written");
+        fees::add(&scene.file(), &[scene.paying(7)]).expect("written");
+        let file = former::beside(&scene.config.ledger_file);
+        let former = former::handed_over(&file, &[scene.paying(7)]);
+        fs::write(file, former::to_json(&former)).expect("written");
         assert_eq!(recipients(&scene.start(), 0), [7]);
     }
 
@@ -368,7 +364,7 @@ mod tests {
         for sent in [scene.paying(7), scene.paying(8), soon] {
             state.take_from_peer(vec![sent], now);
         }
-        assert_eq!(fee_recipients::read(&scene.file()).expect("readable"), [scene.paying(8), soon]);
+        assert_eq!(fees::read(&scene.file()).expect("readable"), [scene.paying(8), soon]);
         let mut restarted = scene.start();
         assert_eq!(restarted.registrations(), [scene.paying(8)]);
         assert_eq!(restarted.take_from_file(Now { unix_s: soon.message.timestamp, ..now }), [soon]);

@@ -10,9 +10,10 @@ use duty::{Duty, Time};
 use eth::{Fork, Genesis, Preset, PublicKeyBytes, Root, Version};
 use prometheus_client::registry::Registry;
 use serde_json::{Value, json};
+use store::names;
 
 use super::*;
-use crate::ledger::{in_memory, vote};
+use crate::testing::{in_memory, vote};
 
 const KEY: GroupKey = GroupKey(PublicKeyBytes([1; 48]));
 
@@ -93,7 +94,7 @@ async fn the_node_signs_when_two_epochs_were_quiet() {
         tokio::task::yield_now().await;
     }
     let spec = Spec::local(Preset::Minimal, genesis(), 12_000, Fork::Fulu);
-    assert_ne!(world.status.readiness(Time(0), &spec), crate::status::Readiness::KeysWatched);
+    assert_ne!(world.status.readiness(Time(0), &spec), telemetry::status::Readiness::KeysWatched);
 }
 
 #[tokio::test]
@@ -152,7 +153,7 @@ fn split_keys_are_watched_whatever_their_history_says() {
         let place = tempfile::tempdir().expect("a directory");
         let (ledger, declaration) = (place.path().join("ledger"), place.path().join("history.json"));
         fs::write(&declaration, history(target).to_json()).expect("written");
-        fs::write(place.path().join(directory::KEYS_SPLIT), "").expect("written");
+        fs::write(place.path().join(names::KEYS_SPLIT), "").expect("written");
         let begins = || begin(&ledger, &declaration, Epoch(9)).expect("readable").is_some();
         assert!(begins(), "{target:?}");
         fs::write(&ledger, "").expect("written");

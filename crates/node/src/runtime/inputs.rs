@@ -1,11 +1,11 @@
 //! What happens around the node, as inputs of the engine: job results, validator clients' requests, events of peers.
 
 use duty::{DutyKind, Input, RequestId, Submission, WatermarkQueryId};
+use telemetry::notices;
 
 use super::Runtime;
 use crate::backend::EngineRequest;
-use crate::fee_changes::PeerNews;
-use crate::notices;
+use crate::fees::PeerNews;
 
 impl Runtime {
     pub(super) fn on_job_result(&mut self, input: Input) {

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use cluster::GroupKey;
 use duty::{Duty, Input};
 use qbft::Hash;
+use signer::KeyTable;
 use slashing::{Request, Watermark};
 
 use super::{Components, Runtime};
-use crate::worker::KeyTable;
 
 impl Runtime {
     /// Asks the ledger whether the value could be signed. Nothing is recorded.

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use duty::{ConsensusMessage, Duty, DutyKind, Input, Notice, Output, PartialSet, To};
+use store::ledger_setup;
+use telemetry::notices;
 use tokio::time::Instant;
 
 use super::Runtime;
-use crate::{ledger_setup, notices};
 
 /// The pause between two log lines about one peer's faults.
 const BETWEEN_PEER_FAULTS: Duration = Duration::from_secs(1);

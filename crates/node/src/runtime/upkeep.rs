@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use store::clock::WARN_DRIFT_NS;
+use telemetry::notices;
+use telemetry::status::start_check_text;
 use tokio::time::Instant;
 
 use super::Runtime;
-use crate::clock::WARN_DRIFT_NS;
-use crate::handover;
 use crate::restart::RestartReason;
-use crate::status::start_check_text;
 
 /// How often the clock is compared with wall time.
 pub(super) const CLOCK_CHECK: Duration = Duration::from_secs(1);
@@ -89,7 +89,7 @@ impl Runtime {
         self.tasks.spawn(async move {
             ledger.compact().await;
             if let Ok(promised) = ledger.promised_handover().await {
-                handover::report(promised, epoch, &status);
+                notices::report_handover(promised, epoch, &status);
             }
         });
     }

@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use signer::{Error as SignerFileError, Keyring, KeystoreDirectory};
+use store::cluster_files::Membership;
 use tokio::time::Instant;
 
 use super::trusted::TrustedKeyring;
 use crate::Error;
-use crate::cluster_files::Membership;
 
 /// The pause between two log lines about the progress.
 const BETWEEN_REPORTS: Duration = Duration::from_secs(10);

@@ -116,12 +116,12 @@ mod tests {
     use eth::{Fork, Root, SignatureBytes, ValidatorIndex};
     use futures::future::BoxFuture;
     use signer::{Signer, SignerError, SigningOrder};
+    use store::clock::Clock;
     use tokio::sync::mpsc;
 
     use super::*;
     use crate::backend::EngineRequest;
     use crate::chain::tests::{KEYS, chain_of};
-    use crate::clock::Clock;
 
     /// Has the key shares once they are decrypted.
     #[derive(Debug, Default)]
@@ -154,9 +154,9 @@ mod tests {
         let client = Client::new(validator::Parts {
             node: EngineBackend::new(asks, chain.beacon_client(), chain.status()),
             signer: Arc::<LateSigner>::clone(&signer),
-            permits: Arc::new(crate::ledger::in_memory(&KEYS)),
+            permits: Arc::new(crate::testing::in_memory(&KEYS)),
             spec: Arc::clone(&spec),
-            clock: Arc::new(clock),
+            clock: Arc::new(crate::signing::ClientClock(clock)),
             signs_ahead: true,
         });
         client.duties().set_validators([(ValidatorIndex(1), KEYS[0].0)].into());

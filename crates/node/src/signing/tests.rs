@@ -10,11 +10,12 @@ use bls::SecretKey;
 use cluster::NewCluster;
 use eth::{Epoch, Fork, Genesis, Preset, Root, Spec, Version};
 use signer::{Message, Protection, Signer as _, SigningOrder, write_directory};
+use store::cluster_files::Membership;
 
 use super::*;
 use crate::Error;
-use crate::cluster_files::Membership;
-use crate::cluster_files::tests::{cluster, config};
+use crate::fixtures::cluster;
+use crate::testing::config;
 
 struct World {
     place: tempfile::TempDir,
@@ -26,7 +27,7 @@ struct World {
 fn world() -> World {
     let (place, cluster) = (tempfile::tempdir().expect("a directory"), cluster());
     let config = config(place.path(), &cluster, &cluster.lock.to_json());
-    let membership = Membership::load(&config).expect("it is right");
+    let membership = Membership::load(&config.membership()).expect("it is right");
     World { place, cluster, membership }
 }
 
@@ -114,7 +115,7 @@ async fn the_worker_is_told_what_the_keystores_sign() {
     let world = world();
     let keystores = world.read(&[world.own(0)]).expect("it is right");
     // The worker of this test has other keys, so it accepts nothing that it has to verify.
-    let keys = Arc::new(crate::worker::KeyTable::new(3, Default::default()));
+    let keys = Arc::new(signer::KeyTable::new(3, Default::default()));
     let signer = trusted::TrustedKeyring { keys: Arc::clone(&keys), ..keystores.signer() };
     keystores.decrypt(|| {}, || {});
     let key = world.cluster.lock.validators[0].group_key;

@@ -9,9 +9,7 @@ use bls::ShareIndex;
 use cluster::GroupKey;
 use eth::SignatureBytes;
 use futures::future::BoxFuture;
-use signer::{Keyring, Signer, SignerError, SigningOrder};
-
-use crate::worker::KeyTable;
+use signer::{KeyTable, Keyring, Signer, SignerError, SigningOrder};
 
 /// A keyring that tells the worker what it has signed. It holds only key shares whose public keys are this node's in the lock.
 #[derive(Clone)]

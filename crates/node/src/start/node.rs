@@ -13,6 +13,21 @@ use eth::{Graffiti, KnownChain, Spec};
 use futures::future::select_all;
 use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
+use store::clock::{Clock, EpochClock};
+use store::cluster_files::Membership;
+use store::exits::PartialExitStore;
+use store::fees::{Preferences, Registrations};
+use store::ledger::LedgerHandle;
+use store::ledger_control::ControlServer;
+use store::ledger_setup;
+use store::peer_watermarks::WatermarkFile;
+use store::selections::SelectionStore;
+use telemetry::health::HealthChecks;
+use telemetry::metrics::{Identity, Metrics};
+use telemetry::monitor::{self, Monitor};
+use telemetry::record::Recorder;
+use telemetry::status::Status;
+use telemetry::{dashboard, notices};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
@@ -22,26 +37,12 @@ use super::{Setup, settings};
 use crate::backend::{EngineBackend, EngineRequest, REQUESTS};
 use crate::chain::{Builder, Builders, ChainClient, ChainConfig};
 use crate::chain_watch::BeaconNodes;
-use crate::clock::Clock;
-use crate::cluster_files::{Membership, Registrations};
-use crate::epoch_clock::EpochClock;
-use crate::exits::PartialExitStore;
-use crate::fee_changes::{FeeChanges, FeeState, PeerQueues};
-use crate::health::HealthChecks;
-use crate::key_watch::{KeyWatchParts, SigningPeers};
-use crate::ledger::LedgerHandle;
-use crate::ledger_control::ControlServer;
-use crate::metrics::{Identity, Metrics};
-use crate::monitor::{self, Monitor};
-use crate::peer_watermarks::WatermarkFile;
-use crate::preferences::Preferences;
-use crate::record::Recorder;
+use crate::fees::{FeeChanges, FeeState, PeerQueues};
+use crate::key_watch::{self, KeyWatchParts, SigningPeers};
 use crate::restart::RestartRequest;
 use crate::runtime::{Components, Runtime};
-use crate::selection_store::SelectionStore;
 use crate::signing::{OwnSigning, OwnSigningParts};
-use crate::status::Status;
-use crate::{Config, Error, dashboard, handover, key_watch, ledger_setup, memory};
+use crate::{Config, Error, memory};
 
 /// How long open connections may delay the end of the node.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -93,7 +94,7 @@ impl Node {
         let shared = Shared::new(config, &membership, &chain, &mut registry);
         if let Ok(promised) = ledger.promised_handover().await {
             let epoch = shared.spec.epoch_of(shared.spec.slot_at_ns(shared.clock.now().0));
-            handover::report(promised, epoch, &shared.status);
+            notices::report_handover(promised, epoch, &shared.status);
         }
         let signing_peers = match watched {
             Some(marker) => Some(shared.watch_keys(config, &membership, ledger.clone(), marker).await),
@@ -223,7 +224,7 @@ impl Shared {
     fn new(config: &Config, membership: &Membership, chain: &Chain, registry: &mut Registry) -> Shared {
         let clock = Clock::new(chain.spec.genesis.genesis_time);
         let identity = settings::identity(config, membership);
-        let metrics = Metrics::register(registry, &identity, settings::unix_now());
+        let metrics = Metrics::register(registry, &identity, store::clock::unix_now());
         config.log_counters.register(registry);
         let quorum = qbft::quorum(membership.lock.definition.operators.len());
         let status = Arc::new(Status::new(quorum - 1, clock.now()));

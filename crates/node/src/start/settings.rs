@@ -1,20 +1,24 @@
 //! The settings of the node's parts, made from its configuration, its cluster and its chain.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use beacon::client::ClientConfig;
 use beacon::server::{ServerConfig, Shares, Tls};
 use duty::Time;
 use eth::{KnownChain, Spec, Version};
+use net::peers;
 use prometheus_client::registry::Registry;
 use signer::{Owner, RemoteSigner, RemoteSignerConfig};
+use store::clock::unix_now;
+use store::cluster_files::Membership;
+use store::ledger_setup;
+use telemetry::metrics::{Identity, Metrics};
+use telemetry::record;
+use telemetry::status::Readiness;
 
-use crate::cluster_files::Membership;
-use crate::metrics::{Identity, Metrics};
 use crate::open_files::OpenFiles;
-use crate::status::Readiness;
-use crate::{Config, Error, ledger_setup, peers, record};
+use crate::{Config, Error};
 
 /// The clients of the validator API wait as long as the engine may hold their requests, and a little longer, so that they
 /// receive the engine's reason.
@@ -99,8 +103,11 @@ pub(super) fn ledger_owner(membership: &Membership, spec: &Spec) -> Owner {
     }
 }
 
-pub(super) fn operators(config: &Config, membership: &Membership) -> Result<Vec<cluster::Operator>, Error> {
-    membership.lock.operators().map_err(|error| Error::Invalid {
+pub(super) fn operators(
+    config: &Config,
+    membership: &Membership,
+) -> Result<Vec<cluster::Operator>, store::Error> {
+    membership.lock.operators().map_err(|error| store::Error::Invalid {
         what: "cluster lock",
         path: config.lock_file.clone(),
         why: error.to_string(),
@@ -160,10 +167,6 @@ pub(super) fn identity(config: &Config, membership: &Membership) -> Identity {
         git_hash: config.git_hash.clone(),
         peers,
     }
-}
-
-pub(super) fn unix_now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
 pub(super) fn recorder(

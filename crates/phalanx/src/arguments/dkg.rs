@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use node::PeerAddress;
+use net::PeerAddress;
 use url::Url;
 
 use super::values::{item, listen_address};
@@ -74,7 +74,7 @@ pub(crate) struct PeerFlags {
     pub(crate) p2p_external_hostname: Option<String>,
     /// Relays through which peers meet that cannot connect directly: URLs, or multiaddrs with the relay's identity
     #[arg(long, env = "PHALANX_P2P_RELAYS", value_delimiter = ',', help_heading = "Peers")]
-    pub(crate) p2p_relays: Vec<Secret<node::RelaySource>>,
+    pub(crate) p2p_relays: Vec<Secret<net::RelaySource>>,
     /// Addresses of peers that replace those in their records: INDEX=HOST:PORT, the index as in the definition, from
     /// 0
     #[arg(long, value_parser = item::<PeerAddress>, env = "PHALANX_P2P_PEERS", value_delimiter = ',', help_heading = "Peers")]

@@ -95,13 +95,13 @@ impl Readable for Url {
 }
 
 /// A relay, whose URL may have a password or a key.
-impl Readable for node::RelaySource {
-    fn read(text: &str) -> Result<node::RelaySource, String> {
+impl Readable for net::RelaySource {
+    fn read(text: &str) -> Result<net::RelaySource, String> {
         let text = bare(text);
         if !text.starts_with('/') {
             Url::read(text)?;
         }
-        text.parse().map_err(|why: node::RelaySourceError| why.to_string())
+        text.parse().map_err(|why: net::RelaySourceError| why.to_string())
     }
 }
 

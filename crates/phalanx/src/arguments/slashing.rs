@@ -40,7 +40,7 @@ impl LedgerFile {
 
 /// The path of the ledger: as given, or next to the lock.
 pub(crate) fn ledger_beside(lock: &Path, told: Option<&PathBuf>) -> PathBuf {
-    told.cloned().unwrap_or_else(|| lock.with_file_name(node::directory::LEDGER))
+    told.cloned().unwrap_or_else(|| lock.with_file_name(store::names::LEDGER))
 }
 
 #[derive(Debug, Args)]

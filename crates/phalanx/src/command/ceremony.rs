@@ -9,10 +9,10 @@ use anyhow::{Context, bail};
 use cluster::{Lock, Network};
 use dkg::{Plan, Stage};
 use indicatif::{ProgressBar, ProgressStyle};
-use node::ceremony::{self, Options, Progress};
-use node::keymanager::KeyManager;
-use node::{cluster_files, directory};
+use setup::ceremony::{self, Options, Progress};
+use setup::keymanager::KeyManager;
 use signer::Protection;
+use store::{cluster_files, names};
 use tokio_util::sync::CancellationToken;
 
 use crate::arguments::{CeremonyFlags, CharonVersion, KeymanagerFlags, PeerFlags, Secret, Testnet};
@@ -36,7 +36,7 @@ pub(crate) fn take_part_until(
     let runtime = runtime()?;
     let address = keymanager.keymanager_address.clone().zip(keymanager.keymanager_auth_token.clone());
     let manager = address.map(|(address, token)| KeyManager { address: address.0, token: token.0.into() });
-    let keystores = options.output_directory.join(directory::KEYSTORES);
+    let keystores = options.output_directory.join(names::KEYSTORES);
     runtime.block_on(async {
         if let Some(manager) = &manager {
             if manager.is_unencrypted() {
@@ -192,13 +192,10 @@ fn in_words(progress: &Progress) -> String {
 /// keystores.
 pub(super) fn node_flags(place: &Path, keymanager: &KeymanagerFlags) -> String {
     let place = place.display();
-    let mut flags = format!(
-        " --lock-file {place}/{} --private-key-file {place}/{}",
-        directory::LOCK,
-        directory::PRIVATE_KEY
-    );
+    let mut flags =
+        format!(" --lock-file {place}/{} --private-key-file {place}/{}", names::LOCK, names::PRIVATE_KEY);
     if keymanager.keymanager_address.is_none() {
-        flags.push_str(&format!(" --validator-keys-dir {place}/{}", directory::KEYSTORES));
+        flags.push_str(&format!(" --validator-keys-dir {place}/{}", names::KEYSTORES));
     }
     flags
 }

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use node::check::{Finding, Verdict};
+use setup::check::{Finding, Verdict};
 
 use crate::arguments::Check;
 use crate::command::cluster_files::runtime;
@@ -11,10 +11,28 @@ use crate::terminal;
 /// Examines everything that the node needs. The exit code is 0 if nothing is wrong.
 pub(crate) fn check(mut arguments: Check) -> anyhow::Result<ExitCode> {
     let has_yet_to_join = super::up::complete_flags(&arguments.data_dir, &mut arguments.run)?;
-    let config = super::run::config(arguments.run, node::logging::Counters::default())?;
+    let config = super::run::config(arguments.run, telemetry::logging::Counters::default())?;
+    let config = setup::check::Config {
+        files: config.membership(),
+        signing_history_file: config.signing_history_file,
+        beacon_node_endpoints: config.beacon_node_endpoints,
+        fallback_beacon_node_endpoints: config.fallback_beacon_node_endpoints,
+        beacon_node_headers: config.beacon_node_headers,
+        beacon_node_timeout: config.beacon_node_timeout,
+        validator_keys_dir: config.validator_keys_dir,
+        validator_keys_password_file: config.validator_keys_password_file,
+        remote_signers: config.remote_signers,
+        monitoring_address: config.monitoring_address,
+        p2p_tcp_addresses: config.p2p_tcp_addresses,
+        p2p_udp_addresses: config.p2p_udp_addresses,
+        p2p_peers: config.p2p_peers,
+        builder_api: config.builder_api,
+        builder_urls: config.builder_urls,
+        peer_names: config.peer_names,
+    };
     let findings = match has_yet_to_join {
-        true => runtime()?.block_on(node::check::check_before_joining(&config)),
-        false => runtime()?.block_on(node::check::check(&config)),
+        true => runtime()?.block_on(setup::check::check_before_joining(&config)),
+        false => runtime()?.block_on(setup::check::check(&config)),
     };
     match arguments.json {
         true => terminal::say(&serde_json::to_string_pretty(&findings)?)?,

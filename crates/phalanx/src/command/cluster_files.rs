@@ -10,7 +10,7 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use cluster::ClusterFile;
-use node::cluster_files;
+use store::cluster_files;
 use tokio::runtime::Runtime;
 
 use crate::arguments::ClusterShow;

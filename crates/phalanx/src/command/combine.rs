@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use anyhow::{Context, bail};
 use bls::{SecretKey, ShareIndex};
 use cluster::{Artefact, GroupKey, Lock, Validator};
-use node::{cluster_files, directory};
+use store::{cluster_files, directory, names};
 use zeroize::Zeroizing;
 
 use super::shares;
@@ -51,10 +51,10 @@ fn nodes(arguments: &Combine) -> anyhow::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(place).with_context(cannot_read)? {
         let path = entry.with_context(cannot_read)?.path();
-        if path.join(directory::LOCK).exists() {
+        if path.join(names::LOCK).exists() {
             found.push(path);
         } else if path.is_dir() {
-            eprintln!("{} is left out: it has no {}", path.display(), directory::LOCK);
+            eprintln!("{} is left out: it has no {}", path.display(), names::LOCK);
         }
     }
     found.sort();
@@ -62,7 +62,7 @@ fn nodes(arguments: &Combine) -> anyhow::Result<Vec<PathBuf>> {
         bail!(
             "no node directory with a {} in {}. Name their parent with --cluster-dir, or each of them with \
              --node-dir",
-            directory::LOCK,
+            names::LOCK,
             place.display()
         );
     }
@@ -72,12 +72,12 @@ fn nodes(arguments: &Combine) -> anyhow::Result<Vec<PathBuf>> {
 /// Reads and checks the cluster lock, which must be the same for all nodes.
 fn common_lock(nodes: &[PathBuf]) -> anyhow::Result<Lock> {
     let (first, others) = nodes.split_first().context("no node directory")?;
-    let lock = cluster_files::load_lock(&first.join(directory::LOCK))?;
+    let lock = cluster_files::load_lock(&first.join(names::LOCK))?;
     lock.check(cluster::Check::Hashes)
         .and_then(|()| lock.check(cluster::Check::Shares))
-        .with_context(|| format!("{} cannot be trusted", first.join(directory::LOCK).display()))?;
+        .with_context(|| format!("{} cannot be trusted", first.join(names::LOCK).display()))?;
     for node in others {
-        let other = cluster_files::load_lock(&node.join(directory::LOCK))?;
+        let other = cluster_files::load_lock(&node.join(names::LOCK))?;
         if other.lock_hash != lock.lock_hash {
             bail!("{} and {} belong to different clusters: leave one out", first.display(), node.display());
         }
@@ -98,7 +98,7 @@ fn warn(lock: &Lock) {
 fn recover(lock: &Lock, nodes: &[PathBuf]) -> anyhow::Result<Vec<SecretKey>> {
     let mut gathered: BTreeMap<GroupKey, Shares> = BTreeMap::new();
     for node in nodes {
-        for share in shares::load(&node.join(directory::KEYSTORES), lock, LEAVE_IT_OUT)? {
+        for share in shares::load(&node.join(names::KEYSTORES), lock, LEAVE_IT_OUT)? {
             gathered.entry(share.validator).or_default().insert(share.index, share.secret);
         }
     }
@@ -132,11 +132,11 @@ fn recover_one(lock: &Lock, validator: &Validator, shares: Shares) -> anyhow::Re
 
 fn history_file(history: &slashing::Interchange) -> Artefact {
     let bytes = Zeroizing::new(history.to_json().into_bytes());
-    Artefact { path: directory::SIGNING_HISTORY.to_owned(), mode: 0o444, bytes }
+    Artefact { path: names::SIGNING_HISTORY.to_owned(), mode: 0o444, bytes }
 }
 
 fn print_result(place: &Path, count: usize, history: Option<&slashing::Interchange>) -> anyhow::Result<()> {
-    let file = directory::SIGNING_HISTORY;
+    let file = names::SIGNING_HISTORY;
     let history = match history {
         None => "Nothing is known here of what they have signed.".to_owned(),
         Some(known) if known.metadata.genesis_validators_root.is_zero() => format!(

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use anyhow::bail;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches};
-use node::RelaySource;
+use net::RelaySource;
 use url::Url;
 
 use crate::arguments::Secret;
@@ -78,6 +78,6 @@ fn secrets<T: Clone + Send + Sync + 'static>(
 
 fn address(url: &Url) -> String {
     let has_secret = !url.username().is_empty() || url.password().is_some() || url.query().is_some();
-    let (shown, root) = (node::shown_url(url), if url.path() == "/" { "/" } else { "" });
+    let (shown, root) = (https::web::shown(url), if url.path() == "/" { "/" } else { "" });
     if has_secret { format!("{shown}{root} (with a secret)") } else { shown }
 }

@@ -10,10 +10,10 @@ use anyhow::{Context, bail};
 use cluster::create::Endpoint;
 use cluster::{Network, Options, Secrets};
 use indicatif::{ProgressBar, ProgressStyle};
-use node::directory::{self, WriteOptions};
-use node::ledger_setup;
 use signer::{Owner, Protection};
 use slashing::Interchange;
+use store::directory::{self, WriteOptions};
+use store::ledger_setup;
 
 use super::cluster_files::{GWEI, recipients};
 use super::deposit::advice::NOT_YET;

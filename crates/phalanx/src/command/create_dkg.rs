@@ -5,19 +5,16 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use cluster::{Definition, DefinitionOptions, Options};
-use node::directory;
+use store::{directory, names};
 
 use super::cluster_files::{GWEI, recipients};
 use super::create_cluster::{network, now, randomness};
 use crate::arguments::CreateDkg;
 use crate::terminal;
 
-/// The file name that Charon uses too.
-const FILE: &str = "cluster-definition.json";
-
 /// Writes the definition of a key ceremony.
 pub(crate) fn run(arguments: CreateDkg) -> anyhow::Result<ExitCode> {
-    let path = arguments.output_dir.join(FILE);
+    let path = arguments.output_dir.join(names::DEFINITION);
     if path.try_exists().with_context(|| format!("cannot look for {}", path.display()))? {
         bail!(
             "{} exists already: operators may have signed it, so it is not overwritten. Name another directory with \

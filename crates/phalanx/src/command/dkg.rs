@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use anyhow::Context;
 use cluster::{Definition, DefinitionCheck, Lock};
 use dkg::Plan;
-use node::ceremony::Options;
-use node::{cluster_files, directory};
+use setup::ceremony::Options;
+use store::{cluster_files, names};
 
 use crate::arguments::{CeremonyFlags, Dkg, PeerFlags};
 use crate::command::ceremony;
@@ -28,7 +28,7 @@ pub(crate) fn run(arguments: Dkg) -> anyhow::Result<ExitCode> {
 
 fn options(arguments: &Dkg) -> anyhow::Result<Options> {
     let given = arguments.definition_file.clone().map(|file| file.0);
-    let in_data_dir = || arguments.data_dir.join("cluster-definition.json").display().to_string();
+    let in_data_dir = || arguments.data_dir.join(names::DEFINITION).display().to_string();
     let definition = definition(&given.unwrap_or_else(in_data_dir), arguments)?;
     arguments.wallets.testnet.require_genesis()?;
     if definition.dkg_algorithm == "pedersen" {
@@ -39,10 +39,10 @@ fn options(arguments: &Dkg) -> anyhow::Result<Options> {
         );
     }
     let network = ceremony::network(definition.fork_version, &arguments.wallets.testnet)?;
-    let key = cluster_files::load_key(&arguments.data_dir.join(directory::PRIVATE_KEY))?;
+    let key = cluster_files::load_key(&arguments.data_dir.join(names::PRIVATE_KEY))?;
     eprintln!("{}", recipients(&definition));
     let plan = Plan::new(definition, network, key).context("this node cannot take part in the ceremony")?;
-    let journal = arguments.data_dir.join("ceremony-journal.sqlite");
+    let journal = arguments.data_dir.join(names::CEREMONY_JOURNAL);
     ceremony::options(plan, journal, arguments.output_dir.clone(), &arguments.ceremony)
 }
 
@@ -69,8 +69,8 @@ fn print_result(lock: &Lock, directory: &Path, common: &CeremonyFlags) -> anyhow
     lines.extend([recipients(definition), NOT_YET.to_owned()]);
     lines.push(format!(
         "Keep a copy of {place}/{} and {place}/{} where only you can read them. Then run the node{}:",
-        directory::KEYSTORES,
-        directory::PRIVATE_KEY,
+        names::KEYSTORES,
+        names::PRIVATE_KEY,
         ceremony::signing_hint(&common.keymanager)
     ));
     lines.push(format!(

@@ -7,12 +7,13 @@ use std::process::ExitCode;
 use anyhow::Context;
 use cluster::{Enr, Lock, ValidatorAddresses};
 use dkg::{Change, Compatibility, Plan, RunningCluster};
-use node::ceremony::{FeeFiles, Options};
-use node::chain_file::ChainFile;
-use node::epoch_clock::EpochClock;
-use node::ledger_control::LedgerControl;
-use node::{PeerAddress, cluster_files, directory};
+use net::PeerAddress;
 use qbft::PeerIndex;
+use setup::ceremony::{FeeFiles, Options};
+use store::chain_file::ChainFile;
+use store::clock::EpochClock;
+use store::ledger_control::LedgerControl;
+use store::{cluster_files, names};
 
 use crate::arguments::{Edit, EditFlags, PeerFlags, ledger_beside};
 use crate::command::ceremony;
@@ -59,10 +60,10 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
 }
 
 /// Brings the chain's stored constants into the new directory, whose node would otherwise take them from a beacon node anew.
-fn keep_chain(lock: &Lock, common: &EditFlags) -> Result<(), Box<node::Error>> {
+fn keep_chain(lock: &Lock, common: &EditFlags) -> Result<(), Box<store::Error>> {
     let old = ChainFile::beside(&ledger_beside(&common.lock_file, common.slashing_ledger_file.as_ref()));
     if let Some(known) = old.known(lock.definition.fork_version)?.filter(|_| old.path().exists()) {
-        ChainFile::beside(&common.output_dir.join(directory::LOCK)).write(&known)?;
+        ChainFile::beside(&common.output_dir.join(names::LOCK)).write(&known)?;
     }
     Ok(())
 }
@@ -136,7 +137,7 @@ fn options(common: &EditFlags, lock: Lock, change: Change) -> anyhow::Result<Opt
     let compatibility =
         if common.with_charon_nodes { Compatibility::WithCharon } else { Compatibility::PhalanxOnly };
     let plan = Plan::change(RunningCluster { lock, shares, network, key }, change, compatibility)?;
-    let journal = common.private_key_file.with_file_name("change-journal.sqlite");
+    let journal = common.private_key_file.with_file_name(names::CHANGE_JOURNAL);
     let options = ceremony::options(plan, journal, common.output_dir.clone(), &common.ceremony)?;
     Ok(Options { ledger, fee_files, slots_per_epoch, ..options })
 }
@@ -144,7 +145,7 @@ fn options(common: &EditFlags, lock: Lock, change: Change) -> anyhow::Result<Opt
 /// This node's shares in the lock's order. The numbers of its keystores do not matter.
 fn shares(common: &EditFlags, lock: &Lock) -> anyhow::Result<Vec<bls::SecretKey>> {
     let given = common.validator_keys_dir.clone();
-    let directory = given.unwrap_or_else(|| common.lock_file.with_file_name(directory::KEYSTORES));
+    let directory = given.unwrap_or_else(|| common.lock_file.with_file_name(names::KEYSTORES));
     let held = signer::load_directory(&directory)?.into_iter();
     let held: BTreeMap<[u8; 48], bls::SecretKey> =
         held.map(|found| (found.secret.public_key().to_bytes(), found.secret)).collect();
@@ -217,7 +218,7 @@ fn renumbered(lock: &Lock, plan: &Plan, flags: &PeerFlags) -> PeerFlags {
 
 /// The handover, as the signing history of the new node contains it.
 fn handover(directory: &Path) -> anyhow::Result<String> {
-    let history = node::ledger_setup::read_history(&directory.join(directory::SIGNING_HISTORY))?;
+    let history = store::ledger_setup::read_history(&directory.join(names::SIGNING_HISTORY))?;
     let votes = history.data.iter().flat_map(|validator| &validator.signed_attestations);
     let last = votes.map(|vote| vote.target_epoch).max().context("the new shares begin with an epoch")?;
     let first = last.0 + 1;

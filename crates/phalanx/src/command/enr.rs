@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use cluster::{Enr, NodeKey};
-use node::directory;
+use store::{directory, names};
 
 use crate::{arguments, terminal};
 
@@ -18,7 +18,7 @@ pub(crate) fn create(arguments: &arguments::Enr) -> anyhow::Result<ExitCode> {
 
 /// Creates the key of a node in its directory.
 pub(super) fn create_key(data_dir: &Path) -> anyhow::Result<NodeKey> {
-    let path = data_dir.join(directory::PRIVATE_KEY);
+    let path = data_dir.join(names::PRIVATE_KEY);
     if path.try_exists().with_context(|| format!("cannot look for {}", path.display()))? {
         bail!(
             "{} exists already: a node's key is never overwritten. Show its record with `phalanx enr`",
@@ -35,8 +35,8 @@ pub(super) fn create_key(data_dir: &Path) -> anyhow::Result<NodeKey> {
 
 /// Prints the record of a node.
 pub(crate) fn show(arguments: &arguments::Enr) -> anyhow::Result<ExitCode> {
-    let path = arguments.data_dir.join(directory::PRIVATE_KEY);
-    let key = node::cluster_files::load_key(&path)?;
+    let path = arguments.data_dir.join(names::PRIVATE_KEY);
+    let key = store::cluster_files::load_key(&path)?;
     terminal::say(&Enr::new(&key, None, None).to_string())?;
     Ok(ExitCode::SUCCESS)
 }

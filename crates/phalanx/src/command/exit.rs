@@ -9,7 +9,7 @@ pub(crate) use broadcast::broadcast;
 pub(crate) use list::list;
 pub(crate) use sign::sign;
 
-use node::chain_view::Endpoints;
+use setup::chain_view::Endpoints;
 
 use crate::arguments::{BeaconNodes, Secret};
 

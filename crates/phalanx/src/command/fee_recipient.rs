@@ -11,7 +11,7 @@ mod sign;
 use std::process::ExitCode;
 
 use eth::ValidatorRegistration;
-use node::cluster_files;
+use store::cluster_files;
 
 use crate::arguments::FeeRecipientList;
 use crate::terminal;

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use anyhow::{Context, bail};
 use cluster::GroupKey;
-use node::ledger_setup;
 use slashing::{Conflict, Interchange};
+use store::ledger_setup;
 
 use crate::terminal;
 

@@ -10,10 +10,10 @@ use bls::ShareIndex;
 use cluster::GroupKey;
 use duty::{Combine, Verify};
 use eth::{Root, SignatureBytes};
-use node::directory;
-use node::worker::KeyTable;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use signer::KeyTable;
+use store::directory;
 
 /// The signatures for each message, by share.
 pub(super) type Gathered<M> = BTreeMap<M, BTreeMap<ShareIndex, SignatureBytes>>;

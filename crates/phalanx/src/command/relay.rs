@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use node::directory;
 use node::relay::{RelayLimits, RelayOptions};
+use store::names;
 use tokio_util::sync::CancellationToken;
 
 use crate::arguments::Relay;
@@ -15,9 +15,9 @@ use crate::signals::StopSignals;
 /// Relays until it is stopped.
 pub(crate) fn run(arguments: Relay) -> anyhow::Result<ExitCode> {
     start_log(&arguments.log)?;
-    let path = arguments.data_dir.join(directory::PRIVATE_KEY);
+    let path = arguments.data_dir.join(names::PRIVATE_KEY);
     let key = match path.exists() {
-        true => node::cluster_files::load_key(&path)?,
+        true => store::cluster_files::load_key(&path)?,
         false => create_key(&arguments.data_dir)?,
     };
     let (ip, host) = (arguments.p2p_external_ip, arguments.p2p_external_hostname);

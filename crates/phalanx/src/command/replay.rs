@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use anyhow::bail;
 use duty::{Duty, DutyKind, DutyReport, Notice, Output, To};
 use eth::Slot;
-use node::record::replay::{ReplayError, Step, files, replay};
+use telemetry::record::replay::{ReplayError, Step, files, replay};
 
 use crate::arguments::Replay;
 use crate::terminal;

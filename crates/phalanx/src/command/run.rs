@@ -80,7 +80,7 @@ fn restart(
     if let Some(lock_hash) = verified {
         command.env(VERIFIED_LOCK, lock_hash.to_string());
     }
-    node::logging::flush();
+    telemetry::logging::flush();
     anyhow::Error::new(command.exec()).context("cannot restart this program; start it yourself")
 }
 
@@ -99,7 +99,7 @@ async fn verify_wallets(arguments: &Run) -> anyhow::Result<Option<eth::Root>> {
     if arguments.no_verify || !has_means {
         return Ok(None);
     }
-    let lock = node::cluster_files::load_lock(&arguments.lock_file)?;
+    let lock = store::cluster_files::load_lock(&arguments.lock_file)?;
     if std::env::var(VERIFIED_LOCK).ok() != Some(lock.lock_hash.to_string()) {
         require_signed(&lock.definition, wallets).await?;
     }
@@ -107,30 +107,33 @@ async fn verify_wallets(arguments: &Run) -> anyhow::Result<Option<eth::Root>> {
 }
 
 /// Starts the log with these flags.
-pub(crate) fn start_log(log: &Log) -> anyhow::Result<node::logging::Counters> {
-    let options = node::logging::Options {
+pub(crate) fn start_log(log: &Log) -> anyhow::Result<telemetry::logging::Counters> {
+    let options = telemetry::logging::Options {
         format: match log.log_format {
-            LogFormat::Console => node::logging::Format::Console,
-            LogFormat::Logfmt => node::logging::Format::Logfmt,
-            LogFormat::Json => node::logging::Format::Json,
+            LogFormat::Console => telemetry::logging::Format::Console,
+            LogFormat::Logfmt => telemetry::logging::Format::Logfmt,
+            LogFormat::Json => telemetry::logging::Format::Json,
         },
         level: log.log_level.clone(),
         color: match log.log_color {
-            LogColor::Auto => node::logging::Color::Auto,
-            LogColor::Force => node::logging::Color::Force,
-            LogColor::Disable => node::logging::Color::Disable,
+            LogColor::Auto => telemetry::logging::Color::Auto,
+            LogColor::Force => telemetry::logging::Color::Force,
+            LogColor::Disable => telemetry::logging::Color::Disable,
         },
     };
-    node::logging::start(&options, log.log_output_path.as_deref()).map_err(anyhow::Error::msg)
+    telemetry::logging::start(&options, log.log_output_path.as_deref()).map_err(anyhow::Error::msg)
 }
 
 /// The configuration of a node with these arguments.
-pub(super) fn config(arguments: Run, log_counters: node::logging::Counters) -> anyhow::Result<node::Config> {
+pub(super) fn config(
+    arguments: Run,
+    log_counters: telemetry::logging::Counters,
+) -> anyhow::Result<node::Config> {
     check_nickname(&arguments.nickname)?;
     let ledger_file = ledger_beside(&arguments.lock_file, arguments.slashing_ledger_file.as_ref());
     let (ip, host) = (arguments.p2p_external_ip, arguments.p2p_external_hostname);
     Ok(node::Config {
-        signing_history_file: arguments.lock_file.with_file_name(node::directory::SIGNING_HISTORY),
+        signing_history_file: arguments.lock_file.with_file_name(store::names::SIGNING_HISTORY),
         lock_file: arguments.lock_file,
         private_key_file: arguments.private_key_file,
         ledger_file,
@@ -206,13 +209,13 @@ fn remote_signers(
     urls: Vec<Secret<Url>>,
     certificate_authority: Option<PathBuf>,
     client_certificate: Option<(PathBuf, PathBuf)>,
-) -> Vec<node::RemoteSignerConfig> {
+) -> Vec<signer::RemoteSignerConfig> {
     let urls = Secret::all(urls);
     let has_tls = |url: &Url| url.scheme() == "https";
     let some_have_tls = urls.iter().any(has_tls);
     let config = |url: Url| {
         let takes_certificates = has_tls(&url) || !some_have_tls;
-        node::RemoteSignerConfig {
+        signer::RemoteSignerConfig {
             certificate_authority: certificate_authority.clone().filter(|_| takes_certificates),
             client_certificate: client_certificate.clone().filter(|_| takes_certificates),
             url,
@@ -254,7 +257,7 @@ mod tests {
         let Ok(Arguments { command: Command::Run(run), .. }) = Arguments::from_arg_matches(&matches) else {
             return None;
         };
-        Some(config(*run, node::logging::Counters::default()).expect("sound"))
+        Some(config(*run, telemetry::logging::Counters::default()).expect("sound"))
     }
 
     fn boost(flags: &[&str]) -> Option<Option<u64>> {

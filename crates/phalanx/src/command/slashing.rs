@@ -7,11 +7,11 @@ use std::process::ExitCode;
 use anyhow::{Context, bail};
 use cluster::{GroupKey, Lock, Network};
 use eth::{Epoch, KnownChain, Root};
-use node::chain_file::ChainFile;
-use node::epoch_clock::EpochClock;
-use node::{cluster_files, directory, ledger_setup};
 use signer::{Owner, SqliteStore};
 use slashing::{Interchange, Ledger, Strategy, Watermark};
+use store::chain_file::ChainFile;
+use store::clock::EpochClock;
+use store::{cluster_files, directory, ledger_setup, names};
 
 use super::histories;
 use crate::arguments::{
@@ -329,7 +329,7 @@ fn open(file: &LedgerFile) -> anyhow::Result<Ledger<SqliteStore>> {
 }
 
 fn declaration(file: &LedgerFile) -> PathBuf {
-    file.lock_file.with_file_name(directory::SIGNING_HISTORY)
+    file.lock_file.with_file_name(names::SIGNING_HISTORY)
 }
 
 fn refuse_existing(path: &Path, why: &str) -> anyhow::Result<()> {

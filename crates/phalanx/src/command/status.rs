@@ -23,7 +23,7 @@ const MAX_MISSED: usize = 10;
 
 /// Prints the state of a running node. The exit code is 0 if the node is ready.
 pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
-    let status = runtime()?.block_on(node::fetch_status(arguments.monitoring_address))?;
+    let status = runtime()?.block_on(telemetry::fetch_status(arguments.monitoring_address))?;
     match arguments.json {
         true => terminal::say(&serde_json::to_string_pretty(&status)?)?,
         false => terminal::say(&page(&status))?,

@@ -1,7 +1,7 @@
 //! `phalanx up`: from an invitation to a running node.
 //!
 //! ```text
-//!   node::joining: all agree ──► node::ceremony: keys ──► this program again: `phalanx run` with these keys
+//!   setup::joining: all agree ──► setup::ceremony: keys ──► this program again: `phalanx run` with these keys
 //!   DATA_DIR-setup/                                       DATA_DIR/
 //! ```
 //!
@@ -22,8 +22,8 @@ use std::sync::atomic::Ordering;
 use anyhow::Context;
 use cluster::Network;
 use dkg::{Plan, Stage};
-use node::ceremony::{self, Progress};
-use node::joining::{self, Agreement, BeaconNode, Connection};
+use setup::ceremony::{self, Progress};
+use setup::joining::{self, Agreement, BeaconNode, Connection};
 use tokio_util::sync::CancellationToken;
 
 use self::person::{Consent, Person};

@@ -38,7 +38,7 @@ type Told = Arc<Mutex<Option<Spec>>>;
 
 /// Hoodi's configuration. Nodes refuse a beacon node of Hoodi that has another.
 pub(crate) fn hoodi() -> Spec {
-    node::chain_file::built_in(HOODI).expect("it is built in").spec
+    store::chain_file::built_in(HOODI).expect("it is built in").spec
 }
 
 /// The running slot of Hoodi.

@@ -74,7 +74,7 @@ fn declare(cluster: &Path, node: usize, epoch: u64) {
     let lock = cluster::Lock::parse(&fs::read(directory.join("cluster-lock.json")).expect("a lock"))
         .expect("a lock");
     let keys = lock.validators.iter().map(|validator| validator.group_key);
-    let declared = node::handover::initial_history(keys, eth::Epoch(epoch), 32);
+    let declared = store::handover::initial_history(keys, eth::Epoch(epoch), 32);
     let path = directory.join("signing-history.json");
     fs::remove_file(&path).and_then(|()| fs::write(&path, declared.to_json())).expect("a file");
 }

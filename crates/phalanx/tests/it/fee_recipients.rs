@@ -141,7 +141,7 @@ fn a_file_with_a_harmful_change_is_not_signed() {
     let scene = Scene::new();
     scene.sign(0, &["--all", "--gas-limit=61000000"]).well();
     let honest = json(scene.file(0).as_ref());
-    let in_a_day = node::fee_recipients::unix_now() + 86_400;
+    let in_a_day = store::clock::unix_now() + 86_400;
     let cases = [
         ("timestamp", u64::MAX.to_string(), "seconds ahead"),
         ("timestamp", in_a_day.to_string(), "seconds ahead"),
@@ -205,18 +205,18 @@ fn a_change_that_cannot_take_effect_is_not_applied() {
 #[test]
 fn a_cluster_whose_file_has_the_last_timestamp_can_change_its_fee_recipient() {
     let scene = Scene::new();
-    let lock = node::cluster_files::load_lock(&scene.node(0).join("cluster-lock.json")).expect("a lock");
+    let lock = store::cluster_files::load_lock(&scene.node(0).join("cluster-lock.json")).expect("a lock");
     let shares =
         (0..3).map(|node| signer::load_directory(&scene.node(node).join("validator_keys")).expect("shares"));
     let mut message = lock.validators[0].builder_registration.expect("there is one").message;
     (message.fee_recipient, message.timestamp) = (eth::Address::ZERO, u64::MAX);
-    let root = node::fee_recipients::root(&message, lock.definition.fork_version);
+    let root = store::fees::root(&message, lock.definition.fork_version);
     let partial = |(number, shares): (u8, Vec<signer::LoadedKeystore>)| {
         let share = bls::ShareIndex::new(number).expect("not zero");
         (share, eth::SignatureBytes(shares[0].secret.sign(root.as_bytes()).to_bytes()))
     };
     let partials = (1..).zip(shares).map(partial).collect();
-    let keys = node::cluster_files::key_table(&lock, "lock".as_ref()).expect("valid keys");
+    let keys = store::cluster_files::key_table(&lock, "lock".as_ref()).expect("valid keys");
     let combined =
         keys.combine(&[duty::Combine { key: lock.validators[0].group_key, signing_root: root, partials }]);
     let frozen =
@@ -272,7 +272,7 @@ fn a_change_of_the_gas_limit_is_not_applied_over_a_fee_recipient_that_changed_af
     let to_new = files();
     scene.sign_all(&["--all", "--gas-limit=45000000"]);
     // The second change has to be the later one, also if both were signed within a second.
-    let time = (node::fee_recipients::unix_now() + 1).to_string();
+    let time = (store::clock::unix_now() + 1).to_string();
     let mut later = json(scene.file(0).as_ref());
     (0..2).for_each(|one| later["registrations"][one]["message"]["timestamp"] = time.as_str().into());
     fs::write(scene.file(3), later.to_string()).expect("written");

@@ -12,9 +12,11 @@ use dkg::Plan;
 use eth::SignedValidatorRegistration;
 use futures::future::join_all;
 use net::ceremony::Host;
+use store::fees::{self, former};
+use store::{cluster_files, names};
 
 use super::name;
-use crate::{Error, cluster_files, directory, fee_recipients, former_recipients};
+use crate::Error;
 
 /// Where the running node keeps its changed fee recipients.
 #[derive(Clone, Debug)]
@@ -39,7 +41,7 @@ impl FeeHandover {
     pub(super) fn begin(lock: Option<&Lock>, files: Option<&FeeFiles>) -> Result<FeeHandover, Error> {
         let running = lock.cloned().zip(files.cloned());
         let at_start = match &running {
-            Some((lock, files)) => holding(lock, files, fee_recipients::read(&files.overrides_file)?)?,
+            Some((lock, files)) => holding(lock, files, fees::read(&files.overrides_file)?)?,
             None => Vec::new(),
         };
         Ok(FeeHandover { running, at_start, doubts: Mutex::default() })
@@ -47,7 +49,7 @@ impl FeeHandover {
 
     /// What this operator tells its peers: the newest registration of each validator.
     pub(super) fn offer(&self) -> Vec<SignedValidatorRegistration> {
-        fee_recipients::newest(self.at_start.iter().copied()).into_values().collect()
+        fees::newest(self.at_start.iter().copied()).into_values().collect()
     }
 
     /// What the peers have, not verified.
@@ -85,7 +87,7 @@ impl FeeHandover {
         let warning = |why: &String| {
             format!(
                 "{why}. If the fee recipients in the new directory are not the current ones, copy {} into it from another operator",
-                fee_recipients::FILE
+                names::FEE_OVERRIDES
             )
         };
         self.doubts.lock().unwrap_or_else(PoisonError::into_inner).iter().map(warning).collect()
@@ -95,7 +97,7 @@ impl FeeHandover {
     /// changed while the ceremony waited. Damage to it must not keep the new shares from being stored.
     pub(super) fn files(&self, of_peers: Vec<SignedValidatorRegistration>) -> Result<Vec<Artefact>, Error> {
         let Some((lock, files)) = &self.running else { return Ok(Vec::new()) };
-        let own = fee_recipients::read(&files.overrides_file).unwrap_or_else(|error| {
+        let own = fees::read(&files.overrides_file).unwrap_or_else(|error| {
             self.doubt(format!("{error}. The new directory has what the file had when the command began"));
             Vec::new()
         });
@@ -103,13 +105,13 @@ impl FeeHandover {
         if holding.is_empty() {
             return Ok(Vec::new());
         }
-        let newest: Vec<_> = fee_recipients::newest(holding.iter().copied()).into_values().collect();
-        let former = former_recipients::handed_over(&former_recipients::beside(&files.ledger_file), &newest);
+        let newest: Vec<_> = fees::newest(holding.iter().copied()).into_values().collect();
+        let former = former::handed_over(&former::beside(&files.ledger_file), &newest);
         let file =
             |name: &str, json: Vec<u8>| Artefact { path: name.to_owned(), mode: 0o644, bytes: json.into() };
         Ok(vec![
-            file(fee_recipients::FILE, fee_recipients::to_json(holding)),
-            file(former_recipients::FILE, former_recipients::to_json(&former)),
+            file(names::FEE_OVERRIDES, fees::to_json(holding)),
+            file(names::FORMER_FEE_RECIPIENTS, former::to_json(&former)),
         ])
     }
 }
@@ -126,17 +128,16 @@ fn holding(
     if registrations.is_empty() {
         return Ok(registrations);
     }
-    let keys = cluster_files::key_table(lock, &files.ledger_file.with_file_name(directory::LOCK))?;
-    let due = fee_recipients::effective(lock, &keys, registrations, fee_recipients::unix_now());
-    let pending = fee_recipients::effective(lock, &keys, due.early, fee_recipients::latest_time());
+    let keys = cluster_files::key_table(lock, &files.ledger_file.with_file_name(names::LOCK))?;
+    let due = fees::effective(lock, &keys, registrations, store::clock::unix_now());
+    let pending = fees::effective(lock, &keys, due.early, fees::latest_time());
     Ok(due.changed.into_values().chain(pending.changed.into_values()).collect())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster_files::tests::cluster;
-    use crate::fee_recipients::tests::registration;
+    use crate::fixtures::{cluster, registration};
 
     fn files_in(place: &tempfile::TempDir) -> FeeFiles {
         FeeFiles { overrides_file: place.path().join("overrides"), ledger_file: place.path().join("ledger") }
@@ -146,15 +147,15 @@ mod tests {
     fn a_damaged_file_is_refused_at_the_start_and_only_warned_of_at_the_end() {
         let (place, lock) = (tempfile::tempdir().expect("a directory"), cluster().lock);
         let (files, version) = (files_in(&place), lock.definition.fork_version);
-        let due = registration(0, 7, fee_recipients::unix_now(), version);
-        let pending = registration(0, 8, fee_recipients::latest_time(), version);
-        fee_recipients::add(&files.overrides_file, &[due, pending]).expect("written");
+        let due = registration(0, 7, store::clock::unix_now(), version);
+        let pending = registration(0, 8, fees::latest_time(), version);
+        fees::add(&files.overrides_file, &[due, pending]).expect("written");
         let handover = FeeHandover::begin(Some(&lock), Some(&files)).expect("the file is whole");
         assert_eq!(handover.offer(), [pending]);
 
         std::fs::write(&files.overrides_file, "[").expect("written");
         let written = handover.files(Vec::new()).expect("the result is stored");
-        assert_eq!(written[0].bytes[..], fee_recipients::to_json(vec![due, pending])[..]);
+        assert_eq!(written[0].bytes[..], fees::to_json(vec![due, pending])[..]);
         assert!(handover.warnings()[0].contains("when the command began"));
         let refusal = FeeHandover::begin(Some(&lock), Some(&files)).err().expect("it is damaged");
         assert!(refusal.to_string().contains("Copy that file from another operator"), "{refusal}");
@@ -164,7 +165,7 @@ mod tests {
     fn peers_that_do_not_answer_are_named_also_if_others_know_a_change() {
         let (place, lock) = (tempfile::tempdir().expect("a directory"), cluster().lock);
         let handover = FeeHandover::begin(Some(&lock), Some(&files_in(&place))).expect("there is no file");
-        let known = registration(0, 7, fee_recipients::unix_now(), lock.definition.fork_version);
+        let known = registration(0, 7, store::clock::unix_now(), lock.definition.fork_version);
         handover.answered(vec![("b".to_owned(), Some(Vec::new()))]);
         assert!(handover.warnings().is_empty());
         let answers = [("a", None), ("b", Some(vec![known])), ("c", None)];
@@ -173,6 +174,6 @@ mod tests {
             [known]
         );
         let warning = handover.warnings().concat();
-        assert!(warning.contains("came from a, c. ") && warning.contains(fee_recipients::FILE), "{warning}");
+        assert!(warning.contains("came from a, c. ") && warning.contains(fees::FILE), "{warning}");
     }
 }

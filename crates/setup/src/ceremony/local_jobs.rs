@@ -7,6 +7,9 @@ use dkg::{CeremonyResult, Output};
 use eth::{Epoch, Root, SignedValidatorRegistration};
 use net::ceremony::Host;
 use slashing::{Interchange, ValidatorHistory};
+use store::directory::{self, NodeFiles};
+use store::ledger_control::LedgerControl;
+use store::{cluster_files, handover, names};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
@@ -14,9 +17,7 @@ use super::Options;
 use super::fee_handover::FeeHandover;
 use super::journal_entry::JournalEntry;
 use super::journaled::JournaledCeremony;
-use crate::directory::{self, NodeFiles};
-use crate::ledger_control::LedgerControl;
-use crate::{Error, cluster_files, handover};
+use crate::Error;
 
 pub(super) struct LocalJobs {
     options: Options,
@@ -62,7 +63,7 @@ impl LocalJobs {
                 });
             }
             Output::WithdrawHandover => {
-                self.control_ledger(|ledger| async move { ledger.release().await.map(|()| None) });
+                self.control_ledger(|ledger| async move { Ok(ledger.release().await.map(|()| None)?) });
             }
             _ => {}
         }
@@ -168,7 +169,7 @@ fn store(
 ) -> Result<(), Error> {
     let Options { plan, output_directory, protection, .. } = options;
     // A node that was killed right after the rename finds its own result.
-    let written = cluster_files::load_lock(&output_directory.join(directory::LOCK));
+    let written = cluster_files::load_lock(&output_directory.join(names::LOCK));
     if written.is_ok_and(|written| written.lock_hash == made.lock.lock_hash) {
         return Ok(());
     }
@@ -182,7 +183,7 @@ fn store(
         history: history.as_ref(),
         protection: *protection,
     };
-    directory::write_node_with(output_directory, &files, &fees.files(of_peers)?)
+    Ok(directory::write_node_with(output_directory, &files, &fees.files(of_peers)?)?)
 }
 
 /// The declared signing history of the validators, with which the node's ledger begins. `None` if it is unknown: the operator

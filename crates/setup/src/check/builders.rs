@@ -3,11 +3,11 @@
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
+use https::web;
 use url::Url;
 
 use super::running::RunningNode;
-use super::{Finding, Verdict};
-use crate::{Config, web};
+use super::{Config, Finding, Verdict};
 
 /// Beacon nodes wait about a second for a bid.
 const SLOW: Duration = Duration::from_secs(1);

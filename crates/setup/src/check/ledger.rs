@@ -6,12 +6,12 @@ use std::{fs, io};
 use cluster::Lock;
 use eth::Spec;
 use signer::{Owner, SqliteStore};
+use store::{Error, ledger_setup, names};
+use telemetry::status::Readiness;
 use tempfile::TempDir;
 
 use super::running::RunningNode;
-use super::{Finding, Verdict};
-use crate::status::Readiness;
-use crate::{Config, Error, directory, ledger_setup};
+use super::{Config, Finding, Verdict};
 
 const SUBJECT: &str = "slashing ledger";
 const COPY: &str = "ledger";
@@ -25,7 +25,7 @@ pub(super) fn check(
     spec: Option<&Spec>,
     node: Option<&RunningNode>,
 ) -> Finding {
-    let path = &config.ledger_file;
+    let path = &config.files.ledger_file;
     if let Err(error) = ledger_setup::require(path, &config.signing_history_file) {
         return Finding::new(SUBJECT, Verdict::Wrong, error.to_string());
     }
@@ -52,7 +52,7 @@ pub(super) fn check(
             return Finding::new(SUBJECT, Verdict::Poor, text);
         }
     };
-    let (copy, declaration) = (place.path().join(COPY), place.path().join(directory::SIGNING_HISTORY));
+    let (copy, declaration) = (place.path().join(COPY), place.path().join(names::SIGNING_HISTORY));
     let with_real_names = |error: Error| {
         let text = error.to_string().replace(&*copy.to_string_lossy(), &name);
         text.replace(&*declaration.to_string_lossy(), &config.signing_history_file.to_string_lossy())
@@ -78,7 +78,9 @@ fn open(
         }
         return Ok(());
     };
-    if let Some((_, history)) = ledger_setup::declared(&config.ledger_file, &config.signing_history_file)? {
+    if let Some((_, history)) =
+        ledger_setup::declared(&config.files.ledger_file, &config.signing_history_file)?
+    {
         ledger_setup::declare(copy, declaration, &history)?;
     }
     let owner = Owner {
@@ -93,7 +95,7 @@ fn open(
 fn copy(ledger: &Path) -> io::Result<TempDir> {
     let with_log = |path: PathBuf| {
         let mut log = path.clone().into_os_string();
-        log.push("-wal");
+        log.push(names::LEDGER_LOG_SUFFIX);
         [path, log.into()]
     };
     let files = with_log(ledger.canonicalize()?);

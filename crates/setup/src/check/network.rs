@@ -4,13 +4,13 @@ use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
+use net::peers::{self, ListenError};
 use qbft::PeerIndex;
+use store::cluster_files::Membership;
 use tokio::net::TcpStream;
 
 use super::running::RunningNode;
-use super::{Finding, Verdict};
-use crate::cluster_files::Membership;
-use crate::{Config, Error, peers};
+use super::{Config, Finding, Verdict};
 
 /// Longest wait for a peer's port.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -39,11 +39,9 @@ pub(super) fn port(config: &Config, node: Option<&RunningNode>) -> Finding {
             Ok(()) => poor(format!(
                 "{addresses} is free, but only peers can tell whether it is open from outside: check again while the nodes run"
             )),
-            Err(Error::Listen { address, cause, .. }) if cause.kind() == ErrorKind::AddrInUse => {
-                poor(format!(
-                    "{address} is in use. If that is this node, name its --monitoring-address; else choose another --p2p-tcp-address"
-                ))
-            }
+            Err(ListenError { address, cause, .. }) if cause.kind() == ErrorKind::AddrInUse => poor(format!(
+                "{address} is in use. If that is this node, name its --monitoring-address; else choose another --p2p-tcp-address"
+            )),
             Err(error) => Finding::new("port", Verdict::Wrong, error.to_string()),
         },
     }

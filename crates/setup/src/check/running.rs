@@ -3,10 +3,13 @@
 
 use std::time::Duration;
 
-use crate::cluster_files::Membership;
-use crate::health::scrapes::Scrape;
-use crate::status::Readiness;
-use crate::{Config, peers, web};
+use https::web;
+use net::peers;
+use store::cluster_files::Membership;
+use telemetry::health::Scrape;
+use telemetry::status::Readiness;
+
+use super::Config;
 
 /// Longest page of metrics.
 const MAX_BYTES: usize = 64 << 20;

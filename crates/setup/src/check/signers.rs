@@ -8,11 +8,11 @@ use std::time::Instant;
 use cluster::GroupKey;
 use eth::Spec;
 use futures::future::join_all;
+use https::web;
 use signer::{Keyring, KeystoreDirectory, RemoteSigner, RemoteSignerConfig};
+use store::cluster_files::Membership;
 
-use super::{Finding, Verdict};
-use crate::cluster_files::Membership;
-use crate::{Config, web};
+use super::{Config, Finding, Verdict};
 
 /// The validators for which something can sign, and how it was seen; or what is wrong with it.
 type Shares = Result<(BTreeSet<GroupKey>, String), String>;

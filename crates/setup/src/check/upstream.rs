@@ -6,18 +6,18 @@ use beacon::client::{Client, ClientConfig};
 use eth::{Spec, Version};
 use futures::future::join_all;
 use prometheus_client::registry::Registry;
+use store::chain_file::ChainFile;
+use store::clock::EpochClock;
 
-use super::{Finding, Verdict};
-use crate::Config;
-use crate::chain_file::ChainFile;
-use crate::epoch_clock::EpochClock;
+use super::{Config, Finding, Verdict};
 
 /// Requests that are measured.
 const REQUESTS: u32 = 5;
 
 /// Examines all beacon nodes. Returns the chain's configuration, if one tells it.
 pub(super) async fn check(config: &Config, network: Option<Version>) -> (Option<Spec>, Vec<Finding>) {
-    let known = network.map_or(Ok(None), |network| ChainFile::beside(&config.ledger_file).known(network));
+    let known =
+        network.map_or(Ok(None), |network| ChainFile::beside(&config.files.ledger_file).known(network));
     let chain = match known {
         Ok(chain) => chain,
         Err(error) => return (None, vec![Finding::new("spec", Verdict::Wrong, error.to_string())]),

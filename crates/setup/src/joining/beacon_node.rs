@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use cluster::Enr;
 use eth::Version;
+use https::web;
 use serde_json::Value;
 use tokio::time::timeout;
 use url::Url;
-
-use crate::web;
 
 /// Longest wait. The node starts without an answer too.
 const TIMEOUT: Duration = Duration::from_secs(3);

@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use cluster::{Definition, Enr, NodeKey, NodePublicKey};
 use net::joining::{Host, Question as Asked};
-use net::{HostConfig, PeerId};
+use net::{HostConfig, PeerId, peers};
 use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
+use store::clock::unix_now;
+use store::names;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -19,9 +21,7 @@ use super::{
     Agreement, Connection, Invitation, Operator, Progress, Terms, decided, failed, peer_addresses, places,
     saved, used_twice,
 };
-use crate::{Error, peers};
-
-const FILE: &str = "first.json";
+use crate::Error;
 
 /// Refused connections that wait to be looked at. Whoever is refused connects again.
 const REFUSED: usize = 64;
@@ -72,7 +72,7 @@ impl First {
     /// # Errors
     /// Its files cannot be read.
     pub fn load(directory: &Path) -> Result<Option<First>, Error> {
-        let path = directory.join(FILE);
+        let path = directory.join(names::FIRST_OPERATOR);
         let Some(saved) = saved::load(&path)? else { return Ok(None) };
         Ok(Some(First { path, key: saved::node_key(directory)?, saved }))
     }
@@ -88,7 +88,7 @@ impl First {
         let others = (1..terms.nodes).map(|_| Seat::new(valid_for)).collect();
         let saved =
             Saved { terms, valid_for, others, me: None, is_accepted: false, is_agreed: false, stopped: None };
-        let first = First { path: directory.join(FILE), key, saved };
+        let first = First { path: directory.join(names::FIRST_OPERATOR), key, saved };
         first.save()?;
         Ok(first)
     }
@@ -137,7 +137,7 @@ impl First {
         operator: &mut dyn Operator,
         stop: CancellationToken,
     ) -> Result<Agreement, Error> {
-        let _vital = crate::panics::Vital::begin();
+        let _vital = telemetry::panics::Vital::begin();
         if !self.saved.is_agreed {
             peers::require_free(&connection.listen)?;
             self.renew_expired()?;
@@ -247,7 +247,7 @@ impl Seat {
     fn new(valid_for: u32) -> Seat {
         let mut secret = Secret::default();
         saved::fill(&mut secret);
-        let now = u32::try_from(saved::unix_now()).unwrap_or(u32::MAX);
+        let now = u32::try_from(unix_now()).unwrap_or(u32::MAX);
         Seat { secret: const_hex::encode(secret), expires: now.saturating_add(valid_for), member: None }
     }
 
@@ -257,7 +257,7 @@ impl Seat {
     }
 
     fn is_expired(&self) -> bool {
-        u64::from(self.expires) <= saved::unix_now()
+        u64::from(self.expires) <= unix_now()
     }
 
     fn key(&self) -> Option<NodePublicKey> {

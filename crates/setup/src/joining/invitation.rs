@@ -7,11 +7,11 @@ use std::time::Duration;
 use cluster::{NodeKey, NodePublicKey};
 use data_encoding::BASE32_NOPAD;
 use eth::Root;
+use net::{PeerAddress, RelaySource};
 use qbft::PeerIndex;
 use sha2::{Digest, Sha256};
+use store::clock::unix_now;
 use zeroize::Zeroizing;
-
-use crate::{PeerAddress, RelaySource};
 
 /// How an invitation begins. The digit is the version of its format.
 const PREFIX: &str = "PHALANX1";
@@ -68,7 +68,7 @@ impl Invitation {
 
     /// How long it is still valid by this machine's clock.
     pub fn valid_for(&self) -> Option<Duration> {
-        let left = u64::from(self.expires).checked_sub(super::saved::unix_now())?;
+        let left = u64::from(self.expires).checked_sub(unix_now())?;
         Some(Duration::from_secs(left)).filter(|left| !left.is_zero())
     }
 

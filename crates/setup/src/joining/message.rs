@@ -1,9 +1,8 @@
 //! What the nodes ask and answer while operators join: JSON.
 
 use cluster::Enr;
+use net::peers;
 use serde::{Deserialize, Serialize};
-
-use crate::config;
 
 /// Addresses of one node, at most, and their longest text.
 pub(super) const MAX_ADDRESSES: usize = 8;
@@ -24,7 +23,7 @@ pub fn is_usable_address(address: &str) -> bool {
     let is_plain = |character: char| character.is_ascii_alphanumeric() || ".-_:/[]%".contains(character);
     address.len() <= MAX_ADDRESS
         && address.chars().all(is_plain)
-        && config::multiaddr(address).is_ok_and(|address| net::is_dialable(&address))
+        && peers::multiaddr(address).is_ok_and(|address| net::is_dialable(&address))
 }
 
 impl Member {

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::{Enr, NodeKey};
-use net::HostConfig;
 use net::joining::{Host, Unanswered};
+use net::{HostConfig, PeerAddress, peers};
 use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
+use store::names;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
@@ -18,9 +19,7 @@ use super::{
     Agreement, Connection, Invitation, Operator, Progress, Terms, decided, failed, peer_addresses, places,
     saved,
 };
-use crate::{Error, PeerAddress, peers};
-
-const FILE: &str = "invited.json";
+use crate::Error;
 
 /// The first operator's node.
 const FIRST: PeerIndex = PeerIndex(0);
@@ -58,7 +57,7 @@ impl Other {
     /// # Errors
     /// Its files cannot be read.
     pub fn load(directory: &Path) -> Result<Option<Other>, Error> {
-        let path = directory.join(FILE);
+        let path = directory.join(names::INVITED_OPERATOR);
         let Some(saved) = saved::load::<Saved>(&path)? else { return Ok(None) };
         let invitation = saved.invitation.parse();
         let invitation = invitation.map_err(|error: super::InvitationError| failed(error.to_string()))?;
@@ -73,7 +72,7 @@ impl Other {
         let key = saved::node_key(directory)?;
         let saved =
             Saved { invitation: invitation.to_string(), terms: None, members: None, is_accepted: false };
-        let other = Other { path: directory.join(FILE), key, invitation, saved };
+        let other = Other { path: directory.join(names::INVITED_OPERATOR), key, invitation, saved };
         other.save()?;
         Ok(other)
     }
@@ -120,7 +119,7 @@ impl Other {
         operator: &mut dyn Operator,
         stop: CancellationToken,
     ) -> Result<Agreement, Error> {
-        let _vital = crate::panics::Vital::begin();
+        let _vital = telemetry::panics::Vital::begin();
         if !self.saved.is_accepted {
             peers::require_free(&connection.listen)?;
             let (host, _questions) = Host::start(self.network(connection)?).await?;
@@ -159,7 +158,7 @@ impl Other {
         })
     }
 
-    fn relays(&self, connection: &Connection) -> Vec<crate::RelaySource> {
+    fn relays(&self, connection: &Connection) -> Vec<net::RelaySource> {
         let mut relays = self.invitation.relays.clone();
         relays.extend(
             connection.relays.iter().filter(|relay| !self.invitation.relays.contains(relay)).cloned(),

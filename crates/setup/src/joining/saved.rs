@@ -1,14 +1,14 @@
 //! What a node keeps while the cluster is set up. Each file is replaced as a whole.
 
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use cluster::NodeKey;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use store::{cluster_files, directory, names};
 use zeroize::Zeroizing;
 
-use crate::{Error, cluster_files, directory};
+use crate::Error;
 
 /// Longest file. The terms of 65,536 validators take half of it.
 const MAX_BYTES: usize = 32 << 20;
@@ -23,31 +23,32 @@ pub(super) fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, Error>
     }
     let bytes = Zeroizing::new(cluster_files::read("set-up", path, "", MAX_BYTES)?);
     let saved = cluster::text::from_json(&bytes);
-    saved.map(Some).map_err(|error| Error::Invalid {
+    Ok(saved.map(Some).map_err(|error| store::Error::Invalid {
         what: "set-up",
         path: path.to_owned(),
         why: error.to_string(),
-    })
+    })?)
 }
 
 pub(super) fn save<T: Serialize>(path: &Path, value: &T) -> Result<(), Error> {
     let json = Zeroizing::new(serde_json::to_vec_pretty(value).expect("it is representable in JSON"));
-    directory::replace_file(path, &json, PRIVATE)
+    Ok(directory::replace_file(path, &json, PRIVATE)?)
 }
 
 /// Removes a file, so that the next run starts over.
 pub(super) fn remove(path: &Path) -> Result<(), Error> {
-    std::fs::remove_file(path).map_err(|cause| Error::Write { path: path.to_owned(), cause })
+    std::fs::remove_file(path).map_err(|cause| store::Error::Write { path: path.to_owned(), cause }.into())
 }
 
 /// The node's key, which is made at the first call.
 pub(super) fn node_key(directory: &Path) -> Result<NodeKey, Error> {
-    let path = directory.join(directory::PRIVATE_KEY);
+    let path = directory.join(names::PRIVATE_KEY);
     if path.try_exists().map_err(|cause| unreadable(&path, cause))? {
-        return cluster_files::load_key(&path);
+        return Ok(cluster_files::load_key(&path)?);
     }
     let key = NodeKey::generate(&mut fill).map_err(|error| super::failed(error.to_string()))?;
-    std::fs::create_dir_all(directory).map_err(|cause| Error::Write { path: directory.to_owned(), cause })?;
+    std::fs::create_dir_all(directory)
+        .map_err(|cause| store::Error::Write { path: directory.to_owned(), cause })?;
     directory::replace_file(&path, key.to_text().as_bytes(), PRIVATE)?;
     Ok(key)
 }
@@ -56,10 +57,6 @@ pub(super) fn fill(bytes: &mut [u8]) {
     getrandom::fill(bytes).expect("the operating system has randomness");
 }
 
-pub(super) fn unix_now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs())
-}
-
-fn unreadable(path: &Path, cause: std::io::Error) -> Error {
-    Error::Read { what: "set-up", path: path.to_owned(), cause, remedy: "" }
+fn unreadable(path: &Path, cause: std::io::Error) -> store::Error {
+    store::Error::Read { what: "set-up", path: path.to_owned(), cause, remedy: "" }
 }

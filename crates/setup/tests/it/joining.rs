@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use cluster::{Definition, Network};
 use eth::{Address, Root};
-use node::Error;
-use node::joining::{Agreement, Connection, First, Invitation, Operator, Other, Progress, Terms};
 use qbft::PeerIndex;
+use setup::Error;
+use setup::joining::{Agreement, Connection, First, Invitation, Operator, Other, Progress, Terms};
 use tempfile::TempDir;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;

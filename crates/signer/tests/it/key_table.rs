@@ -6,7 +6,7 @@ use bls::{GroupPublicKey, SecretKey, ShareIndex, SharePublicKey};
 use cluster::GroupKey;
 use duty::{Combine, Verify};
 use eth::{PublicKeyBytes, Root, SignatureBytes};
-use node::worker::{KeyTable, ValidatorKeys};
+use signer::{KeyTable, ValidatorKeys};
 
 const ROOT: Root = Root([5; 32]);
 const STRANGER: GroupKey = GroupKey(PublicKeyBytes([9; 48]));

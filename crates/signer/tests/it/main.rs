@@ -6,6 +6,7 @@ mod ceremony_journal;
 mod damage;
 mod disk;
 mod handover;
+mod key_table;
 mod keyring;
 mod keystore;
 mod keystore_directory;

@@ -3,9 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use cluster::{ClusterFile, Definition};
+use https::web;
 use url::Url;
 
-use crate::{Error, web};
+use crate::Error;
 
 /// Longest cluster file that is read from a disk. A file with 65,536 validators and four nodes has less than 100 MiB.
 pub(super) const MAX_BYTES: usize = 256 << 20;

@@ -1,25 +1,12 @@
 //! Which locks a start accepts as verified.
 
 use std::fs;
-use std::time::Duration;
 
-use cluster::{Network, NewCluster, RegistrationProblem, Secrets};
+use cluster::{NewCluster, RegistrationProblem};
+use tokio_util::sync::CancellationToken;
 
 use super::*;
-
-pub(crate) fn cluster() -> NewCluster {
-    let mut counter = 0u8;
-    let mut randomness = |bytes: &mut [u8]| {
-        for byte in bytes {
-            counter = counter.wrapping_mul(5).wrapping_add(7);
-            *byte = counter;
-        }
-    };
-    let network = Network::from_name("hoodi").expect("it is known");
-    let options = cluster::Options::new(network, 4, Address([1; 20]), Address([2; 20]));
-    let keys = (1..=3).map(|number| bls::SecretKey::from_wide_be(&[number]).expect("not zero")).collect();
-    cluster::create(&options, Secrets::Existing(keys), &mut randomness).expect("a cluster")
-}
+use crate::fixtures::cluster;
 
 /// Signs the lock in its current state with all shares and nodes.
 fn resigned(mut lock: Lock, cluster: &NewCluster) -> Lock {
@@ -32,50 +19,16 @@ fn resigned(mut lock: Lock, cluster: &NewCluster) -> Lock {
     lock
 }
 
-pub(crate) fn config(place: &Path, cluster: &NewCluster, json: &[u8]) -> Config {
-    let file = |name: &str| place.join(name);
-    fs::write(file("lock"), json).expect("written");
-    fs::write(file("key"), cluster.nodes[1].key.to_text().as_bytes()).expect("written");
-    let anywhere = ([127, 0, 0, 1], 0).into();
-    Config {
-        lock_file: file("lock"),
-        private_key_file: file("key"),
-        ledger_file: file("ledger"),
-        signing_history_file: file("history"),
-        beacon_node_endpoints: Vec::new(),
-        fallback_beacon_node_endpoints: Vec::new(),
-        beacon_node_headers: Vec::new(),
-        beacon_node_timeout: Duration::ZERO,
-        beacon_node_submit_timeout: Duration::ZERO,
-        overrides_file: None,
-        validator_keys_dir: None,
-        validator_keys_password_file: None,
-        remote_signers: Vec::new(),
-        doppelganger_epochs: 2,
-        validator_api_address: Some(anywhere),
-        validator_api_tls: None,
-        monitoring_address: anywhere,
-        p2p_tcp_addresses: Vec::new(),
-        p2p_external: Vec::new(),
-        p2p_udp_addresses: Vec::new(),
-        p2p_relays: Vec::new(),
-        p2p_peers: Vec::new(),
-        builder_api: false,
-        builder_boost_factor: None,
-        builder_urls: Vec::new(),
-        builder_min_bid: 0,
-        graffiti: None,
-        record_minutes: 0,
-        nickname: String::new(),
-        peer_names: Vec::new(),
-        is_after_charon: false,
-        trusts_ledger: false,
+fn config(place: &Path, cluster: &NewCluster, json: &[u8]) -> MembershipConfig {
+    let (lock_file, private_key_file) = (place.join("lock"), place.join("key"));
+    fs::write(&lock_file, json).expect("written");
+    fs::write(&private_key_file, cluster.nodes[1].key.to_text().as_bytes()).expect("written");
+    MembershipConfig {
+        lock_file,
+        private_key_file,
+        ledger_file: place.join("ledger"),
         wallets_verified: false,
         no_verify: false,
-        version: String::new(),
-        git_hash: String::new(),
-        execution_node: None,
-        log_counters: crate::logging::Counters::default(),
     }
 }
 
@@ -103,7 +56,7 @@ async fn a_lock_is_verified_once_and_again_when_its_file_changes() {
     forged.validators.swap(0, 1);
     fs::write(&config.lock_file, forged.to_json()).expect("written");
     assert!(matches!(Membership::load(&config), Err(Error::Invalid { what: "cluster lock", .. })));
-    let trusting = Config { no_verify: true, ..config.clone() };
+    let trusting = MembershipConfig { no_verify: true, ..config.clone() };
     assert!(Membership::load(&trusting).expect("the operator vouches for it").marker.is_none());
     assert!(Membership::load(&config).is_err(), "a skipped check leaves no marker");
 }

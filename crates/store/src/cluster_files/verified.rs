@@ -12,12 +12,11 @@ use cluster::NodeKey;
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
 
-/// The file name, next to the slashing ledger: the directory of the lock may be read-only.
-const FILE: &str = "verified-lock";
+use crate::names;
 
 /// The marker for one lock.
 #[derive(Clone, Debug)]
-pub(super) struct VerifiedMarker {
+pub(crate) struct VerifiedMarker {
     path: PathBuf,
     seal: [u8; 32],
 }
@@ -32,7 +31,10 @@ impl VerifiedMarker {
         // Another version may have more checks, also in this crate.
         seal.update(&cluster::CHECKS.to_le_bytes());
         seal.update(env!("CARGO_PKG_VERSION").as_bytes());
-        VerifiedMarker { path: ledger.with_file_name(FILE), seal: seal.finalize().into_bytes().into() }
+        VerifiedMarker {
+            path: ledger.with_file_name(names::VERIFIED_LOCK),
+            seal: seal.finalize().into_bytes().into(),
+        }
     }
 
     /// Whether this marker was written.
@@ -44,7 +46,7 @@ impl VerifiedMarker {
     }
 
     /// Writes the marker in place of another one.
-    pub(super) fn write(&self) {
+    pub(crate) fn write(&self) {
         let draft = self.path.with_extension("draft");
         let write = || -> io::Result<()> {
             fs::write(&draft, self.text())?;

@@ -7,16 +7,12 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
-use std::fs;
-use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
-use super::{LOCK, sync_directory, write_error};
-use crate::Error;
-
-/// The name of a draft inside the directory.
-const INSIDE: &str = ".phalanx.draft";
+use super::{sync_directory, write_error};
+use crate::{Error, names};
 
 /// The only entry of a new disk.
 const LOST_AND_FOUND: &str = "lost+found";
@@ -46,7 +42,10 @@ pub fn require_free(directory: &Path) -> Result<(), Error> {
 }
 
 /// Like [`require_free`], for [`write_node`](super::write_node): accepts the draft of a killed run.
-pub(crate) fn require_free_for_node(directory: &Path) -> Result<(), Error> {
+///
+/// # Errors
+/// [`Error::NotEmpty`]. Or the path is no directory, or is read-only.
+pub fn require_free_for_node(directory: &Path) -> Result<(), Error> {
     draft_place(directory, Leftover::Replace).map(|_| ())
 }
 
@@ -63,7 +62,7 @@ pub(super) fn publish(
             fs::create_dir_all(&parent).map_err(|cause| write_error(&parent, cause))?;
             parent.join(draft_name(&name))
         }
-        DraftPlace::Inside => directory.join(INSIDE),
+        DraftPlace::Inside => directory.join(names::DRAFT),
     };
     let draft = Draft::new(place, leftover)?;
     if !fill(&draft.0)? {
@@ -92,9 +91,9 @@ fn draft_place(directory: &Path, leftover: Leftover) -> Result<DraftPlace, Error
         entries => entries.and_then(|entries| entries.map(|entry| Ok(entry?.file_name())).collect()),
     };
     let names: BTreeSet<OsString> = names.map_err(|cause| write_error(directory, cause))?;
-    let is_begun = names.iter().any(|name| name == INSIDE);
+    let is_begun = names.iter().any(|name| name == names::DRAFT);
     if is_begun && leftover == Leftover::Refuse {
-        return Err(Error::Leftover { path: directory.join(INSIDE) });
+        return Err(Error::Leftover { path: directory.join(names::DRAFT) });
     }
     if !is_begun && names.iter().any(|name| name != LOST_AND_FOUND) {
         return Err(Error::NotEmpty { path: directory.to_owned() });
@@ -140,7 +139,7 @@ fn move_out(draft: &Path, directory: &Path) -> io::Result<()> {
     keep_private(draft, directory)?;
     let names: io::Result<Vec<OsString>> = fs::read_dir(draft)?.map(|entry| Ok(entry?.file_name())).collect();
     let mut names = names?;
-    names.sort_by_key(|name| name == LOCK);
+    names.sort_by_key(|name| name == names::LOCK);
     let mut moved = Vec::new();
     for name in names {
         let place = directory.join(&name);

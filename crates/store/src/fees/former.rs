@@ -9,10 +9,7 @@ use duty::ValidatorConfig;
 use eth::{Address, Epoch, PublicKeyBytes, SignedValidatorRegistration};
 use serde::{Deserialize, Serialize};
 
-use crate::cluster_files;
-
-/// The file's name.
-pub(crate) const FILE: &str = "former-fee-recipients.json";
+use crate::{cluster_files, names};
 
 /// Longest such file that is read; it has room for 100,000 validators.
 const MAX_BYTES: usize = 64 << 20;
@@ -25,12 +22,12 @@ struct Entry {
 }
 
 /// The file of the node with this ledger.
-pub(crate) fn beside(ledger_file: &Path) -> PathBuf {
-    ledger_file.with_file_name(FILE)
+pub fn beside(ledger_file: &Path) -> PathBuf {
+    ledger_file.with_file_name(names::FORMER_FEE_RECIPIENTS)
 }
 
 /// The validators in the file; none if it is missing or damaged.
-pub(crate) fn read(path: &Path) -> BTreeMap<GroupKey, ValidatorConfig> {
+pub fn read(path: &Path) -> BTreeMap<GroupKey, ValidatorConfig> {
     let json = cluster_files::read("former fee recipients", path, "", MAX_BYTES);
     let entries: Vec<Entry> = serde_json::from_slice(&json.unwrap_or_default()).unwrap_or_default();
     let validator = |Entry { pubkey, fee_recipient, former }| {
@@ -39,7 +36,8 @@ pub(crate) fn read(path: &Path) -> BTreeMap<GroupKey, ValidatorConfig> {
     entries.into_iter().map(validator).collect()
 }
 
-pub(crate) fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
+/// The content of a file with these validators.
+pub fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
     let entry = |(key, one): (&GroupKey, &ValidatorConfig)| Entry {
         pubkey: key.0,
         fee_recipient: one.fee_recipient,
@@ -51,7 +49,7 @@ pub(crate) fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u
 
 /// The file's content for the node of a changed cluster. Without it, that node would take the registrations for a fresh change
 /// and accept the lock's fee recipients for two more epochs.
-pub(crate) fn handed_over(
+pub fn handed_over(
     path: &Path,
     holding: &[SignedValidatorRegistration],
 ) -> BTreeMap<GroupKey, ValidatorConfig> {

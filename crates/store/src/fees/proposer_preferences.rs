@@ -9,12 +9,9 @@ use cluster::{GroupKey, Lock};
 use duty::{Preferred, Signed, Verify};
 use eth::{GasLimitSchedule, PublicKeyBytes, SignedProposerPreferences, Slot, Spec};
 use serde::{Deserialize, Serialize};
+use signer::KeyTable;
 
-use crate::worker::KeyTable;
-use crate::{cluster_files, directory, fee_recipients};
-
-/// The published preferences, beside the ledger.
-const FILE: &str = "published-preferences.json";
+use crate::{cluster_files, directory, fees, names};
 
 /// Longest such file that is read. It has room for eight branches of every slot in three epochs.
 const MAX_BYTES: usize = 1 << 20;
@@ -27,7 +24,7 @@ struct Entry {
 
 /// Clones share what is known. The default has no file and no validators.
 #[derive(Clone, Default)]
-pub(crate) struct Preferences(Arc<Shared>);
+pub struct Preferences(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
@@ -43,18 +40,18 @@ struct Shared {
 
 /// The gas limits that a proposal's preferences can have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct GasLimits {
+pub struct GasLimits {
     /// That of the validator's registration.
-    pub(crate) registered: u64,
+    pub registered: u64,
     /// The scheduled one, unless the operators chose the registered one or nothing is scheduled.
-    pub(crate) wanted: u64,
+    pub wanted: u64,
 }
 
 impl Preferences {
     /// Reads what was published before the restart. Only what a validator of the cluster has signed counts, because the
     /// addresses in it may be paid.
-    pub(crate) fn load(ledger_file: &Path, lock: &Lock, keys: &KeyTable, spec: &Spec) -> Preferences {
-        let file = ledger_file.with_file_name(FILE);
+    pub fn load(ledger_file: &Path, lock: &Lock, keys: &KeyTable, spec: &Spec) -> Preferences {
+        let file = ledger_file.with_file_name(names::PROPOSER_PREFERENCES);
         let json = cluster_files::read("published preferences", &file, "", MAX_BYTES).unwrap_or_default();
         let entries: Vec<Entry> = serde_json::from_slice(&json).unwrap_or_default();
         let claim = |entry: &Entry| Verify {
@@ -68,32 +65,29 @@ impl Preferences {
         for (entry, _) in entries.iter().zip(verdicts).filter(|(_, is_good)| *is_good) {
             preferred.publish(GroupKey(entry.pubkey), entry.preferences);
         }
-        let in_lock = fee_recipients::in_lock(lock).into_iter();
+        let in_lock = fees::in_lock(lock).into_iter();
         Preferences(Arc::new(Shared {
             preferred: Mutex::new(preferred),
             schedule: Mutex::new(spec.gas_limit_schedule.clone()),
             file: Mutex::new(Some(file)),
             in_lock: in_lock.map(|(key, registration)| (key, registration.gas_limit)).collect(),
-            unnamed: fee_recipients::unnamed_gas_limit(lock),
+            unnamed: fees::unnamed_gas_limit(lock),
         }))
     }
 
-    pub(crate) fn preferred(&self) -> MutexGuard<'_, Preferred> {
+    /// The proposer preferences that were published, and those that peers have signed.
+    pub fn preferred(&self) -> MutexGuard<'_, Preferred> {
         self.0.preferred.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn schedule(&self) -> MutexGuard<'_, GasLimitSchedule> {
+    /// The network's gas limit schedule, as a beacon node last reported it.
+    pub fn schedule(&self) -> MutexGuard<'_, GasLimitSchedule> {
         self.0.schedule.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The gas limits of a validator, given that of its changed registration and the scheduled one. A registration cannot say
     /// whether its limit was chosen, so the defaults count as not chosen.
-    pub(crate) fn gas_limits(
-        &self,
-        key: &GroupKey,
-        changed: Option<u64>,
-        scheduled: Option<u64>,
-    ) -> GasLimits {
+    pub fn gas_limits(&self, key: &GroupKey, changed: Option<u64>, scheduled: Option<u64>) -> GasLimits {
         let registered = changed.or(self.0.in_lock.get(key).copied()).unwrap_or(DEFAULT_GAS_LIMIT);
         let is_default = registered == DEFAULT_GAS_LIMIT || Some(registered) == self.0.unnamed;
         GasLimits { registered, wanted: scheduled.filter(|_| is_default).unwrap_or(registered) }
@@ -101,7 +95,7 @@ impl Preferences {
 
     /// Remembers complete preferences on disk, and returns those to publish: earlier ones for the same proposal take the place
     /// of later ones. It blocks.
-    pub(crate) fn publish(
+    pub fn publish(
         &self,
         complete: Vec<(GroupKey, SignedProposerPreferences)>,
         now: Slot,
@@ -124,35 +118,12 @@ impl Preferences {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
-    use bls::SecretKey;
-    use eth::{Address, Fork, Genesis, Preset, ProposerPreferences, Root, SignatureBytes, Version};
+mod tests {
+    use eth::{Address, Root};
 
     use super::*;
     use crate::cluster_files::key_table;
-    use crate::cluster_files::tests::cluster;
-
-    pub(crate) fn spec() -> Spec {
-        let genesis = Genesis {
-            genesis_time: 0,
-            genesis_validators_root: Root::ZERO,
-            genesis_fork_version: Version([0; 4]),
-        };
-        Spec::local(Preset::Minimal, genesis, 12_000, Fork::Gloas)
-    }
-
-    /// Preferences of the test cluster's first validator.
-    pub(crate) fn signed(recipient: u8, slot: u64) -> (GroupKey, SignedProposerPreferences) {
-        let secret = SecretKey::from_wide_be(&[1]).expect("not zero");
-        let message = ProposerPreferences {
-            proposal_slot: Slot(slot),
-            fee_recipient: Address([recipient; 20]),
-            ..Default::default()
-        };
-        let signature = secret.sign(Signed::Preferences(message).signing_root(&spec()).as_bytes());
-        let signed = SignedProposerPreferences { message, signature: SignatureBytes(signature.to_bytes()) };
-        (GroupKey(PublicKeyBytes(secret.public_key().to_bytes())), signed)
-    }
+    use crate::fixtures::{cluster, signed, spec};
 
     fn load(place: &Path, lock: &Lock) -> Preferences {
         let keys = key_table(lock, Path::new("lock")).expect("valid keys");

@@ -11,18 +11,18 @@ use cluster::{BatchContext, Check, GroupKey, Lock, Sequential};
 use eth::SignedValidatorRegistration;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
+use signer::batch_seed;
 use tokio_util::sync::CancellationToken;
 
-use super::invalid;
-use super::verified::VerifiedMarker;
 use crate::Error;
-use crate::worker::seed;
+use crate::cluster_files::verified::VerifiedMarker;
+use crate::cluster_files::{Membership, invalid};
 
 type Verdict = Result<Arc<Vec<SignedValidatorRegistration>>, cluster::Error>;
 
 /// The registrations. Clones share them.
 #[derive(Clone)]
-pub(crate) struct Registrations {
+pub struct Registrations {
     lock_file: PathBuf,
     verdict: Shared<BoxFuture<'static, Verdict>>,
     /// Newer ones, verified, in place of those in the lock.
@@ -31,14 +31,14 @@ pub(crate) struct Registrations {
 
 impl Registrations {
     /// Registrations that were verified before.
-    pub(crate) fn trusted(held: Vec<SignedValidatorRegistration>) -> Registrations {
+    pub fn trusted(held: Vec<SignedValidatorRegistration>) -> Registrations {
         let verdict = std::future::ready(Ok(Arc::new(held))).boxed().shared();
         Registrations { lock_file: PathBuf::new(), verdict, changed: Arc::default() }
     }
 
     /// Starts to verify the registrations on one thread. All other checks of the lock have passed. If one is wrong,
     /// `ending` is cancelled; otherwise the marker is written that the whole lock is verified.
-    pub(super) fn verify(
+    fn verify(
         lock: Arc<Lock>,
         lock_file: &Path,
         marker: VerifiedMarker,
@@ -46,7 +46,7 @@ impl Registrations {
     ) -> Registrations {
         let held = Arc::new(held_by(&lock));
         let work = tokio::task::spawn_blocking(move || {
-            let context = BatchContext { workers: &Sequential, seed: seed() };
+            let context = BatchContext { workers: &Sequential, seed: batch_seed() };
             lock.check_batched(Check::Registrations, &context).inspect(|()| marker.write())
         });
         let verdict = async move { work.await.expect("verifying does not panic").map(|()| held) };
@@ -61,22 +61,22 @@ impl Registrations {
     }
 
     /// Puts verified registrations in place of those that held before.
-    pub(crate) fn change(&self, newer: &BTreeMap<GroupKey, SignedValidatorRegistration>) {
+    pub fn change(&self, newer: &BTreeMap<GroupKey, SignedValidatorRegistration>) {
         self.changed.lock().unwrap_or_else(PoisonError::into_inner).extend(newer);
     }
 
     /// Those that hold in place of the lock's.
-    pub(crate) fn changed(&self) -> BTreeMap<GroupKey, SignedValidatorRegistration> {
+    pub fn changed(&self) -> BTreeMap<GroupKey, SignedValidatorRegistration> {
         self.changed.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// The validator's registration, if it is not the lock's.
-    pub(crate) fn changed_of(&self, key: &GroupKey) -> Option<SignedValidatorRegistration> {
+    pub fn changed_of(&self, key: &GroupKey) -> Option<SignedValidatorRegistration> {
         self.changed.lock().unwrap_or_else(PoisonError::into_inner).get(key).copied()
     }
 
     /// The registrations, once they are verified. `None` if one is wrong.
-    pub(crate) async fn verified(&self) -> Option<Arc<Vec<SignedValidatorRegistration>>> {
+    pub async fn verified(&self) -> Option<Arc<Vec<SignedValidatorRegistration>>> {
         let held = self.verdict.clone().await.ok()?;
         let changed = self.changed();
         if changed.is_empty() {
@@ -89,8 +89,8 @@ impl Registrations {
     /// Reports a wrong registration, if one was found so far.
     ///
     /// # Errors
-    /// The same as for a wrong lock in [`Membership::load`](super::Membership::load).
-    pub(crate) fn require_valid(&self) -> Result<(), Error> {
+    /// The same as for a wrong lock in [`Membership::load`].
+    pub fn require_valid(&self) -> Result<(), Error> {
         match self.verdict.peek() {
             Some(Err(error)) => Err(invalid("cluster lock", &self.lock_file, error)),
             _ => Ok(()),
@@ -99,6 +99,19 @@ impl Registrations {
 }
 
 /// The registrations in the lock. Locks of old versions have none.
-pub(super) fn held_by(lock: &Lock) -> Vec<SignedValidatorRegistration> {
+fn held_by(lock: &Lock) -> Vec<SignedValidatorRegistration> {
     lock.validators.iter().filter_map(|validator| validator.builder_registration).collect()
+}
+
+impl Membership {
+    /// The builder registrations of the lock. If they are not verified yet, this starts to verify them; a wrong one
+    /// shuts the node down.
+    pub fn registrations(&self, ending: &CancellationToken) -> Registrations {
+        match self.marker.clone() {
+            None => Registrations::trusted(held_by(&self.lock)),
+            Some(marker) => {
+                Registrations::verify(Arc::clone(&self.lock), &self.lock_file, marker, ending.clone())
+            }
+        }
+    }
 }

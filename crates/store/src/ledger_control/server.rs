@@ -1,19 +1,19 @@
 //! The server of the control socket, in the running node. The socket lies next to the ledger; only its operator can connect.
 
-use std::fs;
-use std::io;
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fs, io};
 
 use eth::Root;
 use tokio::net::{UnixListener, UnixSocket, UnixStream};
 use tokio::task::JoinHandle;
 
 use super::codec::{self, Request};
-use crate::epoch_clock::EpochClock;
+use crate::clock::EpochClock;
 use crate::handover::{Command, Reply};
 use crate::ledger::LedgerHandle;
+use crate::names;
 
 /// Connections that may wait while another one is served.
 const BACKLOG: u32 = 8;
@@ -24,7 +24,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The control socket of the node with this ledger.
 pub(super) fn socket_path(ledger: &Path) -> PathBuf {
     let mut name = ledger.as_os_str().to_owned();
-    name.push(".door");
+    name.push(names::CONTROL_SOCKET_SUFFIX);
     name.into()
 }
 

@@ -7,13 +7,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::{declaration, exists};
-use crate::{Error, directory};
-
-/// The marker, next to the ledger.
-const MARKER: &str = "after-charon";
+use crate::{Error, directory, names};
 
 /// What only Phalanx leaves next to a ledger, apart from the ledger.
-const TRACES: [&str; 3] = ["witness.json", "selections", MARKER];
+const TRACES: [&str; 3] = [names::PEER_WATERMARKS, names::SELECTIONS, names::AFTER_CHARON];
 
 /// A file that shows that Phalanx has run here. A ledger that is missing then was lost, and may have held a promise.
 ///
@@ -21,8 +18,8 @@ const TRACES: [&str; 3] = ["witness.json", "selections", MARKER];
 /// The directory cannot be read.
 pub fn trace_of_phalanx(ledger: &Path, next_to_lock: &Path) -> Result<Option<PathBuf>, Error> {
     let declared = declaration::places(ledger, next_to_lock);
-    let imported = declared.iter().map(|place| declaration::with_suffix(place, ".imported"));
-    let log = declaration::with_suffix(ledger, "-wal");
+    let imported = declared.iter().map(|place| declaration::with_suffix(place, names::IMPORTED_SUFFIX));
+    let log = declaration::with_suffix(ledger, names::LEDGER_LOG_SUFFIX);
     let beside = TRACES.iter().map(|name| ledger.with_file_name(name));
     for place in [ledger.to_owned(), log].into_iter().chain(declared.clone()).chain(imported).chain(beside) {
         if exists(&place)? {
@@ -38,17 +35,17 @@ pub fn trace_of_phalanx(ledger: &Path, next_to_lock: &Path) -> Result<Option<Pat
 /// The files cannot be written.
 pub fn declare_after_charon(ledger: &Path, next_to_lock: &Path) -> Result<(), Error> {
     // The marker comes first: without it, the declaration would say that the validators have never signed.
-    directory::replace_file(&ledger.with_file_name(MARKER), b"", 0o644)?;
+    directory::replace_file(&ledger.with_file_name(names::AFTER_CHARON), b"", 0o644)?;
     declaration::write(ledger, next_to_lock, &directory::empty_history()).map(drop)
 }
 
 /// Whether the ledger may still lack what Charon signed.
-pub(crate) fn may_lack_charon(ledger: &Path) -> bool {
-    ledger.with_file_name(MARKER).exists()
+pub fn may_lack_charon(ledger: &Path) -> bool {
+    ledger.with_file_name(names::AFTER_CHARON).exists()
 }
 
 /// The ledger lacks nothing any more that matters.
-pub(crate) fn lacks_nothing(ledger: &Path) {
+pub fn lacks_nothing(ledger: &Path) {
     // Usually there is none.
-    let _ = fs::remove_file(ledger.with_file_name(MARKER));
+    let _ = fs::remove_file(ledger.with_file_name(names::AFTER_CHARON));
 }

@@ -3,15 +3,14 @@
 //! `create cluster` writes one next to the cluster lock. If that directory is read-only, as in a volume of Kubernetes
 //! secrets, commands write it next to the ledger instead.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use signer::Owner;
 use slashing::Interchange;
 
 use super::{check_import, exists, in_file, read_history};
-use crate::{Error, directory};
+use crate::{Error, directory, names};
 
 /// A declared history that was found.
 pub(super) struct Declaration {
@@ -28,7 +27,7 @@ pub(super) struct Declaration {
 pub(super) fn places(ledger: &Path, next_to_lock: &Path) -> Vec<PathBuf> {
     let mut places = vec![next_to_lock.to_owned()];
     if ledger.parent() != next_to_lock.parent() {
-        places.push(with_suffix(ledger, ".signing-history.json"));
+        places.push(with_suffix(ledger, names::SIGNING_HISTORY_SUFFIX));
     }
     places
 }
@@ -127,7 +126,7 @@ fn is_closed(error: &io::Error) -> bool {
 
 /// Marks a declared history as imported.
 pub(super) fn mark(path: &Path) -> Result<(), Error> {
-    fs::rename(path, with_suffix(path, ".imported"))
+    fs::rename(path, with_suffix(path, names::IMPORTED_SUFFIX))
         .map_err(|cause| Error::Marking { path: path.to_owned(), cause })
 }
 

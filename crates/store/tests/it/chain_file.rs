@@ -3,8 +3,8 @@
 use std::fs;
 
 use eth::{Epoch, Fork, Genesis, KnownChain, Preset, Root, ScheduledFork, Spec, Version};
-use node::chain_file::{ChainFile, built_in};
 use serde_json::{Value, json};
+use store::chain_file::{ChainFile, built_in};
 
 const HOODI: Version = Version([0x10, 0, 0x09, 0x10]);
 const OTHER: Version = Version([0, 0, 0, 1]);

@@ -5,11 +5,11 @@ use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
 use cluster::{Network, NewCluster, Options, Secrets};
-use node::Error;
-use node::directory::{
+use signer::Protection;
+use store::Error;
+use store::directory::{
     NodeFiles, WriteOptions, empty_history, replace_file, write_cluster, write_file, write_new, write_node,
 };
-use signer::Protection;
 
 fn new_cluster() -> NewCluster {
     let options = Options {

@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use cluster::GroupKey;
 use eth::{Epoch, PublicKeyBytes, Root, Slot};
-use node::epoch_clock::EpochClock;
-use node::ledger::LedgerHandle;
 use slashing::{DutyId, Fault, Handover, Item, Kind, Ledger, MemoryStore, Refusal, Request, Signable};
+use store::clock::EpochClock;
+use store::ledger::LedgerHandle;
 
 const KEY: GroupKey = GroupKey(PublicKeyBytes([1; 48]));
 const CLOCK: EpochClock = EpochClock { genesis_time: 0, slot_duration_ms: 12_000, slots_per_epoch: 32 };

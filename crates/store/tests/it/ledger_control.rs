@@ -6,12 +6,12 @@ use std::path::PathBuf;
 
 use cluster::GroupKey;
 use eth::{Epoch, PublicKeyBytes, Root, Slot};
-use node::epoch_clock::EpochClock;
-use node::ledger::LedgerHandle;
-use node::ledger_control::{ControlServer, LedgerControl};
-use node::{Error, handover, ledger_setup};
 use signer::{Owner, SqliteStore};
 use slashing::{DutyId, Handover, Item, Kind, Ledger, Request, Signable};
+use store::clock::EpochClock;
+use store::ledger::LedgerHandle;
+use store::ledger_control::{ControlServer, LedgerControl};
+use store::{Error, handover, ledger_setup};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;

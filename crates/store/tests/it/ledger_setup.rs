@@ -5,9 +5,9 @@ use std::path::PathBuf;
 
 use cluster::GroupKey;
 use eth::{Epoch, PublicKeyBytes, Root, Slot};
-use node::{Error, directory, ledger_setup};
 use signer::{Owner, SqliteStore};
 use slashing::{Interchange, Ledger, SignedAttestation, SignedBlock, Strategy, ValidatorHistory};
+use store::{Error, directory, ledger_setup};
 use tempfile::TempDir;
 
 const KEYS: [GroupKey; 2] = [GroupKey(PublicKeyBytes([1; 48])), GroupKey(PublicKeyBytes([2; 48]))];

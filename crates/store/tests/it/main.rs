@@ -1,4 +1,4 @@
-//! Tests of the node's parts with real files, threads and curves.
+//! Tests of the data directory with real files and threads.
 #![allow(
     clippy::disallowed_types,
     clippy::disallowed_methods,
@@ -7,8 +7,6 @@
 
 mod chain_file;
 mod directory;
-mod joining;
 mod ledger;
 mod ledger_control;
 mod ledger_setup;
-mod worker;

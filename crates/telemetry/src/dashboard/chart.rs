@@ -4,7 +4,7 @@ use duty::DutyKind;
 use plotters::prelude::*;
 use serde::Deserialize;
 
-use super::history::{Known, Steps};
+use crate::history::{Known, Steps};
 
 /// Red, green and blue of each line, readable on a light and on a dark page. There is one for each node of the largest cluster.
 pub(super) const COLOURS: [(u8, u8, u8); 13] = [

@@ -3,7 +3,7 @@
 use eth::{Epoch, Slot, Spec, ValidatorIndex};
 use serde::Serialize;
 
-use super::history::{Known, Outcome};
+use crate::history::{Known, Outcome};
 
 /// Slots that are searched for the next duty.
 const AHEAD: u64 = 64;
@@ -88,7 +88,7 @@ mod tests {
     use duty::{Duty, DutyKind, EpochDuties, Input, Notice, PayloadMember, Time};
     use eth::{Fork, Genesis, Preset, PublicKeyBytes, Root, Version};
 
-    use super::super::history::History;
+    use super::crate::history::History;
     use super::*;
 
     #[test]

@@ -8,9 +8,9 @@ use qbft::PeerIndex;
 use serde::Serialize;
 
 use super::chart::COLOURS;
-use super::history::{Known, Outcome, Steps};
 use super::outlook::Outlook;
 use super::verdict::Summary;
+use crate::history::{Known, Outcome, Steps};
 use crate::metrics::Identity;
 use crate::status::{PeerReport, Readiness, Status};
 

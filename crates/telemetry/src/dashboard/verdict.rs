@@ -4,7 +4,7 @@ use duty::DutyKind;
 use eth::Slot;
 use serde::Serialize;
 
-use super::history::{Known, Outcome};
+use crate::history::{Known, Outcome};
 use crate::status::Readiness;
 
 /// The share of attestations that a healthy cluster gets onto the chain, in percent.
@@ -66,7 +66,7 @@ fn tally(known: &Known, kind: DutyKind, now: Slot) -> (usize, usize) {
 mod tests {
     use beacon::api::{Validator, ValidatorStatus};
 
-    use super::super::history::{Inclusion, Steps};
+    use super::crate::history::{Inclusion, Steps};
     use super::*;
 
     #[test]

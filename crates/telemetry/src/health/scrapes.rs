@@ -25,7 +25,7 @@ const USED: [&str; 12] = [
 
 /// The values of series at one moment.
 #[derive(Default)]
-pub(crate) struct Scrape {
+pub struct Scrape {
     series: BTreeMap<String, f64>,
     heads: Heads,
 }
@@ -41,7 +41,7 @@ struct Heads {
 
 impl Scrape {
     /// Reads the OpenMetrics text format.
-    pub(crate) fn read(text: &str) -> Scrape {
+    pub fn read(text: &str) -> Scrape {
         let mut scrape = Scrape::default();
         for (series, value) in text.lines().filter_map(|line| line.rsplit_once(' ')) {
             let Ok(value) = value.parse::<f64>() else { continue };
@@ -66,7 +66,7 @@ impl Scrape {
     }
 
     /// The series of that name, with their labels.
-    pub(crate) fn of<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (&'a str, f64)> {
+    pub fn of<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (&'a str, f64)> {
         let all =
             self.series.range(name.to_owned()..).take_while(move |(series, _)| series.starts_with(name));
         all.filter_map(move |(series, value)| {

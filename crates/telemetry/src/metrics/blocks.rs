@@ -18,7 +18,7 @@ type ByAddress = Family<Address, Histogram, fn() -> Histogram>;
 
 /// Delays of blocks, and the depth of reorganisations.
 #[derive(Clone)]
-pub(crate) struct BlockMetrics {
+pub struct BlockMetrics {
     heard: ByAddress,
     imported: ByAddress,
     processed: ByAddress,
@@ -30,7 +30,8 @@ fn depth_histogram() -> Histogram {
 }
 
 impl BlockMetrics {
-    pub(crate) fn register(registry: &mut Registry) -> BlockMetrics {
+    /// Adds them to the metrics.
+    pub fn register(registry: &mut Registry) -> BlockMetrics {
         let metrics = BlockMetrics {
             heard: Family::new_with_constructor(slot_histogram),
             imported: Family::new_with_constructor(slot_histogram),
@@ -48,19 +49,23 @@ impl BlockMetrics {
         metrics
     }
 
-    pub(crate) fn heard(&self, addr: &str, delay: Duration) {
+    /// Counts how long after the start of its slot the beacon node heard of a block.
+    pub fn heard(&self, addr: &str, delay: Duration) {
         observe(&self.heard, addr, delay.as_secs_f64());
     }
 
-    pub(crate) fn imported(&self, addr: &str, delay: Duration) {
+    /// Counts how long after the start of its slot the beacon node had imported a block.
+    pub fn imported(&self, addr: &str, delay: Duration) {
         observe(&self.imported, addr, delay.as_secs_f64());
     }
 
-    pub(crate) fn processed(&self, addr: &str, took: Duration) {
+    /// Counts how long the beacon node took from hearing of a block to making it the head.
+    pub fn processed(&self, addr: &str, took: Duration) {
         observe(&self.processed, addr, took.as_secs_f64());
     }
 
-    pub(crate) fn reorganised(&self, addr: &str, depth: u64) {
+    /// Counts the blocks that a reorganisation removed.
+    pub fn reorganised(&self, addr: &str, depth: u64) {
         observe(&self.reorganised, addr, depth as f64);
     }
 }

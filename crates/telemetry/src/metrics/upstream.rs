@@ -45,7 +45,7 @@ struct KeyStatus {
 
 /// What beacon nodes report.
 #[derive(Clone)]
-pub(crate) struct UpstreamMetrics {
+pub struct UpstreamMetrics {
     peers: Gauge,
     version: Family<Version, Gauge>,
     head_slot: Family<Address, Gauge>,
@@ -104,46 +104,46 @@ impl UpstreamMetrics {
     }
 
     /// Sets the number of the beacon node's peers.
-    pub(crate) fn peers(&self, peers: u64) {
+    pub fn peers(&self, peers: u64) {
         self.peers.set(i64::try_from(peers).unwrap_or(i64::MAX));
     }
 
     /// Sets the beacon node's version.
-    pub(crate) fn version(&self, version: String) {
+    pub fn version(&self, version: String) {
         self.version.clear();
         self.version.get_or_create(&Version { version, beacon_id: "0".to_owned() }).set(1);
     }
 
     /// Counts a new head of a beacon node, and how long after the start of its slot it came.
-    pub(crate) fn head(&self, addr: &str, slot: Slot, delay: Duration) {
+    pub fn head(&self, addr: &str, slot: Slot, delay: Duration) {
         let address = Address { addr: addr.to_owned() };
         self.head_slot.get_or_create(&address).set(i64::try_from(slot.0).unwrap_or(i64::MAX));
         self.head_delay.get_or_create(&address).observe(delay.as_secs_f64());
     }
 
     /// Sets whether the block that was fetched came from a builder.
-    pub(crate) fn fetched_block(&self, is_blinded: bool) {
+    pub fn fetched_block(&self, is_blinded: bool) {
         self.proposal_blinded.set(if is_blinded { 1 } else { 2 });
     }
 
     /// Sets whether a block that the beacon node built itself pays the fee recipient.
-    pub(crate) fn local_block(&self, pays_recipient: bool) {
+    pub fn local_block(&self, pays_recipient: bool) {
         self.proposal_fees.set(if pays_recipient { 1 } else { 2 });
     }
 
     /// Counts a published block that is not part of the chain.
-    pub(crate) fn block_missing(&self) {
+    pub fn block_missing(&self) {
         self.blocks_missing.get_or_create(&OfDuty { duty: DutyKind::Proposer.name() }).inc();
     }
 
     /// Sets the execution client's version.
-    pub(crate) fn execution_version(&self, version: String) {
+    pub fn execution_version(&self, version: String) {
         self.execution_version.clear();
         self.execution_version.get_or_create(&ExecutionVersion { version }).set(1);
     }
 
     /// Sets the validators' balances and statuses.
-    pub(crate) fn validators(&self, validators: &[Validator]) {
+    pub fn validators(&self, validators: &[Validator]) {
         self.status.clear();
         for validator in validators {
             let pubkey_full = validator.pubkey.to_string();

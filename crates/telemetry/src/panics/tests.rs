@@ -33,8 +33,8 @@ async fn panic_in(case: &str) {
             tokio::spawn(async {
                 serve(listener, router, &ServerConfig::default(), CancellationToken::new()).await
             });
-            assert!(crate::web::get_at(address, "/bad", 10).await.is_err());
-            assert_eq!(crate::web::get_at(address, "/", 10).await.expect("the server goes on"), b"ok");
+            assert!(https::web::get_at(address, "/bad", 10).await.is_err());
+            assert_eq!(https::web::get_at(address, "/", 10).await.expect("the server goes on"), b"ok");
         }
         _ => {
             drop(vital);

@@ -11,13 +11,13 @@ use eth::{Address, PublicKeyBytes, Root, Spec};
 use net::wire::Codec;
 use qbft::PeerIndex;
 use slashing::{Ledger, MemoryStore, Permit, Refusal, Request};
+use store::cluster_files;
 
 use super::FORMAT;
 use super::line::Recorded;
 use super::lines::Lines;
 use super::schema::{Bytes, Cluster, Entry, Header};
 use super::writer::recordings;
-use crate::cluster_files;
 
 /// Why a recording cannot be replayed.
 #[derive(Debug, thiserror::Error)]

@@ -13,15 +13,16 @@ use duty::{Input, Time, ValidatorConfig};
 use eth::Spec;
 use net::wire::Codec;
 use qbft::PeerIndex;
+use store::names;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use zstd::stream::raw::CParameter;
 use zstd::stream::write::Encoder;
 
+use super::FORMAT;
 use super::allowance::{Allowances, WAITING_BYTES};
 use super::input_copy::{INPUT_BYTES, InputCopy, size_of_copy};
 use super::lines::MAX_LINE;
 use super::schema::{Bytes, Cluster, Entry, Header, Line};
-use super::{DIRECTORY, FORMAT};
 
 /// Bytes after which the next file begins, whatever the time.
 const MAX_FILE_BYTES: u64 = 64 << 20;
@@ -47,24 +48,35 @@ const WINDOW_LOG: u32 = 23;
 const LARGE_LINE: usize = 512 << 10;
 
 /// What a recorder has to know.
-pub(crate) struct RecorderConfig {
-    pub(crate) ledger: PathBuf,
+pub struct RecorderConfig {
+    /// The slashing ledger. The recordings lie in a directory beside it.
+    pub ledger: PathBuf,
     /// How long a file is written.
-    pub(crate) minutes: u64,
-    pub(crate) version: String,
-    pub(crate) me: PeerIndex,
-    pub(crate) takes_builders: bool,
-    pub(crate) min_bid_gwei: u64,
-    pub(crate) trusts_ledger: bool,
-    pub(crate) began: Time,
-    pub(crate) spec: Arc<Spec>,
-    pub(crate) lock: Arc<cluster::Lock>,
-    pub(crate) validators: BTreeMap<GroupKey, ValidatorConfig>,
-    pub(crate) peers: Vec<cluster::NodePublicKey>,
+    pub minutes: u64,
+    /// The version of this program.
+    pub version: String,
+    /// This node's position among the operators.
+    pub me: PeerIndex,
+    /// Whether the operator accepts blocks from builders.
+    pub takes_builders: bool,
+    /// The least that a builder's bid has to pay.
+    pub min_bid_gwei: u64,
+    /// Whether the engine trusts its ledger from the start.
+    pub trusts_ledger: bool,
+    /// When the engine started.
+    pub began: Time,
+    /// The chain's configuration.
+    pub spec: Arc<Spec>,
+    /// The cluster lock.
+    pub lock: Arc<cluster::Lock>,
+    /// The validators with the fee recipients of the lock.
+    pub validators: BTreeMap<GroupKey, ValidatorConfig>,
+    /// The nodes' public keys, by operator.
+    pub peers: Vec<cluster::NodePublicKey>,
 }
 
 /// The runtime's end of the recorder.
-pub(crate) struct Recorder {
+pub struct Recorder {
     sender: mpsc::Sender<Message>,
     allowances: Allowances,
     lost: Arc<AtomicU64>,
@@ -84,7 +96,7 @@ enum Message {
 
 impl Recorder {
     /// Starts the writer; none when nothing is to be recorded.
-    pub(crate) fn start(config: RecorderConfig) -> Option<Recorder> {
+    pub fn start(config: RecorderConfig) -> Option<Recorder> {
         if config.minutes == 0 {
             return None;
         }
@@ -108,7 +120,7 @@ impl Recorder {
     }
 
     /// Records an input before the engine sees it. `from` is the peer that sent it, if one did.
-    pub(crate) fn record(&mut self, at: Time, next_job: u64, from: Option<PeerIndex>, input: &Input) {
+    pub fn record(&mut self, at: Time, next_job: u64, from: Option<PeerIndex>, input: &Input) {
         let waiting = self.allowances.take(from, size_of_copy(input), at);
         let message =
             waiting.map(|waiting| Message::Input { at, next_job, input: InputCopy::of(input), waiting });
@@ -173,7 +185,7 @@ impl Open {
 impl Writer {
     pub(super) fn new(config: RecorderConfig, lost: Arc<AtomicU64>) -> Writer {
         let codec = Codec::new(config.peers.clone(), Arc::clone(&config.spec));
-        let directory = config.ledger.with_file_name(DIRECTORY);
+        let directory = config.ledger.with_file_name(names::RECORD);
         let pause_until = Time(i64::MIN);
         Writer { config, codec, directory, lost, file: None, pause_until, context: BTreeMap::new() }
     }

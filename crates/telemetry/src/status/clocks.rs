@@ -13,7 +13,7 @@ const TOLERANCE_NS: i64 = 1_000_000_000;
 
 /// How far the peers' clocks are from this machine's.
 #[derive(Debug)]
-pub(crate) struct PeerClocks {
+pub struct PeerClocks {
     /// How many peers must report before they are believed.
     needed: usize,
     state: Mutex<State>,
@@ -37,19 +37,19 @@ impl PeerClocks {
 
     /// Records how far a peer's clock is ahead of wall time. Up to half the round trip of that may come from the
     /// network.
-    pub(crate) fn peer_offset(&self, peer: PeerIndex, offset_ns: i64, round_trip: Duration) {
+    pub fn peer_offset(&self, peer: PeerIndex, offset_ns: i64, round_trip: Duration) {
         let doubt = i64::try_from(round_trip.as_nanos() / 2).unwrap_or(i64::MAX);
         let surely = offset_ns.saturating_abs().saturating_sub(doubt).max(0) * offset_ns.signum();
         self.state().offsets.insert(peer, surely);
     }
 
     /// Removes a disconnected peer.
-    pub(crate) fn remove(&self, peer: PeerIndex) {
+    pub fn remove(&self, peer: PeerIndex) {
         self.state().offsets.remove(&peer);
     }
 
     /// Records how far wall time is ahead of the node's clock, and logs an error when the clock has become wrong.
-    pub(crate) fn set_drift(&self, drift_ns: i64) {
+    pub fn set_drift(&self, drift_ns: i64) {
         self.state().drift_ns = drift_ns;
         let is_wrong = self.contradict();
         if is_wrong && !self.state().is_logged {

@@ -10,7 +10,7 @@ use qbft::PeerIndex;
 /// The latest word of each peer. It stays when the peer disconnects, because that event may come later than the word of
 /// the next connection. Each new connection asks the peer again.
 #[derive(Debug, Default)]
-pub(crate) struct PeerReports(Mutex<BTreeMap<PeerIndex, PeerReport>>);
+pub struct PeerReports(Mutex<BTreeMap<PeerIndex, PeerReport>>);
 
 /// What a peer has told.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
@@ -23,7 +23,8 @@ pub(crate) struct PeerReport {
 }
 
 impl PeerReports {
-    pub(crate) fn insert(&self, peer: PeerIndex, info: &PeerInfo) {
+    /// Records what a peer reports about itself.
+    pub fn insert(&self, peer: PeerIndex, info: &PeerInfo) {
         let lock_hash = info.lock_hash.as_slice().try_into().map_or(Root::ZERO, Root);
         self.reports().insert(peer, PeerReport { lock_hash, is_able: info.is_able });
     }

@@ -12,7 +12,7 @@ const EPOCHS: usize = 4;
 /// By epoch: the validators whose attestation lacks only the signature of this node's share. Where the cluster decided nothing,
 /// or the ledger refused, the signer is not at fault.
 #[derive(Debug, Default)]
-pub(crate) struct SigningCoverage {
+pub struct SigningCoverage {
     epochs: Mutex<BTreeMap<Epoch, Attesting>>,
 }
 
@@ -24,7 +24,7 @@ struct Attesting {
 
 impl SigningCoverage {
     /// Records attestations that are decided and permitted.
-    pub(crate) fn permitted(&self, epoch: Epoch, validators: impl IntoIterator<Item = GroupKey>) {
+    pub fn permitted(&self, epoch: Epoch, validators: impl IntoIterator<Item = GroupKey>) {
         let mut epochs = self.epochs();
         epochs.entry(epoch).or_default().permitted.extend(validators);
         while epochs.len() > EPOCHS {
@@ -33,7 +33,7 @@ impl SigningCoverage {
     }
 
     /// Records attestations that have a valid signature of this node's share.
-    pub(crate) fn signed(&self, epoch: Epoch, validators: impl IntoIterator<Item = GroupKey>) {
+    pub fn signed(&self, epoch: Epoch, validators: impl IntoIterator<Item = GroupKey>) {
         if let Some(attesting) = self.epochs().get_mut(&epoch) {
             attesting.signed.extend(validators);
         }

@@ -3,7 +3,7 @@
 use duty::StartCheck;
 
 /// What the node waits for, and until when.
-pub(crate) fn start_check_text(check: &StartCheck) -> String {
+pub fn start_check_text(check: &StartCheck) -> String {
     let StartCheck { answered, needed, is_time_confirmed, blocks_from, votes_from, all_from } = check;
     let told = match answered {
         0 => format!("no peer has told yet which signatures it has seen of this node; {needed} must"),

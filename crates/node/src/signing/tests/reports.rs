@@ -12,12 +12,12 @@ use eth::{PublicKeyBytes, SignatureBytes, Slot, ValidatorIndex};
 use futures::future::{BoxFuture, join_all};
 use serde_json::{Value, json};
 use signer::RemoteSignerConfig;
+use telemetry::status::Readiness;
 use tokio::sync::{mpsc, watch};
 
 use super::*;
 use crate::backend::EngineRequest;
 use crate::chain::tests::{chain_of, genesis, local_spec, metrics};
-use crate::status::Readiness;
 
 /// A field that may be absent, false or true.
 const FLAGS: [Option<bool>; 3] = [None, Some(false), Some(true)];
@@ -48,7 +48,7 @@ async fn ready_codes(chain: &ChainClient) -> [Readiness; 2] {
     let (inputs, mut polled) = mpsc::channel(1);
     let every = Duration::from_millis(1);
     let polling =
-        crate::monitor::watch_beacon(chain.beacon_client(), Arc::clone(&status), metrics(), every, inputs);
+        crate::upstream::watch_beacon(chain.beacon_client(), Arc::clone(&status), metrics(), every, inputs);
     let is_down = async {
         while status.readiness(now, &spec) != Readiness::BeaconNodeDown {
             tokio::time::sleep(every).await;
@@ -215,7 +215,7 @@ async fn signs(event: Said, answer: Said, signer: Arc<dyn Signer>, spec: &Spec) 
     let client = Client::new(Parts {
         node: EngineBackend::new(asks, chain.beacon_client(), chain.status()),
         signer: Arc::new(Signers::new(vec![signer])),
-        permits: Arc::new(crate::ledger::in_memory(&[key()])),
+        permits: Arc::new(crate::testing::in_memory(&[key()])),
         spec: Arc::new(spec.clone()),
         clock: Arc::new(JumpingClock { now_ns: watch::Sender::new(start_ns), end_ns }),
         signs_ahead: false,

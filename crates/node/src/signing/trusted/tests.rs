@@ -8,7 +8,7 @@ use duty::{Combine, Signed, Verify};
 use eth::{Epoch, Fork, Genesis, Preset, Root, Spec, Version};
 
 use super::*;
-use crate::cluster_files::tests::cluster;
+use crate::fixtures::cluster;
 
 fn spec() -> Spec {
     let genesis = Genesis {

@@ -3,7 +3,8 @@
 use eth::{Fork, Genesis, Preset, Root};
 
 use super::*;
-use crate::cluster_files::tests::{cluster, config};
+use crate::fixtures::cluster;
+use crate::testing::config;
 
 /// Starts a node whose beacon node never answers, does this to it, and runs it to its end.
 async fn end_after(act: impl AsyncFnOnce(&Node, &CancellationToken)) -> Result<(), Error> {
@@ -17,7 +18,7 @@ async fn end_after(act: impl AsyncFnOnce(&Node, &CancellationToken)) -> Result<(
         ..config(place.path(), &cluster, &cluster.lock.to_json())
     };
     let genesis = Genesis {
-        genesis_time: settings::unix_now() - 1_000,
+        genesis_time: store::clock::unix_now() - 1_000,
         genesis_validators_root: Root([7; 32]),
         genesis_fork_version: cluster.lock.definition.fork_version,
     };
@@ -25,7 +26,7 @@ async fn end_after(act: impl AsyncFnOnce(&Node, &CancellationToken)) -> Result<(
     let (mut registry, shutdown) = (Registry::default(), CancellationToken::new());
     let client = Client::new(settings::client(&config, &setup.membership, None), &mut registry)?;
     let spec = Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu);
-    let file = crate::chain_file::ChainFile::beside(&config.ledger_file);
+    let file = store::chain_file::ChainFile::beside(&config.ledger_file);
     let chain = Chain {
         beacon_nodes: BeaconNodes { client: client.clone(), main: 1, file },
         client,

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use cluster::{Definition, DefinitionCheck, NodeKey, WalletClaim, WalletSignature};
-use node::{cluster_files, directory};
+use store::{cluster_files, directory};
 
 use super::summary;
 use super::wallets::{self, WalletVerifier};

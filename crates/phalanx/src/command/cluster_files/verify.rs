@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use cluster::{Check, ClusterFile, Definition, DefinitionCheck, Error, Lock};
-use node::cluster_files;
+use store::cluster_files;
 
 use super::wallets::WalletVerifier;
 use crate::arguments::{ClusterVerify, Wallets};

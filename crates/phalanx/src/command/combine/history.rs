@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use anyhow::bail;
 use cluster::{GroupKey, Lock};
 use eth::Root;
-use node::{directory, ledger_setup};
 use signer::SqliteStore;
 use slashing::{Interchange, Ledger, MemoryStore, Strategy};
+use store::{ledger_setup, names};
 
 /// The highest epochs and slots from all nodes' ledgers and from declared histories that are not imported yet. `None`
 /// if no node knows of a signature.
@@ -18,13 +18,13 @@ use slashing::{Interchange, Ledger, MemoryStore, Strategy};
 /// copy from before the first start.
 pub(super) fn of_nodes(lock: &Lock, nodes: &[PathBuf]) -> anyhow::Result<Option<Interchange>> {
     let ledgers: Vec<PathBuf> =
-        nodes.iter().map(|node| node.join(directory::LEDGER)).filter(|path| path.exists()).collect();
+        nodes.iter().map(|node| node.join(names::LEDGER)).filter(|path| path.exists()).collect();
     warn_of_unseen(lock, ledgers.len())?;
     let mut known = Vec::new();
     for ledger in &ledgers {
         known.push(Ledger::open(SqliteStore::open_unowned(ledger)?)?.export());
     }
-    for declared in nodes.iter().map(|node| node.join(directory::SIGNING_HISTORY)).filter(|it| it.exists()) {
+    for declared in nodes.iter().map(|node| node.join(names::SIGNING_HISTORY)).filter(|it| it.exists()) {
         known.push(ledger_setup::read_history(&declared)?);
     }
     // Declarations without signatures add nothing, and may name no network.

@@ -7,14 +7,11 @@ use anyhow::Context;
 use cluster::funding::{Advice, NodeState, Obstacle};
 use cluster::{GroupKey, Lock, Network};
 use eth::Hash32;
-use node::directory;
 use serde_json::Value;
+use store::{directory, names};
 
 use crate::command::cluster_files::{eth, withdrawal_addresses};
 use crate::terminal;
-
-/// The directory beside the lock with the deposits that are still to be made, if the files beside the lock have others.
-const REMAINING: &str = "remaining-deposits";
 
 /// What a command that writes deposit files says about them.
 pub(in crate::command) const NOT_YET: &str = "Make no deposit yet. When the nodes run, `phalanx deposit check` looks at the chain and says what to pay.";
@@ -33,7 +30,7 @@ pub(in crate::command) enum Reader {
 /// Removes the files of earlier advice, which may have been paid since.
 pub(in crate::command) fn remove_remaining(data: &Path) {
     // Mostly there are none.
-    let _ = fs::remove_dir_all(data.join(REMAINING));
+    let _ = fs::remove_dir_all(data.join(names::REMAINING_DEPOSITS));
 }
 
 /// The advice in words. `problems` are those of the beacon nodes, and `data` is the directory of the lock.
@@ -211,7 +208,7 @@ fn provide_files(advice: &Advice, lock: &Lock, data: &Path) -> anyhow::Result<Pa
     if files.iter().all(is_there) {
         return Ok(data.to_owned());
     }
-    let remaining = data.join(REMAINING);
+    let remaining = data.join(names::REMAINING_DEPOSITS);
     fs::create_dir_all(&remaining)
         .with_context(|| format!("cannot make the directory {}", remaining.display()))?;
     for file in files {
@@ -375,7 +372,7 @@ mod tests {
         let text = unpaid_text(&lock, &READY, Reader::Asker, data.path());
         assert!(text.contains("give ./remaining-deposits/deposit-data.json"), "{text}");
         assert_eq!(
-            fs::read_to_string(data.path().join(REMAINING).join("deposit-data.json")).ok(),
+            fs::read_to_string(data.path().join(names::REMAINING_DEPOSITS).join("deposit-data.json")).ok(),
             Some(right)
         );
     }

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use cluster::funding;
-use node::cluster_files;
-use node::deposits::ClusterView;
+use setup::deposits::ClusterView;
+use store::cluster_files;
 
 use super::advice::{self, Reader};
 use crate::arguments::DepositCheck;

@@ -8,8 +8,8 @@ use std::sync::atomic::AtomicBool;
 use anyhow::bail;
 use cluster::{GroupKey, Lock, Network};
 use eth::{DepositData, DepositMessage, Root};
-use node::worker::KeyTable;
-use node::{cluster_files, directory};
+use signer::KeyTable;
+use store::{cluster_files, directory};
 
 use super::file::PartialDeposits;
 use crate::arguments::DepositCombine;

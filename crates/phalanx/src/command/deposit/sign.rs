@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use anyhow::{Context, bail};
 use cluster::{GroupKey, Lock};
 use eth::{Address, Container, DepositMessage, deposit_domain, signing_root};
-use node::cluster_files;
+use store::cluster_files;
 
 use super::file::PartialDeposits;
 use crate::arguments::DepositSign;

@@ -9,9 +9,9 @@ use bls::ShareIndex;
 use cluster::{GroupKey, Lock};
 use duty::{Combine, Signed, Verify};
 use eth::{SignedVoluntaryExit, VoluntaryExit};
-use node::chain_view::ChainView;
-use node::cluster_files;
-use node::worker::KeyTable;
+use setup::chain_view::ChainView;
+use signer::KeyTable;
+use store::cluster_files;
 
 use super::file::{self, PartialExit};
 use crate::arguments::ExitBroadcast;

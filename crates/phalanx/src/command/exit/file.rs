@@ -36,7 +36,7 @@ pub(super) fn write(directory: &Path, name: &str, content: &impl Serialize) -> a
     fs::create_dir_all(directory).with_context(|| format!("cannot make {}", directory.display()))?;
     let path = directory.join(name);
     let json = serde_json::to_vec_pretty(content).context("cannot write JSON")?;
-    node::directory::replace_file(&path, &json, 0o644)?;
+    store::directory::replace_file(&path, &json, 0o644)?;
     Ok(path)
 }
 

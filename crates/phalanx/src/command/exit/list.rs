@@ -4,9 +4,9 @@ use std::process::ExitCode;
 
 use cluster::{GroupKey, Lock};
 use eth::{Epoch, PublicKeyBytes, ValidatorIndex};
-use node::chain_view::{ChainView, ValidatorStatus};
-use node::cluster_files;
 use serde::Serialize;
+use setup::chain_view::{ChainView, ValidatorStatus};
+use store::cluster_files;
 
 use super::file::{self, PartialExit};
 use crate::arguments::ExitList;

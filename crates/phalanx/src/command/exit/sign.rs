@@ -6,8 +6,8 @@ use anyhow::{Context, bail};
 use cluster::{GroupKey, Lock};
 use duty::Signed;
 use eth::{Epoch, SignatureBytes, SignedVoluntaryExit, ValidatorIndex, VoluntaryExit};
-use node::chain_view::{ChainView, Endpoints, Validator, ValidatorStatus, submit_exit_to_node};
-use node::cluster_files;
+use setup::chain_view::{ChainView, Endpoints, Validator, ValidatorStatus, submit_exit_to_node};
+use store::cluster_files;
 
 use super::file::PartialExit;
 use crate::arguments::ExitSign;

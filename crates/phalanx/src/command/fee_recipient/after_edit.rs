@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::Lock;
 use eth::Address;
-use node::{cluster_files, directory, fee_recipients};
+use store::{cluster_files, fees, names};
 
 use super::changes::validators;
 use super::holding::Holding;
@@ -14,19 +14,17 @@ use crate::terminal;
 /// Prints the fee recipients of the new directory, and warns if they may not be those of the cluster. A file that the operator
 /// has named gets the changes that only peers had.
 pub(crate) fn report_after_edit(lock: &Lock, flags: &EditFlags) -> anyhow::Result<()> {
-    let lock_file = flags.output_dir.join(directory::LOCK);
+    let lock_file = flags.output_dir.join(names::LOCK);
     let keys = cluster_files::key_table(lock, &lock_file)?;
-    let holding = Holding::read(lock, &keys, fee_recipients::beside(&lock_file))?;
+    let holding = Holding::read(lock, &keys, fees::beside(&lock_file))?;
     let mut counts: BTreeMap<Address, usize> = BTreeMap::new();
     holding.registrations.values().for_each(|one| *counts.entry(one.fee_recipient).or_default() += 1);
     for (address, count) in counts {
         terminal::say(&format!("the fees of {} go to {address}", validators(count)))?;
     }
-    let changed = fee_recipients::read(&holding.file)?;
+    let changed = fees::read(&holding.file)?;
     let ledger = ledger_beside(&flags.lock_file, flags.slashing_ledger_file.as_ref());
-    if let Some((key, address)) =
-        holding.missing_changes(&fee_recipients::last_paid(&ledger)).first_key_value()
-    {
+    if let Some((key, address)) = holding.missing_changes(&fees::last_paid(&ledger)).first_key_value() {
         eprintln!(
             "warning: this node has paid the fees of {key} to {address}, but no operator's file had that change. Copy the \
              node's --overrides-file to {}",
@@ -35,15 +33,15 @@ pub(crate) fn report_after_edit(lock: &Lock, flags: &EditFlags) -> anyhow::Resul
     } else if changed.is_empty() {
         terminal::say(&format!(
             "These are the addresses in the lock. If they were changed since, copy {} from another operator into {}",
-            fee_recipients::FILE,
+            names::FEE_OVERRIDES,
             flags.output_dir.display()
         ))?;
     }
     // A node that keeps its flags or its configuration goes on reading the named file.
     if let Some(named) = &flags.overrides_file {
-        let known: BTreeSet<_> = fee_recipients::read(named)?.into_iter().collect();
+        let known: BTreeSet<_> = fees::read(named)?.into_iter().collect();
         if !changed.iter().all(|one| known.contains(one)) {
-            fee_recipients::add(named, &changed)?;
+            fees::add(named, &changed)?;
         }
     }
     Ok(())

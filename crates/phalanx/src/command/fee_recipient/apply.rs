@@ -7,8 +7,8 @@ use std::process::ExitCode;
 use anyhow::bail;
 use cluster::{GroupKey, Lock};
 use eth::{PublicKeyBytes, Root, SignedValidatorRegistration, ValidatorRegistration};
-use node::worker::KeyTable;
-use node::{cluster_files, fee_recipients};
+use signer::KeyTable;
+use store::{cluster_files, fees};
 
 use super::changes::require_sound;
 use super::file::PartialRegistrations;
@@ -25,7 +25,7 @@ pub(crate) fn apply(arguments: &FeeRecipientApply) -> anyhow::Result<ExitCode> {
     let (gathered, as_of) = gather(&arguments.files, &keys, &lock)?;
     let registrations = complete(&lock, &keys, gathered)?;
     let messages: Vec<_> = registrations.iter().map(|one| one.message).collect();
-    require_sound(&messages, fee_recipients::unix_now())?;
+    require_sound(&messages, store::clock::unix_now())?;
     let path = overrides_file(&arguments.lock_file, arguments.overrides_file.as_ref());
     let before = Holding::read(&lock, &keys, path.clone())?;
     if let Some((message, known)) = before.first_outdated(&messages) {
@@ -39,8 +39,8 @@ pub(crate) fn apply(arguments: &FeeRecipientApply) -> anyhow::Result<ExitCode> {
     }
     // The fee recipient may have changed since the operators signed.
     let ledger = ledger_beside(&arguments.lock_file, arguments.slashing_ledger_file.as_ref());
-    require_kept_recipients(&messages, &as_of, &before, &fee_recipients::last_paid(&ledger))?;
-    fee_recipients::add(&path, &registrations)?;
+    require_kept_recipients(&messages, &as_of, &before, &fees::last_paid(&ledger))?;
+    fees::add(&path, &registrations)?;
     let after = Holding::read(&lock, &keys, path.clone())?;
     if let Some(message) = messages.iter().find(|message| after.of(message) != Some(message)) {
         bail!(
@@ -85,7 +85,7 @@ fn gather(
 }
 
 fn to_sign(message: &ValidatorRegistration, lock: &Lock) -> (GroupKey, Root) {
-    (GroupKey(message.pubkey), fee_recipients::root(message, lock.definition.fork_version))
+    (GroupKey(message.pubkey), fees::root(message, lock.definition.fork_version))
 }
 
 fn complete(

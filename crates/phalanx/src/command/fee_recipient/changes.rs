@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
 use eth::{PublicKeyBytes, ValidatorRegistration};
-use node::fee_recipients::{CLOCK_TOLERANCE_S, too_early};
+use store::fees::{CLOCK_TOLERANCE_S, too_early};
 
 /// The most validators that are listed under a change. Of more, only the number is shown.
 const MAX_LISTED: usize = 3;

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use cluster::{GroupKey, Lock};
 use eth::{Address, PublicKeyBytes, ValidatorRegistration};
-use node::fee_recipients::{self, LastPaid};
-use node::worker::KeyTable;
+use signer::KeyTable;
+use store::fees::{self, LastPaid};
 
 /// The file with changed registrations: the named one, or the one beside the lock.
 pub(crate) fn overrides_file(lock_file: &Path, named: Option<&PathBuf>) -> PathBuf {
-    named.cloned().unwrap_or_else(|| fee_recipients::beside(lock_file))
+    named.cloned().unwrap_or_else(|| fees::beside(lock_file))
 }
 
 pub(super) struct Holding {
@@ -26,14 +26,14 @@ pub(super) struct Holding {
 
 impl Holding {
     pub(super) fn read(lock: &Lock, keys: &KeyTable, file: PathBuf) -> anyhow::Result<Holding> {
-        let entries = fee_recipients::read(&file)?;
+        let entries = fees::read(&file)?;
         let named = entries.iter().map(|entry| GroupKey(entry.message.pubkey)).collect();
-        let effective = fee_recipients::effective(lock, keys, entries, fee_recipients::latest_time());
-        let mut registrations = fee_recipients::in_lock(lock);
+        let effective = fees::effective(lock, keys, entries, fees::latest_time());
+        let mut registrations = fees::in_lock(lock);
         registrations.extend(effective.changed.into_iter().map(|(key, changed)| (key, changed.message)));
-        let now = fee_recipients::unix_now();
+        let now = store::clock::unix_now();
         let early = effective.early.iter().map(|early| {
-            format!("{}, and does not count before its time", fee_recipients::too_early(&early.message, now))
+            format!("{}, and does not count before its time", fees::too_early(&early.message, now))
         });
         Ok(Holding { registrations, file, named, problems: early.chain(effective.problems).collect() })
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::bail;
 use cluster::{GroupKey, Lock};
 use eth::{PublicKeyBytes, ValidatorRegistration};
-use node::fee_recipients::{self, LastPaid};
+use store::fees::{self, LastPaid};
 
 use super::holding::Holding;
 
@@ -49,7 +49,7 @@ pub(super) fn first_return<'a>(
     holding: &Holding,
     paid: &LastPaid,
 ) -> Option<&'a ValidatorRegistration> {
-    let (in_lock, missing) = (fee_recipients::in_lock(lock), holding.missing_changes(paid));
+    let (in_lock, missing) = (fees::in_lock(lock), holding.missing_changes(paid));
     messages.iter().find(|message| {
         let (key, address) = (GroupKey(message.pubkey), message.fee_recipient);
         let Some(known) = holding.of(message) else { return false };

@@ -9,7 +9,7 @@ use anyhow::bail;
 use cluster::create::DEFAULT_GAS_LIMIT;
 use cluster::{GroupKey, Lock};
 use eth::{PublicKeyBytes, SignedValidatorRegistration, ValidatorRegistration};
-use node::{cluster_files, fee_recipients};
+use store::{cluster_files, fees};
 
 use super::changes::{in_words, require_sound};
 use super::file::PartialRegistrations;
@@ -37,9 +37,9 @@ pub(crate) fn sign(arguments: &FeeRecipientSign) -> anyhow::Result<ExitCode> {
         Some(path) => from_file(path, &lock)?,
         None => from_flags(arguments, &holding)?,
     };
-    require_sound(&change.messages, fee_recipients::unix_now())?;
+    require_sound(&change.messages, store::clock::unix_now())?;
     let ledger = ledger_beside(&arguments.lock_file, arguments.slashing_ledger_file.as_ref());
-    let paid = fee_recipients::last_paid(&ledger);
+    let paid = fees::last_paid(&ledger);
     require_kept_recipients(&change.messages, &change.fee_recipients_as_of, &holding, &paid)?;
     // An operator that names the address means it.
     let returning =
@@ -48,7 +48,7 @@ pub(crate) fn sign(arguments: &FeeRecipientSign) -> anyhow::Result<ExitCode> {
     let shares = shares::load(&arguments.validator_keys_dir, &lock, shares::NAME_THEIR_PLACE)?;
     let index = shares::index(&shares, &arguments.validator_keys_dir)?;
     let signed = |message: &ValidatorRegistration| {
-        let root = fee_recipients::root(message, lock.definition.fork_version);
+        let root = fees::root(message, lock.definition.fork_version);
         let signature = shares::sign(&shares, &arguments.validator_keys_dir, message.pubkey, root)?;
         Ok(SignedValidatorRegistration { message: *message, signature })
     };
@@ -96,7 +96,7 @@ fn from_flags(arguments: &FeeRecipientSign, holding: &Holding) -> anyhow::Result
         true => holding.registrations.keys().copied().collect(),
         false => arguments.validator_public_keys.iter().map(|key| GroupKey(*key)).collect(),
     };
-    let now = fee_recipients::unix_now();
+    let now = store::clock::unix_now();
     let mut change = Change { messages: Vec::new(), fee_recipients_as_of: BTreeMap::new() };
     for key in wanted {
         let known = holding.known(key.0)?;

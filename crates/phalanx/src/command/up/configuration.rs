@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::Context;
-use node::{PeerAddress, RelaySource};
+use net::{PeerAddress, RelaySource};
 
 use super::place::Place;
 use crate::arguments::{Run, Secret};
@@ -38,7 +38,7 @@ pub(super) fn write(
         list("p2p-peers", peers.collect()),
         list("p2p-relays", relays.iter().map(relay).collect()),
     ];
-    Ok(node::directory::replace_file(&place.prepared_configuration(), text.concat().as_bytes(), 0o600)?)
+    Ok(store::directory::replace_file(&place.prepared_configuration(), text.concat().as_bytes(), 0o600)?)
 }
 
 /// Uses the file where the operator says nothing else.
@@ -79,7 +79,7 @@ mod tests {
     use std::fs;
 
     use clap::{Args, FromArgMatches};
-    use node::joining::is_usable_address;
+    use setup::joining::is_usable_address;
 
     use super::*;
 

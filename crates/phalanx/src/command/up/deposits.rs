@@ -6,9 +6,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use cluster::funding::{self, Obstacle};
-use node::chain_view::Endpoints;
-use node::deposits::ClusterView;
-use node::{cluster_files, directory};
+use setup::chain_view::Endpoints;
+use setup::deposits::ClusterView;
+use store::{cluster_files, names};
 
 use super::place::Place;
 use crate::arguments::{Run, Secret};
@@ -54,7 +54,7 @@ pub(super) fn announce(place: &Place, run: &Run) {
 /// Returns the advice, or why there will never be any. The log says what is waited for.
 fn wait_for_advice(data: &Path, monitoring: SocketAddr, endpoints: &Endpoints) -> anyhow::Result<String> {
     let runtime = runtime()?;
-    let lock = cluster_files::load_lock(&data.join(directory::LOCK))?;
+    let lock = cluster_files::load_lock(&data.join(names::LOCK))?;
     let (mut pause, mut running_since, mut told) = (PAUSE, None, None);
     loop {
         std::thread::sleep(std::mem::replace(&mut pause, PAUSE));

@@ -7,7 +7,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use anyhow::Context;
-use node::joining::{Invitation, InvitationError};
+use setup::joining::{Invitation, InvitationError};
 
 use crate::arguments::{Secret, Up};
 use crate::terminal;

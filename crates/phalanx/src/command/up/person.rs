@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, IsTerminal, stderr, stdin};
 use std::path::PathBuf;
 
 use cluster::Definition;
-use node::joining::{Operator, Progress, fingerprint};
+use setup::joining::{Operator, Progress, fingerprint};
 use tokio::sync::oneshot;
 
 use super::place::Place;

@@ -5,13 +5,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use cluster::Definition;
-use node::{cluster_files, directory};
+use store::{cluster_files, directory, names};
 
 use crate::arguments::Run;
-
-const DEFINITION: &str = "cluster-definition.json";
-const JOURNAL: &str = "ceremony-journal.sqlite";
-const CONFIGURATION: &str = "phalanx.toml";
 
 /// Where a node's files are.
 #[derive(Clone, Debug)]
@@ -41,16 +37,16 @@ impl Place {
     }
 
     pub(super) fn journal(&self) -> PathBuf {
-        self.setup.join(JOURNAL)
+        self.setup.join(names::CEREMONY_JOURNAL)
     }
 
     /// The configuration of the node, which the set-up prepares.
     pub(super) fn configuration(&self) -> PathBuf {
-        self.data.join(CONFIGURATION)
+        self.data.join(names::CONFIGURATION)
     }
 
     pub(super) fn prepared_configuration(&self) -> PathBuf {
-        self.setup.join(CONFIGURATION)
+        self.setup.join(names::CONFIGURATION)
     }
 
     /// Has the node use the files of this place.
@@ -60,10 +56,10 @@ impl Place {
                 "--lock-file and --private-key-file are for `phalanx run`: here --data-dir says where the files are"
             );
         }
-        run.lock_file = self.data.join(directory::LOCK);
-        run.private_key_file = self.data.join(directory::PRIVATE_KEY);
+        run.lock_file = self.data.join(names::LOCK);
+        run.private_key_file = self.data.join(names::PRIVATE_KEY);
         if run.validator_keys_dir.is_none() {
-            run.validator_keys_dir = Some(self.data.join(directory::KEYSTORES));
+            run.validator_keys_dir = Some(self.data.join(names::KEYSTORES));
         }
         if run.p2p_tcp_address.is_empty() {
             run.p2p_tcp_address = vec![([0, 0, 0, 0], crate::command::run::P2P_PORT).into()];
@@ -78,17 +74,17 @@ impl Place {
     pub(super) fn is_set_up(&self) -> anyhow::Result<bool> {
         // A killed run may have left it.
         let _ = fs::remove_dir_all(&self.rest);
-        Ok(exists(&self.data.join(directory::LOCK))? && !exists(&self.setup)?)
+        Ok(exists(&self.data.join(names::LOCK))? && !exists(&self.setup)?)
     }
 
     /// Whether the node has its keys, and the others do not need it any more.
     pub(super) fn has_keys(&self) -> anyhow::Result<bool> {
-        let path = self.data.join(directory::LOCK);
+        let path = self.data.join(names::LOCK);
         if !exists(&path)? || exists(&self.journal())? {
             return Ok(false);
         }
         let made = cluster_files::load_lock(&path)?.definition.definition_hash;
-        let agreed = cluster_files::read_definition(&self.setup.join(DEFINITION));
+        let agreed = cluster_files::read_definition(&self.setup.join(names::DEFINITION));
         if agreed.is_ok_and(|agreed| agreed.definition_hash == made) {
             return Ok(true);
         }
@@ -100,7 +96,7 @@ impl Place {
     }
 
     pub(super) fn write_definition(&self, definition: &Definition) -> anyhow::Result<()> {
-        Ok(directory::replace_file(&self.setup.join(DEFINITION), &definition.to_json(), 0o644)?)
+        Ok(directory::replace_file(&self.setup.join(names::DEFINITION), &definition.to_json(), 0o644)?)
     }
 
     /// Removes what only the set-up needed.
@@ -118,8 +114,7 @@ impl Place {
 /// Whether the flags say where the lock or the node's key is.
 pub(super) fn names_files(run: &Run) -> bool {
     let default = Path::new(".charon");
-    run.lock_file != default.join(directory::LOCK)
-        || run.private_key_file != default.join(directory::PRIVATE_KEY)
+    run.lock_file != default.join(names::LOCK) || run.private_key_file != default.join(names::PRIVATE_KEY)
 }
 
 fn exists(path: &Path) -> anyhow::Result<bool> {

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use anyhow::bail;
 use cluster::Network;
-use node::cluster_files;
-use node::joining::{BeaconNode, First, Other, Terms};
+use setup::joining::{BeaconNode, First, Other, Terms};
+use store::cluster_files;
 
 use super::place::Place;
 use super::{invitation, text};

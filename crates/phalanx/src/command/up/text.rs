@@ -7,11 +7,11 @@ use std::path::Path;
 
 use anyhow::Context;
 use cluster::{Definition, Lock};
-use node::directory;
-use node::joining::{Invitation, Terms};
 use qbft::PeerIndex;
 use qrcode::render::unicode::Dense1x2;
 use qrcode::{EcLevel, QrCode};
+use setup::joining::{Invitation, Terms};
+use store::{directory, names};
 
 use super::place::Place;
 use crate::command::cluster_files::{payments, recipients};
@@ -129,8 +129,8 @@ pub(super) fn made(lock: &Lock, place: &Place) -> String {
     );
     lines.push(format!(
         "Keep a copy of {data}/{} and {data}/{}\nwhere only you can read them. The node starts now. Pay nothing until it says so.",
-        directory::KEYSTORES,
-        directory::PRIVATE_KEY
+        names::KEYSTORES,
+        names::PRIVATE_KEY
     ));
     lines.join("\n")
 }

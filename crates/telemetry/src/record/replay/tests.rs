@@ -4,13 +4,14 @@ mod minute;
 
 use duty::{Question, RequestId};
 use eth::{CommitteeIndex, Fork, Genesis, Preset, SignatureBytes, Slot, Version};
+use store::names::RECORD;
 
 use self::minute::Minute;
 use super::*;
 use crate::record::input_copy::InputCopy;
 use crate::record::schema::Line;
 use crate::record::writer::Writer;
-use crate::record::{DIRECTORY, Recorder, RecorderConfig};
+use crate::record::{Recorder, RecorderConfig};
 
 fn spec(preset: Preset) -> Spec {
     let genesis = Genesis {
@@ -47,7 +48,7 @@ fn recorder_config(place: &Path, lock: Lock) -> RecorderConfig {
         trusts_ledger: true,
         began: Time(0),
         spec: spec(Preset::Minimal).into(),
-        validators: crate::cluster_files::validators(&lock),
+        validators: store::cluster_files::validators(&lock),
         lock: lock.into(),
         peers,
     }
@@ -65,7 +66,7 @@ fn record(place: &Path, inputs: &[(i64, Input)]) -> PathBuf {
 }
 
 fn the_file(place: &Path) -> PathBuf {
-    recordings(&place.join(DIRECTORY)).expect("recordings").pop().expect("one")
+    recordings(&place.join(RECORD)).expect("recordings").pop().expect("one")
 }
 
 fn unpacked(file: &Path) -> String {
@@ -280,7 +281,7 @@ async fn a_killed_node_leaves_what_it_was_told_until_a_moment_ago() {
     }
     // The recorder does not end before this is found.
     let is_written = || {
-        let file = recordings(&place.path().join(DIRECTORY)).ok()?.pop()?;
+        let file = recordings(&place.path().join(RECORD)).ok()?.pop()?;
         (Lines::open(&file).ok()?.count() == inputs().len() + 1).then_some(file)
     };
     while is_written().is_none() {

@@ -98,7 +98,7 @@ impl Minute {
             me: ME,
             peers: NODES.into(),
             threshold: 3,
-            validators: crate::cluster_files::validators(&lock),
+            validators: store::cluster_files::validators(&lock),
             takes_builders: false,
             min_bid_gwei: 0,
             nonce: [0; 16],

@@ -1,0 +1,78 @@
+//! JSON-RPC calls to an execution node.
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+use url::Url;
+
+use crate::web;
+
+/// Longest response that is read.
+const MAX_BYTES: usize = 64 * 1024;
+
+/// Letters of a version that are shown.
+const LONGEST_VERSION: usize = 100;
+
+/// The JSON-RPC server of an execution node.
+///
+/// It has no `Debug`, because providers put access keys into the address.
+#[derive(Clone)]
+pub struct Rpc(pub Url);
+
+/// An execution node cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[error("the execution node {url} cannot be used: {why}. Check --execution-client-rpc-endpoint")]
+pub struct Error {
+    /// The address, without secrets.
+    url: String,
+    why: String,
+}
+
+#[derive(Deserialize)]
+struct Response {
+    result: Option<String>,
+    error: Option<Refusal>,
+}
+
+/// The error with which the server responds to a call.
+#[derive(Deserialize)]
+pub struct Refusal {
+    /// The JSON-RPC error code.
+    pub code: i64,
+    /// The server's text.
+    pub message: String,
+}
+
+impl Rpc {
+    /// Calls a method whose result is a string.
+    ///
+    /// # Errors
+    /// The server does not respond, or not with JSON-RPC.
+    pub async fn call(&self, method: &str, parameters: Value) -> Result<Result<String, Refusal>, Error> {
+        let request = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": parameters });
+        let json = web::post(&self.0, &request, MAX_BYTES).await.map_err(|why| self.failed(why))?;
+        match serde_json::from_slice(&json) {
+            Ok(Response { error: Some(refusal), .. }) => Ok(Err(refusal)),
+            Ok(Response { result: Some(result), .. }) => Ok(Ok(result)),
+            _ => Err(self.failed("its answer is no JSON-RPC".to_owned())),
+        }
+    }
+
+    /// The name and version of the execution client.
+    ///
+    /// # Errors
+    /// The call fails or is refused.
+    pub async fn version(&self) -> Result<String, Error> {
+        let version = self
+            .call("web3_clientVersion", json!([]))
+            .await?
+            .map_err(|refusal| self.failed(refusal.message))?;
+        Ok(version.chars().filter(|letter| !letter.is_control()).take(LONGEST_VERSION).collect())
+    }
+
+    /// An error that names this node. The cause may come from the server, so it is shortened and loses its control characters.
+    pub fn failed(&self, why: String) -> Error {
+        let why = why.chars().filter(|letter| !letter.is_control()).take(200).collect();
+        // Providers put access keys into the path.
+        Error { url: self.0.origin().ascii_serialization(), why }
+    }
+}

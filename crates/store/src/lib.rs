@@ -1,0 +1,41 @@
+//! The data directory of a node: every file in it, how it is written safely, and the thread that owns the slashing ledger.
+//!
+//! | subject | modules |
+//! |---|---|
+//! | which files there are | [`names`] |
+//! | writing completely or not at all | [`directory`] |
+//! | the cluster and its chain | [`cluster_files`], [`chain_file`], [`clock`] |
+//! | the slashing ledger | [`ledger_setup`], [`ledger`], [`ledger_control`], [`handover`] |
+//! | what a node remembers for its next start | [`exits`], [`selections`], [`peer_watermarks`], [`fees`] |
+//!
+//! **Never here:** the rules of what may be signed (`slashing`), the tables of the ledger and the format of keystores (`signer`),
+//! a connection to a peer or a beacon node.
+//!
+//! **Read next:** [`names`], then [`ledger_setup`] and [`ledger`].
+
+#![allow(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "an I/O crate uses the clock and threads"
+)]
+
+pub mod chain_file;
+pub mod clock;
+pub mod cluster_files;
+pub mod directory;
+mod error;
+pub mod exits;
+pub mod fees;
+#[cfg(test)]
+mod fixtures;
+pub mod handover;
+pub mod ledger;
+pub mod ledger_control;
+pub mod ledger_setup;
+pub mod names;
+pub mod peer_watermarks;
+#[cfg(test)]
+mod read_back;
+pub mod selections;
+
+pub use error::Error;

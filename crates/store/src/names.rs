@@ -1,0 +1,102 @@
+//! The name of every file in a node's data directory. Operators and earlier releases rely on them, so they never change.
+//!
+//! Lower crates make the numbered names: `cluster` those of the deposit files (`deposit-data.json`, `deposit-data-1eth.json`), and
+//! `signer` those of the keystores and their passwords (`keystore-0.json`, `keystore-0.txt`).
+
+// What the creation of a cluster writes.
+
+/// The cluster lock.
+pub const LOCK: &str = "cluster-lock.json";
+
+/// The definition of a cluster whose keys are yet to be made. Charon uses the same name.
+pub const DEFINITION: &str = "cluster-definition.json";
+
+/// The node's private key.
+pub const PRIVATE_KEY: &str = "charon-enr-private-key";
+
+/// The directory with the keystores of the node's key shares.
+pub const KEYSTORES: &str = "validator_keys";
+
+/// The declared signing history, which the first start imports into the ledger.
+pub const SIGNING_HISTORY: &str = "signing-history.json";
+
+/// Beside the declared history: marks that the whole keys existed before the cluster did.
+pub const KEYS_SPLIT: &str = "keys-split";
+
+/// The node's flags.
+pub const CONFIGURATION: &str = "phalanx.toml";
+
+/// The directory with the deposits that are still to be made, if the deposit files beside the lock have others.
+pub const REMAINING_DEPOSITS: &str = "remaining-deposits";
+
+/// The builder registrations that replace those in the lock. Charon uses the same name.
+pub const FEE_OVERRIDES: &str = "builder_registrations_overrides.json";
+
+// While a cluster is set up or changed.
+
+/// What the first operator has proposed and promised while the others join.
+pub const FIRST_OPERATOR: &str = "first.json";
+
+/// What an invited operator has learned and confirmed.
+pub const INVITED_OPERATOR: &str = "invited.json";
+
+/// The inputs of a key ceremony that is not over.
+pub const CEREMONY_JOURNAL: &str = "ceremony-journal.sqlite";
+
+/// The inputs of a change of the cluster that is not over.
+pub const CHANGE_JOURNAL: &str = "change-journal.sqlite";
+
+/// The files of a directory that is still being written and cannot be replaced by a rename.
+pub(crate) const DRAFT: &str = ".phalanx.draft";
+
+// The slashing ledger, and what lies beside it because the lock's directory may be read-only.
+
+/// The slashing ledger.
+pub const LEDGER: &str = "slashing-ledger.sqlite";
+
+/// The chain's constants and forks.
+pub(crate) const CHAIN: &str = "chain.json";
+
+/// Marks that the node has verified its cluster lock.
+pub(crate) const VERIFIED_LOCK: &str = "verified-lock";
+
+/// Marks that the ledger began after Charon, and may still lack what Charon signed.
+pub(crate) const AFTER_CHARON: &str = "after-charon";
+
+/// Marks that doppelganger protection is not over.
+pub const KEYS_WATCHED: &str = "keys-watched";
+
+/// The watermarks of the peers' signatures that this node has seen.
+pub(crate) const PEER_WATERMARKS: &str = "witness.json";
+
+/// The next content of that file, while it is written.
+pub(crate) const PEER_WATERMARKS_DRAFT: &str = "witness.draft";
+
+/// The directory with this node's partial exits that are not published yet.
+pub(crate) const EXITS: &str = "exits";
+
+/// The directory with the partial selection proofs of the current and the next epochs.
+pub(crate) const SELECTIONS: &str = "selections";
+
+/// Until when blocks may pay former fee recipients.
+pub const FORMER_FEE_RECIPIENTS: &str = "former-fee-recipients.json";
+
+/// The proposer preferences that the cluster has published (Gloas).
+pub(crate) const PROPOSER_PREFERENCES: &str = "published-preferences.json";
+
+/// The directory with the recordings of the engine's inputs.
+pub const RECORD: &str = "record";
+
+// Endings that are appended to another file's name.
+
+/// After the ledger's name: its write-ahead log, as SQLite names it.
+pub const LEDGER_LOG_SUFFIX: &str = "-wal";
+
+/// After the ledger's name: the control socket of the running node.
+pub(crate) const CONTROL_SOCKET_SUFFIX: &str = ".door";
+
+/// After the ledger's name: a declared signing history, if the lock's directory is read-only.
+pub(crate) const SIGNING_HISTORY_SUFFIX: &str = ".signing-history.json";
+
+/// After the name of a declared signing history: marks that the ledger has imported it.
+pub(crate) const IMPORTED_SUFFIX: &str = ".imported";

@@ -1,0 +1,35 @@
+//! What a node shows to its operator: log, metrics, readiness, health checks, dashboard, and recordings of the engine's inputs.
+//!
+//! ```text
+//!   node ──► Metrics ──► health checks ──┐
+//!     ├────► Status, History ──► dashboard ──► monitor: /metrics, /readyz, /status.json, /
+//!     ├────► notices ──► logging
+//!     └────► record ──► files for `phalanx replay`
+//! ```
+//!
+//! **Never here:** a request to a beacon node or a peer, or a rule about what is signed. The node writes into this crate, and no
+//! duty waits for a reader.
+//!
+//! **Read next:** [`status`], then [`metrics`] and [`monitor`].
+
+#![allow(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "an I/O crate uses the clock and threads"
+)]
+
+pub mod dashboard;
+mod error;
+pub mod health;
+pub mod history;
+pub mod logging;
+pub mod metrics;
+pub mod monitor;
+pub mod notices;
+pub mod panics;
+pub mod record;
+pub mod status;
+pub mod usage;
+
+pub use dashboard::fetch_status;
+pub use error::Error;
