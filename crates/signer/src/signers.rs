@@ -25,6 +25,7 @@ pub struct Signers {
 }
 
 impl Signers {
+    /// Takes the signers in order of preference, and assigns the validators to them.
     pub fn new(signers: Vec<Arc<dyn Signer>>) -> Signers {
         let signers = Signers {
             signers,

@@ -61,7 +61,7 @@ struct World {
 
 async fn watching(voted_until: u64, epochs: u64) -> World {
     let (genesis, place) = (genesis(), tempfile::tempdir().expect("a directory"));
-    let marker = place.path().join(MARKER);
+    let marker = place.path().join(names::KEYS_WATCHED);
     fs::write(&marker, "").expect("written");
     let (ledger, status) = (in_memory(&[KEY]), Arc::new(Status::new(0, Time(0))));
     let parts = KeyWatchParts {

@@ -174,6 +174,6 @@ mod tests {
             [known]
         );
         let warning = handover.warnings().concat();
-        assert!(warning.contains("came from a, c. ") && warning.contains(fees::FILE), "{warning}");
+        assert!(warning.contains("came from a, c. ") && warning.contains(names::FEE_OVERRIDES), "{warning}");
     }
 }

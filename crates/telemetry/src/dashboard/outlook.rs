@@ -88,8 +88,8 @@ mod tests {
     use duty::{Duty, DutyKind, EpochDuties, Input, Notice, PayloadMember, Time};
     use eth::{Fork, Genesis, Preset, PublicKeyBytes, Root, Version};
 
-    use super::crate::history::History;
     use super::*;
+    use crate::history::History;
 
     #[test]
     fn a_restart_is_free_only_while_no_duty_is_due_under_way_or_unknown() {

@@ -66,8 +66,8 @@ fn tally(known: &Known, kind: DutyKind, now: Slot) -> (usize, usize) {
 mod tests {
     use beacon::api::{Validator, ValidatorStatus};
 
-    use super::crate::history::{Inclusion, Steps};
     use super::*;
+    use crate::history::{Inclusion, Steps};
 
     #[test]
     fn only_votes_that_reach_the_chain_earn() {
