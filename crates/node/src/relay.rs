@@ -8,6 +8,8 @@ use beacon::server::{ServerConfig, serve};
 use cluster::{Enr, NodeKey};
 use net::{RelayHost, RelayHostConfig};
 use prometheus_client::registry::Registry;
+use telemetry::monitor::Endpoint;
+use telemetry::status::Readiness;
 use tokio_util::sync::CancellationToken;
 
 use crate::listen::listen;
@@ -15,7 +17,6 @@ use crate::listen::listen;
 pub use net::RelayLimits;
 
 use net::peers;
-use telemetry::monitor::StartupMonitor;
 
 use crate::Error;
 use crate::open_files::OpenFiles;
@@ -44,6 +45,7 @@ pub struct RelayOptions {
 /// When an address cannot be listened on.
 pub async fn run(options: RelayOptions, shutdown: CancellationToken) -> Result<(), Error> {
     let _vital = telemetry::panics::Vital::begin();
+    let shutdown = shutdown.child_token();
     let files = OpenFiles::of_process();
     let connections = files.relay_connections(options.limits.connections);
     if connections < options.limits.connections {
@@ -79,7 +81,15 @@ pub async fn run(options: RelayOptions, shutdown: CancellationToken) -> Result<(
         move || async move { Json(listed.borrow().iter().map(ToString::to_string).collect::<Vec<_>>()) };
     let record = move || async move { record(&key, &addresses.borrow()).to_string() };
     let router = Router::new().route("/", get(list)).route("/enr", get(record));
-    let monitor = monitoring.map(|listener| StartupMonitor::metrics(&listener, registry));
+    let monitor = monitoring.map(|listener| {
+        Endpoint::start(
+            listener,
+            registry,
+            Readiness::Ready,
+            files.monitoring_connections(),
+            shutdown.clone(),
+        )
+    });
     // The answers are short, and strangers ask.
     let limits = ServerConfig {
         idle_timeout: std::time::Duration::from_secs(10),
@@ -88,12 +98,13 @@ pub async fn run(options: RelayOptions, shutdown: CancellationToken) -> Result<(
         connections_max: files.api_connections(),
         ..ServerConfig::default()
     };
-    let served = serve(web, router, &limits, shutdown).await;
+    let served = serve(web, router, &limits, shutdown.clone()).await;
     if let Err(error) = served {
         tracing::error!(topic = "relay", %error, "the relay's addresses are no longer served");
     }
+    shutdown.cancel();
     if let Some(monitor) = monitor {
-        monitor.end().await;
+        let _ = monitor.into_task().await;
     }
     relay.shutdown().await;
     Ok(())

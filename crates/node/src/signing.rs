@@ -22,7 +22,6 @@ use signer::{RemoteSigner, Signer, Signers};
 use slashing::{Permit, Refusal, Request};
 use store::clock::Clock;
 use store::ledger::LedgerHandle;
-use telemetry::status::Status;
 use tokio::task::JoinHandle;
 use validator::{Attesters, Client, Parts, Permits};
 
@@ -32,18 +31,6 @@ use crate::chain::ChainClient;
 pub(crate) use keystores::Keystores;
 use preferring::Preferring;
 pub(crate) use selections::Selections;
-
-/// What the node needs to sign by itself.
-pub(crate) struct OwnSigningParts {
-    pub(crate) backend: EngineBackend,
-    pub(crate) keystores: Option<Keystores>,
-    pub(crate) remote_signers: Vec<Arc<RemoteSigner>>,
-    pub(crate) ledger: LedgerHandle,
-    pub(crate) chain: ChainClient,
-    pub(crate) status: Arc<Status>,
-    pub(crate) spec: Arc<Spec>,
-    pub(crate) clock: Clock,
-}
 
 /// The node as its own validator client.
 pub(crate) struct OwnSigning {
@@ -57,27 +44,27 @@ pub(crate) struct OwnSigning {
 
 impl OwnSigning {
     /// Starts to do the duties of all validators whose key shares the signers have. Keystores are decrypted meanwhile.
-    pub(crate) fn start(parts: OwnSigningParts) -> OwnSigning {
-        let OwnSigningParts { backend, keystores, remote_signers, ledger, chain, status, spec, clock } =
-            parts;
+    pub(crate) fn start(
+        backend: EngineBackend,
+        chain: ChainClient,
+        keystores: Option<Keystores>,
+        remote_signers: Vec<Arc<RemoteSigner>>,
+    ) -> OwnSigning {
+        let spec = Arc::clone(&chain.config.spec);
         let own = keystores.iter().map(|keystores| Arc::new(keystores.signer()) as Arc<dyn Signer>);
         let remote = remote_signers.iter().map(|signer| Arc::clone(signer) as Arc<dyn Signer>);
         let signers = Arc::new(Signers::new(own.chain(remote).collect()));
-        status.set_signers(Arc::clone(&signers));
+        chain.config.status.set_signers(Arc::clone(&signers));
         let client = Client::new(Parts {
             node: backend,
             signer: Arc::<Signers>::clone(&signers),
-            permits: Arc::new(ledger),
+            permits: Arc::new(ClientPermits(chain.config.ledger.clone())),
             spec: Arc::clone(&spec),
-            clock: Arc::new(ClientClock(clock)),
+            clock: Arc::new(ClientClock(chain.config.clock.clone())),
             signs_ahead: true,
         });
         let selections = Selections::new(Arc::clone(&client), Arc::clone(&spec));
-        let preferring = Preferring::new(preferring::Parts {
-            client: Arc::clone(&client),
-            chain,
-            spec: Arc::clone(&spec),
-        });
+        let preferring = Preferring::new(Arc::clone(&client), chain);
         let more = {
             let (signers, selections, preferring) =
                 (Arc::clone(&signers), selections.clone(), preferring.clone());
@@ -174,13 +161,18 @@ impl Drop for OwnSigning {
     }
 }
 
-impl Permits for LedgerHandle {
+/// The node's ledger as the validator client uses it.
+#[derive(Debug)]
+struct ClientPermits(LedgerHandle);
+
+impl Permits for ClientPermits {
     fn permit(&self, request: Request) -> futures::future::BoxFuture<'_, Result<Permit, Refusal>> {
-        Box::pin(LedgerHandle::permit(self, request))
+        Box::pin(self.0.permit(request))
     }
 }
 
 /// The node's clock as the validator client uses it.
+#[derive(Debug)]
 struct ClientClock(Clock);
 
 impl validator::Clock for ClientClock {

@@ -5,7 +5,6 @@ mod node;
 mod settings;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use beacon::client::Client;
@@ -17,13 +16,15 @@ use qbft::PeerIndex;
 use store::chain_file::ChainFile;
 use store::cluster_files::Membership;
 use store::ledger_setup;
-use telemetry::monitor::StartupMonitor;
+use telemetry::monitor::Endpoint;
+use telemetry::status::Readiness;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use self::node::{Chain, Node};
 use crate::chain_watch::{BeaconNodes, NoChain};
 use crate::listen::listen;
+use crate::open_files::OpenFiles;
 use crate::restart::RestartRequest;
 use crate::signing::Keystores;
 use crate::{Config, Error, graffiti};
@@ -40,26 +41,24 @@ const BEACON_REMINDER: Duration = Duration::from_secs(60);
 /// The node cannot start, or has lost a part; or it has shut down to be restarted ([`Error::RestartNeeded`]).
 pub async fn run(config: Config, stop: CancellationToken) -> Result<(), Error> {
     let _vital = telemetry::panics::Vital::begin();
-    let setup = Setup::prepare(&config).await?;
+    // Cancelled with `stop`, by parts of the node that have to end it, and when the start fails.
+    let shutdown = stop.child_token();
+    let _ends_all_parts = shutdown.clone().drop_guard();
+    let setup = Setup::prepare(&config, &shutdown).await?;
     let membership = &setup.membership;
     let mut registry = settings::registry(membership, &config);
     let file = ChainFile::beside(&config.ledger_file);
     let known = file.known(membership.lock.definition.fork_version)?;
     let client = Client::new(settings::client(&config, membership, known.clone()), &mut registry)?;
-    let beacon_nodes = BeaconNodes { client: client.clone(), main: config.beacon_node_endpoints.len(), file };
-    let startup_registry = settings::startup_registry(membership, &config);
-    let startup_monitor = StartupMonitor::serve(&setup.monitoring, startup_registry);
-    // Cancelled with `stop`, and also by parts of the node that have to end it.
-    let shutdown = stop.child_token();
+    let beacon_nodes = BeaconNodes { client, main: config.beacon_node_endpoints.len(), file };
+
     let registrations = membership.registrations(&shutdown);
     let Some(known) = wait_for_beacon_node(&beacon_nodes, known.as_ref(), &shutdown).await? else {
         return Ok(registrations.require_valid()?);
     };
-    startup_monitor.end().await;
 
     let restart = RestartRequest::new(shutdown.clone());
-    let spec = Arc::new(known.spec.clone());
-    let chain = Chain { client, spec, known, beacon_nodes, registrations: registrations.clone() };
+    let chain = Chain { known, beacon_nodes, registrations: registrations.clone() };
     let node = Node::start(&config, setup, chain, registry, (&restart, &shutdown)).await?;
     node.run(shutdown).await?;
     tracing::info!(topic = "app", "the node has stopped");
@@ -79,11 +78,11 @@ struct Setup {
     tls: Option<Tls>,
     keystores: Option<Keystores>,
     validator_api: Option<TcpListener>,
-    monitoring: TcpListener,
+    monitoring: Endpoint,
 }
 
 impl Setup {
-    async fn prepare(config: &Config) -> Result<Setup, Error> {
+    async fn prepare(config: &Config, shutdown: &CancellationToken) -> Result<Setup, Error> {
         let membership = Membership::load(&config.membership())?;
         let graffiti = graffiti::of_validators(config.graffiti.as_deref(), &membership.lock)?;
         let (ledger, history) = (&config.ledger_file, &config.signing_history_file);
@@ -110,7 +109,13 @@ impl Setup {
             }
             None => None,
         };
-        let monitoring = listen("monitoring", "--monitoring-address", config.monitoring_address).await?;
+        let monitoring = Endpoint::start(
+            listen("monitoring", "--monitoring-address", config.monitoring_address).await?,
+            settings::startup_registry(&membership, config),
+            Readiness::BeaconNodeDown,
+            OpenFiles::of_process().monitoring_connections(),
+            shutdown.clone(),
+        );
         Ok(Setup { membership, graffiti, peers, external, tls, keystores, validator_api, monitoring })
     }
 }

@@ -142,14 +142,14 @@ fn is_of_blocks(labels: &str) -> bool {
 
 /// The outcomes of the checks.
 #[derive(Clone, Default)]
-pub struct HealthChecks {
+pub(crate) struct HealthChecks {
     failing: Family<Labels, Gauge>,
     failed: Family<Labels, Counter>,
 }
 
 impl HealthChecks {
     /// Adds the outcomes to the metrics.
-    pub fn register(registry: &mut Registry) -> HealthChecks {
+    pub(crate) fn register(registry: &mut Registry) -> HealthChecks {
         let checks = HealthChecks::default();
         registry.register("app_health_checks", "1 for each health check that fails", checks.failing.clone());
         let failed = "How often each health check has failed";

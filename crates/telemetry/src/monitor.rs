@@ -1,67 +1,124 @@
 //! The monitoring endpoint: `/metrics`, `/livez` and `/readyz`. The node adds the pages of the dashboard.
 
-use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::State;
+use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
-use beacon::client::Client;
 use beacon::server::ServerConfig;
-use duty::Input;
 use eth::Spec;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
-use setup::execution::ExecutionNode;
 use store::clock::Clock;
 use tokio::net::TcpListener;
-use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::sync::CancellationToken;
+use tower::ServiceExt as _;
 
 use crate::health::HealthChecks;
 use crate::metrics::{Identity, Metrics};
-use crate::open_files::OpenFiles;
-use crate::status::{BeaconNode, Readiness, Status};
+use crate::status::{Readiness, Status};
 
-/// What the endpoint reports.
-#[derive(Clone)]
-pub(crate) struct Monitor {
-    pub(crate) registry: Arc<Mutex<Registry>>,
-    pub(crate) status: Arc<Status>,
-    pub(crate) clock: Clock,
-    pub(crate) spec: Arc<Spec>,
-    pub(crate) metrics: Metrics,
-    pub(crate) identity: Arc<Identity>,
-    /// This node among the operators.
-    pub(crate) me: PeerIndex,
-    pub(crate) health: HealthChecks,
+/// The server at the monitoring address. It starts before the node has a beacon node, and gets the node's pages later.
+pub struct Endpoint {
+    pages: Arc<Mutex<Router>>,
+    shutdown: CancellationToken,
+    task: JoinHandle<()>,
 }
 
-impl Monitor {
-    /// Serves metrics, health and these pages until the shutdown.
-    pub(crate) async fn serve(
-        self,
+impl Endpoint {
+    /// Serves these metrics and this readiness until the shutdown. Connections are limited, since anybody who reaches the address
+    /// may connect.
+    pub fn start(
         listener: TcpListener,
-        pages: Router<Monitor>,
+        registry: Registry,
+        readiness: Readiness,
+        connections_max: usize,
         shutdown: CancellationToken,
-    ) {
-        let monitor = self.clone();
-        let checks = self.health.clone().run(Arc::clone(&self.identity), move || monitor.metrics_text());
+    ) -> Endpoint {
+        let registry = Arc::new(registry);
+        let first = Router::new()
+            .route("/metrics", get(move || async move { page(text(&registry)) }))
+            .route("/livez", get(|| async { "ok" }))
+            .route("/readyz", get(move || async move { (status_code(readiness), readiness.text()) }));
+        let pages = Arc::new(Mutex::new(first));
+        let current = Arc::clone(&pages);
+        let forward = move |request: Request| current.lock().clone().oneshot(request);
+        let router = Router::new().fallback_service(tower::service_fn(forward));
+        let limits = ServerConfig {
+            connections_max,
+            bodies_max: 1 << 20,
+            drain_timeout: Duration::from_secs(1),
+            ..ServerConfig::default()
+        };
         let ended = shutdown.clone();
+        let task = tokio::spawn(async move {
+            if let Err(error) = beacon::server::serve(listener, router, &limits, ended).await {
+                tracing::error!(topic = "monitor", %error, "the monitoring endpoint stopped");
+            }
+        });
+        Endpoint { pages, shutdown, task }
+    }
+
+    /// Serves the metrics and the readiness of the running node and these further pages from now on, and starts the health checks.
+    pub fn show(&self, monitor: Monitor, pages: Router<Monitor>) {
+        let (checked, ended) = (monitor.clone(), self.shutdown.clone());
+        let checks =
+            monitor.health.clone().run(Arc::clone(&monitor.identity), move || checked.metrics_text());
         tokio::spawn(async move { ended.run_until_cancelled(checks).await });
-        let router = Router::new()
+        *self.pages.lock() = Router::new()
             .route("/metrics", get(metrics))
             .route("/livez", get(|| async { "ok" }))
             .route("/readyz", get(readyz))
             .merge(pages)
-            .with_state(self);
-        if let Err(error) = serve(listener, router, shutdown).await {
-            tracing::error!(topic = "monitor", %error, "the monitoring endpoint stopped");
+            .with_state(monitor);
+    }
+
+    /// The server's task. It ends after the shutdown; open connections may delay that by a second.
+    pub fn into_task(self) -> JoinHandle<()> {
+        self.task
+    }
+}
+
+/// What the endpoint reports of a running node.
+#[derive(Clone)]
+pub struct Monitor {
+    registry: Arc<Mutex<Registry>>,
+    pub(crate) status: Arc<Status>,
+    pub(crate) clock: Clock,
+    pub(crate) spec: Arc<Spec>,
+    metrics: Metrics,
+    pub(crate) identity: Arc<Identity>,
+    /// This node among the operators.
+    pub(crate) me: PeerIndex,
+    health: HealthChecks,
+}
+
+impl Monitor {
+    /// Takes the registry when all parts of the node have registered their metrics, and adds those of the health checks.
+    pub fn new(
+        mut registry: Registry,
+        metrics: Metrics,
+        status: Arc<Status>,
+        clock: Clock,
+        spec: Arc<Spec>,
+        identity: Identity,
+        me: PeerIndex,
+    ) -> Monitor {
+        let health = HealthChecks::register(&mut registry);
+        Monitor {
+            registry: Arc::new(Mutex::new(registry)),
+            status,
+            clock,
+            spec,
+            metrics,
+            identity: Arc::new(identity),
+            me,
+            health,
         }
     }
 
@@ -78,17 +135,6 @@ impl Monitor {
         self.metrics.unsigned(&self.status.unsigned(now, &self.spec));
         readiness
     }
-}
-
-/// Serves with limits, since anybody who reaches the address may connect.
-async fn serve(listener: TcpListener, router: Router, shutdown: CancellationToken) -> std::io::Result<()> {
-    let limits = ServerConfig {
-        connections_max: OpenFiles::of_process().monitoring_connections(),
-        bodies_max: 1 << 20,
-        drain_timeout: Duration::from_secs(1),
-        ..ServerConfig::default()
-    };
-    beacon::server::serve(listener, router, &limits, shutdown).await
 }
 
 async fn metrics(State(monitor): State<Monitor>) -> impl IntoResponse {
@@ -115,61 +161,41 @@ fn status_code(readiness: Readiness) -> StatusCode {
     if readiness.is_ready() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
 }
 
-/// The monitoring endpoint while the node waits for a beacon node: alive, but not ready.
-pub(crate) struct StartupMonitor {
-    ended: DropGuard,
-    task: JoinHandle<()>,
-}
+#[cfg(test)]
+mod tests {
+    use duty::Time;
+    use eth::{Fork, Genesis, Preset, Root, Version};
 
-impl StartupMonitor {
-    /// Serves until `end` is called or this is dropped. If the listener cannot be duplicated, nothing is served.
-    pub(crate) fn serve(listener: &TcpListener, registry: Registry) -> StartupMonitor {
-        let registry = Arc::new(registry);
-        let router = Router::new()
-            .route("/metrics", get(move || async move { page(text(&registry)) }))
-            .route("/livez", get(|| async { "ok" }))
-            .route(
-                "/readyz",
-                get(|| async {
-                    let down = Readiness::BeaconNodeDown;
-                    (status_code(down), down.text())
-                }),
-            );
-        StartupMonitor::start(listener, router)
+    use super::*;
+
+    #[tokio::test]
+    async fn the_endpoint_is_alive_from_the_start_and_shows_the_node_once_it_runs() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let (address, shutdown) = (listener.local_addr().expect("it is bound"), CancellationToken::new());
+        let endpoint =
+            Endpoint::start(listener, Registry::default(), Readiness::BeaconNodeDown, 8, shutdown.clone());
+        let fetch = async |path| https::web::get_at(address, path, 1 << 20).await;
+        assert_eq!(fetch("/livez").await.expect("it is alive"), b"ok");
+        assert!(fetch("/readyz").await.expect_err("it is not ready").contains("503"));
+        assert!(fetch("/more").await.expect_err("there is no such page yet").contains("404"));
+
+        let genesis_time = store::clock::unix_now();
+        let genesis = Genesis {
+            genesis_time,
+            genesis_validators_root: Root::ZERO,
+            genesis_fork_version: Version([0, 0, 0, 1]),
+        };
+        let spec = Arc::new(Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Fulu));
+        let (mut registry, identity) = (Registry::default(), Identity::default());
+        let (metrics, status) =
+            (Metrics::register(&mut registry, &identity, 0), Arc::new(Status::new(0, Time(0))));
+        let monitor =
+            Monitor::new(registry, metrics, status, Clock::new(genesis_time), spec, identity, PeerIndex(0));
+        endpoint.show(monitor, Router::new().route("/more", get(|| async { "more" })));
+        assert_eq!(fetch("/readyz").await.expect("it is ready"), b"ok");
+        assert_eq!(fetch("/more").await.expect("the page is there"), b"more");
+
+        shutdown.cancel();
+        endpoint.into_task().await.expect("it ends");
     }
-
-    fn start(listener: &TcpListener, router: Router) -> StartupMonitor {
-        let ended = CancellationToken::new();
-        let served = second_handle(listener).map(|listener| serve(listener, router, ended.clone()));
-        let task = tokio::spawn(async move {
-            if let Err(error) = async { served?.await }.await {
-                tracing::warn!(
-                    topic = "monitor", %error,
-                    "cannot serve metrics and health"
-                );
-            }
-        });
-        StartupMonitor { ended: ended.drop_guard(), task }
-    }
-
-    /// Serves only metrics, for a program that is always alive and ready.
-    pub(crate) fn metrics(listener: &TcpListener, registry: Registry) -> StartupMonitor {
-        let registry = Arc::new(registry);
-        let router = Router::new()
-            .route("/metrics", get(move || async move { page(text(&registry)) }))
-            .route("/livez", get(|| async { "ok" }))
-            .route("/readyz", get(|| async { "ok" }));
-        StartupMonitor::start(listener, router)
-    }
-
-    /// Stops serving. Open connections may delay it by a second.
-    pub(crate) async fn end(self) {
-        drop(self.ended);
-        let _ = self.task.await;
-    }
-}
-
-fn second_handle(listener: &TcpListener) -> std::io::Result<TcpListener> {
-    use std::os::fd::AsFd;
-    TcpListener::from_std(std::net::TcpListener::from(listener.as_fd().try_clone_to_owned()?))
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use duty::{DutyKind, EpochDuties};
-use eth::{Epoch, Slot, Spec};
+use eth::{Epoch, Slot};
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use validator::Client;
@@ -23,17 +23,10 @@ const QUIET_PART: i64 = 60;
 /// Requests the preferences of epochs. Clones share their work, which ends with the last of them.
 #[derive(Clone)]
 pub(crate) struct Preferring {
-    parts: Parts,
+    client: Arc<Client<EngineBackend>>,
+    chain: ChainClient,
     epochs: Arc<Mutex<BTreeMap<Epoch, Work>>>,
     runtime: Handle,
-}
-
-/// What an attempt needs.
-#[derive(Clone)]
-pub(crate) struct Parts {
-    pub(crate) client: Arc<Client<EngineBackend>>,
-    pub(crate) chain: ChainClient,
-    pub(crate) spec: Arc<Spec>,
 }
 
 /// The duties of an epoch, and the task for its preferences. Dropping it ends the task.
@@ -43,8 +36,8 @@ struct Work {
 }
 
 impl Preferring {
-    pub(crate) fn new(parts: Parts) -> Preferring {
-        Preferring { parts, epochs: Arc::default(), runtime: Handle::current() }
+    pub(crate) fn new(client: Arc<Client<EngineBackend>>, chain: ChainClient) -> Preferring {
+        Preferring { client, chain, epochs: Arc::default(), runtime: Handle::current() }
     }
 
     /// Requests the preferences of an epoch's proposers in place of those that were requested for it before: a reorganisation
@@ -53,12 +46,12 @@ impl Preferring {
         if [DutyKind::Proposer, DutyKind::Attester].iter().any(|kind| told.unknown.contains(kind)) {
             return;
         }
-        let now = self.parts.slot_now();
+        let now = slot_now(&self.client, &self.chain);
         let mut epochs = self.epochs.lock().unwrap_or_else(PoisonError::into_inner);
-        epochs.retain(|epoch, _| *epoch >= self.parts.spec.epoch_of(now));
+        epochs.retain(|epoch, _| *epoch >= self.chain.config.spec.epoch_of(now));
         let mut task = JoinSet::new();
         // Keystores are decrypted on threads outside the runtime.
-        task.spawn_on(self.parts.clone().sign(told.clone()), &self.runtime);
+        task.spawn_on(sign(Arc::clone(&self.client), self.chain.clone(), told.clone()), &self.runtime);
         epochs.insert(told.epoch, Work { told, _task: task });
     }
 
@@ -72,36 +65,34 @@ impl Preferring {
     }
 }
 
-impl Parts {
-    fn slot_now(&self) -> Slot {
-        self.spec.slot_at_ns(self.client.now_ns())
-    }
+fn slot_now(client: &Client<EngineBackend>, chain: &ChainClient) -> Slot {
+    chain.config.spec.slot_at_ns(client.now_ns())
+}
 
-    /// Signs until all preferences are published or their slots have begun. Until then what is wanted can change, with the fee
-    /// recipient or with the gas limit that peers sign, and nodes that signed at different moments have to sign again.
-    async fn sign(self, told: EpochDuties) {
-        let (mut handed_in, mut are_builders_asked) = (Vec::new(), false);
-        let (mut since, mut pause) = (None, 1);
-        loop {
-            self.client.until_part(QUIET_PART).await;
-            let wanted = self.chain.wanted_preferences(&told, *since.get_or_insert(self.slot_now()));
-            if wanted.is_empty() {
-                return;
-            }
-            let new: Vec<_> = wanted.iter().filter(|one| !handed_in.contains(*one)).copied().collect();
-            let are_taken = new.is_empty() || self.client.prefer(new).await;
-            are_builders_asked = are_builders_asked
-                || self.client.ask_builders(self.chain.wanted_builder_requests(&told)).await;
-            let has_failed = !are_taken || !are_builders_asked;
-            if are_taken {
-                handed_in = wanted;
-            }
-            if !has_failed && handed_in.iter().all(|one| self.chain.has_published(one)) {
-                return;
-            }
-            self.client.until_slot(Slot(self.slot_now().0 + if has_failed { pause } else { 1 })).await;
-            pause = if has_failed { LONGEST_PAUSE.min(pause * 2) } else { 1 };
+/// Signs until all preferences are published or their slots have begun. Until then what is wanted can change, with the fee
+/// recipient or with the gas limit that peers sign, and nodes that signed at different moments have to sign again.
+async fn sign(client: Arc<Client<EngineBackend>>, chain: ChainClient, told: EpochDuties) {
+    let (mut handed_in, mut are_builders_asked) = (Vec::new(), false);
+    let (mut since, mut pause) = (None, 1);
+    loop {
+        client.until_part(QUIET_PART).await;
+        let wanted = chain.wanted_preferences(&told, *since.get_or_insert(slot_now(&client, &chain)));
+        if wanted.is_empty() {
+            return;
         }
+        let new: Vec<_> = wanted.iter().filter(|one| !handed_in.contains(*one)).copied().collect();
+        let are_taken = new.is_empty() || client.prefer(new).await;
+        are_builders_asked =
+            are_builders_asked || client.ask_builders(chain.wanted_builder_requests(&told)).await;
+        let has_failed = !are_taken || !are_builders_asked;
+        if are_taken {
+            handed_in = wanted;
+        }
+        if !has_failed && handed_in.iter().all(|one| chain.has_published(one)) {
+            return;
+        }
+        client.until_slot(Slot(slot_now(&client, &chain).0 + if has_failed { pause } else { 1 })).await;
+        pause = if has_failed { LONGEST_PAUSE.min(pause * 2) } else { 1 };
     }
 }
 
@@ -154,7 +145,7 @@ mod tests {
         let client = Client::new(validator::Parts {
             node: EngineBackend::new(asks, chain.beacon_client(), chain.status()),
             signer: Arc::<LateSigner>::clone(&signer),
-            permits: Arc::new(crate::testing::in_memory(&KEYS)),
+            permits: Arc::new(crate::signing::ClientPermits(crate::testing::in_memory(&KEYS))),
             spec: Arc::clone(&spec),
             clock: Arc::new(crate::signing::ClientClock(clock)),
             signs_ahead: true,
@@ -178,7 +169,7 @@ mod tests {
                 .map(|one| (one.message.proposal_slot, one.message.dependent_root))
                 .collect::<Vec<_>>()
         };
-        let preferring = Preferring::new(Parts { client, chain, spec: Arc::clone(&spec) });
+        let preferring = Preferring::new(client, chain);
         preferring.request(told(Root([1; 32]), &[]));
         while !signer.is_asked.load(Ordering::Relaxed) {
             tokio::task::yield_now().await;

@@ -1,18 +1,14 @@
 //! Starts the parts of a node, connects them, and stops them again.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
-use beacon::client::Client;
 use beacon::server::Server;
-use cluster::GroupKey;
 use duty::{Engine, PeerMemory};
-use eth::{Graffiti, KnownChain, Spec};
+use eth::{KnownChain, Spec};
 use futures::future::select_all;
 use prometheus_client::registry::Registry;
-use qbft::PeerIndex;
 use store::clock::{Clock, EpochClock};
 use store::cluster_files::Membership;
 use store::exits::PartialExitStore;
@@ -22,9 +18,8 @@ use store::ledger_control::ControlServer;
 use store::ledger_setup;
 use store::peer_watermarks::WatermarkFile;
 use store::selections::SelectionStore;
-use telemetry::health::HealthChecks;
-use telemetry::metrics::{Identity, Metrics};
-use telemetry::monitor::{self, Monitor};
+use telemetry::metrics::Metrics;
+use telemetry::monitor::Monitor;
 use telemetry::record::Recorder;
 use telemetry::status::Status;
 use telemetry::{dashboard, notices};
@@ -35,14 +30,14 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Setup, settings};
 use crate::backend::{EngineBackend, EngineRequest, REQUESTS};
-use crate::chain::{Builder, Builders, ChainClient, ChainConfig};
+use crate::chain::{ChainClient, ChainConfig};
 use crate::chain_watch::BeaconNodes;
 use crate::fees::{FeeChanges, FeeState, PeerQueues};
 use crate::key_watch::{self, KeyWatchParts, SigningPeers};
 use crate::restart::RestartRequest;
 use crate::runtime::{Components, Runtime};
-use crate::signing::{OwnSigning, OwnSigningParts};
-use crate::{Config, Error, memory};
+use crate::signing::OwnSigning;
+use crate::{Config, Error, memory, upstream};
 
 /// How long open connections may delay the end of the node.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -53,8 +48,6 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What is known of the chain once a beacon node answers.
 pub(super) struct Chain {
-    pub(super) client: Client,
-    pub(super) spec: Arc<Spec>,
     pub(super) known: KnownChain,
     pub(super) beacon_nodes: BeaconNodes,
     pub(super) registrations: Registrations,
@@ -85,84 +78,130 @@ impl Node {
     ) -> Result<Node, Error> {
         let Setup { membership, graffiti, peers, external, tls, keystores, validator_api, monitoring } =
             setup;
-        let watched = watched_keys(config, &chain.spec)?;
-        let ledger = open_ledger(config, &membership, &chain.spec)?;
-        chain.beacon_nodes.store_at_start(&chain.known)?;
-        let control_server = control_server(config, &membership, &chain.spec, &ledger);
-        let network = settings::network(config, &membership, peers, external, &chain.spec);
+        let Chain { known, beacon_nodes, registrations } = chain;
+        let (client, spec) = (beacon_nodes.client.clone(), Arc::new(known.spec.clone()));
+        let watched = watched_keys(config, &spec)?;
+        let ledger = open_ledger(config, &membership, &spec)?;
+        beacon_nodes.store_at_start(&known)?;
+        let control_server = control_server(config, &membership, &spec, &ledger);
+        let network = settings::network(config, &membership, peers, external, &spec);
         let (host, events) = net::Host::start(network, &mut registry).await?;
-        let shared = Shared::new(config, &membership, &chain, &mut registry);
+
+        let clock = Clock::new(spec.genesis.genesis_time);
+        let current_epoch = || spec.epoch_of(spec.slot_at_ns(clock.now().0));
+        let identity = settings::identity(config, &membership);
+        let metrics = Metrics::register(&mut registry, &identity, store::clock::unix_now());
+        config.log_counters.register(&mut registry);
+        let status = Arc::new(Status::new(qbft::quorum(identity.operators) - 1, clock.now()));
         if let Ok(promised) = ledger.promised_handover().await {
-            let epoch = shared.spec.epoch_of(shared.spec.slot_at_ns(shared.clock.now().0));
-            notices::report_handover(promised, epoch, &shared.status);
+            notices::report_handover(promised, current_epoch(), &status);
         }
+
+        let preferences =
+            Preferences::load(&config.ledger_file, &membership.lock, &membership.key_table(), &spec);
+        let fees = FeeState::load(config, &membership, registrations.clone(), preferences.clone(), &spec);
+        let (fee_news, news) = PeerQueues::new(host.nodes());
+        let chain = ChainClient::new(ChainConfig {
+            client: client.clone(),
+            spec: Arc::clone(&spec),
+            clock: clock.clone(),
+            metrics: metrics.clone(),
+            status: Arc::clone(&status),
+            fee_recipients: membership
+                .validators()
+                .iter()
+                .map(|(key, known)| (*key, known.fee_recipient))
+                .collect(),
+            builders: settings::builders(config),
+            graffiti,
+            registrations,
+            preferences,
+            ledger: ledger.clone(),
+        });
         let signing_peers = match watched {
-            Some(marker) => Some(shared.watch_keys(config, &membership, ledger.clone(), marker).await),
+            Some(marker) => Some(watch_keys(config, &membership, &chain.config, marker).await),
             None => None,
         };
-        let fork_watch = chain.beacon_nodes.watch(chain.known, restart.clone());
-        let (registrations, ledger_of_slashed) = (chain.registrations, ledger.clone());
-        let preferences =
-            Preferences::load(&config.ledger_file, &membership.lock, &membership.key_table(), &shared.spec);
-        let fees =
-            FeeState::load(config, &membership, registrations.clone(), preferences.clone(), &shared.spec);
-        let (fee_news, news) = PeerQueues::new(host.nodes());
-        let chain =
-            shared.chain_client(config, &membership, graffiti, registrations, preferences, ledger_of_slashed);
+
         let (request_sender, requests) = mpsc::channel(REQUESTS);
-        let backend = EngineBackend::new(request_sender, shared.client.clone(), Arc::clone(&shared.status));
-        let remote_signers = settings::remote_signers(config, &membership, &shared.spec)?;
+        let backend = EngineBackend::new(request_sender, client.clone(), Arc::clone(&status));
+        let remote_signers = settings::remote_signers(config, &membership, &spec)?;
         let signs = keystores.is_some() || !remote_signers.is_empty();
-        let own_signing = signs.then(|| {
-            OwnSigning::start(OwnSigningParts {
-                backend: backend.clone(),
-                keystores,
-                remote_signers,
-                ledger: ledger.clone(),
-                chain: chain.clone(),
-                status: Arc::clone(&shared.status),
-                spec: Arc::clone(&shared.spec),
-                clock: shared.clock.clone(),
-            })
-        });
+        let own_signing =
+            signs.then(|| OwnSigning::start(backend.clone(), chain.clone(), keystores, remote_signers));
         let server = Server::new(
-            settings::server(&shared.spec, tls),
+            settings::server(&spec, tls),
             backend
                 .for_clients(own_signing.as_ref().map(OwnSigning::signers))
                 .checking_preferences(chain.clone()),
-            shared.client.clone(),
+            client,
             settings::shares(&membership),
-            (*shared.spec).clone(),
+            (*spec).clone(),
             &mut registry,
         );
-        let links = Links {
+
+        let watermark_file = WatermarkFile::for_ledger(&config.ledger_file, membership.lock.lock_hash);
+        let engine = Engine::new(settings::engine(config, &membership, &spec), clock.now());
+        let engine = engine.remembering(watermark_file.load());
+        let (peer_watermarks, latest) = watch::channel(PeerMemory::default());
+        let watermark_writer = watermark_file.store_latest(latest);
+        let (selections, stored_selections) =
+            SelectionStore::open(&config.ledger_file, host.codec(), current_epoch());
+        let runtime = Runtime::new(Components {
+            engine,
+            clock: clock.clone(),
+            spec: Arc::clone(&spec),
+            me: membership.me,
+            key: Arc::new(membership.key.clone()),
             host: host.clone(),
             chain: chain.clone(),
             ledger: ledger.clone(),
+            exits: PartialExitStore::for_ledger(&config.ledger_file),
+            selections,
+            stored_selections,
+            ledger_file: config.ledger_file.clone(),
+            peer_watermarks,
+            recorder: Recorder::start(settings::recorder(config, &membership, &spec, clock.now())?),
+            keys: membership.key_table(),
+            metrics: metrics.clone(),
+            status: Arc::clone(&status),
             restart: restart.clone(),
             own_signing,
             signing_peers,
             changed_fees: fees.validators(),
             fee_news,
-        };
-        let (runtime, watermark_writer) = shared.runtime(config, &membership, links)?;
+            takes_builders: config.builder_api,
+        });
+        let monitor = Monitor::new(
+            registry,
+            metrics,
+            status,
+            clock.clone(),
+            Arc::clone(&spec),
+            identity,
+            membership.me,
+        );
+        monitoring.show(monitor, dashboard::routes());
         tracing::info!(
             topic = "app",
             peer = host.peer_name(membership.me),
             validators = membership.lock.validators.len(),
-            slot_ms = shared.spec.slot_duration_ms,
+            slot_ms = spec.slot_duration_ms,
             "the node is running"
         );
-        let mut watchers = Vec::from(shared.watch_upstream(config, chain, &runtime));
-        watchers.push(tokio::spawn(fork_watch));
-        let (spec, clock) = (Arc::clone(&shared.spec), shared.clock.clone());
-        let fee_changes = FeeChanges { host: host.clone(), engine: runtime.input_sender(), spec, clock };
+
+        let mut watchers = Vec::from(watch_upstream(config, &chain, &runtime));
+        watchers.push(tokio::spawn(beacon_nodes.watch(known, restart.clone())));
+        let fee_changes = FeeChanges {
+            host: host.clone(),
+            engine: runtime.input_sender(),
+            spec: Arc::clone(&spec),
+            clock: clock.clone(),
+        };
         watchers.push(tokio::spawn(fee_changes.follow(fees, news)));
-        let releasing =
-            memory::release_each_slot(host.clone(), shared.clock.clone(), Arc::clone(&shared.spec));
-        watchers.push(tokio::spawn(releasing));
+        watchers.push(tokio::spawn(memory::release_each_slot(host.clone(), clock, spec)));
         let services = [
-            tokio::spawn(shared.monitor(registry).serve(monitoring, dashboard::routes(), shutdown.clone())),
+            monitoring.into_task(),
             tokio::spawn(serve_validator_api(server, validator_api, shutdown.clone())),
             watermark_writer,
         ];
@@ -197,176 +236,43 @@ impl Node {
     }
 }
 
-/// What several parts of the node use.
-struct Shared {
-    client: Client,
-    spec: Arc<Spec>,
-    clock: Clock,
-    metrics: Metrics,
-    status: Arc<Status>,
-    identity: Arc<Identity>,
-    me: PeerIndex,
+/// Watches whether another client signs with the validators' keys.
+async fn watch_keys(
+    config: &Config,
+    membership: &Membership,
+    chain: &ChainConfig,
+    marker: PathBuf,
+) -> SigningPeers {
+    let parts = KeyWatchParts {
+        client: chain.client.clone(),
+        ledger: chain.ledger.clone(),
+        status: Arc::clone(&chain.status),
+        spec: Arc::clone(&chain.spec),
+        clock: chain.clock.clone(),
+        validators: membership.lock.validators.iter().map(|validator| validator.group_key).collect(),
+        epochs: config.doppelganger_epochs,
+        peers: qbft::faults(membership.lock.definition.operators.len()) + 1,
+    };
+    key_watch::start(parts, marker).await
 }
 
-/// The parts that only the runtime uses.
-struct Links {
-    host: net::Host,
-    chain: ChainClient,
-    ledger: LedgerHandle,
-    restart: RestartRequest,
-    own_signing: Option<OwnSigning>,
-    signing_peers: Option<SigningPeers>,
-    changed_fees: BTreeMap<GroupKey, duty::ValidatorConfig>,
-    fee_news: PeerQueues,
-}
-
-impl Shared {
-    fn new(config: &Config, membership: &Membership, chain: &Chain, registry: &mut Registry) -> Shared {
-        let clock = Clock::new(chain.spec.genesis.genesis_time);
-        let identity = settings::identity(config, membership);
-        let metrics = Metrics::register(registry, &identity, store::clock::unix_now());
-        config.log_counters.register(registry);
-        let quorum = qbft::quorum(membership.lock.definition.operators.len());
-        let status = Arc::new(Status::new(quorum - 1, clock.now()));
-        Shared {
-            client: chain.client.clone(),
-            spec: Arc::clone(&chain.spec),
-            clock,
-            metrics,
-            status,
-            identity: Arc::new(identity),
-            me: membership.me,
-        }
-    }
-
-    fn chain_client(
-        &self,
-        config: &Config,
-        membership: &Membership,
-        graffiti: BTreeMap<GroupKey, Graffiti>,
-        registrations: Registrations,
-        preferences: Preferences,
-        ledger: LedgerHandle,
-    ) -> ChainClient {
-        let validators = membership.validators();
-        ChainClient::new(ChainConfig {
-            client: self.client.clone(),
-            spec: Arc::clone(&self.spec),
-            clock: self.clock.clone(),
-            metrics: self.metrics.clone(),
-            status: Arc::clone(&self.status),
-            fee_recipients: validators.iter().map(|(key, known)| (*key, known.fee_recipient)).collect(),
-            builders: Builders {
-                are_wanted: config.builder_api,
-                chosen_boost: config.builder_boost_factor,
-                min_bid: config.builder_min_bid,
-                asked: config.builder_urls.iter().filter_map(Builder::at).collect(),
-            },
-            graffiti,
-            registrations,
-            preferences,
-            ledger,
-        })
-    }
-
-    /// Watches whether another client signs with the validators' keys.
-    async fn watch_keys(
-        &self,
-        config: &Config,
-        membership: &Membership,
-        ledger: LedgerHandle,
-        marker: PathBuf,
-    ) -> SigningPeers {
-        let parts = KeyWatchParts {
-            client: self.client.clone(),
-            ledger,
-            status: Arc::clone(&self.status),
-            spec: Arc::clone(&self.spec),
-            clock: self.clock.clone(),
-            validators: membership.lock.validators.iter().map(|validator| validator.group_key).collect(),
-            epochs: config.doppelganger_epochs,
-            peers: qbft::faults(membership.lock.definition.operators.len()) + 1,
-        };
-        key_watch::start(parts, marker).await
-    }
-
-    /// Creates the runtime, and the task that stores the watermarks of its peers.
-    fn runtime(
-        &self,
-        config: &Config,
-        membership: &Membership,
-        links: Links,
-    ) -> Result<(Runtime, JoinHandle<()>), Error> {
-        let Links { host, chain, ledger, restart, own_signing, signing_peers, changed_fees, fee_news } =
-            links;
-        let watermark_file = WatermarkFile::for_ledger(&config.ledger_file, membership.lock.lock_hash);
-        let engine = Engine::new(settings::engine(config, membership, &self.spec), self.clock.now());
-        let engine = engine.remembering(watermark_file.load());
-        let (peer_watermarks, latest) = watch::channel(PeerMemory::default());
-        let watermark_writer = watermark_file.store_latest(latest);
-        let epoch = self.spec.epoch_of(self.spec.slot_at_ns(self.clock.now().0));
-        let (selections, stored_selections) = SelectionStore::open(&config.ledger_file, host.codec(), epoch);
-        let recorder = settings::recorder(config, membership, &self.spec, self.clock.now())?;
-        let runtime = Runtime::new(Components {
-            engine,
-            clock: self.clock.clone(),
-            spec: Arc::clone(&self.spec),
-            me: membership.me,
-            key: Arc::new(membership.key.clone()),
-            host,
-            chain,
-            ledger,
-            exits: PartialExitStore::for_ledger(&config.ledger_file),
-            selections,
-            stored_selections,
-            ledger_file: config.ledger_file.clone(),
-            peer_watermarks,
-            recorder: Recorder::start(recorder),
-            keys: membership.key_table(),
-            metrics: self.metrics.clone(),
-            status: Arc::clone(&self.status),
-            restart,
-            own_signing,
-            signing_peers,
-            changed_fees,
-            fee_news,
-            takes_builders: config.builder_api,
-        });
-        Ok((runtime, watermark_writer))
-    }
-
-    fn watch_upstream(&self, config: &Config, chain: ChainClient, runtime: &Runtime) -> [JoinHandle<()>; 5] {
-        let slot = Duration::from_nanos(self.spec.slot_duration_ns().unsigned_abs());
-        let (client, status) = (self.client.clone(), Arc::clone(&self.status));
-        [
-            tokio::spawn(chain.clone().watch_inclusion()),
-            tokio::spawn(chain.clone().watch_gas_limit_schedule()),
-            tokio::spawn(chain.watch(runtime.input_sender())),
-            tokio::spawn(monitor::watch_beacon(
-                client,
-                status,
-                self.metrics.clone(),
-                slot.min(Duration::from_secs(6)),
-                runtime.input_sender(),
-            )),
-            tokio::spawn(monitor::watch_execution_node(config.execution_node.clone(), self.metrics.clone())),
-        ]
-    }
-
-    fn monitor(self, mut registry: Registry) -> Monitor {
-        let health = HealthChecks::register(&mut registry);
-        let Shared { spec, clock, metrics, status, identity, me, .. } = self;
-        Monitor {
-            registry: Arc::new(Mutex::new(registry)),
-            status,
-            clock,
-            spec,
-            metrics,
-            identity,
-            me,
-            health,
-        }
-    }
+/// Starts the tasks that follow the beacon nodes and the execution node.
+fn watch_upstream(config: &Config, chain: &ChainClient, runtime: &Runtime) -> [JoinHandle<()>; 5] {
+    let ChainConfig { client, spec, metrics, status, .. } = &*chain.config;
+    let every = Duration::from_nanos(spec.slot_duration_ns().unsigned_abs()).min(Duration::from_secs(6));
+    [
+        tokio::spawn(chain.clone().watch_inclusion()),
+        tokio::spawn(chain.clone().watch_gas_limit_schedule()),
+        tokio::spawn(chain.clone().watch(runtime.input_sender())),
+        tokio::spawn(upstream::watch_beacon(
+            client.clone(),
+            Arc::clone(status),
+            metrics.clone(),
+            every,
+            runtime.input_sender(),
+        )),
+        tokio::spawn(upstream::watch_execution_node(config.execution_node.clone(), metrics.clone())),
+    ]
 }
 
 /// The marker of the watch over split keys, if there has to be one.

@@ -17,6 +17,7 @@ use telemetry::metrics::{Identity, Metrics};
 use telemetry::record;
 use telemetry::status::Readiness;
 
+use crate::chain::{Builder, Builders};
 use crate::open_files::OpenFiles;
 use crate::{Config, Error};
 
@@ -92,6 +93,15 @@ pub(super) fn client(config: &Config, membership: &Membership, chain: Option<Kno
         timeout: config.beacon_node_timeout,
         submit_timeout: config.beacon_node_submit_timeout,
         ..ClientConfig::default()
+    }
+}
+
+pub(super) fn builders(config: &Config) -> Builders {
+    Builders {
+        are_wanted: config.builder_api,
+        chosen_boost: config.builder_boost_factor,
+        min_bid: config.builder_min_bid,
+        asked: config.builder_urls.iter().filter_map(Builder::at).collect(),
     }
 }
 

@@ -12,7 +12,7 @@ use eth::{PublicKeyBytes, SignatureBytes, Slot, ValidatorIndex};
 use futures::future::{BoxFuture, join_all};
 use serde_json::{Value, json};
 use signer::RemoteSignerConfig;
-use telemetry::status::Readiness;
+use telemetry::status::{Readiness, Status};
 use tokio::sync::{mpsc, watch};
 
 use super::*;
@@ -215,7 +215,7 @@ async fn signs(event: Said, answer: Said, signer: Arc<dyn Signer>, spec: &Spec) 
     let client = Client::new(Parts {
         node: EngineBackend::new(asks, chain.beacon_client(), chain.status()),
         signer: Arc::new(Signers::new(vec![signer])),
-        permits: Arc::new(crate::testing::in_memory(&[key()])),
+        permits: Arc::new(crate::signing::ClientPermits(crate::testing::in_memory(&[key()]))),
         spec: Arc::new(spec.clone()),
         clock: Arc::new(JumpingClock { now_ns: watch::Sender::new(start_ns), end_ns }),
         signs_ahead: false,

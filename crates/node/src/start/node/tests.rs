@@ -1,5 +1,6 @@
 //! A node does not outlive any of its parts.
 
+use beacon::client::Client;
 use eth::{Fork, Genesis, Preset, Root};
 
 use super::*;
@@ -22,15 +23,13 @@ async fn end_after(act: impl AsyncFnOnce(&Node, &CancellationToken)) -> Result<(
         genesis_validators_root: Root([7; 32]),
         genesis_fork_version: cluster.lock.definition.fork_version,
     };
-    let setup = Setup::prepare(&config).await?;
     let (mut registry, shutdown) = (Registry::default(), CancellationToken::new());
+    let setup = Setup::prepare(&config, &shutdown).await?;
     let client = Client::new(settings::client(&config, &setup.membership, None), &mut registry)?;
     let spec = Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu);
     let file = store::chain_file::ChainFile::beside(&config.ledger_file);
     let chain = Chain {
-        beacon_nodes: BeaconNodes { client: client.clone(), main: 1, file },
-        client,
-        spec: Arc::new(spec.clone()),
+        beacon_nodes: BeaconNodes { client, main: 1, file },
         known: KnownChain { spec, settled: eth::Epoch(0) },
         registrations: setup.membership.registrations(&shutdown),
     };
