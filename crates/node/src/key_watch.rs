@@ -101,7 +101,7 @@ pub(crate) async fn start(parts: KeyWatchParts, marker: PathBuf) -> SigningPeers
     let signing_peers = SigningPeers::new(parts.peers);
     let suspended = parts.validators.iter().map(|key| (*key, Refusal::KeysWatched)).collect();
     parts.ledger.suspend(suspended).await;
-    parts.status.set_keys_watched(true);
+    parts.status.update(|state| state.are_keys_watched = true);
     tracing::warn!(
         topic = "ledger",
         epochs = parts.epochs,
@@ -117,7 +117,7 @@ pub(crate) async fn start(parts: KeyWatchParts, marker: PathBuf) -> SigningPeers
             }
         }
         parts.ledger.resume(parts.validators.iter().copied().collect()).await;
-        parts.status.set_keys_watched(false);
+        parts.status.update(|state| state.are_keys_watched = false);
         if let Err(error) = fs::remove_file(&marker) {
             tracing::warn!(
                 topic = "ledger", %error, file = %marker.display(),

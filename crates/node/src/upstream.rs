@@ -37,7 +37,7 @@ pub(crate) async fn watch_beacon(
                 BeaconNode::Up { syncing, behind: sync.sync_distance.0, peers }
             }
         };
-        status.set_beacon(beacon);
+        status.update(|state| state.beacon = beacon);
     }
 }
 

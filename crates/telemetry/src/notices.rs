@@ -146,7 +146,7 @@ pub fn log_peer_info(peer: &str, info: &net::wire::PeerInfo, clock_offset_ns: i6
 
 /// Reports a promised handover to the health endpoint and, if there is one, to the log. To be called once an epoch.
 pub fn report_handover(promised: Option<Handover>, epoch: Epoch, status: &Status) {
-    status.set_last_epoch(promised.map(|handover| handover.last_epoch));
+    status.update(|state| state.last_epoch = promised.map(|handover| handover.last_epoch));
     let Some(Handover { last_epoch: last, .. }) = promised else { return };
     if epoch > last {
         tracing::warn!(
@@ -188,7 +188,7 @@ mod tests {
         let ledger = LedgerHandle::start(open().expect("an empty store"), EpochClock::of(&spec), open);
         let status = Status::new(0, Time(0));
         let epoch_4 = Time(spec.slot_start_ns(spec.first_slot(Epoch(4))));
-        status.heard_validator_client(epoch_4);
+        status.update(|state| state.client_heard_at = epoch_4);
         for (command, readiness) in [
             (Command::Promise(Epoch(3)), Readiness::SharesExpired),
             (Command::Release, Readiness::Ready),

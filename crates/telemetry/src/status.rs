@@ -6,7 +6,6 @@ mod signing;
 mod start_check;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use cluster::GroupKey;
@@ -138,28 +137,36 @@ pub enum BeaconNode {
     },
 }
 
+/// The facts from which the readiness follows, at one moment.
+#[derive(Clone, Copy, Debug)]
+pub struct State {
+    connected: usize,
+    /// When a quorum of peers was last connected.
+    quorum_at: Time,
+    /// When a validator client last sent a request.
+    pub client_heard_at: Time,
+    /// The latest state of the beacon node.
+    pub beacon: BeaconNode,
+    /// Why slashable signatures are withheld, if they are.
+    pub withheld: Option<Reason>,
+    /// What the node waits for until it trusts its ledger.
+    pub start_check: Option<StartCheck>,
+    /// Whether the latest write to the slashing ledger failed.
+    pub is_ledger_closed: bool,
+    /// Whether duties of the current epoch are missing.
+    pub are_duties_unknown: bool,
+    /// Whether the node still watches if another client signs with its validators' keys.
+    pub are_keys_watched: bool,
+    /// The last epoch in which this node's key shares sign, if new ones replace them.
+    pub last_epoch: Option<Epoch>,
+}
+
 /// The state of the node and its surroundings. Many parts write it; the health endpoint reads it.
 #[derive(Debug)]
 pub struct Status {
     /// How many other peers make a quorum with this node.
     needed: usize,
-    connected: AtomicUsize,
-    /// When a quorum of peers was last connected, in nanoseconds since genesis.
-    quorum_at: AtomicI64,
-    client_heard_at: AtomicI64,
-    beacon_up: AtomicBool,
-    beacon_syncing: AtomicBool,
-    beacon_behind: AtomicI64,
-    beacon_alone: AtomicBool,
-    runs_twice: AtomicBool,
-    unwitnessed: AtomicBool,
-    /// What the node waits for until it trusts its ledger.
-    start_check: Mutex<Option<StartCheck>>,
-    ledger_closed: AtomicBool,
-    duties_unknown: AtomicBool,
-    keys_watched: AtomicBool,
-    /// The last epoch in which this node's key shares sign.
-    last_epoch: AtomicU64,
+    state: Mutex<State>,
     /// The peers' clocks.
     pub clocks: PeerClocks,
     /// The peers' locks, and whether they can do their duties.
@@ -184,20 +191,18 @@ impl Status {
     pub fn new(needed: usize, now: Time) -> Status {
         Status {
             needed,
-            connected: AtomicUsize::new(0),
-            quorum_at: AtomicI64::new(now.0),
-            client_heard_at: AtomicI64::new(now.0),
-            beacon_up: AtomicBool::new(true),
-            beacon_syncing: AtomicBool::new(false),
-            beacon_behind: AtomicI64::new(0),
-            beacon_alone: AtomicBool::new(false),
-            runs_twice: AtomicBool::new(false),
-            unwitnessed: AtomicBool::new(false),
-            start_check: Mutex::default(),
-            ledger_closed: AtomicBool::new(false),
-            duties_unknown: AtomicBool::new(false),
-            keys_watched: AtomicBool::new(false),
-            last_epoch: AtomicU64::new(u64::MAX),
+            state: Mutex::new(State {
+                connected: 0,
+                quorum_at: now,
+                client_heard_at: now,
+                beacon: BeaconNode::Up { syncing: false, behind: 0, peers: None },
+                withheld: None,
+                start_check: None,
+                is_ledger_closed: false,
+                are_duties_unknown: false,
+                are_keys_watched: false,
+                last_epoch: None,
+            }),
             clocks: PeerClocks::new(needed),
             peers: PeerReports::default(),
             signing: SigningCoverage::default(),
@@ -206,6 +211,11 @@ impl Status {
             attested: watch::Sender::default(),
             slashed: Mutex::default(),
         }
+    }
+
+    /// Changes the state. Readers wait meanwhile, so `change` should only assign.
+    pub fn update(&self, change: impl FnOnce(&mut State)) {
+        change(&mut self.state.lock());
     }
 
     /// Sets the node's own signers. Later calls have no effect.
@@ -236,7 +246,7 @@ impl Status {
 
     /// The state in words, with what to do. If nothing signs for some validators, it names them and what should.
     pub(crate) fn explain(&self, readiness: Readiness, now: Time, spec: &Spec) -> String {
-        let check = *self.start_check.lock().unwrap_or_else(PoisonError::into_inner);
+        let check = self.state.lock().start_check;
         if let Some(check) = check.filter(|_| readiness == Readiness::LedgerUnwitnessed) {
             return start_check_text(&check);
         }
@@ -261,56 +271,11 @@ impl Status {
 
     /// Records the number of connected peers.
     pub fn set_connected(&self, peers: usize, now: Time) {
-        let before = self.connected.swap(peers, Ordering::Relaxed);
+        let mut state = self.state.lock();
+        let before = std::mem::replace(&mut state.connected, peers);
         if before.max(peers) >= self.needed {
-            self.quorum_at.store(now.0, Ordering::Relaxed);
+            state.quorum_at = now;
         }
-    }
-
-    /// Records a request of a validator client.
-    pub fn heard_validator_client(&self, now: Time) {
-        self.client_heard_at.store(now.0, Ordering::Relaxed);
-    }
-
-    /// Records the state of the beacon node.
-    pub fn set_beacon(&self, beacon: BeaconNode) {
-        if let BeaconNode::Up { syncing, behind, peers } = beacon {
-            self.beacon_syncing.store(syncing, Ordering::Relaxed);
-            self.beacon_behind.store(i64::try_from(behind).unwrap_or(i64::MAX), Ordering::Relaxed);
-            self.beacon_alone.store(peers == Some(0), Ordering::Relaxed);
-        }
-        self.beacon_up.store(beacon != BeaconNode::Down, Ordering::Relaxed);
-    }
-
-    /// Records why slashable signatures are withheld, if so.
-    pub fn set_withheld(&self, why: Option<Reason>) {
-        self.runs_twice.store(why == Some(Reason::RunTwice), Ordering::Relaxed);
-        self.unwitnessed.store(why == Some(Reason::LedgerUnwitnessed), Ordering::Relaxed);
-    }
-
-    /// Records what the node waits for until it trusts its ledger.
-    pub fn set_start_check(&self, check: Option<StartCheck>) {
-        *self.start_check.lock().unwrap_or_else(PoisonError::into_inner) = check;
-    }
-
-    /// Records whether the slashing ledger could be written.
-    pub fn set_ledger(&self, is_open: bool) {
-        self.ledger_closed.store(!is_open, Ordering::Relaxed);
-    }
-
-    /// Records whether duties of the current epoch are missing.
-    pub fn set_duties_unknown(&self, are_unknown: bool) {
-        self.duties_unknown.store(are_unknown, Ordering::Relaxed);
-    }
-
-    /// Records whether the node watches if another client signs with its validators' keys.
-    pub fn set_keys_watched(&self, are_watched: bool) {
-        self.keys_watched.store(are_watched, Ordering::Relaxed);
-    }
-
-    /// Records the last epoch in which this node's key shares sign, if new ones replace them.
-    pub fn set_last_epoch(&self, last: Option<Epoch>) {
-        self.last_epoch.store(last.map_or(u64::MAX, |last| last.0), Ordering::Relaxed);
     }
 
     /// Whether the node could do the duties of all `validators` of its lock if they were deposited now.
@@ -321,9 +286,9 @@ impl Status {
     /// `None` if nothing is known to be wrong, but a validator client signs. Until a validator is active, the node cannot see
     /// whether that client runs and has all key shares.
     pub fn is_able(&self, now: Time, spec: &Spec, validators: usize) -> Option<bool> {
-        let check = *self.start_check.lock().unwrap_or_else(PoisonError::into_inner);
-        let may_wait_for_ever = check.is_some_and(|check| !check.is_time_confirmed);
-        if !self.readiness_with(may_wait_for_ever, now, spec).is_ready() {
+        let state = *self.state.lock();
+        let may_wait_for_ever = state.start_check.is_some_and(|check| !check.is_time_confirmed);
+        if !self.readiness_with(&state, may_wait_for_ever, now, spec).is_ready() {
             return Some(false);
         }
         self.signers.get().map(|signers| signers.validators().len() >= validators)
@@ -331,32 +296,37 @@ impl Status {
 
     /// Whether the node is ready now.
     pub fn readiness(&self, now: Time, spec: &Spec) -> Readiness {
-        self.readiness_with(self.unwitnessed.load(Ordering::Relaxed), now, spec)
+        let state = *self.state.lock();
+        self.readiness_with(&state, state.withheld == Some(Reason::LedgerUnwitnessed), now, spec)
     }
 
-    fn readiness_with(&self, is_unwitnessed: bool, now: Time, spec: &Spec) -> Readiness {
+    fn readiness_with(&self, state: &State, is_unwitnessed: bool, now: Time, spec: &Spec) -> Readiness {
         let slot_ns = spec.slot_duration_ns();
         let epoch_ns = slot_ns.saturating_mul(spec.slots_per_epoch as i64);
-        let has_quorum = self.connected.load(Ordering::Relaxed) >= self.needed;
-        let peerless_ns = if has_quorum { 0 } else { now.0 - self.quorum_at.load(Ordering::Relaxed) };
-        let silent_ns = now.0 - self.client_heard_at.load(Ordering::Relaxed);
+        let has_quorum = state.connected >= self.needed;
+        let peerless_ns = if has_quorum { 0 } else { now.0 - state.quorum_at.0 };
+        let silent_ns = now.0 - state.client_heard_at.0;
         let epoch = spec.epoch_of(spec.slot_at_ns(now.0));
         let fork = spec.fork_without_blocks();
         match () {
             // Expired shares make every other problem irrelevant.
-            () if epoch.0 > self.last_epoch.load(Ordering::Relaxed) => Readiness::SharesExpired,
+            () if state.last_epoch.is_some_and(|last| epoch > last) => Readiness::SharesExpired,
             () if spec.check_known(epoch).is_err() => Readiness::ForkUnknown,
-            () if self.ledger_closed.load(Ordering::Relaxed) => Readiness::LedgerClosed,
-            () if !self.beacon_up.load(Ordering::Relaxed) => Readiness::BeaconNodeDown,
-            () if self.beacon_behind.load(Ordering::Relaxed) > 320 => Readiness::BeaconNodeFarBehind,
-            () if self.beacon_syncing.load(Ordering::Relaxed) => Readiness::BeaconNodeSyncing,
-            () if self.beacon_alone.load(Ordering::Relaxed) => Readiness::BeaconNodeAlone,
+            () if state.is_ledger_closed => Readiness::LedgerClosed,
+            () if state.beacon == BeaconNode::Down => Readiness::BeaconNodeDown,
+            () if matches!(state.beacon, BeaconNode::Up { behind, .. } if behind > 320) => {
+                Readiness::BeaconNodeFarBehind
+            }
+            () if matches!(state.beacon, BeaconNode::Up { syncing: true, .. }) => {
+                Readiness::BeaconNodeSyncing
+            }
+            () if matches!(state.beacon, BeaconNode::Up { peers: Some(0), .. }) => Readiness::BeaconNodeAlone,
             () if self.clocks.contradict() => Readiness::ClockWrong,
-            () if self.duties_unknown.load(Ordering::Relaxed) => Readiness::DutiesUnknown,
+            () if state.are_duties_unknown => Readiness::DutiesUnknown,
             () if peerless_ns > PEERLESS_SLOTS * slot_ns => Readiness::TooFewPeers,
-            () if self.runs_twice.load(Ordering::Relaxed) => Readiness::RunsTwice,
+            () if state.withheld == Some(Reason::RunTwice) => Readiness::RunsTwice,
             () if is_unwitnessed => Readiness::LedgerUnwitnessed,
-            () if self.keys_watched.load(Ordering::Relaxed) => Readiness::KeysWatched,
+            () if state.are_keys_watched => Readiness::KeysWatched,
             () if silent_ns > 2 * epoch_ns => Readiness::ValidatorClientSilent,
             () if !self.signing.unsigned(epoch).is_empty() => Readiness::KeysMissing,
             () if fork.as_ref().is_some_and(|fork| fork.epoch <= epoch) => Readiness::ForkUnknown,
@@ -397,7 +367,7 @@ mod tests {
     fn the_six_slots_begin_when_the_quorum_is_lost() {
         let status = Status::new(2, slots(0));
         status.set_connected(2, slots(1));
-        status.heard_validator_client(slots(15));
+        status.update(|state| state.client_heard_at = slots(15));
         status.set_connected(1, slots(15));
         assert_eq!(status.readiness(slots(21), &spec()), Readiness::Ready);
         assert_eq!(status.readiness(slots(22), &spec()), Readiness::TooFewPeers);
@@ -407,7 +377,7 @@ mod tests {
     fn a_node_without_requests_of_a_validator_client_is_not_ready() {
         let status = Status::new(0, slots(0));
         assert_eq!(status.readiness(slots(17), &spec()), Readiness::ValidatorClientSilent);
-        status.heard_validator_client(slots(17));
+        status.update(|state| state.client_heard_at = slots(17));
         assert_eq!(status.readiness(slots(18), &spec()), Readiness::Ready);
     }
 
@@ -419,7 +389,7 @@ mod tests {
             (Some(Reason::RunTwice), Readiness::RunsTwice),
             (None, Readiness::Ready),
         ] {
-            status.set_withheld(why);
+            status.update(|state| state.withheld = why);
             assert_eq!(status.readiness(slots(0), &spec()), readiness);
         }
     }
@@ -428,7 +398,7 @@ mod tests {
     fn a_node_without_a_ledger_is_not_ready_until_the_ledger_is_written_again() {
         let status = Status::new(0, slots(0));
         for (is_open, readiness) in [(false, Readiness::LedgerClosed), (true, Readiness::Ready)] {
-            status.set_ledger(is_open);
+            status.update(|state| state.is_ledger_closed = !is_open);
             assert_eq!(status.readiness(slots(0), &spec()), readiness);
         }
     }
@@ -437,7 +407,7 @@ mod tests {
     fn a_node_without_its_duties_is_not_ready() {
         let status = Status::new(0, slots(0));
         for (are_unknown, readiness) in [(true, Readiness::DutiesUnknown), (false, Readiness::Ready)] {
-            status.set_duties_unknown(are_unknown);
+            status.update(|state| state.are_duties_unknown = are_unknown);
             assert_eq!(status.readiness(slots(0), &spec()), readiness);
         }
     }
@@ -445,10 +415,10 @@ mod tests {
     #[test]
     fn a_node_whose_key_shares_have_expired_is_not_ready() {
         let status = Status::new(0, slots(16));
-        status.set_last_epoch(Some(Epoch(1)));
+        status.update(|state| state.last_epoch = Some(Epoch(1)));
         assert_eq!(status.readiness(slots(15), &spec()), Readiness::Ready);
         assert_eq!(status.readiness(slots(16), &spec()), Readiness::SharesExpired);
-        status.set_last_epoch(None);
+        status.update(|state| state.last_epoch = None);
         assert_eq!(status.readiness(slots(16), &spec()), Readiness::Ready);
     }
 
@@ -470,7 +440,7 @@ mod tests {
         assert_eq!((before, before.is_ready()), (Readiness::ForkAhead, true));
         let after = status.readiness(slots(8), &spec);
         assert_eq!((after, after.is_ready()), (Readiness::ForkUnknown, false), "every block is missed");
-        status.set_beacon(BeaconNode::Down);
+        status.update(|state| state.beacon = BeaconNode::Down);
         assert_eq!(
             status.readiness(slots(7), &spec),
             Readiness::BeaconNodeDown,
@@ -481,11 +451,11 @@ mod tests {
     #[test]
     fn problems_of_the_beacon_node_come_first() {
         let status = Status::new(2, slots(0));
-        status.set_beacon(BeaconNode::Down);
+        status.update(|state| state.beacon = BeaconNode::Down);
         assert_eq!(status.readiness(slots(100), &spec()), Readiness::BeaconNodeDown);
-        status.set_beacon(BeaconNode::Up { syncing: true, behind: 400, peers: Some(3) });
+        status.update(|state| state.beacon = BeaconNode::Up { syncing: true, behind: 400, peers: Some(3) });
         assert_eq!(status.readiness(slots(0), &spec()), Readiness::BeaconNodeFarBehind);
-        status.set_beacon(BeaconNode::Up { syncing: false, behind: 0, peers: Some(0) });
+        status.update(|state| state.beacon = BeaconNode::Up { syncing: false, behind: 0, peers: Some(0) });
         assert_eq!(status.readiness(slots(0), &spec()), Readiness::BeaconNodeAlone);
     }
 
@@ -498,27 +468,29 @@ mod tests {
         let keyring = Arc::new(signer::Keyring::of_whole_keys([secret]));
         status.set_signers(Arc::new(Signers::new(vec![Arc::new(keyring)])));
         assert_eq!((is_able(1), is_able(2)), (Some(true), Some(false)));
-        status.set_beacon(BeaconNode::Down);
+        status.update(|state| state.beacon = BeaconNode::Down);
         assert_eq!(is_able(1), Some(false));
     }
 
     #[test]
     fn a_node_that_has_just_started_is_able_as_soon_as_its_wait_has_an_end() {
         let status = Status::new(0, Time(0));
-        status.set_withheld(Some(Reason::LedgerUnwitnessed));
+        status.update(|state| state.withheld = Some(Reason::LedgerUnwitnessed));
         for is_time_confirmed in [false, true] {
             let (blocks_from, votes_from, all_from) = (Slot(1), Epoch(1), Epoch(2));
-            status.set_start_check(Some(StartCheck {
-                answered: 0,
-                needed: 2,
-                is_time_confirmed,
-                blocks_from,
-                votes_from,
-                all_from,
-            }));
+            status.update(|state| {
+                state.start_check = Some(StartCheck {
+                    answered: 0,
+                    needed: 2,
+                    is_time_confirmed,
+                    blocks_from,
+                    votes_from,
+                    all_from,
+                })
+            });
             assert_eq!(status.is_able(Time(0), &spec(), 1), (!is_time_confirmed).then_some(false));
         }
-        status.set_keys_watched(true);
+        status.update(|state| state.are_keys_watched = true);
         assert_eq!(status.is_able(Time(0), &spec(), 1), Some(false), "the wait hides no other problem");
     }
 
@@ -532,7 +504,7 @@ mod tests {
         (1..=2).for_each(|epoch| status.signing.permitted(Epoch(epoch), [key]));
         let now = Time(spec.slot_start_ns(spec.first_slot(Epoch(3))));
         // The node itself goes on asking what to sign.
-        status.heard_validator_client(now);
+        status.update(|state| state.client_heard_at = now);
         assert_eq!(status.readiness(now, &spec), Readiness::KeysMissing);
         let text = status.explain(Readiness::KeysMissing, now, &spec);
         let expected =

@@ -47,7 +47,7 @@ impl ChainClient {
             false => self.state.incomplete_answers.load(Ordering::Relaxed).saturating_add(1),
         };
         self.state.incomplete_answers.store(unanswered, Ordering::Relaxed);
-        self.config.status.set_duties_unknown(unanswered > 1);
+        self.config.status.update(|state| state.are_duties_unknown = unanswered > 1);
     }
 
     /// Whether the epoch runs or is about to. Before, some beacon nodes rightly do not know all of its duties: those of a fork

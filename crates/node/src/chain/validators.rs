@@ -89,7 +89,7 @@ impl ChainClient {
         self.config.metrics.active(active);
         if active == 0 {
             // Its validator client has no duties to ask for, so its silence is no problem.
-            self.config.status.heard_validator_client(self.config.clock.now());
+            self.config.status.update(|state| state.client_heard_at = self.config.clock.now());
         }
         self.config.metrics.upstream.validators(validators);
         self.config.status.history.set_validators(validators);

@@ -59,7 +59,7 @@ impl Runtime {
                 (Input::Submit { request: id, submission }, answer)
             }
         };
-        self.parts.status.heard_validator_client(self.parts.clock.now());
+        self.parts.status.update(|state| state.client_heard_at = self.parts.clock.now());
         self.waiting.insert(id, answer);
         self.step(input);
     }

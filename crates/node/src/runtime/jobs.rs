@@ -30,7 +30,7 @@ impl Runtime {
             let (ledger, status) = (parts.ledger.clone(), Arc::clone(&parts.status));
             async move {
                 let permit = ledger.permit(request).await;
-                status.set_ledger(permit.is_ok());
+                status.update(|state| state.is_ledger_closed = permit.is_err());
                 Input::Permitted { duty, permit }
             }
         });
@@ -42,7 +42,7 @@ impl Runtime {
             let (ledger, status) = (parts.ledger.clone(), Arc::clone(&parts.status));
             async move {
                 let behind = ledger.fast_forward(seen).await;
-                status.set_ledger(behind.is_ok());
+                status.update(|state| state.is_ledger_closed = behind.is_err());
                 Input::FastForwarded(behind)
             }
         });

@@ -53,7 +53,7 @@ impl Runtime {
         if check != self.start_check {
             let is_late = self.parts.clock.now().0 > self.began.0 + self.parts.spec.slot_duration_ns() / 4;
             self.start_check = check;
-            self.parts.status.set_start_check(check);
+            self.parts.status.update(|state| state.start_check = check);
             self.parts.metrics.votes_from(check.map_or(0, |check| check.votes_from.0));
             // With running peers the check takes less than a second.
             if let Some(check) = check.filter(|_| is_late) {
@@ -63,7 +63,7 @@ impl Runtime {
         let withheld = self.parts.engine.withholds();
         if withheld != self.withheld {
             self.withheld = withheld;
-            self.parts.status.set_withheld(withheld);
+            self.parts.status.update(|state| state.withheld = withheld);
             self.parts.metrics.withhold(withheld.is_some());
         }
     }
