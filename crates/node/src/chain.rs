@@ -12,8 +12,8 @@ mod subscriptions;
 mod validators;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use beacon::api::HeadEvent;
@@ -21,6 +21,7 @@ use beacon::client::Client;
 use cluster::GroupKey;
 use duty::{Head, Input};
 use eth::{Address, Graffiti, Root, SignedBuilderRequestAuth, Slot, Spec, ValidatorIndex};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 
 use self::block_events::BlockWatch;
@@ -130,7 +131,7 @@ impl ChainClient {
             match HeadEvent::read(&name, &data) {
                 Ok(event) => {
                     let head = head(event);
-                    let former = self.state.head.lock().unwrap_or_else(PoisonError::into_inner).replace(head);
+                    let former = self.state.head.lock().replace(head);
                     // Many beacon nodes send two events for a head, one in the old format and one in the new.
                     if former == Some(head) {
                         continue;

@@ -8,12 +8,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use beacon::client::Client;
 use cluster::GroupKey;
 use duty::{DutyKind, PartialSet};
 use eth::{Epoch, Slot, Spec, ValidatorIndex};
+use parking_lot::Mutex;
 use qbft::PeerIndex;
 use slashing::{Interchange, Refusal};
 use store::clock::Clock;
@@ -87,7 +88,7 @@ impl SigningPeers {
     /// Takes a peer's partial signatures. Attestations are signed by nodes whose own watch is over.
     pub(crate) fn signed(&self, peer: PeerIndex, set: &PartialSet) {
         if set.duty.kind == DutyKind::Attester && !*self.are_enough.borrow() {
-            let mut peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut peers = self.peers.lock();
             peers.insert(peer);
             if peers.len() >= self.needed {
                 self.are_enough.send_replace(true);

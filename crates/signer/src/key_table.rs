@@ -1,12 +1,13 @@
 //! The BLS worker: verifies and combines signatures for the engine.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::OnceLock;
 
 use bls::{Claim, GroupPublicKey, Item, PartialSignature, PublicKey, ShareIndex, SharePublicKey};
 use cluster::{GroupKey, Lock, ShareKey};
 use duty::{Combination, Combine, Verify};
 use eth::{Root, SignatureBytes};
+use parking_lot::Mutex;
 
 /// The most signatures of the node's own keystores that wait to be handed in. A forgotten one costs only its verification.
 const MOST_OWN: usize = 16_384;
@@ -96,7 +97,7 @@ impl KeyTable {
     /// Takes signatures that this process has made, so that they count as valid once. Verifying one costs more than making it,
     /// and the combined signature is verified in any case.
     pub fn trust(&self, signatures: impl IntoIterator<Item = OwnSignature>) {
-        let mut own = self.own.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut own = self.own.lock();
         for signature in signatures {
             if own.len() >= MOST_OWN {
                 own.clear();
@@ -108,7 +109,7 @@ impl KeyTable {
     /// Verifies signatures. Returns for each item whether it is valid.
     pub fn verify(&self, items: &[Verify]) -> Vec<bool> {
         let are_own: Vec<bool> = {
-            let mut own = self.own.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut own = self.own.lock();
             let is_own = |item: &Verify| {
                 item.share
                     .is_some_and(|share| own.remove(&(item.key, share, item.signing_root, item.signature)))
@@ -125,7 +126,7 @@ impl KeyTable {
         let claims: Vec<Option<Claim<'_>>> = items.iter().map(|item| self.claim(item)).collect();
         let known: Vec<Claim<'_>> = claims.iter().flatten().copied().collect();
         let mut verdicts = bls::verify_batch(&known, batch_seed()).into_iter();
-        let mut verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut verified = self.verified.lock();
         let is_good = |(item, claim): (&&Verify, &Option<Claim<'_>>)| {
             let Some(signature) = claim.and_then(|_| verdicts.next()?) else { return false };
             if let Some(share) = item.share {
@@ -150,7 +151,7 @@ impl KeyTable {
     pub fn combine(&self, items: &[Combine]) -> Vec<Combination> {
         // Copied, so that other threads need not wait while these are decoded.
         let verified: Vec<Option<Decoded>> = {
-            let verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner);
+            let verified = self.verified.lock();
             items.iter().map(|item| verified.get(&item.key).copied()).collect()
         };
         let parse = |(item, verified)| self.parse_partials(item, verified);

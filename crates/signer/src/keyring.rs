@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use bls::{HashedMessage, SecretKey};
 use cluster::{GroupKey, ShareKey};
 use eth::{PublicKeyBytes, SignatureBytes};
 use futures::future::BoxFuture;
+use parking_lot::RwLock;
 
 use crate::order::OrderedMessage;
 use crate::{Error, Signer, SignerError, SigningOrder};
@@ -97,7 +98,7 @@ impl Keyring {
         let secrets: BTreeMap<_, _> = secrets.into_iter().map(keyed).collect();
         let validators: Vec<_> = secrets.keys().map(|key| (*key, ShareKey(key.0))).collect();
         let keyring = Keyring::new(&validators);
-        let mut held = keyring.secrets.write().unwrap_or_else(PoisonError::into_inner);
+        let mut held = keyring.secrets.write();
         secrets.into_iter().for_each(|(key, secret)| held.insert(key, secret));
         drop(held);
         keyring
@@ -109,7 +110,7 @@ impl Keyring {
     /// It is no share of this node ([`Error::UnknownShare`]), or a validator's whole key ([`Error::WholeKey`]).
     pub fn add(&self, secret: SecretKey) -> Result<GroupKey, Error> {
         let key = self.validator_of(&PublicKeyBytes(secret.public_key().to_bytes()))?;
-        self.secrets.write().unwrap_or_else(PoisonError::into_inner).insert(key, secret);
+        self.secrets.write().insert(key, secret);
         Ok(key)
     }
 
@@ -123,13 +124,13 @@ impl Keyring {
 
     /// Validators of which there is no share.
     pub fn missing(&self) -> Vec<GroupKey> {
-        let secrets = self.secrets.read().unwrap_or_else(PoisonError::into_inner);
+        let secrets = self.secrets.read();
         self.validators.by_share.values().filter(|key| secrets.get(key).is_none()).copied().collect()
     }
 
     /// Signs on this thread. Messages that follow each other and are the same are hashed once.
     fn sign_here(&self, order: &SigningOrder) -> Vec<Result<SignatureBytes, SignerError>> {
-        let secrets = self.secrets.read().unwrap_or_else(PoisonError::into_inner);
+        let secrets = self.secrets.read();
         let mut results = Vec::with_capacity(order.messages().len());
         for same in order.messages().chunk_by(|one, other| one.signing_root == other.signing_root) {
             let keys: Vec<&SecretKey> = same.iter().filter_map(|message| secrets.get(&message.key)).collect();
@@ -151,7 +152,7 @@ impl Signer for Arc<Keyring> {
     }
 
     fn validators(&self) -> BTreeSet<GroupKey> {
-        self.secrets.read().unwrap_or_else(PoisonError::into_inner).positions.keys().copied().collect()
+        self.secrets.read().positions.keys().copied().collect()
     }
 
     fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Vec<Result<SignatureBytes, SignerError>>> {
@@ -165,7 +166,7 @@ impl Signer for Arc<Keyring> {
 
 impl fmt::Debug for Keyring {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let secrets = self.secrets.read().unwrap_or_else(PoisonError::into_inner);
+        let secrets = self.secrets.read();
         write!(f, "Keyring of {} of {} validators", secrets.keys.len(), self.validators.by_share.len())
     }
 }

@@ -7,7 +7,6 @@ mod trust;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::{PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use cluster::{GroupKey, ShareKey};
@@ -17,6 +16,7 @@ use eth::{
     ValidatorIndex,
 };
 use futures::future::{BoxFuture, join_all};
+use parking_lot::RwLock;
 use reqwest::StatusCode;
 use tokio::sync::Semaphore;
 use tokio::time::{timeout, timeout_at};
@@ -123,8 +123,7 @@ impl RemoteSigner {
         let found: BTreeSet<GroupKey> = shares.filter(|key| !whole_keys.contains(key)).collect();
         let missing = self.shares.keys().filter(|key| !found.contains(key)).copied().collect();
         let whole_key = whole_keys.first().copied();
-        *self.listed.write().unwrap_or_else(PoisonError::into_inner) =
-            Listed { shares: found.clone(), whole_keys };
+        *self.listed.write() = Listed { shares: found.clone(), whole_keys };
         match whole_key {
             Some(key) => Err(SignerError::WholeKey { signer: signer(), key }),
             None => Ok(RemoteKeys { found, missing }),
@@ -168,7 +167,7 @@ impl RemoteSigner {
         let key = message.key;
         let share = self.shares.get(&key).ok_or(SignerError::NoShare { key })?;
         let signer = || self.connection.signer.clone();
-        if self.listed.read().unwrap_or_else(PoisonError::into_inner).whole_keys.contains(&key) {
+        if self.listed.read().whole_keys.contains(&key) {
             return Err(SignerError::WholeKey { signer: signer(), key });
         }
         let path = format!("sign/{share}");
@@ -195,7 +194,7 @@ impl Signer for RemoteSigner {
     }
 
     fn validators(&self) -> BTreeSet<GroupKey> {
-        self.listed.read().unwrap_or_else(PoisonError::into_inner).shares.clone()
+        self.listed.read().shares.clone()
     }
 
     fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Vec<Result<SignatureBytes, SignerError>>> {
@@ -227,7 +226,7 @@ impl fmt::Debug for RemoteSignerConfig {
 
 impl fmt::Debug for RemoteSigner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let found = self.listed.read().unwrap_or_else(PoisonError::into_inner).shares.len();
+        let found = self.listed.read().shares.len();
         write!(f, "RemoteSigner {} with {found} of {} validators", self.connection.signer, self.shares.len())
     }
 }

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use cluster::GroupKey;
 use eth::{SignatureBytes, ValidatorIndex};
 use futures::future::{BoxFuture, join_all};
+use parking_lot::RwLock;
 
 use crate::{Signer, SignerError, SigningOrder};
 
@@ -41,7 +42,7 @@ impl Signers {
     /// before.
     pub fn assign(&self) {
         // Held throughout, so that an older assignment of another thread cannot replace this one.
-        let mut last = self.last.write().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.write();
         let mut assigned = BTreeMap::new();
         for (position, signer) in self.signers.iter().enumerate() {
             for key in signer.validators() {
@@ -55,24 +56,24 @@ impl Signers {
             }
         }
         last.extend(&assigned);
-        *self.assigned.write().unwrap_or_else(PoisonError::into_inner) = assigned;
+        *self.assigned.write() = assigned;
     }
 
     /// Sets the validators on the chain.
     pub fn set_validators(&self, validators: BTreeMap<ValidatorIndex, GroupKey>) {
-        *self.validators.write().unwrap_or_else(PoisonError::into_inner) = validators;
+        *self.validators.write() = validators;
     }
 
     /// Whether one of them signs for the validator.
     pub fn sign_for(&self, validator: ValidatorIndex) -> bool {
-        let validators = self.validators.read().unwrap_or_else(PoisonError::into_inner);
-        let assigned = self.assigned.read().unwrap_or_else(PoisonError::into_inner);
+        let validators = self.validators.read();
+        let assigned = self.assigned.read();
         validators.get(&validator).is_some_and(|key| assigned.contains_key(key))
     }
 
     /// What should sign for a validator, for operators. If no signer ever had its key share, any of them may be meant to.
     pub fn name_for(&self, key: &GroupKey) -> String {
-        if let Some(position) = self.last.read().unwrap_or_else(PoisonError::into_inner).get(key) {
+        if let Some(position) = self.last.read().get(key) {
             return self.signers[*position].name();
         }
         let names = self.signers.iter().map(|signer| signer.name());
@@ -87,14 +88,14 @@ impl Signer for Signers {
     }
 
     fn validators(&self) -> BTreeSet<GroupKey> {
-        self.assigned.read().unwrap_or_else(PoisonError::into_inner).keys().copied().collect()
+        self.assigned.read().keys().copied().collect()
     }
 
     fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Vec<Result<SignatureBytes, SignerError>>> {
         let missing = |key: &GroupKey| Err(SignerError::NoShare { key: *key });
         let mut results: Vec<_> = order.messages().iter().map(|message| missing(&message.key)).collect();
         let parts = {
-            let assigned = self.assigned.read().unwrap_or_else(PoisonError::into_inner);
+            let assigned = self.assigned.read();
             order.split(|key| assigned.get(key).copied())
         };
         Box::pin(async move {

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use beacon::api::Validator;
 use duty::{Duty, DutyKind, EpochDuties, Input, Notice, Seat, Time};
 use eth::{Epoch, Slot, Spec, ValidatorIndex};
+use parking_lot::{Mutex, MutexGuard};
 use qbft::PeerIndex;
 use serde::Serialize;
 
@@ -225,7 +225,7 @@ impl History {
     }
 
     pub(crate) fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 
     fn changed(&self) {

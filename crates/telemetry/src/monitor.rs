@@ -1,6 +1,6 @@
 //! The monitoring endpoint: `/metrics`, `/livez` and `/readyz`. The node adds the pages of the dashboard.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
@@ -10,6 +10,7 @@ use axum::response::IntoResponse;
 use axum::routing::get;
 use beacon::server::ServerConfig;
 use eth::Spec;
+use parking_lot::Mutex;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
@@ -125,7 +126,7 @@ impl Monitor {
     /// The metrics as they are now.
     fn metrics_text(&self) -> Option<String> {
         self.readiness();
-        text(&self.registry.lock().unwrap_or_else(PoisonError::into_inner))
+        text(&self.registry.lock())
     }
 
     pub(crate) fn readiness(&self) -> Readiness {

@@ -6,11 +6,12 @@ mod signing;
 mod start_check;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use cluster::GroupKey;
 use duty::{Reason, StartCheck, Time};
 use eth::{Epoch, Slot, Spec, ValidatorIndex};
+use parking_lot::Mutex;
 use signer::Signer;
 use tokio::sync::watch;
 
@@ -225,12 +226,12 @@ impl Status {
 
     /// Replaces the validators that are slashed on the chain.
     pub fn set_slashed(&self, validators: impl IntoIterator<Item = ValidatorIndex>) {
-        *self.slashed.lock().unwrap_or_else(PoisonError::into_inner) = validators.into_iter().collect();
+        *self.slashed.lock() = validators.into_iter().collect();
     }
 
     /// Whether the validator is slashed on the chain.
     pub fn is_slashed(&self, validator: ValidatorIndex) -> bool {
-        self.slashed.lock().unwrap_or_else(PoisonError::into_inner).contains(&validator)
+        self.slashed.lock().contains(&validator)
     }
 
     /// By what should sign for them: the validators for which nothing was signed in the last two epochs.

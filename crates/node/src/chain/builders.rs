@@ -1,8 +1,6 @@
 //! The builders that the cluster's proposers ask for payloads (Gloas). Each gets a signature of its own, which the operators make
 //! slots before; a builder for which too few have signed is not asked.
 
-use std::sync::PoisonError;
-
 use duty::{EpochDuties, ProposerSlot, Seat};
 use eth::{
     BuilderConfig, BuilderEntry, BuilderPreferencesEntry, BuilderRequestAuth, Fork, PublicKeyBytes,
@@ -91,7 +89,7 @@ impl ChainClient {
         let now = self.current_slot();
         let mut preferences = Vec::new();
         {
-            let mut known = self.state.builder_requests.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut known = self.state.builder_requests.lock();
             known.retain(|(slot, _), _| *slot >= now);
             for (seat, request) in seats.iter().zip(requests) {
                 let builders = self.config.builders.asked.iter();
@@ -118,7 +116,7 @@ impl ChainClient {
         if builder_boost_factor == 0 {
             return config;
         }
-        let known = self.state.builder_requests.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = self.state.builder_requests.lock();
         for builder in &self.config.builders.asked {
             let Some(auth) = known.get(&(slot, builder.url.clone())) else {
                 tracing::warn!(

@@ -4,12 +4,12 @@
 //! took nothing. Such a duty is not missed. The engine is told before it reports the duty, as if this node had published it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{MutexGuard, PoisonError};
 
 use beacon::api::block::Block;
 use cluster::GroupKey;
 use duty::{Duty, DutyKind, Input, Notice, Seat};
 use eth::{DomainType, Root, Slot};
+use parking_lot::MutexGuard;
 use slashing::{Request, Signable};
 use tokio::sync::mpsc;
 
@@ -119,15 +119,15 @@ impl ChainClient {
             DutyKind::Proposer => vec![block.proposer()],
             _ => self.voters(duty, block).await?.unwrap_or_default(),
         };
-        let indices = self.state.indices.lock().unwrap_or_else(PoisonError::into_inner);
+        let indices = self.state.indices.lock();
         Ok(signers.iter().filter_map(|signer| indices.get(signer).copied()).collect())
     }
 
     fn decided_blocks(&self) -> MutexGuard<'_, BTreeMap<Slot, Root>> {
-        self.state.decided_blocks.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.decided_blocks.lock()
     }
 
     fn open_duties(&self) -> MutexGuard<'_, OpenDuties> {
-        self.state.open_duties.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.open_duties.lock()
     }
 }

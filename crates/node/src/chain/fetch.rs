@@ -1,7 +1,7 @@
 //! Fetches from the beacon node what this node proposes to the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use beacon::client::ProducedBlock;
@@ -69,7 +69,7 @@ impl ChainClient {
     }
 
     async fn attestation(&self, slot: Slot, duties: Vec<eth::AttesterDuty>) -> Result<Content, NoValue> {
-        let announced = *self.state.head.lock().unwrap_or_else(PoisonError::into_inner);
+        let announced = *self.state.head.lock();
         let head = announced.filter(|head| head.slot == slot).map(|head| head.root);
         let spec = &self.config.spec;
         let committee = (spec.fork_at(spec.epoch_of(slot)) < Fork::Gloas).then_some(CommitteeIndex(0));
@@ -108,7 +108,7 @@ impl ChainClient {
     /// Refuses a block that the beacon node has not verified. It should answer 503 by itself, but not every one does,
     /// and as leader this node would spread the value. An unknown block is accepted here.
     async fn require_verified(&self, block: Root) -> Result<(), NoValue> {
-        let announced = *self.state.head.lock().unwrap_or_else(PoisonError::into_inner);
+        let announced = *self.state.head.lock();
         if announced.is_some_and(|head| head.root == block && !head.is_optimistic) {
             return Ok(());
         }

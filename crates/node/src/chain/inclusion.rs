@@ -4,12 +4,12 @@
 //! next head has not come. What a beacon node does not tell stays unknown; it never counts as left out.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
 use beacon::api::block::Block;
 use duty::{Duty, DutyKind, Publication};
 use eth::{Epoch, Root, Slot, ValidatorIndex};
+use parking_lot::MutexGuard;
 use telemetry::history::Inclusion;
 
 use super::ChainClient;
@@ -64,7 +64,7 @@ impl ChainClient {
             // No block includes an attestation from before the previous epoch.
             let oldest = spec.first_slot(Epoch(spec.epoch_of(slot).0.saturating_sub(1)));
             self.awaited().retain(|duty, _| duty.slot >= oldest);
-            let Some(head) = *self.state.head.lock().unwrap_or_else(PoisonError::into_inner) else {
+            let Some(head) = *self.state.head.lock() else {
                 continue;
             };
             let left_ns = spec.slot_start_ns(Slot(slot.0 + 1)) - self.config.clock.now().0;
@@ -185,11 +185,11 @@ impl ChainClient {
     }
 
     fn watched_blocks(&self) -> MutexGuard<'_, BTreeSet<Root>> {
-        self.state.watched_blocks.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.watched_blocks.lock()
     }
 
     fn awaited(&self) -> MutexGuard<'_, BTreeMap<Duty, Awaited>> {
-        self.state.awaited.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.awaited.lock()
     }
 }
 

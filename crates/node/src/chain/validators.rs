@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use beacon::api::Validator;
 use cluster::GroupKey;
 use eth::ValidatorIndex;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::ChainClient;
@@ -32,7 +32,7 @@ impl ValidatorQuery {
     /// All known validators after this answer, by index. No validator leaves the chain, so one that the answer omits stays as it
     /// was: the beacon node may be behind.
     fn merge(&self, answer: &[Validator]) -> Vec<Validator> {
-        let mut listed = self.listed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut listed = self.listed.lock();
         listed.extend(answer.iter().map(|validator| (GroupKey(validator.pubkey), validator.clone())));
         let mut all: Vec<Validator> = listed.values().cloned().collect();
         all.sort_by_key(|validator| validator.index);
@@ -60,7 +60,7 @@ impl ChainClient {
     }
 
     pub(super) fn known_indices(&self) -> BTreeMap<ValidatorIndex, GroupKey> {
-        self.state.indices.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.state.indices.lock().clone()
     }
 
     /// Fetches which validators of the cluster are on the chain, and sends their fee recipients to the beacon nodes.
@@ -98,7 +98,7 @@ impl ChainClient {
         // If two keys have had one index, the latest answer decides.
         let indices =
             validators.iter().chain(answer).map(|validator| (validator.index, GroupKey(validator.pubkey)));
-        *self.state.indices.lock().unwrap_or_else(PoisonError::into_inner) = indices.collect();
+        *self.state.indices.lock() = indices.collect();
     }
 
     /// Stops the duties of validators that are slashed on the chain.

@@ -1,7 +1,6 @@
 //! Sends fee recipients and builder registrations to the beacon nodes; from Gloas on proposers' preferences in their place.
 
 use std::ops::RangeInclusive;
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use beacon::api::ProposerPreparation;
@@ -95,13 +94,13 @@ impl ChainClient {
     /// Notes slots in which the cluster proposes.
     pub(crate) fn note_proposals(&self, slots: impl Iterator<Item = Slot>) {
         let now = self.current_slot();
-        let mut proposals = self.state.proposals.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut proposals = self.state.proposals.lock();
         proposals.extend(slots);
         proposals.retain(|slot| *slot > now);
     }
 
     fn proposes_soon(&self) -> bool {
-        let proposals = self.state.proposals.lock().unwrap_or_else(PoisonError::into_inner);
+        let proposals = self.state.proposals.lock();
         proposals.range(self.next_slots()).next().is_some()
     }
 
@@ -116,7 +115,7 @@ impl ChainClient {
         if self.is_gloas() && !self.proposes_soon() {
             return Vec::new();
         }
-        let indices = self.state.indices.lock().unwrap_or_else(PoisonError::into_inner);
+        let indices = self.state.indices.lock();
         let preparation = |(index, key): (&ValidatorIndex, &GroupKey)| {
             let fee_recipient = self.fee_recipient(key)?;
             Some(ProposerPreparation { validator_index: *index, fee_recipient })

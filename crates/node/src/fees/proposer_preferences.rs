@@ -1,6 +1,5 @@
 //! What the cluster's proposers ask of builders (Gloas): what to sign, what a validator client may hand in, and publication.
 
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use beacon::EndpointFailure;
@@ -131,7 +130,7 @@ impl ChainClient {
 
     /// The gas limit that the preferences should have, if they have another.
     pub(crate) fn other_gas_limit(&self, signed: &ProposerPreferences) -> Option<u64> {
-        let indices = self.state.indices.lock().unwrap_or_else(PoisonError::into_inner);
+        let indices = self.state.indices.lock();
         let key = *indices.get(&signed.validator_index)?;
         drop(indices);
         Some(self.gas_limits(&key, signed.proposal_slot).wanted)

@@ -78,8 +78,8 @@ impl Keystores {
     pub(crate) fn decrypt(self, usable: impl Fn() + Sync, more: impl Fn() + Sync) {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let (ready, began) = (AtomicUsize::new(0), Instant::now());
-        let reported = std::sync::Mutex::new(began);
-        let next_use = std::sync::Mutex::new(began);
+        let reported = parking_lot::Mutex::new(began);
+        let next_use = parking_lot::Mutex::new(began);
         self.directory.decrypt_each(processors.saturating_sub(1), |loaded| {
             let added = loaded.and_then(|loaded| {
                 let added = self.signer.keyring.add(loaded.secret);
@@ -88,7 +88,7 @@ impl Keystores {
             match added {
                 Ok(_) => {
                     ready.fetch_add(1, Ordering::Relaxed);
-                    let mut next_use = next_use.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+                    let mut next_use = next_use.lock();
                     if Instant::now() >= *next_use {
                         usable();
                         *next_use = Instant::now() + BETWEEN_USES;
@@ -96,7 +96,7 @@ impl Keystores {
                 }
                 Err(why) => tracing::error!(topic = "sign", %why, "a keystore is not used"),
             }
-            let mut reported = reported.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+            let mut reported = reported.lock();
             if reported.elapsed() >= BETWEEN_REPORTS {
                 *reported = Instant::now();
                 let ready = ready.load(Ordering::Relaxed);

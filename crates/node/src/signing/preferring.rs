@@ -1,10 +1,11 @@
 //! Has signed what the cluster's proposers ask of builders and show to them (Gloas), again and again until it is.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use duty::{DutyKind, EpochDuties};
 use eth::{Epoch, Slot};
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use validator::Client;
@@ -47,7 +48,7 @@ impl Preferring {
             return;
         }
         let now = slot_now(&self.client, &self.chain);
-        let mut epochs = self.epochs.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut epochs = self.epochs.lock();
         epochs.retain(|epoch, _| *epoch >= self.chain.config.spec.epoch_of(now));
         let mut task = JoinSet::new();
         // Keystores are decrypted on threads outside the runtime.
@@ -58,7 +59,7 @@ impl Preferring {
     /// Requests them again, because there are more key shares.
     pub(crate) fn request_again(&self) {
         let told: Vec<EpochDuties> = {
-            let epochs = self.epochs.lock().unwrap_or_else(PoisonError::into_inner);
+            let epochs = self.epochs.lock();
             epochs.values().map(|work| work.told.clone()).collect()
         };
         told.into_iter().for_each(|told| self.request(told));

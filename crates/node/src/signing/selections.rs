@@ -1,8 +1,9 @@
 //! Keeps asking for the selection proofs of an epoch's attesters until all are complete.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use eth::{Epoch, Slot, Spec};
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use validator::Client;
@@ -26,7 +27,7 @@ impl Selections {
     /// Requests the proofs of an epoch's attesters, who have just become known.
     pub(crate) fn request(&self, epoch: Epoch) {
         let (client, spec) = (Arc::clone(&self.client), Arc::clone(&self.spec));
-        let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tasks = self.tasks.lock();
         while tasks.try_join_next().is_some() {}
         let work = async move {
             // Some peers may have signed nothing yet. Others never do, and each request has the proofs verified again.

@@ -5,13 +5,13 @@
 //! whatever the others send.
 
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
 
 use cluster::{Artefact, Lock};
 use dkg::Plan;
 use eth::SignedValidatorRegistration;
 use futures::future::join_all;
 use net::ceremony::Host;
+use parking_lot::Mutex;
 use store::fees::{self, former};
 use store::{cluster_files, names};
 
@@ -78,7 +78,7 @@ impl FeeHandover {
     /// Notes why the new directory may lack a change.
     pub(super) fn doubt(&self, why: String) {
         if self.running.is_some() {
-            self.doubts.lock().unwrap_or_else(PoisonError::into_inner).push(why);
+            self.doubts.lock().push(why);
         }
     }
 
@@ -90,7 +90,7 @@ impl FeeHandover {
                 names::FEE_OVERRIDES
             )
         };
-        self.doubts.lock().unwrap_or_else(PoisonError::into_inner).iter().map(warning).collect()
+        self.doubts.lock().iter().map(warning).collect()
     }
 
     /// The files for the new directory; none if nothing has changed. The operator's file is read again, because it may have

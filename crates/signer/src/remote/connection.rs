@@ -1,10 +1,10 @@
 //! HTTP requests to a remote signer, with limits.
 
 use std::path::Path;
-use std::sync::{PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
 
 use https::innermost;
+use parking_lot::RwLock;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use reqwest::{Client, RequestBuilder, Response, StatusCode};
 use tokio::sync::Semaphore;
@@ -56,7 +56,7 @@ impl Connection {
     /// Reads the certificates again if their files have changed. If they cannot be used, the old ones serve on.
     pub(super) fn renew_certificates(&self) {
         let found = changes(&self.config);
-        let mut known = self.files_changed.write().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.files_changed.write();
         if *known == found {
             return;
         }
@@ -64,7 +64,7 @@ impl Connection {
         let signer = &self.signer;
         match client(&self.config) {
             Ok(client) => {
-                *self.http.write().unwrap_or_else(PoisonError::into_inner) = client;
+                *self.http.write() = client;
                 tracing::info!(
                     topic = "sign",
                     signer,
@@ -81,7 +81,7 @@ impl Connection {
     }
 
     fn http(&self) -> Client {
-        self.http.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.http.read().clone()
     }
 
     /// Asks for a path below `/api/v1/eth2/`.

@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use std::ffi::{CStr, OsStr, c_char, c_int};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, Once, OnceLock, PoisonError};
+use std::sync::{Once, OnceLock};
 
+use parking_lot::{Mutex, MutexGuard};
 use rusqlite::ffi;
 
 /// The unit in which a power loss keeps or loses data.
@@ -103,7 +104,7 @@ impl Notes {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }
 
 /// Calls `note` if the file is in a recorded directory.

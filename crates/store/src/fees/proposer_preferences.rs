@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use cluster::create::DEFAULT_GAS_LIMIT;
 use cluster::{GroupKey, Lock};
 use duty::{Preferred, Signed, Verify};
 use eth::{GasLimitSchedule, PublicKeyBytes, SignedProposerPreferences, Slot, Spec};
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use signer::KeyTable;
 
@@ -77,12 +78,12 @@ impl Preferences {
 
     /// The proposer preferences that were published, and those that peers have signed.
     pub fn preferred(&self) -> MutexGuard<'_, Preferred> {
-        self.0.preferred.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.preferred.lock()
     }
 
     /// The network's gas limit schedule, as a beacon node last reported it.
     pub fn schedule(&self) -> MutexGuard<'_, GasLimitSchedule> {
-        self.0.schedule.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.schedule.lock()
     }
 
     /// The gas limits of a validator, given that of its changed registration and the scheduled one. A registration cannot say
@@ -100,7 +101,7 @@ impl Preferences {
         complete: Vec<(GroupKey, SignedProposerPreferences)>,
         now: Slot,
     ) -> Vec<SignedProposerPreferences> {
-        let file = self.0.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let file = self.0.file.lock();
         let mut preferred = self.preferred();
         // The block of the last slot may still be under way.
         preferred.forget_before(Slot(now.0.saturating_sub(1)));

@@ -5,12 +5,13 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use cluster::{BatchContext, Check, GroupKey, Lock, Sequential};
 use eth::SignedValidatorRegistration;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
+use parking_lot::Mutex;
 use signer::batch_seed;
 use tokio_util::sync::CancellationToken;
 
@@ -62,17 +63,17 @@ impl Registrations {
 
     /// Puts verified registrations in place of those that held before.
     pub fn change(&self, newer: &BTreeMap<GroupKey, SignedValidatorRegistration>) {
-        self.changed.lock().unwrap_or_else(PoisonError::into_inner).extend(newer);
+        self.changed.lock().extend(newer);
     }
 
     /// Those that hold in place of the lock's.
     pub fn changed(&self) -> BTreeMap<GroupKey, SignedValidatorRegistration> {
-        self.changed.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.changed.lock().clone()
     }
 
     /// The validator's registration, if it is not the lock's.
     pub fn changed_of(&self, key: &GroupKey) -> Option<SignedValidatorRegistration> {
-        self.changed.lock().unwrap_or_else(PoisonError::into_inner).get(key).copied()
+        self.changed.lock().get(key).copied()
     }
 
     /// The registrations, once they are verified. `None` if one is wrong.

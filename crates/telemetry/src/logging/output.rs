@@ -1,9 +1,10 @@
 //! Writes log lines on a thread of its own. A reader that stalls, or a disk that hangs, costs lines and delays nothing else.
 
 use std::io::{self, Write};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use prometheus_client::metrics::counter::Counter;
 
 /// Bytes of lines that may wait. As many again may be on their way out.
@@ -56,7 +57,7 @@ impl Output {
 
     /// Waits until all lines are written, but no longer than this.
     pub(super) fn drain(&self, patience: Duration) {
-        drop(self.drained.wait_timeout_while(self.lock(), patience, |queue| queue.is_busy));
+        self.drained.wait_while_for(&mut self.lock(), |queue| queue.is_busy, patience);
     }
 
     fn push(&self, mut queue: MutexGuard<'_, Queue>, line: Vec<u8>) {
@@ -92,13 +93,13 @@ impl Output {
         while queue.lines.is_empty() {
             queue.is_busy = false;
             self.drained.notify_all();
-            queue = self.filled.wait(queue).unwrap_or_else(PoisonError::into_inner);
+            self.filled.wait(&mut queue);
         }
         std::mem::replace(&mut *queue, Queue { is_busy: true, ..Queue::default() })
     }
 
     fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queue.lock()
     }
 }
 

@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 use std::fmt::{self, Write as _};
 use std::net::SocketAddr;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tracing::callsite::Identifier;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Metadata, Subscriber};
@@ -46,7 +46,7 @@ impl Repeats {
             return true;
         }
         let topic = Topic::of(event);
-        let mut written = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut written = self.0.lock();
         if *metadata.level() == Level::INFO {
             written.retain(|_, line| line.topic != topic || line.is_of_a_duty);
             return true;
@@ -150,8 +150,8 @@ mod tests {
 
     impl<S: Subscriber> Layer<S> for Reader {
         fn on_event(&self, event: &Event<'_>, _: tracing_subscriber::layer::Context<'_, S>) {
-            let now = Instant::now() + *self.later.lock().expect("not poisoned");
-            self.news.lock().expect("not poisoned").push(self.repeats.is_news(event, now));
+            let now = Instant::now() + *self.later.lock();
+            self.news.lock().push(self.repeats.is_news(event, now));
         }
     }
 
@@ -159,10 +159,10 @@ mod tests {
     fn news(say: impl Fn(&dyn Fn(u64))) -> Vec<bool> {
         let reader = Reader::default();
         let later = Arc::clone(&reader.later);
-        let wait = |minutes: u64| *later.lock().expect("not poisoned") += Duration::from_secs(60 * minutes);
+        let wait = |minutes: u64| *later.lock() += Duration::from_secs(60 * minutes);
         let news = Arc::clone(&reader.news);
         tracing::subscriber::with_default(Registry::default().with(reader), || say(&wait));
-        news.lock().expect("not poisoned").clone()
+        news.lock().clone()
     }
 
     fn warn(duty: &str, error: &str) {

@@ -1,9 +1,9 @@
 //! Compares this machine's clock with those of the peers.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use qbft::PeerIndex;
 
 use super::Readiness;
@@ -68,8 +68,8 @@ impl PeerClocks {
         state.offsets.len() >= self.needed.max(1) && 2 * against > state.offsets.len()
     }
 
-    fn state(&self) -> std::sync::MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> parking_lot::MutexGuard<'_, State> {
+        self.state.lock()
     }
 }
 

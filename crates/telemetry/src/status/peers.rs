@@ -1,10 +1,10 @@
 //! What the peers have told about themselves.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use eth::Root;
 use net::wire::PeerInfo;
+use parking_lot::{Mutex, MutexGuard};
 use qbft::PeerIndex;
 
 /// The latest word of each peer. It stays when the peer disconnects, because that event may come later than the word of
@@ -34,6 +34,6 @@ impl PeerReports {
     }
 
     fn reports(&self) -> MutexGuard<'_, BTreeMap<PeerIndex, PeerReport>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

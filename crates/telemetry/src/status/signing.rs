@@ -1,10 +1,10 @@
 //! Finds validators for which nothing signs with this node's key shares.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use cluster::GroupKey;
 use eth::Epoch;
+use parking_lot::{Mutex, MutexGuard};
 
 /// The next epoch, the current one, and the two before it.
 const EPOCHS: usize = 4;
@@ -49,7 +49,7 @@ impl SigningCoverage {
     }
 
     fn epochs(&self) -> MutexGuard<'_, BTreeMap<Epoch, Attesting>> {
-        self.epochs.lock().unwrap_or_else(PoisonError::into_inner)
+        self.epochs.lock()
     }
 }
 

@@ -186,13 +186,13 @@ impl Subscribed {
         let held = |each: &Value| {
             (number(&each["validator_index"]), number(each.get("slot").unwrap_or(&each["until_epoch"])))
         };
-        self.held.lock().expect("no panic").extend(list.iter().map(held));
+        self.held.lock().extend(list.iter().map(held));
         StatusCode::OK
     }
 
     async fn holds(&self, expected: &[(u64, u64)]) {
         let expected: BTreeSet<_> = expected.iter().copied().collect();
-        until(async || *self.held.lock().expect("no panic") == expected).await;
+        until(async || *self.held.lock() == expected).await;
     }
 }
 
@@ -204,7 +204,7 @@ async fn a_beacon_node_is_subscribed_early_and_again_after_refusals_and_a_restar
     let events = move || async move {
         let end = async move {
             streaming.stops.notified().await;
-            streaming.held.lock().expect("no panic").clear();
+            streaming.held.lock().clear();
             Ok::<_, std::io::Error>(": the end\n\n")
         };
         axum::body::Body::from_stream(futures::stream::once(end))
@@ -230,7 +230,7 @@ async fn a_beacon_node_is_subscribed_early_and_again_after_refusals_and_a_restar
     expected.extend([(0, last_slot(period - 4)), (1, last_slot(period - 4)), (0, period + 8)]);
     node.holds(&expected).await;
 
-    node.held.lock().expect("no panic").insert((0, 0));
+    node.held.lock().insert((0, 0));
     node.stops.notify_one();
     node.holds(&expected).await;
     assert_eq!(node.empty_lists.load(Ordering::SeqCst), 0);
@@ -279,7 +279,7 @@ async fn a_block_of_peers_counts_unless_another_was_decided_and_is_reported_if_i
             });
         }
         assert_eq!(chain.done_in(slot).await.expect("the block is there").len(), usize::from(counts));
-        until(async || chain.state.watched_blocks.lock().expect("no panic").is_empty()).await;
+        until(async || chain.state.watched_blocks.lock().is_empty()).await;
         let mut left_out = None;
         history.note_inclusion(duty, |inclusion| left_out = Some(inclusion.left_out));
         assert_eq!(left_out, Some(usize::from(counts)), "{decided:?}");
