@@ -68,13 +68,8 @@ impl PartialExitStore {
         }
         let made = fs::create_dir_all(&self.directory);
         made.map_err(|cause| Error::Write { path: self.directory.clone(), cause })?;
-        let draft = path.with_extension("draft");
-        // A crash may have left a draft.
-        let _ = fs::remove_file(&draft);
         let json = serde_json::to_vec(&exit).expect("an exit always makes JSON");
-        directory::write_file(&draft, &json, 0o600)?;
-        fs::rename(&draft, &path).map_err(|cause| Error::Write { path: path.clone(), cause })?;
-        directory::sync_directory(&self.directory)
+        directory::replace_file(&path, &json, 0o600)
     }
 
     /// Deletes an exit that is published or will never be accepted.

@@ -4,15 +4,15 @@
 //! The marker is authenticated with the node's private key and is valid for one exact content of the file. Without a
 //! valid marker the lock is verified again.
 
-use std::fs::{self, File};
-use std::io::{self, Read};
+use std::fs::File;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use cluster::NodeKey;
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
 
-use crate::names;
+use crate::{directory, names};
 
 /// The marker for one lock.
 #[derive(Clone, Debug)]
@@ -47,12 +47,7 @@ impl VerifiedMarker {
 
     /// Writes the marker in place of another one.
     pub(crate) fn write(&self) {
-        let draft = self.path.with_extension("draft");
-        let write = || -> io::Result<()> {
-            fs::write(&draft, self.text())?;
-            fs::rename(&draft, &self.path)
-        };
-        if let Err(error) = write() {
+        if let Err(error) = directory::replace_file(&self.path, self.text().as_bytes(), 0o644) {
             let path = self.path.display();
             tracing::warn!(
                 topic = "lock", %path, %error,
