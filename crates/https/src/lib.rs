@@ -7,6 +7,7 @@
 
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "this crate does I/O")]
 
+mod backoff;
 mod certificates;
 pub mod execution;
 pub mod web;
@@ -17,6 +18,7 @@ use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder, Response};
 use rustls::ClientConfig;
 
+pub use backoff::Backoff;
 pub use certificates::{
     CERTIFICATE_REMEDY, certificate_refusal, client_tls, client_tls_trusting, client_verifier,
     config_trusting, is_marked_as_authority, system_certificates, tls_error,

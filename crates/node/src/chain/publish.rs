@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use duty::{Duty, Input, Publication, Seat};
 use eth::Slot;
+use https::Backoff;
 use tokio::time::Instant;
 
 use super::ChainClient;
@@ -21,7 +22,7 @@ impl ChainClient {
         what: Publication,
         until: Instant,
     ) -> Input {
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
         let is_exit = matches!(what, Publication::Exit(_));
         loop {
             match self.submit(duty.slot, &seats, &what, until).await {
@@ -44,7 +45,7 @@ impl ChainClient {
                 }
                 Err(error) => {
                     let left = until.saturating_duration_since(Instant::now());
-                    let asked = error.pause(pause, left);
+                    let asked = error.pause(backoff.pause(), left);
                     // An exit never expires, so a refusal has to end the attempts.
                     if asked >= left || is_exit && error.is_refusal() {
                         tracing::error!(topic = "bcast", %duty, %error, "cannot publish signatures; giving up");
@@ -52,7 +53,6 @@ impl ChainClient {
                     }
                     tracing::warn!(topic = "bcast", %duty, %error, "cannot publish signatures yet; trying again");
                     tokio::time::sleep(asked).await;
-                    pause = (2 * pause).min(LONGEST_PAUSE);
                 }
             }
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use duty::{DutyKind, EpochDuties};
 use eth::{Epoch, Slot};
+use https::Backoff;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
@@ -74,7 +75,7 @@ fn slot_now(client: &Client<EngineBackend>, chain: &ChainClient) -> Slot {
 /// recipient or with the gas limit that peers sign, and nodes that signed at different moments have to sign again.
 async fn sign(client: Arc<Client<EngineBackend>>, chain: ChainClient, told: EpochDuties) {
     let (mut handed_in, mut are_builders_asked) = (Vec::new(), false);
-    let (mut since, mut pause) = (None, 1);
+    let (mut since, mut backoff) = (None, Backoff::new(1, LONGEST_PAUSE));
     loop {
         client.until_part(QUIET_PART).await;
         let wanted = chain.wanted_preferences(&told, *since.get_or_insert(slot_now(&client, &chain)));
@@ -92,8 +93,11 @@ async fn sign(client: Arc<Client<EngineBackend>>, chain: ChainClient, told: Epoc
         if !has_failed && handed_in.iter().all(|one| chain.has_published(one)) {
             return;
         }
-        client.until_slot(Slot(slot_now(&client, &chain).0 + if has_failed { pause } else { 1 })).await;
-        pause = if has_failed { LONGEST_PAUSE.min(pause * 2) } else { 1 };
+        if !has_failed {
+            backoff.reset();
+        }
+        let pause = if has_failed { backoff.pause() } else { 1 };
+        client.until_slot(Slot(slot_now(&client, &chain).0 + pause)).await;
     }
 }
 

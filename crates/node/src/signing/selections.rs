@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use eth::{Epoch, Slot, Spec};
+use https::Backoff;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
@@ -31,14 +32,13 @@ impl Selections {
         while tasks.try_join_next().is_some() {}
         let work = async move {
             // Some peers may have signed nothing yet. Others never do, and each request has the proofs verified again.
-            let mut pause = 1;
+            let mut backoff = Backoff::new(1, 2 * spec.slots_per_epoch);
             while !matches!(client.select_attesters(epoch).await, Ok(true)) {
                 let now = spec.slot_at_ns(client.now_ns());
                 if spec.epoch_of(now) > epoch {
                     return;
                 }
-                client.until_slot(Slot(now.0 + pause)).await;
-                pause *= 2;
+                client.until_slot(Slot(now.0 + backoff.pause())).await;
             }
         };
         // Keystores are decrypted on threads outside the runtime.
