@@ -12,14 +12,14 @@ use telemetry::monitor::Endpoint;
 use telemetry::status::Readiness;
 use tokio_util::sync::CancellationToken;
 
-use crate::listen::listen;
+use crate::process::listen;
 
 pub use net::RelayLimits;
 
 use net::peers;
 
 use crate::Error;
-use crate::open_files::OpenFiles;
+use crate::process::OpenFiles;
 
 /// What an operator configures.
 pub struct RelayOptions {

@@ -23,8 +23,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::node::{Chain, Node};
 use crate::chain_watch::{BeaconNodes, NoChain};
-use crate::listen::listen;
-use crate::open_files::OpenFiles;
+use crate::process::{OpenFiles, listen};
 use crate::restart::RestartRequest;
 use crate::signing::Keystores;
 use crate::{Config, Error, graffiti};

@@ -13,7 +13,6 @@
 //! Whatever an operator has agreed to is on disk first. A node that is stopped goes on where it was.
 
 mod beacon_node;
-mod fingerprint;
 mod first;
 mod invitation;
 mod message;
@@ -34,12 +33,11 @@ use crate::Error;
 use message::Member;
 
 pub use beacon_node::{BeaconNode, look_at};
-pub use fingerprint::fingerprint;
 pub use first::First;
 pub use invitation::{Invitation, InvitationError};
 pub use message::is_usable_address;
 pub use other::Other;
-pub use terms::Terms;
+pub use terms::{Terms, fingerprint};
 
 /// How this node finds the others while the cluster is set up.
 #[derive(Clone, Debug, Default)]

@@ -1,23 +1,23 @@
 //! Reads and verifies the cluster files of a node.
 
-mod cores;
 mod source;
 pub(crate) mod verified;
 
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
+use std::num::NonZero;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use cluster::{BatchContext, Check, GroupKey, Lock, NodeKey, ShareKey};
+use cluster::{BatchContext, Check, GroupKey, Lock, NodeKey, ShareKey, Workers};
 use duty::ValidatorConfig;
 use eth::Address;
 use qbft::PeerIndex;
 use signer::{KeyTable, ValidatorKeys, batch_seed};
 use zeroize::Zeroizing;
 
-use self::cores::Cores;
 use self::verified::VerifiedMarker;
 use crate::Error;
 
@@ -221,6 +221,27 @@ pub fn read(
 
 pub(crate) fn invalid(what: &'static str, path: &Path, why: impl std::fmt::Display) -> Error {
     Error::Invalid { what, path: path.to_owned(), why: why.to_string() }
+}
+
+/// Uses one thread for each available processor.
+struct Cores;
+
+impl Workers for Cores {
+    fn run_all(&self, pieces: usize, work: &(dyn Fn(usize) + Sync)) {
+        let threads = std::thread::available_parallelism().map_or(1, NonZero::get).min(pieces);
+        let next = AtomicUsize::new(0);
+        let take_pieces = || {
+            let pieces = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed))
+                .take_while(|piece| *piece < pieces);
+            pieces.for_each(work);
+        };
+        std::thread::scope(|scope| {
+            for _ in 1..threads {
+                scope.spawn(take_pieces);
+            }
+            take_pieces();
+        });
+    }
 }
 
 #[cfg(test)]

@@ -1,12 +1,12 @@
-//! The files of a node's directory, and how a new cluster is written: completely or not at all.
+//! Writes files and directories, among them those of a new cluster: completely or not at all.
 
-mod files;
 mod publish;
 
 use std::fs;
 use std::io::{self, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
+use std::sync::atomic::AtomicBool;
 
 use bls::SecretKey;
 use cluster::{Artefact, Lock, Network, NewCluster, NodeKey};
@@ -15,10 +15,8 @@ use slashing::Interchange;
 
 use crate::{Error, names};
 
-pub use files::{replace_file, write_new};
-pub use publish::require_free;
-pub use publish::require_free_for_node;
-use publish::{Leftover, publish};
+use publish::{Leftover, draft_name, publish, split};
+pub use publish::{require_free, require_free_for_node};
 
 /// What [`names::KEYS_SPLIT`] tells whoever opens it.
 const KEYS_SPLIT_TEXT: &str = "These keys were split. At its first start the node watches whether another client still votes with them.\n";
@@ -149,7 +147,7 @@ pub fn write_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
 }
 
 /// Waits until the directory entries are on disk.
-pub(crate) fn sync_directory(directory: &Path) -> Result<(), Error> {
+fn sync_directory(directory: &Path) -> Result<(), Error> {
     fs::File::open(directory)
         .and_then(|opened| opened.sync_all())
         .map_err(|cause| write_error(directory, cause))
@@ -167,4 +165,46 @@ pub fn empty_history() -> Interchange {
 /// Whether this is [`empty_history`].
 pub fn is_empty_history(history: &Interchange) -> bool {
     history.metadata.genesis_validators_root.is_zero() && history.data.is_empty()
+}
+
+/// Writes these files, and keystores of these keys, into a directory that must not exist, or be empty. The result is
+/// complete or absent, and only this user can read it. Setting `is_stopped` stops the writing.
+///
+/// # Errors
+/// The directory is not free or cannot be created, or a killed run left a draft ([`Error::Leftover`]); the files
+/// cannot be written; or it was stopped ([`Error::Stopped`]).
+pub fn write_new(
+    directory: &Path,
+    files: &[Artefact],
+    keys: &[SecretKey],
+    is_stopped: &AtomicBool,
+) -> Result<(), Error> {
+    publish(directory, Leftover::Refuse, |draft| {
+        make_private(draft)?;
+        for Artefact { path, mode, bytes } in files {
+            write_file(&draft.join(path), bytes, *mode)?;
+        }
+        let is_complete = signer::write_directory_unless(draft, keys, Protection::Pbkdf2, is_stopped)?;
+        sync_directory(draft).map(|()| is_complete)
+    })
+}
+
+/// Replaces a file. After a crash it has its old content or the new one.
+///
+/// # Errors
+/// The path names no file, or its directory is read-only.
+pub fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
+    let Some((parent, name)) = split(path) else {
+        return Err(write_error(path, io::ErrorKind::InvalidFilename.into()));
+    };
+    let draft = parent.join(format!("{}-{}", draft_name(&name), std::process::id()));
+    // A killed run may have left it. In a container every run has the same process id.
+    let _ = fs::remove_file(&draft);
+    write_file(&draft, bytes, mode)?;
+    fs::rename(&draft, path).map_err(|cause| {
+        // If the removal fails too, the caller still gets the first error.
+        let _ = fs::remove_file(&draft);
+        write_error(path, cause)
+    })?;
+    sync_directory(&parent)
 }

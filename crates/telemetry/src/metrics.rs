@@ -1,8 +1,6 @@
 //! The node's metrics, under the names that dashboards use.
 
 mod blocks;
-mod preferences;
-mod process;
 mod rollback;
 mod tracker;
 mod upstream;
@@ -11,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 
 use cluster::GroupKey;
+use duty::priority::CommonPreferences;
 use duty::{Duty, DutyKind, Notice, Time};
 use eth::Spec;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -21,7 +20,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 
 pub use self::blocks::BlockMetrics;
-use self::preferences::PreferenceMetrics;
+
 use self::rollback::RollbackMetrics;
 use self::tracker::Tracker;
 pub use self::upstream::UpstreamMetrics;
@@ -145,7 +144,7 @@ pub struct Metrics {
     broadcast_delay: Family<OfDuty, Histogram>,
     tracker: Tracker,
     rollback: RollbackMetrics,
-    preferences: PreferenceMetrics,
+    priorities: PriorityMetrics,
     /// Of blocks that the beacon node hears of.
     pub blocks: BlockMetrics,
     /// Of the beacon node and the validators.
@@ -181,7 +180,7 @@ impl Metrics {
     /// Registers the metrics and sets the constant ones.
     pub fn register(registry: &mut Registry, identity: &Identity, started_unix_s: u64) -> Metrics {
         register_identity(registry, identity, started_unix_s);
-        registry.register_collector(Box::new(process::ProcessMetrics));
+        registry.register_collector(Box::new(crate::usage::ProcessMetrics));
         let metrics = Metrics {
             peers: identity.peers.clone(),
             slot: Gauge::default(),
@@ -212,13 +211,13 @@ impl Metrics {
             broadcast_delay: Family::new_with_constructor(slot_histogram),
             tracker: Tracker::new(identity.peers.clone()),
             rollback: RollbackMetrics::default(),
-            preferences: PreferenceMetrics::default(),
+            priorities: PriorityMetrics::default(),
             blocks: BlockMetrics::register(registry),
             upstream: UpstreamMetrics::default(),
         };
         metrics.upstream.register(registry);
         metrics.rollback.register(registry);
-        metrics.preferences.register(registry);
+        metrics.priorities.register(registry);
         metrics.register_chain(registry);
         metrics.register_duties(registry);
         metrics.tracker.register(registry);
@@ -395,7 +394,7 @@ impl Metrics {
                 let pubkey = upstream::short(&key.to_string());
                 self.exits.get_or_create(&OfKey { pubkey }).inc();
             }
-            Notice::PreferencesAgreed { common, .. } => self.preferences.show(common),
+            Notice::PreferencesAgreed { common, .. } => self.priorities.show(common),
             Notice::Closed(tally) => self.tracker.closed(tally),
             Notice::Started(_) | Notice::Expected { .. } | Notice::Over(_) => {}
             Notice::LedgerTrusted(_)
@@ -447,5 +446,32 @@ fn register_identity(registry: &mut Registry, identity: &Identity, started_unix_
         let family = Family::<Vec<(String, String)>, Gauge>::default();
         family.get_or_create(&vec![(label.to_owned(), value.clone())]).set(1);
         registry.register(name, help, family);
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct OfPriority {
+    topic: String,
+    preference: String,
+}
+
+/// The rank of each priority that enough nodes share.
+#[derive(Clone, Default)]
+struct PriorityMetrics(Family<OfPriority, Gauge>);
+
+impl PriorityMetrics {
+    fn register(&self, registry: &mut Registry) {
+        let help = "The place of a preference that enough nodes share";
+        registry.register("phalanx_cluster_preferences", help, self.0.clone());
+    }
+
+    fn show(&self, common: &CommonPreferences) {
+        self.0.clear();
+        for scored in &common.topics {
+            for (preference, place) in common.on(&scored.topic).zip(1..) {
+                let label = OfPriority { topic: scored.topic.clone(), preference: preference.to_owned() };
+                self.0.get_or_create(&label).set(place);
+            }
+        }
     }
 }

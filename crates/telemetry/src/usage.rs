@@ -1,6 +1,12 @@
-//! What a process has used of the machine.
+//! What a process has used of the machine, also as metrics under the names that Prometheus' clients use.
 
+use std::fmt;
 use std::time::Duration;
+
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
+use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::metrics::gauge::ConstGauge;
 
 /// The unit of processor times in `/proc` on every architecture of Linux.
 const TICK: Duration = Duration::from_millis(10);
@@ -36,6 +42,29 @@ fn memory(status: &str) -> Option<u64> {
     Some(kibibytes * 1024)
 }
 
+/// Reads the figures at each scrape. Only Linux tells them.
+#[derive(Debug)]
+pub(crate) struct ProcessMetrics;
+
+impl Collector for ProcessMetrics {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let mut encode = |name, help, metric: &dyn EncodeMetric| {
+            metric.encode(encoder.encode_descriptor(name, help, None, metric.metric_type())?)
+        };
+        if let Some(usage) = Usage::of(std::process::id()) {
+            encode(
+                "process_cpu_seconds",
+                "Processor time used.",
+                &ConstCounter::new(usage.processor.as_secs_f64()),
+            )?;
+        }
+        if let Ok(open) = std::fs::read_dir("/proc/self/fd") {
+            encode("process_open_fds", "Open files and sockets.", &ConstGauge::new(open.count() as i64))?;
+        }
+        Ok(())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -46,5 +75,24 @@ mod tests {
         assert_eq!(processor(stat), Some(Duration::from_millis(1750)));
         assert_eq!(memory("Name:\tx\nVmPeak:\t 9 kB\nVmHWM:\t    2048 kB\n"), Some(2 << 20));
         assert_eq!((processor("7 (x"), memory("Name:\tx\n")), (None, None));
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn the_series_have_the_labels_by_which_dashboards_choose_a_node() {
+        let mut registry = prometheus_client::registry::Registry::with_labels(
+            [("nickname".into(), "north".into())].into_iter(),
+        );
+        registry.register_collector(Box::new(ProcessMetrics));
+        let mut text = String::new();
+        prometheus_client::encoding::text::encode(&mut text, &registry).expect("a string takes all");
+        let value = |name| {
+            let series = format!("{name}{{nickname=\"north\"}} ");
+            text.lines().find_map(|line| line.strip_prefix(&series)?.parse::<f64>().ok())
+        };
+        assert!(
+            value("process_cpu_seconds_total").is_some() && value("process_open_fds") >= Some(3.0),
+            "{text}"
+        );
     }
 }

@@ -18,7 +18,7 @@ use telemetry::record;
 use telemetry::status::Readiness;
 
 use crate::chain::{Builder, Builders};
-use crate::open_files::OpenFiles;
+use crate::process::OpenFiles;
 use crate::{Config, Error};
 
 /// The clients of the validator API wait as long as the engine may hold their requests, and a little longer, so that they

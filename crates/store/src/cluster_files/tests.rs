@@ -1,6 +1,7 @@
 //! Which locks a start accepts as verified.
 
 use std::fs;
+use std::sync::Mutex;
 
 use cluster::{NewCluster, RegistrationProblem};
 use tokio_util::sync::CancellationToken;
@@ -78,4 +79,15 @@ async fn a_wrong_registration_stops_the_node_and_is_never_sent() {
     let expected = cluster::Error::Registration { validator: 2, problem }.to_string();
     assert!(refusal.contains(&expected), "{refusal}");
     assert!(Membership::load(&config).expect("all else is right").marker.is_some(), "there is no marker");
+}
+
+#[test]
+fn each_piece_is_worked_on_once() {
+    for pieces in [0, 1, 2, 1000] {
+        let done = Mutex::new(Vec::new());
+        Cores.run_all(pieces, &|piece| done.lock().expect("no panic").push(piece));
+        let mut done = done.into_inner().expect("no panic");
+        done.sort_unstable();
+        assert_eq!(done, (0..pieces).collect::<Vec<_>>());
+    }
 }
