@@ -26,7 +26,7 @@ use tokio::sync::{mpsc, watch};
 
 use self::block_events::BlockWatch;
 pub(crate) use self::builders::{Builder, Builders};
-use store::fees::{Preferences, Registrations};
+use store::fees::{PreferenceStore, Registrations};
 use store::ledger::LedgerHandle;
 use telemetry::metrics::Metrics;
 use telemetry::status::Status;
@@ -50,7 +50,7 @@ pub(crate) struct ChainConfig {
     pub(crate) builders: Builders,
     pub(crate) graffiti: BTreeMap<GroupKey, Graffiti>,
     pub(crate) registrations: Registrations,
-    pub(crate) preferences: Preferences,
+    pub(crate) preferences: PreferenceStore,
     /// Is told which validators are slashed.
     pub(crate) ledger: LedgerHandle,
 }

@@ -20,7 +20,7 @@ use crate::restart::{RestartReason, RestartRequest};
 const ANSWERS: u32 = 3;
 
 /// What an endpoint says of its chain.
-type Told = Result<Spec, EndpointFailure>;
+type ReportedSpec = Result<Spec, EndpointFailure>;
 
 /// A node's beacon nodes.
 #[derive(Clone)]
@@ -51,12 +51,12 @@ impl BeaconNodes {
         Ok(chain)
     }
 
-    fn explain(&self, known: Option<&KnownChain>, mut told: Vec<Told>) -> NoChain {
+    fn explain(&self, known: Option<&KnownChain>, mut told: Vec<ReportedSpec>) -> NoChain {
         let has_fallbacks = told.len() > self.main;
         if known.is_none() {
             told.truncate(self.main);
         }
-        let failure = |(told, endpoint): (Told, String)| match told {
+        let failure = |(told, endpoint): (ReportedSpec, String)| match told {
             Err(failure) => Some(failure),
             Ok(spec) => {
                 let known = known?;
@@ -81,7 +81,7 @@ impl BeaconNodes {
 
     /// Settles the forks that all main beacon nodes have finalized. One that differs tells no finality, because the client does
     /// not use it. So nothing is settled while they disagree, nor while one is away that might disagree.
-    async fn settle(&self, chain: &mut KnownChain, told: &[Told]) {
+    async fn settle(&self, chain: &mut KnownChain, told: &[ReportedSpec]) {
         if told[..self.main].iter().any(Result::is_err) {
             return;
         }
@@ -135,7 +135,7 @@ impl BeaconNodes {
         }
     }
 
-    async fn settle_and_store(&self, chain: &mut KnownChain, told: &[Told]) {
+    async fn settle_and_store(&self, chain: &mut KnownChain, told: &[ReportedSpec]) {
         let before = chain.settled;
         self.settle(chain, told).await;
         if chain.settled == before {
@@ -151,7 +151,7 @@ impl BeaconNodes {
     fn warn_of_other_forks(
         &self,
         followed: &Spec,
-        told: &[Told],
+        told: &[ReportedSpec],
         epoch: Epoch,
         warned: &mut BTreeMap<usize, String>,
     ) {
@@ -181,7 +181,11 @@ impl BeaconNodes {
 }
 
 /// The chain to follow, if the answers yield one.
-fn choose(known: Option<&KnownChain>, main: &[Told], fallbacks: &[Told]) -> Option<KnownChain> {
+fn choose(
+    known: Option<&KnownChain>,
+    main: &[ReportedSpec],
+    fallbacks: &[ReportedSpec],
+) -> Option<KnownChain> {
     let main = answers(main);
     let first = || Some(KnownChain { spec: (*main.iter().flatten().next()?).clone(), settled: Epoch(0) });
     let known = known.cloned().or_else(first)?;
@@ -194,7 +198,7 @@ fn choose(known: Option<&KnownChain>, main: &[Told], fallbacks: &[Told]) -> Opti
     fallbacks.iter().flatten().any(agrees).then_some(known)
 }
 
-fn answers(told: &[Told]) -> Vec<Option<&Spec>> {
+fn answers(told: &[ReportedSpec]) -> Vec<Option<&Spec>> {
     told.iter().map(|told| told.as_ref().ok()).collect()
 }
 

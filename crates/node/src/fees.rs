@@ -65,7 +65,7 @@ impl PeerQueues {
     }
 
     /// Drops the news of a peer whose queue is full.
-    pub(crate) fn tell(&self, peer: PeerIndex, news: PeerNews) {
+    pub(crate) fn push(&self, peer: PeerIndex, news: PeerNews) {
         if let Some(queue) = self.0.get(usize::from(peer.0)) {
             let _ = queue.try_send(news);
         }

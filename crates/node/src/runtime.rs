@@ -171,7 +171,7 @@ impl Runtime {
                 },
                 _ = clock_check.tick() => {
                     self.check_clock();
-                    self.tell_ability();
+                    self.report_ability();
                 }
             }
         }

@@ -9,7 +9,7 @@
 //! ```
 
 mod keystores;
-mod preferring;
+mod proposer_messages;
 mod remote;
 mod selections;
 mod trusted;
@@ -29,7 +29,7 @@ use crate::backend::EngineBackend;
 use crate::chain::ChainClient;
 
 pub(crate) use keystores::Keystores;
-use preferring::Preferring;
+use proposer_messages::ProposerMessages;
 pub(crate) use selections::Selections;
 
 /// The node as its own validator client.
@@ -38,7 +38,7 @@ pub(crate) struct OwnSigning {
     spec: Arc<Spec>,
     signers: Arc<Signers>,
     selections: Selections,
-    preferring: Preferring,
+    proposer_messages: ProposerMessages,
     tasks: Vec<JoinHandle<()>>,
 }
 
@@ -64,14 +64,14 @@ impl OwnSigning {
             signs_ahead: true,
         });
         let selections = Selections::new(Arc::clone(&client), Arc::clone(&spec));
-        let preferring = Preferring::new(Arc::clone(&client), chain);
+        let proposer_messages = ProposerMessages::new(Arc::clone(&client), chain);
         let more = {
-            let (signers, selections, preferring) =
-                (Arc::clone(&signers), selections.clone(), preferring.clone());
+            let (signers, selections, proposer_messages) =
+                (Arc::clone(&signers), selections.clone(), proposer_messages.clone());
             move || {
                 signers.assign();
                 selections.request_again();
-                preferring.request_again();
+                proposer_messages.request_again();
             }
         };
         let mut tasks = vec![tokio::spawn(Arc::clone(&client).run())];
@@ -84,7 +84,7 @@ impl OwnSigning {
             let thread = std::thread::Builder::new().name("keystores".to_owned());
             thread.spawn(decrypt).expect("the system has threads");
         }
-        OwnSigning { client, signers, selections, preferring, spec, tasks }
+        OwnSigning { client, signers, selections, proposer_messages, spec, tasks }
     }
 
     /// What signs.
@@ -98,35 +98,37 @@ impl OwnSigning {
     }
 
     /// Takes the duties of an epoch. What the beacon node did not tell stays as it was.
-    pub(crate) fn resolved(&self, told: &EpochDuties) {
-        let (duties, epoch) = (self.client.duties(), told.epoch);
-        self.signers.set_validators(told.validators.clone());
-        duties.set_validators(told.validators.iter().map(|(index, key)| (*index, key.0)).collect());
-        if !told.unknown.contains(&DutyKind::Proposer) {
+    pub(crate) fn resolved(&self, resolved: &EpochDuties) {
+        let (duties, epoch) = (self.client.duties(), resolved.epoch);
+        self.signers.set_validators(resolved.validators.clone());
+        duties.set_validators(resolved.validators.iter().map(|(index, key)| (*index, key.0)).collect());
+        if !resolved.unknown.contains(&DutyKind::Proposer) {
             let proposer = |proposer: &duty::ProposerSlot| ProposerDuty {
                 pubkey: proposer.key.0,
                 validator_index: proposer.validator,
                 slot: proposer.slot,
             };
-            duties.set_proposers(epoch, told.proposers.iter().map(proposer).collect());
+            duties.set_proposers(epoch, resolved.proposers.iter().map(proposer).collect());
         }
-        if !told.unknown.contains(&DutyKind::PayloadAttestation) {
+        if !resolved.unknown.contains(&DutyKind::PayloadAttestation) {
             let duty = |member: &duty::PayloadMember| PtcDuty {
                 pubkey: member.key.0,
                 validator_index: member.validator,
                 slot: member.slot,
             };
-            duties.set_payload_committee(epoch, told.payload_committee.iter().map(duty).collect());
+            duties.set_payload_committee(epoch, resolved.payload_committee.iter().map(duty).collect());
         }
-        self.preferring.request(told.clone());
-        if !told.unknown.contains(&DutyKind::SyncMessage) {
+        self.proposer_messages.request(resolved.clone());
+        if !resolved.unknown.contains(&DutyKind::SyncMessage) {
             let members: Vec<SyncDuty> =
-                told.sync_members.iter().map(|member| self.sync_duty(member)).collect();
+                resolved.sync_members.iter().map(|member| self.sync_duty(member)).collect();
             duties.set_sync(epoch.0 / self.spec.epochs_per_sync_committee_period, members);
         }
-        if !told.unknown.contains(&DutyKind::Attester) {
-            let attesters =
-                Attesters { dependent_root: told.attester_dependent_root, duties: told.attesters.clone() };
+        if !resolved.unknown.contains(&DutyKind::Attester) {
+            let attesters = Attesters {
+                dependent_root: resolved.attester_dependent_root,
+                duties: resolved.attesters.clone(),
+            };
             let are_new = duties.attesters(epoch).as_ref() != Some(&attesters);
             if are_new {
                 duties.set_attesters(epoch, attesters);

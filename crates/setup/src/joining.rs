@@ -2,7 +2,7 @@
 //! made (docs/protocol/joining.md).
 //!
 //! ```text
-//!   First: terms, an invitation for each ◄── questions and answers ──► Other: an invitation
+//!   First: terms, an invitation for each ◄── requests and answers ──► Other: an invitation
 //!                    │                       net::joining                      │
 //!                    ▼                                                         ▼
 //!          terms + all node records = definition ── each operator confirms ── the same
@@ -54,7 +54,7 @@ pub struct Connection {
 
 /// What all operators have agreed on.
 #[derive(Clone, Debug)]
-pub struct Agreement {
+pub struct AgreedDefinition {
     /// The definition, with the records of all nodes.
     pub definition: Definition,
     /// The chain.
@@ -129,7 +129,7 @@ fn peer_addresses(members: &[Member], me: PeerIndex) -> Vec<PeerAddress> {
     others.flat_map(addresses).collect()
 }
 
-/// Waits for the operator's decision. Never resolves while there is no question.
+/// Waits for the operator's decision. Never resolves while there is no request.
 async fn decided(deciding: &mut Option<oneshot::Receiver<bool>>) -> Result<bool, Error> {
     let Some(decision) = deciding else { return std::future::pending().await };
     let decision = decision.await;

@@ -35,7 +35,7 @@ use signer::KeyTable;
 use crate::clock::unix_now;
 use crate::{Error, directory, names};
 
-pub use proposer_preferences::{GasLimits, Preferences};
+pub use proposer_preferences::{GasLimits, PreferenceStore};
 pub use registrations::Registrations;
 
 /// Longest file that is read; it has room for 100,000 registrations.

@@ -30,7 +30,7 @@ use crate::{Error, directory};
 use declaration::Declaration;
 
 pub use after_charon::{declare_after_charon, trace_of_phalanx};
-pub use after_charon::{lacks_nothing, may_lack_charon};
+pub use after_charon::{may_lack_charon, remove_charon_marker};
 
 /// Checks that there is a ledger, or a readable declaration to create it from. Opens and writes nothing.
 ///

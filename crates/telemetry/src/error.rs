@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 /// Why a running node cannot be observed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A running node does not tell its state.
+    /// The status of a running node cannot be fetched.
     #[error(
-        "no node tells its state at {address}: {why}. Check that the node runs, and name its address with --monitoring-address"
+        "cannot get the node's status from {address}: {why}. Check that the node runs, and name its address with --monitoring-address"
     )]
     NoStatus {
         /// Its monitoring address.

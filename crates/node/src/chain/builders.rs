@@ -65,9 +65,9 @@ impl ChainClient {
     /// What the cluster's proposers of an epoch show to builders, in the slots that have not begun. None before Gloas.
     pub(crate) fn wanted_builder_requests(
         &self,
-        told: &EpochDuties,
+        resolved: &EpochDuties,
     ) -> Vec<(PublicKeyBytes, BuilderRequestAuth)> {
-        let fork = self.config.spec.fork_at(told.epoch);
+        let fork = self.config.spec.fork_at(resolved.epoch);
         if fork < Fork::Gloas || self.config.builders.boost_factor(fork) == 0 {
             return Vec::new();
         }
@@ -76,7 +76,7 @@ impl ChainClient {
             let (key, slot) = (proposer.key.0, proposer.slot);
             self.config.builders.asked.iter().filter_map(move |builder| Some((key, builder.request(slot)?)))
         };
-        told.proposers.iter().filter(|proposer| proposer.slot > now).flat_map(of_proposer).collect()
+        resolved.proposers.iter().filter(|proposer| proposer.slot > now).flat_map(of_proposer).collect()
     }
 
     /// Keeps complete requests for their slot, and tells the builders who will ask them.

@@ -79,7 +79,7 @@ impl ChainClient {
         if let Ok(version) = self.config.client.version().await {
             self.config.metrics.upstream.version(version);
         }
-        self.tell_fee_recipients().await;
+        self.send_fee_recipients().await;
     }
 
     /// Takes validators of the lock, each at most once.

@@ -25,7 +25,7 @@ impl ChainClient {
 
     /// Sends the fee recipients until every beacon node has acknowledged them. A block from a node without them would
     /// pay its fees to the zero address.
-    pub(crate) async fn tell_fee_recipients(&self) {
+    pub(crate) async fn send_fee_recipients(&self) {
         let Ok(_sending) = self.state.sending_fee_recipients.try_lock() else { return };
         let preparations = self.preparations();
         if preparations.is_empty() {

@@ -55,15 +55,15 @@ impl ChainClient {
 
     /// What the cluster's proposers of an epoch ask of builders, in the slots that have not begun. None before Gloas. This node
     /// began to sign them in the slot `since`.
-    pub(crate) fn wanted_preferences(&self, told: &EpochDuties, since: Slot) -> Vec<ProposerPreferences> {
-        if self.config.spec.fork_at(told.epoch) < Fork::Gloas {
+    pub(crate) fn wanted_preferences(&self, resolved: &EpochDuties, since: Slot) -> Vec<ProposerPreferences> {
+        if self.config.spec.fork_at(resolved.epoch) < Fork::Gloas {
             return Vec::new();
         }
         let now = self.current_slot();
         let preferences = |proposer: &ProposerSlot| {
             let GasLimits { registered, wanted } = self.gas_limits(&proposer.key, proposer.slot);
             let wanted = ProposerPreferences {
-                dependent_root: told.attester_dependent_root,
+                dependent_root: resolved.attester_dependent_root,
                 proposal_slot: proposer.slot,
                 validator_index: proposer.validator,
                 fee_recipient: self.fee_recipient(&proposer.key)?,
@@ -77,7 +77,7 @@ impl ChainClient {
             };
             Some(preferred.published_for(&wanted).unwrap_or(unpublished))
         };
-        told.proposers.iter().filter(|proposer| proposer.slot > now).filter_map(preferences).collect()
+        resolved.proposers.iter().filter(|proposer| proposer.slot > now).filter_map(preferences).collect()
     }
 
     /// Whether the proposal of these preferences has complete ones.

@@ -12,7 +12,7 @@ use eth::{Address, Epoch, SignedValidatorRegistration, Spec};
 use signer::KeyTable;
 use store::cluster_files::Membership;
 use store::directory;
-use store::fees::{self, CLOCK_TOLERANCE_S, Effective, Preferences, Registrations, former};
+use store::fees::{self, CLOCK_TOLERANCE_S, Effective, PreferenceStore, Registrations, former};
 
 use crate::Config;
 
@@ -37,7 +37,7 @@ pub(crate) struct FeeState {
     /// When the next registration in that file is due, in Unix seconds.
     next_due: Option<u64>,
     former_file: PathBuf,
-    preferences: Preferences,
+    preferences: PreferenceStore,
     /// The fee recipients that are valid only because published preferences name them, each with the epoch of its proposal.
     honoured: Vec<(GroupKey, Address, Epoch)>,
 }
@@ -48,7 +48,7 @@ impl FeeState {
         config: &Config,
         membership: &Membership,
         registrations: Registrations,
-        preferences: Preferences,
+        preferences: PreferenceStore,
         spec: &Spec,
     ) -> FeeState {
         let mut state = FeeState {
@@ -228,8 +228,12 @@ mod tests {
 
         fn start(&self) -> FeeState {
             let Scene { config, membership, .. } = self;
-            let preferences =
-                Preferences::load(&config.ledger_file, &membership.lock, &membership.key_table(), &spec());
+            let preferences = PreferenceStore::load(
+                &config.ledger_file,
+                &membership.lock,
+                &membership.key_table(),
+                &spec(),
+            );
             FeeState::load(config, membership, Registrations::trusted(Vec::new()), preferences, &spec())
         }
 

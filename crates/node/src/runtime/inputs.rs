@@ -80,10 +80,10 @@ impl Runtime {
                 self.step_from(Some(from), Input::Partials { from, set });
             }
             net::Event::Registrations { from, registrations } => {
-                self.parts.fee_news.tell(from, PeerNews::Sent(registrations));
+                self.parts.fee_news.push(from, PeerNews::Sent(registrations));
             }
             net::Event::Connected(peer) => {
-                self.parts.fee_news.tell(peer, PeerNews::Connected);
+                self.parts.fee_news.push(peer, PeerNews::Connected);
                 self.count_peers();
                 self.step(Input::Connected(peer));
             }

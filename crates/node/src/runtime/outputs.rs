@@ -90,7 +90,7 @@ impl Runtime {
     fn report(&mut self, notice: &Notice) {
         let now = self.parts.clock.now();
         if matches!(notice, Notice::LedgerTrusted(_)) {
-            ledger_setup::lacks_nothing(&self.parts.ledger_file);
+            ledger_setup::remove_charon_marker(&self.parts.ledger_file);
         }
         self.parts.chain.noticed(notice);
         self.parts.metrics.count(notice, now, &self.parts.spec);

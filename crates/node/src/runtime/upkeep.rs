@@ -42,7 +42,7 @@ impl Runtime {
     }
 
     /// Lets peers know whether this node can do its duties. Their advice on deposits depends on it.
-    pub(super) fn tell_ability(&self) {
+    pub(super) fn report_ability(&self) {
         let (now, validators) = (self.parts.clock.now(), self.parts.keys.validator_count());
         self.parts.host.set_able(self.parts.status.is_able(now, &self.parts.spec, validators));
     }

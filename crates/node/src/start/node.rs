@@ -12,7 +12,7 @@ use prometheus_client::registry::Registry;
 use store::clock::{Clock, EpochClock};
 use store::cluster_files::Membership;
 use store::exits::PartialExitStore;
-use store::fees::{Preferences, Registrations};
+use store::fees::{PreferenceStore, Registrations};
 use store::ledger::LedgerHandle;
 use store::ledger_control::ControlServer;
 use store::ledger_setup;
@@ -98,7 +98,7 @@ impl Node {
         }
 
         let preferences =
-            Preferences::load(&config.ledger_file, &membership.lock, &membership.key_table(), &spec);
+            PreferenceStore::load(&config.ledger_file, &membership.lock, &membership.key_table(), &spec);
         let fees = FeeState::load(config, &membership, registrations.clone(), preferences.clone(), &spec);
         let (fee_news, news) = PeerQueues::new(host.nodes());
         let chain = ChainClient::new(ChainConfig {

@@ -23,7 +23,7 @@ use anyhow::Context;
 use cluster::Network;
 use dkg::{Plan, Stage};
 use setup::ceremony::{self, Progress};
-use setup::joining::{self, Agreement, BeaconNode, Connection};
+use setup::joining::{self, AgreedDefinition, BeaconNode, Connection};
 use tokio_util::sync::CancellationToken;
 
 use self::person::{Consent, Person};
@@ -157,7 +157,7 @@ async fn surroundings(arguments: &Up) -> (Connection, BeaconNode) {
 fn ceremony_options(
     arguments: &Up,
     place: &Place,
-    agreement: Agreement,
+    agreement: AgreedDefinition,
     key: cluster::NodeKey,
 ) -> anyhow::Result<ceremony::Options> {
     let run = &arguments.run;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cluster::{Definition, Enr, NodeKey, NodePublicKey};
-use net::joining::{Host, Question as Asked};
+use net::joining::{Host, Question as Incoming};
 use net::{HostConfig, PeerId, peers};
 use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
@@ -16,10 +16,10 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::invitation::{self, Secret};
-use super::message::{Answer, Member, Question};
+use super::message::{Member, Request, Response};
 use super::{
-    Agreement, Connection, Invitation, Operator, Progress, Terms, decided, failed, peer_addresses, places,
-    saved, used_twice,
+    AgreedDefinition, Connection, Invitation, Operator, Progress, Terms, decided, failed, peer_addresses,
+    places, saved, used_twice,
 };
 use crate::Error;
 
@@ -45,7 +45,7 @@ struct Saved {
     /// How long an invitation is valid, in seconds.
     valid_for: u32,
     /// The others, from position 1 on.
-    others: Vec<Seat>,
+    others: Vec<Invitee>,
     /// This node as all others know it. It is there as soon as all have joined.
     me: Option<Member>,
     /// Whether this operator has confirmed.
@@ -58,7 +58,7 @@ struct Saved {
 
 /// The place of one operator.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Seat {
+struct Invitee {
     /// The secret of its invitation, in hex.
     secret: String,
     expires: u32,
@@ -85,7 +85,7 @@ impl First {
         terms.check().map_err(failed)?;
         let key = saved::node_key(directory)?;
         let valid_for = u32::try_from(valid_for.as_secs()).unwrap_or(u32::MAX);
-        let others = (1..terms.nodes).map(|_| Seat::new(valid_for)).collect();
+        let others = (1..terms.nodes).map(|_| Invitee::new(valid_for)).collect();
         let saved =
             Saved { terms, valid_for, others, me: None, is_accepted: false, is_agreed: false, stopped: None };
         let first = First { path: directory.join(names::FIRST_OPERATOR), key, saved };
@@ -100,7 +100,7 @@ impl First {
 
     /// Whether another operator has joined, and so knows the terms.
     pub fn has_members(&self) -> bool {
-        self.saved.others.iter().any(|seat| seat.member.is_some())
+        self.saved.others.iter().any(|invitee| invitee.member.is_some())
     }
 
     /// The node's key.
@@ -112,13 +112,13 @@ impl First {
     ///
     /// # Errors
     /// The saved records cannot be used.
-    pub fn agreement(&self, connection: &Connection) -> Result<Option<Agreement>, Error> {
+    pub fn agreement(&self, connection: &Connection) -> Result<Option<AgreedDefinition>, Error> {
         let Some((definition, members)) = self.definition()? else { return Ok(None) };
-        let invitations = self.saved.others.iter().zip(1..).map(|(seat, operator)| {
+        let invitations = self.saved.others.iter().zip(1..).map(|(invitee, operator)| {
             let operator = PeerIndex(operator);
-            Ok((operator, self.seat_key(operator, seat)?.public_key()))
+            Ok((operator, self.invitee_key(operator, invitee)?.public_key()))
         });
-        Ok(Some(Agreement {
+        Ok(Some(AgreedDefinition {
             definition,
             network: self.saved.terms.network().map_err(failed)?,
             peers: peer_addresses(&members, PeerIndex(0)),
@@ -136,26 +136,26 @@ impl First {
         connection: &Connection,
         operator: &mut dyn Operator,
         stop: CancellationToken,
-    ) -> Result<Agreement, Error> {
+    ) -> Result<AgreedDefinition, Error> {
         let _vital = telemetry::panics::Vital::begin();
         if !self.saved.is_agreed {
             peers::require_free(&connection.listen)?;
             self.renew_expired()?;
             let me = places::of_this_node(&self.key, connection);
             let (sender, refused) = mpsc::channel(REFUSED);
-            let (host, questions) = Host::start(self.network(connection, sender)?).await?;
+            let (host, requests) = Host::start(self.network(connection, sender)?).await?;
             let mut gathering = Gathering {
                 first: self,
                 me,
                 connection,
                 confirmed: BTreeSet::new(),
                 deciding: None,
-                told: None,
+                shown: None,
                 informed: BTreeSet::new(),
                 leaving: None,
-                has_told_end: false,
+                has_shown_end: false,
             };
-            let ended = gathering.run(operator, (questions, refused), stop).await;
+            let ended = gathering.run(operator, (requests, refused), stop).await;
             if ended.is_err() {
                 tokio::time::sleep(LAST_ANSWER).await;
             }
@@ -178,26 +178,26 @@ impl First {
     fn renew_expired(&mut self) -> Result<(), Error> {
         let valid_for = self.saved.valid_for;
         let mut expired =
-            self.saved.others.iter_mut().filter(|seat| seat.member.is_none() && seat.is_expired());
+            self.saved.others.iter_mut().filter(|invitee| invitee.member.is_none() && invitee.is_expired());
         let mut is_changed = false;
-        expired.by_ref().for_each(|seat| {
-            *seat = Seat::new(valid_for);
+        expired.by_ref().for_each(|invitee| {
+            *invitee = Invitee::new(valid_for);
             is_changed = true;
         });
         if is_changed { self.save() } else { Ok(()) }
     }
 
-    fn seat_key(&self, operator: PeerIndex, seat: &Seat) -> Result<NodeKey, Error> {
-        Ok(invitation::key(&self.key.public_key(), operator, &seat.secret()?))
+    fn invitee_key(&self, operator: PeerIndex, invitee: &Invitee) -> Result<NodeKey, Error> {
+        Ok(invitation::key(&self.key.public_key(), operator, &invitee.secret()?))
     }
 
     fn network(&self, connection: &Connection, refused: mpsc::Sender<PeerId>) -> Result<HostConfig, Error> {
         let peer =
             |index, public_key| net::PeerConfig { index, public_key, addresses: Vec::new(), name: None };
         let mut known = vec![peer(PeerIndex(0), self.key.public_key())];
-        for (seat, operator) in self.saved.others.iter().zip(1..) {
+        for (invitee, operator) in self.saved.others.iter().zip(1..) {
             let operator = PeerIndex(operator);
-            known.push(peer(operator, self.seat_key(operator, seat)?.public_key()));
+            known.push(peer(operator, self.invitee_key(operator, invitee)?.public_key()));
         }
         Ok(HostConfig {
             key: self.key.clone(),
@@ -216,16 +216,16 @@ impl First {
         me: &Member,
         connection: &Connection,
     ) -> Result<BTreeMap<PeerIndex, Invitation>, Error> {
-        let free = self.saved.others.iter().zip(1..).filter(|(seat, _)| seat.member.is_none());
-        let invitation = |(seat, operator): (&Seat, u8)| {
+        let free = self.saved.others.iter().zip(1..).filter(|(invitee, _)| invitee.member.is_none());
+        let invitation = |(invitee, operator): (&Invitee, u8)| {
             let invitation = Invitation {
                 first: self.key.public_key(),
                 operator: PeerIndex(operator),
-                expires: seat.expires,
+                expires: invitee.expires,
                 terms: self.saved.terms.hash(),
                 addresses: me.addresses.clone(),
                 relays: connection.relays.clone(),
-                secret: seat.secret()?,
+                secret: invitee.secret()?,
             };
             Ok((PeerIndex(operator), invitation))
         };
@@ -234,7 +234,7 @@ impl First {
 
     /// The definition and all nodes, if all have joined.
     fn definition(&self) -> Result<Option<(Definition, Vec<Member>)>, Error> {
-        let others = self.saved.others.iter().map(|seat| seat.member.clone());
+        let others = self.saved.others.iter().map(|invitee| invitee.member.clone());
         let Some(members) = std::iter::once(self.saved.me.clone()).chain(others).collect::<Option<Vec<_>>>()
         else {
             return Ok(None);
@@ -243,12 +243,12 @@ impl First {
     }
 }
 
-impl Seat {
-    fn new(valid_for: u32) -> Seat {
+impl Invitee {
+    fn new(valid_for: u32) -> Invitee {
         let mut secret = Secret::default();
         saved::fill(&mut secret);
         let now = u32::try_from(unix_now()).unwrap_or(u32::MAX);
-        Seat { secret: const_hex::encode(secret), expires: now.saturating_add(valid_for), member: None }
+        Invitee { secret: const_hex::encode(secret), expires: now.saturating_add(valid_for), member: None }
     }
 
     fn secret(&self) -> Result<Secret, Error> {
@@ -286,20 +286,20 @@ struct Gathering<'a> {
     /// This operator's decision.
     deciding: Option<oneshot::Receiver<bool>>,
     /// The operators that this one was last told to wait for.
-    told: Option<(bool, Vec<PeerIndex>)>,
+    shown: Option<(bool, Vec<PeerIndex>)>,
     /// The operators that know the latest: all nodes, or that the set-up has ended.
     informed: BTreeSet<PeerIndex>,
     /// Why this node leaves as soon as all are informed, and when at the latest.
     leaving: Option<(String, Instant)>,
     /// Whether this operator knows that the set-up has ended.
-    has_told_end: bool,
+    has_shown_end: bool,
 }
 
 impl Gathering<'_> {
     async fn run(
         &mut self,
         operator: &mut dyn Operator,
-        (mut questions, mut refused): (mpsc::Receiver<Asked>, mpsc::Receiver<PeerId>),
+        (mut requests, mut refused): (mpsc::Receiver<Incoming>, mpsc::Receiver<PeerId>),
         stop: CancellationToken,
     ) -> Result<(), Error> {
         let invitations = self.first.invitations(&self.me, self.connection)?;
@@ -320,7 +320,7 @@ impl Gathering<'_> {
             let leaves = self.leaving.as_ref().map(|(_, until)| *until);
             tokio::select! {
                 () = stop.cancelled() => return Err(Error::CeremonyStopped),
-                Some(asked) = questions.recv() => self.answer(asked)?,
+                Some(asked) = requests.recv() => self.answer(asked)?,
                 Some(peer) = refused.recv() => self.note_confirmation(&peer),
                 is_accepted = decided(&mut self.deciding) => {
                     match is_accepted {
@@ -338,8 +338,8 @@ impl Gathering<'_> {
     /// Asks this operator when all have joined, and ends when all have confirmed.
     fn advance(&mut self, operator: &mut dyn Operator) -> Result<(), Error> {
         if let Some(why) = self.first.stopped().map(str::to_owned) {
-            if !self.has_told_end {
-                self.has_told_end = true;
+            if !self.has_shown_end {
+                self.has_shown_end = true;
                 operator.tell(Progress::Ended(why.clone()));
             }
             if self.leaving.is_none() {
@@ -351,9 +351,9 @@ impl Gathering<'_> {
         }
         let others = (1..=u8::MAX).map(PeerIndex).zip(&self.first.saved.others);
         let missing: Vec<PeerIndex> =
-            others.filter(|(_, seat)| seat.member.is_none()).map(|(operator, _)| operator).collect();
+            others.filter(|(_, invitee)| invitee.member.is_none()).map(|(operator, _)| operator).collect();
         if !missing.is_empty() {
-            self.tell_waiting(operator, false, missing);
+            self.show_waiting(operator, false, missing);
             return Ok(());
         }
         if !self.first.saved.is_accepted {
@@ -368,24 +368,24 @@ impl Gathering<'_> {
             self.first.saved.is_agreed = true;
             return self.first.save();
         }
-        self.tell_waiting(operator, true, unconfirmed);
+        self.show_waiting(operator, true, unconfirmed);
         Ok(())
     }
 
-    fn tell_waiting(&mut self, operator: &mut dyn Operator, have_joined: bool, whom: Vec<PeerIndex>) {
-        if self.told.as_ref() != Some(&(have_joined, whom.clone())) {
+    fn show_waiting(&mut self, operator: &mut dyn Operator, have_joined: bool, whom: Vec<PeerIndex>) {
+        if self.shown.as_ref() != Some(&(have_joined, whom.clone())) {
             operator.tell(match have_joined {
                 true => Progress::Unconfirmed(whom.clone()),
                 false => Progress::Missing(whom.clone()),
             });
-            self.told = Some((have_joined, whom));
+            self.shown = Some((have_joined, whom));
         }
     }
 
     /// The operators that have joined and not confirmed.
     fn waiting(&self) -> Vec<PeerIndex> {
         let others = (1..=u8::MAX).map(PeerIndex).zip(&self.first.saved.others);
-        let joined = others.filter(|(_, seat)| seat.member.is_some()).map(|(operator, _)| operator);
+        let joined = others.filter(|(_, invitee)| invitee.member.is_some()).map(|(operator, _)| operator);
         joined.filter(|operator| !self.confirmed.contains(operator)).collect()
     }
 
@@ -406,39 +406,39 @@ impl Gathering<'_> {
         let others = (1..=u8::MAX).map(PeerIndex).zip(&self.first.saved.others);
         let who = others
             .filter(|_| is_complete)
-            .find(|(_, seat)| seat.key().is_some_and(|key| net::peer_id(&key) == *peer));
+            .find(|(_, invitee)| invitee.key().is_some_and(|key| net::peer_id(&key) == *peer));
         if let Some((operator, _)) = who {
             self.confirmed.insert(operator);
         }
     }
 
-    fn answer(&mut self, asked: Asked) -> Result<(), Error> {
+    fn answer(&mut self, asked: Incoming) -> Result<(), Error> {
         let from = asked.from;
-        let answer = match serde_json::from_slice::<Question>(&asked.bytes) {
-            Ok(question) => {
-                let knows_terms = question.knows_terms;
-                let (is_member, refused) = match self.admit(from, question)? {
+        let answer = match serde_json::from_slice::<Request>(&asked.bytes) {
+            Ok(request) => {
+                let knows_terms = request.knows_terms;
+                let (is_member, refused) = match self.admit(from, request)? {
                     Admission::Member => (true, None),
                     Admission::Refused(why) => (false, Some(why)),
                     Admission::Stranger => (false, None),
                 };
                 let members = std::iter::once(self.first.saved.me.clone().or_else(|| Some(self.me.clone())));
-                let others = self.first.saved.others.iter().map(|seat| seat.member.clone());
+                let others = self.first.saved.others.iter().map(|invitee| invitee.member.clone());
                 if is_member && (self.first.stopped().is_some() || self.first.saved.me.is_some()) {
                     self.informed.insert(from);
                 }
-                Answer {
+                Response {
                     terms: (!knows_terms).then(|| self.first.saved.terms.text()),
                     members: members.chain(others).collect(),
                     stopped: self.first.saved.stopped.clone(),
                     refused,
                 }
             }
-            Err(_) => Answer {
+            Err(_) => Response {
                 refused: Some(
                     "the first operator's node runs another release: all need the same one".to_owned(),
                 ),
-                ..Answer::default()
+                ..Response::default()
             },
         };
         asked.answer(serde_json::to_vec(&answer).expect("it is representable in JSON"));
@@ -446,13 +446,13 @@ impl Gathering<'_> {
     }
 
     /// Lets a node take its place, which is on disk before the node is told.
-    fn admit(&mut self, from: PeerIndex, question: Question) -> Result<Admission, Error> {
-        let (member, record) = match question.member.read() {
+    fn admit(&mut self, from: PeerIndex, request: Request) -> Result<Admission, Error> {
+        let (member, record) = match request.member.read() {
             Ok(read) => read,
             Err(why) => return Ok(Admission::Refused(why)),
         };
         let (key, position) = (record.public_key, usize::from(from.0) - 1);
-        let keys: Vec<Option<NodePublicKey>> = self.first.saved.others.iter().map(Seat::key).collect();
+        let keys: Vec<Option<NodePublicKey>> = self.first.saved.others.iter().map(Invitee::key).collect();
         let is_free = keys[position].is_none();
         if !is_free && keys[position] != Some(key) {
             if self.first.stopped().is_none() {
@@ -477,19 +477,19 @@ impl Gathering<'_> {
         let is_changed = self.first.saved.me.is_none() && known.as_ref() != Some(&member);
         if is_changed {
             *known = Some(member);
-            if self.first.saved.others.iter().all(|seat| seat.member.is_some()) {
+            if self.first.saved.others.iter().all(|invitee| invitee.member.is_some()) {
                 self.first.saved.me = Some(self.me.clone());
             }
         }
-        if question.declines && question.differs {
+        if request.declines && request.differs {
             self.stop(format!(
                 "the terms or the nodes differ at operator {from}. Its invitation may have been changed on its way: start \
                  over with new invitations, and send them another way"
             ));
-        } else if question.declines {
+        } else if request.declines {
             self.stop(format!("operator {from} does not accept what all would agree on"));
         }
-        if is_changed || question.declines {
+        if is_changed || request.declines {
             self.first.save()?;
         }
         Ok(Admission::Member)

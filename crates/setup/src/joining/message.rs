@@ -39,7 +39,7 @@ impl Member {
 
 /// What an invited node says and asks.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Question {
+pub(super) struct Request {
     pub(super) member: Member,
     /// Whether it already has the terms.
     pub(super) knows_terms: bool,
@@ -50,7 +50,7 @@ pub(super) struct Question {
     pub(super) differs: bool,
 }
 
-impl Question {
+impl Request {
     pub(super) fn to_bytes(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("it is representable in JSON")
     }
@@ -58,7 +58,7 @@ impl Question {
 
 /// What the first operator's node answers.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Answer {
+pub(super) struct Response {
     /// The terms, if the node asked for them.
     pub(super) terms: Option<String>,
     /// The nodes that have joined, by position.

@@ -14,17 +14,17 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use super::message::{Answer, Member, Question, is_usable_address};
+use super::message::{Member, Request, Response, is_usable_address};
 use super::{
-    Agreement, Connection, Invitation, Operator, Progress, Terms, decided, failed, peer_addresses, places,
-    saved,
+    AgreedDefinition, Connection, Invitation, Operator, Progress, Terms, decided, failed, peer_addresses,
+    places, saved,
 };
 use crate::Error;
 
 /// The first operator's node.
 const FIRST: PeerIndex = PeerIndex(0);
 
-/// The pause between two questions.
+/// The pause between two requests.
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// How long the first operator's node may be silent before the operator is told.
@@ -82,8 +82,8 @@ impl Other {
     /// # Errors
     /// This operator has confirmed another cluster, whose keys may exist already. Or the directory cannot be written.
     pub fn replace_invitation(&mut self, invitation: Invitation) -> Result<(), Error> {
-        let seat = |invitation: &Invitation| (invitation.key().public_key(), invitation.terms);
-        if seat(&invitation) != seat(&self.invitation) {
+        let identity = |invitation: &Invitation| (invitation.key().public_key(), invitation.terms);
+        if identity(&invitation) != identity(&self.invitation) {
             if self.saved.is_accepted {
                 return Err(failed(format!(
                     "you have confirmed the cluster of an earlier invitation. To go on with it, leave this invitation out. If \
@@ -118,11 +118,11 @@ impl Other {
         connection: &Connection,
         operator: &mut dyn Operator,
         stop: CancellationToken,
-    ) -> Result<Agreement, Error> {
+    ) -> Result<AgreedDefinition, Error> {
         let _vital = telemetry::panics::Vital::begin();
         if !self.saved.is_accepted {
             peers::require_free(&connection.listen)?;
-            let (host, _questions) = Host::start(self.network(connection)?).await?;
+            let (host, _requests) = Host::start(self.network(connection)?).await?;
             let me = places::of_this_node(&self.key, connection);
             let mut joining = Joining {
                 other: self,
@@ -132,7 +132,7 @@ impl Other {
                 missing: None,
                 heard: Instant::now(),
                 was_answered: false,
-                told: None,
+                shown: None,
             };
             let ended = joining.run(operator, stop).await;
             // The invitation is not used any more once the node's own key is.
@@ -142,14 +142,14 @@ impl Other {
         self.agreement(connection)
     }
 
-    fn agreement(&self, connection: &Connection) -> Result<Agreement, Error> {
+    fn agreement(&self, connection: &Connection) -> Result<AgreedDefinition, Error> {
         let agreed = self.saved.terms.as_ref().zip(self.saved.members.as_ref());
         let (terms, members) = agreed.ok_or_else(|| failed("the saved set-up is incomplete: start over"))?;
         let mut peers = peer_addresses(members, self.invitation.operator);
         let known = |address: &&String| !members[0].addresses.contains(address) && is_usable_address(address);
         let more = self.invitation.addresses.iter().filter(known);
         peers.extend(more.map(|address| PeerAddress { peer: FIRST.0, address: address.clone() }));
-        Ok(Agreement {
+        Ok(AgreedDefinition {
             definition: super::definition(terms, members)?,
             network: terms.network().map_err(failed)?,
             peers,
@@ -207,7 +207,7 @@ struct Joining<'a> {
     heard: Instant,
     was_answered: bool,
     /// What this operator was last told about its silence.
-    told: Option<String>,
+    shown: Option<String>,
 }
 
 /// Why a node does not go on to the key ceremony.
@@ -245,7 +245,7 @@ impl Joining<'_> {
                 ),
             ),
         };
-        self.end_for_all(Question { declines: true, differs, ..self.question() }).await;
+        self.end_for_all(Request { declines: true, differs, ..self.request() }).await;
         Err(self.forget(&why))
     }
 
@@ -262,10 +262,10 @@ impl Joining<'_> {
         }
         let mut next = Instant::now();
         loop {
-            let question = self.question().to_bytes();
+            let request = self.request().to_bytes();
             let asking = async {
                 sleep_until(next).await;
-                self.host.ask(FIRST, &question).await
+                self.host.ask(FIRST, &request).await
             };
             tokio::select! {
                 () = stop.cancelled() => return Err(Error::CeremonyStopped.into()),
@@ -279,7 +279,7 @@ impl Joining<'_> {
                 answer = asking => {
                     match answer {
                         Ok(answer) => self.take(&answer, operator)?,
-                        Err(why) => self.tell_silence(why, operator)?,
+                        Err(why) => self.show_silence(why, operator)?,
                     }
                     next = Instant::now() + PAUSE;
                 }
@@ -287,15 +287,15 @@ impl Joining<'_> {
         }
     }
 
-    fn question(&self) -> Question {
+    fn request(&self) -> Request {
         let knows_terms = self.other.saved.terms.is_some();
-        Question { member: self.me.clone(), knows_terms, declines: false, differs: false }
+        Request { member: self.me.clone(), knows_terms, declines: false, differs: false }
     }
 
     /// Has the first operator's node end the set-up for all.
-    async fn end_for_all(&self, question: Question) {
-        let (until, question) = (Instant::now() + FAREWELL, question.to_bytes());
-        while self.host.ask(FIRST, &question).await.is_err() && Instant::now() < until {
+    async fn end_for_all(&self, request: Request) {
+        let (until, request) = (Instant::now() + FAREWELL, request.to_bytes());
+        while self.host.ask(FIRST, &request).await.is_err() && Instant::now() < until {
             tokio::time::sleep(PAUSE).await;
         }
     }
@@ -306,10 +306,10 @@ impl Joining<'_> {
     }
 
     fn take(&mut self, answer: &Bytes, operator: &mut dyn Operator) -> Result<(), End> {
-        let answer: Answer = serde_json::from_slice(answer).map_err(|_| {
+        let answer: Response = serde_json::from_slice(answer).map_err(|_| {
             failed("the first operator's node runs another release: all operators need the same one")
         })?;
-        (self.heard, self.was_answered, self.told) = (Instant::now(), true, None);
+        (self.heard, self.was_answered, self.shown) = (Instant::now(), true, None);
         if let Some(why) = answer.stopped.or(answer.refused) {
             return Err(self.forget(&cluster::text::shown(&why)).into());
         }
@@ -371,7 +371,7 @@ impl Joining<'_> {
     }
 
     /// Tells the operator why there is no answer, if that lasts.
-    fn tell_silence(&mut self, why: Unanswered, operator: &mut dyn Operator) -> Result<(), Error> {
+    fn show_silence(&mut self, why: Unanswered, operator: &mut dyn Operator) -> Result<(), Error> {
         if self.heard.elapsed() < SILENCE {
             return Ok(());
         }
@@ -392,9 +392,9 @@ impl Joining<'_> {
                  keeps trying"
             ),
         };
-        if self.told.as_ref() != Some(&text) {
+        if self.shown.as_ref() != Some(&text) {
             operator.tell(Progress::NoAnswer(text.clone()));
-            self.told = Some(text);
+            self.shown = Some(text);
         }
         Ok(())
     }

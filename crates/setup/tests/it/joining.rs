@@ -8,7 +8,7 @@ use cluster::{Definition, Network};
 use eth::{Address, Root};
 use qbft::PeerIndex;
 use setup::Error;
-use setup::joining::{Agreement, Connection, First, Invitation, Operator, Other, Progress, Terms};
+use setup::joining::{AgreedDefinition, Connection, First, Invitation, Operator, Other, Progress, Terms};
 use tempfile::TempDir;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -67,7 +67,7 @@ impl Operator for Script {
     }
 }
 
-type Joining = JoinHandle<Result<Agreement, Error>>;
+type Joining = JoinHandle<Result<AgreedDefinition, Error>>;
 
 /// A node that joins in the background.
 struct Running {
@@ -109,7 +109,7 @@ impl Running {
         tokio::time::timeout(PATIENCE, self.asked.recv()).await.expect("in time").expect("it runs")
     }
 
-    async fn end(self) -> Result<Agreement, Error> {
+    async fn end(self) -> Result<AgreedDefinition, Error> {
         tokio::time::timeout(PATIENCE, self.ended).await.expect("in time").expect("no panic")
     }
 

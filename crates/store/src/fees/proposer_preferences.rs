@@ -25,7 +25,7 @@ struct Entry {
 
 /// Clones share what is known. The default has no file and no validators.
 #[derive(Clone, Default)]
-pub struct Preferences(Arc<Shared>);
+pub struct PreferenceStore(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
@@ -48,10 +48,10 @@ pub struct GasLimits {
     pub wanted: u64,
 }
 
-impl Preferences {
+impl PreferenceStore {
     /// Reads what was published before the restart. Only what a validator of the cluster has signed counts, because the
     /// addresses in it may be paid.
-    pub fn load(ledger_file: &Path, lock: &Lock, keys: &KeyTable, spec: &Spec) -> Preferences {
+    pub fn load(ledger_file: &Path, lock: &Lock, keys: &KeyTable, spec: &Spec) -> PreferenceStore {
         let file = ledger_file.with_file_name(names::PROPOSER_PREFERENCES);
         let json = cluster_files::read("published preferences", &file, "", MAX_BYTES).unwrap_or_default();
         let entries: Vec<Entry> = serde_json::from_slice(&json).unwrap_or_default();
@@ -67,7 +67,7 @@ impl Preferences {
             preferred.publish(GroupKey(entry.pubkey), entry.preferences);
         }
         let in_lock = fees::in_lock(lock).into_iter();
-        Preferences(Arc::new(Shared {
+        PreferenceStore(Arc::new(Shared {
             preferred: Mutex::new(preferred),
             schedule: Mutex::new(spec.gas_limit_schedule.clone()),
             file: Mutex::new(Some(file)),
@@ -126,9 +126,9 @@ mod tests {
     use crate::cluster_files::key_table;
     use crate::fixtures::{cluster, signed, spec};
 
-    fn load(place: &Path, lock: &Lock) -> Preferences {
+    fn load(place: &Path, lock: &Lock) -> PreferenceStore {
         let keys = key_table(lock, Path::new("lock")).expect("valid keys");
-        Preferences::load(&place.join("ledger"), lock, &keys, &spec())
+        PreferenceStore::load(&place.join("ledger"), lock, &keys, &spec())
     }
 
     #[test]

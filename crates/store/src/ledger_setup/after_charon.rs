@@ -45,7 +45,7 @@ pub fn may_lack_charon(ledger: &Path) -> bool {
 }
 
 /// The ledger lacks nothing any more that matters.
-pub fn lacks_nothing(ledger: &Path) {
+pub fn remove_charon_marker(ledger: &Path) {
     // Usually there is none.
     let _ = fs::remove_file(ledger.with_file_name(names::AFTER_CHARON));
 }

@@ -123,10 +123,10 @@ async fn preferences_replace_fee_recipients_which_are_sent_only_before_a_proposa
     chain.state.indices.lock().insert(ValidatorIndex(1), KEYS[0]);
     let ahead = |slots| std::iter::once(Slot(current_slot(&chain).0 + slots));
     chain.note_proposals(ahead(30));
-    chain.tell_fee_recipients().await;
+    chain.send_fee_recipients().await;
     assert!(asked.lock().expect("no panic").is_empty());
     chain.note_proposals(ahead(2));
-    chain.tell_fee_recipients().await;
+    chain.send_fee_recipients().await;
     let refused = std::mem::take(&mut *asked.lock().expect("no panic"));
     assert_eq!(refused, ["POST /eth/v1/validator/prepare_beacon_proposer"]);
     let preferences = [1, 9].map(|ahead| SignedProposerPreferences {

@@ -24,7 +24,7 @@ const QUIET_PART: i64 = 60;
 
 /// Requests the preferences of epochs. Clones share their work, which ends with the last of them.
 #[derive(Clone)]
-pub(crate) struct Preferring {
+pub(crate) struct ProposerMessages {
     client: Arc<Client<EngineBackend>>,
     chain: ChainClient,
     epochs: Arc<Mutex<BTreeMap<Epoch, Work>>>,
@@ -33,19 +33,19 @@ pub(crate) struct Preferring {
 
 /// The duties of an epoch, and the task for its preferences. Dropping it ends the task.
 struct Work {
-    told: EpochDuties,
+    resolved: EpochDuties,
     _task: JoinSet<()>,
 }
 
-impl Preferring {
-    pub(crate) fn new(client: Arc<Client<EngineBackend>>, chain: ChainClient) -> Preferring {
-        Preferring { client, chain, epochs: Arc::default(), runtime: Handle::current() }
+impl ProposerMessages {
+    pub(crate) fn new(client: Arc<Client<EngineBackend>>, chain: ChainClient) -> ProposerMessages {
+        ProposerMessages { client, chain, epochs: Arc::default(), runtime: Handle::current() }
     }
 
     /// Requests the preferences of an epoch's proposers in place of those that were requested for it before: a reorganisation
     /// may have changed them. While some of the duties are unknown, the former ones stay.
-    pub(crate) fn request(&self, told: EpochDuties) {
-        if [DutyKind::Proposer, DutyKind::Attester].iter().any(|kind| told.unknown.contains(kind)) {
+    pub(crate) fn request(&self, resolved: EpochDuties) {
+        if [DutyKind::Proposer, DutyKind::Attester].iter().any(|kind| resolved.unknown.contains(kind)) {
             return;
         }
         let now = slot_now(&self.client, &self.chain);
@@ -53,17 +53,17 @@ impl Preferring {
         epochs.retain(|epoch, _| *epoch >= self.chain.config.spec.epoch_of(now));
         let mut task = JoinSet::new();
         // Keystores are decrypted on threads outside the runtime.
-        task.spawn_on(sign(Arc::clone(&self.client), self.chain.clone(), told.clone()), &self.runtime);
-        epochs.insert(told.epoch, Work { told, _task: task });
+        task.spawn_on(sign(Arc::clone(&self.client), self.chain.clone(), resolved.clone()), &self.runtime);
+        epochs.insert(resolved.epoch, Work { resolved, _task: task });
     }
 
     /// Requests them again, because there are more key shares.
     pub(crate) fn request_again(&self) {
-        let told: Vec<EpochDuties> = {
+        let resolved: Vec<EpochDuties> = {
             let epochs = self.epochs.lock();
-            epochs.values().map(|work| work.told.clone()).collect()
+            epochs.values().map(|work| work.resolved.clone()).collect()
         };
-        told.into_iter().for_each(|told| self.request(told));
+        resolved.into_iter().for_each(|resolved| self.request(resolved));
     }
 }
 
@@ -73,19 +73,19 @@ fn slot_now(client: &Client<EngineBackend>, chain: &ChainClient) -> Slot {
 
 /// Signs until all preferences are published or their slots have begun. Until then what is wanted can change, with the fee
 /// recipient or with the gas limit that peers sign, and nodes that signed at different moments have to sign again.
-async fn sign(client: Arc<Client<EngineBackend>>, chain: ChainClient, told: EpochDuties) {
+async fn sign(client: Arc<Client<EngineBackend>>, chain: ChainClient, resolved: EpochDuties) {
     let (mut handed_in, mut are_builders_asked) = (Vec::new(), false);
     let (mut since, mut backoff) = (None, Backoff::new(1, LONGEST_PAUSE));
     loop {
         client.until_part(QUIET_PART).await;
-        let wanted = chain.wanted_preferences(&told, *since.get_or_insert(slot_now(&client, &chain)));
+        let wanted = chain.wanted_preferences(&resolved, *since.get_or_insert(slot_now(&client, &chain)));
         if wanted.is_empty() {
             return;
         }
         let new: Vec<_> = wanted.iter().filter(|one| !handed_in.contains(*one)).copied().collect();
         let are_taken = new.is_empty() || client.prefer(new).await;
         are_builders_asked =
-            are_builders_asked || client.ask_builders(chain.wanted_builder_requests(&told)).await;
+            are_builders_asked || client.ask_builders(chain.wanted_builder_requests(&resolved)).await;
         let has_failed = !are_taken || !are_builders_asked;
         if are_taken {
             handed_in = wanted;
@@ -174,16 +174,16 @@ mod tests {
                 .map(|one| (one.message.proposal_slot, one.message.dependent_root))
                 .collect::<Vec<_>>()
         };
-        let preferring = Preferring::new(client, chain);
-        preferring.request(told(Root([1; 32]), &[]));
+        let proposer_messages = ProposerMessages::new(client, chain);
+        proposer_messages.request(told(Root([1; 32]), &[]));
         while !signer.is_asked.load(Ordering::Relaxed) {
             tokio::task::yield_now().await;
         }
         signer.is_ready.store(true, Ordering::Relaxed);
-        preferring.request_again();
+        proposer_messages.request_again();
         assert_eq!(signed().await, [(next, Root([1; 32]))]);
-        preferring.request(told(Root::ZERO, &[DutyKind::Attester]));
-        preferring.request(told(Root([2; 32]), &[]));
+        proposer_messages.request(told(Root::ZERO, &[DutyKind::Attester]));
+        proposer_messages.request(told(Root([2; 32]), &[]));
         assert_eq!(
             signed().await,
             [(next, Root([2; 32]))],
