@@ -6,12 +6,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use cluster::{GroupKey, Lock};
-use devnet::Error;
-use devnet::chain::{Chain, ChainConfig, Clock, Scenario};
-use devnet::run::files::{self, FEE_RECIPIENT, Files};
-use devnet::run::nodes::Nodes;
-use devnet::run::readiness;
-use devnet::vc::{UnsignedDataLog, ValidatorClient, ValidatorClientConfig};
 use duty::DutyKind;
 use eth::{Preset, Slot, Spec, ValidatorIndex};
 use net::wire::Codec;
@@ -24,6 +18,12 @@ use crate::disk::log_of;
 use crate::observer::PeerObserver;
 use crate::options::Options;
 use crate::threads::Threads;
+use devnet::Error;
+use devnet::chain::{Chain, ChainConfig, Clock, Scenario};
+use devnet::run::files::{self, FEE_RECIPIENT, Files};
+use devnet::run::nodes::Nodes;
+use devnet::run::readiness;
+use devnet::vc::{UnsignedDataLog, ValidatorClient, ValidatorClientConfig};
 
 /// The node that is killed.
 pub(crate) const VICTIM: usize = 3;

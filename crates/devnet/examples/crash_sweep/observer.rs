@@ -6,8 +6,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use cluster::GroupKey;
-use devnet::Error;
-use devnet::vc::{Kind, UnsignedDataLog};
 use duty::{DutyKind, Signed};
 use eth::{DomainType, Epoch, Root, Slot, Spec, signing_root};
 use net::wire::Codec;
@@ -16,6 +14,9 @@ use serde::Deserialize;
 use serde_json::Value;
 use slashing::Signable;
 use telemetry::record::Lines;
+
+use devnet::Error;
+use devnet::vc::{Kind, UnsignedDataLog};
 
 /// Signatures older than this are not checked: a ledger keeps only the newest records.
 const KEPT_SLOTS: u64 = 96;

@@ -63,6 +63,8 @@ impl VerifiedMarker {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     fn key(number: u8) -> NodeKey {
