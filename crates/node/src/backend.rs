@@ -38,9 +38,9 @@ pub(crate) struct EngineBackend {
     asks: mpsc::Sender<EngineRequest>,
     client: Client,
     status: Arc<Status>,
-    /// What signs for validators in a client's place. Their items are refused.
+    /// The node's own signers. A validator client's submissions for their validators are refused.
     signers: Option<Arc<Signers>>,
-    /// Knows which preferences are published.
+    /// Knows which proposer preferences are published.
     chain: Option<ChainClient>,
 }
 
@@ -58,7 +58,7 @@ impl EngineBackend {
         EngineBackend { signers, ..self }
     }
 
-    /// Holds preferences against those that are published, and against the cluster's gas limit.
+    /// Compares submitted proposer preferences with the published ones, and with the cluster's gas limit.
     pub(crate) fn checking_preferences(self, chain: ChainClient) -> EngineBackend {
         EngineBackend { chain: Some(chain), ..self }
     }

@@ -45,13 +45,13 @@ pub(crate) struct ChainConfig {
     pub(crate) clock: store::clock::Clock,
     pub(crate) metrics: Metrics,
     pub(crate) status: Arc<Status>,
-    /// As the lock has them.
+    /// The fee recipients in the cluster lock.
     pub(crate) fee_recipients: BTreeMap<GroupKey, Address>,
     pub(crate) builders: Builders,
     pub(crate) graffiti: BTreeMap<GroupKey, Graffiti>,
     pub(crate) registrations: Registrations,
     pub(crate) preferences: PreferenceStore,
-    /// Is told which validators are slashed.
+    /// The ledger, which has to refuse slashed validators.
     pub(crate) ledger: LedgerHandle,
 }
 
@@ -60,7 +60,7 @@ pub(crate) struct ChainConfig {
 pub(crate) struct ChainState {
     /// Indices of the cluster's validators, as far as the beacon node knows them.
     pub(crate) indices: Mutex<BTreeMap<ValidatorIndex, GroupKey>>,
-    /// Refreshes them.
+    /// The request that refreshes the indices.
     validator_query: validators::ValidatorQuery,
     /// What the beacon nodes should be subscribed to.
     subscriptions: watch::Sender<subscriptions::Wanted>,
@@ -76,9 +76,9 @@ pub(crate) struct ChainState {
     incomplete_answers: AtomicU32,
     /// The coming slots in which the cluster proposes.
     pub(crate) proposals: Mutex<BTreeSet<Slot>>,
-    /// What proposers show to builders, complete, by slot and the builder's address (Gloas).
+    /// The builder authorizations that have the cluster's signature, by slot and the builder's address (Gloas).
     builder_requests: Mutex<BTreeMap<(Slot, String), SignedBuilderRequestAuth>>,
-    /// Published votes that no block has included yet.
+    /// Published attestations and sync committee messages that no block has included yet.
     awaited: Mutex<BTreeMap<duty::Duty, inclusion::Awaited>>,
     /// Locked while fee recipients are sent to the beacon nodes.
     pub(crate) sending_fee_recipients: tokio::sync::Mutex<()>,
@@ -93,7 +93,7 @@ impl ChainClient {
         self.config.spec.slot_at_ns(self.config.clock.now().0)
     }
 
-    /// Tells the engine of new heads and of duties that peers have published, and keeps the beacon nodes subscribed. Returns when
+    /// Passes new heads, and duties that peers have published, to the engine, and keeps the beacon nodes subscribed. Returns when
     /// the engine has stopped.
     pub(crate) async fn watch(self, inputs: mpsc::Sender<Input>) {
         tokio::select! {

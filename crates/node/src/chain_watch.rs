@@ -19,7 +19,7 @@ use crate::restart::{RestartReason, RestartRequest};
 /// Answers in a row that must report another schedule before the node restarts.
 const ANSWERS: u32 = 3;
 
-/// What an endpoint says of its chain.
+/// The chain configuration that an endpoint reports.
 type ReportedSpec = Result<Spec, EndpointFailure>;
 
 /// A node's beacon nodes.
@@ -79,8 +79,9 @@ impl BeaconNodes {
         })
     }
 
-    /// Settles the forks that all main beacon nodes have finalized. One that differs tells no finality, because the client does
-    /// not use it. So nothing is settled while they disagree, nor while one is away that might disagree.
+    /// Settles the forks that all main beacon nodes have finalized. The client does not use a beacon node whose forks differ, so
+    /// that node reports no finalized epoch. Therefore nothing is settled while the main beacon nodes disagree, or while one of
+    /// them is unreachable and might disagree.
     async fn settle(&self, chain: &mut KnownChain, told: &[ReportedSpec]) {
         if told[..self.main].iter().any(Result::is_err) {
             return;
@@ -147,7 +148,7 @@ impl BeaconNodes {
         }
     }
 
-    /// Names each endpoint once that is still in use, but will differ when a fork comes.
+    /// Warns once of each endpoint that agrees with the followed chain now, but schedules a future fork differently.
     fn warn_of_other_forks(
         &self,
         followed: &Spec,

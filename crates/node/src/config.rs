@@ -42,7 +42,7 @@ pub struct Config {
     pub validator_keys_password_file: Option<PathBuf>,
     /// Remote signers that have this node's key shares, or a part of them.
     pub remote_signers: Vec<RemoteSignerConfig>,
-    /// For how many epochs the node watches, at its first start, whether another client votes with keys that were split; 0:
+    /// For how many epochs the node watches, at its first start, whether another client attests with keys that were split; 0:
     /// not at all.
     pub doppelganger_epochs: u64,
     /// The address of the validator API; `None`: it does not listen.

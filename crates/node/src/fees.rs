@@ -41,13 +41,13 @@ const WAITING: usize = 128;
 
 /// What a peer does that concerns registrations.
 pub(crate) enum PeerNews {
-    /// It has connected, and may have missed some.
+    /// The peer has connected, and may have missed registrations.
     Connected,
-    /// It sends these.
+    /// The peer has sent these registrations.
     Sent(Vec<SignedValidatorRegistration>),
 }
 
-/// A queue for each peer, so that none displaces what another sends.
+/// A queue for each peer, so that no peer displaces the messages of another.
 pub(crate) struct PeerQueues(Vec<mpsc::Sender<PeerNews>>);
 
 /// The other end of [`PeerQueues`].
@@ -72,7 +72,7 @@ impl PeerQueues {
     }
 }
 
-/// Where changes go.
+/// The receivers of changed registrations: the peers and the engine.
 pub(crate) struct FeeChanges {
     pub(crate) host: net::Host,
     pub(crate) engine: mpsc::Sender<Input>,

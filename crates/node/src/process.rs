@@ -40,7 +40,7 @@ fn forbid_core_dumps() -> io::Result<()> {
 /// The limit that the process asks for, as the service's `LimitNOFILE` does.
 const WANTED: libc::rlim_t = 65_536;
 
-/// The limit that is assumed if the system does not tell its own.
+/// The limit that is assumed if the system does not report its own.
 const USUAL: usize = 1_024;
 
 /// Raises the limit as far as the system allows. If it allows nothing, fewer connections are accepted.

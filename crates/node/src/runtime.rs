@@ -55,7 +55,7 @@ pub(crate) struct Components {
     pub(crate) exits: PartialExitStore,
     /// Keeps selection proofs for a restart.
     pub(crate) selections: SelectionStore,
-    /// Those from before this start.
+    /// The selection proofs that were stored before this start.
     pub(crate) stored_selections: Vec<(qbft::PeerIndex, PartialSet)>,
     /// The slashing ledger's file.
     pub(crate) ledger_file: PathBuf,
@@ -68,11 +68,11 @@ pub(crate) struct Components {
     pub(crate) restart: RestartRequest,
     /// Signs what needs no validator client.
     pub(crate) own_signing: Option<OwnSigning>,
-    /// Is told which peers sign, while the node watches its validators' keys.
+    /// Counts the peers that sign, while the node watches its validators' keys.
     pub(crate) signing_peers: Option<SigningPeers>,
     /// The validators whose fee recipients had changed before this start.
     pub(crate) changed_fees: BTreeMap<cluster::GroupKey, duty::ValidatorConfig>,
-    /// Takes what peers tell of registrations.
+    /// Takes the builder registrations that peers send.
     pub(crate) fee_news: PeerQueues,
     /// Whether the operator accepts blocks from builders.
     pub(crate) takes_builders: bool,
@@ -87,7 +87,7 @@ pub(crate) struct Runtime {
     /// The peer's watermark query that the engine is answering.
     query: Option<(WatermarkQueryId, net::WatermarkResponder)>,
     next_query: u64,
-    /// When it was made.
+    /// When the runtime was created.
     began: duty::Time,
     withheld: Option<Reason>,
     start_check: Option<StartCheck>,
@@ -104,7 +104,7 @@ pub(crate) struct Runtime {
     peer_fault_logged: BTreeMap<qbft::PeerIndex, Instant>,
     /// Partial exits from before the restart. They are submitted when the validators on the chain are known.
     stored_exits: Vec<SignedVoluntaryExit>,
-    /// What the nodes have in common, as the log last told.
+    /// The common priorities of the nodes that were last logged.
     common: Option<preferences::Common>,
 }
 

@@ -87,7 +87,7 @@ impl OwnSigning {
         OwnSigning { client, signers, selections, proposer_messages, spec, tasks }
     }
 
-    /// What signs.
+    /// The node's keystores and remote signers.
     pub(crate) fn signers(&self) -> Arc<Signers> {
         Arc::clone(&self.signers)
     }
@@ -97,7 +97,7 @@ impl OwnSigning {
         self.client.saw(client_head(head));
     }
 
-    /// Takes the duties of an epoch. What the beacon node did not tell stays as it was.
+    /// Takes the duties of an epoch. Kinds of duties that the beacon node did not report stay as they were.
     pub(crate) fn resolved(&self, resolved: &EpochDuties) {
         let (duties, epoch) = (self.client.duties(), resolved.epoch);
         self.signers.set_validators(resolved.validators.clone());

@@ -68,7 +68,7 @@ pub(crate) fn in_memory(validators: &[GroupKey]) -> LedgerHandle {
     LedgerHandle::start(ledger, clock, || Err::<Ledger<slashing::MemoryStore>, _>("it never closes"))
 }
 
-/// A validator's first vote, as the ledger answers it.
+/// A validator's first attestation, as the ledger answers it.
 pub(crate) async fn vote(ledger: &LedgerHandle, key: GroupKey, target: u64) -> Result<(), &'static str> {
     use eth::{Epoch, Root, Slot};
     let what = slashing::Signable::Attestation { source: Epoch(0), target: Epoch(target) };

@@ -10,7 +10,7 @@ use telemetry::metrics::Metrics;
 use telemetry::status::{BeaconNode, Status};
 use tokio::sync::mpsc;
 
-/// The pause between questions for the execution client's version.
+/// The pause between requests for the execution client's version.
 const BETWEEN_VERSIONS: Duration = Duration::from_secs(600);
 
 /// Polls the state of the beacon node.

@@ -71,7 +71,7 @@ pub struct Options {
     pub p2p_relays: Vec<RelaySource>,
     /// Addresses of peers that replace those in their records.
     pub p2p_peers: Vec<PeerAddress>,
-    /// The keys of the invitations with which the operators joined. Whoever still uses one ends the ceremony.
+    /// The keys of the invitations with which the operators joined. A connection with one of them ends the ceremony.
     pub invitations: BTreeMap<PeerIndex, NodePublicKey>,
     /// The finished lock of another operator, for a node that missed the end when the others are gone.
     pub finished_lock: Option<Lock>,
@@ -83,7 +83,7 @@ pub struct Options {
     pub slots_per_epoch: u64,
 }
 
-/// What the operator is told during a ceremony.
+/// What is shown to the operator during a ceremony.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Progress {
     /// The ceremony has reached a stage, or waits for other peers than before.
@@ -157,7 +157,7 @@ pub async fn run(
     host.leave(if is_stopped { Duration::ZERO } else { LINGER }).await;
     let can_delete_journal = ceremony.can_delete_journal();
     let ended = match ended {
-        // It only waited for others: to the operator this is a success.
+        // The node had finished and only waited for its peers, so the stop is no failure.
         Err(Error::CeremonyStopped) if ceremony.waiting().stage >= Stage::Done => {
             if !can_delete_journal {
                 report(Progress::LeftEarly);
@@ -176,7 +176,7 @@ pub async fn run(
     ended
 }
 
-/// Tells the operators that wait for this ceremony that it does not take place.
+/// Informs the operators that wait for this ceremony that it does not take place.
 ///
 /// # Errors
 /// The network cannot be started.

@@ -1,5 +1,5 @@
 //! Gathers what `cluster::funding` needs for its advice: the states of the cluster's nodes, and what each beacon node
-//! tells about the validators and their deposits.
+//! reports about the validators and their deposits.
 
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
@@ -31,12 +31,12 @@ struct Peer {
     is_able: Option<bool>,
 }
 
-/// What the beacon nodes have told.
+/// What the beacon nodes have reported.
 #[derive(Debug, Default)]
 pub struct ChainReport {
     /// One for each beacon node that has answered.
     pub observations: Vec<Observation>,
-    /// Why beacon nodes could not tell everything, in words and with their names.
+    /// Why beacon nodes could not report everything, in words and with their names.
     pub problems: Vec<String>,
 }
 
@@ -82,7 +82,7 @@ impl ClusterView {
         report
     }
 
-    /// What one beacon node tells, and why that is not everything.
+    /// What one beacon node reports, and the reason if the report is incomplete.
     async fn observe(
         &self,
         endpoint: Endpoints,

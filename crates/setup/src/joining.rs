@@ -67,7 +67,7 @@ pub struct AgreedDefinition {
     pub invitations: BTreeMap<PeerIndex, NodePublicKey>,
 }
 
-/// What the operator is told.
+/// What is shown to the operator.
 #[derive(Clone, Debug)]
 pub enum Progress {
     /// The first operator sends these to the others.
@@ -80,11 +80,11 @@ pub enum Progress {
     Unconfirmed(Vec<PeerIndex>),
     /// The first operator's node does not answer.
     NoAnswer(String),
-    /// The set-up has ended for all, and the others are being told.
+    /// The set-up has ended for all, and the others are being informed.
     Ended(String),
 }
 
-/// The person, or what stands for one.
+/// The operator at the terminal, or a test in that role.
 pub trait Operator: Send {
     /// Shows progress.
     fn tell(&mut self, progress: Progress);
@@ -129,7 +129,7 @@ fn peer_addresses(members: &[Member], me: PeerIndex) -> Vec<PeerAddress> {
     others.flat_map(addresses).collect()
 }
 
-/// Waits for the operator's decision. Never resolves while there is no request.
+/// Waits for the operator's decision. Never resolves while no decision is pending.
 async fn decided(deciding: &mut Option<oneshot::Receiver<bool>>) -> Result<bool, Error> {
     let Some(decision) = deciding else { return std::future::pending().await };
     let decision = decision.await;

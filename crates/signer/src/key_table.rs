@@ -1,4 +1,4 @@
-//! The BLS worker: verifies and combines signatures for the engine.
+//! The cluster's public keys, which verify and combine signatures for the engine and for commands.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
@@ -9,7 +9,8 @@ use duty::{Combination, Combine, Verify};
 use eth::{Root, SignatureBytes};
 use parking_lot::Mutex;
 
-/// The most signatures of the node's own keystores that wait to be handed in. A forgotten one costs only its verification.
+/// The most signatures of the node's own keystores that wait to be submitted. A signature that is forgotten is just verified like
+/// any other.
 const MOST_OWN: usize = 16_384;
 
 /// The public keys of the cluster, parsed once.

@@ -18,7 +18,7 @@ use crate::{Error, names};
 use publish::{Leftover, draft_name, publish, split};
 pub use publish::{require_free, require_free_for_node};
 
-/// What [`names::KEYS_SPLIT`] tells whoever opens it.
+/// The content of [`names::KEYS_SPLIT`], for an operator who opens it.
 const KEYS_SPLIT_TEXT: &str = "These keys were split. At its first start the node watches whether another client still votes with them.\n";
 
 /// Options for writing a new cluster.

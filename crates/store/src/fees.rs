@@ -92,8 +92,8 @@ pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
     Ok(entries.into_iter().map(|entry| entry.v1).collect())
 }
 
-/// Adds registrations to the file. Of each of their validators the newest one that is due stays, so that it holds after a
-/// restart, and after it the newest one that is due soon. One that is dated further ahead is removed.
+/// Adds registrations to the file. For each of their validators the file keeps the newest registration that is due, so that it
+/// holds after a restart, and the newest one that is due soon. A stored registration that is dated further ahead is removed.
 ///
 /// # Errors
 /// The file cannot be read or written.
@@ -171,7 +171,7 @@ pub fn newest(
     newest
 }
 
-/// What a registration's signature is over.
+/// The signing root of a registration.
 pub fn root(message: &ValidatorRegistration, fork_version: Version) -> Root {
     signing_root(message.root(), registration_domain(fork_version))
 }

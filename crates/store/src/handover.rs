@@ -77,8 +77,8 @@ pub(crate) fn require_no_promise<S: Store>(ledger: &Ledger<S>) -> Reply {
     }
 }
 
-/// The signing history with which new key shares begin. With it they sign no vote with a source before `last - 1` or a target
-/// up to `last`, and no block up to the last slot of `last`. It names no network: the first start fills that in.
+/// The signing history with which new key shares begin. With it they sign no attestation with a source before `last - 1` or a
+/// target up to `last`, and no block up to the last slot of `last`. It names no network: the first start fills that in.
 pub fn initial_history(
     validators: impl IntoIterator<Item = GroupKey>,
     last: Epoch,

@@ -90,8 +90,8 @@ impl LedgerHandle {
         let _ = self.requests.send(Message::Suspend(validators)).await;
     }
 
-    /// Refuses to permit anything for these validators, in place of those that were named before. One wrong answer of a beacon
-    /// node then counts only until the next.
+    /// Replaces the set of slashed validators, for which nothing is permitted. Since the set is replaced, a wrong response of a
+    /// beacon node counts only until the next response.
     pub async fn set_slashed(&self, validators: BTreeSet<GroupKey>) {
         let _ = self.requests.send(Message::Slashed(validators)).await;
     }
@@ -159,7 +159,7 @@ struct LedgerThread<S: Store, F> {
     clock: EpochClock,
     /// Runs on from the wall time at the start, whatever the machine's time is set to.
     steady_clock: Clock,
-    /// The least that the ledger must hold of each validator.
+    /// For each validator, the watermark that a reopened ledger must reach.
     known: BTreeMap<GroupKey, Watermark>,
     /// What the ledger held before this process permitted anything.
     inherited: Inherited,

@@ -30,7 +30,7 @@ pub struct LedgerControl {
     pub ledger: PathBuf,
     /// Hash of the old cluster lock. The ledger of another cluster is refused.
     pub lock_hash: Root,
-    /// Tells the epochs of the chain. A running node has its own; a stopped one needs this.
+    /// The epochs of the chain. It is needed only if the node is stopped; a running node uses its own clock.
     pub clock: Option<EpochClock>,
     /// Whether the operator confirms that the node runs nowhere. Without that only a running node may promise: the file could
     /// be a copy, and its promise would not bind the node.

@@ -176,7 +176,7 @@ pub fn open(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
     rules(path, Ledger::open(SqliteStore::open(path, owner)?))
 }
 
-/// Longest history that is read; it holds ten million votes.
+/// Longest history that is read; it holds ten million attestations.
 const MAX_HISTORY_BYTES: u64 = 2 << 30;
 
 /// Reads an EIP-3076 file.

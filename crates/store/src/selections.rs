@@ -1,10 +1,11 @@
 //! The nodes' partial selection proofs, stored for a restart.
 //!
-//! Peers send theirs once an epoch, and some never repeat them. Without them a restarted node could not tell which validators
+//! Peers send theirs once an epoch, and some never repeat them. Without them a restarted node would not know which validators
 //! aggregate, and would aggregate nothing until the next epoch. The engine verifies what comes from disk like what comes from
 //! peers. A lost or damaged file costs at most that, so nothing waits for the disk.
 //!
-//! Only sets that the engine has taken are stored, and only the clock says which files are past: no peer decides either.
+//! A peer cannot fill the disk or cause a deletion: only sets that the engine has accepted are stored, and only the clock decides
+//! which files are outdated.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};

@@ -36,7 +36,7 @@ static FOLLOWERS: Semaphore = Semaphore::const_new(16);
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-/// The page, its data, and the events that tell it to load them again.
+/// The page, its data, and the events on which the page loads the data again.
 pub fn routes() -> Router<Monitor> {
     Router::new()
         .route("/", get(|| file("text/html; charset=utf-8", include_str!("dashboard/page.html"))))

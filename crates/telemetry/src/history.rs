@@ -48,7 +48,7 @@ pub(crate) struct Steps {
     /// The cluster agreed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) decided: Option<i64>,
-    /// In this round.
+    /// The round in which it agreed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) round: Option<u64>,
     /// This node signed.
@@ -64,7 +64,7 @@ pub(crate) struct Steps {
     pub(crate) expected: usize,
     /// How many a beacon node accepted.
     pub(crate) done: usize,
-    /// Which those are. One may be found on the chain first, and then be published by this node too.
+    /// The seats of those signatures. A signature may be found on the chain first, and then be published by this node too.
     #[serde(skip)]
     pub(crate) done_seats: BTreeSet<Seat>,
     /// Why others were missed.
@@ -72,7 +72,7 @@ pub(crate) struct Steps {
     pub(crate) missed: BTreeSet<&'static str>,
     /// The peers that signed.
     pub(crate) signers: BTreeSet<u8>,
-    /// When the first signature of each came.
+    /// When the first signature of each peer arrived.
     pub(crate) signed_by: BTreeMap<u8, i64>,
     #[serde(flatten)]
     pub(crate) inclusion: Inclusion,
@@ -96,7 +96,8 @@ impl Steps {
         self.done.saturating_sub(self.inclusion.left_out).min(self.expected)
     }
 
-    /// By how many milliseconds a peer signed after half of the signers. A late block delays all alike, so it counts for none.
+    /// By how many milliseconds a peer signed after half of the signers. A late block delays all alike, so it counts as no peer's
+    /// delay.
     pub(crate) fn delay_of(&self, peer: u8) -> Option<i64> {
         let at = self.signed_by.get(&peer)?;
         let mut times: Vec<i64> = self.signed_by.values().copied().collect();
@@ -116,7 +117,7 @@ pub(crate) enum Outcome {
     Missed,
 }
 
-/// What blocks show of a duty's published signatures. Of the rest nothing is known.
+/// How many of a duty's published signatures the chain includes or has left out. The fate of the others is unknown.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Inclusion {
     /// How many the chain includes.
@@ -137,14 +138,14 @@ impl Inclusion {
     }
 }
 
-/// The duties of an epoch that the beacon node told.
+/// The duties of an epoch that the beacon node has reported.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Planned {
     pub(crate) proposals: Vec<(Slot, ValidatorIndex)>,
     pub(crate) attesting: BTreeSet<Slot>,
     pub(crate) payload_votes: BTreeSet<Slot>,
     pub(crate) sync_members: usize,
-    /// The kinds that it has never told.
+    /// The kinds of duties that the beacon node has never reported for this epoch.
     pub(crate) unknown: BTreeSet<DutyKind>,
 }
 

@@ -190,7 +190,7 @@ fn filter(level: &str) -> Result<EnvFilter, String> {
         ));
     }
     let directives = if is_plain {
-        // A peer can cause their warnings at will, and would fill the disk.
+        // A peer can cause warnings of libp2p at will, and would fill the disk.
         crates
             .iter()
             .fold("warn,libp2p=error,yamux=off".to_owned(), |all, name| format!("{all},{name}={lower}"))

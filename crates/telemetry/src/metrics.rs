@@ -303,7 +303,7 @@ impl Metrics {
         self.rollback.withhold(withholds);
     }
 
-    /// The epoch from which a starting node signs votes; 0 when it does not wait.
+    /// The epoch from which a starting node signs attestations; 0 when it does not wait.
     pub fn votes_from(&self, epoch: u64) {
         self.rollback.votes_from(epoch);
     }

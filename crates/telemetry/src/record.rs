@@ -1,4 +1,4 @@
-//! The recorder: what the engine was told in the last minutes, so that a missed duty can be explained afterwards.
+//! The recorder: the engine's inputs of the last minutes, so that a missed duty can be explained afterwards.
 //!
 //! ```text
 //!   runtime ── a copy of each input ──► channel ──► writer: a line of JSON each, packed, in two files by turns

@@ -184,7 +184,7 @@ pub struct Status {
     slashed: Mutex<BTreeSet<ValidatorIndex>>,
 }
 
-/// Validators that an answer names.
+/// How many validators an explanation names for each signer.
 const NAMED: usize = 3;
 
 impl Status {
@@ -234,7 +234,7 @@ impl Status {
         self.slashed.lock().contains(&validator)
     }
 
-    /// By what should sign for them: the validators for which nothing was signed in the last two epochs.
+    /// The validators for which nothing was signed in the last two epochs, by the name of the signer that should have signed.
     pub(crate) fn unsigned(&self, now: Time, spec: &Spec) -> BTreeMap<String, Vec<GroupKey>> {
         let epoch = spec.epoch_of(spec.slot_at_ns(now.0));
         let mut by_signer: BTreeMap<String, Vec<GroupKey>> = BTreeMap::new();

@@ -21,7 +21,7 @@ pub struct Usage {
 }
 
 impl Usage {
-    /// The usage of a process until now. Only Linux tells it.
+    /// The usage of a process until now. Only Linux reports it.
     pub fn of(process: u32) -> Option<Usage> {
         let read = |name: &str| std::fs::read_to_string(format!("/proc/{process}/{name}")).ok();
         Some(Usage { processor: processor(&read("stat")?)?, memory: memory(&read("status")?)? })
@@ -42,7 +42,7 @@ fn memory(status: &str) -> Option<u64> {
     Some(kibibytes * 1024)
 }
 
-/// Reads the figures at each scrape. Only Linux tells them.
+/// Reads the figures at each scrape. Only Linux reports them.
 #[derive(Debug)]
 pub(crate) struct ProcessMetrics;
 

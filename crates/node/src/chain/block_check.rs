@@ -1,4 +1,4 @@
-//! Asks the beacon node about a block that a leader's value votes for or builds on. The engine judges the answer.
+//! Asks the beacon node about a block that a leader's value attests to or builds on. The engine judges the answer.
 
 use beacon::api::BlockSummary;
 use duty::{BlockPosition, BlockStatus, Duty, DutyKind, Input};
@@ -7,7 +7,7 @@ use eth::{Root, Slot};
 use super::ChainClient;
 
 impl ChainClient {
-    /// What the beacon node knows of a block that a value for this duty votes for or builds on.
+    /// What the beacon node knows of a block that a value for this duty attests to or builds on.
     pub(crate) async fn check_block(self, duty: Duty, block: Root) -> Input {
         let found = self.header(block).await.filter(|found| found.slot <= duty.slot);
         let (status, position) = match found {

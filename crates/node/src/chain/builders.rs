@@ -1,5 +1,5 @@
-//! The builders that the cluster's proposers ask for payloads (Gloas). Each gets a signature of its own, which the operators make
-//! slots before; a builder for which too few have signed is not asked.
+//! The builders that the cluster's proposers ask for payloads (Gloas). Each builder needs its own authorization, which the
+//! operators sign some slots ahead. A builder whose authorization has too few signatures gets no request.
 
 use duty::{EpochDuties, ProposerSlot, Seat};
 use eth::{
@@ -19,13 +19,13 @@ pub(crate) struct Builders {
     pub(crate) chosen_boost: Option<u64>,
     /// The least that a bid has to pay, Gwei.
     pub(crate) min_bid: u64,
-    /// Those to ask themselves.
+    /// The builders that get a request directly.
     pub(crate) asked: Vec<Builder>,
 }
 
 impl Builders {
     /// The weight of a bid in percent. Before Gloas bids come from relays that the operator has chosen, and by default any of
-    /// them wins. From Gloas on everybody may bid, so by default a bid has to pay more than the own payload.
+    /// them wins. From Gloas on everybody may bid, so by default a bid has to pay more than the local payload.
     pub(super) fn boost_factor(&self, fork: Fork) -> u64 {
         match self.chosen_boost {
             _ if !self.are_wanted => 0,
@@ -40,7 +40,7 @@ impl Builders {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Builder {
     url: String,
-    /// The name of its host: what a proposer signs for a builder with which nothing else is agreed.
+    /// The host name. It is the content of the authorization, since no other content is agreed with the builder.
     host: String,
 }
 
@@ -62,7 +62,7 @@ impl Builder {
 }
 
 impl ChainClient {
-    /// What the cluster's proposers of an epoch show to builders, in the slots that have not begun. None before Gloas.
+    /// The builder authorizations to sign for an epoch's proposals in the slots that have not begun. None before Gloas.
     pub(crate) fn wanted_builder_requests(
         &self,
         resolved: &EpochDuties,
@@ -79,7 +79,7 @@ impl ChainClient {
         resolved.proposers.iter().filter(|proposer| proposer.slot > now).flat_map(of_proposer).collect()
     }
 
-    /// Keeps complete requests for their slot, and tells the builders who will ask them.
+    /// Keeps signed authorizations until their slot, and announces the proposers to the builders.
     pub(super) async fn submit_builder_requests(
         &self,
         fork: Fork,

@@ -1,7 +1,8 @@
-//! Finds blocks and votes on the chain that this node has not published itself.
+//! Finds blocks, attestations and sync committee messages on the chain that this node has not published itself.
 //!
-//! Peers may complete a duty without this node: their partial signatures came here too late or not at all, or its own beacon node
-//! took nothing. Such a duty is not missed. The engine is told before it reports the duty, as if this node had published it.
+//! Peers may complete a duty without this node: their partial signatures came here too late or not at all, or the local beacon node
+//! accepted nothing. Such a duty is not missed. Before the engine reports the duty, it gets the same input as if this node had
+//! published it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

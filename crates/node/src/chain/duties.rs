@@ -10,7 +10,7 @@ use eth::{AttesterDuty, Epoch, Fork, PtcDuty, Root, Slot, SyncDuty, ValidatorInd
 
 use super::ChainClient;
 
-/// Slots before an epoch from which on duties of it that are unknown deserve a warning.
+/// Unknown duties of an epoch cause a warning from this many slots before that epoch.
 const SOON_SLOTS: u64 = 2;
 
 impl ChainClient {
@@ -50,8 +50,8 @@ impl ChainClient {
         self.config.status.update(|state| state.are_duties_unknown = unanswered > 1);
     }
 
-    /// Whether the epoch runs or is about to. Before, some beacon nodes rightly do not know all of its duties: those of a fork
-    /// that begins with it, for one.
+    /// Whether the epoch runs or is about to. Earlier, a beacon node may legitimately not know all duties of the epoch, for example
+    /// those of a fork that begins with it.
     fn is_soon(&self, epoch: Epoch) -> bool {
         let spec = &self.config.spec;
         let soon = spec.slot_at_ns(self.config.clock.now().0).0.saturating_add(SOON_SLOTS);
@@ -118,7 +118,7 @@ impl ChainClient {
         }
     }
 
-    /// The slots in which these validators vote on payloads: none before Gloas.
+    /// The slots in which these validators make payload attestations: none before Gloas.
     async fn payload_committee(
         &self,
         epoch: Epoch,

@@ -1,7 +1,7 @@
 //! Whether published blocks, attestations and sync committee messages became part of the chain.
 //!
 //! Blocks are read only while something is awaited, and only in the last sixth of a slot: the slot's duties are done then, and the
-//! next head has not come. What a beacon node does not tell stays unknown; it never counts as left out.
+//! next head has not come. What a beacon node does not report stays unknown; it never counts as left out.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,7 +23,7 @@ const BLOCKS_A_SLOT: usize = 3;
 /// Slots after which an attestation counts as left out, until a later block has it.
 const GRACE_SLOTS: u64 = 2;
 
-/// The published votes of a duty that no block has included yet.
+/// The validators whose published attestations or sync committee messages for a duty no block has included yet.
 pub(super) struct Awaited {
     validators: BTreeSet<ValidatorIndex>,
     /// The first block that has not been searched for them.
@@ -31,7 +31,7 @@ pub(super) struct Awaited {
 }
 
 impl ChainClient {
-    /// Has the chain searched for what was published, except the items at the `refused` positions.
+    /// Starts to watch the chain for what was published, except the items at the `refused` positions.
     pub(super) fn await_inclusion(&self, duty: Duty, what: &Publication, refused: &[u64]) {
         let validators: Vec<ValidatorIndex> = match what {
             Publication::Attestations(votes) => votes.iter().map(|vote| vote.attester_index).collect(),
@@ -49,14 +49,14 @@ impl ChainClient {
         awaited.insert(duty, Awaited { validators, next: Slot(duty.slot.0 + 1) });
     }
 
-    /// Has a published block watched, once, although both this node and a peer may have published it.
+    /// Starts to watch a published block. It is watched only once, although both this node and a peer may have published it.
     pub(super) fn await_block(&self, duty: Duty, block: Root) {
         if self.watched_blocks().insert(block) {
             tokio::spawn(self.clone().watch_block(duty, block));
         }
     }
 
-    /// Searches new blocks for the awaited votes, once a slot.
+    /// Searches new blocks for the awaited attestations and sync committee messages, once a slot.
     pub(crate) async fn watch_inclusion(self) {
         let spec = &self.config.spec;
         loop {
@@ -123,7 +123,8 @@ impl ChainClient {
         Ok(())
     }
 
-    /// Whose votes of this duty a block includes. `None` if the beacon node's committees do not fit the block.
+    /// The validators whose attestations or sync committee messages for this duty the block includes. `None` if the beacon node's
+    /// committees do not fit the block.
     pub(super) async fn voters(
         &self,
         duty: Duty,

@@ -1,6 +1,6 @@
 //! Keeps every beacon node subscribed to the subnets of the cluster's validators.
 //!
-//! A beacon node holds subscriptions in memory only, and no request tells whether it still has them. So the node remembers what
+//! A beacon node holds subscriptions in memory only, and no request shows whether it still has them. So the node remembers what
 //! each endpoint has accepted, and sends it again whenever the endpoint may have lost it.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,7 +44,7 @@ enum Batch {
 #[derive(Default)]
 struct Sent {
     accepted: BTreeSet<Subscription>,
-    /// What it has not accepted in this slot.
+    /// The subscriptions that the endpoint has not accepted in this slot.
     failed: BTreeSet<Subscription>,
     connections: u64,
     recoveries: u64,
@@ -143,15 +143,16 @@ impl Sent {
         }
     }
 
-    /// Takes how often the endpoint has returned from failing. If it has done so again, it may have restarted.
+    /// Takes the number of the endpoint's recoveries from failures. After a new recovery the endpoint may have restarted, so all
+    /// subscriptions are due again.
     fn note_recoveries(&mut self, recoveries: u64) {
         if std::mem::replace(&mut self.recoveries, recoveries) != recoveries {
             self.accepted.clear();
         }
     }
 
-    /// Once a slot: makes due what has failed, and what a coming proposal needs. Sync committee members are due in each epoch,
-    /// because the restart of an endpoint whose events are not read may go unnoticed.
+    /// Called once a slot. Marks for sending the subscriptions that have failed, and those of validators that propose soon. Sync
+    /// committee members are due in each epoch, because the restart of an endpoint whose events are not read may go unnoticed.
     fn renew(&mut self, wanted: &Wanted, now: Slot, spec: &Spec) {
         let is_new_epoch = spec.epoch_of(std::mem::replace(&mut self.slot, now)) != spec.epoch_of(now);
         let soon = wanted.proposers.range(Slot(now.0 + 1)..=Slot(now.0 + PROPOSAL_SLOTS_AHEAD));
@@ -166,7 +167,7 @@ impl Sent {
 }
 
 impl ChainClient {
-    /// Subscribes the committees of these validators, so that the beacon nodes have votes to aggregate.
+    /// Subscribes the committees of these validators, so that the beacon nodes have attestations to aggregate.
     pub(crate) fn subscribe_aggregators(&self, aggregators: &[AttesterDuty]) {
         self.want(|wanted| wanted.subscriptions.extend(aggregators.iter().map(|duty| attester(duty, true))));
     }

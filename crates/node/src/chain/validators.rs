@@ -88,7 +88,7 @@ impl ChainClient {
         let active = validators.iter().filter(|validator| validator.status.is_active()).count();
         self.config.metrics.active(active);
         if active == 0 {
-            // Its validator client has no duties to ask for, so its silence is no problem.
+            // Without active validators the validator client has no duties to request, so its silence is no problem.
             self.config.status.update(|state| state.client_heard_at = self.config.clock.now());
         }
         self.config.metrics.upstream.validators(validators);

@@ -1,4 +1,4 @@
-//! Sends fee recipients and builder registrations to the beacon nodes; from Gloas on proposers' preferences in their place.
+//! Sends fee recipients and builder registrations to the beacon nodes; from Gloas on proposer preferences in their place.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use eth::{Address, Epoch, Fork, SignedProposerPreferences, Slot, ValidatorIndex}
 
 use crate::chain::ChainClient;
 
-/// Slots before a proposal in which its preferences are sent again.
+/// Slots before a proposal in which its proposer preferences are sent again.
 const REMINDED_SLOTS: u64 = 2;
 
 /// Pauses between attempts, in seconds.
@@ -54,8 +54,8 @@ impl ChainClient {
         }
     }
 
-    /// Sends them again in the middle of the slot, when little else is done: a restarted beacon node has forgotten
-    /// them.
+    /// Sends the fee recipients again in the middle of the slot, when little else is done, because a restarted beacon node has
+    /// forgotten them.
     pub(crate) fn remind_of_fee_recipients(&self) {
         let chain = self.clone();
         tokio::spawn(async move {
@@ -109,8 +109,8 @@ impl ChainClient {
         Slot(now + 1)..=Slot(now + REMINDED_SLOTS)
     }
 
-    /// From Gloas on there are none, except just before a proposal: some beacon nodes warn of each such request, others need
-    /// one for the payloads that they build.
+    /// The fee recipients to send. From Gloas on they are sent only just before a proposal: some beacon nodes log a warning for
+    /// each such request, and others need the request for the payloads that they build.
     fn preparations(&self) -> Vec<ProposerPreparation> {
         if self.is_gloas() && !self.proposes_soon() {
             return Vec::new();

@@ -1,4 +1,4 @@
-//! What the cluster's proposers ask of builders (Gloas): what to sign, what a validator client may hand in, and publication.
+//! Proposer preferences (Gloas): which ones the node signs, which ones a validator client may submit, and their publication.
 
 use std::time::Duration;
 
@@ -17,11 +17,11 @@ use crate::chain::ChainClient;
 /// Slots that peers get to sign the scheduled gas limit, before a node gives way to the registered one.
 const PATIENCE_SLOTS: u64 = 2;
 
-/// Epochs after the current one for which peers can have signed preferences.
+/// Epochs after the current one for which peers can have signed proposer preferences.
 const EPOCHS_AHEAD: u64 = 2;
 
 impl ChainClient {
-    /// Sends complete preferences to every beacon node, after they are remembered on disk.
+    /// Stores proposer preferences that have the cluster's signature, then sends them to every beacon node.
     pub(crate) async fn submit_preferences(
         &self,
         fork: Fork,
@@ -53,7 +53,7 @@ impl ChainClient {
         Err(beacon::Error::Failed { request: "submit_proposer_preferences", failures })
     }
 
-    /// What the cluster's proposers of an epoch ask of builders, in the slots that have not begun. None before Gloas. This node
+    /// The proposer preferences to sign for an epoch's proposals in the slots that have not begun. None before Gloas. This node
     /// began to sign them in the slot `since`.
     pub(crate) fn wanted_preferences(&self, resolved: &EpochDuties, since: Slot) -> Vec<ProposerPreferences> {
         if self.config.spec.fork_at(resolved.epoch) < Fork::Gloas {
@@ -80,12 +80,12 @@ impl ChainClient {
         resolved.proposers.iter().filter(|proposer| proposer.slot > now).filter_map(preferences).collect()
     }
 
-    /// Whether the proposal of these preferences has complete ones.
+    /// Whether the cluster has published any proposer preferences for the same proposal.
     pub(crate) fn has_published(&self, preferences: &ProposerPreferences) -> bool {
         self.config.preferences.preferred().published_for(preferences).is_some()
     }
 
-    /// Notes the preferences among the partial signatures of a peer.
+    /// Notes the proposer preferences among the partial signatures of a peer.
     pub(crate) fn note_preferences(&self, peer: PeerIndex, set: &PartialSet) {
         if set.duty.kind != DutyKind::ProposerPreferences {
             return;
@@ -102,9 +102,10 @@ impl ChainClient {
         }
     }
 
-    /// Refuses a validator client's preferences if the proposal has other ones already.
+    /// Refuses a validator client's proposer preferences if the cluster has published different ones for that proposal.
     ///
-    /// Another gas limit than the cluster's is only warned of. If all clients have it, their preferences are better than none.
+    /// A gas limit that differs from the cluster's only causes a warning. If all validator clients use that limit, their proposer
+    /// preferences are better than none.
     pub(crate) fn check_client_preferences(&self, signed: &ProposerPreferences) -> Result<(), ApiError> {
         let ProposerPreferences { proposal_slot: slot, target_gas_limit: gas_limit, .. } = *signed;
         let published = self.config.preferences.preferred().published_for(signed);
@@ -128,7 +129,7 @@ impl ChainClient {
         }
     }
 
-    /// The gas limit that the preferences should have, if they have another.
+    /// The gas limit that this node expects, if these proposer preferences have a different one.
     pub(crate) fn other_gas_limit(&self, signed: &ProposerPreferences) -> Option<u64> {
         let indices = self.state.indices.lock();
         let key = *indices.get(&signed.validator_index)?;
@@ -156,7 +157,8 @@ impl ChainClient {
         }
     }
 
-    /// A beacon node that knows no schedule does not take back the one that another has told.
+    /// Adopts a reported gas limit schedule. An empty one is ignored, so that a beacon node without a schedule does not erase that
+    /// of another.
     pub(crate) fn follow_schedule(&self, reported: GasLimitSchedule) {
         let mut known = self.config.preferences.schedule();
         if !reported.0.is_empty() && reported != *known {

@@ -16,7 +16,7 @@ use store::fees::{self, CLOCK_TOLERANCE_S, Effective, PreferenceStore, Registrat
 
 use crate::Config;
 
-/// The present, as the chain and as registrations count it.
+/// The current time as an epoch, and in the Unix seconds of registrations.
 #[derive(Clone, Copy)]
 pub(super) struct Now {
     pub(super) epoch: Epoch,
@@ -38,7 +38,8 @@ pub(crate) struct FeeState {
     next_due: Option<u64>,
     former_file: PathBuf,
     preferences: PreferenceStore,
-    /// The fee recipients that are valid only because published preferences name them, each with the epoch of its proposal.
+    /// The fee recipients that are valid only because published proposer preferences name them, each with the epoch of its
+    /// proposal.
     honoured: Vec<(GroupKey, Address, Epoch)>,
 }
 
@@ -86,8 +87,8 @@ impl FeeState {
         validators
     }
 
-    /// Looks for published preferences whose fee recipient this node would refuse: peers may have learned of a change earlier
-    /// or later than it has. Returns whether the engine has to be told.
+    /// Looks for published proposer preferences whose fee recipient this node would refuse: peers may have learned of a change
+    /// earlier or later than this node. Returns whether the engine needs the new list of validators.
     pub(super) fn honour_published(&mut self, spec: &Spec) -> bool {
         let refused = |(key, published): &(GroupKey, eth::SignedProposerPreferences)| {
             let (address, epoch) =
@@ -113,8 +114,9 @@ impl FeeState {
 
     /// Takes those of a peer's registrations that are newer and valid, and adds them to the file.
     ///
-    /// The peer's clock may be a little ahead, and it sends them only once. So those that are due soon wait in the file. Later
-    /// ones are dropped without blame, because earlier releases pass them on.
+    /// The peer's clock may be a little ahead, and the peer sends each registration only once. So registrations that are due soon
+    /// wait in the file. Those that are dated later are dropped, but do not count as the peer's fault, because earlier releases
+    /// forward them.
     pub(super) fn take_from_peer(
         &mut self,
         mut sent: Vec<SignedValidatorRegistration>,

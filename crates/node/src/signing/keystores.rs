@@ -15,7 +15,8 @@ use crate::Error;
 /// The pause between two log lines about the progress.
 const BETWEEN_REPORTS: Duration = Duration::from_secs(10);
 
-/// Key shares that become ready within this time are taken into use together: each time costs as much as there are shares.
+/// Key shares that become ready within this time are taken into use together: taking shares into use costs time in proportion to
+/// all shares.
 const BETWEEN_USES: Duration = Duration::from_millis(200);
 
 /// The keystores of a node, read but not decrypted.

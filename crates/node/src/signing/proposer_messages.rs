@@ -1,4 +1,4 @@
-//! Has signed what the cluster's proposers ask of builders and show to them (Gloas), again and again until it is.
+//! Signs proposer preferences and builder authorizations (Gloas), and retries until both succeed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,15 +14,16 @@ use validator::Client;
 use crate::backend::EngineBackend;
 use crate::chain::ChainClient;
 
-/// The longest pause between two attempts, in slots. A remote signer may be away for a while, and a beacon node without
+/// The longest pause between two attempts, in slots. A remote signer may be away for a while, and a beacon node without proposer
 /// preferences builds a payload that pays nobody.
 const LONGEST_PAUSE: u64 = 4;
 
-/// The part of a slot, in percent, after which preferences are signed. Those of a whole epoch at once would hold up the block and
-/// the votes that are due before.
+/// The part of a slot, in percent, after which proposer preferences are signed. Signing those of a whole epoch earlier would delay
+/// the slot's block and attestations.
 const QUIET_PART: i64 = 60;
 
-/// Requests the preferences of epochs. Clones share their work, which ends with the last of them.
+/// Has the proposer preferences and builder authorizations of epochs signed. Clones share the tasks, which end when the last clone
+/// is dropped.
 #[derive(Clone)]
 pub(crate) struct ProposerMessages {
     client: Arc<Client<EngineBackend>>,
@@ -31,7 +32,7 @@ pub(crate) struct ProposerMessages {
     runtime: Handle,
 }
 
-/// The duties of an epoch, and the task for its preferences. Dropping it ends the task.
+/// The duties of an epoch, and the task that signs for its proposers. Dropping this ends the task.
 struct Work {
     resolved: EpochDuties,
     _task: JoinSet<()>,
@@ -42,8 +43,8 @@ impl ProposerMessages {
         ProposerMessages { client, chain, epochs: Arc::default(), runtime: Handle::current() }
     }
 
-    /// Requests the preferences of an epoch's proposers in place of those that were requested for it before: a reorganisation
-    /// may have changed them. While some of the duties are unknown, the former ones stay.
+    /// Starts to sign for an epoch's proposers, and ends the earlier task for that epoch, because a reorganisation may have changed
+    /// the duties. While the proposers or attesters are unknown, the earlier task continues.
     pub(crate) fn request(&self, resolved: EpochDuties) {
         if [DutyKind::Proposer, DutyKind::Attester].iter().any(|kind| resolved.unknown.contains(kind)) {
             return;
@@ -57,7 +58,7 @@ impl ProposerMessages {
         epochs.insert(resolved.epoch, Work { resolved, _task: task });
     }
 
-    /// Requests them again, because there are more key shares.
+    /// Starts the tasks of all known epochs anew, because more key shares have become available.
     pub(crate) fn request_again(&self) {
         let resolved: Vec<EpochDuties> = {
             let epochs = self.epochs.lock();
@@ -71,7 +72,7 @@ fn slot_now(client: &Client<EngineBackend>, chain: &ChainClient) -> Slot {
     chain.config.spec.slot_at_ns(client.now_ns())
 }
 
-/// Signs until all preferences are published or their slots have begun. Until then what is wanted can change, with the fee
+/// Signs until all proposer preferences are published or their slots have begun. Until then their content can change, with the fee
 /// recipient or with the gas limit that peers sign, and nodes that signed at different moments have to sign again.
 async fn sign(client: Arc<Client<EngineBackend>>, chain: ChainClient, resolved: EpochDuties) {
     let (mut handed_in, mut are_builders_asked) = (Vec::new(), false);

@@ -11,7 +11,7 @@ use validator::Client;
 
 use crate::backend::EngineBackend;
 
-/// Requests the selection proofs of epochs. Clones share their work, which ends with the last of them.
+/// Requests the selection proofs of epochs. Clones share the tasks, which end when the last clone is dropped.
 #[derive(Clone)]
 pub(crate) struct Selections {
     client: Arc<Client<EngineBackend>>,
@@ -31,7 +31,7 @@ impl Selections {
         let mut tasks = self.tasks.lock();
         while tasks.try_join_next().is_some() {}
         let work = async move {
-            // Some peers may have signed nothing yet. Others never do, and each request has the proofs verified again.
+            // Some peers have not signed yet, and some never will. Each attempt verifies the proofs again, so the pauses grow.
             let mut backoff = Backoff::new(1, 2 * spec.slots_per_epoch);
             while !matches!(client.select_attesters(epoch).await, Ok(true)) {
                 let now = spec.slot_at_ns(client.now_ns());

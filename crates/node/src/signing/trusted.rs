@@ -1,4 +1,4 @@
-//! The node's own keyring as a signer whose signatures the worker does not verify again. Those of remote signers and validator
+//! The node's own keyring as a signer whose signatures the node does not verify again. Those of remote signers and validator
 //! clients are always verified.
 
 use std::collections::BTreeSet;
@@ -11,7 +11,8 @@ use eth::SignatureBytes;
 use futures::future::BoxFuture;
 use signer::{KeyTable, Keyring, Signer, SignerError, SigningOrder};
 
-/// A keyring that tells the worker what it has signed. It holds only key shares whose public keys are this node's in the lock.
+/// A keyring that enters its signatures in the [`KeyTable`] as valid. It holds only key shares whose public keys are this node's in
+/// the lock.
 #[derive(Clone)]
 pub(super) struct TrustedKeyring {
     pub(super) keyring: Arc<Keyring>,

@@ -19,7 +19,7 @@ use crate::Error;
 /// Events that are written to disk together, at most.
 const BATCH: usize = 256;
 
-/// How long a peer may take before the operator is told that it is missing.
+/// How long a peer may take before it is shown as missing.
 const MISSING_AFTER: Duration = Duration::from_secs(2);
 
 /// How long a node that needs nothing more waits for its peers to leave. They may be gone already.
@@ -29,7 +29,7 @@ pub(super) struct CeremonyLoop {
     host: Host,
     jobs: LocalJobs,
     invitations: UsedInvitations,
-    /// What the operator was last told.
+    /// The progress that was last shown.
     shown: Option<Progress>,
 }
 
@@ -123,7 +123,7 @@ impl CeremonyLoop {
         }
     }
 
-    /// Whether to tell the operator at once: about a new stage, and about every peer that joins at the beginning.
+    /// Whether to show the progress at once. That is done for a new stage, and for every peer that joins at the beginning.
     fn is_due(&self, progress: &Progress) -> bool {
         match (&self.shown, progress) {
             (Some(shown), progress) if shown == progress => false,
@@ -143,8 +143,8 @@ impl CeremonyLoop {
     }
 }
 
-/// The peers that have not left at the last stage. This node only stays to tell them that it is done, and after a restart
-/// they may be gone.
+/// The peers that have not left at the last stage. This node only stays to announce that it is done, and after a restart of this
+/// node the peers may be gone.
 fn peers_that_stay(ceremony: &JournaledCeremony) -> Vec<PeerIndex> {
     let Waiting { stage, mut peers } = ceremony.waiting();
     peers.retain(|_| stage == Stage::Leaving);

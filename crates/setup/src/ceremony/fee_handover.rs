@@ -27,7 +27,7 @@ pub struct FeeFiles {
     pub ledger_file: PathBuf,
 }
 
-/// The handover of one ceremony. That of a new cluster does nothing.
+/// The handover of one ceremony. For a new cluster it does nothing.
 pub(super) struct FeeHandover {
     running: Option<(Lock, FeeFiles)>,
     /// What counted in the operator's file when the ceremony began.
@@ -47,7 +47,7 @@ impl FeeHandover {
         Ok(FeeHandover { running, at_start, doubts: Mutex::default() })
     }
 
-    /// What this operator tells its peers: the newest registration of each validator.
+    /// What this operator sends to its peers: the newest registration of each validator.
     pub(super) fn offer(&self) -> Vec<SignedValidatorRegistration> {
         fees::newest(self.at_start.iter().copied()).into_values().collect()
     }

@@ -1,4 +1,4 @@
-//! Notices who still uses an invitation when all operators have joined: somebody else has it.
+//! Detects a connection with an invitation's key after all operators have joined. It shows that a third party has the invitation.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ pub(super) struct UsedInvitations {
 }
 
 impl UsedInvitations {
-    /// Has the host report whom it refuses.
+    /// Makes the host report the connections that it refuses.
     pub(super) fn watch(
         invitations: &BTreeMap<PeerIndex, NodePublicKey>,
         host: &mut HostConfig,

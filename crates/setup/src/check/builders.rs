@@ -30,7 +30,7 @@ pub(super) async fn check(config: &Config, node: Option<&RunningNode>) -> Vec<Fi
     findings
 }
 
-/// A builder that fails is never wrong: the beacon node builds the block then.
+/// A builder that fails gets the verdict `Poor` and never `Wrong`, because the beacon node then builds the block.
 async fn ask(builder: &Url) -> Finding {
     let mut url = builder.clone();
     url.set_path(&format!("{}/eth/v1/builder/status", builder.path().trim_end_matches('/')));

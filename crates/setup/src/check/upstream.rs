@@ -14,7 +14,7 @@ use super::{Config, Finding, Verdict};
 /// Requests that are measured.
 const REQUESTS: u32 = 5;
 
-/// Examines all beacon nodes. Returns the chain's configuration, if one tells it.
+/// Examines all beacon nodes. Returns the chain's configuration, if a beacon node reports it.
 pub(super) async fn check(config: &Config, network: Option<Version>) -> (Option<Spec>, Vec<Finding>) {
     let known =
         network.map_or(Ok(None), |network| ChainFile::beside(&config.files.ledger_file).known(network));

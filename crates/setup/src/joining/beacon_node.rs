@@ -15,7 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 /// Longest answer.
 const MAX_BYTES: usize = 64 << 10;
 
-/// What a beacon node tells. It may tell nothing.
+/// What a beacon node reports. Each part may be missing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BeaconNode {
     /// The genesis fork version of its chain.

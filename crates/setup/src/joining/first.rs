@@ -1,4 +1,4 @@
-//! The first operator's node: it invites the others, and tells each what all agree on.
+//! The first operator's node: it invites the others, and sends each of them the terms and the nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -26,7 +26,7 @@ use crate::Error;
 /// Refused connections that wait to be looked at. Whoever is refused connects again.
 const REFUSED: usize = 64;
 
-/// How long the node goes on to answer when the set-up has ended, so that all are told.
+/// How long the node goes on to answer when the set-up has ended, so that all nodes learn of the end.
 const FAREWELL: Duration = Duration::from_secs(10);
 
 /// How long the last answer may take to leave.
@@ -56,13 +56,13 @@ struct Saved {
     stopped: Option<String>,
 }
 
-/// The place of one operator.
+/// An invited operator.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Invitee {
     /// The secret of its invitation, in hex.
     secret: String,
     expires: u32,
-    /// The node that has taken it.
+    /// The node that has joined with the invitation.
     member: Option<Member>,
 }
 
@@ -265,7 +265,7 @@ impl Invitee {
     }
 }
 
-/// What a node is to the first one.
+/// What the first operator's node makes of a node that wants to join.
 enum Admission {
     /// It has its place.
     Member,
@@ -275,7 +275,7 @@ enum Admission {
     Refused(String),
 }
 
-/// The time until all have confirmed.
+/// The first operator's state until all operators have confirmed.
 struct Gathering<'a> {
     first: &'a mut First,
     /// This node with its current addresses.
@@ -285,9 +285,9 @@ struct Gathering<'a> {
     confirmed: BTreeSet<PeerIndex>,
     /// This operator's decision.
     deciding: Option<oneshot::Receiver<bool>>,
-    /// The operators that this one was last told to wait for.
+    /// The operators that were last shown as missing or unconfirmed.
     shown: Option<(bool, Vec<PeerIndex>)>,
-    /// The operators that know the latest: all nodes, or that the set-up has ended.
+    /// The operators that have received the final state: the list of all nodes, or the end of the set-up.
     informed: BTreeSet<PeerIndex>,
     /// Why this node leaves as soon as all are informed, and when at the latest.
     leaving: Option<(String, Instant)>,
@@ -445,7 +445,7 @@ impl Gathering<'_> {
         Ok(())
     }
 
-    /// Lets a node take its place, which is on disk before the node is told.
+    /// Lets a node take its place, which is on disk before the node gets its response.
     fn admit(&mut self, from: PeerIndex, request: Request) -> Result<Admission, Error> {
         let (member, record) = match request.member.read() {
             Ok(read) => read,
@@ -473,7 +473,7 @@ impl Gathering<'_> {
             return Ok(Admission::Refused(why.to_owned()));
         }
         let known = &mut self.first.saved.others[position].member;
-        // All have the same definition from the moment in which it is complete.
+        // Once all have joined, no member changes any more, so that all operators get the same definition.
         let is_changed = self.first.saved.me.is_none() && known.as_ref() != Some(&member);
         if is_changed {
             *known = Some(member);

@@ -1,4 +1,4 @@
-//! What the nodes ask and answer while operators join: JSON.
+//! The requests and responses of the nodes while operators join, in JSON.
 
 use cluster::Enr;
 use net::peers;
@@ -37,7 +37,7 @@ impl Member {
     }
 }
 
-/// What an invited node says and asks.
+/// The request of an invited node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Request {
     pub(super) member: Member,
@@ -45,7 +45,7 @@ pub(super) struct Request {
     pub(super) knows_terms: bool,
     /// Whether its operator refuses what all would agree on.
     pub(super) declines: bool,
-    /// Whether it declines because the terms or the nodes are not those that it was told before.
+    /// Whether it declines because the terms or the nodes are not those that it received before.
     #[serde(default)]
     pub(super) differs: bool,
 }
@@ -56,7 +56,7 @@ impl Request {
     }
 }
 
-/// What the first operator's node answers.
+/// The response of the first operator's node.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Response {
     /// The terms, if the node asked for them.

@@ -27,10 +27,10 @@ const FIRST: PeerIndex = PeerIndex(0);
 /// The pause between two requests.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// How long the first operator's node may be silent before the operator is told.
+/// How long the first operator's node may be silent before that is shown to the operator.
 const SILENCE: Duration = Duration::from_secs(5);
 
-/// How long to try to tell the others that this operator declines.
+/// How long to try to inform the first operator's node that this operator declines.
 const FAREWELL: Duration = Duration::from_secs(10);
 
 /// An invited operator's part, with all that it has promised.
@@ -193,7 +193,7 @@ impl Other {
     }
 }
 
-/// The time until this operator has confirmed.
+/// An invited operator's state until that operator has confirmed.
 struct Joining<'a> {
     other: &'a mut Other,
     /// This node with its current addresses.
@@ -201,12 +201,12 @@ struct Joining<'a> {
     host: &'a Host,
     /// This operator's decision.
     deciding: Option<oneshot::Receiver<bool>>,
-    /// The operators that this one was last told to wait for.
+    /// The operators that were last shown as missing.
     missing: Option<Vec<PeerIndex>>,
     /// When the first operator's node last answered.
     heard: Instant,
     was_answered: bool,
-    /// What this operator was last told about its silence.
+    /// The message about that node's silence that was last shown.
     shown: Option<String>,
 }
 
@@ -216,7 +216,7 @@ enum End {
     Declined,
     /// The first operator's node contradicts the invitation, or itself. That ends the set-up for all too.
     Differs(String),
-    /// The others need not be told.
+    /// The failure concerns only this node, or the others know of it already.
     Failed(Error),
 }
 
@@ -292,7 +292,7 @@ impl Joining<'_> {
         Request { member: self.me.clone(), knows_terms, declines: false, differs: false }
     }
 
-    /// Has the first operator's node end the set-up for all.
+    /// Sends the request on which the first operator's node ends the set-up for all operators.
     async fn end_for_all(&self, request: Request) {
         let (until, request) = (Instant::now() + FAREWELL, request.to_bytes());
         while self.host.ask(FIRST, &request).await.is_err() && Instant::now() < until {
@@ -370,7 +370,7 @@ impl Joining<'_> {
         Ok(())
     }
 
-    /// Tells the operator why there is no answer, if that lasts.
+    /// Shows the operator why there is no response, if the silence lasts.
     fn show_silence(&mut self, why: Unanswered, operator: &mut dyn Operator) -> Result<(), Error> {
         if self.heard.elapsed() < SILENCE {
             return Ok(());

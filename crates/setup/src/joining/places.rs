@@ -7,7 +7,7 @@ use cluster::{Enr, NodeKey};
 use super::Connection;
 use super::message::Member;
 
-/// Addresses that a node tells, at most.
+/// Addresses that a node announces, at most.
 const MAX_ADDRESSES: usize = 4;
 
 /// This node, as it presents itself to the others.

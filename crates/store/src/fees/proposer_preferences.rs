@@ -1,4 +1,4 @@
-//! What the node remembers of its proposers' preferences, also across a restart, and which gas limit it puts into them (Gloas).
+//! The proposer preferences that the cluster has published, kept across a restart, and the choice of their gas limit (Gloas).
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -35,11 +35,11 @@ struct Shared {
     file: Mutex<Option<PathBuf>>,
     /// The gas limits of the lock's registrations.
     in_lock: BTreeMap<GroupKey, u64>,
-    /// The one of these that nobody chose, because the cluster's definition names none.
+    /// The gas limit in the lock's registrations, if nobody chose it because the cluster's definition names none.
     unnamed: Option<u64>,
 }
 
-/// The gas limits that a proposal's preferences can have.
+/// The gas limits that proposer preferences can have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GasLimits {
     /// That of the validator's registration.
@@ -94,8 +94,8 @@ impl PreferenceStore {
         GasLimits { registered, wanted: scheduled.filter(|_| is_default).unwrap_or(registered) }
     }
 
-    /// Remembers complete preferences on disk, and returns those to publish: earlier ones for the same proposal take the place
-    /// of later ones. It blocks.
+    /// Stores proposer preferences that have the cluster's signature, and returns those to publish. If a proposal has published
+    /// ones already, these are returned instead. It blocks.
     pub fn publish(
         &self,
         complete: Vec<(GroupKey, SignedProposerPreferences)>,

@@ -26,7 +26,7 @@ type Verdict = Result<Arc<Vec<SignedValidatorRegistration>>, cluster::Error>;
 pub struct Registrations {
     lock_file: PathBuf,
     verdict: Shared<BoxFuture<'static, Verdict>>,
-    /// Newer ones, verified, in place of those in the lock.
+    /// Newer, verified registrations that replace those in the lock.
     changed: Arc<Mutex<BTreeMap<GroupKey, SignedValidatorRegistration>>>,
 }
 
@@ -66,7 +66,7 @@ impl Registrations {
         self.changed.lock().extend(newer);
     }
 
-    /// Those that hold in place of the lock's.
+    /// The registrations that replace those in the lock.
     pub fn changed(&self) -> BTreeMap<GroupKey, SignedValidatorRegistration> {
         self.changed.lock().clone()
     }

@@ -1,7 +1,7 @@
 //! A ledger that begins in the directory of a Charon node, which keeps none.
 //!
-//! It knows nothing of what the node has signed. So the first starts sign only above what can have been signed, and the operator
-//! cannot vouch for the ledger until that is over. A marker next to the ledger says so.
+//! Such a ledger lacks what the Charon node has signed. So the node at first signs only above what can have been signed, and
+//! ignores `--trust-ledger` until the ledger is trusted. A marker next to the ledger records this state.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -44,8 +44,8 @@ pub fn may_lack_charon(ledger: &Path) -> bool {
     ledger.with_file_name(names::AFTER_CHARON).exists()
 }
 
-/// The ledger lacks nothing any more that matters.
+/// Deletes the marker. To be called once the ledger is trusted.
 pub fn remove_charon_marker(ledger: &Path) {
-    // Usually there is none.
+    // Usually there is no marker.
     let _ = fs::remove_file(ledger.with_file_name(names::AFTER_CHARON));
 }

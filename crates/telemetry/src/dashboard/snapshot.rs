@@ -68,15 +68,15 @@ struct Peer<'a> {
     name: &'a str,
     is_me: bool,
     is_connected: bool,
-    /// Of the duties that others signed in the last epochs.
+    /// How many duties of the last epochs this peer signed, of the `expected` ones that any node signed.
     signed: usize,
     expected: usize,
-    /// Of those that it signed.
+    /// How many of these it signed late.
     late: usize,
-    /// What is wrong with it in more than a quarter of the duties, or now.
+    /// Whether the peer is disconnected now, or missed or signed late more than a quarter of the duties.
     #[serde(skip_serializing_if = "Option::is_none")]
     trouble: Option<&'static str>,
-    /// Its lock, and whether it can do its duties, as soon as it has told.
+    /// The peer's lock and whether it can do its duties, once the peer has reported them.
     #[serde(flatten)]
     report: Option<PeerReport>,
 }

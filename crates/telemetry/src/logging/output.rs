@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use prometheus_client::metrics::counter::Counter;
 
-/// Bytes of lines that may wait. As many again may be on their way out.
+/// Bytes of lines that may wait. The thread may hold the same amount again while it writes.
 const WAITING_BYTES: usize = 1 << 20;
 
 /// The queue of lines for one destination. Each `write` is one line, and never waits for the destination.
@@ -31,7 +31,7 @@ struct Queue {
 }
 
 impl Output {
-    /// Starts the thread. `report` is told the number of lost lines as soon as the destination takes lines again.
+    /// Starts the thread. `report` is called with the number of lost lines as soon as the destination takes lines again.
     pub(super) fn start(
         destination: impl Write + Send + 'static,
         dropped: Counter,

@@ -107,7 +107,8 @@ impl Line {
         }
     }
 
-    /// The input again; a permit is none, since only a ledger makes one.
+    /// The input that this line records. A permit comes back as the list of its validators, because only a ledger can make a
+    /// permit.
     pub(super) fn input(self, preset: Preset, codec: &Codec) -> Result<Recorded, String> {
         let input = match self {
             Line::Tick => Input::Tick,
@@ -214,14 +215,14 @@ impl Line {
     }
 }
 
-/// What a line was.
+/// What a line records.
 pub(super) enum Recorded {
     Input(Input),
     /// The ledger granted the duty to these validators.
     Permit(Duty, Vec<GroupKey>),
 }
 
-/// Of refusals only the code is recorded; to the engine those of the store and of a turn's end differ from all others.
+/// Only a refusal's code is recorded. The engine distinguishes storage failures and expired key shares from all other refusals.
 fn refusal(code: &str) -> Refusal {
     match code {
         "store_failed" | "ledger_closed" => Refusal::LedgerClosed,
@@ -256,7 +257,7 @@ impl Duties {
         self.epoch
     }
 
-    /// Whether the beacon node told all kinds.
+    /// Whether the beacon node reported all kinds of duties.
     pub(super) fn are_whole(&self) -> bool {
         self.unknown.is_empty()
     }

@@ -12,20 +12,20 @@ const PIECE: usize = 64 << 10;
 /// Bytes of a line: more than the largest consensus message in hexadecimal. The writer leaves out what is longer.
 pub(super) const MAX_LINE: usize = 80 << 20;
 
-/// The lines of a recording. After the last whole one there is none, until more is written.
+/// The lines of a recording. The iterator ends after the last complete line, and continues when more is written.
 pub struct Lines {
     file: File,
     /// What was read, and how much of it is unpacked.
     read: Vec<u8>,
     used: usize,
     unpacker: Unpacker,
-    /// The unpacker may have more to give without being given more.
+    /// Whether the unpacker may have more output without further input.
     has_more: bool,
     text: Text,
 }
 
 enum Unpacker {
-    /// The first byte tells.
+    /// Nothing is read yet. The first byte shows the format.
     Unknown,
     /// Format 2 is plain text.
     Plain,
@@ -101,7 +101,7 @@ struct Text {
     bytes: Vec<u8>,
     /// Where the next line begins.
     begin: usize,
-    /// How far there is no end of it.
+    /// Up to where the bytes have been searched for the end of that line.
     searched: usize,
 }
 

@@ -1,4 +1,4 @@
-//! Telling a fresh engine what a node's engine was told.
+//! Replays a recording: feeds a new engine the inputs that a node's engine got.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -114,7 +114,7 @@ fn header(path: &Path, line: &[u8]) -> Result<Header, ReplayError> {
     }
 }
 
-/// The cluster that a header tells.
+/// The cluster that a header describes.
 struct Members {
     peers: Vec<NodePublicKey>,
     threshold: usize,
@@ -147,7 +147,7 @@ impl Members {
     }
 }
 
-/// The engine on its second way through the same events.
+/// The engine that gets the recorded inputs.
 struct Actor {
     engine: Engine,
     codec: Codec,
@@ -201,7 +201,8 @@ impl Actor {
     }
 }
 
-/// A permit as the recorded one: only a ledger makes one, so one in memory is made to grant and refuse the same.
+/// Recreates a recorded permit. Only a ledger can make a permit, so a ledger in memory is prepared to grant and refuse the same
+/// validators.
 fn permit(request: Option<Request>, granted: &[GroupKey], spec: &Spec) -> Result<Permit, Refusal> {
     let Some(request) = request else { return Err(Refusal::LedgerClosed) };
     let closed = |_| Refusal::LedgerClosed;

@@ -98,7 +98,7 @@ pub(crate) enum Line {
         duty: DutyName,
         block: Root,
         known: bool,
-        /// In place of `known`; like the next not in older recordings.
+        /// Set in place of `known` for an unverified block. Older recordings lack this field and the next.
         #[serde(default, skip_serializing_if = "is_false")]
         optimistic: bool,
         /// Whether a known block is of the duty's own slot.
@@ -182,7 +182,7 @@ fn is_false(flag: &bool) -> bool {
     !flag
 }
 
-/// A watermark: source and target epochs of a vote, slot of a block.
+/// A watermark: source and target epochs of an attestation, slot of a block.
 pub(super) type Mark = (Option<(Epoch, Epoch)>, Option<Slot>);
 
 /// What the ledger granted; the rest of the request it refused.

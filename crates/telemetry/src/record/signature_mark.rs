@@ -22,7 +22,8 @@ pub(super) fn marked(mark: [u8; MARK]) -> SignatureBytes {
     SignatureBytes(bytes)
 }
 
-/// Selection proofs and RANDAO reveals of the own client stay whole: they may come again inside of what it hands in.
+/// Replaces the signatures of the local validator client's attestations and sync committee messages by marks. Selection proofs and
+/// RANDAO reveals stay whole, because later submissions may contain them.
 pub(super) fn mark_own(submission: &mut Submission) {
     match submission {
         Submission::Attestations(items) => {

@@ -30,17 +30,17 @@ const MAX_FILE_BYTES: u64 = 64 << 20;
 /// Files that are kept: the one being written, and those before it.
 const FILES: usize = 2;
 
-/// What a killed node may lose of its recording. What comes in between is written in one piece.
+/// The pause between two flushes, and so the part of its recording that a killed node may lose.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// How long the writer lets inputs gather. To wake for each would take the processor from the duty that it belongs to.
+/// How long the writer lets inputs gather. Waking for each input would take the processor from the duty that the input belongs to.
 const GATHERING: Duration = Duration::from_millis(100);
 
-/// How hard the writer tries to make it small.
+/// The compression level of zstd.
 const LEVEL: i32 = 3;
 
-/// How far back what comes again is found, as a power of two of bytes. So the writer has that much memory, and so has the
-/// reader. Most of what a node is told comes again within a slot: each peer sends the same.
+/// The compression window, as a power of two of bytes. Writer and reader each need that much memory. Most inputs repeat within a
+/// slot, because all peers send the same values.
 const WINDOW_LOG: u32 = 23;
 
 /// A line of this many bytes has a block with blobs or many transactions in it. A few such lines fill the whole window, which the
@@ -90,7 +90,7 @@ enum Message {
         /// Its part of the allowance of its source.
         waiting: OwnedSemaphorePermit,
     },
-    /// What has been told so far is to be on its way to the disk.
+    /// Write the inputs so far to the file.
     Flush,
 }
 
@@ -139,7 +139,7 @@ pub(super) struct Writer {
     /// After a failure nothing is tried before then.
     pause_until: Time,
     /// What every new file begins with, so that it can be replayed by itself: the latest duties of each epoch, who is
-    /// connected, and what peers told.
+    /// connected, and what peers reported about themselves.
     context: BTreeMap<String, String>,
 }
 

@@ -1,4 +1,4 @@
-//! What the peers have told about themselves.
+//! What the peers have reported about themselves.
 
 use std::collections::BTreeMap;
 
@@ -7,17 +7,17 @@ use net::wire::PeerInfo;
 use parking_lot::{Mutex, MutexGuard};
 use qbft::PeerIndex;
 
-/// The latest word of each peer. It stays when the peer disconnects, because that event may come later than the word of
-/// the next connection. Each new connection asks the peer again.
+/// The latest report of each peer. It stays when the peer disconnects, because that event may arrive after the report of the next
+/// connection. Each new connection requests a new report.
 #[derive(Debug, Default)]
 pub struct PeerReports(Mutex<BTreeMap<PeerIndex, PeerReport>>);
 
-/// What a peer has told.
+/// What a peer has reported.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub(crate) struct PeerReport {
     /// The hash of the lock that it runs; zero if it has sent something else than a hash.
     pub(crate) lock_hash: Root,
-    /// Whether it can do its duties for all validators of that lock. Charon and older releases do not tell.
+    /// Whether it can do its duties for all validators of that lock. Charon and older releases do not report that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) is_able: Option<bool>,
 }

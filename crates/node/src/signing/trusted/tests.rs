@@ -1,5 +1,5 @@
-//! The worker's shortcuts against plain verification: own signatures that it trusts, signatures that it has decoded before, and keys
-//! that it decodes late.
+//! The worker's shortcuts against plain verification: own signatures that it trusts, signatures that it has decoded before, and
+//! keys that it decodes late.
 
 use std::time::{Duration, Instant};
 
