@@ -12,7 +12,7 @@
 //! reach us and it accepts ours. Messages to a peer that disconnects are dropped, and the ceremony sends them again
 //! when the peer joins again.
 //!
-//! **Never here:** what a message means for the ceremony (`dkg`), journals and files (`node`).
+//! **Never here:** what a message means for the ceremony (`dkg`), journals and files (`setup`).
 //!
 //! **Read next:** [`Host`], then [`Codec`], then `sync.rs`.
 

@@ -4,7 +4,7 @@
 //! Nobody knows the others' nodes yet. The peers are the keys of invitations, so a connection proves that the peer has an
 //! invitation, and to the peer that it has found the node that invited it.
 //!
-//! **Never here:** what is asked and answered (`node`).
+//! **Never here:** what is asked and answered (`setup`).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
