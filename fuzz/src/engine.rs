@@ -77,7 +77,7 @@ fn say(world: &mut World, choices: &mut Choices<'_>) {
     let justification: Vec<Vec<u8>> = (0..said % 3).map(|_| words(4).signed(&node_key(LIAR))).collect();
     let sent = envelope(&message, &justification, &[value.bytes.to_vec()]);
     if let Ok(message) = codec().consensus_message(&sent) {
-        world.inject(to, Input::Consensus(message));
+        world.inject(to, sim::world::from_signer(message));
     }
 }
 

@@ -88,6 +88,7 @@ impl Cluster {
                 me: PeerIndex(me),
                 peers: NODES.into(),
                 threshold: 3,
+                rules: duty::ConsensusRules::CHARON,
                 validators: keys.clone(),
                 takes_builders: false,
                 min_bid_gwei: 0,
@@ -175,9 +176,9 @@ impl Cluster {
                 let message = draft.signed(PeerIndex(node as u8), Arc::from([]));
                 let message = ConsensusMessage { duty, message, values };
                 for peer in (0..usize::from(NODES)).filter(|peer| *peer != node) {
-                    self.queue.push_back((peer, Input::Consensus(message.clone())));
+                    self.queue.push_back((peer, Input::Consensus { from, message: message.clone() }));
                 }
-                self.queue.push_front((node, Input::Consensus(message)));
+                self.queue.push_front((node, Input::Consensus { from, message }));
                 return;
             }
             Output::SendPartials { to: To::All, set } => return self.exchange(node, &set),

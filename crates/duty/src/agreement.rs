@@ -1,14 +1,21 @@
-//! The agreement on one duty: its consensus instance, the proposed values, and whether this node accepts them.
+//! The agreement on one duty: its consensus instance, its values, and what the local beacon node has reported for it.
+
+mod rules;
+mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use eth::{AttestationData, Root};
-use qbft::{Cause, Config, Extra, Hash, Instance, Kind, Message, PeerIndex, Role, Round, Time, Timer};
+use qbft::{Cause, Config, Hash, Instance, Kind, Message, PeerIndex, Role, Round, Time};
 use slashing::Refusal;
 
 use crate::judge::{Alternative, OwnBlock};
 use crate::window::Window;
-use crate::{BlockPosition, BlockStatus, Content, Duty, DutyFault, DutyKind, Reason, Value};
+use crate::{BlockPosition, BlockStatus, Content, Duty, Reason, Value};
+
+pub use self::rules::ConsensusRules;
+pub use self::values::MOST_NAMED_BYTES;
+pub(crate) use self::values::{Excess, ValueStatus, ValueStore};
 
 /// The pause before the engine asks the beacon node again. It doubles each time.
 const FIRST_PAUSE_MS: i64 = 250;
@@ -20,20 +27,9 @@ const LONGEST_PAUSE_MS: i64 = 1_000;
 /// requests for each.
 const LATE_PAUSE_MS: i64 = 8_000;
 
-/// A proposal's extra time in every round, in milliseconds: blocks are large (docs/protocol/wire.md 4.6).
-const PROPOSAL_EXTRA_MS: u32 = 500;
-
 /// How long after the start of the slot a node waits for its own block, to compare the leader's with it. It leaves half a
 /// second of the first round.
 const OWN_BLOCK_PATIENCE_MS: i64 = 1_000;
-
-/// The least time that a round must have left once a quorum has come to it, to count as its leader's turn. After a doubled round the next
-/// ones are over before they begin, and the one after them has half a second or more.
-const LEAST_TURN_MS: i64 = 400;
-
-/// Bytes of values that one peer may have named in duties that are not decided: two messages of the largest size. An
-/// honest one needs more only if its blocks take many megabytes and none is decided.
-pub const MOST_NAMED_BYTES: usize = 2 * qbft::limits::MAX_BYTES;
 
 /// The agreement on one duty.
 pub(crate) struct Agreement {
@@ -52,20 +48,9 @@ pub(crate) struct Agreement {
     pub(crate) own: OwnView,
     /// What the ledger said of a value that it refused to all its validators, unless it has accepted another one since.
     pub(crate) refused: Option<(Reason, Refusal)>,
-    values: BTreeMap<Hash, Held>,
-    /// What each peer has named, to bound it.
-    named: BTreeMap<PeerIndex, Named>,
-    peers: usize,
+    pub(crate) values: ValueStore,
     /// Until when a client waits for the duty.
     answer_by: Time,
-}
-
-/// Values that a peer has named.
-#[derive(Debug, Default)]
-struct Named {
-    values: usize,
-    /// As they are encoded; decoded, they take as much again.
-    bytes: usize,
 }
 
 /// What this node's own beacon node has reported for the duty.
@@ -95,54 +80,12 @@ pub(crate) struct OwnView {
     pause_ms: i64,
 }
 
-/// A proposed value, and whether this node accepts it.
-#[derive(Debug)]
-pub(crate) struct Held {
-    pub(crate) value: Value,
-    pub(crate) status: ValueStatus,
-    /// The nodes that have proposed it or voted for it.
-    supporters: BTreeSet<PeerIndex>,
-}
-
-impl Held {
-    fn is_open(&self) -> bool {
-        match self.status {
-            ValueStatus::Waiting => true,
-            ValueStatus::Refused(reason) => is_temporary(reason),
-            ValueStatus::Unasked | ValueStatus::Consulting | ValueStatus::Accepted => false,
-        }
-    }
-}
-
-/// Whether this node accepts a value.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ValueStatus {
-    /// The consensus instance has not asked for it.
-    Unasked,
-    /// This node cannot check it yet.
-    Waiting,
-    /// The ledger is being asked.
-    Consulting,
-    /// This node may send a PREPARE for it.
-    Accepted,
-    /// This node sends no PREPARE for it now.
-    Refused(Reason),
-}
-
 impl Agreement {
-    pub(crate) fn new(duty: Duty, me: PeerIndex, peers: usize, role: Role, window: &Window) -> Agreement {
-        let is_proposal = duty.kind == DutyKind::Proposer;
-        let extra = if is_proposal { Extra::EveryRound(PROPOSAL_EXTRA_MS) } else { Extra::None };
-        let config = Config {
-            peers,
-            leader_offset: duty.leader_offset(),
-            timer: Timer { anchor: window.due(duty), extra },
-            role,
-        };
+    pub(crate) fn new(duty: Duty, me: PeerIndex, config: Config, window: &Window) -> Agreement {
         Agreement {
             instance: Instance::new(config, me),
             config,
-            role,
+            role: config.role,
             started: None,
             round: Round::FIRST,
             turns: BTreeSet::new(),
@@ -151,63 +94,14 @@ impl Agreement {
             follow_at: None,
             own: OwnView::default(),
             refused: None,
-            values: BTreeMap::new(),
-            named: BTreeMap::new(),
-            peers,
+            values: ValueStore::new(config.peers),
             answer_by: window.answer_by(duty),
         }
-    }
-
-    /// Keeps the values that a message and its justification name; on failure the peer that named too much. `spent` has
-    /// the bytes that each peer has named in all duties.
-    ///
-    /// A value is charged to the peer that signed its name. The sender of the message may have attached any values, and must
-    /// not be able to use up an honest peer's share.
-    pub(crate) fn keep(
-        &mut self,
-        message: &Message,
-        values: Vec<Value>,
-        mut spent: BTreeMap<PeerIndex, usize>,
-    ) -> Result<(), (PeerIndex, DutyFault)> {
-        for value in values {
-            let mut entries = std::iter::once(message).chain(&message.justification);
-            let names_it = |entry: &&Message| hashes(entry).any(|hash| hash == value.hash);
-            let Some(entry) = entries.find(names_it) else { continue };
-            if self.values.contains_key(&value.hash) {
-                continue;
-            }
-            let named = self.named.entry(entry.source).or_default();
-            // An honest peer names one value a round; more rounds than this pass only where leaders lie in turn.
-            if named.values >= 2 * self.peers {
-                return Err((entry.source, DutyFault::TooManyValues));
-            }
-            let spent = spent.entry(entry.source).or_default();
-            *spent += value.bytes.len();
-            if *spent > MOST_NAMED_BYTES {
-                return Err((entry.source, DutyFault::TooLargeValues));
-            }
-            named.values += 1;
-            named.bytes += value.bytes.len();
-            self.hold(value);
-        }
-        Ok(())
-    }
-
-    /// Whether this node has every value that the message and its justification name.
-    pub(crate) fn holds_all_of(&self, message: &Message) -> bool {
-        let mut entries = std::iter::once(message).chain(&message.justification);
-        entries.all(|entry| hashes(entry).all(|hash| self.values.contains_key(&hash)))
     }
 
     /// The peer that leads the current round.
     pub(crate) fn leader(&self) -> PeerIndex {
         self.config.leader(self.round)
-    }
-
-    /// Keeps a value of our own.
-    pub(crate) fn hold(&mut self, value: Value) {
-        let supporters = BTreeSet::new();
-        self.values.entry(value.hash).or_insert(Held { value, status: ValueStatus::Unasked, supporters });
     }
 
     /// Makes the round the current one.
@@ -222,7 +116,7 @@ impl Agreement {
     /// Notes a peer's ROUND_CHANGE. True if the current round has become a further leader's turn with it.
     fn count_round_change(&mut self, peer: PeerIndex, round: Round, now: Time) -> bool {
         let turns = self.turns.len();
-        if usize::from(peer.0) < self.peers {
+        if usize::from(peer.0) < self.config.peers {
             let latest = self.round_changes.entry(peer).or_insert(round);
             *latest = round.max(*latest);
             self.count_turn_if_open(now);
@@ -234,8 +128,11 @@ impl Agreement {
     /// does not show that, since liars can keep a proposal from one node and let it run through rounds by itself.
     fn count_turn_if_open(&mut self, now: Time) {
         let arrived = self.round_changes.values().filter(|round| **round >= self.round).count();
-        let has_quorum = self.round == Round::FIRST || arrived >= qbft::quorum(self.peers);
-        if has_quorum && now.plus_ms(LEAST_TURN_MS) <= self.config.timer.deadline(self.round, false) {
+        let has_quorum = self.round == Round::FIRST || arrived >= qbft::quorum(self.config.peers);
+        if has_quorum
+            && now.plus_ms(rules::least_turn_ms(&self.config))
+                <= self.config.timer.deadline(self.round, false)
+        {
             self.count_turn(self.round);
         }
     }
@@ -248,33 +145,20 @@ impl Agreement {
     /// Notes what the message shows of its sender's round, and who supports which value in it and in its justification. True
     /// if a value may now be judged by weaker rules than before.
     pub(crate) fn take_note(&mut self, message: &Message, now: Time) -> bool {
-        let mut is_news =
+        let is_new_turn =
             message.kind == Kind::RoundChange && self.count_round_change(message.source, message.round, now);
-        let enough = qbft::faults(self.peers) + 1;
-        let entries = std::iter::once(message).chain(&message.justification);
-        for entry in entries.filter(|entry| usize::from(entry.source.0) < self.peers) {
-            if let Some(held) = entry.value.and_then(|hash| self.values.get_mut(&hash)) {
-                is_news |=
-                    held.supporters.insert(entry.source) && held.supporters.len() == enough && held.is_open();
-            }
-        }
-        is_news
-    }
-
-    /// Whether f + 1 nodes have proposed the value or voted for it, so that an honest one has accepted it.
-    pub(crate) fn is_vouched_for(&self, hash: &Hash) -> bool {
-        self.values.get(hash).is_some_and(|held| held.supporters.len() > qbft::faults(self.peers))
+        self.values.note_supporters(message) || is_new_turn
     }
 
     /// Whether the value is judged by the weaker rules, which let honest differences between beacon nodes pass.
     ///
-    /// That takes f + 1 rounds, and a sign that liars alone have not brought it about. Either f + 1 leaders have had their
+    /// That takes f + 1 rounds and as many seconds, and a sign that liars alone have not brought it about. Either f + 1 leaders have had their
     /// turn: then an honest one has failed already, or the current one is honest. Or an honest peer has accepted the value.
     pub(crate) fn is_late(&self, hash: &Hash) -> bool {
-        let faults = qbft::faults(self.peers);
+        let faults = qbft::faults(self.config.peers);
         let first = self.own.votes_since.unwrap_or(Round::FIRST);
-        self.round.number() > first.number() + faults as u64
-            && (self.turns.len() > faults || self.is_vouched_for(hash))
+        self.round.number() >= first.number() + rules::strict_rounds(&self.config)
+            && (self.turns.len() > faults || self.values.is_vouched_for(hash))
     }
 
     /// The block that this node would propose in place of a leader's.
@@ -296,59 +180,27 @@ impl Agreement {
         self.own.positions.get(block).copied().unwrap_or_default()
     }
 
-    pub(crate) fn value(&self, hash: &Hash) -> Option<&Value> {
-        self.values.get(hash).map(|held| &held.value)
-    }
-
     /// Sets the decision, and drops everything but the decided value.
     pub(crate) fn decide(&mut self, hash: Hash) {
         self.decided = Some(hash);
-        self.values.retain(|held, _| *held == hash);
-        self.named.clear();
+        self.values.keep_only(hash);
         self.own = OwnView::default();
     }
 
-    /// The values that are held.
-    pub(crate) fn values(&self) -> impl ExactSizeIterator<Item = &Value> {
-        self.values.values().map(|held| &held.value)
-    }
-
-    /// How many bytes of values each peer has named, as long as nothing is decided.
-    pub(crate) fn named_bytes(&self) -> impl Iterator<Item = (PeerIndex, usize)> {
-        self.named.iter().map(|(peer, named)| (*peer, named.bytes))
-    }
-
-    /// The decided value's content.
+    /// The content of the decided value, once it has arrived.
     pub(crate) fn decision(&self) -> Option<&Content> {
-        self.value(self.decided.as_ref()?).map(|value| &value.content)
-    }
-
-    /// The values that a message of this node names, to be sent with it.
-    pub(crate) fn named_by(&self, draft: &qbft::Draft) -> Vec<Value> {
-        let own = [draft.value, draft.prepared_value].into_iter().flatten();
-        let named: BTreeSet<Hash> = own.chain(draft.justification.iter().flat_map(hashes)).collect();
-        named.iter().filter_map(|hash| self.value(hash).cloned()).collect()
-    }
-
-    pub(crate) fn value_status(&self, hash: &Hash) -> Option<ValueStatus> {
-        self.values.get(hash).map(|held| held.status)
-    }
-
-    pub(crate) fn set_value_status(&mut self, hash: &Hash, status: ValueStatus) {
-        if let Some(held) = self.values.get_mut(hash) {
-            held.status = status;
-        }
-    }
-
-    /// Values to check again: those that could not be checked, and those refused for a temporary reason.
-    pub(crate) fn open(&self) -> Vec<Hash> {
-        self.values.iter().filter(|(_, held)| held.is_open()).map(|(hash, _)| *hash).collect()
+        self.values.get(self.decided.as_ref()?).map(|value| &value.content)
     }
 
     /// The value, if it is one of those to check again.
     pub(crate) fn open_value(&self, hash: &Hash) -> Option<&Value> {
-        let held = self.values.get(hash).filter(|held| held.is_open() && self.decided.is_none())?;
-        Some(&held.value)
+        self.values.get_open(hash).filter(|_| self.decided.is_none())
+    }
+
+    /// Takes the value of the local beacon node for one that votes have named and that has not arrived. True if they are the same.
+    pub(crate) fn supply_own_value(&mut self) -> bool {
+        let same = self.own.value.as_ref().filter(|own| self.values.is_missing(&own.hash));
+        same.cloned().map(|own| self.values.hold(own)).is_some()
     }
 
     /// Plans to ask the beacon node again, unless that is planned already or a request is running.
@@ -375,37 +227,12 @@ impl Agreement {
     }
 }
 
-/// Whether the reason may be gone at the next check: it depends on what this node knows, not only on the value.
-fn is_temporary(reason: Reason) -> bool {
-    matches!(
-        reason,
-        Reason::CheckpointsDiffer
-            | Reason::OmitsValidators
-            | Reason::ForeignValidator
-            | Reason::WrongCommittee
-            | Reason::WrongProposer
-            | Reason::ParentUnknown
-            | Reason::StaleParent
-            | Reason::PaysTooLittle
-            | Reason::HeadUnknown
-            | Reason::PayloadDiffers
-            | Reason::LedgerUnavailable
-            | Reason::NotAnAggregator
-            | Reason::ThinAggregate
-    )
-}
-
-/// The values a message names, without its justification.
-fn hashes(message: &Message) -> impl Iterator<Item = Hash> {
-    let named = [message.value, message.prepared_value].into_iter().flatten();
-    named.filter(|hash| *hash != Hash::ZERO)
-}
-
 #[cfg(test)]
 mod tests {
     use eth::{Fork, Genesis, Preset, Slot, Spec, Version};
 
     use super::*;
+    use crate::DutyKind;
 
     fn agreement() -> (Agreement, Time) {
         let genesis = Genesis {
@@ -415,7 +242,8 @@ mod tests {
         };
         let window = Window::new(Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu));
         let duty = Duty::new(Slot(10), DutyKind::Attester);
-        (Agreement::new(duty, PeerIndex(0), 4, Role::Voter, &window), window.answer_by(duty))
+        let config = ConsensusRules::CHARON.instance(duty, 4, Role::Voter, &window);
+        (Agreement::new(duty, PeerIndex(0), config, &window), window.answer_by(duty))
     }
 
     #[test]

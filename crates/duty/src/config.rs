@@ -7,6 +7,8 @@ use cluster::GroupKey;
 use eth::{Address, Epoch, Spec};
 use qbft::PeerIndex;
 
+use crate::ConsensusRules;
+
 /// What an engine has to know from the start.
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -18,6 +20,8 @@ pub struct Config {
     pub peers: usize,
     /// Partial signatures that make a group signature.
     pub threshold: usize,
+    /// How the cluster agrees.
+    pub rules: ConsensusRules,
     /// The cluster's validators.
     pub validators: BTreeMap<GroupKey, ValidatorConfig>,
     /// Whether the cluster takes blocks of builders, and so registers with them.

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::GroupKey;
-use qbft::{Message, PeerIndex, Time};
+use qbft::{Message, Time};
 
-use crate::agreement::Agreement;
+use crate::agreement::{Agreement, Excess};
 use crate::state::{DutyState, Phase};
 use crate::window::Window;
-use crate::{Duty, DutyFault, Question, RequestId, Seat, Value};
+use crate::{Duty, Question, RequestId, Seat, Value};
 
 /// Requests of the validator client held at the same time, at most. A client that polls holds one or two a slot.
 const MAX_REQUESTS: usize = 4_096;
@@ -136,25 +136,20 @@ impl Duties {
         self.quiet_until = None;
     }
 
-    /// Keeps the values that a message on this duty names, as [`Agreement::keep`] says.
-    pub(crate) fn keep(
-        &mut self,
-        duty: &Duty,
-        message: &Message,
-        values: Vec<Value>,
-    ) -> Result<(), (PeerIndex, DutyFault)> {
+    /// Keeps the values that a message on this duty names, as `ValueStore::keep` says.
+    pub(crate) fn keep(&mut self, duty: &Duty, message: &Message, values: Vec<Value>) -> Result<(), Excess> {
         let is_known =
-            |agreement: &Agreement| values.iter().all(|value| agreement.value(&value.hash).is_some());
+            |agreement: &Agreement| values.iter().all(|value| agreement.values.get(&value.hash).is_some());
         // Most messages bring what is here already.
         if self.agreement(duty).is_none_or(is_known) {
             return Ok(());
         }
         let mut spent = BTreeMap::new();
         let agreements = self.all.values().filter_map(|state| state.agreement.as_deref());
-        for (peer, bytes) in agreements.flat_map(Agreement::named_bytes) {
+        for (peer, bytes) in agreements.flat_map(|agreement| agreement.values.named_bytes()) {
             *spent.entry(peer).or_default() += bytes;
         }
-        self.agreement_mut(duty).map_or(Ok(()), |agreement| agreement.keep(message, values, spent))
+        self.agreement_mut(duty).map_or(Ok(()), |agreement| agreement.values.keep(message, values, spent))
     }
 }
 

@@ -187,7 +187,7 @@ impl Engine {
                 self.block_checked(duty, block, (status, position), out)
             }
             Input::Published { duty, seats, accepted } => self.published(duty, &seats, accepted, out),
-            Input::Consensus(message) => self.consensus(message, out),
+            Input::Consensus { from, message } => self.consensus(from, message, out),
             Input::Partials { from, set } => self.peer_partials(from, set, out),
             Input::Connected(peer) => self.peer_connected(peer, out),
             Input::Disconnected(peer) => {
@@ -331,8 +331,8 @@ impl Engine {
         for (_, state) in self.duties.iter() {
             if let Some(agreement) = &state.agreement {
                 holdings.agreements += 1;
-                holdings.values += agreement.values().len();
-                holdings.bytes += agreement.values().map(|value| value.bytes.len()).sum::<usize>();
+                holdings.values += agreement.values.iter().count();
+                holdings.bytes += agreement.values.iter().map(|value| value.bytes.len()).sum::<usize>();
             }
             holdings.collections += usize::from(!state.signatures.is_empty());
             holdings.partials += state.signatures.len();
@@ -381,7 +381,8 @@ impl Engine {
             let is_too_late = window.slot_start(duty.slot) <= observes_until;
             let is_observer = is_too_late || rollback.own_duplicates.forbid_signing();
             let role = if is_observer { Role::Observer } else { Role::Voter };
-            Box::new(Agreement::new(duty, config.me, config.peers, role, window))
+            let instance = config.rules.instance(duty, config.peers, role, window);
+            Box::new(Agreement::new(duty, config.me, instance, window))
         })
     }
 

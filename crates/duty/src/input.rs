@@ -72,8 +72,13 @@ pub enum Input {
         accepted: bool,
     },
 
-    /// A verified consensus message; our own come back this way once signed.
-    Consensus(ConsensusMessage),
+    /// A consensus message whose signatures the caller has verified. This node's own broadcasts return this way once they are signed.
+    Consensus {
+        /// The peer whose connection delivered the message, or this node. It need not be the message's signer.
+        from: PeerIndex,
+        /// The message.
+        message: ConsensusMessage,
+    },
     /// Partial signatures of a peer, not verified.
     Partials {
         /// The peer they came from, authenticated by the connection.

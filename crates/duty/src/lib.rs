@@ -56,7 +56,7 @@ mod state;
 mod value;
 mod window;
 
-pub use agreement::MOST_NAMED_BYTES;
+pub use agreement::{ConsensusRules, MOST_NAMED_BYTES};
 pub use config::{Config, ValidatorConfig};
 pub use duty::{Duty, DutyKind};
 pub use engine::{Engine, Holdings};

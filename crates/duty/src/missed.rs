@@ -106,6 +106,7 @@ fn stopped_at<'a>(
         | Phase::AwaitingBlock
         | Phase::WithoutBlock
         | Phase::Agreeing => undecided(duty, agreement, progress),
+        Phase::DecidedWithoutValue { .. } => Reason::Undecided.into(),
         Phase::Decided(PermitStatus::Refused(reason) | PermitStatus::Withheld(reason)) => (*reason).into(),
         Phase::Decided(PermitStatus::NotAsked) => decided(duty, seat, agreement, progress).into(),
         Phase::Decided(PermitStatus::Asked) => Reason::LedgerUnavailable.into(),
@@ -224,7 +225,8 @@ mod tests {
         };
         let window = Window::new(Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu));
         let duty = Duty::new(SLOT, kind);
-        let mut agreement = Agreement::new(duty, PeerIndex(0), 4, Role::Voter, &window);
+        let config = crate::ConsensusRules::CHARON.instance(duty, 4, Role::Voter, &window);
+        let mut agreement = Agreement::new(duty, PeerIndex(0), config, &window);
         agreement.started = Some(Time(0));
         change(&mut agreement);
         let mut state = DutyState::new(duty);
@@ -316,7 +318,7 @@ mod tests {
             [(DutyKind::Aggregator, aggregates(), 0), (DutyKind::SyncContribution, contributions(), 2)]
         {
             let (duty, state) = begun(kind, Phase::Decided(PermitStatus::NotAsked), |agreement| {
-                agreement.hold(value(content));
+                agreement.values.hold(value(content));
                 agreement.decide(Hash([1; 32]));
             });
             let seat = |number, subcommittee| Seat {

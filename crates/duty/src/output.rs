@@ -261,6 +261,15 @@ pub enum Notice {
         /// Time since this node started the instance, in nanoseconds; none when it never did.
         duration_ns: Option<i64>,
     },
+    /// The cluster has decided on a value that has not arrived at this node. The duty continues when it does.
+    ValueMissing {
+        /// The duty.
+        duty: Duty,
+        /// The value's hash.
+        value: Hash,
+        /// The peers that have delivered votes for the value.
+        senders: Vec<PeerIndex>,
+    },
     /// A leader's value was refused.
     ValueRefused {
         /// The duty.

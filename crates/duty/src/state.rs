@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use qbft::{PeerIndex, Time};
+use qbft::{PeerIndex, Round, Time};
 
 use crate::agreement::Agreement;
 use crate::partials::PartialSignatures;
@@ -54,6 +54,8 @@ pub(crate) enum Phase {
     WithoutBlock,
     /// The cluster agrees on a value.
     Agreeing,
+    /// The cluster has decided on a hash in that round, but the value has not arrived. Nothing can be signed until it does.
+    DecidedWithoutValue { round: Round, leader: PeerIndex },
     /// The cluster has decided on a value; the permit says what this node may sign of it.
     Decided(PermitStatus),
 }

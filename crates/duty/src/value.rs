@@ -136,14 +136,14 @@ pub struct AttesterDatum {
     pub duty: AttesterDuty,
 }
 
-/// A verified consensus message, with the values that it and its justification name.
+/// A verified consensus message, with the values that came with it.
 #[derive(Clone, Debug)]
 pub struct ConsensusMessage {
     /// The instance it belongs to.
     pub duty: crate::Duty,
     /// What it says.
     pub message: qbft::Message,
-    /// The preimages of every hash in it.
+    /// Values whose hashes are in the message or its justification: all of them if [`crate::ConsensusRules::votes_carry_values`].
     pub values: Vec<Value>,
 }
 

@@ -8,12 +8,31 @@ use crate::{PeerIndex, Round, Timer};
 pub struct Config {
     /// Number of operators, 1 to 256.
     pub peers: usize,
-    /// Slot plus duty type, so that the leader changes from duty to duty.
-    pub leader_offset: u64,
+    /// Who proposes in each round.
+    pub leaders: LeaderOrder,
     /// When each round ends.
     pub timer: Timer,
     /// Whether this node votes.
     pub role: Role,
+}
+
+/// Who leads the rounds of an instance. Any n rounds in a row have n different leaders: callers rely on that when they conclude that
+/// one of f + 1 rounds had an honest leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeaderOrder {
+    /// Peer (offset + round) mod n leads, as in Charon.
+    Rotating {
+        /// Differs from instance to instance, so that the first leader changes.
+        offset: u64,
+    },
+}
+
+impl LeaderOrder {
+    /// The same order, beginning so many places later.
+    pub const fn shifted(self, places: u64) -> LeaderOrder {
+        let LeaderOrder::Rotating { offset } = self;
+        LeaderOrder::Rotating { offset: offset.wrapping_add(places) }
+    }
 }
 
 /// The role of this node in an instance.
@@ -27,10 +46,10 @@ pub enum Role {
 }
 
 impl Config {
-    /// The peer that proposes in `round`: (offset + round) mod n.
+    /// The peer that proposes in `round`.
     pub fn leader(&self, round: Round) -> PeerIndex {
-        let peers = self.peers as u64;
-        PeerIndex(((self.leader_offset % peers + round.number() % peers) % peers) as u8)
+        let (peers, LeaderOrder::Rotating { offset }) = (self.peers as u64, self.leaders);
+        PeerIndex(((offset % peers + round.number() % peers) % peers) as u8)
     }
 
     pub(crate) fn quorum(&self) -> usize {
@@ -54,8 +73,13 @@ mod tests {
     #[test]
     fn the_leader_changes_with_slot_duty_and_round() {
         let led = |leader_offset, round| {
-            let timer = Timer { anchor: Time(0), extra: Extra::None };
-            let config = Config { peers: 4, leader_offset, timer, role: Role::Voter };
+            let timer = Timer { anchor: Time(0), round_ms: Timer::CHARON_ROUND_MS, extra: Extra::None };
+            let config = Config {
+                peers: 4,
+                leaders: LeaderOrder::Rotating { offset: leader_offset },
+                timer,
+                role: Role::Voter,
+            };
             config.leader(Round::new(round).expect("not zero")).0
         };
         let attester = |slot: u64| slot + 2;

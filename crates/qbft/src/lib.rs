@@ -42,7 +42,7 @@ mod resends;
 mod sent_messages;
 mod timer;
 
-pub use config::{Config, Role};
+pub use config::{Config, LeaderOrder, Role};
 pub use input::Input;
 pub use instance::Instance;
 pub use message::{Draft, Hash, Kind, Message, PeerIndex, Round, Time};

@@ -2,7 +2,7 @@
 
 use crate::{Round, Time};
 
-/// Ends round r at `anchor` + r seconds, and at twice that distance once a justified proposal has arrived in it.
+/// Ends round r at `anchor` + r × `round_ms`, and at twice that distance once a justified proposal has arrived in it.
 ///
 /// Eager: it runs from the time when the duty is due, not from when this node is ready, so all nodes change rounds and leaders
 /// together. Deadlines do not accumulate: a late node passes several rounds at once, and after a doubled round r all rounds up to 2r
@@ -14,6 +14,8 @@ use crate::{Round, Time};
 pub struct Timer {
     /// When the duty is due: genesis + slot + the delay of the duty in its slot.
     pub anchor: Time,
+    /// The length of a round in milliseconds.
+    pub round_ms: u32,
     /// More time for duties that need it.
     pub extra: Extra,
 }
@@ -30,6 +32,9 @@ pub enum Extra {
 }
 
 impl Timer {
+    /// The length of a round in Charon's protocol.
+    pub const CHARON_ROUND_MS: u32 = 1_000;
+
     /// When `round` ends; `doubled` once a justified PRE_PREPARE has arrived in it.
     pub fn deadline(&self, round: Round, doubled: bool) -> Time {
         let length_ms = self.length_ms(round);
@@ -43,7 +48,8 @@ impl Timer {
             Extra::EveryRound(ms) => ms,
             Extra::FirstRound(_) | Extra::None => 0,
         };
-        i64::try_from(round.number()).unwrap_or(i64::MAX).saturating_mul(1000).saturating_add(extra_ms.into())
+        let rounds = i64::try_from(round.number()).unwrap_or(i64::MAX);
+        rounds.saturating_mul(self.round_ms.into()).saturating_add(extra_ms.into())
     }
 }
 
@@ -54,7 +60,8 @@ mod tests {
     const SECOND: i64 = 1_000_000_000;
 
     fn end(extra: Extra, round: u64, doubled: bool) -> Time {
-        Timer { anchor: Time(100), extra }.deadline(Round::new(round).expect("not zero"), doubled)
+        Timer { anchor: Time(100), round_ms: Timer::CHARON_ROUND_MS, extra }
+            .deadline(Round::new(round).expect("not zero"), doubled)
     }
 
     #[test]
@@ -63,6 +70,12 @@ mod tests {
         assert_eq!(end(Extra::None, 1, true), Time(100 + 2 * SECOND));
         assert_eq!(end(Extra::None, 3, false), Time(100 + 3 * SECOND));
         assert_eq!(end(Extra::None, 3, true), Time(100 + 6 * SECOND));
+    }
+
+    #[test]
+    fn rounds_are_as_long_as_the_timer_says() {
+        let timer = Timer { anchor: Time(0), round_ms: 300, extra: Extra::None };
+        assert_eq!(timer.deadline(Round::new(3).expect("not zero"), false), Time(0).plus_ms(900));
     }
 
     #[test]

@@ -104,7 +104,7 @@ fn of_input(input: &Input) -> (&'static str, Option<Duty>, u64) {
         Input::FetchFailed { duty } => ("fetch failed", Some(*duty), 0),
         Input::BlockChecked { duty, status, .. } => ("block", Some(*duty), number_of(*status)),
         Input::Published { duty, accepted, .. } => ("was published", Some(*duty), u64::from(*accepted)),
-        Input::Consensus(message) => ("consensus", Some(message.duty), of_message(&message.message)),
+        Input::Consensus { message, .. } => ("consensus", Some(message.duty), of_message(&message.message)),
         Input::Partials { from, set } => ("partials", Some(set.duty), u64::from(from.0)),
         Input::Connected(peer) => ("connected", None, u64::from(peer.0)),
         Input::Disconnected(peer) => ("disconnected", None, u64::from(peer.0)),
@@ -176,7 +176,7 @@ fn first(bytes: &[u8]) -> u64 {
 
 fn shown_input(input: &Input) -> String {
     match input {
-        Input::Consensus(message) => {
+        Input::Consensus { message, .. } => {
             let Message { kind, source, round, value, .. } = &message.message;
             format!(" {kind:?} of {source} in round {round} {}", shown_value(value.as_ref()))
         }

@@ -312,6 +312,7 @@ impl World {
             me: self.peer(node),
             peers: self.settings.nodes,
             threshold: qbft::quorum(self.settings.nodes),
+            rules: self.settings.rules,
             validators: keys(self.settings.validators).map(|key| (key, validator.clone())).collect(),
             takes_builders: self.settings.takes_builders,
             min_bid_gwei: self.settings.min_bid_gwei,
@@ -439,7 +440,10 @@ impl World {
                 }
                 self.carry_out(node, output);
             }
-            input = self.nodes[node].own.pop_front().map(Input::Consensus);
+            input = self.nodes[node]
+                .own
+                .pop_front()
+                .map(|message| Input::Consensus { from: self.peer(node), message });
         }
         self.outputs = outputs;
         self.plan_to_wake(node);
@@ -544,4 +548,9 @@ pub fn leader(duty: Duty, round: u64, nodes: usize) -> usize {
 /// The peer index of a node.
 pub fn index(node: usize) -> PeerIndex {
     PeerIndex(u8::try_from(node).expect("a few nodes"))
+}
+
+/// The input of a consensus message that its signer has delivered.
+pub fn from_signer(message: ConsensusMessage) -> Input {
+    Input::Consensus { from: message.message.source, message }
 }

@@ -8,7 +8,7 @@ use qbft::{Hash, PeerIndex, Role, Round};
 use slashing::{Permit, Refusal};
 
 use super::{Config, Engine};
-use crate::agreement::ValueStatus;
+use crate::agreement::{Excess, ValueStatus};
 use crate::judge::{self, Judgement};
 use crate::kinds::{Proposed, steps};
 use crate::permit::{self, PermitStatus};
@@ -16,28 +16,63 @@ use crate::state::{DutyState, Phase};
 use crate::{ConsensusMessage, Content, Duty, DutyFault, DutyKind, Notice, Output, Reason, To, Value};
 
 impl Engine {
-    pub(super) fn consensus(&mut self, message: ConsensusMessage, out: &mut Vec<Output>) {
+    pub(super) fn consensus(&mut self, from: PeerIndex, message: ConsensusMessage, out: &mut Vec<Output>) {
         let ConsensusMessage { duty, message, values } = message;
         if !duty.kind.has_consensus() || !self.window.admits(duty, self.now) {
             return;
         }
-        let mut may_weaken_rules = false;
-        if self.agreement(duty).decided.is_none() {
-            if let Err((peer, why)) = self.duties.keep(&duty, &message, values) {
-                out.push(Output::Notice(Notice::Fault { peer, duty, why }));
-                return;
-            }
-            // The sender left values out. The wire refuses such messages, so no peer is blamed here.
-            if !self.agreement(duty).holds_all_of(&message) {
-                return;
+        let mut may_judge_again = false;
+        if self.agreement(duty).decided.is_some() {
+            values.into_iter().for_each(|value| self.supply_decided_value(duty, value, out));
+        } else {
+            let store = &self.agreement(duty).values;
+            may_judge_again = values.iter().any(|value| store.is_missing(&value.hash));
+            match self.keep_values(duty, from, &message, values) {
+                Ok(true) => {}
+                // The wire refuses a message that lacks values, so no peer is blamed here.
+                Ok(false) => return,
+                Err((peer, why)) => return out.push(Output::Notice(Notice::Fault { peer, duty, why })),
             }
             let now = self.now;
-            may_weaken_rules = self.agreement(duty).take_note(&message, now);
+            let agreement = self.agreement(duty);
+            may_judge_again |= agreement.supply_own_value();
+            may_judge_again |= agreement.take_note(&message, now);
         }
         self.join(duty, out);
         self.drive(duty, qbft::Input::Receive(message), out);
-        if may_weaken_rules {
+        if may_judge_again {
             self.judge(duty, out);
+        }
+    }
+
+    /// Keeps the values that came with a message, and notes those that did not. False if the message does not count without them.
+    fn keep_values(
+        &mut self,
+        duty: Duty,
+        from: PeerIndex,
+        message: &qbft::Message,
+        values: Vec<Value>,
+    ) -> Result<bool, Excess> {
+        self.duties.keep(&duty, message, values)?;
+        let votes_carry_values = self.config.rules.votes_carry_values;
+        let store = &mut self.agreement(duty).values;
+        match votes_carry_values {
+            true => Ok(store.holds_all_of(message)),
+            false => store.note_missing(from, message).map(|()| true),
+        }
+    }
+
+    /// Continues a duty that was decided without its value, if this is the value.
+    pub(super) fn supply_decided_value(&mut self, duty: Duty, value: Value, out: &mut Vec<Output>) {
+        let Some(&DutyState { phase: Phase::DecidedWithoutValue { round, leader }, .. }) =
+            self.duties.get(&duty)
+        else {
+            return;
+        };
+        let agreement = self.agreement(duty);
+        if agreement.decided == Some(value.hash) {
+            agreement.values.hold(value);
+            self.act_on_decision(duty, round, leader, out);
         }
     }
 
@@ -69,7 +104,7 @@ impl Engine {
         }
         if let Some(value) = agreement.own.value.clone() {
             let hash = value.hash;
-            agreement.hold(value);
+            agreement.values.hold(value);
             self.drive(duty, qbft::Input::Propose(hash), out);
         }
     }
@@ -79,17 +114,17 @@ impl Engine {
         let agreement = self.agreement(duty);
         match output {
             qbft::Output::Broadcast(draft) => {
-                let values = agreement.named_by(&draft);
+                let values = agreement.values.named_by(&draft);
                 out.push(Output::Send { to: To::All, duty, draft, values });
             }
             qbft::Output::Send(peer, draft) => {
-                let values = agreement.named_by(&draft);
+                let values = agreement.values.named_by(&draft);
                 out.push(Output::Send { to: To::Peer(peer), duty, draft, values });
             }
             qbft::Output::Check { value, round } => {
                 agreement.count_turn(round);
-                if agreement.value_status(&value) == Some(ValueStatus::Unasked) {
-                    agreement.set_value_status(&value, ValueStatus::Waiting);
+                if agreement.values.status(&value) == Some(ValueStatus::Unasked) {
+                    agreement.values.set_status(&value, ValueStatus::Waiting);
                 }
                 self.judge(duty, out);
             }
@@ -118,7 +153,7 @@ impl Engine {
         if agreement.decided.is_some() || agreement.role == Role::Observer {
             return;
         }
-        for hash in agreement.open() {
+        for hash in agreement.values.open() {
             // A verdict on an earlier value may have changed the round, and with it what is open.
             let Some(value) = self.duties.agreement(&duty).and_then(|agreement| agreement.open_value(&hash))
             else {
@@ -134,25 +169,25 @@ impl Engine {
             return Judgement::Wait(Reason::DutiesUnknown);
         };
         let (is_late, is_vouched_for) =
-            (agreement.is_late(&value.hash), agreement.is_vouched_for(&value.hash));
+            (agreement.is_late(&value.hash), agreement.values.is_vouched_for(&value.hash));
         let proposed = Proposed { content: &value.content, agreement, is_late, is_vouched_for };
         steps(duty.kind).judge(self.view(), duty.slot, &proposed)
     }
 
     fn content(&self, duty: Duty, value: &Hash) -> Option<&Content> {
-        Some(&self.duties.agreement(&duty)?.value(value)?.content)
+        Some(&self.duties.agreement(&duty)?.values.get(value)?.content)
     }
 
     fn apply(&mut self, duty: Duty, value: Hash, judgement: Judgement, out: &mut Vec<Output>) {
         match judgement {
             Judgement::Accept if duty.kind.is_slashable() => self.consult(duty, value, out),
             Judgement::Accept => {
-                self.agreement(duty).set_value_status(&value, ValueStatus::Accepted);
+                self.agreement(duty).values.set_status(&value, ValueStatus::Accepted);
                 self.drive(duty, qbft::Input::Verdict { value, accept: true }, out);
             }
             Judgement::Wait(reason) => {
                 let now = self.now;
-                self.agreement(duty).set_value_status(&value, ValueStatus::Waiting);
+                self.agreement(duty).values.set_status(&value, ValueStatus::Waiting);
                 match reason {
                     Reason::ParentUnknown | Reason::HeadUnknown => self.check_block(duty, value, out),
                     Reason::BlockOptimistic => self.agreement(duty).ask_again(now),
@@ -170,7 +205,7 @@ impl Engine {
     fn consult(&mut self, duty: Duty, value: Hash, out: &mut Vec<Output>) {
         let Some(content) = self.content(duty, &value) else { return };
         let request = permit::request(duty, content, self.window.spec());
-        self.agreement(duty).set_value_status(&value, ValueStatus::Consulting);
+        self.agreement(duty).values.set_status(&value, ValueStatus::Consulting);
         out.push(Output::Consult { duty, value, request });
     }
 
@@ -213,12 +248,12 @@ impl Engine {
         }
         // A block that comes after a doubled round is too late for the votes of its slot, so a refused one adds no time to its
         // round. But where an honest peer has accepted it, the quorum may be waiting for this node to catch up.
-        let verdict = match may_be_behind && agreement.is_vouched_for(&value) {
+        let verdict = match may_be_behind && agreement.values.is_vouched_for(&value) {
             true => qbft::Input::Verdict { value, accept: false },
             false => qbft::Input::Dismiss(value),
         };
-        if agreement.value_status(&value) != Some(ValueStatus::Refused(reason)) {
-            agreement.set_value_status(&value, ValueStatus::Refused(reason));
+        if agreement.values.status(&value) != Some(ValueStatus::Refused(reason)) {
+            agreement.values.set_status(&value, ValueStatus::Refused(reason));
             let round = agreement.round;
             let leader = agreement.leader();
             out.push(Output::Notice(Notice::ValueRefused { duty, round, leader, reason, refusal }));
@@ -236,17 +271,17 @@ impl Engine {
         out: &mut Vec<Output>,
     ) {
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
-        if agreement.value_status(&value) != Some(ValueStatus::Consulting) {
+        if agreement.values.status(&value) != Some(ValueStatus::Consulting) {
             return;
         }
-        let Some(validators) = agreement.value(&value).map(|value| value.content.validators()) else {
+        let Some(validators) = agreement.values.get(&value).map(|value| value.content.validators()) else {
             return;
         };
         let (reason, refusal) = permit::why_refused(refused);
         // One validator with a history of its own must not cost all the others their duty: the permit leaves it out.
         if reason != Reason::LedgerUnavailable && refused.len() < validators {
             agreement.refused = None;
-            agreement.set_value_status(&value, ValueStatus::Accepted);
+            agreement.values.set_status(&value, ValueStatus::Accepted);
             self.drive(duty, qbft::Input::Verdict { value, accept: true }, out);
         } else {
             agreement.refused = refusal.map(|refusal| (reason, refusal.clone()));
@@ -260,6 +295,16 @@ impl Engine {
         agreement.decide(value);
         let duration_ns = agreement.started.map(|started| self.now.0 - started.0);
         out.push(Output::Notice(Notice::Decided { duty, value, round, leader, duration_ns }));
+        if self.agreement(duty).decision().is_some() {
+            return self.act_on_decision(duty, round, leader, out);
+        }
+        let senders = self.agreement(duty).values.senders(&value);
+        out.push(Output::Notice(Notice::ValueMissing { duty, value, senders }));
+        self.duties.state(duty).phase = Phase::DecidedWithoutValue { round, leader };
+    }
+
+    /// Checks the decided value for the last time, requests its permit, and continues the duties that build on it.
+    fn act_on_decision(&mut self, duty: Duty, round: Round, leader: PeerIndex, out: &mut Vec<Output>) {
         self.duties.state(duty).phase = Phase::Decided(PermitStatus::NotAsked);
         let Some(content) = self.decision(duty) else { return };
         let Config { takes_builders, validators, .. } = &self.config;

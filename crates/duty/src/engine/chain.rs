@@ -133,7 +133,7 @@ impl Engine {
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
         agreement.own.fetching = false;
         if agreement.decided.is_some() {
-            return;
+            return self.supply_decided_value(duty, value, out);
         }
         match &value.content {
             Content::Attester(set) => agreement.own.attestation = set.values().next().map(|datum| datum.data),
@@ -155,6 +155,7 @@ impl Engine {
             Judgement::Accept | Judgement::Wait(_) => {
                 let own = &mut self.agreement(duty).own;
                 (own.value, own.refused) = (Some(value), None);
+                self.agreement(duty).supply_own_value();
                 self.offer(duty, out);
             }
         }

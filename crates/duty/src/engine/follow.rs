@@ -41,19 +41,19 @@ impl Engine {
             return None;
         }
         let fits = |value: &&Value| signed.iter().all(|(key, signed)| value.content.asks_for(key, signed));
-        let mut candidates: Vec<&Value> = agreement.values().filter(fits).collect();
+        let mut candidates: Vec<&Value> = agreement.values.iter().filter(fits).collect();
         if candidates.len() > 1 {
             // A liar can name further values that the signatures fit, but it cannot make an honest node stand for them. The value
             // that is signed in full is not the better one: the signatures for the rest of a larger one may be on their way.
             candidates.retain(|value| {
-                agreement.value_status(&value.hash) == Some(ValueStatus::Accepted)
-                    || agreement.is_vouched_for(&value.hash)
+                agreement.values.status(&value.hash) == Some(ValueStatus::Accepted)
+                    || agreement.values.is_vouched_for(&value.hash)
             });
         }
         let [value] = candidates[..] else { return None };
         // Peers may still need this node's vote on it.
         let is_being_checked = matches!(
-            agreement.value_status(&value.hash),
+            agreement.values.status(&value.hash),
             Some(ValueStatus::Waiting | ValueStatus::Consulting)
         );
         let is_whole = signed.len() == value.content.signatures();

@@ -40,6 +40,7 @@ impl Node {
             me: PeerIndex(0),
             peers: 4,
             threshold: 3,
+            rules: crate::ConsensusRules::CHARON,
             validators: [key(1), key(2)].into_iter().map(|key| (key, validator.clone())).collect(),
             takes_builders: false,
             min_bid_gwei: 0,

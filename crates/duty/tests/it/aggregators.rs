@@ -324,7 +324,7 @@ fn a_majority_cannot_make_a_node_sign_two_aggregates_of_one_committee() {
     };
     let commits = (1..4).map(|peer| vote(Kind::Commit, peer, vec![])).collect();
     let message = vote(Kind::Decided, 1, commits);
-    world.inject(0, Input::Consensus(ConsensusMessage { duty, message, values: vec![value] }));
+    world.inject(0, sim::world::from_signer(ConsensusMessage { duty, message, values: vec![value] }));
     world.run_until_slot(20);
     assert!(world.decided_in(0, duty).is_some() && !world.has_signed(0, duty));
     let told: Vec<Reason> = world.nodes[0].refusals.iter().map(|(_, _, reason)| *reason).collect();

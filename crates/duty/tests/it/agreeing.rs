@@ -423,7 +423,7 @@ fn a_message_of_a_duty_that_is_not_agreed_on_is_ignored() {
     for kind in [DutyKind::SyncMessage, DutyKind::Randao] {
         let message: Message = said(Kind::Prepare, 1, 1, Some(value.hash));
         let (duty, values) = (Duty::new(Slot(10), kind), vec![value.clone()]);
-        assert!(node.step(Input::Consensus(ConsensusMessage { duty, message, values })).0.is_empty());
+        assert!(node.step(sim::world::from_signer(ConsensusMessage { duty, message, values })).0.is_empty());
     }
     assert_eq!(node.engine.holdings(), before);
 }

@@ -67,6 +67,7 @@ impl Node {
             me: ME,
             peers: 4,
             threshold: 3,
+            rules: duty::ConsensusRules::CHARON,
             validators: keys(settings.validators).map(|key| (key, validator.clone())).collect(),
             takes_builders: false,
             min_bid_gwei: 0,
@@ -100,7 +101,7 @@ impl Node {
                 if let Output::Send { to: To::All, duty, draft, values } = output {
                     let message = draft.clone().signed(ME, Arc::from([]));
                     let message = ConsensusMessage { duty: *duty, message, values: values.clone() };
-                    inputs.push_back(Input::Consensus(message));
+                    inputs.push_back(sim::world::from_signer(message));
                 }
             }
             all.extend(outputs);
@@ -174,7 +175,7 @@ impl Node {
     /// A peer says that, showing these values.
     pub(crate) fn hear(&mut self, duty: Duty, message: Message, values: &[&Value]) -> Outputs {
         let values = values.iter().copied().cloned().collect();
-        self.step(Input::Consensus(ConsensusMessage { duty, message, values }))
+        self.step(sim::world::from_signer(ConsensusMessage { duty, message, values }))
     }
 
     /// The leader of the round proposes the value; after the first round a quorum has left the one before.

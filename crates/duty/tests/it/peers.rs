@@ -141,7 +141,7 @@ fn a_relayed_message_cannot_use_up_an_honest_peers_values() {
     let message = prepare(1, values[0].hash);
     let before = world.nodes[0].engine.as_ref().expect("it runs").holdings();
     // Anyone may bring a message of node 1, with values it never spoke of.
-    world.inject(0, Input::Consensus(ConsensusMessage { duty, message, values }));
+    world.inject(0, sim::world::from_signer(ConsensusMessage { duty, message, values }));
     let after = world.nodes[0].engine.as_ref().expect("it runs").holdings();
     assert_eq!(after.values - before.values, 1, "only what is named is kept");
     world.run_until_slot(10);
@@ -161,7 +161,7 @@ fn a_peer_that_names_large_values_in_many_duties_is_held_to_its_share() {
             let value = Value { bytes: Arc::clone(&bytes), ..attesting_to(&world, head) };
             let message = prepare(1, value.hash);
             let duty = Duty::new(Slot(slot), DutyKind::Aggregator);
-            world.inject(0, Input::Consensus(ConsensusMessage { duty, message, values: vec![value] }));
+            world.inject(0, sim::world::from_signer(ConsensusMessage { duty, message, values: vec![value] }));
         }
     }
     let after = world.nodes[0].engine.as_ref().expect("it runs").holdings().bytes;
@@ -180,14 +180,14 @@ fn a_peer_that_names_values_without_end_is_held_to_its_share() {
     for head in 0..100u8 {
         let value = attesting_to(&world, head);
         let message = prepare(1, value.hash);
-        world.inject(0, Input::Consensus(ConsensusMessage { duty, message, values: vec![value] }));
+        world.inject(0, sim::world::from_signer(ConsensusMessage { duty, message, values: vec![value] }));
     }
     let after = world.nodes[0].engine.as_ref().expect("it runs").holdings();
     assert_eq!(after.values - before.values, 8, "twice the peers, and no more");
     assert!(whys(&world, 0).contains(&DutyFault::TooManyValues));
     // What it says without showing it says nothing.
     let message = prepare(2, Hash([5; 32]));
-    world.inject(0, Input::Consensus(ConsensusMessage { duty, message, values: vec![] }));
+    world.inject(0, sim::world::from_signer(ConsensusMessage { duty, message, values: vec![] }));
     world.run_until_slot(10);
     assert_eq!(world.decided_in(0, duty), Some(1), "the others go on");
 }
@@ -249,7 +249,7 @@ fn what_belongs_to_slots_far_away_leaves_no_trace() {
             let duty = Duty::new(Slot(slot), kind);
             world.inject(
                 0,
-                Input::Consensus(ConsensusMessage {
+                sim::world::from_signer(ConsensusMessage {
                     duty,
                     message: prepare(1, Hash([1; 32])),
                     values: vec![],

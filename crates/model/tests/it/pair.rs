@@ -34,10 +34,12 @@ impl NodePair {
     }
 
     fn begin(peer: usize, ledger: Ledger<MemoryStore>, role: Role) -> NodePair {
-        let timer = Timer { anchor: ANCHOR, extra: Extra::None };
+        let timer = Timer { anchor: ANCHOR, round_ms: Timer::CHARON_ROUND_MS, extra: Extra::None };
         // Round 1 is led by peer 0: (3 + 1) mod 4.
-        let mut core =
-            Instance::new(Config { peers: 4, leader_offset: 3, timer, role }, PeerIndex(peer as u8));
+        let mut core = Instance::new(
+            Config { peers: 4, leaders: qbft::LeaderOrder::Rotating { offset: 3 }, timer, role },
+            PeerIndex(peer as u8),
+        );
         core.step(Time(0), Input::Start, &mut Vec::new());
         let model = Process::new(peer, role == Role::Observer);
         NodePair { peer, core, model, ledger, round: 1, prepared: None, decided: None }

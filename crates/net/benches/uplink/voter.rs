@@ -34,10 +34,11 @@ impl<'a> Voter<'a> {
     /// A node that proposes `own`. The duty's messages expire after `lifetime`.
     pub(crate) fn new(node: &'a mut Node, me: u8, own: Value, begun: Instant, lifetime: Duration) -> Self {
         let (me, duty) = (PeerIndex(me), duty_of(&own));
-        let timer = Timer { anchor: Time(0), extra: Extra::EveryRound(500) };
+        let timer =
+            Timer { anchor: Time(0), round_ms: Timer::CHARON_ROUND_MS, extra: Extra::EveryRound(500) };
         let config = Config {
             peers: crate::NODES.into(),
-            leader_offset: duty.leader_offset(),
+            leaders: qbft::LeaderOrder::Rotating { offset: duty.leader_offset() },
             timer,
             role: Role::Voter,
         };

@@ -142,8 +142,13 @@ impl Network {
         leader_offset: u64,
         network_faults: NetworkFaults,
     ) -> Network {
-        let timer = Timer { anchor: Time(0), extra: Extra::None };
-        let config = Config { peers: behaviours.len(), leader_offset, timer, role: Role::Voter };
+        let timer = Timer { anchor: Time(0), round_ms: Timer::CHARON_ROUND_MS, extra: Extra::None };
+        let config = Config {
+            peers: behaviours.len(),
+            leaders: qbft::LeaderOrder::Rotating { offset: leader_offset },
+            timer,
+            role: Role::Voter,
+        };
         let mut network = Network {
             config,
             now: Time(0),

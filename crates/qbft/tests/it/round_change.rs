@@ -79,7 +79,10 @@ fn a_message_at_the_last_moment_comes_before_the_timer() {
 
 #[test]
 fn a_proposer_has_its_extra_time() {
-    let timer = |extra| Config { timer: Timer { anchor: Time(0), extra }, ..config(4) };
+    let timer = |extra| Config {
+        timer: Timer { anchor: Time(0), round_ms: Timer::CHARON_ROUND_MS, extra },
+        ..config(4)
+    };
     let mut node = Node::new(timer(Extra::EveryRound(500)), 1);
     node.step(Input::Start);
     node.at_ms(1500);

@@ -17,7 +17,8 @@ fn first_deadlines_are_those_of_the_specification() {
             case.input;
         let anchor = Time(genesis_time_nanos + slot_duration_nanos * slot + case.duty_start_delay_nanos);
         let extra = if duty_type_name == "PROPOSER" { Extra::FirstRound(500) } else { Extra::None };
-        let deadline = Timer { anchor, extra }.deadline(round(number), false);
+        let deadline =
+            Timer { anchor, round_ms: Timer::CHARON_ROUND_MS, extra }.deadline(round(number), false);
         assert_eq!(deadline, Time(case.deadline_nanos), "{}", case.name);
     }
 }

@@ -49,6 +49,9 @@ pub fn expected(case: Case) -> Expected {
         Case::Objection(refusal) => of_refusal(refusal)[0],
         Case::Refusal(refusal) => of_refusal(refusal)[1],
         Case::Input(InputKind::PeerReadsNoPlurals | InputKind::WatermarksUnsupported) => OTHER_CLIENTS,
+        Case::Notice(NoticeKind::ValueMissing) => {
+            Expected::Unreached("by Charon's rules every vote carries its value")
+        }
         Case::Notice(NoticeKind::DecidedWithoutStart) => {
             Expected::Unreached("no node decides a duty before it has begun it")
         }

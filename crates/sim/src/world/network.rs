@@ -183,7 +183,7 @@ impl World {
             self.schedule(self.now.plus_ms(after_ms), Event::LiarReceives { node: to, from, packet });
         }
         let input = match packet {
-            Packet::Consensus(message) => Input::Consensus(message),
+            Packet::Consensus(message) => Input::Consensus { from: self.peer(from), message },
             Packet::Partials(set) => Input::Partials { from: self.peer(from), set },
             Packet::WatermarkQuery { asker, id, query } => {
                 self.askers.insert(id, asker);

@@ -7,7 +7,7 @@ use duty::{
     Signed, To,
 };
 use eth::{Epoch, Fork, Root, SignedProposal};
-use qbft::{Draft, Hash};
+use qbft::{Draft, Hash, Kind};
 use slashing::{Refusal, Request};
 
 use super::disk::is_durable;
@@ -151,7 +151,7 @@ impl World {
         self.input_from_beacon(node, Input::Published { duty, seats, accepted: false });
     }
 
-    fn send(&mut self, node: usize, to: To, duty: Duty, draft: Draft, values: Vec<duty::Value>) {
+    fn send(&mut self, node: usize, to: To, duty: Duty, draft: Draft, mut values: Vec<duty::Value>) {
         if let (To::All, Some(lie)) = (to, self.nodes[node].lie)
             && let Some(invalid) = lie.false_proposals(&self.chain, duty, &draft, &values)
         {
@@ -165,6 +165,9 @@ impl World {
         }
         let at = self.moment(duty);
         self.meter.sent(node, to, duty, &draft, at);
+        if !self.settings.rules.votes_carry_values && matches!(draft.kind, Kind::Prepare | Kind::Commit) {
+            values.clear();
+        }
         let message = self.signed(node, duty, draft, values);
         match to {
             To::Peer(peer) => self.deliver_to_peer(node, peer, Packet::Consensus(message)),

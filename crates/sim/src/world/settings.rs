@@ -1,5 +1,7 @@
 //! The settings of a world.
 
+use duty::ConsensusRules;
+
 /// The settings of a world.
 #[derive(Clone, Debug)]
 pub struct Settings {
@@ -7,6 +9,8 @@ pub struct Settings {
     pub seed: u64,
     /// Number of operators.
     pub nodes: usize,
+    /// The rules of consensus. Unless votes carry values, PREPAREs and COMMITs are sent without them.
+    pub rules: ConsensusRules,
     /// Number of validators.
     pub validators: u8,
     /// One of them proposes every so many slots; 0 for never.
@@ -48,6 +52,7 @@ impl Default for Settings {
         Settings {
             seed: 1,
             nodes: 4,
+            rules: ConsensusRules::CHARON,
             validators: 8,
             propose_every: 4,
             committee_length: 64,

@@ -63,7 +63,7 @@ pub(crate) fn distant_duties_use_no_memory() {
     for slot in 20..220 {
         let duty = Duty::new(Slot(slot), DutyKind::Attester);
         let message = message(Kind::Prepare, 1, 1, Hash([1; 32]));
-        world.inject(0, Input::Consensus(ConsensusMessage { duty, message, values: vec![] }));
+        world.inject(0, sim::world::from_signer(ConsensusMessage { duty, message, values: vec![] }));
     }
     world.run_until_slot(SLOT + 2);
     world.assert_no_vote_missed(SLOT..SLOT + 1);

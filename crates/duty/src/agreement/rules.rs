@@ -1,0 +1,53 @@
+//! The rules of consensus that all nodes of a cluster must share.
+
+use qbft::{Extra, LeaderOrder, Role, Timer};
+
+use crate::window::Window;
+use crate::{Duty, DutyKind};
+
+/// The time that honest differences between beacon nodes get to disappear, for each of f + 1 leaders.
+const PATIENCE_MS: u64 = 1_000;
+
+/// Who leads a round, when it ends, and how values travel.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ConsensusRules {
+    /// The order of leaders. Each instance shifts it by its slot and kind of duty.
+    pub leaders: LeaderOrder,
+    /// The length of a round in milliseconds.
+    pub round_ms: u32,
+    /// The time that is added to the rounds of a block, because blocks are large.
+    pub block_extra: Extra,
+    /// Whether every message brings the values that it names. If so, a message that lacks one is dropped, so that this node never
+    /// names a value which it cannot attach. If not, the message counts, and a value may be decided before it has arrived.
+    pub votes_carry_values: bool,
+}
+
+impl ConsensusRules {
+    /// The rules of `/charon/consensus/qbft/2.0.0` (docs/protocol/wire.md 4.4 and 4.6).
+    pub const CHARON: ConsensusRules = ConsensusRules {
+        leaders: LeaderOrder::Rotating { offset: 0 },
+        round_ms: Timer::CHARON_ROUND_MS,
+        block_extra: Extra::EveryRound(500),
+        votes_carry_values: true,
+    };
+
+    /// The configuration of the duty's instance.
+    pub(crate) fn instance(&self, duty: Duty, peers: usize, role: Role, window: &Window) -> qbft::Config {
+        let extra = if duty.kind == DutyKind::Proposer { self.block_extra } else { Extra::None };
+        let timer = Timer { anchor: window.due(duty), round_ms: self.round_ms, extra };
+        qbft::Config { peers, leaders: self.leaders.shifted(duty.leader_offset()), timer, role }
+    }
+}
+
+/// How many rounds values are judged by the strict rules: one for each of f + 1 leaders, and at least f + 1 seconds, because beacon
+/// nodes do not catch up faster when rounds are shorter.
+pub(super) fn strict_rounds(config: &qbft::Config) -> u64 {
+    let leaders = qbft::faults(config.peers) as u64 + 1;
+    leaders.max((leaders * PATIENCE_MS).div_ceil(config.timer.round_ms.max(1).into()))
+}
+
+/// The least time that a round must have left when a quorum has entered it, to count as its leader's turn. After a doubled round the
+/// next rounds are over before they begin, and the first one that is not has half of its time or more.
+pub(super) fn least_turn_ms(config: &qbft::Config) -> i64 {
+    i64::from(config.timer.round_ms) * 2 / 5
+}

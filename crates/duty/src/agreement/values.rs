@@ -1,0 +1,246 @@
+//! The values of one consensus instance, apart from the votes that name them by their hashes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use qbft::{Hash, Message, PeerIndex};
+
+use crate::{DutyFault, Reason, Value};
+
+/// Bytes of values that one peer may have named in duties that are not decided: two messages of the largest size. An honest
+/// peer needs more only if its blocks take many megabytes and no duty is decided.
+pub const MOST_NAMED_BYTES: usize = 2 * qbft::limits::MAX_BYTES;
+
+/// A peer that has named more than it may, and the limit that it broke.
+pub(crate) type Excess = (PeerIndex, DutyFault);
+
+/// The values that the messages of one instance name, and whether this node accepts them.
+#[derive(Debug)]
+pub(crate) struct ValueStore {
+    entries: BTreeMap<Hash, Entry>,
+    /// What each peer has named so far, so that no peer can fill the memory.
+    named: BTreeMap<PeerIndex, Named>,
+    peers: usize,
+}
+
+#[derive(Debug, Default)]
+struct Entry {
+    /// `None` while only votes for the value have arrived.
+    value: Option<Value>,
+    status: ValueStatus,
+    /// The nodes that have proposed the value or voted for it.
+    supporters: BTreeSet<PeerIndex>,
+    /// The peers that have delivered a message which names the value, while the value was missing.
+    senders: BTreeSet<PeerIndex>,
+}
+
+#[derive(Debug, Default)]
+struct Named {
+    values: usize,
+    /// The size of the encodings. The decoded values take as much again.
+    bytes: usize,
+}
+
+/// Whether this node accepts a value.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum ValueStatus {
+    /// The consensus instance has not requested a verdict on the value.
+    #[default]
+    Unasked,
+    /// This node cannot judge the value yet.
+    Waiting,
+    /// The ledger is checking the value.
+    Consulting,
+    /// This node may send a PREPARE for the value.
+    Accepted,
+    /// This node sends no PREPARE for the value now.
+    Refused(Reason),
+}
+
+impl ValueStore {
+    pub(crate) fn new(peers: usize) -> ValueStore {
+        ValueStore { entries: BTreeMap::new(), named: BTreeMap::new(), peers }
+    }
+
+    /// Keeps those of `values` that the message or its justification names. `spent` has the bytes that each peer has named in all
+    /// duties.
+    ///
+    /// A value is charged to the peer that signed its hash. The sender of the message may have attached any values, and must not be
+    /// able to use up an honest peer's allowance.
+    pub(crate) fn keep(
+        &mut self,
+        message: &Message,
+        values: Vec<Value>,
+        mut spent: BTreeMap<PeerIndex, usize>,
+    ) -> Result<(), Excess> {
+        for value in values {
+            let naming = names(message).find(|(_, hash)| *hash == value.hash);
+            let Some((signer, _)) = naming.filter(|_| self.get(&value.hash).is_none()) else { continue };
+            let is_new = !self.entries.contains_key(&value.hash);
+            if is_new && self.has_named_too_many(signer) {
+                return Err((signer, DutyFault::TooManyValues));
+            }
+            let spent = spent.entry(signer).or_default();
+            *spent += value.bytes.len();
+            if *spent > MOST_NAMED_BYTES {
+                return Err((signer, DutyFault::TooLargeValues));
+            }
+            let named = self.named.entry(signer).or_default();
+            named.values += usize::from(is_new);
+            named.bytes += value.bytes.len();
+            self.hold(value);
+        }
+        Ok(())
+    }
+
+    /// Notes the values that the message names and this node lacks, together with the peer that delivered the message.
+    pub(crate) fn note_missing(&mut self, sender: PeerIndex, message: &Message) -> Result<(), Excess> {
+        for (signer, hash) in names(message) {
+            if !self.entries.contains_key(&hash) {
+                if self.has_named_too_many(signer) {
+                    return Err((signer, DutyFault::TooManyValues));
+                }
+                self.named.entry(signer).or_default().values += 1;
+            }
+            let entry = self.entries.entry(hash).or_default();
+            if entry.value.is_none() {
+                entry.senders.insert(sender);
+            }
+        }
+        Ok(())
+    }
+
+    /// An honest peer names one value in a round, and more rounds than this pass only if Byzantine peers lead them in turn.
+    fn has_named_too_many(&self, signer: PeerIndex) -> bool {
+        self.named.get(&signer).is_some_and(|named| named.values >= 2 * self.peers)
+    }
+
+    /// Keeps a value without charging any peer for it.
+    pub(crate) fn hold(&mut self, value: Value) {
+        self.entries.entry(value.hash).or_default().value.get_or_insert(value);
+    }
+
+    /// Whether this node has every value that the message and its justification name.
+    pub(crate) fn holds_all_of(&self, message: &Message) -> bool {
+        names(message).all(|(_, hash)| self.get(&hash).is_some())
+    }
+
+    /// Whether votes have named the value, but the value itself has not arrived.
+    pub(crate) fn is_missing(&self, hash: &Hash) -> bool {
+        self.entries.get(hash).is_some_and(|entry| entry.value.is_none())
+    }
+
+    /// The peers that have delivered votes for a missing value.
+    pub(crate) fn senders(&self, hash: &Hash) -> Vec<PeerIndex> {
+        self.entries.get(hash).iter().flat_map(|entry| &entry.senders).copied().collect()
+    }
+
+    /// Notes who supports which value in the message and in its justification. True if a value that is still to be judged has
+    /// become vouched for.
+    pub(crate) fn note_supporters(&mut self, message: &Message) -> bool {
+        let (enough, mut is_news) = (qbft::faults(self.peers) + 1, false);
+        for vote in with_justification(message).filter(|vote| usize::from(vote.source.0) < self.peers) {
+            if let Some(entry) = vote.value.and_then(|hash| self.entries.get_mut(&hash)) {
+                let is_new = entry.supporters.insert(vote.source);
+                is_news |= is_new && entry.supporters.len() == enough && entry.is_open();
+            }
+        }
+        is_news
+    }
+
+    /// Whether f + 1 nodes have proposed the value or voted for it, so that an honest node has accepted it.
+    pub(crate) fn is_vouched_for(&self, hash: &Hash) -> bool {
+        self.entries.get(hash).is_some_and(|entry| entry.supporters.len() > qbft::faults(self.peers))
+    }
+
+    pub(crate) fn get(&self, hash: &Hash) -> Option<&Value> {
+        self.entries.get(hash)?.value.as_ref()
+    }
+
+    /// The values that have arrived.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Value> {
+        self.entries.values().filter_map(|entry| entry.value.as_ref())
+    }
+
+    /// Drops all values but the decided one, and charges no peer for them any more.
+    pub(crate) fn keep_only(&mut self, decided: Hash) {
+        self.entries.retain(|hash, _| *hash == decided);
+        self.named.clear();
+    }
+
+    /// How many bytes of values each peer has named.
+    pub(crate) fn named_bytes(&self) -> impl Iterator<Item = (PeerIndex, usize)> {
+        self.named.iter().map(|(peer, named)| (*peer, named.bytes))
+    }
+
+    /// The values that a message of this node names, to be sent with it.
+    pub(crate) fn named_by(&self, draft: &qbft::Draft) -> Vec<Value> {
+        let own = [draft.value, draft.prepared_value].into_iter().flatten();
+        let named: BTreeSet<Hash> = own.chain(draft.justification.iter().flat_map(hashes)).collect();
+        named.iter().filter_map(|hash| self.get(hash).cloned()).collect()
+    }
+
+    pub(crate) fn status(&self, hash: &Hash) -> Option<ValueStatus> {
+        self.entries.get(hash).map(|entry| entry.status)
+    }
+
+    pub(crate) fn set_status(&mut self, hash: &Hash, status: ValueStatus) {
+        if let Some(entry) = self.entries.get_mut(hash) {
+            entry.status = status;
+        }
+    }
+
+    /// The values to judge again: those that could not be judged, and those that were refused for a temporary reason.
+    pub(crate) fn open(&self) -> Vec<Hash> {
+        self.entries.iter().filter(|(_, entry)| entry.is_open()).map(|(hash, _)| *hash).collect()
+    }
+
+    /// The value, if it has arrived and is to be judged again.
+    pub(crate) fn get_open(&self, hash: &Hash) -> Option<&Value> {
+        self.entries.get(hash).filter(|entry| entry.is_open())?.value.as_ref()
+    }
+}
+
+impl Entry {
+    fn is_open(&self) -> bool {
+        match self.status {
+            ValueStatus::Waiting => true,
+            ValueStatus::Refused(reason) => is_temporary(reason),
+            ValueStatus::Unasked | ValueStatus::Consulting | ValueStatus::Accepted => false,
+        }
+    }
+}
+
+/// Whether the reason may be gone at the next check, because it depends on what this node knows and not only on the value.
+fn is_temporary(reason: Reason) -> bool {
+    matches!(
+        reason,
+        Reason::CheckpointsDiffer
+            | Reason::OmitsValidators
+            | Reason::ForeignValidator
+            | Reason::WrongCommittee
+            | Reason::WrongProposer
+            | Reason::ParentUnknown
+            | Reason::StaleParent
+            | Reason::PaysTooLittle
+            | Reason::HeadUnknown
+            | Reason::PayloadDiffers
+            | Reason::LedgerUnavailable
+            | Reason::NotAnAggregator
+            | Reason::ThinAggregate
+    )
+}
+
+fn with_justification(message: &Message) -> impl Iterator<Item = &Message> {
+    std::iter::once(message).chain(&message.justification)
+}
+
+/// Each hash in the message and its justification, with the peer that signed it.
+fn names(message: &Message) -> impl Iterator<Item = (PeerIndex, Hash)> {
+    with_justification(message).flat_map(|vote| hashes(vote).map(|hash| (vote.source, hash)))
+}
+
+/// The hashes in a message, without its justification.
+fn hashes(message: &Message) -> impl Iterator<Item = Hash> {
+    let named = [message.value, message.prepared_value].into_iter().flatten();
+    named.filter(|hash| *hash != Hash::ZERO)
+}
