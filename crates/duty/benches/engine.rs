@@ -94,6 +94,7 @@ impl Cluster {
                 min_bid_gwei: 0,
                 nonce: [0; 16],
                 trusts_ledger: true,
+                doppelganger_epochs: 0,
             };
             Engine::new(config, now)
         };
@@ -141,7 +142,7 @@ impl Cluster {
             is_optimistic: false,
         };
         for node in 0..NODES.into() {
-            self.queue.push_back((node, Input::Head(head)));
+            self.queue.push_back((node, sim::world::head_event(head)));
             let question = Question::AttestationData { slot: SLOT, committee: CommitteeIndex(0) };
             let request = self.request();
             self.queue.push_back((node, Input::Ask { request, question }));
@@ -170,10 +171,11 @@ impl Cluster {
     fn carry_out(&mut self, node: usize, output: Output) {
         let input = match output {
             Output::Fetch { duty, .. } => {
-                Input::Fetched { duty, value: self.value.clone(), payload_gwei: None }
+                Input::Fetched { duty, value: self.value.clone(), info: duty::FetchInfo::default() }
             }
             Output::Send { to: To::All, duty, draft, values } => {
-                let message = draft.signed(PeerIndex(node as u8), Arc::from([]));
+                let from = PeerIndex(node as u8);
+                let message = draft.signed(from, Arc::from([]));
                 let message = ConsensusMessage { duty, message, values };
                 for peer in (0..usize::from(NODES)).filter(|peer| *peer != node) {
                     self.queue.push_back((peer, Input::Consensus { from, message: message.clone() }));

@@ -32,6 +32,8 @@ pub struct Config {
     pub nonce: [u8; 16],
     /// Whether the operator vouches that the ledger is the one that was written last.
     pub trusts_ledger: bool,
+    /// Epochs in a row in which no validator may have attested before this node signs. Zero unless a doppelganger check is pending.
+    pub doppelganger_epochs: u64,
 }
 
 /// What an engine has to know of a validator.

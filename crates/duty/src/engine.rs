@@ -4,6 +4,7 @@ mod aggregate;
 mod agree;
 mod chain;
 mod delays;
+mod doppelganger;
 mod follow;
 mod gather;
 mod proofs;
@@ -22,7 +23,10 @@ use eth::{Root, Slot};
 use qbft::{PeerIndex, Role, Time};
 
 use crate::agreement::Agreement;
+use crate::chain::Heads;
+use crate::clocks::{ClockAction, Clocks};
 use crate::config::{Config, share_of};
+use crate::doppelganger::DoppelgangerCheck;
 use crate::duties::Duties;
 use crate::kinds::{View, randao_reveal, steps};
 use crate::missed::{MissCause, Progress, miss_cause};
@@ -77,6 +81,9 @@ pub struct Engine {
     /// When it was first connected to a peer.
     first_connected: Option<Time>,
     schedule: Schedule,
+    heads: Heads,
+    clocks: Clocks,
+    doppelganger: Option<DoppelgangerCheck>,
     duties: Duties,
     /// Whether a permit was not asked for because this node may not sign now.
     has_withheld: bool,
@@ -134,12 +141,15 @@ impl Engine {
         let window = Window::new(config.spec.clone());
         Engine {
             rollback: rollback::begin(&config, &window, now),
+            doppelganger: DoppelgangerCheck::begin(config.doppelganger_epochs, now, &window),
             window,
             config,
             now,
             began: now,
             first_connected: None,
             schedule: Schedule::default(),
+            heads: Heads::default(),
+            clocks: Clocks::default(),
             duties: Duties::default(),
             has_withheld: false,
             connected: BTreeSet::new(),
@@ -176,26 +186,29 @@ impl Engine {
             Input::Resolved(duties) => self.resolved(duties, out),
             // The epoch is asked for again in the next slot.
             Input::ResolveFailed(_) => {}
-            Input::Head(head) => {
-                self.rollback.time.set_head(head.slot);
-                self.head(head, out);
-            }
-            Input::HeadSlot(slot) => self.rollback.time.set_head(slot),
-            Input::Fetched { duty, value, payload_gwei } => self.fetched(duty, value, payload_gwei, out),
+            Input::Head { source, head } => self.head(source, head, out),
+            Input::HeadSlot { slot, .. } => self.clocks.set_head(slot),
+            Input::Fetched { duty, value, info } => self.fetched(duty, value, info, out),
+            Input::Liveness { epoch, live } => self.liveness(epoch, live, out),
+            Input::Priorities { slot, value } => self.priorities_exchanged(slot, value, out),
             Input::FetchFailed { duty } => self.fetch_failed(duty, out),
-            Input::BlockChecked { duty, block, status, position } => {
+            Input::BlockChecked { duty, block, status, position, .. } => {
                 self.block_checked(duty, block, (status, position), out)
             }
             Input::Published { duty, seats, accepted } => self.published(duty, &seats, accepted, out),
             Input::Consensus { from, message } => self.consensus(from, message, out),
-            Input::Partials { from, set } => self.peer_partials(from, set, out),
+            Input::Partials { from, set } => {
+                self.note_signing_peer(from, set.duty, out);
+                self.peer_partials(from, set, out);
+            }
             Input::Connected(peer) => self.peer_connected(peer, out),
             Input::Disconnected(peer) => {
                 self.connected.remove(&peer);
                 self.rollback.trust.lost(peer);
-                self.rollback.time.forget(peer);
+                self.clocks.forget(peer);
             }
-            Input::PeerClock { peer, ahead_ns } => self.rollback.time.set_clock(peer, ahead_ns),
+            Input::PeerClock { peer, sample } => self.clocks.set_sample(peer, sample),
+            Input::WallTime { ahead_ns } => self.wall_time(ahead_ns, out),
             Input::PeerTold { peer, reads_plural_contributions } => {
                 self.plural_readers.insert(peer, reads_plural_contributions);
             }
@@ -231,6 +244,19 @@ impl Engine {
         self.window.slot_at(now)
     }
 
+    /// Whether most peers' clocks are so far from this machine's that duties are missed.
+    pub fn is_clock_wrong(&self) -> bool {
+        self.clocks.is_contradicted(qbft::quorum(self.config.peers) - 1)
+    }
+
+    fn wall_time(&mut self, ahead_ns: i64, out: &mut Vec<Output>) {
+        match self.clocks.compare_wall_time(ahead_ns, qbft::faults(self.config.peers), &self.window) {
+            ClockAction::Nothing => {}
+            ClockAction::MeasurePeers => out.push(Output::MeasureClocks),
+            ClockAction::Restart => out.push(Output::Restart),
+        }
+    }
+
     /// Does what is due.
     fn advance(&mut self, out: &mut Vec<Output>) {
         let now = self.now;
@@ -242,6 +268,7 @@ impl Engine {
             self.schedule.settle(&self.window, now);
         }
         self.advance_rollback_check(out);
+        self.advance_doppelganger_check(out);
         if !self.duties.is_quiet(now, &self.window) {
             self.fire_timers(out);
             self.expire_requests(out);
@@ -251,6 +278,7 @@ impl Engine {
         if slot != self.swept {
             self.swept = slot;
             self.sweep(out);
+            self.exchange_priorities_if_due(slot, out);
         }
     }
 

@@ -17,8 +17,8 @@ use qbft::{Hash, PeerIndex};
 use slashing::{Behind, Permit, Refusal};
 
 use crate::{
-    ConsensusMessage, Duty, DutyKind, PartialSet, Seat, ValidatorConfig, Value, WatermarkQuery,
-    WatermarkQueryId, WatermarkReply,
+    BeaconNodeId, ClockSample, ConsensusMessage, Duty, DutyKind, PartialSet, Seat, ValidatorConfig, Value,
+    WatermarkQuery, WatermarkQueryId, WatermarkReply,
 };
 
 /// What goes into [`crate::Engine::step`].
@@ -33,18 +33,28 @@ pub enum Input {
     Resolved(EpochDuties),
     /// The beacon node could not tell the duties of the epoch.
     ResolveFailed(Epoch),
-    /// The beacon node has a new head.
-    Head(Head),
-    /// The slot of the beacon node's head, as it tells when it is asked.
-    HeadSlot(Slot),
-    /// What this node's beacon node would have the cluster agree on.
+    /// A beacon node has announced a new head.
+    Head {
+        /// The beacon node.
+        source: BeaconNodeId,
+        /// The head.
+        head: Head,
+    },
+    /// A beacon node has reported the slot of its head in its sync status.
+    HeadSlot {
+        /// The beacon node.
+        source: BeaconNodeId,
+        /// The slot.
+        slot: Slot,
+    },
+    /// The answer to [`crate::Output::Fetch`]: the value that this node would propose.
     Fetched {
         /// The duty it was fetched for.
         duty: Duty,
         /// The value.
         value: Value,
-        /// What the payload of a block pays, in Gwei, if the beacon node reports it.
-        payload_gwei: Option<u64>,
+        /// What else the beacon node has reported.
+        info: FetchInfo,
     },
     /// The beacon node could not say what to agree on, or has seen no block to vote on.
     FetchFailed {
@@ -57,10 +67,19 @@ pub enum Input {
         duty: Duty,
         /// The block's root.
         block: Root,
+        /// The beacon node that has reported the block, if one has.
+        source: Option<BeaconNodeId>,
         /// What it says.
         status: BlockStatus,
         /// Where a known block stands in the beacon node's chain.
         position: BlockPosition,
+    },
+    /// The answer to [`crate::Output::CheckLiveness`].
+    Liveness {
+        /// The epoch.
+        epoch: Epoch,
+        /// The cluster's validators that have attested in it. `None` if no beacon node could report that.
+        live: Option<BTreeSet<GroupKey>>,
     },
     /// The beacon node took, or refused, a publication.
     Published {
@@ -98,11 +117,24 @@ pub enum Input {
         reads_plural_contributions: bool,
     },
 
-    /// The peer told the time.
+    /// The answer to [`crate::Output::ExchangePriorities`]. There is none if the priorities could not be scored.
+    Priorities {
+        /// The slot of the exchange.
+        slot: Slot,
+        /// What the nodes' priorities have in common.
+        value: Value,
+    },
+    /// A peer's clock was measured. That happens when it connects, then regularly, and after [`crate::Output::MeasureClocks`].
     PeerClock {
         /// The peer.
         peer: PeerIndex,
-        /// How far its clock is ahead of this node's, in nanoseconds.
+        /// The measurement.
+        sample: ClockSample,
+    },
+    /// The machine's wall time was compared with the node's clock. The caller does so once a second, since the engine counts these
+    /// inputs; it may leave them out while the two clocks stay equal.
+    WallTime {
+        /// How far wall time is ahead, in nanoseconds.
         ahead_ns: i64,
     },
 
@@ -172,6 +204,18 @@ pub enum Input {
         /// By item.
         outcomes: Vec<Combination>,
     },
+}
+
+/// What a beacon node has reported beside a value.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FetchInfo {
+    /// The beacon node. Of a value that took several requests, the one that answered first.
+    pub source: BeaconNodeId,
+    /// What the payload of a block pays, in Gwei, if the beacon node reports it.
+    pub payload_gwei: Option<u64>,
+    /// Whether the header of the block that [`crate::chain::block_to_verify`] names is optimistic. False if it names none, or if no
+    /// beacon node knows that block.
+    pub is_optimistic: bool,
 }
 
 /// Names a validator client's request, so that its answer finds it.

@@ -33,7 +33,10 @@
 //! ledger may be trusted.
 
 mod agreement;
+pub mod chain;
+mod clocks;
 mod config;
+mod doppelganger;
 mod duties;
 mod duty;
 mod engine;
@@ -57,15 +60,19 @@ mod value;
 mod window;
 
 pub use agreement::{ConsensusRules, MOST_NAMED_BYTES};
+pub use chain::BeaconNodeId;
+pub use clocks::ClockSample;
 pub use config::{Config, ValidatorConfig};
+pub use doppelganger::DoppelgangerEnd;
 pub use duty::{Duty, DutyKind};
 pub use engine::{Engine, Holdings};
 pub use input::{
-    Answer, BlockPosition, BlockStatus, Combination, EpochDuties, Head, Input, JobId, PayloadMember,
-    ProposerSlot, Question, RequestId, Submission, SyncMember,
+    Answer, BlockPosition, BlockStatus, Combination, EpochDuties, FetchInfo, Head, Input, JobId,
+    PayloadMember, ProposerSlot, Question, RequestId, Submission, SyncMember,
 };
 pub use output::{
-    Combine, DutyFault, DutyReport, Fetch, Notice, Output, Publication, Tally, To, Verify, WantedContribution,
+    Combine, DutyFault, DutyReport, Fetch, Marker, Notice, Output, Publication, Tally, To, Verify,
+    WantedContribution,
 };
 pub use partial::{Partial, PartialSet, Seat, Signed};
 pub use partials::BUILDERS_MAX;

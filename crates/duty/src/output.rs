@@ -9,16 +9,16 @@ use cluster::GroupKey;
 use eth::{
     AttesterDuty, CommitteeIndex, Epoch, PayloadAttestationMessage, Root, SignatureBytes,
     SignedAggregateAndProof, SignedBuilderRequestAuth, SignedContributionAndProof, SignedOwnPayload,
-    SignedProposal, SignedProposerPreferences, SignedVoluntaryExit, SingleAttestation, SubcommitteeIndex,
-    SyncCommitteeMessage,
+    SignedProposal, SignedProposerPreferences, SignedVoluntaryExit, SingleAttestation, Slot,
+    SubcommitteeIndex, SyncCommitteeMessage,
 };
 use qbft::{Draft, Hash, PeerIndex, Round};
 use slashing::{Refusal, Request, Watermark};
 
 use crate::priority::CommonPreferences;
 use crate::{
-    Answer, DuplicateStatus, Duty, InstanceId, JobId, PartialSet, PeerMemory, Reason, RequestId, Seat,
-    TrustReason, Value, WatermarkQuery, WatermarkQueryId, WatermarkReply,
+    Answer, DoppelgangerEnd, DuplicateStatus, Duty, Head, InstanceId, JobId, PartialSet, PeerMemory, Reason,
+    RequestId, Seat, TrustReason, Value, WatermarkQuery, WatermarkQueryId, WatermarkReply,
 };
 
 /// What comes out of [`crate::Engine::step`].
@@ -32,12 +32,16 @@ pub enum Output {
         duty: Duty,
         /// What is needed to ask.
         what: Fetch,
+        /// The latest head that was announced, for the functions of [`crate::chain`].
+        head: Option<Head>,
     },
+    /// Request from the beacon node which of the cluster's validators have attested in the epoch; answer with `Liveness`.
+    CheckLiveness(Epoch),
     /// Give the beacon nodes the registrations with builders that the cluster's lock holds, once more.
     Register(Epoch),
     /// Have the beacon nodes collect the votes of these validators' committees, which the validators aggregate.
     Subscribe(Vec<AttesterDuty>),
-    /// Ask the beacon node what it knows of the block; answer with `BlockChecked`.
+    /// Run a [`crate::chain::BlockCheck`] against the beacon nodes; answer with `BlockChecked`.
     CheckBlock {
         /// For this duty.
         duty: Duty,
@@ -73,6 +77,18 @@ pub enum Output {
         set: PartialSet,
     },
 
+    /// Exchange priorities with all peers (docs/protocol/wire.md 4.8); answer with `Priorities`.
+    ExchangePriorities {
+        /// The slot that names the exchange.
+        slot: Slot,
+        /// How long to wait for peers that do not answer, in nanoseconds.
+        patience_ns: i64,
+    },
+    /// Measure the clocks of all connected peers now; answer with a `PeerClock` for each.
+    MeasureClocks,
+    /// Stop the node in order, so that it is started again with a clock that is set to wall time.
+    Restart,
+
     /// Ask a peer what it has seen of this node; answer with `WatermarkReply`, or `WatermarksUnsupported`, or not at all.
     WatermarkQuery {
         /// The peer.
@@ -91,6 +107,16 @@ pub enum Output {
     FastForward(Vec<(GroupKey, Watermark)>),
     /// Store what was seen of peers for the next start. It may be late or get lost: then this node can warn peers of less.
     StoreWatermarks(PeerMemory),
+    /// Store a peer's partial selection proofs, and give them to the next engine as `Partials`. Peers send them only once, up to two
+    /// epochs ahead.
+    StoreSelections {
+        /// The peer.
+        from: PeerIndex,
+        /// Its proofs for the cluster's validators.
+        set: PartialSet,
+    },
+    /// Delete a marker file, if it exists. If that fails, the next start is more careful than it need be.
+    DeleteMarker(Marker),
 
     /// Answer a validator client.
     Answer {
@@ -135,6 +161,15 @@ pub enum Output {
     Notice(Notice),
 }
 
+/// A file in the data directory that makes every start take a precaution, until the engine finds the precaution unnecessary.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Marker {
+    /// The doppelganger check has not ended.
+    Doppelganger,
+    /// The ledger began after a Charon node, and may lack that node's last signatures until it is trusted.
+    AfterCharon,
+}
+
 /// The receivers of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum To {
@@ -167,8 +202,8 @@ pub enum Fetch {
     },
     /// Contributions of sync subcommittees.
     Contributions(Vec<WantedContribution>),
-    /// What these validators vote on the payload of the slot's block. The beacon node is asked until it has seen the block or
-    /// the votes are due.
+    /// The data of a payload attestation for these validators. Request it once: the engine repeats this output until the answer is
+    /// final.
     PayloadAttestation(Vec<GroupKey>),
 }
 
@@ -355,6 +390,17 @@ pub enum Notice {
         /// What that is.
         common: Arc<CommonPreferences>,
     },
+    /// Another client has attested with the whole keys of validators, so the doppelganger check begins again.
+    DoppelgangerFound {
+        /// The epoch of the attestations.
+        epoch: Epoch,
+        /// The validators.
+        validators: BTreeSet<GroupKey>,
+        /// How many epochs in a row must now be quiet.
+        epochs: u64,
+    },
+    /// The doppelganger check has ended, and the node signs from now on.
+    DoppelgangerCheckEnded(DoppelgangerEnd),
     /// The ledger may be used from now on, as soon as it knows what peers have seen.
     LedgerTrusted(TrustReason),
     /// The ledger is not the one that was written last: peers have seen signatures that it does not hold. Its floors

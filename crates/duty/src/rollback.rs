@@ -3,12 +3,11 @@
 //!
 //! Independent parts: `links` knows for which time this node can speak of a peer, `duplicates` finds peers that run twice,
 //! `own_duplicates` tells whether this node does, `trust` whether
-//! its own ledger may be trusted and what may be signed until then, `time_check` whether the time is right.
+//! its own ledger may be trusted and what may be signed until then.
 
 pub(crate) mod duplicates;
 mod links;
 pub(crate) mod own_duplicates;
-pub(crate) mod time_check;
 pub(crate) mod trust;
 
 use std::collections::BTreeMap;
@@ -23,7 +22,6 @@ use crate::window::Window;
 use duplicates::DuplicateDetector;
 use links::Links;
 use own_duplicates::OwnDuplicates;
-use time_check::TimeCheck;
 use trust::{Clearance, Trust};
 
 /// The highest that has been seen of one node's signatures: by validator the epochs of a vote and the slot of a block.
@@ -101,7 +99,6 @@ pub(crate) struct RollbackCheck {
     foreign: Watermarks,
     pub(crate) duplicates: DuplicateDetector,
     pub(crate) trust: Trust,
-    pub(crate) time: TimeCheck,
     /// What could be signed when this was last compared.
     clearance: Clearance,
     /// Whether a vote was withheld because its source is too early.
@@ -124,7 +121,6 @@ impl RollbackCheck {
             duplicates: DuplicateDetector::new(2 * window.slot_ns()),
             clearance: trust.clearance(),
             trust,
-            time: TimeCheck::default(),
             awaits_justification: false,
             own_duplicates: OwnDuplicates::new(instance, qbft::faults(peers), 2 * window.slot_ns()),
             echoes: BTreeMap::new(),
@@ -157,17 +153,16 @@ impl RollbackCheck {
         self.peers_began.insert(peer, query.instance.began);
     }
 
-    /// Takes in a peer's time, since when it has listened, and since when this node has reached it.
-    pub(crate) fn compare_clocks(
+    /// Notes since when a peer has listened, and since when this node has reached it. The first counts only if the peer's clock agrees
+    /// with this node's.
+    pub(crate) fn note_listening(
         &mut self,
         peer: PeerIndex,
-        (at, since, linked_since): (Time, Option<Time>, Option<Time>),
-        now: Time,
-        window: &Window,
+        (since, linked_since): (Option<Time>, Option<Time>),
+        clocks_agree: bool,
     ) {
-        self.time.set_clock(peer, at.0.saturating_sub(now.0));
         let since = since.or_else(|| self.peers_began.get(&peer).copied());
-        self.trust.listens(peer, since.filter(|_| self.time.agrees(peer, window)));
+        self.trust.listens(peer, since.filter(|_| clocks_agree));
         self.trust.linked(peer, linked_since);
     }
 

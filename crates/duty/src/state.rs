@@ -21,6 +21,8 @@ pub(crate) struct DutyState {
     pub(crate) signatures: PartialSignatures,
     /// Requests of the validator client that wait for the decision.
     pub(crate) requests: Vec<(RequestId, Question)>,
+    /// When to request the data of a payload attestation again, because the last answer was not final.
+    pub(crate) poll_at: Option<Time>,
     /// The seats whose signatures this node expects to be published, and whether they were.
     expected: BTreeMap<Seat, bool>,
     /// When its steps ended, to tell why it was missed.
@@ -87,7 +89,7 @@ impl DutyState {
     pub(crate) fn is_waiting(&self) -> bool {
         let is_unpermitted =
             matches!(self.permit(), Some(PermitStatus::Unavailable { .. } | PermitStatus::Withheld(_)));
-        self.is_agreeing() || is_unpermitted || !self.requests.is_empty()
+        self.is_agreeing() || is_unpermitted || !self.requests.is_empty() || self.poll_at.is_some()
     }
 
     /// When time alone changes something.
@@ -98,7 +100,7 @@ impl DutyState {
             _ => None,
         };
         let answer = (!self.requests.is_empty()).then(|| window.answer_by(duty));
-        [phase, answer].into_iter().flatten().min()
+        [phase, answer, self.poll_at].into_iter().flatten().min()
     }
 
     /// Expects the duty of that seat; false when it was expected before.

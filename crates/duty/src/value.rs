@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use cluster::GroupKey;
 use eth::{
-    Attestation, AttestationData, AttesterDuty, PayloadAttestationData, Proposal, SyncCommitteeContribution,
+    Attestation, AttestationData, AttesterDuty, PayloadAttestationData, Proposal, Root,
+    SyncCommitteeContribution,
 };
 use qbft::Hash;
 
@@ -60,6 +61,15 @@ impl Content {
             Content::SyncContribution(set) => set.len(),
             Content::PayloadAttestation(set) => set.len(),
             Content::Preferences(_) => 0,
+        }
+    }
+
+    /// The block that the attestations are for, or that the block builds on.
+    pub(crate) fn basis(&self) -> Option<Root> {
+        match self {
+            Content::Proposer { proposal, .. } => Some(proposal.parent_root()),
+            Content::Attester(set) => set.values().next().map(|datum| datum.data.beacon_block_root),
+            _ => None,
         }
     }
 

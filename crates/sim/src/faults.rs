@@ -59,6 +59,12 @@ pub enum Fault {
     NoParents,
     /// The execution client has not verified the branch that the beacon node follows.
     Unverified,
+    /// The same, and the beacon node gives attestation data and blocks nevertheless.
+    AnswersWhileOptimistic,
+    /// The beacon node reports a validator as slashed.
+    ReportsSlashing,
+    /// The operator adds a healthy fallback beacon node.
+    Fallback,
     /// The beacon node's blocks have a foreign fee recipient.
     ForeignFees,
     /// The beacon node answers with invalid data.
@@ -93,6 +99,10 @@ pub enum Fault {
     ClockJump(i64),
     /// The clock gains so many microseconds a second.
     ClockDrift(i64),
+    /// Someone sets the machine's wall time so many milliseconds ahead.
+    WallTime(i64),
+    /// The machine sleeps for so many milliseconds.
+    Sleep(i64),
     /// The node lies when it leads.
     Lie(Lie),
     /// The node stops lying.
@@ -125,6 +135,9 @@ impl Fault {
             Fault::ThinAggregates => "thin aggregates",
             Fault::NoParents => "no parents",
             Fault::Unverified => "unverified",
+            Fault::AnswersWhileOptimistic => "answers while optimistic",
+            Fault::ReportsSlashing => "reports a slashing",
+            Fault::Fallback => "fallback",
             Fault::ForeignFees => "foreign fees",
             Fault::InvalidData(_) => "invalid data",
             Fault::Sees(_) => "sees no payload",
@@ -145,6 +158,8 @@ impl Fault {
             Fault::Exit => "exit",
             Fault::ClockJump(_) => "clock jump",
             Fault::ClockDrift(_) => "clock drift",
+            Fault::WallTime(_) => "wall time",
+            Fault::Sleep(_) => "sleep",
             Fault::Lie(_) => "lie",
             Fault::StopsLying => "stops lying",
             Fault::Corrupt(liar) => liar.name(),
@@ -182,9 +197,15 @@ impl World {
             Fault::Suspended(ms) if runs && self.nodes[node].suspended_until < self.now => {
                 self.nodes[node].suspended_until = self.now.plus_ms(ms);
             }
+            Fault::Sleep(ms) if runs && self.nodes[node].suspended_until < self.now => self.sleep(node, ms),
             Fault::Start if !runs => self.start(node),
             Fault::Restore if !runs => self.restore_backup(node),
-            Fault::Crash | Fault::CrashBetween(_) | Fault::Suspended(_) | Fault::Start | Fault::Restore => {
+            Fault::Crash
+            | Fault::CrashBetween(_)
+            | Fault::Suspended(_)
+            | Fault::Sleep(_)
+            | Fault::Start
+            | Fault::Restore => {
                 return false;
             }
             Fault::Backup => {
@@ -222,6 +243,7 @@ impl World {
                 (0..nodes).for_each(|other| self.client_exits(other, validator, epoch));
             }
             Fault::ClockJump(by_ms) => self.nodes[node].clock.ahead_ns += by_ms * 1_000_000,
+            Fault::WallTime(by_ms) => self.set_wall_time(node, by_ms),
             Fault::ClockDrift(ppm) => self.drift(node, ppm),
             // Only some worlds may have more liars than the cluster tolerates.
             Fault::Lie(_) | Fault::Corrupt(_) if !self.tolerates_liar(node) => return false,
@@ -249,6 +271,11 @@ impl World {
             Fault::ThinAggregates => (it.beacon.votes, it.beacon.participants) = (2, 1),
             Fault::NoParents => it.beacon.knows_parents = false,
             Fault::Unverified => it.beacon.unverified = Some(it.beacon.head),
+            Fault::AnswersWhileOptimistic => {
+                (it.beacon.unverified, it.beacon.answers_while_optimistic) = (Some(it.beacon.head), true);
+            }
+            Fault::ReportsSlashing => it.beacon.reports_slashing = true,
+            Fault::Fallback => it.fallback = Some(Beacon::default()),
             Fault::ForeignFees => it.beacon.fee_recipient = Address([0xbb; 20]),
             Fault::InvalidData(invalid_data) => it.beacon.invalid_data = Some(invalid_data),
             Fault::Sees(seen) => it.beacon.seen = seen,
@@ -325,7 +352,7 @@ impl World {
             }
             (it.disk, it.lie) = (Disk::Good, None);
             (it.workers_are_lost, it.crashes_after) = (false, None);
-            it.clock = Clock::default();
+            (it.clock, it.wall_ahead_ns) = (Clock::default(), 0);
             // A duplicate cannot be repaired, only stopped; nor can the disk of its original.
             let is_second = node >= self.settings.nodes;
             it.program = it.program.take().filter(|_| is_second || it.peer != node);

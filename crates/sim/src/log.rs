@@ -99,7 +99,7 @@ fn of_input(input: &Input) -> (&'static str, Option<Duty>, u64) {
         Input::Tick => ("tick", None, 0),
         Input::Resolved(duties) => ("resolved", None, duties.epoch.0),
         Input::ResolveFailed(epoch) => ("resolve failed", None, epoch.0),
-        Input::Head(head) => ("head", None, first(&head.root.0)),
+        Input::Head { head, .. } => ("head", None, first(&head.root.0)),
         Input::Fetched { duty, value, .. } => ("fetched", Some(*duty), first(&value.hash.0)),
         Input::FetchFailed { duty } => ("fetch failed", Some(*duty), 0),
         Input::BlockChecked { duty, status, .. } => ("block", Some(*duty), number_of(*status)),
@@ -108,7 +108,12 @@ fn of_input(input: &Input) -> (&'static str, Option<Duty>, u64) {
         Input::Partials { from, set } => ("partials", Some(set.duty), u64::from(from.0)),
         Input::Connected(peer) => ("connected", None, u64::from(peer.0)),
         Input::Disconnected(peer) => ("disconnected", None, u64::from(peer.0)),
-        Input::HeadSlot(slot) => ("head slot", None, slot.0),
+        Input::HeadSlot { slot, .. } => ("head slot", None, slot.0),
+        Input::Liveness { live, .. } => {
+            ("liveness", None, live.as_ref().map_or(u64::MAX, |live| live.len() as u64))
+        }
+        Input::Priorities { value, .. } => ("priorities", None, first(&value.hash.0)),
+        Input::WallTime { ahead_ns } => ("wall time", None, *ahead_ns as u64),
         Input::FeeRecipients(changed) => ("fee recipients", None, changed.len() as u64),
         Input::PeerClock { peer, .. } => ("peer clock", None, u64::from(peer.0)),
         Input::PeerTold { peer, .. } => ("peer version", None, u64::from(peer.0)),
@@ -161,6 +166,12 @@ fn of_output(output: &Output) -> (&'static str, Option<Duty>, u64) {
         }
         Output::FastForward(floors) => ("fast forward", None, floors.len() as u64),
         Output::StoreWatermarks(memory) => ("store watermarks", None, memory.seen.len() as u64),
+        Output::CheckLiveness(epoch) => ("check liveness", None, epoch.0),
+        Output::ExchangePriorities { slot, .. } => ("exchange priorities", None, slot.0),
+        Output::MeasureClocks => ("measure clocks", None, 0),
+        Output::Restart => ("restart", None, 0),
+        Output::StoreSelections { from, set } => ("store selections", Some(set.duty), u64::from(from.0)),
+        Output::DeleteMarker(marker) => ("delete marker", None, *marker as u64),
         Output::Notice(_) => ("notice", None, 0),
     }
 }

@@ -1,7 +1,7 @@
 //! Plans: the settings and faults of a world, drawn from its seed.
 
 use duty::Time;
-use eth::{Address, Preset};
+use eth::{Address, Epoch, Preset};
 
 use crate::byzantine::Liar;
 use crate::faults::Fault;
@@ -10,10 +10,14 @@ use crate::world::beacon::{Builds, FEE_RECIPIENT, InvalidData, SeenBlock};
 use crate::world::client::Client;
 use crate::world::fake::Random;
 use crate::world::lies::Lie;
-use crate::world::{Disk, Settings};
+use crate::world::{Disk, Settings, SplitKeys};
 
 /// Slots without faults at the end of a world. Lost selection proofs come back with the next epoch.
 pub const QUIET_SLOTS: u64 = 16;
+
+/// Slots that a world with split keys has more, once with faults and once without. A doppelganger check of one epoch that begins with
+/// a start takes up to two epochs and a slot, and the peers that follow its end attest within another epoch.
+const DOPPELGANGER_SLOTS: u64 = 24;
 
 /// One in so many worlds may have more liars than the cluster tolerates. What each honest node does by itself must hold even
 /// then.
@@ -34,6 +38,8 @@ pub struct Plan {
     pub faults: Vec<Planned>,
     /// The slot in which all faults end.
     pub faults_end: u64,
+    /// The slot from which the nodes recover. It is later than the end of the faults if doppelganger checks may still run.
+    pub recovery: u64,
     /// The slot in which the world ends.
     pub end: u64,
     /// Nodes that stay dead after the faults have ended.
@@ -114,8 +120,11 @@ impl Plan {
         let base = variant(seed, 0);
         let mut random = Random::new(base ^ 0x0f00_f417);
         let mut settings = Settings { seed, ..settings(base, &mut random) };
-        let end = slots.max(QUIET_SLOTS + 2);
-        let faults_end = end - QUIET_SLOTS;
+        settings.split_keys = split_keys(base);
+        let checking = settings.split_keys.map_or(0, |_| DOPPELGANGER_SLOTS);
+        let faults_end = slots.max(QUIET_SLOTS + 2) - QUIET_SLOTS + checking;
+        let recovery = faults_end + checking;
+        let end = recovery + QUIET_SLOTS;
         let own = (seed != base).then(|| Random::new(seed));
         let mut faults = faults(&mut random, own, settings.nodes, faults_end);
         let extra = extra_faults(base, &mut settings, faults_end, faults.len());
@@ -124,6 +133,7 @@ impl Plan {
         faults.extend(of_gloas);
         let lasting = lasting_faults(base, settings.nodes, faults_end, faults.len());
         faults.extend(lasting);
+        faults.extend(faults_of_machines(base, settings.nodes, faults_end, faults.len()));
         faults.sort_by_key(|planned| planned.at);
         let count = random.below(qbft::faults(settings.nodes) + 1);
         let mut dead: Vec<usize> = (0..count).map(|_| random.below(settings.nodes)).collect();
@@ -132,7 +142,7 @@ impl Plan {
         let living: Vec<usize> = (0..settings.nodes).filter(|node| !dead.contains(node)).collect();
         let trouble = Trouble::draw(&mut random, !dead.is_empty());
         let trouble = trouble.map(|trouble| (trouble, living[random.below(living.len())]));
-        Plan { settings, faults, faults_end, end, dead, still_lying: still_lying(base), trouble }
+        Plan { settings, faults, faults_end, recovery, end, dead, still_lying: still_lying(base), trouble }
     }
 
     /// The same with only these of its faults.
@@ -270,6 +280,33 @@ fn lasting_faults(base: u64, nodes: usize, faults_end: u64, first: usize) -> Vec
         at: Time(0).plus_ms(at_ms),
         node: random.below(nodes),
         fault,
+    });
+    planned.collect()
+}
+
+/// In one world of twenty the keys were split, and the former client may go on attesting for some epochs.
+fn split_keys(base: u64) -> Option<SplitKeys> {
+    let mut random = Random::new(base ^ 0x05b1_17ed);
+    let other_client_until = [None, Some(Epoch(1)), Some(Epoch(2))][random.below(3)];
+    random.one_in(20).then_some(SplitKeys { quiet_epochs: 1, other_client_until })
+}
+
+/// In one world of four machines sleep, have a wrong wall time, or have a second or an untruthful beacon node.
+fn faults_of_machines(base: u64, nodes: usize, faults_end: u64, first: usize) -> Vec<Planned> {
+    const KINDS: &[Draw] = &[
+        |random| Fault::Sleep(random.between(12_000, 24_000)),
+        |random| Fault::WallTime([-15_000, 15_000][random.below(2)]),
+        |_| Fault::AnswersWhileOptimistic,
+        |_| Fault::ReportsSlashing,
+        |_| Fault::Fallback,
+    ];
+    let mut random = Random::new(base ^ 0x0c10_c4ed);
+    let count = if random.one_in(4) { 1 + random.below(4) } else { 0 };
+    let planned = (first..first + count).map(|number| {
+        // A machine wakes up before the faults end.
+        let at = Time(0).plus_ms(random.between(0, (faults_end as i64 - 2).max(0) * 12_000));
+        let fault = KINDS[random.below(KINDS.len())](&mut random);
+        Planned { number, at, node: random.below(nodes), fault }
     });
     planned.collect()
 }

@@ -92,7 +92,7 @@ fn run_to_end(world: &mut World, plan: &Plan, outcome: &mut Outcome) -> Result<(
     if let Some(liar) = plan.still_lying {
         world.restart_as_liars(&dead, liar);
     }
-    let mut votes = plan.faults_end + RECOVERY_SLOTS..plan.end - LAST_SLOTS;
+    let mut votes = plan.recovery + RECOVERY_SLOTS..plan.end - LAST_SLOTS;
     world.try_run_until(world.at(votes.start, 0))?;
     let trouble_from = votes.start;
     if world.has_waiting_node() {

@@ -16,23 +16,28 @@ pub mod client;
 pub mod clock;
 pub mod cryptography;
 mod disk;
+mod doppelganger;
 pub mod fake;
 mod fees;
 pub mod gloas;
+mod headers;
 pub mod lies;
 pub mod network;
 mod observed;
 mod outputs;
+mod priorities;
 mod queue;
 mod rollback;
 mod settings;
+mod shorthand;
 mod stage;
+mod wall_time;
 
 use std::collections::{BTreeMap, VecDeque};
 
 use duty::{
-    Config, ConsensusMessage, Duty, DutyKind, Engine, Input, Notice, Output, PartialSet, PeerMemory,
-    PeerWatermarks, Publication, Reason, RequestId, Seat, Time, To, WatermarkQueryId,
+    Config, ConsensusMessage, Duty, Engine, Input, Notice, Output, PartialSet, PeerMemory, PeerWatermarks,
+    Publication, Reason, RequestId, Seat, Time, To, WatermarkQueryId,
 };
 use eth::{Address, Epoch, Fork, Genesis, Preset, Root, SignedProposal, Slot, Spec, Version};
 use qbft::{Kind, PeerIndex};
@@ -57,8 +62,10 @@ use crate::log::Log;
 use crate::trouble::Trouble;
 
 pub use self::disk::Disk;
+pub use self::doppelganger::SplitKeys;
 pub use self::rollback::{RollbackCheck, watermarks};
 pub use self::settings::Settings;
+pub use self::shorthand::{attesting, from_signer, head_event, head_slot, index, leader, of_kind, proposing};
 pub use self::stage::Stage;
 
 /// A simulated cluster.
@@ -108,8 +115,16 @@ pub struct Node {
     pub engine: Option<Engine>,
     /// The clock of the node and its validator client.
     pub clock: Clock,
+    /// How far the machine's wall time is ahead of that clock, in nanoseconds.
+    pub wall_ahead_ns: i64,
+    /// Whether a comparison of the two clocks is scheduled.
+    compares_wall_time: bool,
     /// Its beacon node.
     pub beacon: Beacon,
+    /// A second beacon node, which is asked for attestation data and block headers.
+    pub fallback: Option<Beacon>,
+    /// Whether its disk has the marker of a doppelganger check.
+    pub has_doppelganger_marker: bool,
     /// How its validator client behaves.
     pub client: Client,
     /// What its validator client keeps.
@@ -175,6 +190,10 @@ enum Event {
     Slot(Slot),
     /// The timer of an engine fires.
     Wake(usize),
+    /// A node compares wall time with its clock.
+    CompareWallTime(usize),
+    /// A node that asked for it is restarted, unless it has crashed since.
+    Restart { node: usize, restarts: u32 },
     /// Two nodes connect.
     Connect(usize, usize),
     /// An input for an engine, unless the node crashes before.
@@ -307,6 +326,7 @@ impl World {
     /// Starts the node, and its validator client connects.
     pub fn start(&mut self, node: usize) {
         let validator = self.nodes[node].validator();
+        let split_keys = self.settings.split_keys.filter(|_| self.nodes[node].has_doppelganger_marker);
         let config = Config {
             spec: self.spec.clone(),
             me: self.peer(node),
@@ -318,8 +338,10 @@ impl World {
             min_bid_gwei: self.settings.min_bid_gwei,
             nonce: self.nodes[node].nonce(node),
             trusts_ledger: self.nodes[node].rollback_check.trusts_ledger,
+            doppelganger_epochs: split_keys.map_or(0, |split| split.quiet_epochs),
         };
         let it = &mut self.nodes[node];
+        it.clock.ahead_ns += std::mem::take(&mut it.wall_ahead_ns);
         let engine = Engine::new(config, it.clock.local(self.now));
         it.engine = Some(engine.remembering(it.rollback_check.memory.clone()));
         it.stage = Stage::Idle;
@@ -379,6 +401,12 @@ impl World {
             Event::Slot(slot) => self.slot_begins(slot),
             Event::Wake(node) if self.nodes[node].wake == Some(self.now) => self.step(node, Input::Tick),
             Event::Wake(_) => {}
+            Event::CompareWallTime(node) => self.compare_wall_time(node),
+            Event::Restart { node, restarts } if self.nodes[node].restarts == restarts => {
+                self.crash(node);
+                self.start(node);
+            }
+            Event::Restart { .. } => {}
             Event::Connect(a, b) => self.connect_now(a, b),
             Event::LiarReceives { node, from, packet } => self.liar_receives(node, from, &packet),
             Event::Input { node, restarts, input } => {
@@ -404,12 +432,12 @@ impl World {
             self.node_begins_slot(node);
             self.tell_beacon_the_recipient(node);
             if self.nodes[node].beacon.is_up {
-                self.input_in(node, 300, Input::HeadSlot(Slot(slot.0.saturating_sub(1))));
+                self.input_in(node, 300, head_slot(slot.0.saturating_sub(1)));
             }
             if let Some(head_ms) = self.settings.head_ms.filter(|_| self.nodes[node].beacon.is_up) {
                 let head = self.chain_of(node).head(slot, &self.nodes[node].beacon);
                 let after_ms = head_ms + self.random.between(0, 200);
-                self.input_in(node, after_ms, Input::Head(head));
+                self.input_in(node, after_ms, head_event(head));
             }
             self.client_begins_slot(node, slot);
         }
@@ -484,12 +512,21 @@ impl World {
 }
 
 impl Node {
+    /// Its beacon nodes, the fallback last.
+    fn beacons(&self) -> Vec<&Beacon> {
+        std::iter::once(&self.beacon).chain(&self.fallback).collect()
+    }
+
     fn new(peer: usize, spec: &Spec, validators: u8) -> Node {
         Node {
             peer,
             engine: None,
             clock: Clock::default(),
+            wall_ahead_ns: 0,
+            compares_wall_time: false,
             beacon: Beacon::default(),
+            fallback: None,
+            has_doppelganger_marker: true,
             client: Client::Honest,
             memory: Memory::default(),
             reads_plurals: Some(true),
@@ -523,34 +560,4 @@ impl Node {
             wake: None,
         }
     }
-}
-
-/// The attester duty of a slot.
-pub fn attesting(slot: u64) -> Duty {
-    Duty::new(Slot(slot), DutyKind::Attester)
-}
-
-/// The proposer duty of a slot.
-pub fn proposing(slot: u64) -> Duty {
-    Duty::new(Slot(slot), DutyKind::Proposer)
-}
-
-/// A duty of a slot.
-pub fn of_kind(slot: u64, kind: DutyKind) -> Duty {
-    Duty::new(Slot(slot), kind)
-}
-
-/// The node that leads a round of the duty.
-pub fn leader(duty: Duty, round: u64, nodes: usize) -> usize {
-    usize::try_from((duty.leader_offset() + round) % nodes as u64).expect("a few nodes")
-}
-
-/// The peer index of a node.
-pub fn index(node: usize) -> PeerIndex {
-    PeerIndex(u8::try_from(node).expect("a few nodes"))
-}
-
-/// The input of a consensus message that its signer has delivered.
-pub fn from_signer(message: ConsensusMessage) -> Input {
-    Input::Consensus { from: message.message.source, message }
 }

@@ -4,7 +4,7 @@ mod export;
 mod handover;
 mod import;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::GroupKey;
 use eth::Root;
@@ -30,6 +30,8 @@ pub struct Ledger<S> {
     inherited: Inherited,
     handover: Option<Handover>,
     present: Option<Present>,
+    /// The validators that are slashed on the chain.
+    slashed: BTreeSet<GroupKey>,
     is_closed: bool,
 }
 
@@ -74,6 +76,7 @@ impl<S: Store> Ledger<S> {
             inherited,
             handover,
             present: None,
+            slashed: BTreeSet::new(),
             is_closed: false,
         })
     }
@@ -110,6 +113,13 @@ impl<S: Store> Ledger<S> {
         self.present = Some(present);
     }
 
+    /// Permits nothing for these validators, in place of those that were named before: one wrong answer of a beacon node then counts
+    /// only until the next. This is not stored. [`check`](Ledger::check) does not change, so that the cluster goes on agreeing for its
+    /// other validators.
+    pub fn set_slashed(&mut self, validators: BTreeSet<GroupKey>) {
+        self.slashed = validators;
+    }
+
     /// Checks every item, records the permitted ones in one durable commit, then grants them.
     ///
     /// Items are checked one after the other, each against those before it. An item whose signing root is on record is granted
@@ -126,6 +136,7 @@ impl<S: Store> Ledger<S> {
         let (mut granted, mut refused, mut batch) = (vec![], vec![], Batch::default());
         for item in request.items {
             match self.judge(duty, &item) {
+                _ if self.slashed.contains(&item.key) => refused.push((item.key, Refusal::ValidatorSlashed)),
                 Err(refusal) => refused.push((item.key, refusal)),
                 Ok(novelty) => {
                     if novelty == Novelty::New {

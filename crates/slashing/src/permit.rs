@@ -25,12 +25,6 @@ impl Permit {
         Permit { duty, granted, refused }
     }
 
-    /// The same permit, which also says why other validators of the duty may not sign.
-    pub fn with_refused(mut self, refused: impl IntoIterator<Item = (GroupKey, Refusal)>) -> Permit {
-        self.refused.extend(refused);
-        self
-    }
-
     /// The duty it was requested for.
     pub fn duty(&self) -> DutyId {
         self.duty

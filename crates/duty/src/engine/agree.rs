@@ -1,5 +1,6 @@
 //! Agreement: consensus messages, the check of proposed values, and the ledger's permit for decisions.
 
+use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
@@ -212,12 +213,7 @@ impl Engine {
     /// Asks the beacon node once for the block that a value builds on or votes for. If it does not know the block, the engine
     /// asks again later.
     fn check_block(&mut self, duty: Duty, value: Hash, out: &mut Vec<Output>) {
-        let block = match self.content(duty, &value) {
-            Some(Content::Proposer { proposal, .. }) => Some(proposal.parent_root()),
-            Some(Content::Attester(set)) => set.values().next().map(|datum| datum.data.beacon_block_root),
-            _ => None,
-        };
-        let Some(block) = block else { return };
+        let Some(block) = self.content(duty, &value).and_then(Content::basis) else { return };
         if let Entry::Vacant(unknown) = self.agreement(duty).own.blocks.entry(block) {
             unknown.insert(None);
             out.push(Output::CheckBlock { duty, block });
@@ -344,8 +340,21 @@ impl Engine {
             self.has_withheld = true;
             return;
         }
+        if let Some(check) = &self.doppelganger {
+            let refused = request.items.iter().map(|item| (item.key, check.refusal(&item.key))).collect();
+            return self.refuse_all(duty, refused, out);
+        }
         self.duties.state(duty).phase = Phase::Decided(PermitStatus::Asked);
         out.push(Output::Permit { duty, request });
+    }
+
+    /// Signs nothing of the decision, and records nothing in the ledger.
+    fn refuse_all(&mut self, duty: Duty, refused: Vec<(GroupKey, Refusal)>, out: &mut Vec<Output>) {
+        out.extend(signing_refused(duty, &refused));
+        let refused = refused.into_iter().map(|(key, refusal)| (key, Some(refusal))).collect();
+        self.duties.state(duty).phase =
+            Phase::Decided(PermitStatus::Granted { roots: BTreeMap::new(), refused });
+        self.answer_held(duty, out);
     }
 
     pub(super) fn permitted(&mut self, duty: Duty, permit: Result<Permit, Refusal>, out: &mut Vec<Output>) {
@@ -353,9 +362,7 @@ impl Engine {
             return;
         }
         match &permit {
-            Ok(permit) => out.extend(permit.refused().iter().map(|(key, refusal)| {
-                Output::Notice(Notice::SigningRefused { duty, key: Some(*key), refusal: refusal.clone() })
-            })),
+            Ok(permit) => out.extend(signing_refused(duty, permit.refused())),
             Err(refusal) => {
                 out.push(Output::Notice(Notice::SigningRefused {
                     duty,
@@ -396,4 +403,13 @@ impl Engine {
         }
         self.send_own_partials_again(recent, peer, out);
     }
+}
+
+fn signing_refused(duty: Duty, refused: &[(GroupKey, Refusal)]) -> impl Iterator<Item = Output> {
+    let notice = move |(key, refusal): &(GroupKey, Refusal)| Notice::SigningRefused {
+        duty,
+        key: Some(*key),
+        refusal: refusal.clone(),
+    };
+    refused.iter().map(notice).map(Output::Notice)
 }

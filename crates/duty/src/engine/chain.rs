@@ -3,14 +3,18 @@
 use eth::{Root, Slot};
 
 use super::Engine;
+use crate::chain::{self, PAYLOAD_POLL_MS};
 use crate::judge::{Judgement, OwnBlock};
 use crate::kinds::steps;
 use crate::state::{DutyState, Phase};
 use crate::window::Window;
 use crate::{
-    BlockPosition, BlockStatus, Content, Duty, DutyKind, EpochDuties, Head, Notice, Output, Reason, Seat,
-    Value,
+    BeaconNodeId, BlockPosition, BlockStatus, Content, Duty, DutyKind, EpochDuties, FetchInfo, Head, Notice,
+    Output, Reason, Seat, Value,
 };
+
+/// How long the exchange of priorities waits for late peers, as in Charon. In short slots it waits half of the slot.
+const PRIORITIES_PATIENCE_NS: i64 = 6_000_000_000;
 
 impl Engine {
     pub(super) fn resolved(&mut self, mut duties: EpochDuties, out: &mut Vec<Output>) {
@@ -32,7 +36,9 @@ impl Engine {
         self.answer_what_is_not_ours(out);
     }
 
-    pub(super) fn head(&mut self, head: Head, out: &mut Vec<Output>) {
+    pub(super) fn head(&mut self, source: BeaconNodeId, head: Head, out: &mut Vec<Output>) {
+        self.heads.set(source, head);
+        self.clocks.set_head(head.slot);
         self.schedule.set_head(&self.window, head);
         // What the beacon node did not know or saw otherwise, it may know now.
         for duty in self.running_in(|duty, _| duty.slot.0 <= head.slot.0.saturating_add(1)) {
@@ -75,8 +81,30 @@ impl Engine {
             return self.begin_agreement(duty, out);
         }
         self.duties.state(duty).phase = Phase::AwaitingBlock;
-        let what = steps(duty.kind).fetch(self.view(), duty.slot);
-        out.extend(what.map(|what| Output::Fetch { duty, what }));
+        out.extend(self.fetch_request(duty));
+    }
+
+    fn fetch_request(&self, duty: Duty) -> Option<Output> {
+        let what = steps(duty.kind).fetch(self.view(), duty.slot)?;
+        Some(Output::Fetch { duty, what, head: self.schedule.head().copied() })
+    }
+
+    /// Begins the exchange of priorities in the last slot of an epoch.
+    pub(super) fn exchange_priorities_if_due(&self, slot: Slot, out: &mut Vec<Output>) {
+        let spec = self.window.spec();
+        if spec.epoch_of(Slot(slot.0.saturating_add(1))) != spec.epoch_of(slot) {
+            let patience_ns = PRIORITIES_PATIENCE_NS.min(self.window.slot_ns() / 2);
+            out.push(Output::ExchangePriorities { slot, patience_ns });
+        }
+    }
+
+    /// Begins to agree on what the priorities have in common. This duty begins with the result of the exchange, not by the schedule.
+    pub(super) fn priorities_exchanged(&mut self, slot: Slot, value: Value, out: &mut Vec<Output>) {
+        let duty = Duty::new(slot, DutyKind::InfoSync);
+        if self.window.admits(duty, self.now) {
+            self.begin_agreement(duty, out);
+            self.take_own_value(duty, value, None, out);
+        }
     }
 
     /// Begins to agree on what to sign.
@@ -105,28 +133,54 @@ impl Engine {
 
     /// Asks the own beacon node what to agree on, unless it is being asked or the answer is of no use.
     pub(super) fn fetch(&mut self, duty: Duty, out: &mut Vec<Output>) {
-        let Some(what) = steps(duty.kind).fetch(self.view(), duty.slot) else { return };
+        let Some(request) = self.fetch_request(duty) else { return };
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
         let is_voter = agreement.role == qbft::Role::Voter;
         if agreement.started.is_some() && is_voter && agreement.decided.is_none() && !agreement.own.fetching {
             agreement.own.fetching = true;
             agreement.own.ask_at = None;
-            out.push(Output::Fetch { duty, what });
+            self.duties.state(duty).poll_at = None;
+            out.push(request);
         }
     }
 
-    pub(super) fn fetched(
-        &mut self,
-        duty: Duty,
-        value: Value,
-        payload_gwei: Option<u64>,
-        out: &mut Vec<Output>,
-    ) {
-        self.note_time(duty, |times| &mut times.fetched);
-        if duty.kind == DutyKind::InfoSync && self.window.admits(duty, self.now) {
-            // It begins with what peers told, and not by the schedule.
-            self.begin_agreement(duty, out);
+    pub(super) fn fetched(&mut self, duty: Duty, value: Value, info: FetchInfo, out: &mut Vec<Output>) {
+        // As leader this node would spread a value that rests on a block which no execution client has verified.
+        if let Some(block) =
+            value.content.basis().filter(|block| info.is_optimistic && !self.heads.is_verified(*block))
+        {
+            out.push(Output::Notice(Notice::BlockOptimistic { duty, block }));
+            return self.fetch_failed(duty, out);
         }
+        if let Content::PayloadAttestation(all) = &value.content
+            && !all.values().all(|data| chain::is_final(data, duty.slot, self.now, &self.window))
+        {
+            return self.poll_again(duty);
+        }
+        self.take_own_value(duty, value, info.payload_gwei, out);
+    }
+
+    /// Plans the next request for the data of a payload attestation.
+    fn poll_again(&mut self, duty: Duty) {
+        if let Some(state) = self.duties.get_mut(&duty) {
+            state.poll_at = Some(self.now.plus_ms(PAYLOAD_POLL_MS));
+        }
+    }
+
+    fn poll_if_due(&mut self, out: &mut Vec<Output>) {
+        let now = self.now;
+        for duty in self.duties.waiting(|state| state.poll_at.is_some_and(|at| at <= now)) {
+            let state = self.duties.state(duty);
+            state.poll_at = None;
+            if state.permit().is_none() {
+                out.extend(self.fetch_request(duty));
+            }
+        }
+    }
+
+    /// Makes the value the one that this node proposes, unless it would refuse that value from a peer.
+    fn take_own_value(&mut self, duty: Duty, value: Value, payload_gwei: Option<u64>, out: &mut Vec<Output>) {
+        self.note_time(duty, |times| &mut times.fetched);
         if self.awaits_block(duty) {
             self.start_agreement(duty, out);
         }
@@ -176,6 +230,11 @@ impl Engine {
     }
 
     pub(super) fn fetch_failed(&mut self, duty: Duty, out: &mut Vec<Output>) {
+        if duty.kind == DutyKind::PayloadAttestation
+            && chain::may_block_still_come(duty.slot, self.now, &self.window)
+        {
+            return self.poll_again(duty);
+        }
         if self.awaits_block(duty) {
             self.duties.state(duty).phase = Phase::WithoutBlock;
             return self.refuse_what_cannot_come(duty, out);
@@ -220,6 +279,7 @@ impl Engine {
             }
             self.ask_again_if_due(duty, out);
         }
+        self.poll_if_due(out);
         self.consult_again_if_due(out);
     }
 

@@ -1,6 +1,6 @@
 //! Partial signatures: gathered, combined when a threshold is there, published when complete.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::GroupKey;
 use qbft::PeerIndex;
@@ -29,6 +29,7 @@ impl Engine {
         let checks: Vec<Result<(), DutyFault>> = checks.collect();
         let (mut stored, mut faults) = (BTreeSet::new(), Vec::new());
         let mut roots = SigningRoots::new(self.window.spec());
+        let mut selections = BTreeMap::new();
         for ((key, partial), check) in partials.into_iter().zip(checks) {
             // A refused signature makes no state: that of an exit would never end.
             if let Err(why) = check {
@@ -37,6 +38,9 @@ impl Engine {
             }
             if let Some(highest) = rollback::reached(&partial.signed) {
                 self.rollback.see(from, key, highest);
+            }
+            if matches!(duty.kind, DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution) {
+                selections.insert(key, partial.clone());
             }
             let signatures = &mut self.duties.state(duty).signatures;
             match signatures.add(key, roots.of(&partial.signed), partial) {
@@ -54,6 +58,9 @@ impl Engine {
         if !stored.is_empty() {
             let count = stored.len();
             out.push(Output::Notice(Notice::PartialsStored { duty, share: share_of(from), count }));
+            if !selections.is_empty() {
+                out.push(Output::StoreSelections { from, set: PartialSet { duty, partials: selections } });
+            }
             self.combine(duty, out);
             self.plan_to_follow(duty);
             shown.retain(|proof| stored.contains(&proof.seat.key));

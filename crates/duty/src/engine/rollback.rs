@@ -15,7 +15,8 @@ use crate::rollback::{InstanceId, PeerMemory, RollbackCheck};
 use crate::state::DutyState;
 use crate::window::Window;
 use crate::{
-    Duty, Notice, Output, PeerWatermarks, Reason, Signed, WatermarkQuery, WatermarkQueryId, WatermarkReply,
+    Duty, Marker, Notice, Output, PeerWatermarks, Reason, Signed, WatermarkQuery, WatermarkQueryId,
+    WatermarkReply,
 };
 
 /// The rollback check of a node that starts now.
@@ -69,7 +70,7 @@ impl Engine {
         self.rollback.all_seen()
     }
 
-    fn is_other(&self, peer: PeerIndex) -> bool {
+    pub(super) fn is_other(&self, peer: PeerIndex) -> bool {
         usize::from(peer.0) < self.config.peers && peer != self.config.me
     }
 
@@ -109,7 +110,8 @@ impl Engine {
         }
         let WatermarkReply { at, seen, since, linked_since, duplicate } = reply;
         self.rollback.echo(from, at);
-        self.rollback.compare_clocks(from, (at, since, linked_since), self.now, &self.window);
+        self.clocks.set_clock(from, at.0.saturating_sub(self.now.0));
+        self.rollback.note_listening(from, (since, linked_since), self.clocks.agrees(from, &self.window));
         self.rollback.own_duplicates.note_reply(from, duplicate, self.now);
         if let Some(mut seen) = seen {
             seen.retain(|key, _| self.is_ours(key));
@@ -191,8 +193,9 @@ impl Engine {
         if self.rollback.own_duplicates.is_confirmed() {
             self.rollback.trust.other_process_runs();
         }
-        let (now, window, RollbackCheck { trust, time, .. }) = (self.now, &self.window, &mut self.rollback);
+        let (now, window, trust, time) = (self.now, &self.window, &mut self.rollback.trust, &mut self.clocks);
         if let Some(reason) = trust.settle(time, now, window) {
+            out.push(Output::DeleteMarker(Marker::AfterCharon));
             out.push(Output::Notice(Notice::LedgerTrusted(reason)));
         }
         // With a wrong clock, a lying peer could raise them to any time.
@@ -254,7 +257,7 @@ impl Engine {
 
     /// What the node waits for while it does not trust its ledger.
     pub fn start_check(&self) -> Option<StartCheck> {
-        self.rollback.trust.check(&self.rollback.time, &self.window)
+        self.rollback.trust.check(&self.clocks, &self.window)
     }
 
     /// Why votes of the running epoch may not be signed, if so.

@@ -46,6 +46,7 @@ impl Node {
             min_bid_gwei: 0,
             nonce: [0; 16],
             trusts_ledger: true,
+            doppelganger_epochs: 0,
         };
         Node {
             config,

@@ -18,7 +18,7 @@ use qbft::{PeerIndex, Time};
 use slashing::{Behind, FormerSignatures, Signable, VoteMark, Watermark};
 
 use super::Watermarks;
-use super::time_check::{self, TimeCheck};
+use crate::clocks::{self, Clocks};
 use crate::window::Window;
 
 /// How long to wait before a ledger that could not write is asked again.
@@ -260,7 +260,7 @@ impl Trust {
     }
 
     /// Finds out what the ledger may lack, and returns the reason to trust it when that is new.
-    pub(crate) fn settle(&mut self, time: &mut TimeCheck, now: Time, window: &Window) -> Option<TrustReason> {
+    pub(crate) fn settle(&mut self, time: &mut Clocks, now: Time, window: &Window) -> Option<TrustReason> {
         // This is noted even while the ledger is trusted. Otherwise a late dispute would count the limits from its own moment.
         let confirmed_at = time.confirmed_at(self.size.faults, now, window);
         if self.reason.is_some() {
@@ -299,7 +299,7 @@ impl Trust {
     }
 
     /// What the node waits for; none when it trusts its ledger.
-    pub(crate) fn check(&self, time: &TimeCheck, window: &Window) -> Option<StartCheck> {
+    pub(crate) fn check(&self, time: &Clocks, window: &Window) -> Option<StartCheck> {
         if self.reason.is_some() {
             return None;
         }
@@ -498,7 +498,7 @@ impl ChainTime {
 /// What can have been signed by that time of the own clock.
 fn former_signatures(until: Time, window: &Window) -> FormerSignatures {
     // A clock that agrees with others may still be behind by the tolerance, and the former process's ahead.
-    let margin_ns = time_check::tolerance_ns(window) + window.slot_ns() / 12;
+    let margin_ns = clocks::tolerance_ns(window) + window.slot_ns() / 12;
     FormerSignatures::by(window.slot_at(after(until, margin_ns)), window.spec().slots_per_epoch.max(1))
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cluster::GroupKey;
-use duty::{ConsensusMessage, Content, Duty, DutyKind, Input, Notice, Question, Reason};
+use duty::{ConsensusMessage, Content, Duty, DutyKind, Notice, Question, Reason};
 use eth::{CommitteeIndex, Container, Preset, Slot};
 use qbft::{Draft, Kind, Round};
 

@@ -53,7 +53,7 @@ fn a_leader_proposes_what_its_beacon_node_said_last() {
     let astray = node.vote(10, 2);
     assert_eq!(node.proposed(DUTY, 1, &astray).checked_blocks(), [block_root(Slot(10), 2)]);
     let (block, status) = (block_root(Slot(10), 2), BlockStatus::Unknown);
-    node.step(Input::BlockChecked { duty: DUTY, block, status, position: Default::default() });
+    node.step(Input::BlockChecked { duty: DUTY, block, source: None, status, position: Default::default() });
     let is_fetch = |output: &Output| matches!(output, Output::Fetch { duty: DUTY, .. });
     assert!(node.wake_until(node.time(10, 5_000), is_fetch).is_some());
     let newer = node.vote(10, 1);
@@ -130,7 +130,7 @@ fn what_the_ledger_refuses_for_good_is_refused_once() {
     let refused = Notice::ValueRefused { duty: DUTY, round, leader, reason, refusal: Some(refusal.clone()) };
     assert!(outputs.has(&refused), "the operator is told which rule it was: {outputs:?}");
     let head = node.chain.head(Slot(10), &Beacon::default());
-    let news = node.step(Input::Head(head));
+    let news = node.step(sim::world::head_event(head));
     assert!(news.consulted().is_empty() && news.notices().is_empty(), "no news changes that: {news:?}");
 
     // Nothing else is decided: that is why the duty is missed.
@@ -245,16 +245,16 @@ fn a_new_head_has_the_beacon_node_asked_at_once() {
     node.step(Input::FetchFailed { duty: DUTY });
     node.now = node.time(10, 4_010);
     let head = node.chain.head(Slot(10), &Beacon::default());
-    let outputs = node.step(Input::Head(head));
+    let outputs = node.step(sim::world::head_event(head));
     assert!(matches!(outputs.fetched()[..], [(DUTY, Fetch::Attestation(_))]), "{outputs:?}");
-    assert!(node.step(Input::Head(head)).fetched().is_empty(), "it is being asked");
+    assert!(node.step(sim::world::head_event(head)).fetched().is_empty(), "it is being asked");
 }
 
 #[test]
 fn a_head_that_the_beacon_node_has_announced_needs_no_question() {
     let mut node = begun(0);
     let announced = Beacon { head: 1, ..Beacon::default() };
-    node.step(Input::Head(node.chain.head(Slot(10), &announced)));
+    node.step(sim::world::head_event(node.chain.head(Slot(10), &announced)));
     let (known, unknown) = (node.vote(10, 1), node.vote(10, 2));
     let proposed = node.proposed(DUTY, 1, &known);
     assert_eq!((proposed.checked_blocks().len(), proposed.consulted().len()), (0, 1));
@@ -267,7 +267,7 @@ fn only_the_latest_head_is_known_without_a_question() {
     let mut node = begun(0);
     for head in [1, 2] {
         let announced = Beacon { head, ..Beacon::default() };
-        node.step(Input::Head(node.chain.head(Slot(10), &announced)));
+        node.step(sim::world::head_event(node.chain.head(Slot(10), &announced)));
     }
     let (latest, former) = (node.vote(10, 2), node.vote(10, 1));
     assert_eq!(node.proposed(DUTY, 1, &former).checked_blocks(), [block_root(Slot(10), 1)]);
@@ -282,7 +282,13 @@ fn a_head_that_is_not_verified_is_asked_about_until_it_is_and_no_longer() {
     let block = block_root(Slot(10), 1);
     assert_eq!(node.proposed(DUTY, 1, &leaders).checked_blocks(), [block]);
     let checked = |node: &mut Node, status| {
-        node.step(Input::BlockChecked { duty: DUTY, block, status, position: Default::default() })
+        node.step(Input::BlockChecked {
+            duty: DUTY,
+            block,
+            source: None,
+            status,
+            position: Default::default(),
+        })
     };
     let told = Notice::BlockOptimistic { duty: DUTY, block };
     let is_check = |output: &Output| matches!(output, Output::CheckBlock { .. });
@@ -308,7 +314,7 @@ fn whether_a_head_is_of_the_own_slot_is_told_from_its_announcement() {
         (0..3).for_each(|epoch| _ = node.resolve(epoch));
         let head = node.chain.head(Slot(head_slot), &Beacon::default());
         node.at(10, 3_990);
-        node.step(Input::Head(head));
+        node.step(sim::world::head_event(head));
         node.at(10, 4_000);
         let Content::Attester(set) = node.vote(10, 0).content else { panic!("it is an attester's") };
         let with_payload = set.iter().map(|(key, datum)| {

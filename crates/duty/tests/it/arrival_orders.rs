@@ -1,7 +1,7 @@
 //! Whatever arrives last, the engine acts on it in that very step. Each test goes through every order of what a duty waits for, and
 //! lets no time pass, so a timer cannot make up for a missed reaction.
 
-use duty::{DutyKind, Input, Time, VoteMark, Watermark, Watermarks};
+use duty::{DutyKind, Time, VoteMark, Watermark, Watermarks};
 use eth::{Epoch, Fork, Slot};
 use qbft::Kind;
 use sim::world::fake::key;
@@ -244,7 +244,7 @@ fn a_withheld_decision_goes_to_the_ledger_in_the_step_that_ends_the_rollback_che
                 match event {
                     Start::Decision => scene.fulfil(&case.sample),
                     Start::Tells(peer) => scene.peer_tells(*peer, Watermarks::from([(key(0), seen)])),
-                    Start::Head => scene.step(Input::HeadSlot(Slot(SLOT - 1))),
+                    Start::Head => scene.step(sim::world::head_slot(SLOT - 1)),
                     Start::LedgerWrites => scene.release(Party::Ledger),
                 }
             }

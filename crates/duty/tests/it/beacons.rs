@@ -1,6 +1,6 @@
 //! Beacon nodes that disagree, fail, change their mind, or are simply wrong.
 
-use duty::{DutyKind, Input, Reason};
+use duty::{DutyKind, Reason};
 use eth::{Address, Epoch, Slot};
 
 use sim::world::client::Asked;
@@ -260,7 +260,7 @@ fn a_value_is_judged_again_when_the_beacon_node_tells_other_duties() {
     assert_eq!(world.decided_in(behind, duty), None);
     world.nodes[behind].beacon.shuffling = None;
     let head = world.chain.head(duty.slot, &world.nodes[behind].beacon);
-    world.inject(behind, Input::Head(head));
+    world.inject(behind, sim::world::head_event(head));
     world.run_until_slot(19);
     assert_eq!(world.decided_in(behind, duty), Some(1), "it voted as soon as it knew better");
 }

@@ -1,6 +1,6 @@
 //! A leader's block is judged by what the other nodes can see of it, and honest differences between beacon nodes pass.
 
-use duty::{Duty, Input, Notice, Output, Reason};
+use duty::{Duty, Notice, Output, Reason};
 use eth::{Proposal, Slot};
 use qbft::Kind;
 use sim::world::beacon::{Beacon, Builds, PAYLOAD_GWEI, SeenBlock, value};
@@ -78,7 +78,10 @@ fn a_node_that_is_behind_stays_in_the_round_of_a_block_that_an_honest_peer_has_a
     world.crash(dead);
     let beacon = &mut world.nodes[behind].beacon;
     (beacon.head, beacon.knows_parents) = (1, false);
-    world.inject(behind, Input::Head(world.chain.head(Slot(SLOT - 1), &world.nodes[behind].beacon)));
+    world.inject(
+        behind,
+        sim::world::head_event(world.chain.head(Slot(SLOT - 1), &world.nodes[behind].beacon)),
+    );
     assert!(published_by(&mut world, 1_600).is_none());
     world.nodes[behind].beacon.knows_parents = true;
     assert!(published_by(&mut world, 2_900).is_some());
@@ -184,7 +187,7 @@ fn before_an_empty_block() -> (Node, Duty, duty::Value) {
     let (mut node, duty) = (Node::before(12), proposing(12));
     let key = node.chain.proposer(duty.slot).expect("one of ours").key;
     let reveal = duty::Signed::Randao { epoch: eth::Epoch(1) };
-    node.step(Input::Head(node.chain.head(Slot(11), &Beacon::default())));
+    node.step(sim::world::head_event(node.chain.head(Slot(11), &Beacon::default())));
     node.completed(Duty::new(duty.slot, duty::DutyKind::Randao), key, &reveal);
     node.at(12, 0);
     let (reveal, parent) = (group_sign(&key, reveal.signing_root(&node.spec)), block_root(Slot(11), 0));
@@ -217,7 +220,7 @@ fn an_announced_head_that_may_be_outdated_is_asked_about() {
         let (mut node, duty, empty) = before_an_empty_block();
         let duty::Content::Proposer { key, proposal } = empty.content else { panic!("it is a block") };
         let head = node.chain.head(Slot(head), &Beacon::default());
-        node.step(Input::Head(head));
+        node.step(sim::world::head_event(head));
         let block = node.chain.block(duty.slot, proposal.randao_reveal(), head.root, FEE_RECIPIENT);
         let outputs = node.proposed(duty, 2, &value(duty::Content::Proposer { key, proposal: block.into() }));
         assert_eq!(

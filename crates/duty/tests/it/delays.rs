@@ -124,7 +124,10 @@ fn the_sync_committee_misses_its_slots_with_an_optimistic_head_for_that() {
         let reported = node.at(slot, 0).reported(of_kind(slot - 2, DutyKind::SyncMessage));
         reasons.extend(reported.into_values().next().flatten().filter(|_| slot >= 12));
         if let Some(is_optimistic) = is_optimistic {
-            node.step(Input::Head(Head { is_optimistic, ..node.chain.head(Slot(slot), &Beacon::default()) }));
+            node.step(sim::world::head_event(Head {
+                is_optimistic,
+                ..node.chain.head(Slot(slot), &Beacon::default())
+            }));
         }
         node.at(slot, 4_000);
     }

@@ -73,6 +73,7 @@ impl Node {
             min_bid_gwei: 0,
             nonce: [1; 16],
             trusts_ledger: true,
+            doppelganger_epochs: 0,
         };
         change(&mut config);
         let spec = config.spec.clone();
@@ -169,7 +170,11 @@ impl Node {
 
     /// The own beacon node answers what it would have the cluster agree on.
     pub(crate) fn fetched(&mut self, duty: Duty, value: &Value) -> Outputs {
-        self.step(Input::Fetched { duty, value: value.clone(), payload_gwei: None })
+        let value = value.clone();
+        self.step(match duty.kind {
+            duty::DutyKind::InfoSync => Input::Priorities { slot: duty.slot, value },
+            _ => Input::Fetched { duty, value, info: duty::FetchInfo::default() },
+        })
     }
 
     /// A peer says that, showing these values.
@@ -328,7 +333,9 @@ impl Outputs {
     }
 
     pub(crate) fn fetched(&self) -> Vec<(Duty, &Fetch)> {
-        self.all(|output| if let Output::Fetch { duty, what } = output { Some((*duty, what)) } else { None })
+        self.all(
+            |output| if let Output::Fetch { duty, what, .. } = output { Some((*duty, what)) } else { None },
+        )
     }
 
     /// How many signatures are to be verified.

@@ -194,7 +194,7 @@ fn taken_back(node: &mut Node, keys: impl IntoIterator<Item = GroupKey>) -> Outp
         linked_since: None,
         duplicate: None,
     };
-    node.step(Input::PeerClock { peer: PeerIndex(2), ahead_ns: 0 });
+    node.step(Input::PeerClock { peer: PeerIndex(2), sample: Default::default() });
     let told = node.step(Input::WatermarkReply { from: PeerIndex(1), reply });
     assert!(told.0.iter().any(|output| matches!(output, duty::Output::FastForward(_))), "{told:?}");
     node.step(Input::FastForwarded(Ok(behind)))

@@ -88,7 +88,7 @@ fn a_process_that_was_suspended_ends_its_duties_in_one_step_and_sends_nothing_fo
         |scene| scene.step(Input::Connected(PeerIndex(1))),
         |scene| {
             let slot = scene.node.engine.slot_at(scene.node.now);
-            scene.step(Input::Head(scene.node.chain.head(slot, &Beacon::default())));
+            scene.step(sim::world::head_event(scene.node.chain.head(slot, &Beacon::default())));
         },
         |scene| {
             [Party::Ledger, Party::Workers].into_iter().for_each(|party| scene.release(party));

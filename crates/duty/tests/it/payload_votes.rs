@@ -98,11 +98,37 @@ fn nobody_votes_and_nobody_misses_a_duty_where_there_is_no_block() {
     node.ask(Question::PayloadAttestationData { slot: SLOT });
     let begun = node.at(12, 6_000);
     assert!(!begun.notices().iter().any(|notice| matches!(notice, Notice::Expected { duty: VOTING, .. })));
+    node.at(12, 9_500);
     assert_eq!(node.step(Input::FetchFailed { duty: VOTING }).refusals(), [Reason::NoBlock]);
     assert_eq!(node.ask(Question::PayloadAttestationData { slot: SLOT }).refusals(), [Reason::NoBlock]);
     let end = node.time(15, 0);
     let over = node.wake_through(end);
     assert!(over.reported(VOTING).is_empty() && !over.has(&Notice::Undecided(VOTING)), "{over:?}");
+}
+
+#[test]
+fn the_data_is_requested_until_it_is_final_or_the_attestations_are_due() {
+    let without_blobs = PayloadAttestationData { blob_data_available: false, ..SEEN };
+    for (answers, requests, begins) in [
+        (&[None, Some(without_blobs), Some(SEEN)][..], 3, true),
+        (&[Some(without_blobs)], 7, true),
+        (&[None], 15, false),
+    ] {
+        let (mut node, members) = before();
+        let (mut outputs, mut made) = (Some(node.at(12, 6_000)), 0);
+        let mut has_begun = false;
+        while outputs.as_ref().is_some_and(|outputs| asked(outputs) == 1) && !has_begun {
+            assert_eq!(node.now, node.time(12, 6_000 + 250 * made as i64));
+            let answered = match answers[made.min(answers.len() - 1)] {
+                Some(data) => node.fetched(VOTING, &votes(&members, data)),
+                None => node.step(Input::FetchFailed { duty: VOTING }),
+            };
+            (made, has_begun) = (made + 1, answered.has(&Notice::Started(VOTING)));
+            outputs = node
+                .wake_until(node.time(13, 0), |output| matches!(output, Output::Fetch { duty: VOTING, .. }));
+        }
+        assert_eq!((made, has_begun, outputs.is_none()), (requests, begins, true), "{answers:?}");
+    }
 }
 
 /// Beacon nodes may get the block at different moments.

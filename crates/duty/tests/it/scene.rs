@@ -111,19 +111,13 @@ impl Scene {
 
     fn answer(&mut self, output: &Outputs) -> Outputs {
         let input = match &output.0[0] {
-            Output::Fetch { duty, what } => match self.node.chain.value(*duty, what, &self.beacon) {
-                Some(value) if self.beacon.is_up => Input::Fetched { duty: *duty, value, payload_gwei: None },
+            Output::Fetch { duty, what, .. } => match self.node.chain.value(*duty, what, &self.beacon) {
+                Some(value) if self.beacon.is_up => {
+                    Input::Fetched { duty: *duty, value, info: duty::FetchInfo::default() }
+                }
                 _ => Input::FetchFailed { duty: *duty },
             },
-            Output::CheckBlock { duty, block } => {
-                let status = self.beacon.block_status(*block, duty.slot);
-                Input::BlockChecked {
-                    duty: *duty,
-                    block: *block,
-                    status,
-                    position: self.node.chain.position(*duty, *block, &self.beacon),
-                }
-            }
+            Output::CheckBlock { duty, block } => self.node.chain.check_block(*duty, *block, &[&self.beacon]),
             Output::FastForward(seen) => {
                 Input::FastForwarded(Ok(self.node.ledger.reconcile(seen).expect("the store works")))
             }

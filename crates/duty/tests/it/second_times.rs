@@ -5,7 +5,7 @@ use duty::{
     DuplicateStatus, DutyKind, Input, InstanceId, Notice, Output, Reason, Time, VoteMark, Watermark,
     WatermarkQuery, WatermarkQueryId, WatermarkReply, Watermarks,
 };
-use eth::{Epoch, Fork, Slot};
+use eth::{Epoch, Fork};
 use qbft::PeerIndex;
 use sim::world::fake::keys;
 use slashing::Refusal;
@@ -26,14 +26,14 @@ fn running(trusts_ledger: bool) -> Scene {
         scene.step(Input::Connected(PeerIndex(peer)));
         scene.peer_tells(peer, Watermarks::new());
     }
-    scene.step(Input::HeadSlot(Slot(9)));
+    scene.step(sim::world::head_slot(9));
     assert_eq!(scene.node.engine.withholds(), None);
     scene
 }
 
 fn go_to(scene: &mut Scene, slot: u64, ms: i64) {
     scene.jump_to(scene.node.time(slot, ms));
-    scene.step(Input::HeadSlot(Slot(slot)));
+    scene.step(sim::world::head_slot(slot));
     scene.learn_duties();
 }
 

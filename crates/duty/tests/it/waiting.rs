@@ -46,7 +46,7 @@ fn a_reorganisation_moves_duties_and_loses_none() {
     node.at(10, 4_000);
     node.chain.reorganise(Epoch(1), 3);
     let head = node.chain.head(Slot(10), &Default::default());
-    let outputs = node.step(Input::Head(head));
+    let outputs = node.step(sim::world::head_event(head));
     let is_asked = |output: &Output| matches!(output, Output::Resolve(Epoch(1)));
     assert!(outputs.0.iter().any(is_asked), "the duties are others now: {outputs:?}");
     node.resolve(1);
@@ -100,6 +100,6 @@ fn before_genesis_the_duties_of_the_first_epoch_are_asked_for_once_a_slot() {
     node.resolve(0);
     // A head event of the genesis hurries nobody.
     let head = node.chain.head(Slot(0), &Default::default());
-    assert!(node.step(Input::Head(head)).notices().is_empty());
+    assert!(node.step(sim::world::head_event(head)).notices().is_empty());
     assert!(node.at(0, 0).notices().iter().any(|notice| **notice == duty::Notice::Started(attesting(0))));
 }

@@ -8,6 +8,7 @@ use std::fmt;
 pub enum Invariant {
     NothingSlashableIsReleased,
     NothingSlashableCanBeCompleted,
+    NoDoppelganger,
     ReleasedIsPermitted,
     ReleasedIsDurable,
     LedgersOnlyGrow,
@@ -47,6 +48,9 @@ impl Invariant {
             }
             Invariant::NothingSlashableCanBeCompleted => {
                 "no two slashable group signatures can be formed from what honest nodes released and liars can sign"
+            }
+            Invariant::NoDoppelganger => {
+                "no honest node signs an attestation or a block while another client attests with the whole keys"
             }
             Invariant::ReleasedIsPermitted => {
                 "a node releases votes and blocks only with a permit of its ledger"

@@ -48,10 +48,10 @@ impl Meter {
         measured.map(|((kind, measure), (times, total))| (*kind, *measure, *times, *total))
     }
 
-    /// Selection proofs are signed an epoch ahead, so their time does not count.
+    /// Selection proofs are signed an epoch ahead, and nothing waits for the agreement on priorities, so their time does not count.
     fn measures(&self, duty: Duty) -> bool {
         let is_proof = matches!(duty.kind, DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution);
-        !is_proof && self.slots.contains(&duty.slot.0)
+        !is_proof && duty.kind != DutyKind::InfoSync && self.slots.contains(&duty.slot.0)
     }
 
     fn add(&mut self, duty: Duty, measure: Measure, times: i64, total: i64) {

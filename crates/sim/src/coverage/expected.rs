@@ -30,15 +30,13 @@ const WIRE: Expected = Expected::Unreached("the wire refuses it, and worlds have
 const FIRST: Expected = Expected::Unreached("the engine refuses it before it asks the ledger");
 const LIARS: Expected = Expected::Unreached("needs a quorum for a value that honest nodes refuse");
 const SMALL: Expected = Expected::Unreached("in the small sync committees of worlds all members aggregate");
-const NODE: Expected =
-    Expected::Unreached("the node refuses it before the ledger is asked, and worlds have no whole nodes");
 const OTHER_CLIENTS: Expected = Expected::Unreached("needs a cluster with nodes of other clients");
-const PREFERENCES: Expected = Expected::Unreached("the nodes of worlds exchange no preferences");
 
 /// Whether worlds are expected to reach the case. Cases that are not named must be reached.
 pub fn expected(case: Case) -> Expected {
     match case {
-        Case::Value(ValueKind::Preferences, _) | Case::Notice(NoticeKind::PreferencesAgreed) => PREFERENCES,
+        Case::Value(ValueKind::Preferences, Reason::WrongKindOfValue | Reason::WrongPreferences) => FEW,
+        Case::Value(ValueKind::Preferences, _) => NOT,
         Case::Value(ValueKind::PayloadVote, reason) => of_payload_vote(reason),
         Case::Value(kind, reason) => of_reason(reason)[kind as usize],
         // Where the own beacon node's value is refused and nothing is decided, that refusal is given as the cause.
@@ -176,7 +174,7 @@ const fn of_refusal(refusal: RefusalKind) -> [Expected; 2] {
         RefusalKind::SlotBelowFloor => [FEW, FEW],
         RefusalKind::SharesExpired => [HANDOVER, HANDOVER],
         RefusalKind::KeysWatched | RefusalKind::SignedElsewhere | RefusalKind::ValidatorSlashed => {
-            [NODE, NODE]
+            [Expected::Unreached("the node still votes for values that it may not sign"), YES]
         }
         RefusalKind::StoreFailed => [Expected::Unreached("a check writes nothing"), YES],
         RefusalKind::LedgerClosed => [YES, YES],

@@ -6,37 +6,26 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cluster::GroupKey;
-use duty::{
-    AttesterDatum, BlockPosition, BlockStatus, Content, Duty, DutyKind, Fetch, Value, WantedContribution,
-};
+use duty::{AttesterDatum, Content, Duty, Fetch, Value, WantedContribution};
 use eth::{
     Attestation, AttestationData, AttesterDuty, CommitteeIndex, Container, Preset, Root, SignatureBytes,
     Slot, SubcommitteeIndex, SyncCommitteeContribution,
 };
 use qbft::Hash;
 
-use super::chain::{self, Chain, block_root};
+use super::chain::{Chain, block_root};
 use super::fake::hash;
 
 pub use self::state::{Beacon, Builds, FEE_RECIPIENT, InvalidData, PAYLOAD_GWEI, SeenBlock};
-
-impl Beacon {
-    /// Its answer about a block in the duty's slot.
-    pub fn block_status(&self, block: Root, slot: Slot) -> BlockStatus {
-        match chain::block(block, slot).filter(|_| self.is_up && self.knows_parents) {
-            None => BlockStatus::Unknown,
-            Some((_, branch)) if self.unverified == Some(branch) => BlockStatus::Optimistic,
-            Some((of, _)) => BlockStatus::Known { is_of_slot: of == slot },
-        }
-    }
-}
 
 impl Chain {
     /// The value that the beacon node proposes for a duty. None if it has none.
     pub fn value(&self, duty: Duty, what: &Fetch, beacon: &Beacon) -> Option<Value> {
         let content = match what {
             // It answers 503, as the Beacon API says.
-            Fetch::Attestation(_) | Fetch::Block { .. } if beacon.unverified == Some(beacon.head) => {
+            Fetch::Attestation(_) | Fetch::Block { .. }
+                if beacon.unverified == Some(beacon.head) && !beacon.answers_while_optimistic =>
+            {
                 return None;
             }
             Fetch::Attestation(duties) => {
@@ -77,21 +66,6 @@ impl Chain {
             }
         };
         Some(value(content))
-    }
-
-    /// Where a block stands in the beacon node's chain, which has a block in every slot.
-    pub fn position(&self, duty: Duty, block: Root, beacon: &Beacon) -> BlockPosition {
-        let mut position = BlockPosition::default();
-        let Some((slot, branch)) = chain::block(block, duty.slot) else { return position };
-        if duty.kind == DutyKind::Proposer {
-            let later = duty.slot.0.saturating_sub(slot.0 + 1 + beacon.skips);
-            position.later_blocks = later.min(BlockPosition::MOST_LATER_BLOCKS.into()) as u8;
-        } else if branch == chain::ORPHANED {
-            position.checkpoint = Some(block_root(self.spec.first_slot(self.spec.epoch_of(slot)), branch));
-        } else if branch != beacon.head {
-            position.checkpoint = Some(self.attestation_data(duty.slot, beacon).target.root);
-        }
-        position
     }
 
     /// The attestation data with that root, on any branch.

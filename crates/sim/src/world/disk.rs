@@ -5,7 +5,7 @@ use eth::{Root, Slot, Spec};
 use slashing::{DutyId, Fault, Item, Ledger, MemoryStore, Present, Request, Signable};
 
 use super::World;
-use super::fake::keys;
+use super::fake::{key, keys};
 
 /// The state of a node's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,7 +78,9 @@ impl World {
             self.nodes[node].ledger = reopened.map(|ledger| ledger.continuing(inherited));
         }
         let slot = self.spec.slot_at_ns(self.nodes[node].clock.local(self.now).0);
+        let slashed = self.nodes[node].beacon.reports_slashing.then(|| key(0));
         let ledger = self.nodes[node].ledger.as_mut()?;
+        ledger.set_slashed(slashed.into_iter().collect());
         ledger.set_present(Present { slot, slots_per_epoch: self.spec.slots_per_epoch });
         Some(ledger)
     }

@@ -1,7 +1,7 @@
 //! What Gloas brings: payloads apart from their blocks, votes on them, and preferences of proposers.
 
 use cluster::GroupKey;
-use duty::{Content, Duty, DutyKind, PayloadMember, Question, Signed, Submission, Value};
+use duty::{PayloadMember, Question, Signed, Submission};
 use eth::containers::gloas::{ExecutionRequests, SELF_BUILD};
 use eth::containers::minimal::gloas::{BeaconBlock, BlockContents};
 use eth::{
@@ -115,19 +115,6 @@ impl Chain {
 }
 
 impl World {
-    /// How long a node goes on asking what to vote on a payload: until the payload is there, or the votes are due.
-    pub(super) fn asks_for_payload_ms(&self, duty: Duty, answer: Option<&Value>) -> i64 {
-        let is_there = match answer.map(|value| &value.content) {
-            Some(Content::PayloadAttestation(votes)) => votes.values().all(|vote| vote.payload_present),
-            _ => false,
-        };
-        if duty.kind != DutyKind::PayloadAttestation || is_there {
-            return 0;
-        }
-        let due_ns = self.spec.slot_start_ns(duty.slot) + self.spec.payload_attestation_due_ns();
-        ((due_ns - self.now.0) / 1_000_000).max(0)
-    }
-
     /// Schedules the client's requests of a slot that only Gloas has.
     pub(super) fn client_plans_for_payloads(&mut self, node: usize, slot: Slot, slot_start: duty::Time) {
         let later = (slot.0 + 1..=slot.0 + PREFERENCES_AHEAD).map(Slot);

@@ -120,14 +120,26 @@ impl World {
         if runs(&node) { node } else { others().unwrap_or(node) }
     }
 
+    /// The running nodes of other operators from which a request of this node gets an answer.
+    pub(super) fn reachable_from(&self, node: usize) -> Vec<usize> {
+        let is_lost = |way| self.network.cut.contains(&way) || self.network.silent.contains(&way);
+        let mut peers = self.peers_of(node);
+        peers.retain(|&peer| {
+            self.is_running(peer)
+                && !is_lost((node, peer))
+                && !is_lost((peer, node))
+                && !self.is_broken(node, peer)
+        });
+        peers
+    }
+
     fn is_broken(&self, a: usize, b: usize) -> bool {
         self.network.broken.get(&(a.min(b), a.max(b))).is_some_and(|until| self.now < *until)
     }
 
     /// Peers exchange versions and the time once they are connected.
     fn send_version(&mut self, from: usize, to: usize) {
-        let [theirs, own] = [from, to].map(|node| self.nodes[node].clock.local(self.now).0);
-        self.input_in(to, 240, Input::PeerClock { peer: self.peer(from), ahead_ns: theirs - own });
+        self.measure_clock(to, from);
         if let Some(reads_plural_contributions) = self.nodes[from].reads_plurals {
             let peer = self.peer(from);
             self.input_in(to, 250, Input::PeerTold { peer, reads_plural_contributions });

@@ -2,15 +2,17 @@
 
 use std::sync::Arc;
 
+use duty::chain::{HeaderQuery, block_to_verify, prefers_attestation_data};
 use duty::{
-    ConsensusMessage, Content, Duty, DutyKind, Fetch, Input, Notice, Output, PartialSet, Publication, Seat,
-    Signed, To,
+    ConsensusMessage, Content, Duty, DutyKind, Fetch, FetchInfo, Head, Input, Marker, Notice, Output,
+    PartialSet, Publication, Seat, Signed, To, Value,
 };
-use eth::{Epoch, Fork, Root, SignedProposal};
+use eth::{AttestationData, Epoch, Fork, SignedProposal};
 use qbft::{Draft, Hash, Kind};
 use slashing::{Refusal, Request};
 
 use super::disk::is_durable;
+use super::headers::choose;
 use super::network::Packet;
 use super::{Event, World};
 use crate::checker::Invariant;
@@ -21,8 +23,20 @@ impl World {
         self.reaches_stage(node, &output);
         match output {
             Output::Resolve(epoch) => self.resolve(node, epoch),
-            Output::Fetch { duty, what } => self.fetch(node, duty, &what),
-            Output::CheckBlock { duty, block } => self.check_block(node, duty, block),
+            Output::Fetch { duty, what, head } => self.fetch(node, duty, &what, head.as_ref()),
+            Output::CheckBlock { duty, block } => {
+                let checked = self.chain.check_block(duty, block, &self.nodes[node].beacons());
+                self.input_from_beacon(node, checked);
+            }
+            Output::CheckLiveness(epoch) => self.check_liveness(node, epoch),
+            Output::ExchangePriorities { slot, patience_ns } => {
+                self.exchange_priorities(node, slot, patience_ns)
+            }
+            Output::MeasureClocks => self.measure_clocks(node),
+            Output::Restart => self.restart_soon(node),
+            Output::DeleteMarker(Marker::Doppelganger) => self.nodes[node].has_doppelganger_marker = false,
+            // No ledger of a world began after a Charon node, and a restarted node goes without the stored proofs.
+            Output::DeleteMarker(Marker::AfterCharon) | Output::StoreSelections { .. } => {}
             Output::Register(epoch) => self.nodes[node].registrations.push((self.now, epoch)),
             Output::Subscribe(aggregators) => self.nodes[node].subscriptions.extend(aggregators),
             Output::Publish { duty, seats, what } => {
@@ -84,7 +98,7 @@ impl World {
         self.input_in(node, after_ms, input);
     }
 
-    fn input_from_beacon(&mut self, node: usize, input: Input) {
+    pub(super) fn input_from_beacon(&mut self, node: usize, input: Input) {
         let after_ms = self.nodes[node].beacon.delay_ms + self.random.between(0, 20);
         self.input_in(node, after_ms, input);
     }
@@ -100,32 +114,30 @@ impl World {
         self.input_from_beacon(node, input);
     }
 
-    fn fetch(&mut self, node: usize, duty: Duty, what: &Fetch) {
+    fn fetch(&mut self, node: usize, duty: Duty, what: &Fetch, head: Option<&Head>) {
         if self.settings.is_observed {
             self.nodes[node].fetches.push((self.now, duty));
         }
-        let beacon = &self.nodes[node].beacon;
-        let payload_gwei = beacon.builds.reported_gwei().filter(|_| duty.kind == DutyKind::Proposer);
-        let value = if beacon.is_up { self.chain.value(duty, what, beacon) } else { None };
-        if let Some(Content::Attester(set)) = value.as_ref().map(|value| &value.content)
-            && let Some(datum) = set.values().next()
-            && self.is_honest(node)
-        {
-            self.checks.reported(&datum.data);
-        }
-        let asked_ms = self.asks_for_payload_ms(duty, value.as_ref());
-        let input = match value {
-            Some(value) => Input::Fetched { duty, value, payload_gwei },
-            None => Input::FetchFailed { duty },
+        let beacons = self.nodes[node].beacons();
+        let asked = if duty.kind == DutyKind::Attester { &beacons[..] } else { &beacons[..1] };
+        let is_preferred =
+            |value: &Value| attestation_data(value).is_none_or(|data| prefers_attestation_data(&data, head));
+        let Some((source, value)) =
+            choose(asked, |beacon| self.chain.value(duty, what, beacon), is_preferred)
+        else {
+            return self.input_from_beacon(node, Input::FetchFailed { duty });
         };
-        let after_ms = asked_ms + self.nodes[node].beacon.delay_ms + self.random.between(0, 20);
-        self.input_in(node, after_ms, input);
-    }
-
-    fn check_block(&mut self, node: usize, duty: Duty, block: Root) {
-        let status = self.nodes[node].beacon.block_status(block, duty.slot);
-        let position = self.chain.position(duty, block, &self.nodes[node].beacon);
-        self.input_from_beacon(node, Input::BlockChecked { duty, block, status, position });
+        let header = block_to_verify(&value.content, head)
+            .and_then(|block| self.chain.header(HeaderQuery::Root(block), duty.slot, &beacons));
+        let info = FetchInfo {
+            source,
+            payload_gwei: beacons[0].builds.reported_gwei().filter(|_| duty.kind == DutyKind::Proposer),
+            is_optimistic: header.is_some_and(|(_, header)| header.is_optimistic),
+        };
+        if let Some(data) = attestation_data(&value).filter(|_| self.is_honest(node)) {
+            self.checks.reported(&data);
+        }
+        self.input_from_beacon(node, Input::Fetched { duty, value, info });
     }
 
     pub(super) fn publish(&mut self, node: usize, duty: Duty, seats: Vec<Seat>, what: Publication) {
@@ -151,7 +163,7 @@ impl World {
         self.input_from_beacon(node, Input::Published { duty, seats, accepted: false });
     }
 
-    fn send(&mut self, node: usize, to: To, duty: Duty, draft: Draft, mut values: Vec<duty::Value>) {
+    fn send(&mut self, node: usize, to: To, duty: Duty, draft: Draft, mut values: Vec<Value>) {
         if let (To::All, Some(lie)) = (to, self.nodes[node].lie)
             && let Some(invalid) = lie.false_proposals(&self.chain, duty, &draft, &values)
         {
@@ -179,7 +191,7 @@ impl World {
     }
 
     /// Sends the invalid values to the peers by turns.
-    fn send_invalid(&mut self, node: usize, duty: Duty, draft: &Draft, invalid: Vec<duty::Value>) {
+    fn send_invalid(&mut self, node: usize, duty: Duty, draft: &Draft, invalid: Vec<Value>) {
         for (turn, peer) in self.peers_of(node).into_iter().enumerate() {
             let Some(value) = invalid.get(turn % invalid.len().max(1)) else { continue };
             let draft = Draft { value: Some(value.hash), ..draft.clone() };
@@ -188,13 +200,7 @@ impl World {
         }
     }
 
-    fn signed(
-        &mut self,
-        node: usize,
-        duty: Duty,
-        draft: Draft,
-        values: Vec<duty::Value>,
-    ) -> ConsensusMessage {
+    fn signed(&mut self, node: usize, duty: Duty, draft: Draft, values: Vec<Value>) -> ConsensusMessage {
         let message =
             ConsensusMessage { duty, message: draft.signed(self.peer(node), Arc::from([])), values };
         self.register(&message);
@@ -204,6 +210,7 @@ impl World {
     fn send_partials(&mut self, node: usize, to: To, set: PartialSet) {
         if self.is_honest(node) {
             self.check_fees(node, &set);
+            self.check_for_doppelganger(node, &set);
             let restarts = self.nodes[node].restarts;
             let ledger = self.nodes[node].ledger.as_ref();
             let peer = self.nodes[node].peer;
@@ -286,5 +293,12 @@ impl World {
             self.checks.permitted(self.nodes[node].peer, permit);
         }
         self.input_soon(node, Input::Permitted { duty, permit });
+    }
+}
+
+fn attestation_data(value: &Value) -> Option<AttestationData> {
+    match &value.content {
+        Content::Attester(set) => set.values().next().map(|datum| datum.data),
+        _ => None,
     }
 }

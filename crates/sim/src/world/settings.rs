@@ -2,6 +2,8 @@
 
 use duty::ConsensusRules;
 
+use super::doppelganger::SplitKeys;
+
 /// The settings of a world.
 #[derive(Clone, Debug)]
 pub struct Settings {
@@ -45,6 +47,8 @@ pub struct Settings {
     pub head_ms: Option<i64>,
     /// The epoch in which the chain forks from Fulu to Gloas. None if it does not.
     pub gloas_from: Option<u64>,
+    /// How the cluster begins if its keys were split. None for new keys, which need no doppelganger check.
+    pub split_keys: Option<SplitKeys>,
 }
 
 impl Default for Settings {
@@ -70,6 +74,7 @@ impl Default for Settings {
             is_observed: true,
             head_ms: Some(2_000),
             gloas_from: None,
+            split_keys: None,
         }
     }
 }

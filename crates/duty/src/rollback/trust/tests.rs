@@ -27,16 +27,13 @@ fn window() -> Window {
 /// A node that starts, and what it knows of the time.
 struct Starting {
     trust: Trust,
-    time: TimeCheck,
+    time: Clocks,
 }
 
 impl Starting {
     /// Among so many others, of whom so many may lie.
     fn among(others: usize, faults: usize) -> Starting {
-        Starting {
-            trust: Trust::new(ClusterSize { others, faults }, START, None),
-            time: TimeCheck::default(),
-        }
+        Starting { trust: Trust::new(ClusterSize { others, faults }, START, None), time: Clocks::default() }
     }
 
     /// The same, when all peers' clocks and the chain agree with the own clock.
@@ -343,7 +340,7 @@ fn doubt_begins_everything_anew() {
 fn the_operator_is_told_from_when_on_the_node_signs() {
     let told = |others, faults, slot: i64| {
         let trust = Trust::new(ClusterSize { others, faults }, Time(slot * SLOT_NS), None);
-        let check = trust.check(&TimeCheck::default(), &window()).expect("it does not trust its ledger");
+        let check = trust.check(&Clocks::default(), &window()).expect("it does not trust its ledger");
         assert_eq!((check.answered, check.is_time_confirmed), (0, false));
         (check.needed, check.blocks_from.0, check.votes_from.0, check.all_from.0)
     };

@@ -24,6 +24,10 @@ pub struct Beacon {
     pub knows_parents: bool,
     /// The branch that its execution client has not verified.
     pub unverified: Option<u8>,
+    /// Whether it gives attestation data and blocks on that branch, against the Beacon API.
+    pub answers_while_optimistic: bool,
+    /// Whether it reports the first validator as slashed.
+    pub reports_slashing: bool,
     /// Whether it has aggregates and contributions.
     pub aggregates: bool,
     /// Votes in its aggregates.
@@ -113,6 +117,8 @@ impl Default for Beacon {
             fee_recipient: FEE_RECIPIENT,
             knows_parents: true,
             unverified: None,
+            answers_while_optimistic: false,
+            reports_slashing: false,
             aggregates: true,
             votes: 30,
             participants: 6,

@@ -1,0 +1,130 @@
+//! Which answers of beacon nodes count.
+//!
+//! The code that talks to beacon nodes only requests and reports. It uses the functions here to choose between the answers of several
+//! beacon nodes and to find out what else to request, and the simulator does the same.
+
+mod block_check;
+
+use std::collections::BTreeMap;
+
+use eth::{AttestationData, PayloadAttestationData, Root, Slot};
+use qbft::Time;
+
+use crate::window::Window;
+use crate::{Content, Head};
+
+pub use self::block_check::{BlockCheck, BlockHeader, HeaderQuery};
+
+/// The pause before the engine requests the data of a payload attestation again.
+pub(crate) const PAYLOAD_POLL_MS: i64 = 250;
+
+/// How long after payload attestations are due their data is still requested. The beacon node's clock may be behind this node's.
+const PAYLOAD_GRACE_MS: i64 = 500;
+
+/// One of this node's beacon nodes, by its position among the configured ones. The fallbacks come last.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct BeaconNodeId(pub u8);
+
+/// The head that each beacon node has announced last.
+#[derive(Debug, Default)]
+pub(crate) struct Heads(BTreeMap<BeaconNodeId, Head>);
+
+impl Heads {
+    pub(crate) fn set(&mut self, source: BeaconNodeId, head: Head) {
+        self.0.insert(source, head);
+    }
+
+    /// Whether some beacon node has this block as its head, and has verified it.
+    pub(crate) fn is_verified(&self, block: Root) -> bool {
+        self.0.values().any(|head| is_verified_head(head, block))
+    }
+}
+
+fn is_verified_head(head: &Head, block: Root) -> bool {
+    head.root == block && !head.is_optimistic
+}
+
+/// Whether to use this attestation data at once. If the slot's block has been announced, data with another head comes from a beacon
+/// node that is a moment behind, and counts only if no other beacon node has better.
+pub fn prefers_attestation_data(data: &AttestationData, announced: Option<&Head>) -> bool {
+    announced.is_none_or(|head| head.slot != data.slot || head.root == data.beacon_block_root)
+}
+
+/// Whether to use this header at once. One beacon node that has verified a block outweighs others that have not done so yet.
+pub fn prefers_header(header: &BlockHeader) -> bool {
+    !header.is_optimistic
+}
+
+/// The block whose header must be requested to fill in [`FetchInfo::is_optimistic`](crate::FetchInfo::is_optimistic), if any.
+///
+/// A beacon node should give no attestation data and no block while its head is optimistic, but not every one keeps to that.
+pub fn block_to_verify(content: &Content, announced: Option<&Head>) -> Option<Root> {
+    content.basis().filter(|block| !announced.is_some_and(|head| is_verified_head(head, *block)))
+}
+
+/// Whether this node may propose the data of a payload attestation. A payload or blobs that are missing get half of the time until the
+/// attestations are due. The cluster needs the other half to agree and sign.
+pub(crate) fn is_final(data: &PayloadAttestationData, slot: Slot, now: Time, window: &Window) -> bool {
+    let spec = window.spec();
+    let in_slot_ns = now.0.saturating_sub(window.slot_start(slot).0);
+    let is_all_there = data.payload_present && data.blob_data_available;
+    is_all_there || in_slot_ns >= spec.payload_due_ns().midpoint(spec.payload_attestation_due_ns())
+}
+
+/// Whether a block that arrives now would still get payload attestations.
+pub(crate) fn may_block_still_come(slot: Slot, now: Time, window: &Window) -> bool {
+    let due = Time(window.slot_start(slot).0.saturating_add(window.spec().payload_attestation_due_ns()));
+    now < due.plus_ms(PAYLOAD_GRACE_MS)
+}
+
+#[cfg(test)]
+mod tests {
+    use eth::{Fork, Genesis, Preset, Spec, Version};
+
+    use super::*;
+
+    #[test]
+    fn a_missing_payload_is_final_halfway_to_the_time_when_attestations_are_due() {
+        let genesis = Genesis {
+            genesis_time: 0,
+            genesis_validators_root: Root::ZERO,
+            genesis_fork_version: Version([0; 4]),
+        };
+        let window = Window::new(Spec::local(Preset::Minimal, genesis, 12_000, Fork::Gloas));
+        let at = |ms| window.slot_start(Slot(3)).plus_ms(ms);
+        let is_final = |payload_present, blob_data_available, ms| {
+            let data = PayloadAttestationData { payload_present, blob_data_available, ..Default::default() };
+            is_final(&data, Slot(3), at(ms), &window)
+        };
+        assert_eq!(
+            [6_000, 7_499, 7_500].map(|ms| is_final(false, false, ms)),
+            [false, false, true],
+            "due after 9 s"
+        );
+        assert_eq!(
+            [(true, false), (false, true), (true, true)].map(|(a, b)| is_final(a, b, 6_000)),
+            [false, false, true]
+        );
+        assert_eq!([9_499, 9_500].map(|ms| may_block_still_come(Slot(3), at(ms), &window)), [true, false]);
+    }
+
+    #[test]
+    fn only_the_announced_block_of_the_same_slot_makes_other_attestation_data_second_best() {
+        let head = |slot| Head {
+            slot: Slot(slot),
+            root: Root([1; 32]),
+            previous_dependent_root: Root::ZERO,
+            current_dependent_root: Root::ZERO,
+            is_optimistic: false,
+        };
+        let data = |byte| AttestationData {
+            slot: Slot(9),
+            beacon_block_root: Root([byte; 32]),
+            ..Default::default()
+        };
+        assert!(prefers_attestation_data(&data(1), Some(&head(9))));
+        assert!(!prefers_attestation_data(&data(2), Some(&head(9))));
+        assert!(prefers_attestation_data(&data(2), Some(&head(8))), "the slot's block may have come since");
+        assert!(prefers_attestation_data(&data(2), None));
+    }
+}

@@ -1,0 +1,231 @@
+//! Finds out from block headers whether the beacon node knows a block, and where the block stands in its chain.
+
+use std::ops::ControlFlow::{self, Break, Continue};
+
+use eth::{Root, Slot, Spec};
+
+use crate::{BlockPosition, BlockStatus, Duty, DutyKind};
+
+/// What a beacon node reports of a block.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BlockHeader {
+    /// The block.
+    pub root: Root,
+    /// Its slot.
+    pub slot: Slot,
+    /// Its parent.
+    pub parent_root: Root,
+    /// Whether the execution client has not verified its payload yet.
+    pub is_optimistic: bool,
+}
+
+/// A header to request from the beacon nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HeaderQuery {
+    /// The block with this root, on any branch. [`prefers_header`](super::prefers_header) chooses between beacon nodes.
+    Root(Root),
+    /// The block of this slot on the chain that the beacon node follows.
+    Slot(Slot),
+    /// The beacon node's head.
+    Head,
+}
+
+/// Carries out an [`Output::CheckBlock`](crate::Output::CheckBlock), one header at a time.
+///
+/// Request the header that [`query`](BlockCheck::query) names and pass it to [`answer`](BlockCheck::answer), until that returns the
+/// result. The check ends after at most two requests for each slot of an epoch, whatever the beacon node answers.
+#[derive(Clone, Copy, Debug)]
+pub struct BlockCheck {
+    duty: Duty,
+    /// The first slot of the duty's epoch.
+    first_slot: Slot,
+    /// The slot of the block, once the beacon node has reported it.
+    slot: Slot,
+    stage: Stage,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Stage {
+    /// Requests the block itself.
+    Block(Root),
+    /// Finds out whether this ancestor is on the beacon node's own chain. Some beacon nodes call every block canonical that is
+    /// requested by its root, so the block of its slot is requested.
+    Canonical(BlockHeader),
+    /// Requests the parent of this ancestor.
+    Parent(BlockHeader),
+    /// Requests the head, which may be a later block than the one that a leader builds on.
+    Head,
+    /// Requests the parent of such a head.
+    BeforeHead(Root),
+}
+
+type Progress = ControlFlow<(BlockStatus, BlockPosition), BlockCheck>;
+
+impl BlockCheck {
+    /// Begins to check a block that a value of the duty attests to or builds on.
+    pub fn new(duty: Duty, block: Root, spec: &Spec) -> BlockCheck {
+        let first_slot = spec.first_slot(spec.epoch_of(duty.slot));
+        BlockCheck { duty, first_slot, slot: duty.slot, stage: Stage::Block(block) }
+    }
+
+    /// The header to request next.
+    pub fn query(&self) -> HeaderQuery {
+        match self.stage {
+            Stage::Block(root) | Stage::BeforeHead(root) => HeaderQuery::Root(root),
+            Stage::Canonical(block) => HeaderQuery::Slot(block.slot),
+            Stage::Parent(block) => HeaderQuery::Root(block.parent_root),
+            Stage::Head => HeaderQuery::Head,
+        }
+    }
+
+    /// Takes the requested header: `None` if there is no such block or the request failed.
+    pub fn answer(self, header: Option<BlockHeader>) -> Progress {
+        match self.stage {
+            Stage::Block(_) => match header.filter(|block| block.slot <= self.duty.slot) {
+                None => Break((BlockStatus::Unknown, BlockPosition::default())),
+                Some(block) if block.is_optimistic => {
+                    Break((BlockStatus::Optimistic, BlockPosition::default()))
+                }
+                Some(block) => BlockCheck { slot: block.slot, ..self }.locate(block),
+            },
+            Stage::Canonical(block) if header.is_some_and(|canonical| canonical.root == block.root) => {
+                self.known(BlockPosition::default())
+            }
+            Stage::Canonical(block) => self.then(Stage::Parent(block)),
+            // Slots must fall, so that the way back is at most an epoch long.
+            Stage::Parent(child) => match header.filter(|parent| parent.slot < child.slot) {
+                Some(parent) => self.seek_checkpoint(parent),
+                None => self.known(BlockPosition::default()),
+            },
+            Stage::Head => match header.filter(|head| self.is_later(head)) {
+                Some(head) => self.then(Stage::BeforeHead(head.parent_root)),
+                None => self.later_blocks(0),
+            },
+            Stage::BeforeHead(_) if header.is_some_and(|block| self.is_later(&block)) => {
+                self.later_blocks(BlockPosition::MOST_LATER_BLOCKS)
+            }
+            Stage::BeforeHead(_) => self.later_blocks(1),
+        }
+    }
+
+    fn locate(self, block: BlockHeader) -> Progress {
+        match self.duty.kind {
+            DutyKind::Attester => self.seek_checkpoint(block),
+            _ if block.slot.0.saturating_add(1) >= self.duty.slot.0 => self.later_blocks(0),
+            _ => self.then(Stage::Head),
+        }
+    }
+
+    /// Follows the ancestors back to the start of the epoch, or until they join the beacon node's own chain.
+    fn seek_checkpoint(self, ancestor: BlockHeader) -> Progress {
+        match ancestor.slot > self.first_slot {
+            true => self.then(Stage::Canonical(ancestor)),
+            false => {
+                self.known(BlockPosition { checkpoint: Some(ancestor.root), ..BlockPosition::default() })
+            }
+        }
+    }
+
+    /// Whether this is a verified block between the checked one and the duty's slot.
+    fn is_later(&self, block: &BlockHeader) -> bool {
+        self.slot < block.slot && block.slot < self.duty.slot && !block.is_optimistic
+    }
+
+    fn then(self, stage: Stage) -> Progress {
+        Continue(BlockCheck { stage, ..self })
+    }
+
+    fn later_blocks(self, later_blocks: u8) -> Progress {
+        self.known(BlockPosition { later_blocks, ..BlockPosition::default() })
+    }
+
+    fn known(self, position: BlockPosition) -> Progress {
+        Break((BlockStatus::Known { is_of_slot: self.slot == self.duty.slot }, position))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use eth::{Fork, Genesis, Preset, Version};
+
+    use super::*;
+
+    /// Blocks are numbered, and the last two digits are the slot. The beacon node's chain is 6, 8, 9, 12, and slot 8 begins an
+    /// epoch. 109 and 110 branch off after 8; 208 and 209 after 6, and so does 210 alone. 211 is its own parent.
+    fn check(kind: DutyKind, block: u8, optimistic: &[u8]) -> (BlockStatus, BlockPosition) {
+        let parents = [
+            (6, 5),
+            (8, 6),
+            (9, 8),
+            (12, 9),
+            (14, 12),
+            (15, 14),
+            (109, 8),
+            (110, 109),
+            (208, 6),
+            (209, 208),
+            (210, 6),
+            (211, 211),
+        ];
+        let header = |number: u8| {
+            let (_, parent) = parents.into_iter().find(|(known, _)| *known == number)?;
+            let (slot, is_optimistic) = (Slot((number % 100).into()), optimistic.contains(&number));
+            Some(BlockHeader {
+                root: Root([number; 32]),
+                slot,
+                parent_root: Root([parent; 32]),
+                is_optimistic,
+            })
+        };
+        let genesis = Genesis {
+            genesis_time: 0,
+            genesis_validators_root: Root::ZERO,
+            genesis_fork_version: Version([0; 4]),
+        };
+        let spec = Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu);
+        let mut check = BlockCheck::new(Duty::new(Slot(14), kind), Root([block; 32]), &spec);
+        loop {
+            let number = match check.query() {
+                HeaderQuery::Root(root) => root.0[0],
+                HeaderQuery::Slot(slot) => slot.0 as u8,
+                HeaderQuery::Head => 12,
+            };
+            match check.answer(header(number)) {
+                Continue(next) => check = next,
+                Break(result) => return result,
+            }
+        }
+    }
+
+    #[test]
+    fn a_block_is_known_if_it_is_verified_and_not_later_than_the_duty() {
+        let status = |block, optimistic: &[u8]| check(DutyKind::Attester, block, optimistic).0;
+        assert_eq!(status(14, &[]), BlockStatus::Known { is_of_slot: true });
+        assert_eq!(status(12, &[]), BlockStatus::Known { is_of_slot: false });
+        assert_eq!(status(12, &[12]), BlockStatus::Optimistic);
+        assert_eq!([status(15, &[]), status(7, &[])], [BlockStatus::Unknown; 2]);
+    }
+
+    #[test]
+    fn a_head_off_the_own_chain_is_followed_back_to_its_checkpoint() {
+        for (head, checkpoint) in [
+            (9, None),
+            (8, Some(8)),
+            (6, Some(6)),
+            (110, Some(8)),
+            (209, Some(208)),
+            (210, Some(6)),
+            (211, None),
+        ] {
+            let expected = checkpoint.map(|number| Root([number; 32]));
+            assert_eq!(check(DutyKind::Attester, head, &[]).1.checkpoint, expected, "{head}");
+        }
+    }
+
+    #[test]
+    fn only_verified_blocks_count_as_later_than_a_parent() {
+        let later = |parent, optimistic: &[u8]| check(DutyKind::Proposer, parent, optimistic).1.later_blocks;
+        assert_eq!([12, 9, 110, 8, 6].map(|parent| later(parent, &[])), [0, 1, 1, 2, 2]);
+        assert_eq!([later(8, &[9]), later(8, &[12])], [1, 0]);
+    }
+}

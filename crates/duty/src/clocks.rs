@@ -1,0 +1,334 @@
+//! What the node knows of the time besides its own clock: the machine's wall time, the peers' clocks, and the head of the chain.
+//!
+//! The node's clock is monotonic and follows wall time only in small steps. The two part after the machine has slept, or when someone
+//! sets wall time wrong. One table of the peers' clocks answers three questions:
+//!
+//! | question | rule |
+//! |---|---|
+//! | May the rollback check rely on the time? | f + 1 peers are within a quarter of a slot, and the head is recent |
+//! | Is the operator to be warned? | most peers are more than a second away from wall time or from the node's clock |
+//! | Must the node restart to take up wall time? | wall time has been a slot or more away for long, and the peers do not contradict it |
+
+use std::collections::BTreeMap;
+
+use eth::Slot;
+use qbft::{PeerIndex, Time};
+
+use crate::window::Window;
+
+/// The difference between clocks from which duties are missed. A consensus round takes about as long.
+const WARNING_NS: i64 = 1_000_000_000;
+
+/// Comparisons in a row that must find the two clocks apart before a restart. Operators set wall time wrong, and right again.
+const COMPARISONS: u32 = 10;
+
+/// Comparisons after which wall time is believed even without enough peers to confirm it. Peers are asked at once, and then once a
+/// minute.
+const COMPARISONS_WITHOUT_PEERS: u32 = 90;
+
+/// A measurement of a peer's clock. All values are nanoseconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ClockSample {
+    /// How far the peer's clock is ahead of the node's clock.
+    pub ahead_ns: i64,
+    /// How far this machine's wall time was ahead of the node's clock at that moment.
+    pub wall_ahead_ns: i64,
+    /// Half the round trip of the measurement. That much of the difference may come from the network.
+    pub doubt_ns: i64,
+}
+
+impl ClockSample {
+    fn ahead_of_wall_ns(&self) -> i64 {
+        self.ahead_ns.saturating_sub(self.wall_ahead_ns)
+    }
+
+    /// How far the peer's clock is ahead of wall time at least; negative if it is behind.
+    fn surely_ahead_of_wall_ns(&self) -> i64 {
+        let offset_ns = self.ahead_of_wall_ns();
+        offset_ns.saturating_abs().saturating_sub(self.doubt_ns).max(0) * offset_ns.signum()
+    }
+}
+
+/// What to do after wall time was compared with the node's clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ClockAction {
+    Nothing,
+    MeasurePeers,
+    Restart,
+}
+
+/// The clocks that this node has compared its own with.
+#[derive(Debug, Default)]
+pub(crate) struct Clocks {
+    peers: BTreeMap<PeerIndex, PeerClock>,
+    /// How far wall time is ahead of the node's clock, in nanoseconds.
+    wall_ahead_ns: i64,
+    /// Comparisons in a row that found wall time a slot or more away.
+    apart: u32,
+    /// The slot of the beacon node's head.
+    head: Option<Slot>,
+    /// When the time was first confirmed.
+    confirmed_at: Option<Time>,
+}
+
+#[derive(Debug, Default)]
+struct PeerClock {
+    /// How far the peer's clock is from the node's at most, by its latest measurement or timestamp.
+    distance_ns: u64,
+    sample: Option<ClockSample>,
+    /// Whether the sample was taken since wall time and the node's clock have parted.
+    is_since_parting: bool,
+}
+
+/// The greatest difference between clocks that agree.
+pub(crate) fn tolerance_ns(window: &Window) -> i64 {
+    window.slot_ns() / 4
+}
+
+impl Clocks {
+    /// Takes a measurement of a peer's clock.
+    pub(crate) fn set_sample(&mut self, peer: PeerIndex, sample: ClockSample) {
+        let distance_ns = sample.ahead_ns.unsigned_abs().saturating_add(sample.doubt_ns.unsigned_abs());
+        self.peers
+            .insert(peer, PeerClock { distance_ns, sample: Some(sample), is_since_parting: self.apart > 0 });
+    }
+
+    /// Takes the timestamp of a peer's message. Its time on the way is not known, so it only serves the rollback check, for which a
+    /// slow message errs on the safe side.
+    pub(crate) fn set_clock(&mut self, peer: PeerIndex, ahead_ns: i64) {
+        self.peers.entry(peer).or_default().distance_ns = ahead_ns.unsigned_abs();
+    }
+
+    pub(crate) fn set_head(&mut self, slot: Slot) {
+        self.head = Some(slot);
+    }
+
+    /// Forgets a peer that has disconnected, since its clock may be set before it returns.
+    pub(crate) fn forget(&mut self, peer: PeerIndex) {
+        self.peers.remove(&peer);
+    }
+
+    /// Whether the peer's clock agrees with the node's.
+    pub(crate) fn agrees(&self, peer: PeerIndex, window: &Window) -> bool {
+        self.peers.get(&peer).is_some_and(|clock| clock.distance_ns <= tolerance_ns(window).unsigned_abs())
+    }
+
+    /// Whether more peers agree with the node's clock than may be Byzantine.
+    pub(crate) fn is_plausible(&self, faults: usize, window: &Window) -> bool {
+        self.peers.keys().filter(|peer| self.agrees(**peer, window)).count() > faults
+    }
+
+    /// Whether the chain does not contradict the clock either: its head is not in the future, and not more than an epoch old.
+    fn is_confirmed(&self, faults: usize, now: Time, window: &Window) -> bool {
+        let present = window.slot_at(now).0;
+        let oldest = present.saturating_sub(window.spec().slots_per_epoch);
+        let has_head = self.head.is_some_and(|head| (oldest..=present).contains(&head.0));
+        has_head && self.is_plausible(faults, window)
+    }
+
+    /// When the time was first confirmed. From then on the node's clock runs without jumps.
+    pub(crate) fn confirmed_at(&mut self, faults: usize, now: Time, window: &Window) -> Option<Time> {
+        if self.confirmed_at.is_none() && self.is_confirmed(faults, now, window) {
+            self.confirmed_at = Some(now);
+        }
+        self.confirmed_at
+    }
+
+    /// Whether the time has been confirmed.
+    pub(crate) fn has_been_confirmed(&self) -> bool {
+        self.confirmed_at.is_some()
+    }
+
+    /// Whether most peers contradict wall time, which a validator client uses, or the node's clock. It takes the samples of `needed`
+    /// peers.
+    pub(crate) fn is_contradicted(&self, needed: usize) -> bool {
+        let offsets =
+            || self.peers.values().filter_map(|clock| Some(clock.sample?.surely_ahead_of_wall_ns()));
+        let is_far = |offset_ns: i64| offset_ns.saturating_abs() > WARNING_NS;
+        let contradicts = |offset: &i64| is_far(*offset) || is_far(offset.saturating_add(self.wall_ahead_ns));
+        let (measured, against) = (offsets().count(), offsets().filter(contradicts).count());
+        measured >= needed.max(1) && 2 * against > measured
+    }
+
+    /// Takes how far wall time is ahead of the node's clock, once a second.
+    ///
+    /// The peers show which of the two is right. After the machine has slept the node's clock is behind theirs, and only a restart
+    /// moves it. After a wrong setting only wall time differs from theirs, and a restart would adopt the mistake.
+    pub(crate) fn compare_wall_time(
+        &mut self,
+        wall_ahead_ns: i64,
+        faults: usize,
+        window: &Window,
+    ) -> ClockAction {
+        self.wall_ahead_ns = wall_ahead_ns;
+        if wall_ahead_ns.saturating_abs() < window.slot_ns() {
+            self.apart = 0;
+            self.peers.values_mut().for_each(|clock| clock.is_since_parting = false);
+            return ClockAction::Nothing;
+        }
+        self.apart = self.apart.saturating_add(1);
+        let samples =
+            || self.peers.values().filter(|clock| clock.is_since_parting).filter_map(|clock| clock.sample);
+        let is_for_wall_time =
+            |sample: &ClockSample| sample.ahead_of_wall_ns().unsigned_abs() < sample.ahead_ns.unsigned_abs();
+        let for_wall_time = samples().filter(is_for_wall_time).count();
+        let needed = if for_wall_time > faults { COMPARISONS } else { COMPARISONS_WITHOUT_PEERS };
+        match self.apart {
+            1 => ClockAction::MeasurePeers,
+            apart if apart >= needed && 2 * for_wall_time >= samples().count() => ClockAction::Restart,
+            _ => ClockAction::Nothing,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use eth::{Fork, Genesis, Preset, Root, Spec, Version};
+
+    use super::*;
+
+    const S: i64 = 1_000_000_000;
+
+    fn window() -> Window {
+        let genesis = Genesis {
+            genesis_time: 0,
+            genesis_validators_root: Root::ZERO,
+            genesis_fork_version: Version([0; 4]),
+        };
+        Window::new(Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu))
+    }
+
+    /// Measures a peer whose clock is that far ahead of wall time.
+    fn measure(clocks: &mut Clocks, peer: u8, offset_ns: i64, round_trip_ns: i64) {
+        let (wall_ahead_ns, doubt_ns) = (clocks.wall_ahead_ns, round_trip_ns / 2);
+        let ahead_ns = offset_ns.saturating_add(wall_ahead_ns);
+        clocks.set_sample(PeerIndex(peer), ClockSample { ahead_ns, wall_ahead_ns, doubt_ns });
+    }
+
+    fn heard(offsets_s: [i64; 3]) -> Clocks {
+        let mut clocks = Clocks::default();
+        (0..).zip(offsets_s).for_each(|(peer, offset)| measure(&mut clocks, peer, offset * S, S / 50));
+        clocks
+    }
+
+    /// Whether one of this many comparisons requires a restart.
+    fn must_restart(clocks: &mut Clocks, wall_ahead_s: i64, times: u32) -> bool {
+        (0..times).any(|_| clocks.compare_wall_time(wall_ahead_s * S, 1, &window()) == ClockAction::Restart)
+    }
+
+    #[test]
+    fn more_peers_than_may_lie_and_the_head_confirm_the_time() {
+        let window = window();
+        let now = window.slot_start(Slot(20));
+        for (clocks_s, head, is_confirmed) in [
+            (&[0, 3][..], 20, true),
+            (&[0, -3], 12, true),
+            (&[0, 4], 20, false),
+            (&[0], 20, false),
+            (&[0, -3_600, 3_600], 20, false),
+            (&[0, 0], 11, false),
+            (&[0, 0], 21, false),
+        ] {
+            let mut time = Clocks::default();
+            (1..).zip(clocks_s).for_each(|(peer, ahead_s)| time.set_clock(PeerIndex(peer), ahead_s * S));
+            assert_eq!(time.confirmed_at(1, now, &window), None, "no head is known");
+            time.set_head(Slot(head));
+            let confirmed = time.confirmed_at(1, now, &window).is_some();
+            assert_eq!(confirmed, is_confirmed, "{clocks_s:?}, head {head}");
+        }
+    }
+
+    #[test]
+    fn a_peer_agrees_only_if_the_network_cannot_hide_a_larger_difference() {
+        let mut clocks = Clocks::default();
+        for (offset_s, round_trip_s, agrees) in [(2, 2, true), (-2, 2, true), (2, 3, false), (-2, 3, false)] {
+            measure(&mut clocks, 1, offset_s * S, round_trip_s * S);
+            assert_eq!(clocks.agrees(PeerIndex(1), &window()), agrees, "{offset_s} s in {round_trip_s} s");
+        }
+    }
+
+    #[test]
+    fn a_peer_that_is_gone_confirms_nothing() {
+        let mut time = Clocks::default();
+        time.set_clock(PeerIndex(1), 0);
+        time.forget(PeerIndex(1));
+        assert!(time.peers.is_empty());
+    }
+
+    #[test]
+    fn most_peers_decide_whose_clock_is_wrong() {
+        assert!(heard([-9, -9, -9]).is_contradicted(2));
+        assert!(heard([0, 5, 5]).is_contradicted(2));
+        assert!(!heard([0, 0, 5]).is_contradicted(2), "only that peer's clock is wrong");
+        let mut clocks = heard([5, 5, 0]);
+        clocks.forget(PeerIndex(0));
+        assert!(!clocks.is_contradicted(2), "one of two");
+        clocks.forget(PeerIndex(2));
+        assert!(!clocks.is_contradicted(2), "a single peer may be faulty");
+    }
+
+    #[test]
+    fn a_slow_network_is_not_taken_for_a_wrong_clock() {
+        let mut clocks = heard([0, 0, 0]);
+        (0..3).for_each(|peer| measure(&mut clocks, peer, 2 * S, 3 * S));
+        assert!(!clocks.is_contradicted(2));
+        (0..3).for_each(|peer| clocks.set_clock(PeerIndex(peer), -9 * S));
+        assert!(!clocks.is_contradicted(2), "a timestamp may have been long on its way");
+        (0..3).for_each(|peer| measure(&mut clocks, peer, i64::MIN, 0));
+        assert!(clocks.is_contradicted(2), "extreme values do not overflow");
+    }
+
+    #[test]
+    fn both_wall_time_and_the_nodes_clock_are_compared() {
+        let mut clocks = heard([0, 0, 0]);
+        must_restart(&mut clocks, 3_600, 1);
+        assert!(clocks.is_contradicted(2), "after a suspend only the node's clock is wrong");
+        let mut clocks = heard([-3_600, -3_600, -3_600]);
+        must_restart(&mut clocks, 3_600, 1);
+        assert!(clocks.is_contradicted(2), "after a wrong time setting only wall time is wrong");
+    }
+
+    #[test]
+    fn peers_are_measured_once_when_the_two_clocks_part() {
+        let mut clocks = Clocks::default();
+        let actions = [11, 12, 12, 0, -12].map(|ahead_s| clocks.compare_wall_time(ahead_s * S, 1, &window()));
+        assert_eq!(
+            actions.map(|action| action == ClockAction::MeasurePeers),
+            [false, true, false, false, true]
+        );
+    }
+
+    #[test]
+    fn a_clock_that_is_set_wrong_and_right_again_causes_no_restart() {
+        let mut clocks = Clocks::default();
+        for _ in 0..3 {
+            assert!(!must_restart(&mut clocks, 3_600, COMPARISONS_WITHOUT_PEERS - 1));
+            assert!(!must_restart(&mut clocks, 11, 1));
+        }
+        assert!(!must_restart(&mut clocks, -3_600, COMPARISONS_WITHOUT_PEERS - 1));
+        assert!(must_restart(&mut clocks, -3_600, 1), "no peer contradicts");
+    }
+
+    #[test]
+    fn peers_tell_a_suspended_machine_from_a_wrong_time_setting() {
+        let [honest, other, faulty] = [1, 2, 3];
+        // Suspended for an hour: wall time agrees with the peers.
+        let mut clocks = Clocks::default();
+        measure(&mut clocks, other, 0, 0);
+        measure(&mut clocks, honest, 0, 0);
+        assert!(!must_restart(&mut clocks, 3_600, COMPARISONS), "earlier reports do not count");
+        measure(&mut clocks, faulty, -3_600 * S, 0);
+        measure(&mut clocks, honest, S / 10, 0);
+        assert!(!must_restart(&mut clocks, 3_600, 1), "one peer may be faulty");
+        measure(&mut clocks, other, -S / 10, 0);
+        assert!(must_restart(&mut clocks, 3_600, 1));
+        // Set an hour ahead: the peers agree with the node's clock.
+        let mut clocks = Clocks::default();
+        must_restart(&mut clocks, 3_600, 1);
+        measure(&mut clocks, faulty, 0, 0);
+        assert!(!must_restart(&mut clocks, 3_600, 2 * COMPARISONS), "one peer may be faulty");
+        measure(&mut clocks, honest, -3_600 * S, 0);
+        measure(&mut clocks, other, -3_599 * S, 0);
+        assert!(!must_restart(&mut clocks, 3_600, 10 * COMPARISONS_WITHOUT_PEERS));
+    }
+}

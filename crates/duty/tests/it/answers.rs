@@ -1,0 +1,108 @@
+//! Which answers of beacon nodes count, and what the engine does about wrong clocks and at the end of an epoch.
+
+use duty::{BeaconNodeId, FetchInfo, Head, Input, Notice, Output};
+use eth::Slot;
+use sim::world::beacon::{Beacon, InvalidData};
+use sim::world::{Settings, World, attesting, leader};
+
+use crate::node::{Node, data};
+
+#[test]
+fn a_value_on_an_optimistic_block_is_proposed_only_if_some_beacon_node_has_verified_that_block() {
+    let slot = (10..14).find(|slot| leader(attesting(*slot), 1, 4) == 0).expect("one of four");
+    for verified_by_fallback in [false, true] {
+        let (mut node, duty) = (Node::before(slot), attesting(slot));
+        let head = node.chain.head(Slot(slot), &Beacon::default());
+        node.at(slot, 2_000);
+        node.step(Input::Head {
+            source: BeaconNodeId(1),
+            head: Head { is_optimistic: !verified_by_fallback, ..head },
+        });
+        node.step(Input::Head { source: BeaconNodeId(0), head: Head { is_optimistic: true, ..head } });
+        let (value, info) = (node.vote(slot, 0), FetchInfo { is_optimistic: true, ..FetchInfo::default() });
+        let notice = Notice::BlockOptimistic { duty, block: data(&value).beacon_block_root };
+        let fetched = node.step(Input::Fetched { duty, value, info });
+        assert_eq!(
+            (fetched.said(duty).is_empty(), fetched.has(&notice)),
+            (!verified_by_fallback, !verified_by_fallback)
+        );
+        let is_request = |output: &Output| matches!(output, Output::Fetch { duty: of, .. } if *of == duty);
+        assert!(verified_by_fallback || node.wake_until(node.time(slot, 2_300), is_request).is_some());
+    }
+}
+
+#[test]
+fn nothing_slashable_is_signed_while_all_beacon_nodes_answer_on_an_optimistic_head() {
+    let mut world = World::new(Settings::default());
+    for node in &mut world.nodes {
+        (node.beacon.unverified, node.beacon.answers_while_optimistic) = (Some(0), true);
+    }
+    world.run_until_slot(6);
+    let is_proposal = |(_, kind): &(duty::Duty, qbft::Kind)| *kind == qbft::Kind::PrePrepare;
+    assert!(world.nodes.iter().all(|node| !node.votes.iter().any(is_proposal)));
+    assert!((0..4).all(|node| world.checks.releases(node) == 0));
+}
+
+#[test]
+fn a_fallback_with_the_announced_head_is_preferred_to_a_beacon_node_with_another() {
+    for has_fallback in [false, true] {
+        let mut world = World::new(Settings::default());
+        for node in &mut world.nodes {
+            node.beacon.invalid_data = Some(InvalidData::Zero);
+            node.fallback = has_fallback.then(Beacon::default);
+        }
+        world.run_until_slot(4);
+        assert_eq!(world.checks.published_seats(attesting(3)).is_empty(), !has_fallback);
+    }
+}
+
+#[test]
+fn a_validator_that_is_reported_as_slashed_signs_nothing_until_the_report_is_withdrawn() {
+    let mut world = World::new(Settings { validators: 16, propose_every: 0, ..Settings::default() });
+    let published = |world: &World, epoch: u64| {
+        (8 * epoch..8 * epoch + 8)
+            .map(|slot| world.checks.published_seats(attesting(slot)).len())
+            .sum::<usize>()
+    };
+    world.run_until_slot(8);
+    world.nodes.iter_mut().for_each(|node| node.beacon.reports_slashing = true);
+    world.run_until_slot(16);
+    world.nodes.iter_mut().for_each(|node| node.beacon.reports_slashing = false);
+    world.run_until_slot(24);
+    assert_eq!([1, 2].map(|epoch| published(&world, epoch)), [15, 16]);
+}
+
+#[test]
+fn a_node_restarts_after_its_machine_has_slept_but_not_when_wall_time_is_set_wrong() {
+    let mut world = World::new(Settings::default());
+    let is_wrong =
+        |world: &World, node: usize| world.nodes[node].engine.as_ref().expect("it runs").is_clock_wrong();
+    world.run_until_slot(2);
+    world.sleep(0, 24_000);
+    world.run_until(world.at(4, 2_000));
+    assert!(is_wrong(&world, 0) && !is_wrong(&world, 2));
+    world.run_until_slot(6);
+    assert!(!is_wrong(&world, 0) && world.nodes[0].clock == Default::default(), "it runs on wall time again");
+    world.set_wall_time(1, 3_600_000);
+    world.run_until_slot(26);
+    assert!(is_wrong(&world, 1) && world.nodes[1].clock == Default::default(), "it keeps its own time");
+    world.check_everything(16..24).expect("every duty is published");
+}
+
+#[test]
+fn priorities_are_exchanged_once_in_the_last_slot_of_each_epoch() {
+    let mut node = Node::before(10);
+    let exchange = |output: &Output| match output {
+        Output::ExchangePriorities { slot, patience_ns } => Some((slot.0, *patience_ns)),
+        _ => None,
+    };
+    let exchanges: Vec<_> = node.wake_through(node.time(25, 0)).0.iter().filter_map(exchange).collect();
+    assert_eq!(exchanges, [(15, 6_000_000_000), (23, 6_000_000_000)]);
+
+    let mut world = World::new(Settings::default());
+    world.run_until_slot(8);
+    let has_agreed = |(_, notice): &(duty::Time, Notice)| matches!(notice, Notice::PreferencesAgreed { .. });
+    assert!(
+        world.nodes.iter().all(|node| node.notices.iter().filter(|notice| has_agreed(notice)).count() == 1)
+    );
+}

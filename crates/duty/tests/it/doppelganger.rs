@@ -1,0 +1,116 @@
+//! The doppelganger check: a node whose keys were split signs nothing slashable until no other client attests with them.
+
+use std::collections::BTreeSet;
+
+use duty::{DoppelgangerEnd, Duty, DutyKind, Input, Marker, Notice, Output, PartialSet, Reason};
+use eth::{Epoch, Slot};
+use qbft::PeerIndex;
+use sim::world::{Settings, SplitKeys, World, attesting};
+
+use crate::node::{Node, Outputs, settings};
+
+/// A node that started in epoch 1 and demands two quiet epochs.
+fn checking() -> Node {
+    let mut node = Node::started(&settings(), (9, 6_000), |config| config.doppelganger_epochs = 2);
+    (1..3).for_each(|epoch| _ = node.resolve(epoch));
+    node
+}
+
+/// The codes with which the node refuses to sign the slot's decided attestations. Empty if it requests a permit.
+fn refusals(node: &mut Node, slot: u64) -> BTreeSet<&'static str> {
+    node.at(slot, 4_000);
+    node.resolve(slot / 8);
+    let decided = node.decided(attesting(slot), &node.vote(slot, 0));
+    let code = |notice: &Notice| match notice {
+        Notice::SigningRefused { refusal, .. } => Some(refusal.code()),
+        _ => None,
+    };
+    let codes: BTreeSet<_> = decided.notices().into_iter().filter_map(code).collect();
+    assert_eq!(codes.is_empty(), decided.permits().len() == 1, "{decided:?}");
+    codes
+}
+
+/// Waits for the request for the epoch's liveness, and answers whether all validators have attested.
+fn report(node: &mut Node, epoch: u64, have_attested: Option<bool>) -> Outputs {
+    let is_request = |output: &Output| matches!(output, Output::CheckLiveness(of) if *of == Epoch(epoch));
+    node.wake_until(node.time(100, 0), is_request).expect("the liveness is requested");
+    assert_eq!(node.now, node.time(8 * epoch + 9, 0), "when the first slot of the next epoch is over");
+    let all =
+        || sim::world::fake::keys(settings().validators).filter(|_| have_attested == Some(true)).collect();
+    node.step(Input::Liveness { epoch: Epoch(epoch), live: have_attested.map(|_| all()) })
+}
+
+fn deletes_marker(outputs: &Outputs) -> bool {
+    outputs.0.iter().any(|output| matches!(output, Output::DeleteMarker(Marker::Doppelganger)))
+}
+
+#[test]
+fn the_node_signs_when_two_epochs_were_quiet() {
+    let mut node = checking();
+    assert_eq!(refusals(&mut node, 10), ["keys_watched"].into());
+    assert!(!deletes_marker(&report(&mut node, 2, Some(false))));
+    assert_eq!(refusals(&mut node, 26), ["keys_watched"].into());
+    assert!(node.engine.is_checking_for_doppelgangers());
+    let ended = report(&mut node, 3, Some(false));
+    assert!(deletes_marker(&ended) && ended.has(&Notice::DoppelgangerCheckEnded(DoppelgangerEnd::Quiet)));
+    assert!(!node.engine.is_checking_for_doppelgangers());
+    assert_eq!(refusals(&mut node, 34), [].into());
+}
+
+#[test]
+fn the_node_keeps_still_while_another_client_attests() {
+    let mut node = checking();
+    report(&mut node, 2, Some(false));
+    let found = report(&mut node, 3, Some(true));
+    let is_named =
+        |notice: &Notice| matches!(notice, Notice::DoppelgangerFound { epoch: Epoch(3), epochs: 2, .. });
+    assert!(found.notices().into_iter().any(is_named) && !deletes_marker(&found), "{found:?}");
+    assert_eq!(refusals(&mut node, 34), ["signed_elsewhere"].into());
+    assert!(!deletes_marker(&report(&mut node, 4, Some(false))), "the quiet epoch before does not count");
+    assert!(deletes_marker(&report(&mut node, 5, Some(false))));
+    assert_eq!(refusals(&mut node, 50), [].into());
+}
+
+#[test]
+fn an_epoch_without_an_answer_is_not_quiet_and_an_answer_without_a_request_does_not_count() {
+    let mut node = checking();
+    for _ in 0..2 {
+        assert!(!deletes_marker(&node.step(Input::Liveness { epoch: Epoch(2), live: Some([].into()) })));
+    }
+    report(&mut node, 2, Some(false));
+    for epoch in [2, 3].map(Epoch) {
+        assert!(!deletes_marker(&node.step(Input::Liveness { epoch, live: Some([].into()) })));
+    }
+    report(&mut node, 3, None);
+    assert!(!deletes_marker(&report(&mut node, 4, Some(false))));
+    assert!(deletes_marker(&report(&mut node, 5, Some(false))));
+}
+
+#[test]
+fn the_check_ends_when_more_peers_sign_than_may_be_byzantine() {
+    let mut node = checking();
+    let mut signs = |peer, kind| {
+        let set = PartialSet { duty: Duty::new(Slot(9), kind), partials: [].into() };
+        deletes_marker(&node.step(Input::Partials { from: PeerIndex(peer), set }))
+    };
+    assert!(!signs(1, DutyKind::Attester) && !signs(1, DutyKind::Attester), "one peer");
+    assert!(!signs(2, DutyKind::Randao), "a node signs that during its own check");
+    assert!(!signs(0, DutyKind::Attester) && !signs(4, DutyKind::Attester), "neither is a peer");
+    assert!(signs(2, DutyKind::Attester));
+    assert_eq!(refusals(&mut node, 10), [].into());
+}
+
+#[test]
+fn a_cluster_takes_over_from_the_former_client_and_checks_only_once() {
+    let split_keys = Some(SplitKeys { quiet_epochs: 2, other_client_until: Some(Epoch(1)) });
+    let mut world = World::new(Settings { split_keys, ..Settings::default() });
+    world.run_until_slot(33);
+    assert!((0..4).all(|node| world.checks.releases(node) == 0));
+    assert!(world.nodes[0].refusals.iter().any(|(_, _, reason)| *reason == Reason::LedgerRefused));
+    world.run_until_slot(34);
+    world.crash(0);
+    world.start(0);
+    assert!(!world.nodes[0].engine.as_ref().expect("it runs").is_checking_for_doppelgangers());
+    world.run_until_slot(36);
+    assert!((33..36).all(|slot| !world.checks.published_seats(attesting(slot)).is_empty()));
+}

@@ -1,0 +1,49 @@
+//! Clusters whose keys were split, and the client that had the whole keys before.
+
+use std::collections::BTreeSet;
+
+use duty::{Input, PartialSet};
+use eth::Epoch;
+
+use super::fake::keys;
+use super::{World, attesting};
+use crate::checker::Invariant;
+
+/// How a cluster with split keys begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SplitKeys {
+    /// The epochs that the nodes' doppelganger check demands to be quiet.
+    pub quiet_epochs: u64,
+    /// The last epoch in which the former client attests with the whole keys. None if it was stopped in time.
+    pub other_client_until: Option<Epoch>,
+}
+
+impl World {
+    /// Reports which validators have attested in the epoch, through the cluster or through the former client.
+    pub(super) fn check_liveness(&mut self, node: usize, epoch: Epoch) {
+        let first = self.spec.first_slot(epoch).0;
+        let published = (first..first + self.spec.slots_per_epoch)
+            .flat_map(|slot| self.checks.published_seats(attesting(slot)));
+        let mut live: BTreeSet<_> = published.map(|seat| seat.key).collect();
+        if self.has_other_client(epoch) {
+            live.extend(keys(self.settings.validators));
+        }
+        let live = self.nodes[node].beacon.is_up.then_some(live);
+        self.input_from_beacon(node, Input::Liveness { epoch, live });
+    }
+
+    /// Checks that an honest node signs nothing slashable for an epoch in which the former client signs.
+    pub(super) fn check_for_doppelganger(&mut self, node: usize, set: &PartialSet) {
+        let is_beside_it =
+            set.duty.kind.is_slashable() && self.has_other_client(self.spec.epoch_of(set.duty.slot));
+        self.checks.ensure(
+            !is_beside_it || self.checks.has_too_many_liars(),
+            Invariant::NoDoppelganger,
+            || format!("node {node} signed {}", set.duty),
+        );
+    }
+
+    fn has_other_client(&self, epoch: Epoch) -> bool {
+        self.settings.split_keys.is_some_and(|split| Some(epoch) <= split.other_client_until)
+    }
+}

@@ -1,0 +1,71 @@
+//! The block headers that beacon nodes report. The simulated chain has a block in every slot on each of its branches.
+
+use std::ops::ControlFlow;
+
+use duty::chain::{BlockCheck, BlockHeader, HeaderQuery, prefers_header};
+use duty::{BeaconNodeId, Duty, Input};
+use eth::{Root, Slot};
+
+use super::beacon::Beacon;
+use super::chain::{self, Chain, block_root};
+
+/// The first answer that is preferred, or else the first answer, with the beacon node that gave it.
+pub(super) fn choose<T>(
+    beacons: &[&Beacon],
+    request: impl Fn(&Beacon) -> Option<T>,
+    is_preferred: impl Fn(&T) -> bool,
+) -> Option<(BeaconNodeId, T)> {
+    let running = (0..).map(BeaconNodeId).zip(beacons).filter(|(_, beacon)| beacon.is_up);
+    let answers = running.filter_map(|(source, beacon)| Some((source, request(beacon)?)));
+    answers.min_by_key(|(_, answer)| !is_preferred(answer))
+}
+
+impl Chain {
+    /// What a node's beacon nodes report of a block that a value of the duty attests to or builds on.
+    pub fn check_block(&self, duty: Duty, block: Root, beacons: &[&Beacon]) -> Input {
+        let (mut check, mut source) = (BlockCheck::new(duty, block, &self.spec), None);
+        loop {
+            let answer = self.header(check.query(), duty.slot, beacons);
+            source = source.or(answer.map(|(source, _)| source));
+            match check.answer(answer.map(|(_, header)| header)) {
+                ControlFlow::Continue(next) => check = next,
+                ControlFlow::Break((status, position)) => {
+                    return Input::BlockChecked { duty, block, source, status, position };
+                }
+            }
+        }
+    }
+
+    /// The header that a node gets from its beacon nodes in this slot.
+    pub(super) fn header(
+        &self,
+        query: HeaderQuery,
+        now: Slot,
+        beacons: &[&Beacon],
+    ) -> Option<(BeaconNodeId, BlockHeader)> {
+        let is_preferred =
+            |header: &BlockHeader| !matches!(query, HeaderQuery::Root(_)) || prefers_header(header);
+        choose(beacons, |beacon| self.header_at(query, now, beacon), is_preferred)
+    }
+
+    fn header_at(&self, query: HeaderQuery, now: Slot, beacon: &Beacon) -> Option<BlockHeader> {
+        let (slot, branch) = match query {
+            HeaderQuery::Root(root) => chain::block(root, now).filter(|_| beacon.knows_parents)?,
+            HeaderQuery::Slot(slot) => (slot, beacon.head),
+            HeaderQuery::Head => (Slot(now.0.saturating_sub(1 + beacon.skips)), beacon.head),
+        };
+        // All branches but the orphaned one descend from the epoch's checkpoint, which has a root of its own in this chain.
+        let is_checkpoint =
+            branch != chain::ORPHANED && slot <= self.spec.first_slot(self.spec.epoch_of(now));
+        Some(BlockHeader {
+            root: if is_checkpoint {
+                self.attestation_data(now, beacon).target.root
+            } else {
+                block_root(slot, branch)
+            },
+            slot,
+            parent_root: block_root(Slot(slot.0.saturating_sub(1)), branch),
+            is_optimistic: beacon.unverified == Some(branch),
+        })
+    }
+}
