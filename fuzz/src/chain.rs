@@ -4,7 +4,7 @@ use std::sync::{Arc, LazyLock};
 
 use cluster::{GroupKey, NodeKey};
 use eth::{Fork, Genesis, Preset, PublicKeyBytes, Root, Spec, Version};
-use net::wire::Codec;
+use wire::charon::Codec;
 
 /// Operators of the cluster.
 pub(crate) const NODES: u8 = 4;

@@ -8,14 +8,14 @@ use duty::{
     WatermarkQuery, WatermarkQueryId, WatermarkReply,
 };
 use eth::{Epoch, Slot};
-use net::fuzzing::{RawMessage, envelope};
-use net::wire;
 use qbft::PeerIndex;
+use sim::world::fake::keys;
+use sim::world::{Settings, World};
+use wire::fuzzing::{RawMessage, envelope};
+use wire::{charon, phalanx};
 
 use crate::chain::{Choices, codec, node_key, spec};
 use crate::samples::{contents, partials, signed};
-use sim::world::fake::keys;
-use sim::world::{Settings, World};
 
 /// The operator that lies. Its node also runs normally.
 const LIAR: u8 = 3;
@@ -93,7 +93,7 @@ fn choose_value(world: &World, choices: &mut Choices<'_>, slot: u64) -> (DutyKin
     if choice >= 192 {
         let mut others = contents(slot);
         let (kind, content) = others.swap_remove(usize::from(choice) % others.len());
-        return (kind, wire::value(&spec(), content));
+        return (kind, charon::value(&spec(), content));
     }
     let chain = world.chain_of(0);
     let slot = Slot(slot.min(1 << 20));
@@ -108,9 +108,9 @@ fn choose_value(world: &World, choices: &mut Choices<'_>, slot: u64) -> (DutyKin
     let set: BTreeMap<_, _> = chain.attesters(slot).into_iter().map(datum).collect();
     if set.is_empty() {
         let (kind, content) = contents(slot.0).swap_remove(0);
-        return (kind, wire::value(&spec(), content));
+        return (kind, charon::value(&spec(), content));
     }
-    (DutyKind::Attester, wire::value(&spec(), Content::Attester(set.into())))
+    (DutyKind::Attester, charon::value(&spec(), Content::Attester(set.into())))
 }
 
 /// Partial signatures.
@@ -136,7 +136,7 @@ fn send_watermarks(world: &mut World, choices: &mut Choices<'_>) {
     let instance = InstanceId { began, nonce: [choices.byte(); 16] };
     if choices.byte() < 128 {
         let query = WatermarkQuery { instance, echo: Some(at), asks: true };
-        let query = wire::decode_watermark_query(&wire::encode_watermark_query(&query))
+        let query = phalanx::decode_watermark_query(&phalanx::encode_watermark_query(&query))
             .expect("an encoded query decodes");
         return world.inject(to, Input::WatermarkQuery { from, id: WatermarkQueryId(0), query });
     }
@@ -149,7 +149,7 @@ fn send_watermarks(world: &mut World, choices: &mut Choices<'_>) {
     let seen = keys(world.settings.validators).map(&mut mark).collect();
     let reply =
         WatermarkReply { at, seen: Some(seen), since: None, linked_since: None, duplicate: Some(instance) };
-    let reply = wire::decode_watermark_reply(&wire::encode_watermark_reply(&reply))
+    let reply = phalanx::decode_watermark_reply(&phalanx::encode_watermark_reply(&reply))
         .expect("an encoded reply decodes");
     world.inject(to, Input::WatermarkReply { from, reply });
 }

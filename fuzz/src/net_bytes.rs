@@ -5,10 +5,10 @@ use duty::{
     Duty, DutyKind, InstanceId, Time, VoteMark, Watermark, WatermarkQuery, WatermarkReply, Watermarks,
 };
 use eth::{Epoch, Slot};
-use net::ceremony::Channel;
-use net::fuzzing::{self, RawMessage};
-use net::wire::{self, Reject};
 use qbft::PeerIndex;
+use wire::ceremony::Channel;
+use wire::fuzzing::{self, RawMessage};
+use wire::{Reject, charon, phalanx};
 
 use crate::chain::{Choices, NODES, codec, group_key, node_key, spec};
 use crate::samples::{partials as partial_set, round_change, signed as signed_kinds, values};
@@ -18,8 +18,8 @@ const SLOT: u64 = 9;
 
 /// The length of a message, and the message.
 pub(crate) fn frame(bytes: &[u8]) {
-    fuzzing::frame(bytes, 4 << 10);
-    fuzzing::frame(bytes, 32 << 20);
+    net::fuzzing::frame(bytes, 4 << 10);
+    net::fuzzing::frame(bytes, 32 << 20);
 }
 
 pub(crate) fn frame_seeds() -> Vec<Vec<u8>> {
@@ -38,7 +38,7 @@ pub(crate) fn peer_info_seeds() -> Vec<Vec<u8>> {
 
 /// What a peer prefers.
 pub(crate) fn preferences(bytes: &[u8]) {
-    fuzzing::preferences(bytes);
+    fuzzing::priorities(bytes);
 }
 
 pub(crate) fn preferences_seeds() -> Vec<Vec<u8>> {
@@ -51,7 +51,7 @@ pub(crate) fn preferences_seeds() -> Vec<Vec<u8>> {
         duty: Duty::new(Slot(SLOT), DutyKind::InfoSync),
         topics: vec![topic("version", &["v1.11", "v1.10"]), topic("proposal", &["full"]), topic("", &[])],
     };
-    vec![wire::encode_preferences(&wire::sign_preferences(&node_key(0), preferences))]
+    vec![charon::encode_priorities(&charon::sign_priorities(&node_key(0), preferences))]
 }
 
 /// Changed registrations of validators.
@@ -67,14 +67,15 @@ pub(crate) fn registrations_seeds() -> Vec<Vec<u8>> {
 /// A consensus message as it arrives.
 pub(crate) fn consensus(bytes: &[u8]) {
     let Ok(message) = codec().consensus_message(bytes) else { return };
-    let again = wire::encode_consensus(&message);
+    let again = charon::encode_consensus(&message);
     let again = codec().consensus_message(&again).expect("what was read is written and read again");
     assert_eq!(again.message, message.message);
     assert_eq!(again.duty, message.duty);
 }
 
 pub(crate) fn consensus_seeds() -> Vec<Vec<u8>> {
-    let encoded = |(kind, value)| wire::encode_consensus(&round_change(Duty::new(Slot(SLOT), kind), &value));
+    let encoded =
+        |(kind, value)| charon::encode_consensus(&round_change(Duty::new(Slot(SLOT), kind), &value));
     values(SLOT).into_iter().map(encoded).collect()
 }
 
@@ -121,10 +122,10 @@ pub(crate) fn value(bytes: &[u8]) {
     let mut choices = Choices(bytes);
     let kind = choices.of(&DutyKind::ALL);
     let Ok(value) = codec().value(kind, choices.0) else { return };
-    let ours = wire::value(&spec(), value.content);
+    let ours = charon::value(&spec(), value.content);
     let again = codec().value(kind, &ours.bytes).expect("what was read is written and read again");
     assert_eq!(again.hash, ours.hash);
-    assert_eq!(wire::hash_encoding(&ours.bytes), ours.hash.0);
+    assert_eq!(charon::hash_encoding(&ours.bytes), ours.hash.0);
 }
 
 pub(crate) fn value_seeds() -> Vec<Vec<u8>> {
@@ -172,11 +173,11 @@ pub(crate) fn ceremony_seeds() -> Vec<Vec<u8>> {
 
 /// Watermark queries and replies of the rollback check.
 pub(crate) fn watermarks(bytes: &[u8]) {
-    if let Ok(query) = wire::decode_watermark_query(bytes) {
-        assert_eq!(wire::decode_watermark_query(&wire::encode_watermark_query(&query)), Ok(query));
+    if let Ok(query) = phalanx::decode_watermark_query(bytes) {
+        assert_eq!(phalanx::decode_watermark_query(&phalanx::encode_watermark_query(&query)), Ok(query));
     }
-    if let Ok(reply) = wire::decode_watermark_reply(bytes) {
-        assert_eq!(wire::decode_watermark_reply(&wire::encode_watermark_reply(&reply)), Ok(reply));
+    if let Ok(reply) = phalanx::decode_watermark_reply(bytes) {
+        assert_eq!(phalanx::decode_watermark_reply(&phalanx::encode_watermark_reply(&reply)), Ok(reply));
     }
 }
 
@@ -198,9 +199,9 @@ pub(crate) fn watermark_seeds() -> Vec<Vec<u8>> {
     let unasked =
         WatermarkReply { at: Time(5), seen: None, since: None, linked_since: None, duplicate: None };
     vec![
-        wire::encode_watermark_query(&query),
-        wire::encode_watermark_reply(&answered),
-        wire::encode_watermark_reply(&unasked),
+        phalanx::encode_watermark_query(&query),
+        phalanx::encode_watermark_reply(&answered),
+        phalanx::encode_watermark_reply(&unasked),
     ]
 }
 

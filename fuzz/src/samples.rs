@@ -12,8 +12,8 @@ use eth::{
     PublicKeyBytes, Root, SignatureBytes, Slot, SubcommitteeIndex, SyncAggregatorSelectionData,
     SyncCommitteeContribution, ValidatorIndex, VoluntaryExit,
 };
-use net::wire;
 use qbft::{Draft, Kind, PeerIndex, Round};
+use wire::charon;
 
 use crate::chain::{group_key, node_key, spec};
 
@@ -104,7 +104,7 @@ pub(crate) fn contents(slot: u64) -> Vec<(DutyKind, Content)> {
 }
 
 pub(crate) fn values(slot: u64) -> Vec<(DutyKind, Value)> {
-    contents(slot).into_iter().map(|(kind, content)| (kind, wire::value(&spec(), content))).collect()
+    contents(slot).into_iter().map(|(kind, content)| (kind, charon::value(&spec(), content))).collect()
 }
 
 /// A ROUND_CHANGE, the largest kind of message, with PREPAREs of three peers.
@@ -117,7 +117,7 @@ pub(crate) fn round_change(duty: Duty, value: &Value) -> ConsensusMessage {
         prepared_value: None,
         justification: Vec::new(),
     };
-    let prepare = |peer: u8| wire::sign(&node_key(peer), PeerIndex(peer), duty, first.clone());
+    let prepare = |peer: u8| charon::sign(&node_key(peer), PeerIndex(peer), duty, first.clone());
     let draft = Draft {
         kind: Kind::RoundChange,
         round: Round::FIRST.next(),
@@ -126,7 +126,7 @@ pub(crate) fn round_change(duty: Duty, value: &Value) -> ConsensusMessage {
         prepared_value: Some(value.hash),
         justification: (0..3).map(prepare).collect(),
     };
-    let message = wire::sign(&node_key(3), PeerIndex(3), duty, draft);
+    let message = charon::sign(&node_key(3), PeerIndex(3), duty, draft);
     ConsensusMessage { duty, message, values: vec![value.clone()] }
 }
 

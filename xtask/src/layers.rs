@@ -13,11 +13,12 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("slashing", &["eth", "bls", "cluster"]),
     ("dkg", &["eth", "bls", "qbft", "cluster"]),
     ("duty", &["eth", "bls", "qbft", "cluster", "slashing"]),
+    ("wire", &["eth", "bls", "qbft", "cluster", "dkg", "duty"]),
     ("sim", &["eth", "bls", "qbft", "cluster", "dkg", "slashing", "duty"]),
     ("https", &[]),
     ("beacon", &["eth", "bls", "cluster", "duty", "https"]),
     ("signer", &["eth", "bls", "cluster", "slashing", "duty", "https"]),
-    ("net", &["eth", "bls", "qbft", "cluster", "dkg", "duty", "https"]),
+    ("net", &["eth", "bls", "qbft", "cluster", "dkg", "duty", "wire", "https"]),
     ("validator", &["eth", "bls", "cluster", "slashing", "duty", "beacon", "signer"]),
     (
         "node",
@@ -29,6 +30,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "dkg",
             "slashing",
             "duty",
+            "wire",
             "https",
             "beacon",
             "signer",
@@ -58,9 +60,9 @@ const ALLOWED: &[(&str, &[&str])] = &[
 ];
 
 /// Crates that do no I/O.
-pub(crate) const CORE: &[&str] = &["eth", "bls", "qbft", "cluster", "dkg", "slashing", "duty"];
+pub(crate) const CORE: &[&str] = &["eth", "bls", "qbft", "cluster", "dkg", "slashing", "duty", "wire"];
 
-/// Dependencies that do I/O.
+/// Dependencies that do I/O, and the protobuf library, which only `wire` may use among these crates.
 const OUTSIDE: &[&str] = &[
     "tokio",
     "futures",
@@ -92,7 +94,8 @@ pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
                     "crates/{name} may not use {dependency}, which is in the same or a higher layer"
                 ));
             }
-            if CORE.contains(&name.as_str()) && OUTSIDE.contains(&dependency.as_str()) {
+            let is_encoder = name == "wire" && dependency == "prost";
+            if CORE.contains(&name.as_str()) && OUTSIDE.contains(&dependency.as_str()) && !is_encoder {
                 complaints.push(format!("crates/{name} does no I/O and may not use {dependency}"));
             }
         }

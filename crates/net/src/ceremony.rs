@@ -16,9 +16,6 @@
 //!
 //! **Read next:** [`Host`], then [`Codec`], then `sync.rs`.
 
-mod channel;
-mod charon_version;
-mod codec;
 mod endorsement_requests;
 mod host;
 mod inbox;
@@ -29,15 +26,10 @@ mod send;
 mod sync;
 
 use qbft::PeerIndex;
+use wire::ceremony::{CharonVersion, Codec, IncomingMessage};
 
 use crate::config::HostConfig;
 
-pub use crate::wire::Reject;
-pub use channel::{Channel, IncomingMessage};
-pub use charon_version::CharonVersion;
-pub use codec::Codec;
-#[cfg(feature = "fuzzing")]
-pub(crate) use codec::response;
 pub use host::Host;
 
 /// The configuration of a key ceremony's host.

@@ -1,10 +1,10 @@
 //! The classes of messages in a running cluster. Each is one libp2p protocol.
 
 use libp2p::StreamProtocol;
+use wire::charon::MAX_PRIORITY_BYTES;
+use wire::phalanx::registrations;
 
 use crate::limits::Limits;
-use crate::wire::preferences::MAX_BYTES;
-use crate::wire::registrations;
 
 /// A message class. Each has its own protocol and, per peer, its own queues, so no class waits for another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -16,16 +16,16 @@ pub enum Class {
     /// Versions, names and clocks; request and response.
     PeerInfo,
     /// What nodes prefer, once an epoch; request and response.
-    Preferences,
+    Priorities,
     /// The rollback check between Phalanx nodes; request and response.
     Watermarks,
     /// Registrations that change fee recipients, between Phalanx nodes; one way.
     Registrations,
 }
 
-/// Charon's former name of the exchange of preferences is `charon/priority/2.0.0`. libp2p takes no name without a slash in
+/// Charon's former name of the exchange of priorities is `charon/priority/2.0.0`. libp2p takes no name without a slash in
 /// front, so this one stands for it inside of Phalanx.
-pub(crate) const OLD_PREFERENCES: &str = "/haron/priority/2.0.0";
+pub(crate) const OLD_PRIORITIES: &str = "/haron/priority/2.0.0";
 
 /// The protocols of streams with many messages.
 const SHARED: [(Class, &str); 2] =
@@ -37,7 +37,7 @@ impl Class {
         Class::Consensus,
         Class::Partials,
         Class::PeerInfo,
-        Class::Preferences,
+        Class::Priorities,
         Class::Watermarks,
         Class::Registrations,
     ];
@@ -48,7 +48,7 @@ impl Class {
             Class::Consensus => "/charon/consensus/qbft/2.0.0",
             Class::Partials => "/charon/parsigex/2.0.0",
             Class::PeerInfo => "/charon/peerinfo/2.0.0",
-            Class::Preferences => "/charon/priority/2.0.0",
+            Class::Priorities => "/charon/priority/2.0.0",
             Class::Watermarks => "/phalanx/witness/1.0.0",
             Class::Registrations => "/phalanx/registrations/1.0.0",
         }
@@ -60,7 +60,7 @@ impl Class {
             Class::Consensus => "consensus",
             Class::Partials => "parsigex",
             Class::PeerInfo => "peerinfo",
-            Class::Preferences => "priority",
+            Class::Priorities => "priority",
             Class::Watermarks => "witness",
             Class::Registrations => "registrations",
         }
@@ -79,13 +79,13 @@ impl Class {
     pub(crate) fn protocols() -> Vec<StreamProtocol> {
         let shared = SHARED.map(|(_, id)| StreamProtocol::new(id));
         let own = Class::ALL.map(Class::protocol).into_iter();
-        own.chain(shared).chain([StreamProtocol::new(OLD_PREFERENCES)]).collect()
+        own.chain(shared).chain([StreamProtocol::new(OLD_PRIORITIES)]).collect()
     }
 
     pub(crate) fn of(protocol: &StreamProtocol) -> Option<Class> {
         let shared = SHARED.into_iter().find_map(|(class, id)| (id == protocol.as_ref()).then_some(class));
         match protocol.as_ref() {
-            OLD_PREFERENCES => Some(Class::Preferences),
+            OLD_PRIORITIES => Some(Class::Priorities),
             protocol => shared.or(Class::ALL.into_iter().find(|class| class.id() == protocol)),
         }
     }
@@ -96,7 +96,7 @@ impl Class {
             Class::Consensus => limits.consensus_frame,
             Class::Partials => limits.partials_frame,
             Class::PeerInfo => limits.peer_info_frame,
-            Class::Preferences => MAX_BYTES,
+            Class::Priorities => MAX_PRIORITY_BYTES,
             Class::Watermarks => limits.watermark_frame,
             Class::Registrations => registrations::MAX_BYTES,
         }

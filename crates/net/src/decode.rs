@@ -7,6 +7,7 @@ use bytes::Bytes;
 use qbft::PeerIndex;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
+use wire::charon::Codec;
 
 use crate::class::Class;
 use crate::containment::contain;
@@ -16,7 +17,6 @@ use crate::limits::Limits;
 use crate::metrics::{FaultKind, Metrics};
 use crate::rate_limit::{self, RateLimiter};
 use crate::roster::Roster;
-use crate::wire::Codec;
 
 pub(crate) struct Decoder {
     pub(crate) roster: Arc<Roster>,
@@ -27,8 +27,8 @@ pub(crate) struct Decoder {
     limiters: BTreeMap<(PeerIndex, Class), Arc<Mutex<RateLimiter>>>,
 }
 
-/// Rollback checks and preferences of one peer that are answered: per second, and at once. An honest peer sends a rollback
-/// check per second while it starts, and its preferences once an epoch. The limit is low because an answer costs more than the
+/// Rollback checks and priorities of one peer that are answered: per second, and at once. An honest peer sends a rollback
+/// check per second while it starts, and its priorities once an epoch. The limit is low because an answer costs more than the
 /// request: it lists all validators, or is signed.
 const QUERIES_PER_SECOND: u32 = 4;
 const QUERY_BURST: u32 = 32;
@@ -46,7 +46,7 @@ impl Decoder {
         metrics: Metrics,
     ) -> Decoder {
         let limiter = |class| match class {
-            Class::Watermarks | Class::Preferences => {
+            Class::Watermarks | Class::Priorities => {
                 RateLimiter::new(QUERIES_PER_SECOND, QUERY_BURST, Instant::now())
             }
             _ => RateLimiter::new(limits.messages_per_second, limits.burst, Instant::now()),

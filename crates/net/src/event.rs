@@ -14,12 +14,12 @@ use qbft::PeerIndex;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+use wire::charon::PeerInfo;
 
 use crate::class::Class;
 use crate::fault::PeerFault;
 use crate::frame::BUDGET_UNIT;
 use crate::roster::Roster;
-use crate::wire::PeerInfo;
 
 /// Something happened.
 #[derive(Debug)]

@@ -1,8 +1,9 @@
 //! What a peer did wrong. The node logs it and goes on.
 
+use wire::Reject;
+
 use crate::class::Class;
 use crate::frame::FrameError;
-use crate::wire::Reject;
 
 /// A peer's fault.
 #[derive(Debug, thiserror::Error)]

@@ -13,6 +13,8 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use wire::charon::{self, Codec};
+use wire::phalanx;
 
 use crate::class::Class;
 use crate::config::{Config, Purpose, Software};
@@ -26,7 +28,7 @@ use crate::metrics::Metrics;
 use crate::outbox::{Outbox, QueuedMessage};
 use crate::protocol::partials::is_among_phalanx;
 use crate::protocol::peer_info::{LocalPeerInfo, PeerInfoClient};
-use crate::protocol::preferences::Exchange;
+use crate::protocol::priorities::Exchange;
 use crate::protocol::request::Requester;
 use crate::protocol::watermarks::{WatermarkClient, WatermarkQueryError};
 use crate::receive::MessageReceiver;
@@ -34,7 +36,6 @@ use crate::roster::{Roster, require_order};
 use crate::send::PeerSender;
 use crate::streams::Control;
 use crate::ticket_lock::TicketLock;
-use crate::wire::{self, Codec};
 
 /// The recipients of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,9 +55,9 @@ struct Shared {
     codec: Arc<Codec>,
     outboxes: BTreeMap<(PeerIndex, Class), Arc<Outbox>>,
     watermark_clients: BTreeMap<PeerIndex, WatermarkClient>,
-    preferences: Arc<Exchange>,
-    /// To ask peers for their preferences.
-    preference_clients: BTreeMap<PeerIndex, Requester>,
+    priorities: Arc<Exchange>,
+    /// To ask peers for their priorities.
+    priority_clients: BTreeMap<PeerIndex, Requester>,
     connected: watch::Receiver<ConnectedPeers>,
     listening: Vec<Multiaddr>,
     local_info: LocalPeerInfo,
@@ -101,7 +102,7 @@ impl Host {
         let context = TaskContext {
             codec: codec(&config),
             local_info: LocalPeerInfo::new(config.lock_hash, &config.about),
-            preferences: Arc::new(Exchange::new(config.host.key.clone(), config.about.builder_api)),
+            priorities: Arc::new(Exchange::new(config.host.key.clone(), config.about.builder_api)),
             limits: config.host.limits,
             roster,
             control,
@@ -116,13 +117,13 @@ impl Host {
         tasks.spawn(context.receiver().run(inbound, context.shutdown.clone()));
         let outboxes = context.start(&tasks);
         let watermark_clients = context.watermark_clients();
-        let preference_client = |peer| (peer, context.requester(peer, Class::Preferences));
-        let preference_clients = context.roster.others().map(preference_client).collect();
+        let priority_client = |peer| (peer, context.requester(peer, Class::Priorities));
+        let priority_clients = context.roster.others().map(priority_client).collect();
         tasks.close();
         let TaskContext {
             roster,
             codec,
-            preferences,
+            priorities,
             connected,
             local_info,
             refresh_peer_info,
@@ -135,8 +136,8 @@ impl Host {
             codec,
             outboxes,
             watermark_clients,
-            preferences,
-            preference_clients,
+            priorities,
+            priority_clients,
             connected,
             listening,
             local_info,
@@ -148,9 +149,9 @@ impl Host {
         Ok((Host(Arc::new(shared)), node))
     }
 
-    /// Sends a consensus message until it expires. `message.message` must be signed, see [`wire::sign`].
+    /// Sends a consensus message until it expires. `message.message` must be signed, see [`charon::sign`].
     pub fn send_consensus(&self, to: To, message: &ConsensusMessage, expires: Instant) {
-        let frame = Frame::new(&wire::encode_consensus(message));
+        let frame = Frame::new(&charon::encode_consensus(message));
         self.send(Class::Consensus, self.recipients(to), frame, expires);
     }
 
@@ -169,9 +170,9 @@ impl Host {
         registrations: &[SignedValidatorRegistration],
         expires: Instant,
     ) {
-        for some in registrations.chunks(wire::registrations::MAX_COUNT) {
+        for some in registrations.chunks(phalanx::registrations::MAX_COUNT) {
             let to = self.recipients(to).filter(|peer| !self.0.roster.runs_other_program(*peer));
-            self.send(Class::Registrations, to, Frame::new(&wire::registrations::encode(some)), expires);
+            self.send(Class::Registrations, to, Frame::new(&phalanx::registrations::encode(some)), expires);
         }
     }
 
@@ -189,11 +190,11 @@ impl Host {
         query.await.unwrap_or(Err(WatermarkQueryError::Failed))
     }
 
-    /// Exchanges preferences with all peers, and returns what they have in common: what at least `minimum` nodes name, of those
+    /// Exchanges priorities with all peers, and returns what they have in common: what at least `minimum` nodes name, of those
     /// that tell in time.
-    pub async fn common_preferences(&self, slot: Slot, minimum: usize, patience: Duration) -> Option<Value> {
-        let Shared { preferences, preference_clients, codec, shutdown, .. } = &*self.0;
-        let exchange = preferences.with(preference_clients, codec, slot, patience);
+    pub async fn common_priorities(&self, slot: Slot, minimum: usize, patience: Duration) -> Option<Value> {
+        let Shared { priorities, priority_clients, codec, shutdown, .. } = &*self.0;
+        let exchange = priorities.with(priority_clients, codec, slot, patience);
         codec.common(shutdown.run_until_cancelled(exchange).await?, minimum)
     }
 
@@ -274,7 +275,7 @@ struct TaskContext {
     shutdown: CancellationToken,
     event_queues: EventQueues,
     local_info: LocalPeerInfo,
-    preferences: Arc<Exchange>,
+    priorities: Arc<Exchange>,
     refresh_peer_info: Arc<Notify>,
 }
 
@@ -287,7 +288,7 @@ impl TaskContext {
             self.event_queues.clone(),
             self.metrics.clone(),
         );
-        MessageReceiver::new(decoder, self.limits, self.local_info.clone(), Arc::clone(&self.preferences))
+        MessageReceiver::new(decoder, self.limits, self.local_info.clone(), Arc::clone(&self.priorities))
     }
 
     /// Starts the tasks that send to each peer, and returns the queues that they empty.

@@ -26,7 +26,6 @@ pub mod ceremony;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;
 pub mod joining;
-pub mod wire;
 
 mod address_book;
 mod class;

@@ -9,11 +9,11 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
+use wire::charon::PeerInfo;
 
 use crate::class::Class;
 use crate::outbox::Dropped;
 use crate::roster::Roster;
-use crate::wire::PeerInfo;
 
 type SecondsByPeer<L> = Family<L, Histogram, fn() -> Histogram>;
 

@@ -3,7 +3,7 @@
 pub(crate) mod consensus;
 pub(crate) mod partials;
 pub(crate) mod peer_info;
-pub(crate) mod preferences;
+pub(crate) mod priorities;
 pub(crate) mod registrations;
 pub(crate) mod request;
 pub(crate) mod watermarks;

@@ -15,7 +15,7 @@ use crate::decode::Decoder;
 use crate::fault::PeerFault;
 use crate::frame::{self, Budget, FrameError, Received};
 use crate::limits::Limits;
-use crate::protocol::preferences::Exchange;
+use crate::protocol::priorities::Exchange;
 use crate::protocol::{consensus, partials, peer_info, registrations, watermarks};
 use crate::shared_stream;
 use crate::streams::{self, Inbound};
@@ -24,7 +24,7 @@ pub(crate) struct MessageReceiver {
     decoder: Decoder,
     limits: Limits,
     local_info: peer_info::LocalPeerInfo,
-    preferences: Arc<Exchange>,
+    priorities: Arc<Exchange>,
     budgets: BTreeMap<PeerIndex, Budget>,
 }
 
@@ -33,11 +33,11 @@ impl MessageReceiver {
         decoder: Decoder,
         limits: Limits,
         local_info: peer_info::LocalPeerInfo,
-        preferences: Arc<Exchange>,
+        priorities: Arc<Exchange>,
     ) -> MessageReceiver {
         let peers = decoder.roster.others();
         let budgets = peers.map(|peer| (peer, Budget::new(limits.bytes_per_peer))).collect();
-        MessageReceiver { decoder, limits, local_info, preferences, budgets }
+        MessageReceiver { decoder, limits, local_info, priorities, budgets }
     }
 
     /// Serves streams until the host shuts down.
@@ -125,8 +125,8 @@ impl MessageReceiver {
                 Class::Partials => partials::receive(decoder, from, received).await?,
                 Class::Registrations => registrations::receive(decoder, from, received).await?,
                 Class::PeerInfo => peer_info::respond(&self.local_info, stream).await,
-                Class::Preferences => {
-                    self.preferences.receive(decoder, from, received.bytes.clone(), stream).await?
+                Class::Priorities => {
+                    self.priorities.receive(decoder, from, received.bytes.clone(), stream).await?
                 }
                 Class::Watermarks => watermarks::receive(decoder, from, received, stream).await?,
             }

@@ -19,11 +19,11 @@ use eth::{
     AttestationData, AttesterDuty, Checkpoint, CommitteeIndex, Epoch, Fork, Genesis, Preset, PublicKeyBytes,
     Root, SignatureBytes, SingleAttestation, Slot, Spec, ValidatorIndex, Version,
 };
-use net::wire::{Codec, encode_consensus, sign, value};
 use node::worker::{KeyTable, ValidatorKeys};
 use qbft::{Draft, Kind, PeerIndex, Round};
 use sha2::{Digest, Sha256};
 use slashing::{Ledger, MemoryStore};
+use wire::charon::{Codec, encode_consensus, sign, value};
 
 const NODES: u8 = 4;
 const THRESHOLD: u8 = 3;

@@ -27,11 +27,11 @@ use std::time::Duration;
 use cluster::{Lock, NodePublicKey};
 use dkg::{Plan, Stage};
 use net::RelaySource;
-pub use net::ceremony::CharonVersion;
 use net::ceremony::Host;
 use qbft::PeerIndex;
 use signer::Protection;
 use tokio_util::sync::CancellationToken;
+pub use wire::ceremony::CharonVersion;
 
 use crate::ledger_control::LedgerControl;
 use crate::{Error, PeerAddress, cluster_files, directory, peers};

@@ -128,7 +128,7 @@ fn done(duty: &Duty, key: &cluster::GroupKey, shares: &[u8]) {
 }
 
 /// Logs what a peer reports about itself.
-pub(crate) fn log_peer_info(peer: &str, info: &net::wire::PeerInfo, clock_offset_ns: i64) {
+pub(crate) fn log_peer_info(peer: &str, info: &wire::charon::PeerInfo, clock_offset_ns: i64) {
     let offset_ms = clock_offset_ns / 1_000_000;
     tracing::debug!(topic = "peerinfo", peer, version = info.version, offset_ms, "received peer info");
     if offset_ms.abs() > 500 {

@@ -12,8 +12,8 @@ use eth::{
     Epoch, Fork, Genesis, Preset, PublicKeyBytes, Root, SignatureBytes, SignedVoluntaryExit, Slot, Spec,
     SubcommitteeIndex, SyncAggregatorSelectionData, ValidatorIndex, Version, VoluntaryExit,
 };
-use net::wire::Codec;
 use qbft::PeerIndex;
+use wire::charon::Codec;
 
 use crate::exits::PartialExitStore;
 use crate::selection_store::SelectionStore;

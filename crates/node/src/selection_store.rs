@@ -15,9 +15,9 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 use duty::{DutyKind, Input, Notice, Output, PartialSet};
 use eth::{Epoch, Spec};
-use net::wire::Codec;
 use qbft::PeerIndex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use wire::charon::Codec;
 
 use crate::worker::KeyTable;
 

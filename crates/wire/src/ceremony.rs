@@ -1,19 +1,26 @@
 //! Encodes and decodes the messages of a ceremony. It has no state, because journals are decoded with it too.
 
 mod broadcast;
+mod channel;
+mod charon_version;
 mod content;
 mod pedersen;
+mod proto;
 mod shares;
 mod signatures;
 
-pub(crate) use broadcast::response;
-
 use dkg::{Announcement, EncodedAnnouncement, Input, Output, RequestId, SignedObject, Topic};
 use qbft::PeerIndex;
+use zeroize::Zeroizing;
 
-use super::{Channel, CharonVersion, IncomingMessage};
-use crate::frame::Frame;
-use crate::wire::{Reject, ShareMap, any};
+use crate::charon::any;
+use crate::reject::Reject;
+use crate::share_map::ShareMap;
+
+pub use broadcast::response;
+pub use channel::{Channel, IncomingMessage};
+pub use charon_version::CharonVersion;
+pub use proto::{SyncAnswer, SyncReport};
 
 /// Encodes and decodes the messages of one node in one ceremony.
 #[derive(Clone, Debug)]
@@ -33,9 +40,12 @@ pub struct Codec {
 /// What a message is about. A newer message of the same peer, channel and subject replaces an older one, except for
 /// [`Subject::PerValidator`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Subject {
+pub enum Subject {
+    /// An announcement, or its endorsement.
     Topic(Topic),
+    /// The signatures of the sender's shares over one object.
     Signed(SignedObject),
+    /// A dealer's secret shares.
     Shares,
     /// The channel has a message for each validator. None replaces another.
     PerValidator,
@@ -44,16 +54,20 @@ pub(crate) enum Subject {
 }
 
 /// An encoded message for a peer.
-pub(crate) struct OutgoingMessage {
-    pub(crate) to: PeerIndex,
-    pub(crate) channel: Channel,
-    pub(crate) subject: Subject,
-    pub(crate) frame: Frame,
+pub struct OutgoingMessage {
+    /// The recipient.
+    pub to: PeerIndex,
+    /// The kind of the message.
+    pub channel: Channel,
+    /// What the message is about.
+    pub subject: Subject,
+    /// The message. It is secret on [`Channel::Shares`].
+    pub bytes: Zeroizing<Vec<u8>>,
 }
 
 impl Codec {
-    /// A codec for the operator `me`. The participants come by ascending index; both hashes are those of
-    /// [`Config`](super::Config).
+    /// A codec for the operator `me`. The participants come by ascending index; `session` is the definition hash when
+    /// keys are made, and the lock hash when only the shares are new (docs/protocol/wire.md 6.3).
     pub fn new(
         me: PeerIndex,
         participants: impl IntoIterator<Item = PeerIndex>,
@@ -96,36 +110,35 @@ impl Codec {
     }
 
     /// The message that an output sends to a peer, if any.
-    pub(crate) fn outgoing(&self, output: &Output) -> Option<OutgoingMessage> {
-        let (to, channel, subject, frame) = match output {
+    pub fn outgoing(&self, output: &Output) -> Option<OutgoingMessage> {
+        let (to, channel, subject, bytes) = match output {
             Output::AskEndorsement { of, announcement } => {
                 let topic = announcement.content.topic();
                 let request = broadcast::request(topic, &announcement.wire);
-                (*of, Channel::Endorse, Subject::Topic(topic), Frame::new(&request))
+                (*of, Channel::Endorse, Subject::Topic(topic), request.into())
             }
             Output::Announce { to, announcement } => {
                 let topic = announcement.announcement.content.topic();
                 let message = broadcast::message(announcement);
-                (*to, Channel::Announcement, Subject::Topic(topic), Frame::new(&message))
+                (*to, Channel::Announcement, Subject::Topic(topic), message.into())
             }
             Output::Shares { to, shares } => {
-                (*to, Channel::Shares, Subject::Shares, Frame::secret(&self.write_shares(*to, shares)))
+                (*to, Channel::Shares, Subject::Shares, self.write_shares(*to, shares))
             }
             Output::Pedersen { to, message } => {
                 let (channel, message) = self.write_step(message);
-                (*to, channel, Subject::PerValidator, Frame::new(&message))
+                (*to, channel, Subject::PerValidator, message.into())
             }
             Output::Signatures { to, set } => {
-                let frame = Frame::new(&self.write_signatures(set));
-                (*to, Channel::Signatures, Subject::Signed(set.object), frame)
+                (*to, Channel::Signatures, Subject::Signed(set.object), self.write_signatures(set).into())
             }
             _ => return None,
         };
-        Some(OutgoingMessage { to, channel, subject, frame })
+        Some(OutgoingMessage { to, channel, subject, bytes })
     }
 
     /// The subject of a message. Reads only as much of it as necessary.
-    pub(crate) fn subject(channel: Channel, bytes: &[u8]) -> Subject {
+    pub fn subject(channel: Channel, bytes: &[u8]) -> Subject {
         match channel {
             Channel::Endorse | Channel::Endorsement | Channel::Announcement => {
                 broadcast::topic(bytes).map_or(Subject::Unknown, Subject::Topic)

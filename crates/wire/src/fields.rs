@@ -5,7 +5,7 @@
 
 use prost::encoding::{decode_varint, encode_varint};
 
-use super::reject::Reject;
+use crate::reject::Reject;
 
 /// A field's number and content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

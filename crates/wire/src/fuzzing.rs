@@ -9,26 +9,13 @@ use dkg::{
     SignedObject, Topic,
 };
 use eth::{Epoch, PublicKeyBytes};
-use futures::executor::block_on;
 use prost::Message as _;
 use qbft::PeerIndex;
 
 use crate::ceremony::{Channel, CharonVersion, Codec, IncomingMessage, response};
-use crate::frame::{self, Budget, read};
-use crate::wire::any::UNSIGNED_DATA_SET;
-use crate::wire::{PeerInfo, preferences, proto, registrations};
-
-/// Reads one frame, writes it and reads it again.
-pub fn frame(mut bytes: &[u8], limit: usize) {
-    let budget = Budget::new(limit.max(1 << 16));
-    let Ok(received) = block_on(read(&mut bytes, limit, &budget)) else { return };
-    let message = received.bytes.to_vec();
-    drop(received);
-    let mut written = Vec::new();
-    block_on(frame::Frame::new(&message).write(&mut written)).expect("a vector takes all");
-    let again = block_on(read(&mut written.as_slice(), limit, &budget)).expect("what we write is a frame");
-    assert_eq!(again.bytes, message);
-}
+use crate::charon::any::UNSIGNED_DATA_SET;
+use crate::charon::{PeerInfo, priorities, proto};
+use crate::phalanx::registrations;
 
 /// Decodes peer information, encodes it and decodes it again.
 pub fn peer_info(bytes: &[u8]) {
@@ -38,9 +25,9 @@ pub fn peer_info(bytes: &[u8]) {
 }
 
 /// Decodes preferences, encodes them and decodes them again.
-pub fn preferences(bytes: &[u8]) {
-    let Ok(told) = preferences::read(bytes) else { return };
-    assert_eq!(preferences::read(&preferences::encode_preferences(&told)), Ok(told));
+pub fn priorities(bytes: &[u8]) {
+    let Ok(told) = priorities::read(bytes) else { return };
+    assert_eq!(priorities::read(&priorities::encode_priorities(&told)), Ok(told));
 }
 
 /// Decodes registrations. Encoded again they are the same bytes.
@@ -132,7 +119,7 @@ fn pedersen_samples(codec: &Codec) -> Vec<(Channel, Vec<u8>)> {
     let sample = |message: PedersenMessage| {
         let outgoing = codec.outgoing(&Output::Pedersen { to: HERE, message: message.into() });
         let outgoing = outgoing.expect("it is for a peer");
-        (outgoing.channel, outgoing.frame.message().to_vec())
+        (outgoing.channel, outgoing.bytes.to_vec())
     };
     messages.map(sample).to_vec()
 }
@@ -147,7 +134,7 @@ fn ceremony_codec(me: PeerIndex) -> Codec {
 
 /// The message that an output sends.
 fn encoded(codec: &Codec, output: &Output) -> Vec<u8> {
-    codec.outgoing(output).expect("it is for a peer").frame.message().to_vec()
+    codec.outgoing(output).expect("it is for a peer").bytes.to_vec()
 }
 
 /// The fields of a consensus message as they are on the wire, whether or not they make sense.
@@ -190,5 +177,5 @@ impl RawMessage {
 /// The envelope of a signed message, signed justifications, and values as they are encoded.
 pub fn envelope(message: &[u8], justification: &[Vec<u8>], values: &[Vec<u8>]) -> Vec<u8> {
     let justification = justification.iter().map(Vec::as_slice);
-    crate::wire::envelope(message, justification, UNSIGNED_DATA_SET, values.iter().map(Vec::as_slice))
+    crate::charon::envelope(message, justification, UNSIGNED_DATA_SET, values.iter().map(Vec::as_slice))
 }

@@ -6,7 +6,7 @@ use eth::{DecodeError, UnknownFork};
 use qbft::limits::Excess;
 use qbft::{Hash, PeerIndex};
 
-use super::share_map::BindFault;
+use crate::share_map::BindFault;
 
 /// What is wrong with a message.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
@@ -113,7 +113,7 @@ pub enum Reject {
     PeerIdentity,
     /// Preferences that cannot be scored.
     #[error("{0}")]
-    Preferences(#[from] PriorityError),
+    Priorities(#[from] PriorityError),
     /// A time is missing or out of range.
     #[error("the time {0} is missing or out of range")]
     Time(&'static str),

@@ -6,24 +6,24 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use cluster::{GroupKey, Lock};
-use duty::DutyKind;
-use eth::{Preset, Slot, Spec, ValidatorIndex};
-use net::wire::Codec;
-use node::status::Readiness;
-use qbft::PeerIndex;
-use tokio::time::timeout;
-
-use crate::call::Target;
-use crate::disk::log_of;
-use crate::observer::PeerObserver;
-use crate::options::Options;
-use crate::threads::Threads;
 use devnet::Error;
 use devnet::chain::{Chain, ChainConfig, Clock, Scenario};
 use devnet::run::files::{self, FEE_RECIPIENT, Files};
 use devnet::run::nodes::Nodes;
 use devnet::run::readiness;
 use devnet::vc::{UnsignedDataLog, ValidatorClient, ValidatorClientConfig};
+use duty::DutyKind;
+use eth::{Preset, Slot, Spec, ValidatorIndex};
+use node::status::Readiness;
+use qbft::PeerIndex;
+use tokio::time::timeout;
+use wire::charon::Codec;
+
+use crate::call::Target;
+use crate::disk::log_of;
+use crate::observer::PeerObserver;
+use crate::options::Options;
+use crate::threads::Threads;
 
 /// The node that is killed.
 pub(crate) const VICTIM: usize = 3;

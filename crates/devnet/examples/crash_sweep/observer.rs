@@ -6,17 +6,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use cluster::GroupKey;
+use devnet::Error;
+use devnet::vc::{Kind, UnsignedDataLog};
 use duty::{DutyKind, Signed};
 use eth::{DomainType, Epoch, Root, Slot, Spec, signing_root};
-use net::wire::Codec;
 use node::record::Lines;
 use qbft::PeerIndex;
 use serde::Deserialize;
 use serde_json::Value;
 use slashing::Signable;
-
-use devnet::Error;
-use devnet::vc::{Kind, UnsignedDataLog};
+use wire::charon::Codec;
 
 /// Signatures older than this are not checked: a ledger keeps only the newest records.
 const KEPT_SLOTS: u64 = 96;

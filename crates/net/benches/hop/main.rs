@@ -7,7 +7,7 @@
 #[path = "../../tests/it/cluster.rs"]
 mod cluster;
 #[allow(dead_code)]
-#[path = "../../tests/it/samples.rs"]
+#[path = "../../../wire/tests/it/samples.rs"]
 mod samples;
 
 use std::fs;

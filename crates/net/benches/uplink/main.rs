@@ -10,7 +10,7 @@
 mod cluster;
 mod line;
 #[allow(dead_code)]
-#[path = "../../tests/it/samples.rs"]
+#[path = "../../../wire/tests/it/samples.rs"]
 mod samples;
 mod voter;
 
@@ -21,8 +21,9 @@ use std::time::Duration;
 use duty::{Content, Value};
 use eth::containers::minimal::fulu::BlockContents;
 use eth::{Fork, Graffiti, Proposal, Slot};
-use net::{Multiaddr, wire};
+use net::Multiaddr;
 use tokio::time::Instant;
+use wire::charon;
 
 use self::cluster::{Node, config, knowing, start};
 use self::line::Uplink;
@@ -115,7 +116,7 @@ fn value(node: u8, bytes: usize) -> Value {
     let rest = vec![node; bytes % BLOB].try_into().expect("no transaction is longer than a blob");
     contents.block.body.execution_payload.transactions.push(rest).expect("room for a transaction");
     let proposal = Proposal::new(Fork::Fulu, &contents).expect("a block of Fulu");
-    wire::value(
+    charon::value(
         &samples::spec(),
         Content::Proposer { key: samples::group_key(1), proposal: Arc::new(proposal) },
     )

@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use duty::{ConsensusMessage, Duty, Value};
-use net::{Event, To, wire};
+use net::{Event, To};
 use qbft::{Config, Draft, Extra, Hash, Input, Instance, Kind, Output, PeerIndex, Role, Round, Time, Timer};
 use tokio::time::{Instant, sleep_until, timeout_at};
+use wire::charon;
 
-use crate::cluster::{Node, key};
+use crate::cluster::Node;
+use crate::samples::key;
 
 /// The times at which one node received a proposal and decided.
 #[derive(Default)]
@@ -103,7 +105,7 @@ impl<'a> Voter<'a> {
     }
 
     fn send(&self, to: To, draft: Draft) -> qbft::Message {
-        let message = wire::sign(&key(self.me.0), self.me, self.duty, draft);
+        let message = charon::sign(&key(self.me.0), self.me, self.duty, draft);
         let messages = std::iter::once(&message).chain(&message.justification);
         let named: BTreeMap<_, _> = messages
             .flat_map(|message| [message.value, message.prepared_value])

@@ -13,6 +13,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use wire::ceremony::Codec;
 
 use super::endorsement_requests::EndorsementRequests;
 use super::inbox::Inbox;
@@ -21,7 +22,7 @@ use super::receive::{self, CeremonyReceiver, protocols};
 use super::registrations::RegistrationExchange;
 use super::send::{self, CeremonySender};
 use super::sync::{self, LocalStatus, ReportHeader, SyncClient, SyncServer};
-use super::{Codec, Config, Event};
+use super::{Config, Event};
 use crate::config::{NodeInfo, Purpose, Software};
 use crate::error::Error;
 use crate::event::ConnectedPeers;

@@ -8,9 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use qbft::PeerIndex;
 use tokio::sync::{Notify, OwnedSemaphorePermit};
-
-use super::codec::{Codec, Subject};
-use super::{Channel, IncomingMessage};
+use wire::ceremony::{Channel, Codec, IncomingMessage, Subject};
 
 type QueueKey = (PeerIndex, Channel, Subject);
 

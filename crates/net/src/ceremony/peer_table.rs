@@ -163,7 +163,7 @@ mod tests {
     use futures::FutureExt;
 
     use super::*;
-    use crate::ceremony::{Channel, IncomingMessage};
+    use wire::ceremony::{Channel, IncomingMessage};
 
     const PEER: PeerIndex = PeerIndex(2);
 

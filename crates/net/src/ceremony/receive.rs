@@ -8,14 +8,13 @@ use futures::AsyncWriteExt;
 use libp2p::{Stream, StreamProtocol};
 use qbft::PeerIndex;
 use tokio::time::timeout;
+use wire::ceremony::{Channel, CharonVersion, Codec, IncomingMessage, Subject, response};
 
-use super::codec::{Codec, Subject, response};
 use super::endorsement_requests::EndorsementRequests;
 use super::inbox::Inbox;
 use super::peer_table::PeerTable;
 use super::registrations::{self, RegistrationExchange};
 use super::sync::{self, SyncServer};
-use super::{Channel, CharonVersion, IncomingMessage};
 use crate::class::Class;
 use crate::frame::{self, Budget, Received};
 use crate::protocol::peer_info::{self, LocalPeerInfo};
@@ -61,7 +60,7 @@ pub(crate) struct CeremonyReceiver {
 
 /// All protocols that are served.
 pub(crate) fn protocols(charon_version: CharonVersion) -> Vec<StreamProtocol> {
-    let channels = OPENED.map(|channel| charon_version.protocol(channel));
+    let channels = OPENED.map(|channel| StreamProtocol::new(charon_version.protocol(channel)));
     [sync::PROTOCOL, registrations::PROTOCOL, Class::PeerInfo.protocol()]
         .into_iter()
         .chain(channels)
@@ -72,7 +71,8 @@ impl CeremonyReceiver {
     pub(crate) async fn serve(&self, inbound: Inbound) {
         let Inbound { peer, protocol, mut stream, slot } = inbound;
         let Some(from) = self.roster.index(&peer) else { return };
-        let channel = OPENED.into_iter().find(|channel| self.charon_version.protocol(*channel) == protocol);
+        let channel =
+            OPENED.into_iter().find(|channel| self.charon_version.protocol(*channel) == protocol.as_ref());
         if protocol == sync::PROTOCOL {
             self.sync_server.serve(from, &mut stream).await;
         } else if protocol == registrations::PROTOCOL {

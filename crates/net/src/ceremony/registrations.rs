@@ -11,13 +11,13 @@ use libp2p::{Stream, StreamProtocol};
 use qbft::PeerIndex;
 use tokio::sync::watch;
 use tokio::time::timeout;
+use wire::phalanx::registrations::{BYTES, decode, encode};
 
 use super::peer_table::PeerTable;
 use crate::frame::{self, Budget, Frame, Received};
 use crate::roster::Roster;
 use crate::send::RETRY_PAUSE;
 use crate::streams::Control;
-use crate::wire::registrations::{BYTES, decode, encode};
 
 pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/phalanx/dkg/registrations/1.0.0");
 

@@ -5,19 +5,18 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::AsyncWriteExt;
-use libp2p::Stream;
+use libp2p::{Stream, StreamProtocol};
 use qbft::PeerIndex;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use wire::ceremony::{Channel, CharonVersion, IncomingMessage, OutgoingMessage, Subject};
 
-use super::codec::{OutgoingMessage, Subject};
 use super::inbox::Inbox;
 use super::peer_table::PeerTable;
-use super::{Channel, CharonVersion, IncomingMessage};
-use crate::frame::{self, Budget, FrameError};
+use crate::frame::{self, Budget, Frame, FrameError};
 use crate::roster::Roster;
 use crate::send::{RETRY_PAUSE, SendError, read_to_end, stream_error};
 use crate::streams::Control;
@@ -115,9 +114,13 @@ impl CeremonySender {
 
     async fn try_send(&self, outgoing: &OutgoingMessage) -> Result<(), SendError> {
         let id = self.0.roster.id(outgoing.to).expect("every peer with a session is an operator");
-        let protocol = self.0.charon_version.protocol(outgoing.channel);
+        let protocol = StreamProtocol::new(self.0.charon_version.protocol(outgoing.channel));
         let (_, mut stream) = self.0.control.open(id, vec![protocol]).await?;
-        outgoing.frame.write(&mut stream).await.map_err(stream_error)?;
+        let frame = match outgoing.channel {
+            Channel::Shares => Frame::secret(&outgoing.bytes),
+            _ => Frame::new(&outgoing.bytes),
+        };
+        frame.write(&mut stream).await.map_err(stream_error)?;
         stream.close().await.map_err(stream_error)?;
         match outgoing.channel {
             Channel::Endorse => self.read_endorsement(outgoing.to, &mut stream).await,

@@ -66,9 +66,10 @@ fn printable(text: &str, characters: usize) -> String {
 #[cfg(test)]
 mod tests {
     use futures::executor::block_on;
+    use wire::ceremony::{SyncAnswer, SyncReport};
+    use wire::charon::Timestamp;
 
     use super::*;
-    use crate::wire::proto::{SyncAnswer, SyncReport, Timestamp};
 
     #[test]
     fn a_report_is_encoded_as_charon_reads_it() {

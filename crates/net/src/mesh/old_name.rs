@@ -1,4 +1,4 @@
-//! A protocol name of Charon without a slash in front. Up to v1.11.0-rc1 the exchange of preferences has no other, and libp2p
+//! A protocol name of Charon without a slash in front. Up to v1.11.0-rc1 the exchange of priorities has no other, and libp2p
 //! takes only names that begin with a slash.
 //!
 //! Inside Phalanx another letter stands for the first one of that name. It is changed on the way between libp2p and the
@@ -16,7 +16,7 @@ use libp2p::core::muxing::{StreamMuxer, StreamMuxerEvent};
 use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo};
 
 use super::batched::Batched;
-use crate::class::OLD_PREFERENCES;
+use crate::class::OLD_PRIORITIES;
 use crate::multiplexer::{Connection, Yamux};
 
 /// The place of a protocol name's first letter in a stream: after `/multistream/1.0.0` and a line feed, and after the
@@ -128,7 +128,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Substream<S> {
             return Pin::new(&mut self.inner).poll_write(cx, bytes);
         };
         // libp2p writes a name in one piece, and the rest of it again when not all was taken.
-        let names_it = bytes.get(place..).is_some_and(|name| name.starts_with(OLD_PREFERENCES.as_bytes()));
+        let names_it = bytes.get(place..).is_some_and(|name| name.starts_with(OLD_PRIORITIES.as_bytes()));
         let count = if names_it {
             let mut changed = bytes.to_vec();
             changed[place] = LETTER;
@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn the_old_name_is_changed_in_both_directions() {
-        let (outside, inside) = (stream("charon/priority/2.0.0"), stream(OLD_PREFERENCES));
+        let (outside, inside) = (stream("charon/priority/2.0.0"), stream(OLD_PRIORITIES));
         assert_eq!(outside.len(), inside.len());
         for piece in [1, 7, 20, 21, 22, 100] {
             assert_eq!(read(&outside, piece), inside, "in pieces of {piece}");

@@ -1,13 +1,13 @@
 //! Consensus messages, one per stream, one way (docs/protocol/wire.md 4).
 
 use qbft::PeerIndex;
+use wire::charon::Codec;
 
 use crate::class::Class;
 use crate::decode::Decoder;
 use crate::event::Event;
 use crate::fault::PeerFault;
 use crate::frame::Received;
-use crate::wire::Codec;
 
 /// Verifies a received message and queues it for the node.
 pub(crate) async fn receive(

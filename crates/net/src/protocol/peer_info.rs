@@ -8,6 +8,7 @@ use libp2p::Stream;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
+use wire::charon::PeerInfo;
 
 use super::request::{RequestError, Requester, decode_answer};
 use crate::class::Class;
@@ -17,7 +18,6 @@ use crate::fault::PeerFault;
 use crate::frame::Frame;
 use crate::metrics::{Metrics, Peer};
 use crate::roster::Roster;
-use crate::wire::PeerInfo;
 
 /// The protocol version that this node announces. Older peers accept only versions of this form (docs/protocol/wire.md
 /// 2.5).

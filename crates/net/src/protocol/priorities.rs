@@ -15,15 +15,15 @@ use libp2p::{Stream, StreamProtocol};
 use qbft::PeerIndex;
 use tokio::sync::Notify;
 use tokio::time::timeout;
+use wire::charon::{self, Codec, encode_priorities};
 
 use super::request::{RequestError, Requester, decode_answer};
-use crate::class::{Class, OLD_PREFERENCES};
+use crate::class::{Class, OLD_PRIORITIES};
 use crate::decode::Decoder;
 use crate::fault::PeerFault;
 use crate::frame::{Frame, FrameError};
 use crate::roster::peer_id;
 use crate::send::stream_error;
-use crate::wire::{self, Codec, encode_preferences};
 
 /// The versions of the protocol suite that this node speaks: v1.11 and all before.
 const LATEST_MINOR_VERSION: u32 = 11;
@@ -51,7 +51,7 @@ impl Exchange {
     fn own(&self, slot: Slot) -> SignedPreferences {
         let duty = Duty::new(slot, DutyKind::InfoSync);
         let preferences = Preferences { peer_id: self.peer_id.clone(), duty, topics: self.topics.clone() };
-        wire::sign_preferences(&self.key, preferences)
+        charon::sign_priorities(&self.key, preferences)
     }
 
     fn told(&self) -> MutexGuard<'_, BTreeMap<PeerIndex, VecDeque<SignedPreferences>>> {
@@ -88,14 +88,14 @@ impl Exchange {
         bytes: Bytes,
         stream: &mut Stream,
     ) -> Result<(), PeerFault> {
-        let class = Class::Preferences;
-        let decode = move |codec: &Codec, bytes: &[u8]| codec.preferences(bytes, from);
+        let class = Class::Priorities;
+        let decode = move |codec: &Codec, bytes: &[u8]| codec.priorities(bytes, from);
         let told = decoder.decode(from, class, bytes, decode).await?;
         let told = told.map_err(|reject| PeerFault::Message { class, reject })?;
         let own = self.own(told.preferences.duty.slot);
         self.keep(from, told);
         // A write fails only when the peer is gone.
-        let _ = Frame::new(&encode_preferences(&own)).write(stream).await;
+        let _ = Frame::new(&encode_priorities(&own)).write(stream).await;
         Ok(())
     }
 
@@ -142,15 +142,15 @@ impl Exchange {
         codec: &Codec,
         own: &SignedPreferences,
     ) -> Result<SignedPreferences, RequestError> {
-        let class = Class::Preferences;
-        let old = StreamProtocol::new(OLD_PREFERENCES);
+        let class = Class::Priorities;
+        let old = StreamProtocol::new(OLD_PRIORITIES);
         // With a second name the peer's answer to the first is awaited. The second is only understood as the first of a
         // stream.
         let (name, mut stream) = peer.open(vec![class.protocol(), old.clone()]).await?;
         if name == old {
             (_, stream) = peer.open(vec![old]).await?;
         }
-        let answer = peer.ask(stream, || Frame::new(&encode_preferences(own))).await;
+        let answer = peer.ask(stream, || Frame::new(&encode_priorities(own))).await;
         let answer = answer.map_err(|error| match error {
             // A peer that does not take part closes the stream.
             RequestError::Peer(PeerFault::Frame { error: FrameError::Incomplete, .. }) => {
@@ -162,7 +162,7 @@ impl Exchange {
             error => error,
         })?;
         let refused = |reject| RequestError::Peer(PeerFault::Message { class, reject });
-        let told = decode_answer(class, || codec.preferences(&answer, peer.peer))?;
+        let told = decode_answer(class, || codec.priorities(&answer, peer.peer))?;
         match told.preferences.duty == own.preferences.duty {
             true => Ok(told),
             false => Err(refused(wire::Reject::Malformed("answer: it is for another slot"))),
@@ -174,7 +174,7 @@ impl Exchange {
 fn topics(takes_builders: bool) -> Vec<Topic> {
     let topic = |topic: &str, priorities| Topic { topic: topic.to_owned(), priorities };
     let versions = (0..=LATEST_MINOR_VERSION).rev().map(|minor| format!("v1.{minor}"));
-    let classes = [Class::Consensus, Class::Partials, Class::PeerInfo, Class::Preferences];
+    let classes = [Class::Consensus, Class::Partials, Class::PeerInfo, Class::Priorities];
     let protocols = classes.map(Class::id).into_iter().chain(["charon/priority/2.0.0"]);
     let proposals = [(priority::BUILDER, takes_builders), ("full", true)];
     let proposals = proposals.into_iter().filter(|(_, is_taken)| *is_taken).map(|(kind, _)| kind.to_owned());

@@ -1,13 +1,13 @@
 //! Registrations that change fee recipients, between Phalanx nodes, one way (docs/protocol/registrations.md).
 
 use qbft::PeerIndex;
+use wire::phalanx::registrations::decode;
 
 use crate::class::Class;
 use crate::decode::Decoder;
 use crate::event::Event;
 use crate::fault::PeerFault;
 use crate::frame::Received;
-use crate::wire::registrations::decode;
 
 /// Decodes registrations and queues them for the node, which verifies them.
 pub(crate) async fn receive(

@@ -5,6 +5,7 @@ use futures::AsyncWriteExt;
 use libp2p::{PeerId, Stream, StreamProtocol};
 use qbft::PeerIndex;
 use tokio::time::Instant;
+use wire::Reject;
 
 use crate::class::Class;
 use crate::containment::contain;
@@ -15,7 +16,6 @@ use crate::limits::Limits;
 use crate::metrics::Metrics;
 use crate::send::{SendError, stream_error};
 use crate::streams::Control;
-use crate::wire::Reject;
 
 /// Sends requests of one class to one peer.
 #[derive(Clone)]

@@ -9,6 +9,7 @@ use libp2p::Stream;
 use qbft::PeerIndex;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
+use wire::phalanx;
 
 use super::request::{RequestError, Requester, decode_answer};
 use crate::class::Class;
@@ -18,7 +19,6 @@ use crate::fault::PeerFault;
 use crate::frame::{Frame, FrameError, Received};
 use crate::send::{SendError, stream_error};
 use crate::streams::OpenError;
-use crate::wire;
 
 /// Queries to one peer that may wait for an answer at once.
 const MAX_PENDING: usize = 8;
@@ -42,14 +42,14 @@ pub(crate) async fn receive(
     stream: &mut Stream,
 ) -> Result<(), PeerFault> {
     let class = Class::Watermarks;
-    let query = decoder.decode(from, class, bytes, |_, bytes| wire::decode_watermark_query(bytes)).await?;
+    let query = decoder.decode(from, class, bytes, |_, bytes| phalanx::decode_watermark_query(bytes)).await?;
     let query = query.map_err(|reject| PeerFault::Message { class, reject })?;
     let (responder, answer) = oneshot::channel();
     let event = Event::WatermarkQuery { from, query, responder: WatermarkResponder(responder) };
     decoder.event_queues.send(from, class, event, Some(reserved)).await;
     if let Ok(reply) = answer.await {
         // A write fails only when the peer is gone.
-        let _ = Frame::new(&wire::encode_watermark_reply(&reply)).write(stream).await;
+        let _ = Frame::new(&phalanx::encode_watermark_reply(&reply)).write(stream).await;
     }
     Ok(())
 }
@@ -86,7 +86,7 @@ impl WatermarkClient {
     }
 
     async fn request(&self, query: &WatermarkQuery) -> Result<WatermarkReply, RequestError> {
-        let request = || Frame::new(&wire::encode_watermark_query(query));
+        let request = || Frame::new(&phalanx::encode_watermark_query(query));
         let answer = self.requester.request(request).await.map_err(|error| match error {
             // A peer that does not speak the protocol refuses it only when the stream is read.
             RequestError::Peer(PeerFault::Frame { error: FrameError::Io(error), .. }) => {
@@ -94,6 +94,6 @@ impl WatermarkClient {
             }
             error => error,
         })?;
-        decode_answer(Class::Watermarks, || wire::decode_watermark_reply(&answer))
+        decode_answer(Class::Watermarks, || phalanx::decode_watermark_reply(&answer))
     }
 }

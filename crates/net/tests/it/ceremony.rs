@@ -9,13 +9,15 @@ mod node;
 use ::cluster::create::{Options, Secrets, create};
 use ::cluster::{Network, NewCluster};
 use eth::Address;
-use net::ceremony::{CharonVersion, Config, Event, Host};
+use net::ceremony::{Config, Event, Host};
 use net::{HostConfig, Limits, PeerConfig};
 use qbft::PeerIndex;
 use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
+use wire::ceremony::CharonVersion;
 
-use crate::cluster::{TIMEOUT, key};
+use crate::cluster::TIMEOUT;
+use crate::samples::key;
 
 /// One operator's host and its events.
 pub(crate) struct Operator {

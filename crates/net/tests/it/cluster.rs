@@ -3,14 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::cluster::NodeKey;
 use net::{Config, Event, Host, HostConfig, Limits, Multiaddr, NodeInfo, PeerConfig};
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
 use tokio::sync::mpsc;
 
-use crate::samples::spec;
+use crate::samples::{key, spec};
 
 /// The longest wait of any test.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
@@ -20,14 +19,6 @@ pub(crate) struct Node {
     pub(crate) host: Host,
     pub(crate) events: mpsc::Receiver<Event>,
     pub(crate) registry: Registry,
-}
-
-pub(crate) fn key(index: u8) -> NodeKey {
-    NodeKey::from_bytes(&[index + 1; 32]).expect("a small number is a key")
-}
-
-pub(crate) fn keys(count: u8) -> Vec<::cluster::NodePublicKey> {
-    (0..count).map(|index| key(index).public_key()).collect()
 }
 
 /// The configuration of peer `me` of `count`, without addresses of peers.

@@ -9,9 +9,9 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::cluster::{Node, config, connected, key, knowing, start, wait_until, with_host};
+use crate::cluster::{Node, config, connected, knowing, start, wait_until, with_host};
 use crate::raw_peer::{RawPeer, frame};
-use crate::samples::{partials, prepare};
+use crate::samples::{key, partials, prepare};
 
 /// Limits with a short deadline for stalled messages.
 fn hasty() -> Limits {
@@ -36,7 +36,7 @@ async fn host_and_raw_peer(limits: Limits) -> (Node, RawPeer) {
 }
 
 fn consensus_bytes(slot: u64) -> Vec<u8> {
-    frame(&net::wire::encode_consensus(&prepare(1, slot)))
+    frame(&wire::charon::encode_consensus(&prepare(1, slot)))
 }
 
 async fn expect_consensus(node: &mut Node, slot: u64) {
@@ -140,7 +140,7 @@ async fn a_peer_without_shared_streams_gets_one_for_each_message() {
         let mut stream = peer.accept(Class::Consensus.id()).await;
         let mut received = Vec::new();
         stream.read_to_end(&mut received).await.expect("the host ends it");
-        assert_eq!(received, frame(&net::wire::encode_consensus(&message)));
+        assert_eq!(received, frame(&wire::charon::encode_consensus(&message)));
     }
 }
 
@@ -155,7 +155,7 @@ async fn idle_streams_take_only_the_peers_own_slots() {
         streams.push(idle.open(Class::Consensus.id()).await);
     }
     let busy = RawPeer::connect(&key(2), &node.host.listening()[0]).await;
-    busy.send(Class::Consensus.id(), &frame(&net::wire::encode_consensus(&prepare(2, 9)))).await;
+    busy.send(Class::Consensus.id(), &frame(&wire::charon::encode_consensus(&prepare(2, 9)))).await;
     expect_consensus(&mut node, 9).await;
     // Once the idle streams' deadlines have passed, the peer itself gets through again.
     let message = consensus_bytes(10);
@@ -182,7 +182,7 @@ async fn a_flood_fills_only_its_own_queue() {
         stream.close().await.expect("the connection is open");
     }
     // Returns when the host has read the message, although the test has not read any event yet.
-    quiet.send(Class::Consensus.id(), &frame(&net::wire::encode_consensus(&prepare(2, 1)))).await;
+    quiet.send(Class::Consensus.id(), &frame(&wire::charon::encode_consensus(&prepare(2, 1)))).await;
     let mut before = 0;
     let own = node.wait_for(|event| match event {
         Event::Consensus { from, .. } if from.0 == 1 => {
@@ -199,7 +199,8 @@ async fn a_flood_fills_only_its_own_queue() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn entries_of_another_peers_share_are_refused() {
     let (mut node, peer) = host_and_raw_peer(Limits::default()).await;
-    let codec = net::wire::Codec::new(crate::cluster::keys(2), std::sync::Arc::new(crate::samples::spec()));
+    let codec =
+        wire::charon::Codec::new(crate::samples::keys(2), std::sync::Arc::new(crate::samples::spec()));
     let mut set = partials(1, 100);
     let foreign = partials(0, 100).partials.remove(&crate::samples::group_key(2)).expect("in the sample");
     set.partials.insert(crate::samples::group_key(2), foreign);

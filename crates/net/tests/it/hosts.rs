@@ -7,17 +7,17 @@ use ::cluster::GroupKey;
 use duty::{ConsensusMessage, Content};
 use eth::PublicKeyBytes;
 use futures::{AsyncReadExt, AsyncWriteExt};
-use net::wire;
 use net::{Class, Event, Host, Limits, To};
 use prometheus_client::registry::Registry;
 use qbft::{Kind, PeerIndex};
 use tokio::time::Instant;
+use wire::charon;
 
 use crate::cluster::{
-    Node, TIMEOUT, config, connected, connected_with, key, knowing, start, wait_until, with_host,
+    Node, TIMEOUT, config, connected, connected_with, knowing, start, wait_until, with_host,
 };
 use crate::raw_peer::{RawPeer, frame};
-use crate::samples::{attester, datum, draft, partials, prepare, spec};
+use crate::samples::{attester, datum, draft, key, partials, prepare, spec};
 
 fn soon() -> Instant {
     Instant::now() + Duration::from_secs(20)
@@ -100,8 +100,8 @@ fn proposal_for(attesters: u16, slot: u64) -> ConsensusMessage {
         key[0] = low;
         (GroupKey(PublicKeyBytes(key)), datum(slot, high))
     });
-    let value = wire::value(&spec(), Content::Attester(data.collect()));
-    let message = wire::sign(&key(0), PeerIndex(0), attester(slot), draft(Kind::PrePrepare, Some(&value)));
+    let value = charon::value(&spec(), Content::Attester(data.collect()));
+    let message = charon::sign(&key(0), PeerIndex(0), attester(slot), draft(Kind::PrePrepare, Some(&value)));
     ConsensusMessage { duty: attester(slot), message, values: vec![value] }
 }
 
@@ -142,7 +142,7 @@ async fn large_messages_are_written_in_the_order_in_which_they_were_sent() {
         let mut stream = peer.accept(Class::Consensus.id()).await;
         let mut arrived = Vec::new();
         stream.read_to_end(&mut arrived).await.expect("the stream stays whole");
-        assert!(arrived == frame(&wire::encode_consensus(message)), "not the one for {}", message.duty);
+        assert!(arrived == frame(&charon::encode_consensus(message)), "not the one for {}", message.duty);
         stream.close().await.expect("the connection is open");
     }
 }

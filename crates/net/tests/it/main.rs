@@ -1,4 +1,4 @@
-//! Hosts over loopback TCP, and the wire's encodings.
+//! Hosts over loopback TCP.
 
 #![allow(clippy::disallowed_types, reason = "a relay names the time at which a reservation ends")]
 
@@ -7,17 +7,11 @@ mod cluster;
 mod hostile;
 mod hosts;
 mod other_programs;
-mod preferences;
+mod priorities;
 mod queues;
 mod raw_peer;
 mod relays;
+#[allow(dead_code, reason = "some samples serve only the tests of `wire`")]
+#[path = "../../../wire/tests/it/samples.rs"]
 mod samples;
-mod vectors;
 mod watermarks;
-mod wire_aggregates;
-mod wire_caches;
-mod wire_consensus;
-mod wire_contributions;
-mod wire_partials;
-mod wire_small_partials;
-mod wire_values;

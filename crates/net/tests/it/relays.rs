@@ -12,8 +12,8 @@ use tokio::time::Instant;
 
 use self::false_relay::FalseRelay;
 use crate::ceremony;
-use crate::cluster::{Node, config, key, knowing, start, wait_until, with_host};
-use crate::samples::prepare;
+use crate::cluster::{Node, config, knowing, start, wait_until, with_host};
+use crate::samples::{key, prepare};
 
 /// The keys of relays, unlike those of the nodes.
 const RELAY: u8 = 100;

@@ -4,8 +4,9 @@ use duty::{InstanceId, Time, WatermarkQuery, WatermarkReply, Watermarks};
 use net::{Class, Event, WatermarkQueryError};
 use qbft::PeerIndex;
 
-use crate::cluster::{config, connected, key, start};
+use crate::cluster::{config, connected, start};
 use crate::raw_peer::{RawPeer, frame};
+use crate::samples::key;
 
 fn query() -> WatermarkQuery {
     WatermarkQuery {

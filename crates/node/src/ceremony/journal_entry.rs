@@ -2,9 +2,9 @@
 
 use dkg::Input;
 use eth::Epoch;
-use net::ceremony::{Channel, Codec, IncomingMessage};
 use qbft::PeerIndex;
 use signer::Entry;
+use wire::ceremony::{Channel, Codec, IncomingMessage};
 use zeroize::Zeroizing;
 
 /// Stands for the peer in entries about this node itself.

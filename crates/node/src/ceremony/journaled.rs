@@ -6,10 +6,11 @@ use std::path::Path;
 use cluster::{FormatVersion, Lock};
 use dkg::{Ceremony, Input, Output, Plan, Seed, Stage, Waiting, is_end};
 use eth::Epoch;
-use net::ceremony::{Channel, Codec, Config, IncomingMessage};
+use net::ceremony::Config;
 use qbft::PeerIndex;
 use sha2::{Digest, Sha256};
 use signer::CeremonyJournal;
+use wire::ceremony::{Channel, Codec, IncomingMessage};
 use zeroize::Zeroizing;
 
 use super::journal_entry::JournalEntry;

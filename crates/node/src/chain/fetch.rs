@@ -54,7 +54,7 @@ impl ChainClient {
         };
         match content {
             Ok(content) => {
-                Input::Fetched { duty, value: net::wire::value(&self.config.spec, content), payload_gwei }
+                Input::Fetched { duty, value: wire::charon::value(&self.config.spec, content), payload_gwei }
             }
             // Slots without a block are common.
             Err(NoValue::NoBlock) => Input::FetchFailed { duty },

@@ -4,9 +4,9 @@ use bls::ShareIndex;
 use cluster::GroupKey;
 use duty::{ConsensusMessage, Duty, Input, PartialSet, Question, RequestId, Signed, Submission, Value};
 use eth::SignatureBytes;
-use net::wire::{Codec, encode_consensus};
 use qbft::PeerIndex;
 use slashing::Watermark;
+use wire::charon::{Codec, encode_consensus};
 
 use super::line::duty_name;
 use super::schema::{Bytes, Line};

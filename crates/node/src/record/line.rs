@@ -12,11 +12,12 @@ use eth::{
     DecodeError, Epoch, Fork, PayloadSignature, Preset, PublicKeyBytes, Root, SignatureBytes,
     SignedAggregateAndProof, SignedContributionAndProof, SignedProposal,
 };
-use net::wire::{
-    Codec, decode_watermark_query, decode_watermark_reply, encode_watermark_query, encode_watermark_reply,
-};
 use qbft::{Hash, PeerIndex};
 use slashing::{Behind, Refusal, VoteMark, Watermark};
+use wire::charon::Codec;
+use wire::phalanx::{
+    decode_watermark_query, decode_watermark_reply, encode_watermark_query, encode_watermark_reply,
+};
 
 use super::schema::{Bytes, Duties, DutyName, Granted, Line, Mark, SubmissionLine};
 use super::signature_mark::marked;

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use cluster::{GroupKey, Lock, NodePublicKey};
 use duty::{BlockStatus, Config, Duty, Engine, Input, JobId, Output, Time, ValidatorConfig};
 use eth::{Address, PublicKeyBytes, Root, Spec};
-use net::wire::Codec;
 use qbft::PeerIndex;
 use slashing::{Ledger, MemoryStore, Permit, Refusal, Request};
+use wire::charon::Codec;
 
 use super::FORMAT;
 use super::line::Recorded;

@@ -11,9 +11,9 @@ use std::time::Duration;
 use cluster::GroupKey;
 use duty::{Input, Time, ValidatorConfig};
 use eth::Spec;
-use net::wire::Codec;
 use qbft::PeerIndex;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use wire::charon::Codec;
 use zstd::stream::raw::CParameter;
 use zstd::stream::write::Encoder;
 

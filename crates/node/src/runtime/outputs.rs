@@ -60,7 +60,7 @@ impl Runtime {
     }
 
     fn send_consensus(&mut self, to: To, duty: Duty, draft: qbft::Draft, values: Vec<duty::Value>) {
-        let message = net::wire::sign(&self.parts.key, self.parts.me, duty, draft);
+        let message = wire::charon::sign(&self.parts.key, self.parts.me, duty, draft);
         let message = ConsensusMessage { duty, message, values };
         let expires = self.expiry(duty);
         self.parts.host.send_consensus(recipients(to), &message, expires);

@@ -31,7 +31,7 @@ impl Runtime {
         self.spawn(|parts| {
             let (host, duty) = (parts.host.clone(), Duty::new(slot, DutyKind::InfoSync));
             async move {
-                match host.common_preferences(slot, minimum, patience).await {
+                match host.common_priorities(slot, minimum, patience).await {
                     Some(value) => Input::Fetched { duty, value, payload_gwei: None },
                     None => Input::FetchFailed { duty },
                 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use eth::Root;
-use net::wire::PeerInfo;
 use qbft::PeerIndex;
+use wire::charon::PeerInfo;
 
 /// The latest word of each peer. It stays when the peer disconnects, because that event may come later than the word of
 /// the next connection. Each new connection asks the peer again.

@@ -5,8 +5,9 @@ use dkg::{EncodedAnnouncement, EndorsedAnnouncement, Input, RequestId, Topic};
 use qbft::PeerIndex;
 
 use super::{Codec, content};
-use crate::wire::fields::{Field, Fields, put_bytes};
-use crate::wire::{Reject, any, shortened};
+use crate::charon::{any, shortened};
+use crate::fields::{Field, Fields, put_bytes};
+use crate::reject::Reject;
 
 /// The field of the announcement in a request and in a message.
 const IN_REQUEST: u32 = 3;
@@ -20,7 +21,7 @@ pub(super) fn request(topic: Topic, announcement: &[u8]) -> Vec<u8> {
 }
 
 /// The answer to a request for an endorsement.
-pub(crate) fn response(topic: Topic, signature: &[u8; 65]) -> Vec<u8> {
+pub fn response(topic: Topic, signature: &[u8; 65]) -> Vec<u8> {
     envelope(topic, 2, signature)
 }
 

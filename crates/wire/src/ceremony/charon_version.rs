@@ -3,12 +3,10 @@
 use std::fmt;
 
 use dkg::Digest;
-use libp2p::StreamProtocol;
-use sha2::Digest as _;
-use sha2::Sha256;
+use sha2::{Digest as _, Sha256};
 
 use super::Channel;
-use crate::wire::SuiteVersion;
+use crate::charon::SuiteVersion;
 
 /// The minor version of Charon whose protocol a ceremony follows. All operators need the same one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +19,7 @@ pub enum CharonVersion {
 
 impl CharonVersion {
     /// Whether a peer with this version can take part. Major and minor version have to match.
-    pub(crate) fn matches(self, version: &str) -> bool {
+    pub fn matches(self, version: &str) -> bool {
         let minor = match self {
             CharonVersion::V1_10 => 10,
             CharonVersion::V1_11 => 11,
@@ -30,8 +28,8 @@ impl CharonVersion {
     }
 
     /// The protocol for the channel's messages. An endorsement is the answer on the stream of its request.
-    pub(crate) fn protocol(self, channel: Channel) -> StreamProtocol {
-        StreamProtocol::new(match (channel, self) {
+    pub fn protocol(self, channel: Channel) -> &'static str {
+        match (channel, self) {
             (Channel::Endorse | Channel::Endorsement, CharonVersion::V1_10) => "/charon/dkg/bcast/1.0.0/sig",
             (Channel::Endorse | Channel::Endorsement, CharonVersion::V1_11) => "/charon/dkg/bcast/2.0.0/sig",
             (Channel::Announcement, CharonVersion::V1_10) => "/charon/dkg/bcast/1.0.0/msg",
@@ -42,7 +40,7 @@ impl CharonVersion {
             (Channel::Responses, _) => "/charon/dkg/pedersen/1.0.0/resp_bundle",
             (Channel::Justifications, _) => "/charon/dkg/pedersen/1.0.0/just_bundle",
             (Channel::ShareKeys, _) => "/charon/dkg/pedersen/1.0.0/val_pubkey_share",
-        })
+        }
     }
 
     /// What operators sign to endorse an announcement.

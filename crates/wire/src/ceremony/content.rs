@@ -6,9 +6,11 @@ use eth::Epoch;
 use prost::Message as _;
 use qbft::PeerIndex;
 
-use super::Codec;
-use crate::wire::fields::{Field, Fields, put_bytes};
-use crate::wire::{BindFault, MAX_ENTRIES, Reject, proto};
+use super::{Codec, proto};
+use crate::charon::MAX_ENTRIES;
+use crate::fields::{Field, Fields, put_bytes};
+use crate::reject::Reject;
+use crate::share_map::BindFault;
 
 /// Each topic with its name in broadcasts and the type of its message. Only Phalanx knows the last one.
 const TOPICS: [(Topic, &str, &str); 5] = [

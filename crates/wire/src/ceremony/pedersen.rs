@@ -6,12 +6,11 @@
 use dkg::{Deal, Deals, Justification, Justifications, PedersenKeys, PedersenMessage, Response, Responses};
 use prost::Message as _;
 
-use super::Codec;
 use super::broadcast::only;
 use super::content::{entries, sized};
-use crate::ceremony::Channel;
-use crate::wire::fields::{Field, Fields, put_bytes};
-use crate::wire::{Reject, proto};
+use super::{Channel, Codec, proto};
+use crate::fields::{Field, Fields, put_bytes};
+use crate::reject::Reject;
 
 /// The most bytes of a message per operator, and for the rest. Honest messages need 160 and 150.
 const ROOM: usize = 192;

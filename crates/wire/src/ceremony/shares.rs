@@ -5,10 +5,10 @@ use prost::Message as _;
 use qbft::PeerIndex;
 use zeroize::{Zeroize, Zeroizing};
 
-use super::Codec;
 use super::content::{entries, expect, share_number};
-use crate::wire::fields::put_bytes;
-use crate::wire::{Reject, proto};
+use super::{Codec, proto};
+use crate::fields::put_bytes;
+use crate::reject::Reject;
 
 /// The most bytes of one share. The buffer must not grow, or its old memory would keep a copy of the secrets.
 const ROOM: usize = 96;

@@ -13,8 +13,9 @@ use qbft::PeerIndex;
 
 use super::Codec;
 use super::content::{share_number, sized};
-use crate::wire::fields::put_map_entry;
-use crate::wire::{Reject, group_key, proto, read_set, write_set};
+use crate::charon::{group_key, proto, read_set, write_set};
+use crate::fields::put_map_entry;
+use crate::reject::Reject;
 
 const LOCK_HASH: u64 = 101;
 const REGISTRATIONS: u64 = 102;

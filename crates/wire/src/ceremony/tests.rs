@@ -32,10 +32,10 @@ fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
     [vec![number << 3 | 2], length, bytes.to_vec()].concat()
 }
 
-/// The message that an output sends, without its length.
+/// The message that an output sends.
 fn sent(codec: &Codec, output: &Output) -> Vec<u8> {
     let outgoing = codec.outgoing(output).expect("it is for a peer");
-    let message = outgoing.frame.message().to_vec();
+    let message = outgoing.bytes.to_vec();
     assert_eq!(Codec::subject(outgoing.channel, &message), outgoing.subject);
     message
 }

@@ -1,7 +1,7 @@
 //! `google.protobuf.Any`: a message together with the name of its type.
 
-use super::fields::{Field, Fields, put_bytes};
-use super::reject::Reject;
+use crate::fields::{Field, Fields, put_bytes};
+use crate::reject::Reject;
 
 /// The type of the values that a cluster agrees on.
 pub(crate) const UNSIGNED_DATA_SET: &str = "type.googleapis.com/core.corepb.v1.UnsignedDataSet";

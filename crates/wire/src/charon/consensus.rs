@@ -11,9 +11,9 @@ use qbft::{Draft, Hash, Kind, Message, PeerIndex, Round, limits};
 
 use super::any::{self, PRIORITY_RESULT, UNSIGNED_DATA_SET};
 use super::cache::digest;
-use super::fields::{Field, Fields, put_bytes};
-use super::reject::Reject;
 use super::{Codec, proto};
+use crate::fields::{Field, Fields, put_bytes};
+use crate::reject::Reject;
 
 /// Signs this node's message for a consensus instance. The result's `wire` holds the signed bytes.
 pub fn sign(key: &NodeKey, me: PeerIndex, duty: Duty, draft: Draft) -> Message {

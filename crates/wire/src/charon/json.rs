@@ -3,7 +3,7 @@
 use eth::DecodeError;
 use serde::{Deserialize, Serialize};
 
-use super::reject::Reject;
+use crate::reject::Reject;
 
 /// The text, if the bytes look like a JSON object. SSZ that begins with an offset or a fork number never does. For
 /// other SSZ use [`ssz_or_json`].

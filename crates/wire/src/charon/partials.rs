@@ -1,18 +1,4 @@
-//! Sets of partial signatures (docs/protocol/wire.md 5). One file per kind of duty.
-
-mod aggregate;
-mod attester;
-mod builder_request;
-mod committee_selection;
-mod contribution;
-mod exit;
-mod payload;
-mod payload_attestation;
-mod preferences;
-mod proposer;
-mod randao;
-mod sync_message;
-mod sync_selection;
+//! Sets of partial signatures (docs/protocol/wire.md 5). The entries are encoded in `duties/`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,10 +8,11 @@ use eth::{SignatureBytes, Slot};
 use prost::Message as _;
 use qbft::PeerIndex;
 
-use super::fields::{Field, Fields, map_entry, put_bytes, put_map_entry};
-use super::reject::Reject;
+use super::duties::{aggregator, attester, builders, exit, payload, proposer, sync_committee};
 use super::values::{MAX_ENTRIES, group_key};
 use super::{Codec, proto};
+use crate::fields::{Field, Fields, map_entry, put_bytes, put_map_entry};
+use crate::reject::Reject;
 
 /// The result of decoding a received set.
 #[derive(Debug)]
@@ -103,45 +90,49 @@ impl Codec {
         let signature = partial.signature;
         match &partial.signed {
             Signed::Attestation { data, validator, committee } => {
-                attester::encode(&self.spec, data, *validator, *committee, signature)
+                attester::encode_signed(&self.spec, data, *validator, *committee, signature)
             }
-            Signed::Block(proposal) => proposer::encode(proposal, signature),
-            Signed::Randao { epoch } => randao::encode(*epoch, signature),
+            Signed::Block(proposal) => proposer::encode_signed(proposal, signature),
+            Signed::Randao { epoch } => proposer::encode_randao(*epoch, signature),
             Signed::CommitteeSelection { slot, validator } => {
-                committee_selection::encode(*slot, *validator, signature)
+                aggregator::encode_selection(*slot, *validator, signature)
             }
-            Signed::Aggregate(aggregate) => aggregate::encode(&self.spec, aggregate, signature),
+            Signed::Aggregate(aggregate) => aggregator::encode_signed(&self.spec, aggregate, signature),
             Signed::SyncMessage { slot, block, validator } => {
-                sync_message::encode(*slot, *block, *validator, signature)
+                sync_committee::encode_message(*slot, *block, *validator, signature)
             }
-            Signed::SyncSelection { data, validator } => sync_selection::encode(*data, *validator, signature),
-            Signed::Contribution(contribution) => contribution::encode(contribution, signature),
-            Signed::Exit(exit) => exit::encode(*exit, signature),
-            Signed::Payload { slot, root } => payload::encode(*slot, *root, signature),
+            Signed::SyncSelection { data, validator } => {
+                sync_committee::encode_selection(*data, *validator, signature)
+            }
+            Signed::Contribution(contribution) => sync_committee::encode_signed(contribution, signature),
+            Signed::Exit(exit) => exit::encode_signed(*exit, signature),
+            Signed::Payload { slot, root } => payload::encode_envelope(*slot, *root, signature),
             Signed::PayloadAttestation { data, validator } => {
-                payload_attestation::encode(&self.spec, *data, *validator, signature)
+                payload::encode_signed_attestation(&self.spec, *data, *validator, signature)
             }
-            Signed::Preferences(preferences) => preferences::encode(*preferences, signature),
-            Signed::BuilderRequest(request) => builder_request::encode(request, signature),
+            Signed::Preferences(preferences) => {
+                builders::encode_proposer_preferences(*preferences, signature)
+            }
+            Signed::BuilderRequest(request) => builders::encode_request(request, signature),
         }
     }
 
     fn decode_signed(&self, kind: DutyKind, data: &[u8]) -> Result<(Signed, SignatureBytes), Reject> {
         let preset = self.spec.preset;
         match kind {
-            DutyKind::Proposer => proposer::decode(preset, data),
-            DutyKind::Attester => attester::decode(preset, data),
-            DutyKind::Exit => exit::decode(data),
-            DutyKind::Randao => randao::decode(data),
-            DutyKind::PrepareAggregator => committee_selection::decode(data),
-            DutyKind::Aggregator => aggregate::decode(preset, data),
-            DutyKind::SyncMessage => sync_message::decode(data),
-            DutyKind::PrepareSyncContribution => sync_selection::decode(preset, data),
-            DutyKind::SyncContribution => contribution::decode(preset, data),
-            DutyKind::Payload => payload::decode(data),
-            DutyKind::PayloadAttestation => payload_attestation::decode(data),
-            DutyKind::ProposerPreferences => preferences::decode(data),
-            DutyKind::BuilderRequests => builder_request::decode(data),
+            DutyKind::Proposer => proposer::decode_signed(preset, data),
+            DutyKind::Attester => attester::decode_signed(preset, data),
+            DutyKind::Exit => exit::decode_signed(data),
+            DutyKind::Randao => proposer::decode_randao(data),
+            DutyKind::PrepareAggregator => aggregator::decode_selection(data),
+            DutyKind::Aggregator => aggregator::decode_signed(preset, data),
+            DutyKind::SyncMessage => sync_committee::decode_message(data),
+            DutyKind::PrepareSyncContribution => sync_committee::decode_selection(preset, data),
+            DutyKind::SyncContribution => sync_committee::decode_signed(preset, data),
+            DutyKind::Payload => payload::decode_envelope(data),
+            DutyKind::PayloadAttestation => payload::decode_signed_attestation(data),
+            DutyKind::ProposerPreferences => builders::decode_proposer_preferences(data),
+            DutyKind::BuilderRequests => builders::decode_request(data),
             DutyKind::Signature | DutyKind::BuilderRegistration | DutyKind::InfoSync => {
                 Err(Reject::UnsupportedDuty(kind))
             }

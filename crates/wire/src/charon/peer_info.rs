@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use prost::Message as _;
 
 use super::proto;
-use super::reject::Reject;
+use crate::reject::Reject;
 
 /// Information that a peer sends about itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,7 +35,8 @@ const TEXT: usize = 64;
 const NS: i64 = 1_000_000_000;
 
 impl PeerInfo {
-    pub(crate) fn encode(&self) -> Vec<u8> {
+    /// Encodes the information, as a request or as a response.
+    pub fn encode(&self) -> Vec<u8> {
         let info = proto::PeerInformation {
             version: self.version.clone(),
             lock_hash: self.lock_hash.clone(),
@@ -50,7 +51,11 @@ impl PeerInfo {
         info.encode_to_vec()
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Result<PeerInfo, Reject> {
+    /// Decodes a peer's information, and shortens its texts.
+    ///
+    /// # Errors
+    /// The message is malformed, which is the peer's fault.
+    pub fn decode(bytes: &[u8]) -> Result<PeerInfo, Reject> {
         let info = proto::PeerInformation::decode(bytes)?;
         let git_hash = info.git_hash;
         let hex = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
@@ -130,7 +135,8 @@ pub(crate) fn shortened(text: &str) -> String {
     text.chars().take(TEXT).collect()
 }
 
-pub(crate) fn timestamp(unix_ns: i64) -> proto::Timestamp {
+/// The protobuf form of a time in Unix nanoseconds.
+pub fn timestamp(unix_ns: i64) -> proto::Timestamp {
     let nanos = i32::try_from(unix_ns.rem_euclid(NS)).expect("less than a second");
     proto::Timestamp { seconds: unix_ns.div_euclid(NS), nanos }
 }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use cluster::NodeKey;
 use cluster::hash::hash_bytes;
+use cluster::{NodeKey, NodePublicKey};
 use duty::priority::{self, CommonPreferences, Preferences, Scored, SignedPreferences, Topic};
 use duty::{Duty, DutyKind, Value};
 use eth::Slot;
@@ -12,38 +12,44 @@ use qbft::{Hash, PeerIndex};
 
 use super::any::{self, STRING_VALUE, string_any};
 use super::cache::digest;
-use super::fields::{Field, Fields};
-use super::reject::Reject;
 use super::{Codec, proto};
-use crate::roster::peer_id;
+use crate::fields::{Field, Fields};
+use crate::reject::Reject;
 
 /// The most bytes of one peer's preferences. Charon's have about one kilobyte.
-pub(crate) const MAX_BYTES: usize = 64 << 10;
+pub const MAX_PRIORITY_BYTES: usize = 64 << 10;
 
 /// Signs the preferences of a node.
-pub fn sign_preferences(key: &NodeKey, preferences: Preferences) -> SignedPreferences {
+pub fn sign_priorities(key: &NodeKey, preferences: Preferences) -> SignedPreferences {
     let unsigned = SignedPreferences { preferences, signature: Vec::new() };
     let signature = key.sign(&hash_bytes(&encode(&unsigned).encode_to_vec())).to_vec();
     SignedPreferences { signature, ..unsigned }
 }
 
 /// Encodes signed preferences.
-pub fn encode_preferences(signed: &SignedPreferences) -> Vec<u8> {
+pub fn encode_priorities(signed: &SignedPreferences) -> Vec<u8> {
     encode(signed).encode_to_vec()
 }
 
+/// The libp2p identity of a node key in base58, by which priorities name their sender (docs/protocol/wire.md 2.1).
+pub fn peer_id(key: &NodePublicKey) -> String {
+    // An identity multihash of 37 bytes, which are a protobuf with the key type 2 (secp256k1) and the 33 bytes of the key.
+    const PREFIX: [u8; 6] = [0x00, 37, 0x08, 2, 0x12, 33];
+    bs58::encode([&PREFIX[..], &key.to_bytes()].concat()).into_string()
+}
+
 /// The hash that orders topics.
-pub fn topic_hash(topic: &str) -> [u8; 32] {
+fn topic_hash(topic: &str) -> [u8; 32] {
     hash_bytes(&string_any(topic))
 }
 
-fn encode(signed: &SignedPreferences) -> proto::PeerPreferences {
+fn encode(signed: &SignedPreferences) -> proto::PeerPriorities {
     let Preferences { peer_id, duty, topics } = &signed.preferences;
-    let topic = |Topic { topic, priorities }: &Topic| proto::PreferredTopic {
+    let topic = |Topic { topic, priorities }: &Topic| proto::PeerTopic {
         topic: Some(wrap(topic)),
         priorities: priorities.iter().map(|priority| wrap(priority)).collect(),
     };
-    proto::PeerPreferences {
+    proto::PeerPriorities {
         duty: Some(proto::Duty { slot: duty.slot.0, r#type: i32::from(duty.kind.number()) }),
         topics: topics.iter().map(topic).collect(),
         peer_id: peer_id.clone(),
@@ -66,7 +72,7 @@ fn encode_common(common: &CommonPreferences) -> Vec<u8> {
         topic: Some(wrap(topic)),
         priorities: priorities.iter().map(priority).collect(),
     };
-    let result = proto::CommonPreferences {
+    let result = proto::CommonResult {
         messages: common.told.iter().map(encode).collect(),
         topics: common.topics.iter().map(topic).collect(),
     };
@@ -76,7 +82,7 @@ fn encode_common(common: &CommonPreferences) -> Vec<u8> {
 impl Codec {
     /// What these peers have in common, as a value to agree on: what at least `minimum` of them name. None if their
     /// preferences cannot be scored.
-    pub(crate) fn common(&self, told: Vec<SignedPreferences>, minimum: usize) -> Option<Value> {
+    pub fn common(&self, told: Vec<SignedPreferences>, minimum: usize) -> Option<Value> {
         let preferences: Vec<Preferences> = told.iter().map(|signed| signed.preferences.clone()).collect();
         let topics = priority::score(&preferences, minimum, topic_hash).ok()?;
         Some(value(Arc::new(CommonPreferences { told, topics })))
@@ -86,24 +92,24 @@ impl Codec {
     ///
     /// # Errors
     /// What is wrong with them.
-    pub fn preferences(&self, bytes: &[u8], from: PeerIndex) -> Result<SignedPreferences, Reject> {
+    pub fn priorities(&self, bytes: &[u8], from: PeerIndex) -> Result<SignedPreferences, Reject> {
         let signed = read(bytes)?;
         if self.signer(&signed.preferences)? != from {
             return Err(Reject::PeerIdentity);
         }
-        self.verify_preferences(&signed, from)?;
+        self.verify_priorities(&signed, from)?;
         Ok(signed)
     }
 
     /// Decodes what a leader says that peers have in common, and verifies that the peers said what it builds on. The
     /// engine judges whether it follows from that.
-    pub(super) fn common_preferences(&self, received: &[u8]) -> Result<Value, Reject> {
+    pub(super) fn common_priorities(&self, received: &[u8]) -> Result<Value, Reject> {
         // Checked before anything is allocated for it.
-        let limit = (self.peers.len() + 1) * MAX_BYTES;
+        let limit = (self.peers.len() + 1) * MAX_PRIORITY_BYTES;
         if received.len() > limit {
             return Err(Reject::Malformed("preferences: they are too long"));
         }
-        let result = proto::CommonPreferences::decode(received)?;
+        let result = proto::CommonResult::decode(received)?;
         if result.encode_to_vec() != received {
             return Err(Reject::NotCanonical("preferences"));
         }
@@ -112,7 +118,7 @@ impl Codec {
         }
         let told = result.messages.iter().map(|message| -> Result<SignedPreferences, Reject> {
             let signed = decode(message)?;
-            self.verify_preferences(&signed, self.signer(&signed.preferences)?)?;
+            self.verify_priorities(&signed, self.signer(&signed.preferences)?)?;
             Ok(signed)
         });
         let told = told.collect::<Result<_, Reject>>()?;
@@ -123,18 +129,18 @@ impl Codec {
 
     /// The peer whose preferences they claim to be.
     fn signer(&self, preferences: &Preferences) -> Result<PeerIndex, Reject> {
-        let claims = |key: &cluster::NodePublicKey| peer_id(key).to_base58() == preferences.peer_id;
+        let claims = |key: &NodePublicKey| peer_id(key) == preferences.peer_id;
         let index = self.peers.iter().position(claims).and_then(|index| u8::try_from(index).ok());
         index.map(PeerIndex).ok_or(Reject::PeerIdentity)
     }
 
-    fn verify_preferences(&self, signed: &SignedPreferences, signer: PeerIndex) -> Result<(), Reject> {
-        let digest = digest(&encode_preferences(signed));
+    fn verify_priorities(&self, signed: &SignedPreferences, signer: PeerIndex) -> Result<(), Reject> {
+        let digest = digest(&encode_priorities(signed));
         if self.cache().is_verified(&digest) {
             return Ok(());
         }
         let unsigned = SignedPreferences { signature: Vec::new(), ..signed.clone() };
-        let hash = hash_bytes(&encode_preferences(&unsigned));
+        let hash = hash_bytes(&encode_priorities(&unsigned));
         let key = self.peers.get(usize::from(signer.0));
         if !key.is_some_and(|key| key.verify(&hash, &signed.signature)) {
             return Err(Reject::Signature(signer));
@@ -146,24 +152,24 @@ impl Codec {
 
 /// Decodes the preferences of one peer. Their signature is not verified.
 pub(crate) fn read(bytes: &[u8]) -> Result<SignedPreferences, Reject> {
-    if bytes.len() > MAX_BYTES {
+    if bytes.len() > MAX_PRIORITY_BYTES {
         return Err(Reject::Malformed("preferences: they are too long"));
     }
-    let message = proto::PeerPreferences::decode(bytes)?;
+    let message = proto::PeerPriorities::decode(bytes)?;
     if message.encode_to_vec() != bytes {
         return Err(Reject::NotCanonical("preferences"));
     }
     decode(&message)
 }
 
-fn decode(message: &proto::PeerPreferences) -> Result<SignedPreferences, Reject> {
+fn decode(message: &proto::PeerPriorities) -> Result<SignedPreferences, Reject> {
     let duty = message.duty.as_ref().ok_or(Reject::Missing("duty"))?;
     match DutyKind::from_number(duty.r#type.into()) {
         Some(DutyKind::InfoSync) => {}
         Some(other) => return Err(Reject::UnsupportedDuty(other)),
         None => return Err(Reject::DutyType(duty.r#type)),
     }
-    let topic = |topic: &proto::PreferredTopic| -> Result<Topic, Reject> {
+    let topic = |topic: &proto::PeerTopic| -> Result<Topic, Reject> {
         let priorities = topic.priorities.iter().map(|priority| unwrap(Some(priority)));
         Ok(Topic {
             topic: unwrap(topic.topic.as_ref())?,

@@ -1,10 +1,4 @@
-//! Consensus values: sets of unsigned duty data by validator (docs/protocol/wire.md 4.7). One file per kind of duty.
-
-mod aggregator;
-mod attester;
-mod payload_attestation;
-mod proposer;
-mod sync_contribution;
+//! Consensus values: sets of unsigned duty data by validator (docs/protocol/wire.md 4.7). The entries are encoded in `duties/`.
 
 use std::collections::BTreeMap;
 
@@ -14,10 +8,10 @@ use duty::{Content, DutyKind, Value};
 use eth::{PublicKeyBytes, Spec};
 use qbft::Hash;
 
-use super::Codec;
-use super::fields::{Field, Fields, map_entry, put_map_entry};
-use super::reject::Reject;
-use super::{json, preferences};
+use super::duties::{aggregator, attester, payload, proposer, sync_committee};
+use super::{Codec, json, priorities};
+use crate::fields::{Field, Fields, map_entry, put_map_entry};
+use crate::reject::Reject;
 
 /// The most entries of a set. No cluster has as many validators.
 pub(crate) const MAX_ENTRIES: usize = 16_384;
@@ -29,15 +23,17 @@ const ROOM: usize = 4096;
 /// Makes a value from its content: encodes and hashes it. `spec` tells the forks of aggregates.
 pub fn value(spec: &Spec, content: Content) -> Value {
     let set: BTreeMap<String, Vec<u8>> = match &content {
-        Content::Preferences(common) => return preferences::value(common.clone()),
-        Content::Attester(data) => entries(data.iter(), attester::encode),
-        Content::Proposer { key, proposal } => [(key.to_string(), proposer::encode(proposal))].into(),
-        Content::Aggregator(set) => entries(set.iter(), |aggregate| aggregator::encode(spec, aggregate)),
+        Content::Preferences(common) => return priorities::value(common.clone()),
+        Content::Attester(data) => entries(data.iter(), attester::encode_value),
+        Content::Proposer { key, proposal } => [(key.to_string(), proposer::encode_value(proposal))].into(),
+        Content::Aggregator(set) => {
+            entries(set.iter(), |aggregate| aggregator::encode_value(spec, aggregate))
+        }
         Content::SyncContribution(set) => {
-            entries(set.iter(), |contributions| sync_contribution::encode(contributions))
+            entries(set.iter(), |contributions| sync_committee::encode_value(contributions))
         }
         Content::PayloadAttestation(set) => {
-            entries(set.iter(), |vote| payload_attestation::encode(spec, vote))
+            entries(set.iter(), |vote| payload::encode_attestation_value(spec, vote))
         }
     };
     let bytes = encode_set(set.iter().map(|(key, value)| (key.as_bytes(), value.as_slice())));
@@ -70,7 +66,7 @@ impl Codec {
             return Ok(known);
         }
         if kind == DutyKind::InfoSync {
-            let value = self.common_preferences(received)?;
+            let value = self.common_priorities(received)?;
             self.cache().remember(kind, value.clone());
             return Ok(value);
         }
@@ -99,26 +95,26 @@ impl Codec {
         let preset = self.spec.preset;
         match kind {
             DutyKind::Attester => {
-                let data: BTreeMap<_, _> = contents(set, attester::decode)?;
+                let data: BTreeMap<_, _> = contents(set, attester::decode_value)?;
                 Ok(Content::Attester(data.into()))
             }
             DutyKind::Proposer => {
                 let (Some((key, bytes)), 1) = (set.first_key_value(), set.len()) else {
                     return Err(Reject::ProposalCount(set.len()));
                 };
-                let proposal = proposer::decode(preset, bytes)?.into();
+                let proposal = proposer::decode_value(preset, bytes)?.into();
                 Ok(Content::Proposer { key: group_key(key)?, proposal })
             }
             DutyKind::Aggregator => {
-                let aggregates = contents(set, |bytes| aggregator::decode(preset, bytes))?;
+                let aggregates = contents(set, |bytes| aggregator::decode_value(preset, bytes))?;
                 Ok(Content::Aggregator(aggregates.into()))
             }
             DutyKind::SyncContribution => {
-                let contributions = contents(set, |bytes| sync_contribution::decode(preset, bytes))?;
+                let contributions = contents(set, |bytes| sync_committee::decode_value(preset, bytes))?;
                 Ok(Content::SyncContribution(contributions.into()))
             }
             DutyKind::PayloadAttestation => {
-                Ok(Content::PayloadAttestation(contents(set, payload_attestation::decode)?.into()))
+                Ok(Content::PayloadAttestation(contents(set, payload::decode_attestation_value)?.into()))
             }
             other => Err(Reject::UnsupportedDuty(other)),
         }

@@ -2,7 +2,7 @@
 
 use eth::{DecodeError, Fork};
 
-use super::reject::Reject;
+use crate::reject::Reject;
 
 /// The header of a block: fork, form, and the offset of the block behind it.
 pub(super) struct BlockHeader {

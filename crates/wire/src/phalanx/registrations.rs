@@ -2,22 +2,27 @@
 
 use eth::{Container as _, SignedValidatorRegistration};
 
-use super::reject::Reject;
+use crate::reject::Reject;
 
 /// Bytes of one registration.
-pub(crate) const BYTES: usize = 180;
+pub const BYTES: usize = 180;
 
 /// The most registrations in a message.
-pub(crate) const MAX_COUNT: usize = 1_000;
+pub const MAX_COUNT: usize = 1_000;
 
 /// The largest message.
-pub(crate) const MAX_BYTES: usize = MAX_COUNT * BYTES;
+pub const MAX_BYTES: usize = MAX_COUNT * BYTES;
 
-pub(crate) fn encode(registrations: &[SignedValidatorRegistration]) -> Vec<u8> {
+/// Encodes registrations, one after the other.
+pub fn encode(registrations: &[SignedValidatorRegistration]) -> Vec<u8> {
     registrations.iter().flat_map(SignedValidatorRegistration::to_ssz).collect()
 }
 
-pub(crate) fn decode(bytes: &[u8]) -> Result<Vec<SignedValidatorRegistration>, Reject> {
+/// Decodes registrations. Their signatures are not verified.
+///
+/// # Errors
+/// The last one is cut off, which is the peer's fault.
+pub fn decode(bytes: &[u8]) -> Result<Vec<SignedValidatorRegistration>, Reject> {
     bytes.chunks(BYTES).map(|one| Ok(SignedValidatorRegistration::from_ssz(one)?)).collect()
 }
 

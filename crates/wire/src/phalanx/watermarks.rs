@@ -5,10 +5,10 @@ use duty::{InstanceId, Time, VoteMark, Watermark, WatermarkQuery, WatermarkReply
 use eth::{Epoch, PublicKeyBytes, Slot};
 use prost::Message as _;
 
-use super::fields::{Field, Fields};
 use super::proto;
-use super::reject::Reject;
-use super::values::MAX_ENTRIES;
+use crate::charon::MAX_ENTRIES;
+use crate::fields::{Field, Fields};
+use crate::reject::Reject;
 
 /// The number of the field with the marks.
 const MARKS: u32 = 3;
@@ -74,7 +74,8 @@ fn decode_instance(instance: &proto::Instance) -> Result<InstanceId, Reject> {
 }
 
 fn encode_mark(key: &GroupKey, mark: &Watermark) -> proto::Mark {
-    let vote = |vote: VoteMark| proto::Vote { source_epoch: vote.source.0, target_epoch: vote.target.0 };
+    let vote =
+        |vote: VoteMark| proto::AttestationMark { source_epoch: vote.source.0, target_epoch: vote.target.0 };
     proto::Mark {
         key: key.0.as_bytes().to_vec(),
         vote: mark.vote.map(vote),
@@ -84,8 +85,10 @@ fn encode_mark(key: &GroupKey, mark: &Watermark) -> proto::Mark {
 
 fn decode_mark(mark: &proto::Mark) -> Result<(GroupKey, Watermark), Reject> {
     let key: [u8; 48] = mark.key[..].try_into().map_err(|_| Reject::Malformed("key of a mark"))?;
-    let vote =
-        |vote: &proto::Vote| VoteMark { source: Epoch(vote.source_epoch), target: Epoch(vote.target_epoch) };
+    let vote = |vote: &proto::AttestationMark| VoteMark {
+        source: Epoch(vote.source_epoch),
+        target: Epoch(vote.target_epoch),
+    };
     let mark = Watermark { vote: mark.vote.as_ref().map(vote), block: mark.block_slot.map(Slot) };
     Ok((GroupKey(PublicKeyBytes(key)), mark))
 }

@@ -6,13 +6,13 @@ use duty::{Content, DutyKind, Signed};
 use eth::{
     AggregateAndProof, Attestation, Container, Fork, Preset, SignatureBytes, UnsupportedFork, ValidatorIndex,
 };
-use net::wire::{self, Codec, Reject};
 use qbft::PeerIndex;
+use wire::Reject;
+use wire::charon::{self, Codec};
 
-use crate::cluster::keys;
-use crate::samples::{aggregate, datum, group_key, spec_of};
-use crate::wire_partials::{SIGNATURE, only, set_of, single};
-use crate::wire_values::{received, set};
+use crate::partials::{SIGNATURE, only, set_of, single};
+use crate::samples::{aggregate, datum, group_key, keys, spec_of};
+use crate::values::{received, set};
 
 const PRESET: Preset = Preset::Minimal;
 const SLOT: u64 = 33;
@@ -62,11 +62,11 @@ fn a_value_is_a_header_and_the_attestation_of_either_preset() {
     for preset in [Preset::Mainnet, Preset::Minimal] {
         let aggregates = [1, 2].map(|validator| (group_key(validator), aggregate(preset, SLOT)));
         let content = Content::Aggregator(Arc::new(aggregates.into()));
-        let value = wire::value(&spec_of(preset), content);
+        let value = charon::value(&spec_of(preset), content);
         let expected = [header(6, 12), attestation_ssz(preset)].concat();
         let keys = [1, 2].map(|validator| group_key(validator).to_string());
         assert_eq!(*value.bytes, *set(&[(&keys[0], &expected), (&keys[1], &expected)]));
-        assert_eq!(value.hash.0, wire::hash_encoding(&value.bytes));
+        assert_eq!(value.hash.0, charon::hash_encoding(&value.bytes));
     }
 }
 

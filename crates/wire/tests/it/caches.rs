@@ -7,19 +7,20 @@ use std::sync::Arc;
 use duty::priority::{CommonPreferences, Preferences, SignedPreferences, Topic};
 use duty::{ConsensusMessage, Content, Duty, DutyKind, Value};
 use eth::{PayloadAttestationData, Preset, Slot};
-use net::wire::{self, Codec};
 use qbft::{Kind, PeerIndex};
+use wire::charon::{self, Codec};
 
-use crate::cluster::{key, keys};
-use crate::samples::{aggregate, attester_value, contribution, draft, group_key, proposer_value, spec};
+use crate::samples::{
+    aggregate, attester_value, contribution, draft, group_key, key, keys, proposer_value, spec,
+};
 
-fn preferences(peer: u8) -> SignedPreferences {
+fn priorities(peer: u8) -> SignedPreferences {
     let preferences = Preferences {
-        peer_id: net::peer_id(&key(peer).public_key()).to_base58(),
+        peer_id: charon::peer_id(&key(peer).public_key()),
         duty: Duty::new(Slot(9), DutyKind::InfoSync),
         topics: vec![Topic { topic: "proposal".to_owned(), priorities: vec!["full".to_owned()] }],
     };
-    wire::sign_preferences(&key(peer), preferences)
+    charon::sign_priorities(&key(peer), preferences)
 }
 
 fn value_of(kind: DutyKind) -> Value {
@@ -37,12 +38,12 @@ fn value_of(kind: DutyKind) -> Value {
             Content::PayloadAttestation(of_one(PayloadAttestationData::default()))
         }
         DutyKind::InfoSync => Content::Preferences(Arc::new(CommonPreferences {
-            told: vec![preferences(1)],
+            told: vec![priorities(1)],
             topics: Vec::new(),
         })),
         other => panic!("{other} needs a sample value"),
     };
-    wire::value(&spec(), content)
+    charon::value(&spec(), content)
 }
 
 fn agreed_kinds() -> impl Iterator<Item = DutyKind> {
@@ -104,18 +105,18 @@ fn a_known_value_is_not_known_as_one_of_another_kind() {
 fn a_verified_message_vouches_for_no_other_whether_it_is_sent_or_in_a_justification() {
     let (duty, value) =
         (Duty::new(Slot(9), DutyKind::PayloadAttestation), value_of(DutyKind::PayloadAttestation));
-    let commit = wire::sign(&key(1), PeerIndex(1), duty, draft(Kind::Commit, Some(&value)));
+    let commit = charon::sign(&key(1), PeerIndex(1), duty, draft(Kind::Commit, Some(&value)));
     let proof = qbft::Draft { justification: vec![commit], ..draft(Kind::Decided, Some(&value)) };
-    let message = wire::sign(&key(2), PeerIndex(2), duty, proof);
-    let sent = wire::encode_consensus(&ConsensusMessage { duty, message, values: vec![value] });
+    let message = charon::sign(&key(2), PeerIndex(2), duty, proof);
+    let sent = charon::encode_consensus(&ConsensusMessage { duty, message, values: vec![value] });
     let read = |codec: &Codec, bytes: &[u8]| {
-        codec.consensus_message(bytes).ok().map(|read| wire::encode_consensus(&read))
+        codec.consensus_message(bytes).ok().map(|read| charon::encode_consensus(&read))
     };
     assert_reads_as_a_new_codec(&sent, read);
 }
 
 #[test]
 fn verified_preferences_vouch_for_no_others() {
-    let read = |codec: &Codec, bytes: &[u8]| codec.preferences(bytes, PeerIndex(1)).ok();
-    assert_reads_as_a_new_codec(&wire::encode_preferences(&preferences(1)), read);
+    let read = |codec: &Codec, bytes: &[u8]| codec.priorities(bytes, PeerIndex(1)).ok();
+    assert_reads_as_a_new_codec(&charon::encode_priorities(&priorities(1)), read);
 }

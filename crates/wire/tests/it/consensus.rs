@@ -2,26 +2,26 @@
 
 use std::sync::Arc;
 
-use ::cluster::NodeKey;
+use cluster::NodeKey;
 use duty::{ConsensusMessage, Duty, DutyKind};
 use eth::Slot;
-use net::wire::{self, Codec, Reject};
 use qbft::limits::Excess;
 use qbft::{Draft, Hash, Kind, PeerIndex, Round};
+use wire::Reject;
+use wire::charon::{self, Codec};
 
-use crate::cluster::{key, keys};
-use crate::samples::{attester, attester_value, draft, prepare, proposer_value, spec};
+use crate::samples::{attester, attester_value, draft, key, keys, prepare, proposer_value, spec};
 
 fn codec() -> Codec {
     Codec::new(keys(4), Arc::new(spec()))
 }
 
 fn sign(from: u8, duty: Duty, draft: Draft) -> qbft::Message {
-    wire::sign(&key(from), PeerIndex(from), duty, draft)
+    charon::sign(&key(from), PeerIndex(from), duty, draft)
 }
 
 fn decode(message: &ConsensusMessage) -> Result<ConsensusMessage, Reject> {
-    codec().consensus_message(&wire::encode_consensus(message))
+    codec().consensus_message(&charon::encode_consensus(message))
 }
 
 /// A ROUND_CHANGE of peer 0 that proves what it prepared, for `duty`.
@@ -55,9 +55,9 @@ fn a_message_with_its_justification_round_trips() {
 
 #[test]
 fn a_message_received_can_be_passed_on_unchanged() {
-    let bytes = wire::encode_consensus(&round_change(attester(9)));
+    let bytes = charon::encode_consensus(&round_change(attester(9)));
     let received = codec().consensus_message(&bytes).expect("a sound message");
-    assert_eq!(wire::encode_consensus(&received), bytes);
+    assert_eq!(charon::encode_consensus(&received), bytes);
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn a_block_can_be_agreed_on() {
 #[test]
 fn another_peers_signature_is_refused() {
     let value = attester_value(9);
-    let message = wire::sign(&key(2), PeerIndex(1), attester(9), draft(Kind::Prepare, Some(&value)));
+    let message = charon::sign(&key(2), PeerIndex(1), attester(9), draft(Kind::Prepare, Some(&value)));
     let forged = ConsensusMessage { duty: attester(9), message, values: vec![value] };
     assert_eq!(decode(&forged).err(), Some(Reject::Signature(PeerIndex(1))));
 }
@@ -91,7 +91,7 @@ fn every_flipped_bit_of_a_signed_message_is_refused() {
             wire[byte] ^= 1 << bit;
             let mut changed = sent.clone();
             changed.message.wire = wire.into();
-            let outcome = codec.consensus_message(&wire::encode_consensus(&changed));
+            let outcome = codec.consensus_message(&charon::encode_consensus(&changed));
             assert!(outcome.is_err(), "bit {bit} of byte {byte}");
         }
     }
@@ -197,7 +197,7 @@ fn numbers_out_of_range_are_refused() {
 
 /// Puts a signature over an encoded message without one at its place, between the rounds and the hashes.
 fn resigned(key: &NodeKey, unsigned: &[u8]) -> Vec<u8> {
-    let signature = key.sign(&wire::hash_encoding(unsigned));
+    let signature = key.sign(&charon::hash_encoding(unsigned));
     let (numbers, hashes) = unsigned.split_at(unsigned.len() - 2 * 34);
     [numbers, &[0x42, 65], &signature, hashes].concat()
 }
@@ -217,7 +217,7 @@ fn too_many_parts_are_refused_before_they_are_looked_at() {
 #[test]
 fn zeros_and_other_lengths_mean_no_value() {
     let unsigned = [&[8, 2, 0x12, 4, 8, 9, 16, 2, 24, 1, 32, 1][..]].concat();
-    let signature = key(1).sign(&wire::hash_encoding(&[&unsigned[..], &[0x5a, 2, 1, 1]].concat()));
+    let signature = key(1).sign(&charon::hash_encoding(&[&unsigned[..], &[0x5a, 2, 1, 1]].concat()));
     let mut sent = prepare(1, 9);
     sent.values.clear();
     sent.message.wire = [&unsigned[..], &[0x42, 65], &signature, &[0x5a, 2, 1, 1]].concat().into();
@@ -231,7 +231,7 @@ fn a_signed_message_cannot_be_padded() {
         let [low, high] = length.to_le_bytes();
         let hash = [&[0x5a, low | 0x80, (high << 1) | (low >> 7)][..], &vec![1; length.into()]].concat();
         let unsigned = [8, 2, 0x12, 4, 8, 9, 16, 2, 24, 1, 32, 1];
-        let signature = key(1).sign(&wire::hash_encoding(&[&unsigned[..], &hash].concat()));
+        let signature = key(1).sign(&charon::hash_encoding(&[&unsigned[..], &hash].concat()));
         let mut sent = prepare(1, 9);
         sent.values.clear();
         sent.message.wire = [&unsigned[..], &[0x42, 65], &signature, &hash].concat().into();
@@ -258,7 +258,7 @@ fn a_value_in_another_order_of_entries_has_the_same_hash() {
 #[test]
 fn a_forgery_of_a_verified_message_is_refused() {
     let codec = codec();
-    let sound = wire::encode_consensus(&round_change(attester(9)));
+    let sound = charon::encode_consensus(&round_change(attester(9)));
     for _ in 0..3 {
         codec.consensus_message(&sound).expect("a sound message");
     }
@@ -269,7 +269,7 @@ fn a_forgery_of_a_verified_message_is_refused() {
     wire[recovery] ^= 1;
     forged.message.wire = wire.into();
     for _ in 0..3 {
-        let refused = codec.consensus_message(&wire::encode_consensus(&forged));
+        let refused = codec.consensus_message(&charon::encode_consensus(&forged));
         assert_eq!(refused.err(), Some(Reject::Signature(PeerIndex(0))));
     }
 }
@@ -293,7 +293,7 @@ fn common_preferences_have_a_type_of_their_own() {
     };
     let duty = Duty::new(Slot(31), DutyKind::InfoSync);
     let any = [field(1, b"type.googleapis.com/core.corepb.v1.PriorityResult"), field(2, &[10, 0])].concat();
-    let hash = Hash(wire::hash_encoding(&[10, 0]));
+    let hash = Hash(charon::hash_encoding(&[10, 0]));
     let draft = Draft {
         kind: Kind::PrePrepare,
         round: Round::FIRST,

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use duty::{Content, DutyKind, Signed};
 use eth::{ContributionAndProof, Preset, SignatureBytes, SyncCommitteeContribution, ValidatorIndex};
-use net::wire::{self, Codec, Reject};
 use qbft::PeerIndex;
+use wire::Reject;
+use wire::charon::{self, Codec};
 
-use crate::cluster::keys;
-use crate::samples::{contribution, group_key, spec, spec_of};
-use crate::wire_partials::{SIGNATURE, only, set_of, single};
-use crate::wire_values::{received, set};
+use crate::partials::{SIGNATURE, only, set_of, single};
+use crate::samples::{contribution, group_key, keys, spec, spec_of};
+use crate::values::{received, set};
 
 const PRESET: Preset = Preset::Minimal;
 const PRESETS: [Preset; 2] = [Preset::Mainnet, Preset::Minimal];
@@ -67,7 +67,7 @@ fn a_single_contribution_is_ssz_without_a_header_in_either_preset() {
     for preset in PRESETS {
         let contributions = [(group_key(1), vec![contribution(preset, SLOT, 2)])];
         let content = Content::SyncContribution(Arc::new(contributions.into()));
-        let value = wire::value(&spec_of(preset), content);
+        let value = charon::value(&spec_of(preset), content);
         let key = group_key(1).to_string();
         assert_eq!(*value.bytes, *set(&[(&key, &ssz(preset, SLOT, 2))]));
     }
@@ -81,7 +81,7 @@ fn several_contributions_are_a_json_array() {
         subcommittees.iter().map(|subcommittee| contribution(PRESET, SLOT, *subcommittee)).collect()
     };
     let contributions = [(group_key(1), of(&[0, 3])), (group_key(2), of(&[1]))];
-    let value = wire::value(&spec(), Content::SyncContribution(Arc::new(contributions.into())));
+    let value = charon::value(&spec(), Content::SyncContribution(Arc::new(contributions.into())));
     let keys = [1, 2].map(|validator| group_key(validator).to_string());
     let (first, second) = (several(&[0, 3]), ssz(PRESET, SLOT, 1));
     assert_eq!(*value.bytes, *set(&[(&keys[0], first.as_bytes()), (&keys[1], &second)]));

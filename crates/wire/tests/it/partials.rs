@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use ::cluster::GroupKey;
+use cluster::GroupKey;
 use duty::{Duty, DutyKind, Partial, PartialSet, Signed};
 use eth::containers::minimal::attestation::Attestation;
 use eth::{
@@ -10,11 +10,11 @@ use eth::{
     ProposerPreferences, Root, SignatureBytes, SignedBuilderRequestAuth, SignedProposerPreferences, Slot,
     ValidatorIndex,
 };
-use net::wire::{Codec, DecodedPartials, Reject};
 use qbft::PeerIndex;
+use wire::Reject;
+use wire::charon::{Codec, DecodedPartials};
 
-use crate::cluster::keys;
-use crate::samples::{datum, group_key, partials, proposal, share, spec};
+use crate::samples::{datum, group_key, keys, partials, proposal, share, spec};
 
 const FROM: PeerIndex = PeerIndex(1);
 

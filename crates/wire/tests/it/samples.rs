@@ -1,20 +1,27 @@
-//! Sample messages and values.
+//! Sample keys, messages and values. The tests and benchmarks of `net` use them too.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ::cluster::GroupKey;
+use ::cluster::{GroupKey, NodeKey, NodePublicKey};
 use bls::ShareIndex;
+use duty::priority::{Preferences, SignedPreferences, Topic};
 use duty::{AttesterDatum, ConsensusMessage, Content, Duty, DutyKind, Partial, PartialSet, Signed, Value};
 use eth::{
     Attestation, AttestationData, AttesterDuty, Checkpoint, CommitteeIndex, Epoch, Fork, Genesis, Preset,
     Proposal, PublicKeyBytes, Root, SignatureBytes, Slot, Spec, SubcommitteeIndex, SyncCommitteeContribution,
     ValidatorIndex, Version,
 };
-use net::wire;
 use qbft::{Draft, Kind, PeerIndex, Round};
+use wire::charon;
 
-use crate::cluster::key;
+pub(crate) fn key(index: u8) -> NodeKey {
+    NodeKey::from_bytes(&[index + 1; 32]).expect("a small number is a key")
+}
+
+pub(crate) fn keys(count: u8) -> Vec<NodePublicKey> {
+    (0..count).map(|index| key(index).public_key()).collect()
+}
 
 pub(crate) fn spec() -> Spec {
     spec_of(Preset::Minimal)
@@ -55,7 +62,7 @@ pub(crate) fn datum(slot: u64, validator: u8) -> AttesterDatum {
 
 pub(crate) fn attester_value(slot: u64) -> Value {
     let data = BTreeMap::from([1, 2, 3].map(|validator| (group_key(validator), datum(slot, validator))));
-    wire::value(&spec(), Content::Attester(data.into()))
+    charon::value(&spec(), Content::Attester(data.into()))
 }
 
 pub(crate) fn proposal(slot: u64) -> Proposal {
@@ -65,7 +72,7 @@ pub(crate) fn proposal(slot: u64) -> Proposal {
 }
 
 pub(crate) fn proposer_value(slot: u64) -> Value {
-    wire::value(&spec(), Content::Proposer { key: group_key(1), proposal: Arc::new(proposal(slot)) })
+    charon::value(&spec(), Content::Proposer { key: group_key(1), proposal: Arc::new(proposal(slot)) })
 }
 
 /// What the last of nine members of committee 2 signed.
@@ -102,7 +109,7 @@ pub(crate) fn draft(kind: Kind, value: Option<&Value>) -> Draft {
 pub(crate) fn prepare(from: u8, slot: u64) -> ConsensusMessage {
     let value = attester_value(slot);
     let draft = draft(Kind::Prepare, Some(&value));
-    let message = wire::sign(&key(from), PeerIndex(from), attester(slot), draft);
+    let message = charon::sign(&key(from), PeerIndex(from), attester(slot), draft);
     ConsensusMessage { duty: attester(slot), message, values: vec![value] }
 }
 
@@ -123,4 +130,23 @@ pub(crate) fn partials(from: u8, slot: u64) -> PartialSet {
         (group_key(validator), partial)
     };
     PartialSet { duty: attester(slot), partials: BTreeMap::from([1, 2, 3].map(partial)) }
+}
+
+/// The slot of the sample priorities.
+pub(crate) const PRIORITY_SLOT: Slot = Slot(31);
+
+pub(crate) fn priorities_of(of: u8, topics: &[(&str, &[&str])]) -> Preferences {
+    let topic = |(topic, priorities): &(&str, &[&str])| Topic {
+        topic: (*topic).to_owned(),
+        priorities: priorities.iter().map(|priority| (*priority).to_owned()).collect(),
+    };
+    Preferences {
+        peer_id: charon::peer_id(&key(of).public_key()),
+        duty: Duty::new(PRIORITY_SLOT, DutyKind::InfoSync),
+        topics: topics.iter().map(topic).collect(),
+    }
+}
+
+pub(crate) fn signed_priorities(by: u8, topics: &[(&str, &[&str])]) -> SignedPreferences {
+    charon::sign_priorities(&key(by), priorities_of(by, topics))
 }

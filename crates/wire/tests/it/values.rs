@@ -4,25 +4,25 @@ use std::sync::{Arc, LazyLock};
 
 use duty::{AttesterDatum, ConsensusMessage, Content, Duty, DutyKind, Value};
 use eth::{Container, PayloadAttestationData, Slot};
-use net::wire::{self, Codec, Reject};
 use qbft::{Hash, Kind, PeerIndex};
+use wire::Reject;
+use wire::charon::{self, Codec};
 
-use crate::cluster::{key, keys};
-use crate::samples::{attester_value, datum, draft, group_key, proposal, proposer_value, spec};
+use crate::samples::{attester_value, datum, draft, group_key, key, keys, proposal, proposer_value, spec};
 
 /// Sends an encoded value in a message and returns what the peer decodes.
 pub(crate) fn received(kind: DutyKind, bytes: &[u8]) -> Result<Value, Reject> {
     let duty = Duty::new(Slot(9), kind);
     let content = attester_value(9).content;
-    let value = Value { hash: Hash(wire::hash_encoding(bytes)), content, bytes: bytes.into() };
-    let message = wire::sign(&key(1), PeerIndex(1), duty, draft(Kind::Prepare, Some(&value)));
-    let sent = wire::encode_consensus(&ConsensusMessage { duty, message, values: vec![value] });
+    let value = Value { hash: Hash(charon::hash_encoding(bytes)), content, bytes: bytes.into() };
+    let message = charon::sign(&key(1), PeerIndex(1), duty, draft(Kind::Prepare, Some(&value)));
+    let sent = charon::encode_consensus(&ConsensusMessage { duty, message, values: vec![value] });
     static CODEC: LazyLock<Codec> = LazyLock::new(|| Codec::new(keys(4), Arc::new(spec())));
     CODEC.consensus_message(&sent).map(|received| received.values[0].clone())
 }
 
 pub(crate) fn set(entries: &[(&str, &[u8])]) -> Vec<u8> {
-    wire::encode_set(entries.iter().map(|(key, value)| (key.as_bytes(), *value)))
+    charon::encode_set(entries.iter().map(|(key, value)| (key.as_bytes(), *value)))
 }
 
 fn attester_content(value: &Value) -> Vec<AttesterDatum> {

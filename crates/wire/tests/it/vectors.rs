@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use eth::Slot;
-use net::wire::{self, BindFault, Codec, Reject, ShareMap};
 use qbft::{Draft, Hash, Kind, PeerIndex, Round};
 use serde_json::Value;
+use wire::charon::{self, Codec};
+use wire::{BindFault, Reject, ShareMap};
 
-use crate::cluster::{key, keys};
-use crate::samples::spec;
+use crate::samples::{key, keys, spec};
 
 /// A suite of the distributed validator specifications; none when the vectors are not at hand.
 #[allow(clippy::print_stderr)] // A skipped test says so.
@@ -37,7 +37,7 @@ fn hex(value: &Value) -> Vec<u8> {
 
 fn expect(case: &Value, encoding: &[u8]) {
     assert_eq!(encoding, hex(&case["encoding_hex"]), "encoding of {}", case["name"]);
-    assert_eq!(wire::hash_encoding(encoding)[..], hex(&case["hash_hex"])[..], "hash of {}", case["name"]);
+    assert_eq!(charon::hash_encoding(encoding)[..], hex(&case["hash_hex"])[..], "hash of {}", case["name"]);
 }
 
 #[test]
@@ -46,7 +46,7 @@ fn duties_hash_as_specified() {
     for case in cases(&suite, "duty") {
         let slot = case["input"]["slot"].as_u64().expect("a slot");
         let kind = case["input"]["type"].as_i64().and_then(|kind| i32::try_from(kind).ok()).expect("a type");
-        expect(case, &wire::duty_encoding(slot, kind));
+        expect(case, &charon::duty_encoding(slot, kind));
     }
 }
 
@@ -57,7 +57,7 @@ fn sets_hash_as_specified() {
         let set = case["input"]["set"].as_object().expect("a set");
         let set: BTreeMap<&str, Vec<u8>> =
             set.iter().map(|(key, value)| (key.as_str(), hex(value))).collect();
-        expect(case, &wire::encode_set(set.iter().map(|(key, value)| (key.as_bytes(), value.as_slice()))));
+        expect(case, &charon::encode_set(set.iter().map(|(key, value)| (key.as_bytes(), value.as_slice()))));
     }
 }
 
@@ -65,7 +65,7 @@ fn sets_hash_as_specified() {
 fn texts_hash_as_specified() {
     let Some(suite) = suite("qbft_hashing.json") else { return };
     for case in cases(&suite, "any_string") {
-        expect(case, &wire::string_any(case["input"]["string_value"].as_str().expect("a text")));
+        expect(case, &charon::string_any(case["input"]["string_value"].as_str().expect("a text")));
     }
 }
 
@@ -80,7 +80,7 @@ fn messages_are_signed_as_specified() {
         let me = u8::try_from(number("peer_idx")).expect("few peers");
         // Duties of type 0, which some cases have, cannot be expressed; the encoding alone is checked then.
         let encoding = hex(&case["encoding_hex"]);
-        assert_eq!(wire::hash_encoding(&encoding)[..], hex(&case["hash_hex"])[..], "{}", case["name"]);
+        assert_eq!(charon::hash_encoding(&encoding)[..], hex(&case["hash_hex"])[..], "{}", case["name"]);
         let kind = duty::DutyKind::from_number(input["duty_type"].as_i64().expect("a type"));
         let Some(kind) = kind else { continue };
         let draft = Draft {
@@ -92,8 +92,8 @@ fn messages_are_signed_as_specified() {
             justification: Vec::new(),
         };
         let duty = duty::Duty::new(Slot(number("slot")), kind);
-        let message = wire::sign(&key(me), PeerIndex(me), duty, draft);
-        let signature = key(me).sign(&wire::hash_encoding(&encoding));
+        let message = charon::sign(&key(me), PeerIndex(me), duty, draft);
+        let signature = key(me).sign(&charon::hash_encoding(&encoding));
         assert_eq!(*message.wire, *with_signature(&encoding, &signature), "{}", case["name"]);
         signed += 1;
     }

@@ -8,6 +8,8 @@ use qbft::PeerIndex;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
+use wire::ceremony::{SyncAnswer, SyncReport};
+use wire::charon::timestamp;
 
 use super::{ERROR, LocalStatus, NICKNAME, NO_CEREMONY, PROTOCOL, printable, read, write};
 use crate::ceremony::peer_table::PeerTable;
@@ -15,8 +17,6 @@ use crate::event::ConnectedPeers;
 use crate::protocol::peer_info::now_ns;
 use crate::send::{RETRY_PAUSE, SendError, stream_error};
 use crate::streams::{Control, OpenError};
-use crate::wire::proto::{SyncAnswer, SyncReport};
-use crate::wire::timestamp;
 
 /// Pause between two reports when nothing has changed.
 const INTERVAL: Duration = Duration::from_millis(100);

@@ -10,12 +10,11 @@ use libp2p::Stream;
 use libp2p::identity::PublicKey;
 use qbft::PeerIndex;
 use tokio::sync::watch;
+use wire::ceremony::{CharonVersion, SyncAnswer, SyncReport};
 
 use super::{ERROR, LocalStatus, NICKNAME, printable, read, write};
-use crate::ceremony::CharonVersion;
 use crate::ceremony::peer_table::{PeerState, PeerTable};
 use crate::rate_limit::RateLimiters;
-use crate::wire::proto::{SyncAnswer, SyncReport};
 
 pub(crate) struct SyncServer {
     pub(crate) definition_hash: [u8; 32],

@@ -2,12 +2,13 @@
 
 use dkg::Output;
 use futures::{AsyncReadExt, AsyncWriteExt};
-use net::ceremony::{Channel, Event};
+use net::ceremony::Event;
 use qbft::PeerIndex;
+use wire::ceremony::Channel;
 
 use super::{Operator, config, start};
-use crate::cluster::key;
 use crate::raw_peer::{RawPeer, frame, key_pair};
+use crate::samples::key;
 
 const SYNC: &str = "/charon/dkg/sync/1.0.0/";
 const SHARES: &str = "/charon/dkg/frost/2.0.0/round1/p2p";

@@ -9,8 +9,9 @@ use dkg::{
     Topic,
 };
 use eth::PublicKeyBytes;
-use net::ceremony::{Channel, CharonVersion, Config, Event, Host, IncomingMessage};
+use net::ceremony::{Config, Event, Host};
 use qbft::PeerIndex;
+use wire::ceremony::{Channel, CharonVersion, IncomingMessage};
 
 use super::{Operator, config, start, start_all, with_host};
 use crate::cluster::TIMEOUT;

@@ -2,7 +2,7 @@
 
 use ::cluster::{Definition, NewNode};
 use dkg::{CeremonyResult, Plan};
-use net::ceremony::CharonVersion;
+use wire::ceremony::CharonVersion;
 
 use super::node::run;
 use super::running;

@@ -6,9 +6,10 @@ use std::time::Duration;
 use dkg::{Ceremony, CeremonyResult, Input, Output, Plan, Seed};
 use eth::Epoch;
 use futures::future::join_all;
-use net::ceremony::{CharonVersion, Config, Event, IncomingMessage};
+use net::ceremony::{Config, Event};
 use net::{Multiaddr, PeerConfig};
 use qbft::PeerIndex;
+use wire::ceremony::{CharonVersion, IncomingMessage};
 
 use super::{Operator, config, start, start_all, with_host};
 use crate::cluster::TIMEOUT;

@@ -19,9 +19,9 @@ use eth::{
     SyncCommitteeMessage, SyncCommitteeSelection, ValidatorIndex, is_aggregator,
     is_sync_committee_aggregator,
 };
-use net::wire::{sign, value};
 use qbft::{Draft, Kind, PeerIndex, Round};
 use slashing::{Ledger, MemoryStore};
+use wire::charon::{sign, value};
 
 use super::{lock, recorder_config, spec, the_file, without_signatures};
 use crate::record::input_copy::InputCopy;

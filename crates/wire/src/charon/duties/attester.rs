@@ -1,13 +1,39 @@
-//! A signed attestation. Since Electra it is for exactly one committee and has an empty list of attesters; the header
-//! names the validator.
+//! Attestations: the data that a cluster agrees on, and its signed form.
 
-use duty::Signed;
-use eth::{AttestationData, CommitteeIndex, Container, Preset, SignatureBytes, Spec, ValidatorIndex};
+use duty::{AttesterDatum, Signed};
+use eth::{
+    AttestationData, AttesterDuty, CommitteeIndex, Container, Preset, SignatureBytes, Spec, ValidatorIndex,
+};
 use serde::Deserialize;
 
-use crate::wire::json;
-use crate::wire::reject::Reject;
-use crate::wire::versioned;
+use crate::charon::{json, versioned};
+use crate::reject::Reject;
+
+/// Two offsets, because the encoding treats both parts as variable in size.
+const HEADER: [u8; 8] = [8, 0, 0, 0, 136, 0, 0, 0];
+/// Bytes of the data.
+const DATA: usize = 128;
+
+#[derive(Deserialize)]
+struct JsonValue {
+    attestation_data: AttestationData,
+    attestation_duty: AttesterDuty,
+}
+
+/// Attestation data and the duty it is for: 232 bytes of SSZ, or JSON.
+pub(crate) fn encode_value(datum: &AttesterDatum) -> Vec<u8> {
+    [&HEADER[..], &datum.data.to_ssz(), &datum.duty.to_ssz()].concat()
+}
+
+pub(crate) fn decode_value(bytes: &[u8]) -> Result<AttesterDatum, Reject> {
+    if let Some(json) = json::text(bytes) {
+        let JsonValue { attestation_data, attestation_duty } = json::read(json)?;
+        return Ok(AttesterDatum { data: attestation_data, duty: attestation_duty });
+    }
+    let parts = bytes.strip_prefix(&HEADER).and_then(|parts| parts.split_at_checked(DATA));
+    let (data, duty) = parts.ok_or(Reject::Malformed("attester value"))?;
+    Ok(AttesterDatum { data: AttestationData::from_ssz(data)?, duty: AttesterDuty::from_ssz(duty)? })
+}
 
 /// Offset of the attestation behind version, validator index and offset.
 const WITH_VALIDATOR: u32 = 20;
@@ -15,11 +41,12 @@ const WITH_VALIDATOR: u32 = 20;
 const WITHOUT_VALIDATOR: u32 = 12;
 /// Bytes of the offset, data and signature that begin an attestation.
 const FIXED: usize = 4 + DATA + 96;
-const DATA: usize = 128;
 /// An empty bit list: nothing but the bit that ends it.
 const NO_ATTESTERS: [u8; 1] = [1];
 
-pub(super) fn encode(
+/// A signed attestation. Since Electra it is for exactly one committee and has an empty list of attesters; the header
+/// names the validator.
+pub(crate) fn encode_signed(
     spec: &Spec,
     data: &AttestationData,
     validator: Option<ValidatorIndex>,
@@ -43,7 +70,7 @@ pub(super) fn encode(
     out
 }
 
-pub(super) fn decode(preset: Preset, bytes: &[u8]) -> Result<(Signed, SignatureBytes), Reject> {
+pub(crate) fn decode_signed(preset: Preset, bytes: &[u8]) -> Result<(Signed, SignatureBytes), Reject> {
     if let Some(json) = json::text(bytes) {
         return decode_json(json);
     }
@@ -109,7 +136,7 @@ fn only_committee(bits: &[u8]) -> Result<CommitteeIndex, Reject> {
 }
 
 #[derive(Deserialize)]
-struct Json {
+struct JsonSigned {
     version: u64,
     #[serde(default)]
     validator_index: Option<ValidatorIndex>,
@@ -124,7 +151,7 @@ struct JsonAttestation {
 }
 
 fn decode_json(json: &[u8]) -> Result<(Signed, SignatureBytes), Reject> {
-    let Json { version, validator_index, attestation } = json::read(json)?;
+    let JsonSigned { version, validator_index, attestation } = json::read(json)?;
     versioned::fork_of_aggregate(version)?;
     let JsonAttestation { data, signature, committee_bits } = attestation;
     let bits = hex(&committee_bits).ok_or(Reject::Malformed("committee bits"))?;

@@ -1,0 +1,177 @@
+//! The protobuf messages of a key ceremony (docs/protocol/wire.md 6). Only the numbers and types of the fields are on the wire.
+//!
+//! Messages with many entries (sets, broadcasts) are not here. They are read field by field.
+
+use prost::Message;
+
+use crate::charon::Timestamp;
+
+/// What a node tells each peer ten times a second.
+#[derive(Clone, PartialEq, Message)]
+pub struct SyncReport {
+    /// When the report was sent.
+    #[prost(message, optional, tag = "1")]
+    pub timestamp: Option<Timestamp>,
+    /// Of the definition hash, by the node's key.
+    #[prost(bytes = "vec", tag = "2")]
+    pub hash_signature: Vec<u8>,
+    /// Whether the sender is done and about to leave.
+    #[prost(bool, tag = "3")]
+    pub shutdown: bool,
+    /// The sender's version of the protocol.
+    #[prost(string, tag = "4")]
+    pub version: String,
+    /// The sender's step in the ceremony.
+    #[prost(int64, tag = "5")]
+    pub step: i64,
+    /// The operator's name for the sending node.
+    #[prost(string, tag = "6")]
+    pub nickname: String,
+}
+
+/// The answer to each report.
+#[derive(Clone, PartialEq, Message)]
+pub struct SyncAnswer {
+    /// The timestamp of the report.
+    #[prost(message, optional, tag = "1")]
+    pub sync_timestamp: Option<Timestamp>,
+    /// Empty when all is well.
+    #[prost(string, tag = "2")]
+    pub error: String,
+}
+
+/// Whom a part of a FROST message concerns. Shares are numbered from 1; a target of 0 means everybody.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(super) struct FrostParties {
+    #[prost(uint32, tag = "1")]
+    pub(super) validator: u32,
+    #[prost(uint32, tag = "2")]
+    pub(super) source: u32,
+    #[prost(uint32, tag = "3")]
+    pub(super) target: u32,
+}
+
+/// A dealer's commitment for one validator, and the proof that it knows what is behind it.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct FrostOpening {
+    #[prost(message, optional, tag = "1")]
+    pub(super) parties: Option<FrostParties>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub(super) response: Vec<u8>,
+    #[prost(bytes = "vec", tag = "3")]
+    pub(super) challenge: Vec<u8>,
+    #[prost(bytes = "vec", repeated, tag = "4")]
+    pub(super) commitment: Vec<Vec<u8>>,
+}
+
+/// A dealer's secret share for one member of one validator.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct FrostShare {
+    #[prost(message, optional, tag = "1")]
+    pub(super) parties: Option<FrostParties>,
+    /// The member once more.
+    #[prost(uint32, tag = "2")]
+    pub(super) member: u32,
+    #[prost(bytes = "vec", tag = "3")]
+    pub(super) secret: Vec<u8>,
+}
+
+/// The keys of one validator as a member computed them.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct FrostKeys {
+    #[prost(message, optional, tag = "1")]
+    pub(super) parties: Option<FrostParties>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub(super) group: Vec<u8>,
+    #[prost(bytes = "vec", tag = "3")]
+    pub(super) share: Vec<u8>,
+}
+
+/// A node's signature of the lock.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct NodeSignature {
+    #[prost(bytes = "vec", tag = "1")]
+    pub(super) signature: Vec<u8>,
+    #[prost(uint32, tag = "2")]
+    pub(super) peer_index: u32,
+}
+
+/// The latest epoch that an operator's old shares know of. Phalanx's own.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct SignedUpTo {
+    #[prost(uint64, tag = "1")]
+    pub(super) epoch: u64,
+    /// The session of the first validator: the keys of this ceremony.
+    #[prost(bytes = "vec", tag = "2")]
+    pub(super) session: Vec<u8>,
+}
+
+/// A dealer's shares for one validator. Operators and members are numbered from 0 here.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct PedersenDeals {
+    #[prost(uint32, tag = "1")]
+    pub(super) dealer: u32,
+    #[prost(message, repeated, tag = "2")]
+    pub(super) deals: Vec<PedersenDeal>,
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    pub(super) commitment: Vec<Vec<u8>>,
+    /// Of the operators' keys for the ceremony, and the validator's number.
+    #[prost(bytes = "vec", tag = "4")]
+    pub(super) session: Vec<u8>,
+    /// By the dealer's key for the ceremony.
+    #[prost(bytes = "vec", tag = "5")]
+    pub(super) signature: Vec<u8>,
+}
+
+/// A share, sealed for its member.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct PedersenDeal {
+    #[prost(uint32, tag = "1")]
+    pub(super) member: u32,
+    #[prost(bytes = "vec", tag = "2")]
+    pub(super) sealed: Vec<u8>,
+}
+
+/// What a member thinks of the dealers' shares.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct PedersenResponses {
+    #[prost(uint32, tag = "1")]
+    pub(super) member: u32,
+    #[prost(message, repeated, tag = "2")]
+    pub(super) responses: Vec<PedersenResponse>,
+    #[prost(bytes = "vec", tag = "3")]
+    pub(super) session: Vec<u8>,
+    #[prost(bytes = "vec", tag = "4")]
+    pub(super) signature: Vec<u8>,
+}
+
+/// Whether a dealer's share is the one that it committed to.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(super) struct PedersenResponse {
+    #[prost(uint32, tag = "1")]
+    pub(super) dealer: u32,
+    #[prost(bool, tag = "2")]
+    pub(super) is_right: bool,
+}
+
+/// What a dealer shows after complaints.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct PedersenJustifications {
+    #[prost(uint32, tag = "1")]
+    pub(super) dealer: u32,
+    #[prost(message, repeated, tag = "2")]
+    pub(super) justifications: Vec<PedersenJustification>,
+    #[prost(bytes = "vec", tag = "3")]
+    pub(super) session: Vec<u8>,
+    #[prost(bytes = "vec", tag = "4")]
+    pub(super) signature: Vec<u8>,
+}
+
+/// A share that is no secret any more.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct PedersenJustification {
+    #[prost(uint32, tag = "1")]
+    pub(super) member: u32,
+    #[prost(bytes = "vec", tag = "2")]
+    pub(super) share: Vec<u8>,
+}

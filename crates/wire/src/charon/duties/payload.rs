@@ -1,0 +1,74 @@
+//! Payloads (Gloas): the signature of their proposer, and the attestations of the payload committee.
+
+use duty::Signed;
+use eth::{
+    Container, PayloadAttestationData, PayloadAttestationMessage, Root, SignatureBytes, Slot, Spec,
+    ValidatorIndex,
+};
+use serde::Deserialize;
+
+use crate::charon::{json, versioned};
+use crate::reject::Reject;
+
+/// The signature over a payload of Gloas: slot, root of the envelope, signature; 136 bytes. The payload itself is known
+/// from the decided block.
+pub(crate) fn encode_envelope(slot: Slot, root: Root, signature: SignatureBytes) -> Vec<u8> {
+    [&slot.0.to_le_bytes()[..], &root.0, signature.as_bytes()].concat()
+}
+
+pub(crate) fn decode_envelope(bytes: &[u8]) -> Result<(Signed, SignatureBytes), Reject> {
+    let read = || {
+        let (slot, rest) = bytes.split_first_chunk()?;
+        let (root, signature) = rest.split_first_chunk()?;
+        let signature = SignatureBytes(signature.try_into().ok()?);
+        Some((Signed::Payload { slot: Slot(u64::from_le_bytes(*slot)), root: Root(*root) }, signature))
+    };
+    read().ok_or(Reject::Malformed("payload signature"))
+}
+
+#[derive(Deserialize)]
+struct JsonValue {
+    version: u64,
+    data: PayloadAttestationData,
+}
+
+/// A vote on a payload: a header with the fork, then 42 bytes of SSZ; or JSON.
+pub(crate) fn encode_attestation_value(spec: &Spec, vote: &PayloadAttestationData) -> Vec<u8> {
+    versioned::encode_aggregate(spec.fork_at(spec.epoch_of(vote.slot)), &vote.to_ssz())
+}
+
+pub(crate) fn decode_attestation_value(bytes: &[u8]) -> Result<PayloadAttestationData, Reject> {
+    if let Some(json) = json::text(bytes) {
+        let JsonValue { version, data } = json::read(json)?;
+        return versioned::fork_of_aggregate(version).map(|_| data);
+    }
+    Ok(PayloadAttestationData::from_ssz(versioned::aggregate(bytes)?)?)
+}
+
+#[derive(Deserialize)]
+struct JsonSigned {
+    version: u64,
+    message: PayloadAttestationMessage,
+}
+
+/// A signed vote on a payload: a header with the fork, then 146 bytes of SSZ; or JSON.
+pub(crate) fn encode_signed_attestation(
+    spec: &Spec,
+    data: PayloadAttestationData,
+    validator: ValidatorIndex,
+    signature: SignatureBytes,
+) -> Vec<u8> {
+    let message = PayloadAttestationMessage { validator_index: validator, data, signature };
+    versioned::encode_aggregate(spec.fork_at(spec.epoch_of(data.slot)), &message.to_ssz())
+}
+
+pub(crate) fn decode_signed_attestation(bytes: &[u8]) -> Result<(Signed, SignatureBytes), Reject> {
+    let message = if let Some(json) = json::text(bytes) {
+        let JsonSigned { version, message } = json::read(json)?;
+        versioned::fork_of_aggregate(version).map(|_| message)?
+    } else {
+        PayloadAttestationMessage::from_ssz(versioned::aggregate(bytes)?)?
+    };
+    let PayloadAttestationMessage { validator_index: validator, data, signature } = message;
+    Ok((Signed::PayloadAttestation { data, validator }, signature))
+}

@@ -1,0 +1,118 @@
+//! The sync committee: messages, selection proofs, the contributions that a cluster agrees on, and their signed form.
+
+use std::sync::Arc;
+
+use duty::Signed;
+use eth::{
+    Container, ContributionAndProof, DecodeError, Preset, Root, SYNC_SUBCOMMITTEES, SignatureBytes,
+    SignedContributionAndProof, Slot, SubcommitteeIndex, SyncAggregatorSelectionData,
+    SyncCommitteeContribution, SyncCommitteeMessage, SyncCommitteeSelection, ValidatorIndex,
+};
+use serde_json::value::RawValue;
+
+use crate::charon::json;
+use crate::reject::Reject;
+
+/// A sync committee message: 144 bytes of SSZ, or JSON.
+pub(crate) fn encode_message(
+    slot: Slot,
+    block: Root,
+    validator: ValidatorIndex,
+    signature: SignatureBytes,
+) -> Vec<u8> {
+    SyncCommitteeMessage { slot, beacon_block_root: block, validator_index: validator, signature }.to_ssz()
+}
+
+pub(crate) fn decode_message(bytes: &[u8]) -> Result<(Signed, SignatureBytes), Reject> {
+    let message = json::ssz_or_json(SyncCommitteeMessage::from_ssz(bytes), bytes, json::read)?;
+    let SyncCommitteeMessage { slot, beacon_block_root, validator_index, signature } = message;
+    Ok((Signed::SyncMessage { slot, block: beacon_block_root, validator: validator_index }, signature))
+}
+
+/// The selection proof of a sync committee aggregator: always the Beacon API's JSON.
+pub(crate) fn encode_selection(
+    data: SyncAggregatorSelectionData,
+    validator: ValidatorIndex,
+    signature: SignatureBytes,
+) -> Vec<u8> {
+    json::write(&SyncCommitteeSelection {
+        validator_index: validator,
+        slot: data.slot,
+        subcommittee_index: data.subcommittee_index,
+        selection_proof: signature,
+    })
+}
+
+pub(crate) fn decode_selection(preset: Preset, bytes: &[u8]) -> Result<(Signed, SignatureBytes), Reject> {
+    let json = json::text(bytes).ok_or(Reject::Malformed("sync selection"))?;
+    let selection: SyncCommitteeSelection = json::read(json)?;
+    let subcommittee_index = checked_subcommittee(preset, selection.subcommittee_index)?;
+    let data = SyncAggregatorSelectionData { slot: selection.slot, subcommittee_index };
+    Ok((Signed::SyncSelection { data, validator: selection.validator_index }, selection.selection_proof))
+}
+
+/// The most bytes of an array. One contribution per subcommittee needs less.
+const MAX_ARRAY: usize = 16 << 10;
+
+/// Sync committee contributions: one as SSZ without a header, or as JSON; several as a JSON array, which not every peer
+/// can read (docs/protocol/wire.md 4.7).
+///
+/// `contributions` are those of one validator: at least one, by ascending subcommittee.
+pub(crate) fn encode_value(contributions: &[SyncCommitteeContribution]) -> Vec<u8> {
+    match contributions {
+        [single] => single.to_ssz(),
+        several => json::write(several),
+    }
+}
+
+/// SSZ is tried first, because it begins with a slot and thus with any byte.
+pub(crate) fn decode_value(preset: Preset, bytes: &[u8]) -> Result<Vec<SyncCommitteeContribution>, Reject> {
+    let contributions = if let Ok(single) = SyncCommitteeContribution::from_ssz(preset, bytes) {
+        vec![single]
+    } else if let Some(array) = json::array(bytes) {
+        several(preset, array)?
+    } else if let Some(object) = json::text(bytes) {
+        vec![SyncCommitteeContribution::from_json(preset, object)?]
+    } else {
+        return Err(Reject::Malformed("sync contribution"));
+    };
+    for contribution in &contributions {
+        checked_subcommittee(preset, contribution.subcommittee_index())?;
+    }
+    Ok(contributions)
+}
+
+fn several(preset: Preset, array: &[u8]) -> Result<Vec<SyncCommitteeContribution>, Reject> {
+    if array.len() > MAX_ARRAY {
+        return Err(Reject::Contributions);
+    }
+    let items: Vec<&RawValue> = json::read(array)?;
+    let contribution = |item: &RawValue| SyncCommitteeContribution::from_json(preset, item.get().as_bytes());
+    let contributions = items.into_iter().map(contribution).collect::<Result<Vec<_>, _>>()?;
+    let ascending =
+        contributions.is_sorted_by(|one, next| one.subcommittee_index() < next.subcommittee_index());
+    if contributions.is_empty() || !ascending { Err(Reject::Contributions) } else { Ok(contributions) }
+}
+
+/// A signed contribution of a sync subcommittee: SSZ without a header, or JSON.
+pub(crate) fn encode_signed(contribution: &ContributionAndProof, signature: SignatureBytes) -> Vec<u8> {
+    contribution.clone().sign(signature).to_ssz()
+}
+
+pub(crate) fn decode_signed(preset: Preset, bytes: &[u8]) -> Result<(Signed, SignatureBytes), Reject> {
+    let ssz = SignedContributionAndProof::from_ssz(preset, bytes);
+    let signed =
+        json::ssz_or_json(ssz, bytes, |json| Ok(SignedContributionAndProof::from_json(preset, json)?))?;
+    let (contribution, signature) = signed.into_parts();
+    checked_subcommittee(preset, contribution.subcommittee_index())?;
+    Ok((Signed::Contribution(Arc::new(contribution)), signature))
+}
+
+/// The index, if it exists. Unknown indices are refused because the engine keeps state for each of them.
+fn checked_subcommittee(preset: Preset, index: SubcommitteeIndex) -> Result<SubcommitteeIndex, DecodeError> {
+    if index.0 < SYNC_SUBCOMMITTEES {
+        Ok(index)
+    } else {
+        Err(DecodeError::OutOfRange { what: "the index of a sync subcommittee", preset })
+    }
+}

@@ -1,0 +1,145 @@
+//! The protobuf messages of a running cluster (docs/protocol/wire.md 2.5, 4.1, 4.8 and 5.1). Only the numbers and types of the
+//! fields are on the wire.
+//!
+//! Containers of many entries (the envelope of a consensus message, sets) are not here. They are read field by field, so that
+//! nothing is allocated before it is counted.
+
+use prost::Message;
+
+/// A moment; the same fields as google.protobuf.Timestamp.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct Timestamp {
+    /// Seconds since 1970.
+    #[prost(int64, tag = "1")]
+    pub seconds: i64,
+    /// Nanoseconds within the second.
+    #[prost(int32, tag = "2")]
+    pub nanos: i32,
+}
+
+/// Request and response alike.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct PeerInformation {
+    #[prost(string, tag = "1")]
+    pub(crate) version: String,
+    #[prost(bytes = "vec", tag = "2")]
+    pub(crate) lock_hash: Vec<u8>,
+    #[prost(message, optional, tag = "3")]
+    pub(crate) sent_at: Option<Timestamp>,
+    #[prost(string, tag = "4")]
+    pub(crate) git_hash: String,
+    #[prost(message, optional, tag = "5")]
+    pub(crate) started_at: Option<Timestamp>,
+    #[prost(bool, tag = "6")]
+    pub(crate) builder_api_enabled: bool,
+    #[prost(string, tag = "7")]
+    pub(crate) nickname: String,
+    #[prost(string, tag = "8")]
+    pub(crate) client: String,
+    /// Only Phalanx sends it. The number leaves room for fields that Charon may add.
+    #[prost(bool, optional, tag = "1000")]
+    pub(crate) is_able: Option<bool>,
+}
+
+/// What is to be done, in which slot.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct Duty {
+    #[prost(uint64, tag = "1")]
+    pub(crate) slot: u64,
+    #[prost(int32, tag = "2")]
+    pub(crate) r#type: i32,
+}
+
+/// One signed consensus message, without its justification. The field numbers 5, 7, 9 and 10 are reserved.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct QbftMessage {
+    #[prost(int64, tag = "1")]
+    pub(crate) r#type: i64,
+    #[prost(message, optional, tag = "2")]
+    pub(crate) duty: Option<Duty>,
+    #[prost(int64, tag = "3")]
+    pub(crate) peer_index: i64,
+    #[prost(int64, tag = "4")]
+    pub(crate) round: i64,
+    #[prost(int64, tag = "6")]
+    pub(crate) prepared_round: i64,
+    #[prost(bytes = "vec", tag = "8")]
+    pub(crate) signature: Vec<u8>,
+    #[prost(bytes = "vec", tag = "11")]
+    pub(crate) value_hash: Vec<u8>,
+    #[prost(bytes = "vec", tag = "12")]
+    pub(crate) prepared_value_hash: Vec<u8>,
+}
+
+/// One validator's partial signature.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct PartialSignature {
+    /// What was signed, together with the signature; its form depends on the duty.
+    #[prost(bytes = "vec", tag = "1")]
+    pub(crate) data: Vec<u8>,
+    /// A copy of the signature; receivers ignore it.
+    #[prost(bytes = "vec", tag = "2")]
+    pub(crate) signature: Vec<u8>,
+    /// The share that signed, from 1.
+    #[prost(int32, tag = "3")]
+    pub(crate) share_index: i32,
+}
+
+/// The same fields as google.protobuf.Any.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Wrapped {
+    #[prost(string, tag = "1")]
+    pub(crate) type_url: String,
+    #[prost(bytes = "vec", tag = "2")]
+    pub(crate) value: Vec<u8>,
+}
+
+/// Request and response alike.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct PeerPriorities {
+    #[prost(message, optional, tag = "1")]
+    pub(crate) duty: Option<Duty>,
+    #[prost(message, repeated, tag = "2")]
+    pub(crate) topics: Vec<PeerTopic>,
+    /// The libp2p identity in base58.
+    #[prost(string, tag = "3")]
+    pub(crate) peer_id: String,
+    /// By the node's key, over all other fields.
+    #[prost(bytes = "vec", tag = "4")]
+    pub(crate) signature: Vec<u8>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct PeerTopic {
+    #[prost(message, optional, tag = "1")]
+    pub(crate) topic: Option<Wrapped>,
+    /// Most preferred first.
+    #[prost(message, repeated, tag = "2")]
+    pub(crate) priorities: Vec<Wrapped>,
+}
+
+/// The value that a cluster agrees on.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct CommonResult {
+    #[prost(message, repeated, tag = "1")]
+    pub(crate) messages: Vec<PeerPriorities>,
+    #[prost(message, repeated, tag = "2")]
+    pub(crate) topics: Vec<CommonTopic>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct CommonTopic {
+    #[prost(message, optional, tag = "1")]
+    pub(crate) topic: Option<Wrapped>,
+    /// Highest score first.
+    #[prost(message, repeated, tag = "2")]
+    pub(crate) priorities: Vec<ScoredPriority>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ScoredPriority {
+    #[prost(message, optional, tag = "1")]
+    pub(crate) priority: Option<Wrapped>,
+    #[prost(int64, tag = "2")]
+    pub(crate) score: i64,
+}
