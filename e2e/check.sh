@@ -7,7 +7,7 @@ DELAY=$((-65 * 8 * ${SLOT:-8}))
 # shellcheck source=cluster.sh
 . "$(dirname "$0")/cluster.sh"
 
-start_beacon_node() { start bn "$built/examples/embedded_chain" "$(at 50)" "$genesis" "$slot" "$all"; }
+start_beacon_node() { start bn "$built/embedded_chain" "$(at 50)" "$genesis" "$slot" "$all"; }
 prepare_client() { :; }
 start_client() { :; }
 course() {

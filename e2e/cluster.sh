@@ -104,15 +104,15 @@ course() {
   echo "slot 30: starting node 3 again"
   start_node 3
   until_slot $((epochs * 8 + 4))
-  "$built/examples/duty_check" "$beacon" --judge "$dir/duties" --witness "$dir/to-beacon" --ours "$first-$((all - 1))" \
+  "$built/duty_check" "$beacon" --judge "$dir/duties" --witness "$dir/to-beacon" --ours "$first-$((all - 1))" \
     ${OTHERS_AGGREGATE:+--others-aggregate} --leaving "$first,$((first + 2))" --last-epoch $((epochs - 2))
 }
 
 run() {
   echo "files and logs: $dir"
   cargo build --quiet --manifest-path "$root/Cargo.toml" --workspace --profile "$profile" \
-    --example interop_keystores --example embedded_chain --example duty_check
-  "$built/examples/interop_keystores" "$dir/keys" "$first" "$ours"
+    --bin interop_keystores --bin embedded_chain --bin duty_check
+  "$built/interop_keystores" "$dir/keys" "$first" "$ours"
   genesis=$(($(date +%s) + delay))
   "$phalanx" create cluster --cluster-dir "$dir/cluster" --split-existing-keys --split-keys-dir "$dir/keys" \
     --no-signing-history --insecure-keys --testnet-name lodestar-dev --testnet-fork-version 0x00000001 \
@@ -121,7 +121,7 @@ run() {
     --withdrawal-addresses 0x00000000000000000000000000000000000000bb
   start_beacon_node
   wait_for "$beacon/eth/v1/beacon/genesis"
-  start duties "$built/examples/duty_check" "$beacon" --record "$dir/duties"
+  start duties "$built/duty_check" "$beacon" --record "$dir/duties"
   start witness python3 "$here/witness.py" "$dir/to-beacon" \
     "$((port + 40))=$(at 50)" "$((port + 41))=$(at 50)" "$((port + 42))=$(at 50)" "$((port + 43))=$(at 50)"
   start witness python3 "$here/witness.py" "$dir/to-nodes" \

@@ -20,12 +20,12 @@ if [ -n "${PACKAGE:-}" ]; then
 fi
 
 phalanx=$(command -v "${PHALANX:-phalanx}") || { echo "install phalanx, or name it with PHALANX" >&2; exit 2; }
-chain=${CHAIN:-$(dirname "$0")/../target/release/examples/embedded_chain}
+chain=${CHAIN:-$(dirname "$0")/../target/release/embedded_chain}
 slot=${SLOT:-2}
 kill=${KILL:-} # this machine is killed while the keys are made, and started again
 hidden=${HIDDEN:-} # this machine can be reached by nobody (needs nft)
 wrong=${CLOCK:-} # the clock of this machine is ten seconds ahead (needs faketime)
-[ -x "$chain" ] || { echo "build the chain: cargo build --release -p devnet --example embedded_chain" >&2; exit 2; }
+[ -x "$chain" ] || { echo "build the chain: cargo build --release -p tools --bin embedded_chain" >&2; exit 2; }
 phalanx=$(realpath "$phalanx") chain=$(realpath "$chain")
 
 dir=$(mktemp -d)

@@ -11,8 +11,7 @@ pub(crate) fn run(root: &Path, arguments: impl Iterator<Item = String>) -> ExitC
     {
         return ExitCode::FAILURE;
     }
-    let mut sweep =
-        cargo(root, ["run", "--release", "--package", "devnet", "--example", "crash_sweep", "--"]);
+    let mut sweep = cargo(root, ["run", "--release", "--package", "tools", "--bin", "crash_sweep", "--"]);
     let ended = sweep.args(arguments).status();
     let code = ended.ok().and_then(|status| u8::try_from(status.code()?).ok());
     code.map_or(ExitCode::FAILURE, ExitCode::from)

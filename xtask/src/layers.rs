@@ -38,9 +38,11 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "validator",
         ],
     ),
+    ("mockchain", &["eth", "bls"]),
     (
         "devnet",
         &[
+            "mockchain",
             "eth",
             "bls",
             "qbft",
@@ -56,7 +58,22 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
     // For development only. Its tests compare the model with these crates.
     ("model", &[]),
-    ("phalanx", &["eth", "bls", "qbft", "cluster", "dkg", "slashing", "duty", "signer", "node", "devnet"]),
+    (
+        "phalanx",
+        &[
+            "eth",
+            "bls",
+            "qbft",
+            "cluster",
+            "dkg",
+            "slashing",
+            "duty",
+            "signer",
+            "node",
+            "mockchain",
+            "devnet",
+        ],
+    ),
 ];
 
 /// Crates that do no I/O.

@@ -19,6 +19,9 @@ pub enum Error {
         /// The error of the operating system.
         why: std::io::Error,
     },
+    /// The embedded chain cannot start.
+    #[error(transparent)]
+    Chain(#[from] mockchain::Error),
     /// A file or directory of the devnet cannot be used.
     #[error("{path}: {why}")]
     File {

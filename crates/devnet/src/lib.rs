@@ -1,7 +1,7 @@
 //! Real nodes on an embedded chain: beacon node, validator clients, cluster.
 //!
 //! ```text
-//!                 ┌────────────── chain ──────────────┐      a Beacon API that validates every message
+//!                 ┌──────────── mockchain ────────────┐      a Beacon API that validates every message
 //!                 │  state: blocks, duties, messages  │
 //!                 │  validation: of signatures        │
 //!                 │  server: the endpoints            │
@@ -17,15 +17,13 @@
 //! **Words.** The *message log* is the chain's record of which duties arrived when. A *kill* (`SIGKILL`) ends a node at
 //! once, and it loses everything that it has not handed to the operating system.
 //!
-//! **Read next:** [`chain`], then [`vc`], then [`run`]; [`inclusion`] for real chains.
+//! **Read next:** [`run`], then [`vc`] and the crate `mockchain`; [`inclusion`] for real chains.
 
-// This crate may read the clock; the files of `contents/sized` are compiled once for each preset.
-#![allow(clippy::disallowed_types, clippy::disallowed_methods, clippy::duplicate_mod)]
+// This crate may read the clock.
+#![allow(clippy::disallowed_types, clippy::disallowed_methods)]
 
-pub mod chain;
 mod error;
 pub mod inclusion;
-mod keys;
 mod remote_signer;
 pub mod run;
 pub mod vc;
@@ -34,5 +32,4 @@ pub mod vc;
 pub(crate) const BUILDER: &str = "builder.example";
 
 pub use error::Error;
-pub use keys::interop_key;
 pub use remote_signer::{SignerFaults, SigningServer, Tally};

@@ -47,6 +47,8 @@ pub use report::Report;
 pub use signed_by::SignedBy;
 pub use tally::{Blocks, Duties, Missed, Tally};
 
+use mockchain::{ChainConfig, Clock};
+
 use self::embedded::Embedded;
 use self::files::Files;
 use self::nodes::Nodes;
@@ -55,7 +57,6 @@ use self::relay::Relay;
 use self::replacement::Replacement;
 use self::signing::Signing;
 use crate::Error;
-use crate::chain::{ChainConfig, Clock};
 use crate::vc::UnsignedDataLog;
 
 /// Stalls kept for the report.

@@ -40,8 +40,9 @@ use validator::Client;
 pub use api::Failure;
 pub use unsigned_data::{Kind, UnsignedDataLog};
 
+use mockchain::Clock;
+
 use self::node::HttpNode;
-use crate::chain::Clock;
 
 /// The pause between two attempts at the start.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);

@@ -10,14 +10,25 @@
 //! block is a hash over the blocks before it. Everything that duties depend on is as on a real chain: committees,
 //! aggregators, the sync committee, proposers, parents, checkpoints, justification, exits and slashing rules. A
 //! [`Scenario`] adds a builder, blobs, a reorg, or a network that includes only aggregated votes.
+//!
+//! **Never here:** code that a production cluster needs; nodes and validator clients (`devnet`).
+//!
+//! **Terms.** The *message log* is the chain's record of which messages arrived when.
+//!
+//! **Read next:** [`Chain`], then `validation.rs` and `state.rs`.
+
+// This crate may read the clock; the files of `contents/sized` are compiled once for each preset.
+#![allow(clippy::disallowed_types, clippy::disallowed_methods, clippy::duplicate_mod)]
 
 mod clock;
 mod config;
 mod constants;
 mod contents;
+mod error;
 mod event;
 mod finality;
 mod history;
+mod keys;
 mod known;
 mod message_log;
 mod pool;
@@ -41,13 +52,14 @@ use url::Url;
 
 pub use clock::Clock;
 pub use config::ChainConfig;
+pub use error::Error;
 pub use event::{Event, Reorganization};
+pub use keys::interop_key;
 pub use message_log::*;
 pub use rejection::Rejection;
 pub use scenario::{LaterFork, Reorg, Scenario};
 
 use self::state::ChainState;
-use crate::Error;
 
 /// Batches of signatures verified at the same time.
 const VERIFICATIONS: usize = 2;

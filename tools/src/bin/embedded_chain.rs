@@ -2,14 +2,14 @@
 //! GENESIS is in Unix seconds, the preset is minimal. VALIDATORS is a number, and they have interop keys; or it is a deposit file,
 //! and its validators are the chain's. The chain begins when the file is there.
 
-#![allow(clippy::print_stderr, reason = "an example speaks on its terminal")]
+#![allow(clippy::print_stderr, reason = "a tool writes to its terminal")]
 
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use devnet::chain::{Chain, ChainConfig};
 use eth::{Hash32, Preset, PublicKeyBytes};
+use mockchain::{Chain, ChainConfig};
 
 #[tokio::main]
 async fn main() -> ExitCode {

@@ -1,7 +1,7 @@
 //! Writes keystores of interop keys: `interop_keystores DIRECTORY FIRST COUNT`. These keys are public; use them on test
 //! chains only.
 
-#![allow(clippy::print_stderr, reason = "an example speaks on its terminal")]
+#![allow(clippy::print_stderr, reason = "a tool writes to its terminal")]
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -18,7 +18,7 @@ fn main() -> ExitCode {
         eprintln!("FIRST and COUNT are numbers");
         return ExitCode::from(2);
     };
-    let keys: Vec<_> = (first..first + count).map(devnet::interop_key).collect();
+    let keys: Vec<_> = (first..first + count).map(mockchain::interop_key).collect();
     let directory = Path::new(directory);
     let written = std::fs::create_dir_all(directory).map_err(|error| error.to_string()).and_then(|()| {
         signer::write_directory(directory, &keys, Protection::Pbkdf2).map_err(|error| error.to_string())

@@ -8,6 +8,7 @@ use eth::{
     Checkpoint, Epoch, Fork, Genesis, ProposerDuty, PtcDuty, PublicKeyBytes, SignedBeaconBlockHeader, Slot,
     Spec, ValidatorIndex,
 };
+use mockchain::ChainStatus;
 use reqwest::{RequestBuilder, StatusCode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -15,7 +16,6 @@ use serde_json::{Value, json};
 use url::Url;
 
 use crate::Error;
-use crate::chain::ChainStatus;
 
 /// The beacon node of a real chain.
 #[derive(Debug)]

@@ -9,13 +9,13 @@ use bls::SecretKey;
 use cluster::GroupKey;
 use duty::DutyKind;
 use eth::{Fork, Slot, Spec, SubcommitteeIndex, ValidatorIndex};
+use mockchain::{Chain, ChainConfig, ChainStatus, Counts, Proposed, Reorg, Scenario, SlotOutcome};
 use url::Url;
 
 use super::files::{FEE_RECIPIENT, Files};
 use super::record::{BlockRecord, Due, Fraction, Record};
 use super::{Options, selected};
 use crate::Error;
-use crate::chain::{Chain, ChainConfig, ChainStatus, Counts, Proposed, Reorg, Scenario, SlotOutcome};
 
 /// Slots until the duties of a slot count: an aggregate may miss one block, but not two.
 pub(super) const LAG: u64 = 2;

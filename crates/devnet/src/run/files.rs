@@ -7,14 +7,14 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use bls::{SecretKey, ShareIndex};
 use cluster::{GroupKey, Lock, Network, NewCluster, Secrets};
 use eth::{Address, Epoch, KnownChain, Spec, Version};
+use mockchain::{ChainConfig, interop_key};
 use node::chain_file::{self, ChainFile};
 use node::directory::{self, WriteOptions};
 use signer::Protection;
 use tempfile::TempDir;
 
 use super::{Options, ceremony};
-use crate::chain::ChainConfig;
-use crate::{Error, interop_key};
+use crate::Error;
 
 /// The fee recipient: an address that is easy to recognise.
 pub const FEE_RECIPIENT: Address = Address([0xFE; 20]);

@@ -2,12 +2,12 @@
 
 use cluster::GroupKey;
 use eth::{Slot, Spec, ValidatorIndex};
+use mockchain::ChainStatus;
 use url::Url;
 
 use super::embedded::{ChainChecks, Embedded};
 use super::record::Record;
 use super::remote::Remote;
-use crate::chain::ChainStatus;
 
 /// The embedded chain, or a real one behind a beacon node.
 pub(super) enum ObservedChain {

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use eth::{Preset, Slot, ValidatorIndex};
+use mockchain::LaterFork;
 use url::Url;
 
 use super::foreign::Foreign;
 use super::signed_by::SignedBy;
 use crate::Error;
-use crate::chain::LaterFork;
 
 /// The options of a run.
 #[derive(Clone, Debug)]

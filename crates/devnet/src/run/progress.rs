@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use eth::{Epoch, Slot, ValidatorIndex};
+use mockchain::ChainStatus;
 use url::Url;
 
 use super::record::Fraction;
-use crate::chain::ChainStatus;
 
 /// A progress message. `Display` prints one line.
 #[derive(Clone, Debug)]

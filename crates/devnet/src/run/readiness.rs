@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use mockchain::Clock;
 use node::status::Readiness;
 
 use super::nodes::Nodes;
 use crate::Error;
-use crate::chain::Clock;
 use crate::vc::ValidatorClient;
 
 /// The pause between two checks of the nodes.

@@ -6,12 +6,12 @@ use std::time::Duration;
 use cluster::GroupKey;
 use duty::DutyKind;
 use eth::{Epoch, PublicKeyBytes, Slot, Spec, ValidatorIndex};
+use mockchain::ChainStatus;
 use url::Url;
 
 use super::files::FEE_RECIPIENT;
 use super::record::{BlockRecord, Due, Fraction, Record};
 use crate::Error;
-use crate::chain::ChainStatus;
 use crate::inclusion::{BeaconNode, ExpectedDuty, Inclusion};
 
 /// Slots an attestation may wait for its block before it counts as missed.

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use duty::DutyKind;
 use eth::Slot;
+use mockchain::ChainStatus;
 
 use super::embedded::ChainChecks;
 use super::programs::ProgramRecord;
 use super::record::Fraction;
 use super::tally::{Duties, Tally};
-use crate::chain::ChainStatus;
 use crate::vc::Kind;
 
 /// The report of a run. `Display` prints a table.

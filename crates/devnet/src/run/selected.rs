@@ -43,8 +43,8 @@ mod tests {
     use eth::Preset;
 
     use super::*;
-    use crate::chain::ChainConfig;
-    use crate::interop_key;
+    use mockchain::ChainConfig;
+    use mockchain::interop_key;
 
     fn seats(preset: Preset) -> Vec<ValidatorIndex> {
         (0..preset.sync_committee_size()).map(|seat| ValidatorIndex(seat % 6)).collect()

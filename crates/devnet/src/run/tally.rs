@@ -132,7 +132,7 @@ impl Tally {
 mod tests {
     use super::super::record::BlockRecord;
     use super::*;
-    use crate::chain::ChainConfig;
+    use mockchain::ChainConfig;
 
     fn due(kind: DutyKind, arrived_ms: Option<i64>, included: Option<bool>) -> Due {
         let arrived_ns = arrived_ms.map(|ms| ms * 1_000_000);

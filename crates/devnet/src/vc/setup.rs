@@ -7,6 +7,7 @@ use std::time::Duration;
 use cluster::GroupKey;
 use eth::{Genesis, PublicKeyBytes, Spec, ValidatorIndex};
 use futures::future::BoxFuture;
+use mockchain::Clock;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use signer::{Keyring, Signer as _};
@@ -16,7 +17,6 @@ use validator::{Client, Parts, Permits};
 use super::api::{Api, Failure};
 use super::node::HttpNode;
 use super::{RETRY_PAUSE, Session, ValidatorClientConfig, duties};
-use crate::chain::Clock;
 
 /// The timeout until the slot duration is known.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(5);

@@ -8,7 +8,7 @@ use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
-use devnet::chain::Chain;
+use mockchain::Chain;
 use serde_json::{Value, json};
 use url::Url;
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use bls::{PublicKey, SecretKey, Signature};
 use cluster::{GroupKey, ShareKey};
-use devnet::{SignerFaults, SigningServer, Tally, interop_key};
+use devnet::{SignerFaults, SigningServer, Tally};
 use duty::Signed;
 use eth::containers::minimal::fulu::BlockContents;
 use eth::{
@@ -14,6 +14,7 @@ use eth::{
     SyncAggregatorSelectionData, SyncCommitteeContribution, ValidatorIndex, ValidatorRegistration, Version,
     VoluntaryExit,
 };
+use mockchain::interop_key;
 use rcgen::{BasicConstraints, Certificate, CertificateParams, IsCa, KeyPair};
 use rustls::crypto::ring;
 use rustls::pki_types::PrivateKeyDer;

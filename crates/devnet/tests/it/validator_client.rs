@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use devnet::chain::{Chain, ChainConfig, Clock, Reorg, Scenario, SlotOutcome};
-use devnet::interop_key;
 use devnet::vc::{UnsignedDataLog, ValidatorClient, ValidatorClientConfig};
 use eth::{Address, Epoch, Preset, Slot, ValidatorIndex};
+use mockchain::{Chain, ChainConfig, Clock, Reorg, Scenario, SlotOutcome, interop_key};
 use serde_json::Value;
 
-use crate::driver::SLOT_NS;
 use crate::middleware::Middleware;
+
+const SLOT_NS: i64 = 6_000_000_000;
 
 const VALIDATORS: u64 = 16;
 const FEE_RECIPIENT: Address = Address([0xFE; 20]);

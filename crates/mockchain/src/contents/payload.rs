@@ -9,7 +9,7 @@ use eth::containers::gloas::{
 use eth::{Container, Domain, Hash32, KzgCommitment, Root, SignatureBytes, Slot, signing_root};
 
 use super::Payload;
-use crate::chain::constants::{BASE_FEE_PER_GAS_WEI, BID_GWEI, GAS_LIMIT};
+use crate::constants::{BASE_FEE_PER_GAS_WEI, BID_GWEI, GAS_LIMIT};
 use crate::interop_key;
 
 /// The chain's only builder.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use eth::{Fork, Genesis, Preset, Root, SubcommitteeIndex};
 
 use super::*;
-use crate::chain::ChainConfig;
+use crate::ChainConfig;
 
 fn schedule(preset: Preset, validators: u64) -> Schedule {
     let genesis = Genesis {

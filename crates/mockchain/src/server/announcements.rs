@@ -13,7 +13,7 @@ use serde::Deserialize;
 use super::Api;
 use super::body::{read_list, validate_each, version};
 use super::reply::{Refusal, data, read_json};
-use crate::chain::validation;
+use crate::validation;
 
 #[derive(Deserialize)]
 struct Preparation {

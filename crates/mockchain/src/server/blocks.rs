@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::Api;
 use super::reply::{Refusal, consensus_version, json_body, state_data};
-use crate::chain::tree::{Block, Tree};
+use crate::tree::{Block, Tree};
 
 pub(super) async fn root(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
     let state = chain.state();

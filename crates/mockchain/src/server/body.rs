@@ -9,8 +9,8 @@ use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 
 use super::reply::{CONSENSUS_VERSION, Refusal, is_ssz, read_json, text};
-use crate::chain::state::ValidatorMessage;
-use crate::chain::{Shared, validation};
+use crate::state::ValidatorMessage;
+use crate::{Shared, validation};
 
 /// A list of containers that are the same in every preset.
 pub(super) fn read_list<T: Container + DeserializeOwned>(

@@ -12,7 +12,7 @@ use tokio_stream::wrappers::BroadcastStream;
 
 use super::Api;
 use super::reply::Refusal;
-use crate::chain::event::Event;
+use crate::event::Event;
 
 type Events = Sse<sse::KeepAliveStream<BoxStream<'static, Result<sse::Event, Infallible>>>>;
 

@@ -14,8 +14,8 @@ use super::Api;
 use super::blocks::find;
 use super::body::{check_version, read_list, validate_each};
 use super::reply::{Refusal, consensus_version, is_ssz, json_body, read_json, ssz, text, wants_ssz};
-use crate::chain::state::ReceivedPayload;
-use crate::chain::validation;
+use crate::state::ReceivedPayload;
+use crate::validation;
 
 /// Whether a published payload has its blobs with it.
 const BLOBS_INCLUDED: &str = "eth-blob-data-included";

@@ -15,9 +15,9 @@ use serde_json::value::RawValue;
 use super::Api;
 use super::body::version;
 use super::reply::{Refusal, consensus_version, is_ssz, read_json, ssz, wants_ssz};
-use crate::chain::constants::BLOCK_VALUE_WEI;
-use crate::chain::state::BlockRequest;
-use crate::chain::{Shared, contents, validation};
+use crate::constants::BLOCK_VALUE_WEI;
+use crate::state::BlockRequest;
+use crate::{Shared, contents, validation};
 
 #[derive(Deserialize)]
 pub(super) struct BlockQuery {

@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use super::Api;
 use super::blocks::find;
 use super::reply::{Refusal, state_data};
-use crate::chain::schedule::SyncCommittee;
-use crate::chain::state::ChainState;
-use crate::chain::tree::{Block, Tree};
+use crate::schedule::SyncCommittee;
+use crate::state::ChainState;
+use crate::tree::{Block, Tree};
 
 pub(super) async fn root(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
     let state = chain.state();

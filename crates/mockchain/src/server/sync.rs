@@ -10,7 +10,7 @@ use serde::Deserialize;
 use super::Api;
 use super::body::{Reader, read_list, read_list_of_preset, validate_each};
 use super::reply::{Refusal, data, ssz, wants_ssz};
-use crate::chain::state::Contribution;
+use crate::state::Contribution;
 
 pub(super) async fn publish(
     State(chain): Api,

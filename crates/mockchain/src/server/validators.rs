@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use super::Api;
 use super::reply::{Refusal, read_json, state_data};
 use super::states::find_state;
-use crate::chain::constants::{BALANCE_GWEI, WITHDRAWABILITY_DELAY_EPOCHS};
-use crate::chain::state::ChainState;
+use crate::constants::{BALANCE_GWEI, WITHDRAWABILITY_DELAY_EPOCHS};
+use crate::state::ChainState;
 
 /// The query has filters as lists or one by one.
 pub(super) async fn validators(

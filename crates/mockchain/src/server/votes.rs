@@ -11,7 +11,7 @@ use serde_json::json;
 use super::Api;
 use super::body::{Reader, check_version, read_list, read_list_of_preset, validate_each};
 use super::reply::{Refusal, consensus_version, data, json_body, ssz, wants_ssz};
-use crate::chain::state::ReceivedAggregate;
+use crate::state::ReceivedAggregate;
 
 #[derive(Deserialize)]
 pub(super) struct AttestationQuery {

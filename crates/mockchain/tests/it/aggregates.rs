@@ -1,10 +1,10 @@
 //! Tests that the chain aggregates votes and validates submitted aggregates.
 
-use devnet::chain::Scenario;
 use eth::{
     AggregateAndProof, Attestation, AttestationData, CommitteeIndex, Container, Preset, Root,
     SignedAggregateAndProof, Slot, ValidatorIndex, is_aggregator, join_list,
 };
+use mockchain::Scenario;
 
 use crate::driver::Driver;
 

@@ -1,7 +1,7 @@
 //! Tests that the chain validates attestations.
 
-use devnet::chain::Rejection;
 use eth::{CommitteeIndex, Epoch, Root, SignatureBytes, SingleAttestation, Slot, ValidatorIndex};
+use mockchain::Rejection;
 
 use crate::driver::{Answer, Driver};
 

@@ -1,8 +1,8 @@
 //! Builders' blocks and blobs.
 
-use devnet::chain::Scenario;
 use eth::containers::minimal::fulu::BlockContents;
 use eth::{Address, Container, Fork, Preset, Proposal, SignedProposal, Slot};
+use mockchain::Scenario;
 
 use crate::driver::{Answer, Driver};
 

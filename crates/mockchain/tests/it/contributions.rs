@@ -1,10 +1,10 @@
 //! Tests that the chain aggregates sync committee messages and validates submitted contributions.
 
-use devnet::chain::Scenario;
 use eth::{
     Preset, Root, SignatureBytes, SignedContributionAndProof, Slot, SubcommitteeIndex,
     SyncAggregatorSelectionData, SyncCommitteeContribution, ValidatorIndex,
 };
+use mockchain::Scenario;
 use serde_json::json;
 
 use crate::driver::Driver;

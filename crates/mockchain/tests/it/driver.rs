@@ -5,12 +5,11 @@ mod announcing;
 mod payloads;
 mod syncing;
 
-use devnet::chain::{Chain, ChainConfig, Clock, Scenario};
-use devnet::interop_key;
 use eth::{
     AttestationData, AttesterDuty, Container, DomainType, Epoch, Fork, Preset, Proposal, Root,
     SignatureBytes, SignedProposal, SingleAttestation, Slot, Spec, ValidatorIndex, epoch_root, signing_root,
 };
+use mockchain::{Chain, ChainConfig, Clock, Scenario, interop_key};
 use serde_json::Value;
 
 pub(crate) use self::payloads::WANTED;

@@ -41,8 +41,8 @@ async fn every_validator_has_one_attester_duty_in_an_epoch_and_slots_have_propos
 #[tokio::test]
 async fn validators_are_found_by_key_and_by_index_and_unknown_ones_left_out() {
     let driver = Driver::minimal().await;
-    let key = const_hex::encode_prefixed(devnet::interop_key(3).public_key().to_bytes());
-    let stranger = const_hex::encode_prefixed(devnet::interop_key(99).public_key().to_bytes());
+    let key = const_hex::encode_prefixed(mockchain::interop_key(3).public_key().to_bytes());
+    let stranger = const_hex::encode_prefixed(mockchain::interop_key(99).public_key().to_bytes());
     let indices = |answer: &Value| -> Vec<String> {
         let data = answer["data"].as_array().expect("a list");
         data.iter().map(|each| each["index"].as_str().expect("quoted").to_owned()).collect()

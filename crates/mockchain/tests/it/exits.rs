@@ -1,8 +1,8 @@
 //! Tests that the chain validates and applies voluntary exits.
 
-use devnet::chain::Scenario;
 use eth::containers::minimal::fulu::BlockContents;
 use eth::{Container, DomainType, Epoch, Fork, Preset, Proposal, SignedVoluntaryExit, Slot, ValidatorIndex};
+use mockchain::Scenario;
 use serde_json::json;
 
 use crate::driver::Driver;
@@ -83,7 +83,7 @@ async fn wrong_exits_are_refused_with_the_reason() {
         let root = driver.spec.genesis.genesis_validators_root;
         let domain = eth::compute_domain(DomainType::VoluntaryExit, version, root);
         let root = eth::signing_root(at_fulu.message.root(), domain);
-        eth::SignatureBytes(devnet::interop_key(3).sign(root.as_bytes()).to_bytes())
+        eth::SignatureBytes(mockchain::interop_key(3).sign(root.as_bytes()).to_bytes())
     };
     driver.refused(driver.leave(&at_fulu).await, "the signature is not");
     driver.at(8, 0);

@@ -1,7 +1,7 @@
 //! Tests justification and finalization.
 
-use devnet::chain::Scenario;
 use eth::{Epoch, Preset, Slot};
+use mockchain::Scenario;
 use serde_json::json;
 
 use crate::driver::Driver;

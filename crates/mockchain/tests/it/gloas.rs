@@ -1,6 +1,5 @@
 //! Tests a chain that forks to Gloas: payloads apart from their blocks, and the votes on them.
 
-use devnet::chain::{Event, LaterFork, Scenario};
 use eth::containers::gloas::{
     SELF_BUILD, SignedExecutionPayloadEnvelope, SignedExecutionPayloadEnvelopeContents,
 };
@@ -9,6 +8,7 @@ use eth::{
     CommitteeIndex, Container, Fork, Preset, Proposal, ProposerPreferences, Root, SignatureBytes, Slot,
     ValidatorIndex,
 };
+use mockchain::{Event, LaterFork, Scenario};
 use serde_json::json;
 
 use crate::driver::{Driver, WANTED};

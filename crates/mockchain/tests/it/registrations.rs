@@ -1,9 +1,9 @@
 //! Tests registrations with builders and fee recipients.
 
-use devnet::chain::Registered;
 use eth::{
     Address, Container, DomainType, Epoch, PublicKeyBytes, Slot, ValidatorIndex, ValidatorRegistration,
 };
+use mockchain::Registered;
 
 use crate::driver::{Driver, GENESIS_TIME};
 
@@ -48,7 +48,7 @@ async fn wrong_registrations_are_refused_and_do_not_touch_their_neighbours() {
     let mut of_this_chain = right;
     of_this_chain.signature = driver.sign(1, right.message.root(), DomainType::VoluntaryExit, Epoch(0));
     driver.refused(driver.register(&[of_this_chain]).await, "the signature is not");
-    let share = PublicKeyBytes(devnet::interop_key(99).public_key().to_bytes());
+    let share = PublicKeyBytes(mockchain::interop_key(99).public_key().to_bytes());
     let unknown = driver.register_as(99, ValidatorRegistration { pubkey: share, ..right.message });
     driver.refused(driver.register(&[unknown]).await, "no validator has the key");
     let ahead = ValidatorRegistration { timestamp: GENESIS_TIME + 11, ..right.message };

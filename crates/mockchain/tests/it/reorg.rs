@@ -1,7 +1,7 @@
 //! Tests reorgs that change duties.
 
-use devnet::chain::{Chain, ChainConfig, Event, Reorg, Scenario};
 use eth::{Preset, Slot};
+use mockchain::{Chain, ChainConfig, Event, Reorg, Scenario};
 use serde_json::json;
 
 use crate::driver::Driver;

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use devnet::chain::LaterFork;
 use devnet::run::Foreign;
+use mockchain::LaterFork;
 use url::Url;
 
 use super::values::{node_at_slot, validator_at_slot};

@@ -7,13 +7,13 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use cluster::{GroupKey, Lock};
 use devnet::Error;
-use devnet::chain::{Chain, ChainConfig, Clock, Scenario};
 use devnet::run::files::{self, FEE_RECIPIENT, Files};
 use devnet::run::nodes::Nodes;
 use devnet::run::readiness;
 use devnet::vc::{UnsignedDataLog, ValidatorClient, ValidatorClientConfig};
 use duty::DutyKind;
 use eth::{Preset, Slot, Spec, ValidatorIndex};
+use mockchain::{Chain, ChainConfig, Clock, Scenario};
 use node::status::Readiness;
 use qbft::PeerIndex;
 use tokio::time::timeout;

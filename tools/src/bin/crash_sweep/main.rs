@@ -6,7 +6,7 @@
 
 // A sweep looks at the clock and waits for processes.
 #![allow(clippy::disallowed_types, clippy::disallowed_methods)]
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "an example speaks on its terminal")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a tool writes to its terminal")]
 
 mod call;
 mod checks;

@@ -11,7 +11,7 @@
 
 // It waits between requests.
 #![allow(clippy::disallowed_methods)]
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "an example speaks on its terminal")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a tool writes to its terminal")]
 
 mod exchanges;
 mod rows;

@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use eth::Preset;
+use mockchain::{Chain, ChainConfig, Clock, interop_key};
 
 use super::*;
-use crate::chain::{Chain, ChainConfig, Clock};
-use crate::interop_key;
 use crate::vc::{UnsignedDataLog, ValidatorClient, ValidatorClientConfig};
 
 const SLOT_NS: i64 = 6_000_000_000;

@@ -1,10 +1,10 @@
 //! Tests the text of a report and when it is clean.
 
 use eth::{Epoch, ValidatorIndex};
+use mockchain::{ChainConfig, Counts};
 
 use super::super::record::{BlockRecord, Due, Record};
 use super::*;
-use crate::chain::{ChainConfig, Counts};
 
 fn due(kind: DutyKind, included: Option<bool>) -> Due {
     let (validator, arrived_ns) = (Some(ValidatorIndex(1)), Some(50_000_000));

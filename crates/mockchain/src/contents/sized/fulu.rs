@@ -11,9 +11,9 @@ use super::sized::attestation::Attestation;
 use super::sized::fulu::{BeaconBlock, BeaconBlockBody, BlockContents};
 use super::sized::payload::ExecutionPayload;
 use super::sized::sync::SyncAggregate;
-use crate::chain::constants::{BASE_FEE_PER_GAS_WEI, GAS_LIMIT};
+use crate::constants::{BASE_FEE_PER_GAS_WEI, GAS_LIMIT};
 
-pub(in crate::chain::contents) fn assemble(plan: &Plan) -> Proposal {
+pub(in crate::contents) fn assemble(plan: &Plan) -> Proposal {
     let Bundle { commitments, proofs, blobs } = blobs::bundle(plan.slot, plan.blobs);
     let mut block = BeaconBlock {
         slot: plan.slot,
@@ -27,17 +27,17 @@ pub(in crate::chain::contents) fn assemble(plan: &Plan) -> Proposal {
     Proposal::new(Fork::Fulu, &contents).expect("these are Fulu's containers")
 }
 
-pub(in crate::chain::contents) fn blind(contents_ssz: &[u8]) -> Result<Proposal, DecodeError> {
+pub(in crate::contents) fn blind(contents_ssz: &[u8]) -> Result<Proposal, DecodeError> {
     Proposal::new(Fork::Fulu, &BlockContents::from_ssz(contents_ssz)?.block.blind())
 }
 
-pub(in crate::chain::contents) fn without_blobs(contents_ssz: &[u8]) -> Result<Proposal, DecodeError> {
+pub(in crate::contents) fn without_blobs(contents_ssz: &[u8]) -> Result<Proposal, DecodeError> {
     let block = BlockContents::from_ssz(contents_ssz)?.block;
     let contents = BlockContents { block, kzg_proofs: Default::default(), blobs: Default::default() };
     Proposal::new(Fork::Fulu, &contents)
 }
 
-pub(in crate::chain::contents) fn content(contents_ssz: &[u8]) -> Result<Content, DecodeError> {
+pub(in crate::contents) fn content(contents_ssz: &[u8]) -> Result<Content, DecodeError> {
     let BlockContents { block, kzg_proofs, blobs } = BlockContents::from_ssz(contents_ssz)?;
     let body = block.body;
     let payload = &body.execution_payload;
@@ -64,7 +64,7 @@ pub(in crate::chain::contents) fn content(contents_ssz: &[u8]) -> Result<Content
     })
 }
 
-pub(in crate::chain::contents) fn empty_body_root() -> Root {
+pub(in crate::contents) fn empty_body_root() -> Root {
     BeaconBlockBody { sync_aggregate: SyncAggregate::empty(), ..Default::default() }.root()
 }
 

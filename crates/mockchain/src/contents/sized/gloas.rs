@@ -10,7 +10,7 @@ use super::fulu;
 use super::sized::attestation::Attestation as SameBytes;
 use super::sized::gloas::{Attestation, BeaconBlock, BeaconBlockBody, BlockContents, PayloadAttestation};
 
-pub(in crate::chain::contents) fn assemble(plan: &Plan) -> Proposal {
+pub(in crate::contents) fn assemble(plan: &Plan) -> Proposal {
     let Bundle { commitments, proofs, blobs } = blobs::bundle(plan.slot, plan.blobs);
     let payload = PayloadPlan {
         slot: plan.slot,
@@ -53,7 +53,7 @@ pub(in crate::chain::contents) fn assemble(plan: &Plan) -> Proposal {
     Proposal::new(Fork::Gloas, &contents).expect("these are Gloas' containers")
 }
 
-pub(in crate::chain::contents) fn content(block_ssz: &[u8]) -> Result<Content, DecodeError> {
+pub(in crate::contents) fn content(block_ssz: &[u8]) -> Result<Content, DecodeError> {
     let body = BeaconBlock::from_ssz(block_ssz)?.body;
     let old = |attestation: &Attestation| SameBytes::from_ssz(&attestation.to_ssz());
     let attestations: Vec<SameBytes> = body.attestations.iter().map(old).collect::<Result<_, _>>()?;

@@ -58,7 +58,7 @@ impl ChainState {
     }
 
     /// Whether a block of that slot may include the vote, the state before it being `finality`.
-    pub(in crate::chain::state) fn may_include(
+    pub(in crate::state) fn may_include(
         &self,
         slot: Slot,
         aggregate: &Aggregate,
@@ -87,7 +87,7 @@ impl ChainState {
     }
 
     /// The validators whose bits are set. None unless there is a bit for each member and a voter in each committee.
-    pub(in crate::chain::state) fn voters(&self, aggregate: &Aggregate) -> Option<Vec<ValidatorIndex>> {
+    pub(in crate::state) fn voters(&self, aggregate: &Aggregate) -> Option<Vec<ValidatorIndex>> {
         let committees = self.committees(aggregate.data.slot);
         let mut bits = aggregate.bits.iter();
         let mut voters = Vec::new();

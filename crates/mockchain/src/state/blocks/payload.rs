@@ -52,7 +52,7 @@ impl ChainState {
     }
 
     /// The only valid payload of a slot on an execution block, apart from the fee recipient.
-    pub(in crate::chain::state) fn payload_on(
+    pub(in crate::state) fn payload_on(
         &self,
         built_on: ExecutionBlock,
         parent: &Block,
@@ -104,7 +104,7 @@ impl ChainState {
     }
 
     /// The domain of a builder's signature in a slot, and of a proposer's over the payload that it built itself.
-    pub(in crate::chain::state) fn builder_domain(&self, slot: Slot) -> eth::Domain {
+    pub(in crate::state) fn builder_domain(&self, slot: Slot) -> eth::Domain {
         self.spec.domain(DomainType::BeaconBuilder, self.spec.epoch_of(slot))
     }
 

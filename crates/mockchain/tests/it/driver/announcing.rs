@@ -14,7 +14,7 @@ impl Driver {
             fee_recipient,
             gas_limit: 30_000_000,
             timestamp: GENESIS_TIME,
-            pubkey: PublicKeyBytes(devnet::interop_key(validator).public_key().to_bytes()),
+            pubkey: PublicKeyBytes(mockchain::interop_key(validator).public_key().to_bytes()),
         };
         self.register_as(validator, message)
     }

@@ -1,0 +1,19 @@
+//! Why a chain cannot start. A refused message is no error, but a [`Rejection`](crate::Rejection).
+
+use std::net::SocketAddr;
+
+/// Why a chain cannot start.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The configuration contradicts itself or has impossible values.
+    #[error("{0}")]
+    Options(String),
+    /// The Beacon API cannot listen on its address.
+    #[error("cannot listen on {address} for the embedded chain: {why}")]
+    Listen {
+        /// The address.
+        address: SocketAddr,
+        /// The error of the operating system.
+        why: std::io::Error,
+    },
+}

@@ -1,0 +1,19 @@
+//! The embedded chain over HTTP, as nodes see it.
+
+// Tests may look at the clock.
+#![allow(clippy::disallowed_types, clippy::disallowed_methods)]
+
+mod aggregates;
+mod attestations;
+mod blocks;
+mod builder;
+mod contributions;
+mod driver;
+mod duties;
+mod events;
+mod exits;
+mod finality;
+mod gloas;
+mod registrations;
+mod reorg;
+mod sync;
