@@ -2,14 +2,14 @@
 //!
 //! Duties and validators come from the beacon node, with their keys replaced (`duties.rs`, `validators.rs`).
 //! Attestation data, aggregates, contributions and blocks come from the [`Backend`] when the cluster has decided on
-//! them (`attestations.rs`, `aggregates.rs`, `sync.rs`, `blocks.rs`, `payloads.rs`, `payload_committee.rs`), and so do the
-//! combined selection proofs (`selections.rs`). Queries and some submissions are forwarded to one beacon node (`proxy.rs`),
-//! subscriptions to all (`subscriptions.rs`). `routes.rs` lists all routes, and `admission.rs` says what is refused before.
+//! them (`attestations.rs`, `sync.rs`, `blocks.rs`, `payloads.rs`), and so do the
+//! combined selection proofs (`aggregators.rs`). Queries and some submissions are forwarded to one beacon node (`proxy.rs`),
+//! subscriptions to all (`aggregators.rs`). `routes.rs` lists all routes, and `admission.rs` says what is refused before.
 //!
 //! Each item of a submitted list is checked on its own (`batch.rs`).
 
 mod admission;
-mod aggregates;
+mod aggregators;
 mod answer;
 mod api_error;
 mod attestations;
@@ -29,15 +29,11 @@ mod liveness;
 mod metrics;
 mod node;
 mod observe;
-mod payload_committee;
 mod payloads;
-mod preferences;
 mod proxy;
 mod request;
 mod routes;
-mod selections;
 mod shares;
-mod subscriptions;
 mod sync;
 mod tls;
 mod unsupported;

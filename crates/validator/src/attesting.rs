@@ -1,4 +1,4 @@
-//! Attestations.
+//! Attestations, and their aggregates.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,13 +6,15 @@ use std::time::Duration;
 
 use duty::Signed;
 use eth::{
-    AttestationData, AttesterDuty, CommitteeIndex, PublicKeyBytes, SignatureBytes, SingleAttestation, Slot,
+    AggregateAndProof, AttestationData, AttesterDuty, CommitteeIndex, Container as _, PublicKeyBytes,
+    SignatureBytes, SingleAttestation, Slot, is_aggregator,
 };
+use futures::future::join_all;
 use slashing::{DutyId, Kind};
 use tokio::time::timeout;
 
 use crate::signing::report;
-use crate::{Client, Failure, Node, aggregating};
+use crate::{Client, Failure, Node};
 
 /// What is less urgent waits so long for attestations. The signatures of a large sync committee would keep every processor busy.
 const HEAD_START: Duration = Duration::from_millis(250);
@@ -26,21 +28,21 @@ pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
     let duties = client.duties.attesters(spec.epoch_of(slot)).unwrap_or_default().duties;
     let is_own = |duty: &AttesterDuty| duty.slot == slot && client.has(&own, &duty.pubkey);
     let duties: Vec<AttesterDuty> = duties.into_iter().filter(is_own).collect();
-    let voted = if duties.is_empty() { None } else { Some(vote(&client, slot, &duties).await) };
+    let voted = if duties.is_empty() { None } else { Some(attest_with(&client, slot, &duties).await) };
     if matches!(voted, Some(Ok(_))) {
         let _ = timeout(HEAD_START, client.parts.node.attestations_published(slot)).await;
     }
     client.attested.send_if_modified(|last| std::mem::replace(last, slot.max(*last)) < slot);
     match voted {
         None => {}
-        Some(Ok(data)) => aggregating::aggregate(&client, data, duties).await,
+        Some(Ok(data)) => aggregate(&client, data, duties).await,
         Some(Err(why)) => {
             tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "no attestation was signed");
         }
     }
 }
 
-async fn vote<N: Node>(
+async fn attest_with<N: Node>(
     client: &Client<N>,
     slot: Slot,
     duties: &[AttesterDuty],
@@ -83,4 +85,65 @@ impl<N> Client<N> {
         let mut attested = self.attested.subscribe();
         let _ = timeout(HEAD_START, attested.wait_for(|last| *last >= slot)).await;
     }
+}
+
+type Aggregator = (AttesterDuty, SignatureBytes);
+
+/// Aggregates the vote for every committee in which a validator was selected, when aggregates are due.
+async fn aggregate<N: Node>(client: &Client<N>, data: AttestationData, duties: Vec<AttesterDuty>) {
+    let (spec, slot) = (&client.parts.spec, data.slot);
+    client.parts.clock.until(spec.slot_start_ns(slot) + spec.aggregate_due_ns(slot)).await;
+    let committees = selected(client, duties).into_iter();
+    join_all(committees.map(|(committee, aggregators)| async move {
+        if let Err(why) = aggregate_committee(client, data, committee, aggregators).await {
+            tracing::warn!(
+                topic = "sign", %slot, %committee, reason = why.code(), %why,
+                "the committee's aggregate was not signed"
+            );
+        }
+    }))
+    .await;
+}
+
+/// The validators whose complete selection proofs select them.
+fn selected<N: Node>(
+    client: &Client<N>,
+    duties: Vec<AttesterDuty>,
+) -> BTreeMap<CommitteeIndex, Vec<Aggregator>> {
+    let mut committees: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for duty in duties {
+        let proof = client.duties.selection(client.parts.spec.epoch_of(duty.slot), &duty);
+        if let Some(proof) = proof.filter(|proof| is_aggregator(duty.committee_length, proof)) {
+            committees.entry(duty.committee_index).or_default().push((duty, proof));
+        }
+    }
+    committees
+}
+
+async fn aggregate_committee<N: Node>(
+    client: &Client<N>,
+    data: AttestationData,
+    committee: CommitteeIndex,
+    aggregators: Vec<Aggregator>,
+) -> Result<(), Failure> {
+    let aggregate = client.parts.node.aggregate(data.slot, data.root(), committee).await?;
+    if *aggregate.data() != data || aggregate.committees() != [committee] {
+        return Err(Failure::OtherDuty("an aggregate of another vote or committee".to_owned()));
+    }
+    let message = |(duty, proof): &Aggregator| {
+        Arc::new(AggregateAndProof::new(duty.validator_index, aggregate.clone(), *proof))
+    };
+    let messages: Vec<Arc<AggregateAndProof>> = aggregators.iter().map(message).collect();
+    let keyed = aggregators.iter().zip(&messages);
+    let keyed = keyed.map(|((duty, _), message)| (duty.pubkey, Signed::Aggregate(Arc::clone(message))));
+    let signed = client.sign(data.slot, keyed).await.into_iter();
+    let signed: Vec<_> = signed
+        .map(|(position, signature)| AggregateAndProof::clone(&messages[position]).sign(signature))
+        .collect();
+    if !signed.is_empty() {
+        for refused in client.parts.node.submit_aggregates(signed).await.into_iter().filter_map(Result::err) {
+            report(data.slot, &refused.into());
+        }
+    }
+    Ok(())
 }

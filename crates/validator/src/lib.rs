@@ -18,20 +18,17 @@
 
 #![allow(clippy::disallowed_types, reason = "this crate waits for slots and needs a clock")]
 
-mod aggregating;
 mod attesting;
 mod clock;
-mod contributing;
 mod duties;
 mod exiting;
 mod failure;
 mod heads;
-mod payload_voting;
-mod preferring;
+mod payload_attesting;
 mod proposing;
 mod selecting;
 mod signing;
-mod sync_voting;
+mod sync_committee;
 
 use std::fmt;
 use std::sync::Arc;
@@ -137,7 +134,7 @@ impl<N: Node> Client<N> {
             tasks.spawn(proposing::propose(Arc::clone(&self), proposing));
             tasks.spawn(attesting::attest(Arc::clone(&self), slot));
             tasks.spawn(Arc::clone(&self).serve_sync_committee(slot));
-            tasks.spawn(payload_voting::vote(Arc::clone(&self), slot));
+            tasks.spawn(payload_attesting::attest(Arc::clone(&self), slot));
             while tasks.try_join_next().is_some() {}
             // After a late wake-up it goes on with the current slot.
             slot = next.max(self.slot_now());

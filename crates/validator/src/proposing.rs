@@ -1,12 +1,18 @@
-//! Blocks, and since Gloas the payloads that their proposers built.
+//! Blocks. Since Gloas also the payloads that their proposers built, proposer preferences, and the authorization of requests to
+//! builders.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use beacon::server::ProposalRequest;
+use beacon::server::{ApiError, ProposalRequest};
 use duty::Signed;
-use eth::{PayloadSignature, ProposerDuty, Root, SignatureBytes, Slot};
+use eth::{
+    BuilderRequestAuth, PayloadSignature, ProposerDuty, ProposerPreferences, PublicKeyBytes, Root,
+    SignatureBytes, SignedBuilderRequestAuth, SignedProposerPreferences, Slot, ValidatorIndex,
+};
 use slashing::{DutyId, Kind};
 
+use crate::signing::report;
 use crate::{Client, Failure, Node};
 
 /// Proposes if the slot's proposer is a validator whose share the signer has. Reveals are signed ahead, so a reorganisation may
@@ -92,4 +98,52 @@ async fn sign_payload<N: Node>(client: &Client<N>, duty: ProposerDuty, block: Ro
     let root = payload.root();
     let Some((_, signature)) = client.sign(slot, [(duty.pubkey, payload)]).await.pop() else { return Ok(()) };
     Ok(client.parts.node.submit_payload(PayloadSignature { slot, root, signature }).await?)
+}
+
+impl<N: Node> Client<N> {
+    /// Has what proposers ask for signed and hands it in. All clients of a cluster have to ask for the same. Those of
+    /// validators without a share here are left out. Returns whether nothing failed; what did may be asked for again.
+    pub async fn prefer(&self, preferences: Vec<ProposerPreferences>) -> bool {
+        let own = self.parts.signer.validators();
+        let keys: BTreeMap<ValidatorIndex, PublicKeyBytes> = self.duties.validators();
+        let of_own = preferences.into_iter().filter_map(|preferences| {
+            let pubkey = *keys.get(&preferences.validator_index)?;
+            self.has(&own, &pubkey).then_some((pubkey, preferences))
+        });
+        let of_own: Vec<(PublicKeyBytes, ProposerPreferences)> = of_own.collect();
+        let messages =
+            of_own.iter().map(|(pubkey, preferences)| (*pubkey, Signed::Preferences(*preferences)));
+        let signed = self.sign(self.slot_now(), messages).await;
+        let complete = |(position, signature): (usize, SignatureBytes)| SignedProposerPreferences {
+            message: of_own[position].1,
+            signature,
+        };
+        let items: Vec<_> = signed.into_iter().map(complete).collect();
+        let is_signed = items.len() == of_own.len();
+        is_signed & (items.is_empty() || self.are_taken(self.parts.node.submit_preferences(items).await))
+    }
+
+    /// Has signed what these proposers show to builders, and hands it in, like [`Client::prefer`].
+    pub async fn ask_builders(&self, mut requests: Vec<(PublicKeyBytes, BuilderRequestAuth)>) -> bool {
+        let own = self.parts.signer.validators();
+        requests.retain(|(pubkey, _)| self.has(&own, pubkey));
+        let messages =
+            requests.iter().map(|(pubkey, request)| (*pubkey, Signed::BuilderRequest(request.clone())));
+        let signed = self.sign(self.slot_now(), messages).await;
+        let complete = |(position, signature): (usize, SignatureBytes)| {
+            let (pubkey, message) = requests[position].clone();
+            (pubkey, SignedBuilderRequestAuth { message, signature })
+        };
+        let items: Vec<_> = signed.into_iter().map(complete).collect();
+        let is_signed = items.len() == requests.len();
+        is_signed & (items.is_empty() || self.are_taken(self.parts.node.submit_to_builders(items).await))
+    }
+
+    /// Logs what the node refused.
+    fn are_taken(&self, answers: Vec<Result<(), ApiError>>) -> bool {
+        let refused: Vec<ApiError> = answers.into_iter().filter_map(Result::err).collect();
+        let are_taken = refused.is_empty();
+        refused.into_iter().for_each(|refused| report(self.slot_now(), &refused.into()));
+        are_taken
+    }
 }

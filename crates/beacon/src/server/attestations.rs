@@ -1,4 +1,4 @@
-//! Attestation data, and the attestations made from it.
+//! Attestation data and the attestations made from it; aggregated attestations, and the signed aggregates of aggregators.
 
 use std::sync::Arc;
 
@@ -7,9 +7,9 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::http::uri::Uri;
 use axum::response::Response;
-use eth::{CommitteeIndex, Container, SingleAttestation};
+use eth::{Attestation, CommitteeIndex, Container, Fork, SignedAggregateAndProof, SingleAttestation, Slot};
 
-use super::batch::{Kind, plain_json, plain_ssz};
+use super::batch::{Kind, Ssz, plain_json, plain_ssz};
 use super::request::{Query, accepted, fork};
 use super::{ApiError, App, Backend, answer};
 
@@ -39,4 +39,53 @@ pub(crate) async fn submit<B: Backend>(
     fork(&headers)?;
     let batch = app.batch(&ATTESTATIONS, &headers, body).await?;
     Ok(batch.submit(|items| app.backend.submit_attestations(items)).await)
+}
+
+const AGGREGATES: Kind<SignedAggregateAndProof> = Kind {
+    name: "aggregates",
+    from_json: SignedAggregateAndProof::from_json,
+    ssz: Some(Ssz {
+        item_size: SignedAggregateAndProof::ssz_size,
+        from_ssz: SignedAggregateAndProof::from_ssz,
+    }),
+};
+
+/// `GET /eth/v2/validator/aggregate_attestation?slot&attestation_data_root&committee_index`: answered when the cluster
+/// has agreed on the aggregate.
+pub(crate) async fn aggregate<B: Backend>(
+    State(app): State<Arc<App<B>>>,
+    headers: HeaderMap,
+    uri: Uri,
+) -> Result<Response, ApiError> {
+    let encoding = accepted(&headers)?;
+    let query = Query::of(&uri);
+    let slot = query.required("slot")?;
+    let (data_root, committee) =
+        (query.required("attestation_data_root")?, query.required("committee_index")?);
+    let fork = app.fork_of(slot)?;
+    let aggregate = app.backend.aggregate(slot, data_root, committee).await?;
+    Ok(answer::versioned(encoding, fork, aggregate, Attestation::to_ssz))
+}
+
+/// `POST /eth/v2/validator/aggregate_and_proofs`
+pub(crate) async fn submit_aggregates<B: Backend>(
+    State(app): State<Arc<App<B>>>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, ApiError> {
+    fork(&headers)?;
+    let batch = app.batch(&AGGREGATES, &headers, body).await?;
+    Ok(batch.submit(|items| app.backend.submit_aggregates(items)).await)
+}
+
+impl<B> App<B> {
+    /// The fork of a slot, if this version supports its aggregates.
+    fn fork_of(&self, slot: Slot) -> Result<Fork, ApiError> {
+        let refuse = |error: &dyn std::fmt::Display| {
+            ApiError::new(400, "unsupported_fork", format!("slot {slot}: {error}"))
+        };
+        let epoch = self.spec.epoch_of(slot);
+        self.spec.check_known(epoch).map_err(|newer| refuse(newer))?;
+        self.spec.fork_at(epoch).with_aggregates().map_err(|error| refuse(&error))
+    }
 }

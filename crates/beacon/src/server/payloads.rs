@@ -1,16 +1,54 @@
-//! Payloads that a proposer of the cluster built itself (Gloas): the decided one, to be signed, and its signature.
+//! Payloads (Gloas): the proposer preferences for them, the decided payload that a proposer built itself and its signature, and
+//! the attestations of the payload timeliness committee.
 
 use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
+use axum::http::uri::Uri;
 use axum::http::{HeaderMap, StatusCode};
-use axum::response::Response;
-use eth::{Container, PayloadSignature};
+use axum::response::{IntoResponse, Response};
+use eth::{
+    BuilderPreferencesEntry, Container, PayloadAttestationMessage, PayloadSignature,
+    SignedProposerPreferences, Slot,
+};
 
-use super::request::{accepted, fork, media_type, parse, unsupported_fork, whole};
+use super::batch::{Kind, plain_json, plain_ssz};
+use super::request::{Query, accepted, fork, media_type, parse, unsupported_fork, whole};
 use super::{ApiError, App, Backend, answer};
 use crate::api::{BLOBS_INCLUDED, BLOCK_BODY_MAX, MediaType, PAYLOAD_BLINDED};
+
+const PREFERENCES: Kind<SignedProposerPreferences> =
+    Kind { name: "proposer preferences", from_json: plain_json, ssz: plain_ssz() };
+
+const BUILDER_PREFERENCES: Kind<BuilderPreferencesEntry> =
+    Kind { name: "builder preferences", from_json: plain_json, ssz: plain_ssz() };
+
+/// `POST /eth/v1/validator/proposer_preferences`
+pub(crate) async fn submit_proposer_preferences<B: Backend>(
+    State(app): State<Arc<App<B>>>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, ApiError> {
+    fork(&headers)?;
+    let batch = app.batch(&PREFERENCES, &headers, body).await?;
+    Ok(batch.submit(|items| app.backend.submit_preferences(items)).await)
+}
+
+/// `POST /eth/v1/validator/builder_preferences`: only the signatures matter, for the node knows itself which builders its cluster
+/// asks.
+pub(crate) async fn submit_builder_preferences<B: Backend>(
+    State(app): State<Arc<App<B>>>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, ApiError> {
+    fork(&headers)?;
+    let batch = app.batch(&BUILDER_PREFERENCES, &headers, body).await?;
+    let submit = |items: Vec<BuilderPreferencesEntry>| {
+        app.backend.submit_builder_requests(items.into_iter().map(|item| item.auth).collect())
+    };
+    Ok(batch.submit(submit).await)
+}
 
 const BLINDED: &str = "blinded payloads are not supported: let the client take each block with its payload";
 
@@ -50,4 +88,48 @@ pub(crate) async fn submit<B: Backend>(
     let payload = payload.map_err(|error| ApiError::bad_request(format!("malformed payload: {error}")))?;
     app.backend.submit_payload(payload).await?;
     Ok(StatusCode::OK)
+}
+
+const ATTESTATIONS: Kind<PayloadAttestationMessage> =
+    Kind { name: "payload attestations", from_json: plain_json, ssz: plain_ssz() };
+
+/// `GET /eth/v1/validator/payload_attestation_data?slot`: answered when the cluster has decided.
+pub(crate) async fn attestation_data<B: Backend>(
+    State(app): State<Arc<App<B>>>,
+    headers: HeaderMap,
+    uri: Uri,
+) -> Result<Response, ApiError> {
+    app.payload_attestation_data(&headers, Query::of(&uri).required("slot")?).await
+}
+
+/// The same with the slot in the path, as the Beacon API had it first.
+pub(crate) async fn attestation_data_by_path<B: Backend>(
+    State(app): State<Arc<App<B>>>,
+    Path(slot): Path<String>,
+    headers: HeaderMap,
+) -> Result<Response, ApiError> {
+    app.payload_attestation_data(&headers, parse(&slot, "slot")?).await
+}
+
+/// `POST /eth/v1/beacon/pool/payload_attestations`
+pub(crate) async fn submit_attestations<B: Backend>(
+    State(app): State<Arc<App<B>>>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, ApiError> {
+    fork(&headers)?;
+    let batch = app.batch(&ATTESTATIONS, &headers, body).await?;
+    Ok(batch.submit(|items| app.backend.submit_payload_attestations(items)).await)
+}
+
+impl<B: Backend> App<B> {
+    /// 204 when there is no block to vote on.
+    async fn payload_attestation_data(&self, headers: &HeaderMap, slot: Slot) -> Result<Response, ApiError> {
+        let encoding = accepted(headers)?;
+        let Some(data) = self.backend.payload_attestation_data(slot).await? else {
+            return Ok(StatusCode::NO_CONTENT.into_response());
+        };
+        let fork = self.spec.fork_at(self.spec.epoch_of(slot));
+        Ok(answer::versioned(encoding, fork, data, Container::to_ssz))
+    }
 }

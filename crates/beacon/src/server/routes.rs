@@ -9,9 +9,8 @@ use axum::routing::{MethodRouter, get, post};
 
 use super::observe::{Observed, observe};
 use super::{
-    App, Backend, admission, aggregates, attestations, blocks, duties, events, exits, liveness, node,
-    payload_committee, payloads, preferences, proxy, selections, subscriptions, sync, unsupported,
-    validators,
+    App, Backend, admission, aggregators, attestations, blocks, duties, events, exits, liveness, node,
+    payloads, proxy, sync, unsupported, validators,
 };
 
 /// All routes. A known path with another method goes to the proxy, too.
@@ -61,25 +60,29 @@ fn payload_routes<B: Backend>(table: Table<B>) -> Table<B> {
         .get("payload", envelope, payloads::envelope::<B>)
         .post("submit_payload", "/eth/v1/beacon/execution_payload_envelopes", payloads::submit::<B>)
         .post("ptc_duties", "/eth/v1/validator/duties/ptc/{epoch}", duties::payload_committee::<B>)
-        .get("payload_attestation_data", data, payload_committee::data::<B>)
-        .get("payload_attestation_data", &format!("{data}/{{slot}}"), payload_committee::data_by_path::<B>)
-        .post("submit_payload_attestations", votes, payload_committee::submit::<B>)
-        .post("submit_proposer_preferences", preferences, preferences::submit::<B>)
-        .post("submit_builder_preferences", to_builders, preferences::submit_to_builders::<B>)
+        .get("payload_attestation_data", data, payloads::attestation_data::<B>)
+        .get("payload_attestation_data", &format!("{data}/{{slot}}"), payloads::attestation_data_by_path::<B>)
+        .post("submit_payload_attestations", votes, payloads::submit_attestations::<B>)
+        .post("submit_proposer_preferences", preferences, payloads::submit_proposer_preferences::<B>)
+        .post("submit_builder_preferences", to_builders, payloads::submit_builder_preferences::<B>)
 }
 
 fn aggregation_routes<B: Backend>(table: Table<B>) -> Table<B> {
     let selections = "/eth/v1/validator/beacon_committee_selections";
     let subscriptions = "/eth/v1/validator/beacon_committee_subscriptions";
     table
-        .post("beacon_committee_selections", selections, selections::beacon_committee::<B>)
-        .post("is_aggregator", "/eth/v1/validator/is_aggregator", selections::is_aggregator::<B>)
-        .post("beacon_committee_subscriptions", subscriptions, subscriptions::beacon_committee::<B>)
-        .get("aggregate_attestation", "/eth/v2/validator/aggregate_attestation", aggregates::aggregate::<B>)
+        .post("beacon_committee_selections", selections, aggregators::beacon_committee_selections::<B>)
+        .post("is_aggregator", "/eth/v1/validator/is_aggregator", aggregators::is_aggregator::<B>)
+        .post(
+            "beacon_committee_subscriptions",
+            subscriptions,
+            aggregators::beacon_committee_subscriptions::<B>,
+        )
+        .get("aggregate_attestation", "/eth/v2/validator/aggregate_attestation", attestations::aggregate::<B>)
         .post(
             "submit_aggregate_and_proofs",
             "/eth/v2/validator/aggregate_and_proofs",
-            aggregates::submit::<B>,
+            attestations::submit_aggregates::<B>,
         )
 }
 
@@ -89,8 +92,8 @@ fn sync_committee_routes<B: Backend>(table: Table<B>) -> Table<B> {
     let contribution = "/eth/v1/validator/sync_committee_contribution";
     let submit = "/eth/v1/validator/contribution_and_proofs";
     table
-        .post("sync_committee_selections", selections, selections::sync_committee::<B>)
-        .post("sync_committee_subscriptions", subscriptions, subscriptions::sync_committee::<B>)
+        .post("sync_committee_selections", selections, aggregators::sync_committee_selections::<B>)
+        .post("sync_committee_subscriptions", subscriptions, aggregators::sync_committee_subscriptions::<B>)
         .post(
             "submit_sync_committee_messages",
             "/eth/v1/beacon/pool/sync_committees",

@@ -1,20 +1,23 @@
-//! Selection proofs of aggregators. A partial proof does not tell whether a validator aggregates, so the validator
-//! client submits its partial proofs and gets the complete ones.
+//! What aggregators do ahead of their slot: selection proofs and subnet subscriptions.
 //!
-//! For the validator client, a validator missing in the answer is no aggregator. So an unreadable item is left out, and
-//! the others are answered.
+//! A partial selection proof does not show whether a validator aggregates, so the validator client submits its partial proofs and
+//! gets the complete ones. For the client, a validator missing in the response is no aggregator. So an unreadable item is left
+//! out, and the others are answered.
+//!
+//! All beacon nodes get the subscriptions, because the aggregate may be requested from any of them.
 
 use std::sync::Arc;
 
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, StatusCode};
 use eth::{AggregatorQuery, BeaconCommitteeSelection, SyncCommitteeSelection};
 
 use super::batch::{Kind, plain_json};
+use super::request::{media_type, whole};
 use super::{ApiError, App, Backend};
-use crate::api::Data;
+use crate::api::{Data, LIST_BODY_MAX, MediaType};
 
 type Answer<T> = Result<Json<Data<Vec<T>>>, ApiError>;
 
@@ -27,7 +30,7 @@ const SYNC_COMMITTEE: Kind<SyncCommitteeSelection> =
 const QUERIES: Kind<AggregatorQuery> = Kind { name: "aggregator queries", from_json: plain_json, ssz: None };
 
 /// `POST /eth/v1/validator/beacon_committee_selections`: answered when the proofs are combined.
-pub(crate) async fn beacon_committee<B: Backend>(
+pub(crate) async fn beacon_committee_selections<B: Backend>(
     State(app): State<Arc<App<B>>>,
     headers: HeaderMap,
     body: Body,
@@ -38,7 +41,7 @@ pub(crate) async fn beacon_committee<B: Backend>(
 }
 
 /// `POST /eth/v1/validator/sync_committee_selections`: answered when the proofs are combined.
-pub(crate) async fn sync_committee<B: Backend>(
+pub(crate) async fn sync_committee_selections<B: Backend>(
     State(app): State<Arc<App<B>>>,
     headers: HeaderMap,
     body: Body,
@@ -64,4 +67,37 @@ pub(crate) async fn is_aggregator<B: Backend>(
         answers[position] = selected;
     }
     Ok(Json(answers))
+}
+
+/// `POST /eth/v1/validator/beacon_committee_subscriptions`
+pub(crate) async fn beacon_committee_subscriptions<B: Backend>(
+    State(app): State<Arc<App<B>>>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<StatusCode, ApiError> {
+    app.subscribe("beacon_committee_subscriptions", &headers, body).await
+}
+
+/// `POST /eth/v1/validator/sync_committee_subscriptions`
+pub(crate) async fn sync_committee_subscriptions<B: Backend>(
+    State(app): State<Arc<App<B>>>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<StatusCode, ApiError> {
+    app.subscribe("sync_committee_subscriptions", &headers, body).await
+}
+
+impl<B> App<B> {
+    /// Responds as soon as one beacon node has accepted the subscriptions. The others get them as well.
+    async fn subscribe(
+        &self,
+        name: &'static str,
+        headers: &HeaderMap,
+        body: Body,
+    ) -> Result<StatusCode, ApiError> {
+        media_type(headers, &[MediaType::Json])?;
+        let body = whole(body, LIST_BODY_MAX, self.config.body_timeout).await?;
+        self.client.subscribe(name, body).await?;
+        Ok(StatusCode::OK)
+    }
 }

@@ -1,4 +1,4 @@
-//! Votes of the payload committee: whether a block's payload came in time (Gloas).
+//! Attestations of the payload committee: whether a block's payload came in time (Gloas).
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::signing::report;
 use crate::{Client, Failure, Node};
 
 /// Votes with every member whose share the signer has, as soon as the payload is due.
-pub(crate) async fn vote<N: Node>(client: Arc<Client<N>>, slot: Slot) {
+pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
     let spec = &client.parts.spec;
     let epoch = spec.epoch_of(slot);
     if spec.fork_at(epoch) < Fork::Gloas {
@@ -23,12 +23,12 @@ pub(crate) async fn vote<N: Node>(client: Arc<Client<N>>, slot: Slot) {
     if duties.is_empty() {
         return;
     }
-    if let Err(why) = vote_with(&client, slot, &duties).await {
+    if let Err(why) = attest_with(&client, slot, &duties).await {
         tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "no vote on the payload was signed");
     }
 }
 
-async fn vote_with<N: Node>(client: &Client<N>, slot: Slot, duties: &[PtcDuty]) -> Result<(), Failure> {
+async fn attest_with<N: Node>(client: &Client<N>, slot: Slot, duties: &[PtcDuty]) -> Result<(), Failure> {
     // Without a block there is nothing to vote on.
     let Some(data) = client.parts.node.payload_attestation_data(slot).await? else { return Ok(()) };
     if data.slot != slot {
