@@ -1,7 +1,8 @@
 //! Limits metric labels whose values come from clients.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 /// Keeps the first `limit` different values. Every other value becomes `other`.
 pub(crate) struct BoundedLabels {
@@ -15,7 +16,7 @@ impl BoundedLabels {
     }
 
     pub(crate) fn admit(&self, value: &str) -> String {
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.seen.lock();
         if !seen.contains(value) {
             if seen.len() >= self.limit {
                 return "other".to_owned();

@@ -8,7 +8,7 @@ mod tls;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Bytes;
@@ -21,6 +21,7 @@ use axum::serve::ListenerExt;
 use axum::{Json, Router};
 use bls::SecretKey;
 use eth::{PublicKeyBytes, Root, SignatureBytes, Spec};
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -136,7 +137,7 @@ impl Drop for SigningServer {
 
 impl Shared {
     fn state(&self) -> MutexGuard<'_, Changing> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// In the order of Web3Signer: the request is read, then the key looked up, then the slashing protection asked.

@@ -5,8 +5,8 @@
 //! expires first: an absent peer can use the others longer.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -57,7 +57,7 @@ impl Outbox {
 
     /// Adds a message. If the queue is full, it drops expired messages, then those that expire first.
     pub(crate) fn push(&self, message: QueuedMessage, now: Instant) -> Dropped {
-        let mut queue = self.queue.lock().expect("no holder panics");
+        let mut queue = self.queue.lock();
         let mut dropped = Dropped::default();
         queue.push(message);
         if queue.exceeds(&self.limit) {
@@ -73,13 +73,13 @@ impl Outbox {
 
     /// Takes the message that expires first. Also returns how many messages had expired.
     pub(crate) fn pop(&self, now: Instant) -> (Option<QueuedMessage>, u64) {
-        let mut queue = self.queue.lock().expect("no holder panics");
+        let mut queue = self.queue.lock();
         let expired = queue.drop_expired(now);
         (queue.pop(), expired)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.queue.lock().expect("no holder panics").messages.is_empty()
+        self.queue.lock().messages.is_empty()
     }
 
     /// Waits until a message has been added since the last call.

@@ -3,9 +3,9 @@
 //! Honest peers stay below the limit. The messages of a flooding peer wait, and no others.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use qbft::PeerIndex;
 use tokio::time::Instant;
 
@@ -57,7 +57,7 @@ impl RateLimiters {
     /// Waits until a message of `bytes` may be handled.
     pub(crate) async fn wait(&self, peer: PeerIndex, bytes: usize) {
         let Some(rate) = self.0.get(&peer) else { return };
-        let pause = rate.lock().expect("no holder panics").take(bytes, Instant::now());
+        let pause = rate.lock().take(bytes, Instant::now());
         wait(pause).await;
     }
 }

@@ -1,11 +1,11 @@
 //! Maps the cluster's peers to their indices, libp2p identities and names.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
 
 use cluster::{NodeKey, NodePublicKey};
 use libp2p::PeerId;
 use libp2p::identity::{Keypair, PublicKey, secp256k1};
+use parking_lot::Mutex;
 use qbft::PeerIndex;
 
 use crate::Error;
@@ -74,7 +74,7 @@ impl Roster {
 
     /// Notes which program the peer says it runs.
     pub(crate) fn set_program(&self, peer: PeerIndex, is_phalanx: bool) {
-        let mut others = self.other_programs.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut others = self.other_programs.lock();
         if is_phalanx {
             others.remove(&peer)
         } else {
@@ -84,7 +84,7 @@ impl Roster {
 
     /// Whether the peer has named another program. It does so within a round trip after it connects.
     pub(crate) fn runs_other_program(&self, peer: PeerIndex) -> bool {
-        self.other_programs.lock().unwrap_or_else(PoisonError::into_inner).contains(&peer)
+        self.other_programs.lock().contains(&peer)
     }
 
     /// The name of a peer; empty for an unknown index.

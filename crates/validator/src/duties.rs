@@ -1,12 +1,12 @@
 //! The duties that the client knows.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use eth::{
     AttesterDuty, BeaconCommitteeSelection, Epoch, ProposerDuty, PtcDuty, PublicKeyBytes, Root,
     SignatureBytes, Slot, SyncDuty, ValidatorIndex,
 };
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 /// Epochs, and sync committee periods, whose duties are kept.
@@ -148,7 +148,7 @@ impl Duties {
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 }
 

@@ -2,7 +2,6 @@
 //! aggregates.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 use duty::Signed;
 use eth::{
@@ -10,6 +9,7 @@ use eth::{
     SyncAggregatorSelectionData, SyncCommitteeSelection, SyncDuty, ValidatorIndex,
     is_sync_committee_aggregator,
 };
+use parking_lot::Mutex;
 
 use crate::{Client, Failure, Node};
 
@@ -33,7 +33,7 @@ pub(crate) struct Contributors(Mutex<BTreeMap<Slot, (Vec<SyncDuty>, BySubcommitt
 
 impl Contributors {
     pub(crate) fn keep(&self, slot: Slot, members: &[SyncDuty], selected: BySubcommittee) {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.lock();
         known.insert(slot, (members.to_vec(), selected));
         while known.len() > KEPT {
             known.pop_first();
@@ -42,7 +42,7 @@ impl Contributors {
 
     /// None if the signer has the key shares of other members by now.
     pub(crate) fn take(&self, slot: Slot, members: &[SyncDuty]) -> Option<BySubcommittee> {
-        let (asked, selected) = self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&slot)?;
+        let (asked, selected) = self.0.lock().remove(&slot)?;
         (asked == members).then_some(selected)
     }
 }

@@ -1,11 +1,11 @@
 //! TLS for the validator API: the node's certificate, and which clients may connect.
 
-use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::SystemTime;
+use std::{fmt, io};
 
+use parking_lot::Mutex;
 use rustls::ServerConfig;
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
@@ -85,7 +85,7 @@ impl Tls {
     /// The configuration for the next handshake. Reads changed files again. If they are not usable, for instance
     /// because only one of them is written yet, the previous configuration stays.
     pub(crate) fn current(&self) -> Arc<ServerConfig> {
-        let mut loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut loaded = self.loaded.lock();
         let now = stamps(&self.files);
         if now != loaded.stamps {
             loaded.stamps = now;

@@ -1,7 +1,7 @@
 //! The cluster's files.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bls::{SecretKey, ShareIndex};
@@ -10,6 +10,7 @@ use eth::{Address, Epoch, KnownChain, Spec, Version};
 use mockchain::{ChainConfig, interop_key};
 use node::chain_file::{self, ChainFile};
 use node::directory::{self, WriteOptions};
+use parking_lot::Mutex;
 use signer::Protection;
 use tempfile::TempDir;
 
@@ -91,7 +92,7 @@ impl Files {
 
     /// The key shares by node. A second call returns none.
     pub fn take_shares(&self) -> Vec<Vec<SecretKey>> {
-        std::mem::take(&mut self.shares.lock().expect("nothing panics while holding the shares"))
+        std::mem::take(&mut self.shares.lock())
     }
 }
 

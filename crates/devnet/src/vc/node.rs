@@ -1,7 +1,7 @@
 //! Sends the client's requests to its node over HTTP.
 
 use std::fmt::Write as _;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use beacon::server::{ApiError, Backend, ProposalRequest};
 use eth::containers::gloas::{ExecutionPayloadEnvelope, SignedExecutionPayloadEnvelope};
@@ -13,6 +13,7 @@ use eth::{
     SignedVoluntaryExit, SingleAttestation, Slot, Spec, SubcommitteeIndex, SyncCommitteeContribution,
     SyncCommitteeMessage, SyncCommitteeSelection, ValidatorIndex,
 };
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use serde_json::value::RawValue;
@@ -264,12 +265,12 @@ impl Backend for HttpNode {
         self.unsigned_data.note(slot, Kind::Payload, envelope.root());
         // The client knows its proposer from the duty.
         let payload = OwnPayload::of_envelope(Fork::Gloas, ValidatorIndex(0), &envelope);
-        *self.payload.lock().unwrap_or_else(PoisonError::into_inner) = Some(envelope);
+        *self.payload.lock() = Some(envelope);
         Ok(payload)
     }
 
     async fn submit_payload(&self, payload: PayloadSignature) -> Result<(), ApiError> {
-        let message = self.payload.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let message = self.payload.lock().take();
         let message = message.ok_or_else(|| ApiError::not_found("the client has no payload"))?;
         let signed = SignedExecutionPayloadEnvelope { message, signature: payload.signature };
         self.api.submit_payload(self.fork_of(payload.slot), signed.to_ssz()).await.map_err(refused)

@@ -1,13 +1,14 @@
 //! Loads the chain's configuration and the validators.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::GroupKey;
 use eth::{Genesis, PublicKeyBytes, Spec, ValidatorIndex};
 use futures::future::BoxFuture;
 use mockchain::Clock;
+use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use signer::{Keyring, Signer as _};
@@ -57,7 +58,7 @@ struct OwnLedger(Mutex<Ledger<MemoryStore>>);
 
 impl Permits for OwnLedger {
     fn permit(&self, request: Request) -> BoxFuture<'_, Result<Permit, Refusal>> {
-        let permit = self.0.lock().unwrap_or_else(PoisonError::into_inner).permit(request);
+        let permit = self.0.lock().permit(request);
         Box::pin(std::future::ready(permit))
     }
 }

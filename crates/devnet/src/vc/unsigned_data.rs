@@ -1,9 +1,9 @@
 //! Checks that all clients receive the same data to sign.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
 
 use eth::{CommitteeIndex, Root, Slot, SubcommitteeIndex};
+use parking_lot::Mutex;
 
 /// Roots kept: those of some hundred slots.
 const ROOTS_KEPT: usize = 8192;
@@ -38,7 +38,7 @@ pub struct UnsignedDataLog {
 impl UnsignedDataLog {
     /// Records that a client was asked to sign this.
     pub fn note(&self, slot: Slot, kind: Kind, root: Root) {
-        let mut roots = self.roots.lock().expect("nothing panics while holding the roots");
+        let mut roots = self.roots.lock();
         roots.entry((slot, kind)).or_default().insert(root);
         while roots.len() > ROOTS_KEPT {
             roots.pop_first();
@@ -47,7 +47,7 @@ impl UnsignedDataLog {
 
     /// All recorded roots.
     pub fn roots(&self) -> Vec<(Slot, Kind, Root)> {
-        let roots = self.roots.lock().expect("nothing panics while holding the roots");
+        let roots = self.roots.lock();
         let each = |((slot, kind), roots): (&(Slot, Kind), &BTreeSet<Root>)| {
             let what = (*slot, *kind);
             roots.iter().map(move |root| (what.0, what.1, *root)).collect::<Vec<_>>()
@@ -66,7 +66,7 @@ impl UnsignedDataLog {
     }
 
     fn that_differ(&self, wanted: impl Fn(Kind) -> bool) -> Vec<(Slot, Kind)> {
-        let roots = self.roots.lock().expect("nothing panics while holding the roots");
+        let roots = self.roots.lock();
         let differ = roots.iter().filter(|((_, kind), roots)| roots.len() > 1 && wanted(*kind));
         differ.map(|(what, _)| *what).collect()
     }

@@ -1,9 +1,9 @@
 //! Requests of peers for endorsements that wait for the ceremony's answer: at most one for each peer and topic.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use dkg::{RequestId, Topic};
+use parking_lot::{Mutex, MutexGuard};
 use qbft::PeerIndex;
 use tokio::sync::oneshot;
 
@@ -40,7 +40,7 @@ impl EndorsementRequests {
 
     fn lock(&self) -> MutexGuard<'_, Requests> {
         // A panic cannot leave the map inconsistent, because every change is a single call.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -1,11 +1,12 @@
 //! The network of a running ceremony.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use dkg::Output;
 use eth::SignedValidatorRegistration;
 use libp2p::Multiaddr;
+use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
 use tokio::runtime::Handle;

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use qbft::PeerIndex;
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 use wire::ceremony::{Channel, Codec, IncomingMessage, Subject};
@@ -47,7 +47,7 @@ impl Inbox {
 
     fn lock(&self) -> MutexGuard<'_, Waiting> {
         // A panic cannot leave the queue inconsistent: an unused number does not matter.
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock()
     }
 }
 

@@ -1,11 +1,12 @@
 //! Sends the messages of a ceremony. Each is repeated until the peer has read it or disconnects.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::AsyncWriteExt;
 use libp2p::{Stream, StreamProtocol};
+use parking_lot::Mutex;
 use qbft::PeerIndex;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -75,7 +76,7 @@ impl CeremonySender {
     /// Cancels the last message of the same subject.
     fn replace(&self, outgoing: &OutgoingMessage, cancel: CancellationToken) {
         let subject = (outgoing.to, outgoing.channel, outgoing.subject);
-        let mut in_flight = self.0.in_flight.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut in_flight = self.0.in_flight.lock();
         if let Some(before) = in_flight.insert(subject, cancel) {
             before.cancel();
         }

@@ -4,6 +4,10 @@
 //! Inside Phalanx another letter stands for the first one of that name. It is changed on the way between libp2p and the
 //! multiplexer. A stream begins with the same line in both directions, and then names a protocol, so the letter has a fixed
 //! place.
+//!
+//! **When this file can go.** Charon v1.11.0-rc2 is the first release that also has the name with a slash, and prefers it. Once
+//! Phalanx no longer supports peers of v1.11.0-rc1 and earlier, which includes all of v1.10, the renaming can go together with
+//! `OLD_PRIORITIES` (docs/protocol/wire.md 2.3).
 
 use std::convert::Infallible;
 use std::io;

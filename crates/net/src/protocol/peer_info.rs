@@ -1,10 +1,11 @@
 //! Peer information: each node asks each peer once a minute. The request contains the node's own information
 //! (docs/protocol/wire.md 2.5).
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use libp2p::Stream;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
@@ -49,7 +50,7 @@ impl LocalPeerInfo {
     }
 
     pub(crate) fn set_able(&self, is_able: Option<bool>) {
-        *self.1.lock().unwrap_or_else(PoisonError::into_inner) = is_able;
+        *self.1.lock() = is_able;
     }
 
     /// Shows this node in the metrics of peer information.
@@ -58,7 +59,7 @@ impl LocalPeerInfo {
     }
 
     fn now(&self) -> Frame {
-        let is_able = *self.1.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_able = *self.1.lock();
         let info = PeerInfo { sent_at_ns: now_ns(), is_able, ..self.0.clone() };
         Frame::new(&info.encode())
     }

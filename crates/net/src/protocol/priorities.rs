@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +11,7 @@ use duty::{Duty, DutyKind};
 use eth::Slot;
 use futures::future::{join, join_all};
 use libp2p::{Stream, StreamProtocol};
+use parking_lot::{Mutex, MutexGuard};
 use qbft::PeerIndex;
 use tokio::sync::Notify;
 use tokio::time::timeout;
@@ -56,7 +56,7 @@ impl Exchange {
 
     fn told(&self) -> MutexGuard<'_, BTreeMap<PeerIndex, VecDeque<SignedPreferences>>> {
         // A panic cannot leave a half-made entry.
-        self.told.lock().unwrap_or_else(PoisonError::into_inner)
+        self.told.lock()
     }
 
     /// Keeps the first that a peer tells for a slot.

@@ -6,8 +6,8 @@ mod node;
 mod optimistic;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bls::SecretKey;
@@ -17,6 +17,7 @@ use eth::{
     Root, SignatureBytes, Slot, SyncDuty, ValidatorIndex,
 };
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use signer::{Keyring, Signer, SignerError, SigningOrder};
 use slashing::{DutyId, Item, Kind, Ledger, MemoryStore, Permit, Refusal, Request, Signable};
 use validator::{Attesters, Client, Head, Parts, Permits};
@@ -49,7 +50,7 @@ impl TestLedger {
 
 impl Permits for TestLedger {
     fn permit(&self, request: Request) -> BoxFuture<'_, Result<Permit, Refusal>> {
-        let permit = self.0.lock().unwrap_or_else(PoisonError::into_inner).permit(request);
+        let permit = self.0.lock().permit(request);
         Box::pin(std::future::ready(permit))
     }
 }

@@ -1,6 +1,6 @@
 //! A node that decides at once and remembers what it was given.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use beacon::server::{ApiError, Backend, ProposalRequest};
@@ -14,6 +14,7 @@ use eth::{
     SyncCommitteeContribution, SyncCommitteeMessage, SyncCommitteeSelection, ValidatorIndex, Version,
 };
 use futures::future::BoxFuture;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 pub(crate) fn spec(fork: Fork) -> Spec {
@@ -84,7 +85,7 @@ pub(crate) struct FakeNode(Arc<Mutex<Seen>>);
 
 impl FakeNode {
     pub(crate) fn seen(&self) -> MutexGuard<'_, Seen> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 
