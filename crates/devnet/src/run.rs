@@ -15,6 +15,7 @@ mod latency;
 pub mod nodes;
 mod observed_chain;
 mod options;
+mod overload;
 pub mod ports;
 mod programs;
 mod progress;
@@ -30,6 +31,7 @@ mod signed_by;
 mod signing;
 mod tally;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -53,6 +55,7 @@ use self::embedded::Embedded;
 use self::files::Files;
 use self::nodes::Nodes;
 use self::observed_chain::ObservedChain;
+use self::overload::{Delay, Overload, Setting, WaitMeter};
 use self::relay::Relay;
 use self::replacement::Replacement;
 use self::signing::Signing;
@@ -95,6 +98,9 @@ struct Run {
     signing: Signing,
     unsigned_data: Arc<UnsignedDataLog>,
     stalls: Vec<(Slot, Duration)>,
+    wait_meter: WaitMeter,
+    /// The delays of the overloaded slots.
+    delays: BTreeMap<Slot, Delay>,
     replacement: Option<Replacement>,
     _relay: Option<Relay>,
     /// Last, so that it is removed after the nodes have stopped.
@@ -150,6 +156,8 @@ impl Run {
             signing,
             unsigned_data,
             stalls: Vec::new(),
+            wait_meter: WaitMeter::default(),
+            delays: BTreeMap::new(),
             replacement: None,
             _relay: relay,
             files,
@@ -182,7 +190,13 @@ impl Run {
                 "no operator was replaced: the new key shares had not begun by the last slot".to_owned(),
             );
         }
+        let setting = Setting {
+            slot_ms: self.spec.slot_duration_ms,
+            is_embedded: options.beacon_node.is_none(),
+            is_optimised: !cfg!(debug_assertions),
+        };
         let report = Report {
+            overload: Overload::find(setting, &self.delays, &tally.missed_by_slot),
             interrupted: finished.is_none(),
             nodes: options.nodes,
             validators: options.validators,
@@ -217,6 +231,10 @@ impl Run {
         for number in 1..=options.slots + lag {
             let slot = Slot(self.first.0 + number - 1);
             self.clock.until(self.spec.slot_start_ns(slot)).await;
+            if number == 1 {
+                // The waiting during the nodes' start belongs to no slot.
+                self.wait_meter.read(&self.nodes.process_ids());
+            }
             self.kill_and_restart(options, Slot(number), progress).await?;
             self.replace(options, slot, Slot(number), progress).await?;
             self.exit(options, Slot(number), progress).await;
@@ -225,7 +243,7 @@ impl Run {
             self.clock.until(end_ns - self.spec.slot_duration_ns() / 6).await;
             self.chain.prepare(slot).await;
             self.clock.until(end_ns).await;
-            self.notice_stall(slot, end_ns, progress);
+            self.measure_delay(slot, end_ns, progress);
             self.nodes.notice_exits(progress);
             self.chain.observe(slot).await;
             if number <= options.slots {
@@ -239,11 +257,15 @@ impl Run {
         Ok(())
     }
 
-    /// If the devnet itself wakes up late, the whole machine is slow.
-    fn notice_stall(&mut self, slot: Slot, due_ns: i64, progress: &mut impl FnMut(Progress)) {
+    /// Measures how much the machine delayed a slot. If the devnet itself wakes up late, the whole machine is slow.
+    fn measure_delay(&mut self, slot: Slot, due_ns: i64, progress: &mut impl FnMut(Progress)) {
         let late_ns = self.clock.now_ns().saturating_sub(due_ns);
+        let late = Duration::from_nanos(late_ns.max(0).unsigned_abs());
+        let delay = Delay { waited: self.wait_meter.read(&self.nodes.process_ids()), late };
+        if delay.overloads(self.spec.slot_duration_ms) {
+            self.delays.insert(slot, delay);
+        }
         if late_ns > self.spec.slot_duration_ns() / 4 {
-            let late = Duration::from_nanos(late_ns.unsigned_abs());
             if self.stalls.len() < STALLS_KEPT {
                 self.stalls.push((slot, late));
             }

@@ -173,6 +173,11 @@ impl Nodes {
         Some(Usage { processor: usage.processor.saturating_sub(node.before), ..usage })
     }
 
+    /// The process ids of the nodes that run.
+    pub(super) fn process_ids(&self) -> Vec<u32> {
+        self.nodes.iter().filter_map(|node| node.child.as_ref()?.id()).collect()
+    }
+
     /// Kills a node with SIGKILL.
     pub async fn kill(&mut self, node: usize) {
         if let Some(mut child) = self.nodes[node].child.take() {

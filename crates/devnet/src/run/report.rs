@@ -10,6 +10,7 @@ use eth::Slot;
 use mockchain::ChainStatus;
 
 use super::embedded::ChainChecks;
+use super::overload::Overload;
 use super::programs::ProgramRecord;
 use super::record::Fraction;
 use super::tally::{Duties, Tally};
@@ -32,7 +33,7 @@ pub struct Report {
     pub first: Slot,
     /// The duties.
     pub tally: Tally,
-    /// The first missed duties, as text with the reasons of the nodes.
+    /// The duties of [`Tally::missed`] in their order, as text with the reasons of the nodes.
     pub missed: Vec<String>,
     /// The duties that the chain does not show, as text.
     pub not_observed: Option<&'static str>,
@@ -48,6 +49,7 @@ pub struct Report {
     pub stalls: Vec<(Slot, Duration)>,
     /// The directory of the files, if they were kept.
     pub directory: Option<PathBuf>,
+    pub(super) overload: Option<Overload>,
     pub(super) checks: Option<ChainChecks>,
     /// By name.
     pub(super) programs: BTreeMap<String, ProgramRecord>,
@@ -181,22 +183,29 @@ impl Report {
         writeln!(f, "slashable          {}", counts.slashable)
     }
 
-    /// All problems, one line each.
+    /// All problems, one line each. One line stands for all that was missed because the machine was too busy.
     fn problem_lines(&self) -> Vec<String> {
+        let overload = self.overload.as_ref();
+        let is_explained = |slot: Slot| overload.is_some_and(|overload| overload.explains(slot));
         let mut problem_lines = self.problems.clone();
-        problem_lines.extend(self.missed.iter().cloned());
-        let unnamed = self.tally.missed_count().saturating_sub(self.missed.len() as u64);
+        problem_lines.extend(overload.map(Overload::to_string));
+        let missed = self.missed.iter().zip(&self.tally.missed);
+        let named: Vec<&String> =
+            missed.filter(|(_, missed)| !is_explained(missed.duty.slot)).map(|(line, _)| line).collect();
+        let accounted = named.len() as u64 + overload.map_or(0, |overload| overload.missed);
+        problem_lines.extend(named.into_iter().cloned());
+        let unnamed = self.tally.missed_count().saturating_sub(accounted);
         if unnamed > 0 {
             problem_lines.push(format!("and {unnamed} more missed duties"));
         }
         let gap = |(slot, bits): &(Slot, Fraction)| {
             format!("slot {slot}: {bits} sync committee signatures included")
         };
-        problem_lines.extend(self.tally.sync_gaps.iter().map(gap));
+        problem_lines.extend(self.tally.sync_gaps.iter().filter(|(slot, _)| !is_explained(*slot)).map(gap));
         let stall = |(slot, late): &(Slot, Duration)| {
             format!("slot {slot}: the machine was late by {:.1} s", late.as_secs_f64())
         };
-        problem_lines.extend(self.stalls.iter().map(stall));
+        problem_lines.extend(self.stalls.iter().filter(|(slot, _)| !is_explained(*slot)).map(stall));
         let disagreement =
             |(slot, kind): &(Slot, Kind)| format!("slot {slot}: clients got different data ({kind:?})");
         problem_lines.extend(self.disagreements.iter().map(disagreement));

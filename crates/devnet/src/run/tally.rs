@@ -65,6 +65,8 @@ pub struct Tally {
     pub right_heads: Option<Fraction>,
     /// The first missed duties. All are counted.
     pub missed: Vec<Missed>,
+    /// The number of missed duties in each slot that has any.
+    pub missed_by_slot: BTreeMap<Slot, u64>,
 }
 
 impl Duties {
@@ -106,7 +108,11 @@ impl Tally {
         self.slots += 1;
         for due in &record.due {
             self.duties.entry(due.kind).or_default().add(due, spec.slot_duration_ns(), record.is_timed);
-            if due.arrived_ns.is_none() && self.missed.len() < MISSED_KEPT {
+            if due.arrived_ns.is_some() {
+                continue;
+            }
+            *self.missed_by_slot.entry(slot).or_default() += 1;
+            if self.missed.len() < MISSED_KEPT {
                 self.missed.push(Missed { duty: Duty::new(slot, due.kind), validator: due.validator });
             }
         }

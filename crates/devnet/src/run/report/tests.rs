@@ -3,6 +3,7 @@
 use eth::{Epoch, ValidatorIndex};
 use mockchain::{ChainConfig, Counts};
 
+use super::super::overload::{Delay, Setting};
 use super::super::record::{BlockRecord, Due, Record};
 use super::*;
 
@@ -50,6 +51,7 @@ fn report(record: &Record) -> Report {
         problems: Vec::new(),
         stalls: Vec::new(),
         directory: None,
+        overload: None,
         checks: Some(ChainChecks { counts: Counts::default(), rejections: Vec::new() }),
         programs: BTreeMap::from([("phalanx".to_owned(), program)]),
     }
@@ -109,4 +111,37 @@ fn a_run_with_a_missing_duty_is_not_clean() {
     };
     assert!(missed.to_string().contains("\n! slot 3: attester of validator 1: undecided (node 0)\n"));
     assert!(missed.to_string().ends_with("NOT CLEAN"));
+}
+
+#[test]
+fn an_overload_replaces_the_duties_that_it_explains_and_hides_nothing_else() {
+    let mut record = record();
+    record.due[1].arrived_ns = None;
+    record.due[2].arrived_ns = None;
+    record.sync_bits = Some(Fraction { part: 0, whole: 32 });
+    let mut report = report(&record);
+    report.tally.add(Slot(9), &record, &ChainConfig::interop(eth::Preset::Minimal, 2000, 0, 4).spec());
+    report.missed = ["first of slot 3", "second of slot 3", "first of slot 9"].map(str::to_owned).to_vec();
+    report.stalls = vec![(Slot(3), Duration::from_millis(600))];
+    report.problems = vec!["node 1 ended by itself".to_owned()];
+    let counts = Counts { slashable: 1, ..Counts::default() };
+    report.checks = Some(ChainChecks { counts, rejections: vec!["a double vote".to_owned()] });
+    let setting = Setting { slot_ms: 2000, is_embedded: true, is_optimised: true };
+    let delay = Delay { waited: Duration::from_millis(1300), late: Duration::from_millis(600) };
+    report.overload =
+        Overload::find(setting, &BTreeMap::from([(Slot(3), delay)]), &report.tally.missed_by_slot);
+    assert_eq!(
+        report.problem_lines(),
+        [
+            "node 1 ended by itself",
+            "this machine is too busy for slots of 2000 ms: a node waited 1.3 s for a processor in one slot, and 2 \
+             duties were missed. Use --slot-ms 6000 or fewer --validators, or stop other programs",
+            "first of slot 9",
+            "and 1 more missed duties",
+            "slot 9: 0 of 32 sync committee signatures included",
+            "refused: a double vote",
+        ]
+    );
+    assert!(report.to_string().contains("\nslashable          1\n"));
+    assert!(!report.is_clean());
 }

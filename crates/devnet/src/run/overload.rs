@@ -1,0 +1,207 @@
+//! Measures whether the machine is too busy for its slots, and finds the missed duties that this explains.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::Duration;
+
+use eth::Slot;
+
+/// A slot is overloaded when a delay exceeds its duration divided by this.
+const TOLERATED_PART: u32 = 4;
+/// The slots of real chains, in milliseconds. Longer ones are advised only to a run that already comes near them.
+const REAL_SLOT_MS: u64 = 12_000;
+
+/// How much the machine delayed the work of one slot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Delay {
+    /// How long the threads of an average node were ready to run and got no processor. Zero where the system does not report it.
+    pub(super) waited: Duration,
+    /// How late the devnet itself woke up at the end of the slot.
+    pub(super) late: Duration,
+}
+
+impl Delay {
+    fn longest(self) -> Duration {
+        self.waited.max(self.late)
+    }
+
+    /// Whether a slot of that duration is overloaded.
+    pub(super) fn overloads(self, slot_ms: u64) -> bool {
+        self.longest() > Duration::from_millis(slot_ms) / TOLERATED_PART
+    }
+}
+
+/// Reads how long the threads of processes wait for a processor. Only Linux reports it.
+#[derive(Default)]
+pub(super) struct WaitMeter {
+    /// The nanoseconds that each thread had waited at the last reading, by the thread's id.
+    waited_ns: BTreeMap<u32, u64>,
+}
+
+impl WaitMeter {
+    /// How long an average one of these processes has waited since the last reading.
+    pub(super) fn read(&mut self, processes: &[u32]) -> Duration {
+        self.advance(processes.iter().flat_map(|process| threads(*process)).collect(), processes.len())
+    }
+
+    /// A new thread counts from its start. A thread that has ended no longer counts, so the result is never too high.
+    fn advance(&mut self, waited_ns: BTreeMap<u32, u64>, processes: usize) -> Duration {
+        let before = |thread| self.waited_ns.get(thread).copied().unwrap_or(0);
+        let sum: u64 = waited_ns.iter().map(|(thread, now)| now.saturating_sub(before(thread))).sum();
+        self.waited_ns = waited_ns;
+        Duration::from_nanos(sum.checked_div(processes as u64).unwrap_or(0))
+    }
+}
+
+/// The threads of a process, each with the nanoseconds that it has waited since its start.
+fn threads(process: u32) -> impl Iterator<Item = (u32, u64)> {
+    let entries = std::fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten();
+    entries.filter_map(|thread| {
+        let statistics = std::fs::read_to_string(thread.path().join("schedstat")).ok()?;
+        Some((thread.file_name().to_str()?.parse().ok()?, waited_ns(&statistics)?))
+    })
+}
+
+/// A thread's `schedstat` has the nanoseconds on a processor, the nanoseconds of waiting for one, and the number of time slices.
+fn waited_ns(schedstat: &str) -> Option<u64> {
+    schedstat.split_whitespace().nth(1)?.parse().ok()
+}
+
+/// What the advice to the user depends on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Setting {
+    pub(super) slot_ms: u64,
+    /// Only the slots of the embedded chain can be made longer.
+    pub(super) is_embedded: bool,
+    pub(super) is_optimised: bool,
+}
+
+/// Duties were missed while the machine was measurably too busy. `Display` prints one line with the remedy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Overload {
+    setting: Setting,
+    /// The overloaded slots and their successors, whose duties begin while the nodes still catch up.
+    affected: BTreeSet<Slot>,
+    /// The duties that were missed in those slots.
+    pub(super) missed: u64,
+    worst: Delay,
+}
+
+impl Overload {
+    /// The overload of a run, from the measured delays and the number of missed duties of each slot. None unless duties were missed
+    /// in an overloaded slot or in the slot after one.
+    pub(super) fn find(
+        setting: Setting,
+        delays: &BTreeMap<Slot, Delay>,
+        missed: &BTreeMap<Slot, u64>,
+    ) -> Option<Overload> {
+        let overloaded = || delays.iter().filter(|(_, delay)| delay.overloads(setting.slot_ms));
+        let worst = overloaded().map(|(_, delay)| *delay).max_by_key(|delay| delay.longest())?;
+        let affected: BTreeSet<Slot> = overloaded().flat_map(|(slot, _)| [*slot, Slot(slot.0 + 1)]).collect();
+        let missed = affected.iter().filter_map(|slot| missed.get(slot)).sum();
+        (missed > 0).then_some(Overload { setting, affected, missed, worst })
+    }
+
+    /// Whether the overload explains what was missed in a slot.
+    pub(super) fn explains(&self, slot: Slot) -> bool {
+        self.affected.contains(&slot)
+    }
+
+    /// Slots in which the worst delay would be tolerated, in whole seconds, and at least twice as long as those of the run.
+    fn advised_slot_ms(&self) -> u64 {
+        let enough = (self.worst.longest() * TOLERATED_PART).as_millis().next_multiple_of(1000);
+        u64::try_from(enough)
+            .unwrap_or(u64::MAX)
+            .min(REAL_SLOT_MS)
+            .max(self.setting.slot_ms.saturating_mul(2))
+    }
+}
+
+impl fmt::Display for Overload {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Setting { slot_ms, is_embedded, is_optimised } = self.setting;
+        let seconds = self.worst.longest().as_secs_f64();
+        write!(f, "this machine is too busy for slots of {slot_ms} ms: ")?;
+        if self.worst.waited >= self.worst.late {
+            write!(f, "a node waited {seconds:.1} s for a processor in one slot")?;
+        } else {
+            write!(f, "the devnet woke up {seconds:.1} s late")?;
+        }
+        match self.missed {
+            1 => write!(f, ", and 1 duty was missed. Use ")?,
+            missed => write!(f, ", and {missed} duties were missed. Use ")?,
+        }
+        if is_embedded {
+            write!(f, "--slot-ms {} or ", self.advised_slot_ms())?;
+        }
+        let build = if is_optimised { "" } else { "build with --release, " };
+        write!(f, "fewer --validators, {build}or stop other programs")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SETTING: Setting = Setting { slot_ms: 2000, is_embedded: true, is_optimised: true };
+
+    fn waited(ms: u64) -> Delay {
+        Delay { waited: Duration::from_millis(ms), ..Delay::default() }
+    }
+
+    /// The overload of a run with a delay in slot 5.
+    fn find(setting: Setting, delay: Delay, missed: &[(u64, u64)]) -> Option<Overload> {
+        let missed = missed.iter().map(|(slot, count)| (Slot(*slot), *count)).collect();
+        Overload::find(setting, &BTreeMap::from([(Slot(5), delay)]), &missed)
+    }
+
+    #[test]
+    fn neither_missed_duties_nor_a_delay_alone_make_an_overload() {
+        assert_eq!(find(SETTING, waited(500), &[(5, 100)]), None);
+        assert_eq!(find(SETTING, waited(5000), &[]), None);
+        assert!(find(SETTING, waited(501), &[(5, 1)]).is_some());
+    }
+
+    #[test]
+    fn an_overload_explains_only_its_slot_and_the_next() {
+        assert_eq!(find(SETTING, waited(900), &[(4, 1), (7, 1)]), None);
+        let overload = find(SETTING, waited(900), &[(4, 1), (5, 2), (6, 4), (7, 8)]).expect("an overload");
+        assert_eq!(overload.missed, 6);
+        assert_eq!([4, 5, 6, 7].map(|slot| overload.explains(Slot(slot))), [false, true, true, false]);
+    }
+
+    #[test]
+    fn the_advised_slots_grow_with_the_delay_up_to_those_of_real_chains() {
+        let advised = |slot_ms, ms| {
+            find(Setting { slot_ms, ..SETTING }, waited(ms), &[(5, 1)]).map(|found| found.advised_slot_ms())
+        };
+        assert_eq!([600, 1300, 60_000].map(|ms| advised(2000, ms)), [Some(4000), Some(6000), Some(12_000)]);
+        assert_eq!(advised(12_000, 4000), Some(24_000));
+    }
+
+    #[test]
+    fn the_line_names_the_measurement_and_the_remedies_that_apply() {
+        let line = |setting, delay| find(setting, delay, &[(5, 57)]).expect("an overload").to_string();
+        assert_eq!(
+            line(SETTING, waited(1300)),
+            "this machine is too busy for slots of 2000 ms: a node waited 1.3 s for a processor in one slot, and 57 \
+             duties were missed. Use --slot-ms 6000 or fewer --validators, or stop other programs"
+        );
+        let late = Delay { late: Duration::from_millis(700), ..Delay::default() };
+        assert_eq!(
+            line(Setting { is_embedded: false, is_optimised: false, ..SETTING }, late),
+            "this machine is too busy for slots of 2000 ms: the devnet woke up 0.7 s late, and 57 duties were missed. Use \
+             fewer --validators, build with --release, or stop other programs"
+        );
+    }
+
+    #[test]
+    fn waiting_is_counted_by_thread_and_averaged_over_processes() {
+        assert_eq!((waited_ns("900 250 7\n"), waited_ns("900")), (Some(250), None));
+        let mut meter = WaitMeter::default();
+        meter.advance(BTreeMap::from([(1, 100), (2, 5000)]), 2);
+        // Thread 2 has ended, and thread 3 is new.
+        assert_eq!(meter.advance(BTreeMap::from([(1, 400), (3, 100)]), 2), Duration::from_nanos(200));
+        assert_eq!(meter.read(&[]), Duration::ZERO);
+    }
+}
