@@ -50,13 +50,6 @@ impl Frame {
         Frame(Bytes::from_owner(Zeroizing::new([length, message].concat())))
     }
 
-    /// The message without its length.
-    #[cfg(any(test, feature = "fuzzing"))]
-    pub(crate) fn message(&self) -> &[u8] {
-        let (_, message) = decode::usize(&self.0).expect("its length is in front");
-        message
-    }
-
     /// The size on the wire, in bytes.
     pub(crate) fn len(&self) -> usize {
         self.0.len()
