@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use futures::future::BoxFuture;
 use tokio::sync::watch;
 
 /// A clock in nanoseconds since genesis, negative before genesis.
@@ -53,16 +52,6 @@ impl Clock {
                 tokio::time::sleep(Duration::from_nanos(left_ns)).await;
             }
         }
-    }
-}
-
-impl validator::Clock for Clock {
-    fn now_ns(&self) -> i64 {
-        Clock::now_ns(self)
-    }
-
-    fn until(&self, time_ns: i64) -> BoxFuture<'_, ()> {
-        Box::pin(Clock::until(self, time_ns))
     }
 }
 

@@ -46,7 +46,7 @@ pub(super) async fn start(config: ValidatorClientConfig) -> Session {
         signer: Arc::new(Arc::clone(&signer)),
         permits: Arc::new(OwnLedger(Mutex::new(ledger))),
         spec: Arc::clone(&spec),
-        clock: Arc::new(clock.clone()),
+        clock: Arc::new(ChainClock(clock.clone())),
         signs_ahead: false,
     });
     Session { node, client, signer, spec, clock }
@@ -116,4 +116,18 @@ struct Known {
 #[derive(Deserialize)]
 struct KnownKey {
     pubkey: PublicKeyBytes,
+}
+
+/// The chain's clock as the validator client's.
+#[derive(Debug)]
+struct ChainClock(Clock);
+
+impl validator::Clock for ChainClock {
+    fn now_ns(&self) -> i64 {
+        self.0.now_ns()
+    }
+
+    fn until(&self, time_ns: i64) -> BoxFuture<'_, ()> {
+        Box::pin(self.0.until(time_ns))
+    }
 }
