@@ -29,9 +29,9 @@ pub(crate) const PREPARED_EPOCHS: u64 = 2;
 pub(crate) const BLOCKS_KEPT: usize = 4096;
 /// Blocks whose bodies are kept.
 pub(crate) const BODIES_KEPT: usize = 64;
-/// Epochs of duties, votes and received messages kept.
+/// Epochs of duties, attestations and received messages kept.
 pub(crate) const EPOCHS_KEPT: u64 = 128;
-/// Signed votes kept for each validator, to find contradictions.
+/// Signed attestations kept for each validator, to find contradictions.
 pub(crate) const VOTES_KEPT: usize = 256;
 /// Validators a chain may have.
 pub(crate) const VALIDATORS_AT_MOST: usize = 65_536;

@@ -31,7 +31,7 @@ pub(crate) struct Plan {
     /// At most [`EXITS`].
     pub(crate) exits: Vec<SignedVoluntaryExit>,
     pub(crate) sync: SyncSignature,
-    /// Votes on the payload of the slot before, since Gloas; at most [`PAYLOAD_VOTES`].
+    /// Payload attestations for the slot before, since Gloas; at most [`PAYLOAD_VOTES`].
     pub(crate) payload_votes: Vec<PayloadVotes>,
     pub(crate) payload: Payload,
     /// Whether the payload is a builder's, with transactions that only it knows.
@@ -41,7 +41,7 @@ pub(crate) struct Plan {
     pub(crate) blobs: usize,
 }
 
-/// The same vote of members of one or more committees of a slot.
+/// The aggregated attestations with the same data, of one or more committees of a slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Aggregate {
     pub(crate) data: AttestationData,
@@ -60,7 +60,7 @@ pub(crate) struct SyncSignature {
     pub(crate) signature: SignatureBytes,
 }
 
-/// The same vote of members of a payload committee.
+/// The aggregated payload attestations with the same data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PayloadVotes {
     pub(crate) data: PayloadAttestationData,
@@ -94,11 +94,11 @@ pub(crate) struct Content {
 pub(crate) enum PayloadContent {
     /// All of it, before Gloas.
     Whole(WholePayload),
-    /// The promise of one, and votes on the one before.
+    /// A bid for a payload, and the payload attestations for the slot before.
     Promised {
         /// The promise.
         bid: Box<SignedExecutionPayloadBid>,
-        /// The votes.
+        /// The attestations.
         votes: Vec<PayloadVotes>,
     },
 }
@@ -119,7 +119,7 @@ pub(crate) struct WholePayload {
 pub(crate) const AGGREGATES: usize = 8;
 /// Exits in a block at most: `MAX_VOLUNTARY_EXITS`.
 pub(crate) const EXITS: usize = 16;
-/// Different votes on a payload in a block at most: `MAX_PAYLOAD_ATTESTATIONS`.
+/// Aggregated payload attestations in a block at most: `MAX_PAYLOAD_ATTESTATIONS`.
 pub(crate) const PAYLOAD_VOTES: usize = 4;
 
 impl SyncSignature {

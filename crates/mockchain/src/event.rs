@@ -65,7 +65,7 @@ pub enum Event {
         /// The head, if it is the payload's block.
         head: Option<Box<Event>>,
     },
-    /// A vote on a payload was accepted.
+    /// A payload attestation was accepted.
     PayloadVote(PayloadAttestationMessage),
     /// A proposer's preferences were accepted.
     Preferences(SignedProposerPreferences),

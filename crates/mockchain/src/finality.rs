@@ -13,7 +13,7 @@ pub(crate) struct Finality {
     bits: [bool; 4],
 }
 
-/// An epoch's checkpoint on the branch and how many validators voted for it.
+/// An epoch's checkpoint on the branch and how many validators attested to it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Support {
     pub(crate) checkpoint: Checkpoint,
@@ -68,7 +68,7 @@ mod tests {
         Support { checkpoint: Checkpoint { epoch: Epoch(epoch), root: Root([epoch as u8; 32]) }, votes }
     }
 
-    /// Epochs end one after the other; each epoch's votes are given as counted in it and in the epoch after it.
+    /// Epochs end one after the other; each epoch's attestations are given as counted in it and in the epoch after it.
     fn run(votes: &[(u64, u64)]) -> Finality {
         let mut finality = Finality::default();
         for epoch in 0..votes.len() {

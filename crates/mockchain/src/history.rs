@@ -1,6 +1,6 @@
-//! All signed votes and blocks, to find slashable ones.
+//! All signed attestations and blocks, to find slashable ones.
 //!
-//! It has only messages with a valid signature, also those that are of no use to the chain, as a slasher does.
+//! Like a slasher, it keeps every message with a valid signature, also one that the chain does not include.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,7 +9,7 @@ use eth::{AttestationData, Container, Epoch, Root, SignatureBytes, Slot, Validat
 use super::constants::{BLOCKS_KEPT, VOTES_KEPT};
 use super::rejection::Rejection;
 
-/// The signed votes and blocks.
+/// The signed attestations and blocks.
 #[derive(Debug, Default)]
 pub(crate) struct History {
     votes: BTreeMap<ValidatorIndex, VecDeque<Vote>>,
@@ -22,7 +22,7 @@ struct Vote {
     target: Epoch,
     root: Root,
     signature: SignatureBytes,
-    /// A description of the earlier vote that it contradicts.
+    /// A description of the earlier attestation that it contradicts.
     contradicts: Option<String>,
 }
 
@@ -34,7 +34,7 @@ pub(crate) enum Seen {
 }
 
 impl History {
-    /// Whether it has this vote with this signature.
+    /// Whether the history has this attestation with this signature.
     pub(crate) fn knows_vote(
         &self,
         validator: ValidatorIndex,
@@ -46,7 +46,8 @@ impl History {
         votes.any(|vote| vote.root == root && vote.signature == *signature)
     }
 
-    /// Adds a vote with a valid signature. A double or surround vote is slashable.
+    /// Adds an attestation with a valid signature. It is slashable if an earlier one has the same target epoch, or if one of the
+    /// two surrounds the other.
     pub(crate) fn vote(
         &mut self,
         validator: ValidatorIndex,
@@ -71,7 +72,7 @@ impl History {
         }
     }
 
-    /// Whether it has this block with this signature.
+    /// Whether the history has this block with this signature.
     pub(crate) fn knows_proposal(
         &self,
         slot: Slot,

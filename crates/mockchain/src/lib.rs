@@ -6,10 +6,10 @@
 //!                    schedule   tree   finality   history   pool   message_log
 //! ```
 //!
-//! The chain is at Fulu from genesis on. It has no beacon states: no deposits and no rewards, and the "state root" of a
-//! block is a hash over the blocks before it. Everything that duties depend on is as on a real chain: committees,
-//! aggregators, the sync committee, proposers, parents, checkpoints, justification, exits and slashing rules. A
-//! [`Scenario`] adds a builder, blobs, a reorg, or a network that includes only aggregated votes.
+//! The chain is at Fulu from genesis on. It has no beacon states: no deposits and no rewards, and the "state root" of a block is a
+//! hash over the blocks before it. Everything that duties depend on is as on a real chain: committees, aggregators, the sync
+//! committee, proposers, parents, checkpoints, justification, exits and slashing rules. A [`Scenario`] adds a builder, blobs, a
+//! reorg, or a network that includes only aggregated attestations.
 //!
 //! **Never here:** code that a production cluster needs; nodes and validator clients (`devnet`).
 //!
@@ -186,8 +186,8 @@ impl Chain {
         self.shared.state().schedule().is_active(validator, epoch)
     }
 
-    /// The fee recipient of a validator's block in a slot, if its client sent it in that epoch or the two before, or since
-    /// Gloas if it sent preferences.
+    /// The fee recipient of a validator's block in a slot, if its client sent it in that epoch or the two before, or since Gloas if
+    /// it sent proposer preferences.
     pub fn prepared(&self, validator: ValidatorIndex, slot: Slot) -> Option<Address> {
         self.shared.state().fee_recipient(validator, slot)
     }
@@ -197,7 +197,7 @@ impl Chain {
         self.shared.state().tree().inclusion(slot, validator)
     }
 
-    /// The head that a correct attestation of a slot votes for.
+    /// The head that a correct attestation of a slot names.
     pub fn right_head(&self, slot: Slot) -> Option<Root> {
         let state = self.shared.state();
         state.tree().ancestor(&state.tree().head().root, slot).map(|block| block.root)

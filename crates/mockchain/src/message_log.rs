@@ -116,7 +116,7 @@ impl MessageLog {
         self.payloads.get(&slot)
     }
 
-    /// A validator's vote on the payload of a slot.
+    /// A validator's payload attestation for a slot.
     pub fn payload_vote(&self, slot: Slot, validator: ValidatorIndex) -> Option<&PayloadVoted> {
         self.payload_votes.get(&(slot, validator))
     }
@@ -126,7 +126,7 @@ impl MessageLog {
         self.preferences.get(&slot)
     }
 
-    /// What the proposer of a slot showed to builders.
+    /// The authorizations that the proposer of a slot sent for builders.
     pub fn builder_requests(&self, slot: Slot) -> impl Iterator<Item = &[u8]> {
         self.builder_requests.iter().filter(move |(of, _)| *of == slot).map(|(_, data)| data.as_slice())
     }

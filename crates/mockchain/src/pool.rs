@@ -18,7 +18,7 @@ pub(crate) use sync::{Part, SyncPool};
 use super::contents::Aggregate;
 use super::schedule::Committees;
 
-/// Accepted attestations by slot and vote.
+/// Accepted attestations by slot and attestation data.
 #[derive(Debug, Default)]
 pub(crate) struct Pool {
     votes: BTreeMap<Slot, BTreeMap<AttestationData, BTreeMap<ValidatorIndex, Signature>>>,
@@ -35,7 +35,7 @@ impl Pool {
         self.votes = self.votes.split_off(&slot);
     }
 
-    /// The votes of `slots`, the latest first, each aggregated from the voters for which `wanted` is true.
+    /// The attestations of `slots`, the latest first, each aggregated from the attesters for which `wanted` is true.
     pub(crate) fn aggregates(
         &self,
         slots: Range<Slot>,
@@ -53,12 +53,13 @@ impl Pool {
             .collect()
     }
 
-    /// The vote with that root, if a validator cast it.
+    /// The attestation data with that root, if a validator signed it.
     pub(crate) fn vote(&self, slot: Slot, data_root: Root) -> Option<AttestationData> {
         self.votes.get(&slot)?.keys().find(|data| data.root() == data_root).copied()
     }
 
-    /// A bit for each member of a committee that cast a vote, and the aggregate signature. None without votes.
+    /// A bit for each member of a committee that signed the attestation data, and the aggregate signature. None without
+    /// attestations.
     pub(crate) fn gather(
         &self,
         data: &AttestationData,

@@ -98,8 +98,8 @@ pub enum Rejection {
     /// The slot of the message is too old.
     #[error("slot {0} is too long ago")]
     TooLate(Slot),
-    /// Since Electra the committee index is not in the signed data. Since Gloas the index tells whether the payload of
-    /// an earlier block is there.
+    /// Since Electra the committee index is not in the signed data. Since Gloas the index says whether the payload of an earlier
+    /// block is there.
     #[error("the index in the attestation's data must be {expected}")]
     DataIndex {
         /// The right index.
@@ -121,7 +121,7 @@ pub enum Rejection {
         /// The target's epoch.
         target: Epoch,
     },
-    /// A vote for a block the chain does not have, or for one later than the vote.
+    /// An attestation for a block the chain does not have, or for one later than the attestation.
     #[error("block {0} is not known as a head of that slot")]
     UnknownHead(Root),
     /// The target is not the checkpoint on the branch of the head.
@@ -181,13 +181,13 @@ pub enum Rejection {
         /// The message's fork.
         found: Fork,
     },
-    /// A payload, or a vote on one, of a block that the chain does not have in that slot.
+    /// A payload or a payload attestation for a block that the chain does not have in that slot.
     #[error("block {0} is not known as a block of that slot")]
     UnknownBlock(Root),
-    /// The payload is not the one that its block promises.
+    /// The payload does not match the bid in its block.
     #[error("the payload's {0} is not what its block promises")]
     WrongPayload(&'static str),
-    /// The validator does not vote on the payload of that slot.
+    /// The validator is not in the payload committee of that slot.
     #[error("validator {validator} is not in the payload committee of slot {slot}")]
     NotInPayloadCommittee {
         /// The validator.
@@ -195,13 +195,13 @@ pub enum Rejection {
         /// The slot.
         slot: Slot,
     },
-    /// The vote says something else of the payload than the chain has seen.
+    /// The payload attestation contradicts what the chain has seen of the payload.
     #[error("the vote on the payload is wrong: in time it was {}", there(*.was_there))]
     WrongPayloadVote {
         /// Whether it came in time.
         was_there: bool,
     },
-    /// The preferences do not belong to a proposal that is ahead.
+    /// The proposer preferences do not belong to a proposal that is ahead.
     #[error("the preferences' {0} is wrong")]
     WrongPreferences(&'static str),
     /// The chain is for tests only and keeps no duties that far ahead or back.

@@ -10,8 +10,8 @@ use crate::Error;
 /// Extra conditions on an embedded chain. The default has none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Scenario {
-    /// Blocks include only received aggregates and contributions, as on a large network. Otherwise they include every
-    /// vote and signature.
+    /// Blocks include only received aggregates and contributions, as on a large network. Otherwise they include every attestation
+    /// and signature.
     pub only_aggregates: bool,
     /// There is a builder, which makes the blocks of registered validators unless they ask for a boost of 0.
     pub builder: bool,
@@ -22,7 +22,7 @@ pub struct Scenario {
     pub exit_lookahead_epochs: u64,
     /// A reorg that drops blocks.
     pub reorg: Option<Reorg>,
-    /// The last epoch that is justified, as if too few validators voted afterwards.
+    /// The last epoch that is justified, as if too few validators attested afterwards.
     pub last_justified: Option<Epoch>,
     /// The first validator that sits in a single sync subcommittee, as nearly all do on a large network. Those before it may sit in
     /// several, and without it all may.

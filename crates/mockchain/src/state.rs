@@ -69,9 +69,9 @@ pub(crate) struct ChainState {
     prepared: BTreeMap<ValidatorIndex, (Address, Epoch)>,
     /// The latest registrations with builders.
     registrations: BTreeMap<ValidatorIndex, SignedValidatorRegistration>,
-    /// What proposers asked for since Gloas, by the block that their duty depends on.
+    /// The proposer preferences (Gloas), by the block that their duty depends on.
     preferences: BTreeMap<(Slot, Root), ProposerPreferences>,
-    /// Blocks that come back without all that they were produced with, by root.
+    /// Produced blocks by root, kept because the signed block comes back without some of its parts.
     built: BTreeMap<Root, Proposal>,
     /// The latest blocks in full.
     bodies: VecDeque<SignedProposal>,
@@ -183,7 +183,7 @@ impl ChainState {
         Ok(AttestationData { index: self.payload_index(head, slot), ..vote })
     }
 
-    /// The correct vote in a slot for a given head, but for the index.
+    /// The correct attestation data in a slot for a given head, apart from its index.
     fn vote_for(&self, head: Root, slot: Slot) -> Option<AttestationData> {
         let epoch = self.spec.epoch_of(slot);
         Some(AttestationData {

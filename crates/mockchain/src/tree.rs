@@ -1,4 +1,4 @@
-//! The tree of blocks, with their votes and checkpoints.
+//! The tree of blocks, with their attestations and checkpoints.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,13 +24,13 @@ pub(crate) struct Block {
     /// The payload, if it is apart from the block: since Gloas.
     pub(crate) promised: Option<Promised>,
     pub(crate) randao_mix: Hash32,
-    /// The validators that voted for the correct target, by epoch, in the attestations of this block.
+    /// The validators that attested to the correct target, by epoch, in the attestations of this block.
     pub(crate) target_votes: BTreeMap<Epoch, BTreeSet<ValidatorIndex>>,
     /// The validators whose attestations this block included, with the attestation's slot.
     pub(crate) included: Vec<(Slot, ValidatorIndex)>,
     /// The sync committee's seats whose signatures this block included.
     pub(crate) sync_seats: Vec<usize>,
-    /// The payload committee's seats whose votes on the parent's payload this block included.
+    /// The payload committee's seats whose payload attestations for the parent this block included.
     pub(crate) payload_seats: Vec<usize>,
     /// In the epoch of this block.
     pub(crate) finality: Finality,
@@ -59,8 +59,8 @@ impl Block {
     }
 }
 
-/// All blocks since genesis or the oldest that is kept. The head is the block of the highest slot. A block that arrives
-/// after its successor is not on the head's branch, as votes would decide on a real chain.
+/// All blocks since genesis or the oldest that is kept. The head is the block of the highest slot. A block that arrives after its
+/// successor is not on the head's branch, as the fork choice of a real chain would decide.
 #[derive(Debug)]
 pub(crate) struct Tree {
     slots_per_epoch: u64,
@@ -226,7 +226,7 @@ impl Tree {
         self.ancestor(tip, block.header.slot).is_some_and(|there| there.root == *root)
     }
 
-    /// How many validators have a vote in an epoch.
+    /// How many validators have an attestation in an epoch.
     fn active(&self, epoch: Epoch) -> u64 {
         self.validators - self.exits.iter().filter(|exit| **exit <= epoch).count() as u64
     }

@@ -19,8 +19,7 @@ pub(crate) async fn messages<S: ValidatorMessage>(
     messages: Vec<S>,
 ) -> Vec<Result<Seen, Rejection>> {
     let arrived_ns = shared.now_ns();
-    // Each node of a cluster submits the same. One at a time, the later requests are duplicates and need no
-    // verification.
+    // Each node of a cluster submits the same messages. One at a time, the later requests are duplicates and need no verification.
     let _permit = shared.one_request.acquire().await.expect("the semaphore is never closed");
     let claims: Vec<_> = {
         let state = shared.state();
@@ -103,7 +102,7 @@ async fn validate_block(
     blinded: bool,
 ) -> Result<Seen, Rejection> {
     let at_ns = shared.now_ns();
-    // Each node submits the block. To verify every copy would take the processors from the nodes' votes.
+    // Each node submits the block. To verify every copy would take the processors from the nodes' attestations.
     let _permit = shared.one_block.acquire().await.expect("the semaphore is never closed");
     if shared.state().knows_block(signed) {
         return Ok(Seen::Before);

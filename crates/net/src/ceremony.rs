@@ -12,7 +12,8 @@
 //! reach us and it accepts ours. Messages to a peer that disconnects are dropped, and the ceremony sends them again
 //! when the peer joins again.
 //!
-//! **Never here:** what a message means for the ceremony (`dkg`), journals and files (`node`).
+//! **Never here:** the encodings of messages (`wire::ceremony`), what a message means for the ceremony (`dkg`), journals and files
+//! (`node`).
 //!
 //! **Read next:** [`Host`], then [`Codec`], then `sync.rs`.
 

@@ -15,7 +15,7 @@ pub enum Class {
     Partials,
     /// Versions, names and clocks; request and response.
     PeerInfo,
-    /// What nodes prefer, once an epoch; request and response.
+    /// Charon's priority protocol, once an epoch; request and response.
     Priorities,
     /// The rollback check between Phalanx nodes; request and response.
     Watermarks,

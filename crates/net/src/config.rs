@@ -24,7 +24,7 @@ pub struct Config {
     pub key_shares: [u8; 32],
     /// The chain, whose forks and sizes decide encodings.
     pub spec: Arc<Spec>,
-    /// What we tell about ourselves.
+    /// What this node reports about itself in its peer information.
     pub about: NodeInfo,
 }
 

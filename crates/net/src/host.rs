@@ -190,8 +190,8 @@ impl Host {
         query.await.unwrap_or(Err(WatermarkQueryError::Failed))
     }
 
-    /// Exchanges priorities with all peers, and returns what they have in common: what at least `minimum` nodes name, of those
-    /// that tell in time.
+    /// Exchanges priorities with all peers, and returns what they have in common: what at least `minimum` nodes name, of those that
+    /// respond in time.
     pub async fn common_priorities(&self, slot: Slot, minimum: usize, patience: Duration) -> Option<Value> {
         let Shared { priorities, priority_clients, codec, shutdown, .. } = &*self.0;
         let exchange = priorities.with(priority_clients, codec, slot, patience);
@@ -203,7 +203,7 @@ impl Host {
         self.0.refresh_peer_info.notify_waiters();
     }
 
-    /// Sets what peers are told about whether this node can do its duties. At first it cannot. `None` tells nothing.
+    /// Sets whether this node's peer information says that it can do its duties. At first it says no. `None` leaves the field out.
     pub fn set_able(&self, is_able: Option<bool>) {
         self.0.local_info.set_able(is_able);
     }

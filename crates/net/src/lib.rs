@@ -1,9 +1,9 @@
-//! The network between the nodes of a cluster, over libp2p: one file per protocol, from protobuf to the types of `duty`.
+//! The network between the nodes of a cluster, over libp2p: one file per protocol.
 //!
 //! ```text
 //!   node ── send_consensus, send_partials ──► Outbox per (peer, class) ──► PeerSender ──┐
-//!     ▲                                        bounded, expires                         │ one stream
-//!     │                                                                                 ▼ per message
+//!     ▲                                        bounded, expires                         │ a stream for each message; small
+//!     │                                                                                 ▼ ones to Phalanx nodes share one
 //!   Event ◄── queues per (peer, class) ◄── Decoder ◄── MessageReceiver ◄──────────── streams
 //!             bounded, read in turn         verifies     frame, deadline,               │
 //!                                                        budget, slot                   ▼
@@ -12,13 +12,13 @@
 //!
 //! A key ceremony has its own host on the same connections: [`ceremony`]. So has the set-up of a new cluster: [`joining`].
 //!
-//! **Never here:** what a message means for a duty (`duty`), the rules of consensus (`qbft`), the verification of
-//! partial signatures (`bls`), cluster files (`cluster`).
+//! **Never here:** the encodings of messages (`wire`), what a message means for a duty (`duty`), the rules of consensus (`qbft`),
+//! the verification of partial signatures (`bls`), cluster files (`cluster`).
 //!
 //! **Terms.** A [`Class`] of messages is a protocol with its own queues. A *slot* is one of the streams that a peer may
 //! have open to this node. A [`PeerFault`] is what a peer did wrong; it is reported to the node, never returned as an error.
 //!
-//! **Read next:** [`Host`], then [`wire`], then `mesh.rs` and `streams.rs`.
+//! **Read next:** [`Host`], then `receive.rs`, `mesh.rs` and `streams.rs`.
 
 #![allow(clippy::disallowed_types)] // This crate does I/O and needs a clock.
 

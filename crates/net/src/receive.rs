@@ -1,4 +1,4 @@
-//! Receives the messages of a running cluster. Peers open one stream for each message, and each stream has a deadline; Phalanx
+//! Receives the messages of a running cluster. Charon opens a stream for each message, and each such stream has a deadline. Phalanx
 //! nodes share streams between small messages.
 
 use std::collections::BTreeMap;

@@ -28,9 +28,9 @@ pub struct Codec {
     me: PeerIndex,
     /// The participants, by ascending index.
     participants: Vec<PeerIndex>,
-    /// The share of each.
+    /// The share of each participant.
     shares: ShareMap<PeerIndex>,
-    /// Some messages contain it to name the ceremony.
+    /// Some messages contain this hash to name the ceremony.
     definition_hash: [u8; 32],
     /// Binds broadcasts to this ceremony.
     session: [u8; 32],
@@ -79,7 +79,8 @@ impl Codec {
         Codec { me, participants, shares, definition_hash, session, charon_version }
     }
 
-    /// Decodes a message. The answer to a message without ticket, such as one from a journal, is dropped.
+    /// Decodes a message. A request without a request id, such as one from a journal, gets an id that no peer waits for, so its
+    /// response is dropped.
     ///
     /// # Errors
     /// The reason to refuse the message. The fault is the sender's.

@@ -24,16 +24,16 @@ pub fn peer_info(bytes: &[u8]) {
     assert_eq!(PeerInfo::decode(&info.encode()), Ok(info));
 }
 
-/// Decodes preferences, encodes them and decodes them again.
+/// Decodes priorities, encodes them and decodes them again.
 pub fn priorities(bytes: &[u8]) {
-    let Ok(told) = priorities::read(bytes) else { return };
-    assert_eq!(priorities::read(&priorities::encode_priorities(&told)), Ok(told));
+    let Ok(decoded) = priorities::read(bytes) else { return };
+    assert_eq!(priorities::read(&priorities::encode_priorities(&decoded)), Ok(decoded));
 }
 
 /// Decodes registrations. Encoded again they are the same bytes.
 pub fn registrations(bytes: &[u8]) {
-    let Ok(told) = registrations::decode(bytes) else { return };
-    assert_eq!(registrations::encode(&told), bytes);
+    let Ok(decoded) = registrations::decode(bytes) else { return };
+    assert_eq!(registrations::encode(&decoded), bytes);
 }
 
 /// Our own peer information, as a seed.

@@ -108,10 +108,10 @@ pub enum Reject {
     /// The share index is not the sender's.
     #[error("{0}")]
     Sender(#[from] BindFault),
-    /// Preferences that name another node than the one that sends them, or none of the cluster.
+    /// Priorities that name another node than the one that sends them, or none of the cluster.
     #[error("the preferences name another node")]
     PeerIdentity,
-    /// Preferences that cannot be scored.
+    /// Priorities that cannot be scored.
     #[error("{0}")]
     Priorities(#[from] PriorityError),
     /// A time is missing or out of range.

@@ -10,7 +10,7 @@ const BLOB_BYTES: usize = 4096 * 32;
 /// `CELLS_PER_EXT_BLOB`: a proof is due for each.
 const CELLS: usize = 128;
 
-/// A block's blobs with all that belongs to them. The types are those of every preset.
+/// A block's blobs with all that belongs to them. Their types are the same in every preset.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Bundle {
     pub(super) commitments: BlobKzgCommitments,

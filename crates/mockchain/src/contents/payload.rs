@@ -19,7 +19,7 @@ const BUILDER_KEY: u64 = u32::MAX as u64;
 /// The transaction in a builder's payload. It is never executed.
 pub(super) const TRANSACTION: &[u8] = b"a transaction that only its builder knows";
 
-/// All that decides what the payload of a block is.
+/// The inputs from which the payload of a block is built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PayloadPlan {
     pub(crate) slot: Slot,
@@ -30,7 +30,7 @@ pub(crate) struct PayloadPlan {
 }
 
 impl PayloadPlan {
-    /// The promise in the block. A builder signs it.
+    /// The bid in the block. A builder signs its own bids.
     pub(crate) fn bid(&self, commitments: Vec<KzgCommitment>, domain: Domain) -> SignedExecutionPayloadBid {
         let payload = self.payload();
         let message = ExecutionPayloadBid {

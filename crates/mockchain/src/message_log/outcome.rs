@@ -13,7 +13,7 @@ pub struct SlotOutcome {
     pub attesters: Vec<AttesterOutcome>,
     /// The block, if it arrived.
     pub proposal: Option<Proposed>,
-    /// The head that a correct vote names: the last block up to the slot on the branch of the head.
+    /// The head that a correct attestation names: the last block up to the slot on the branch of the head.
     pub right_head: Option<Root>,
     /// The aggregator duties.
     pub aggregates: Vec<AggregateOutcome>,
@@ -24,7 +24,7 @@ pub struct SlotOutcome {
     /// How many sync committee signatures the next slot's block includes. None without such a block on the branch of
     /// the head, which is not the members' fault.
     pub sync_seats_included: Option<usize>,
-    /// The payload of the block, if that promises one (Gloas).
+    /// The payload of the block, if the block has a bid for one (Gloas).
     pub payload: Option<PayloadOutcome>,
     /// The members of the payload committee, if a block came in time for them (Gloas).
     pub payload_voters: Vec<PayloadVoterOutcome>,
@@ -48,7 +48,7 @@ pub struct PayloadOutcome {
 pub struct PayloadVoterOutcome {
     /// The validator.
     pub validator: ValidatorIndex,
-    /// The vote, if it arrived.
+    /// The attestation, if it arrived.
     pub voted: Option<PayloadVoted>,
     /// Whether the next slot's block included it; none without such a block on the branch of the head.
     pub is_included: Option<bool>,

@@ -30,14 +30,14 @@ pub struct Proposed {
     pub blobs: usize,
 }
 
-/// An aggregate of a committee's votes from one aggregator.
+/// An aggregate of a committee's attestations from one aggregator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Aggregated {
     /// When it arrived.
     pub arrived_ns: i64,
     /// The head voted for.
     pub head: Root,
-    /// The number of votes in it.
+    /// The number of attestations in it.
     pub voters: usize,
     /// The number of committee members.
     pub committee_length: usize,
@@ -96,14 +96,14 @@ pub struct Revealed {
     pub by_builder: bool,
 }
 
-/// A payload committee member's vote.
+/// A member's payload attestation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PayloadVoted {
     /// When it arrived.
     pub arrived_ns: i64,
     /// The block whose payload it is about.
     pub block: Root,
-    /// Whether it says that the payload was there in time.
+    /// Whether the payload attestation says that the payload was there in time.
     pub is_there: bool,
 }
 

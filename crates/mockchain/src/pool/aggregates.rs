@@ -10,7 +10,7 @@ use eth::{AttestationData, CommitteeIndex, SignatureBytes, Slot, ValidatorIndex}
 use super::super::contents::Aggregate;
 use super::super::schedule::Committees;
 
-/// Accepted aggregates by slot, vote and committee.
+/// Accepted aggregates by slot, attestation data and committee.
 #[derive(Debug, Default)]
 pub(crate) struct AggregatePool {
     votes: BTreeMap<Slot, BTreeMap<AttestationData, ByCommittee>>,
@@ -18,7 +18,7 @@ pub(crate) struct AggregatePool {
 
 type ByCommittee = BTreeMap<CommitteeIndex, Vec<Part>>;
 
-/// A committee's votes.
+/// A committee's attestations.
 #[derive(Debug)]
 struct Part {
     bits: Vec<bool>,
@@ -26,7 +26,7 @@ struct Part {
 }
 
 impl AggregatePool {
-    /// Adds a valid aggregate. Aggregators mostly submit the same.
+    /// Adds a valid aggregate. Most aggregators of a committee submit the same one.
     pub(crate) fn add(
         &mut self,
         data: AttestationData,
@@ -46,8 +46,8 @@ impl AggregatePool {
         self.votes = self.votes.split_off(&slot);
     }
 
-    /// The votes of `slots`, the latest first, each joined from its committees' aggregates (EIP-7549). Of each
-    /// committee it takes the aggregate with the most voters for which `wanted` is true.
+    /// The attestations of `slots`, the latest first, each joined from its committees' aggregates (EIP-7549). Of each committee it
+    /// takes the aggregate with the most attesters for which `wanted` is true.
     pub(crate) fn joined(
         &self,
         slots: Range<Slot>,

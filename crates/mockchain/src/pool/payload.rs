@@ -1,4 +1,4 @@
-//! Votes on payloads that no block includes yet (Gloas).
+//! Payload attestations that no block includes yet (Gloas).
 
 use std::collections::BTreeMap;
 
@@ -7,14 +7,14 @@ use eth::{PayloadAttestationData, Root, SignatureBytes, Slot, ValidatorIndex};
 
 use super::super::contents::{PAYLOAD_VOTES, PayloadVotes};
 
-/// Accepted votes by what they say.
+/// Accepted payload attestations by their data.
 #[derive(Debug, Default)]
 pub(crate) struct PayloadPool {
     votes: BTreeMap<Slot, BTreeMap<PayloadAttestationData, BTreeMap<ValidatorIndex, Signature>>>,
 }
 
 impl PayloadPool {
-    /// Adds a vote with a valid signature.
+    /// Adds a payload attestation with a valid signature.
     pub(crate) fn add(
         &mut self,
         validator: ValidatorIndex,
@@ -29,7 +29,7 @@ impl PayloadPool {
         self.votes = self.votes.split_off(&slot);
     }
 
-    /// The votes on a block's payload. A member with several seats counts several times.
+    /// The payload attestations for a block. A member with several seats counts several times.
     pub(crate) fn aggregates(
         &self,
         slot: Slot,

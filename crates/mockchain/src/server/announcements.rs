@@ -40,7 +40,7 @@ pub(super) async fn register(
     validate_each(&chain, registrations).await
 }
 
-/// They are of Gloas, also in the epoch before it.
+/// These messages have the form of Gloas, also in the epoch before the fork.
 pub(super) async fn prefer(
     State(chain): Api,
     headers: HeaderMap,

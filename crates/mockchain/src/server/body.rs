@@ -29,7 +29,7 @@ pub(super) fn read_list<T: Container + DeserializeOwned>(
 pub(super) struct Reader<T> {
     pub(super) from_json: fn(Preset, &[u8]) -> Result<T, DecodeError>,
     pub(super) from_ssz: fn(Preset, &[u8]) -> Result<T, DecodeError>,
-    /// Bytes of SSZ, where they are the same for all.
+    /// The size of an item in SSZ, if all items have the same size.
     pub(super) size: fn(Preset) -> Option<usize>,
 }
 

@@ -1,4 +1,4 @@
-//! Payloads that come apart from their blocks, and the committee's votes on them (Gloas).
+//! Payloads that come apart from their blocks, and payload attestations (Gloas).
 
 use axum::body::Bytes;
 use axum::extract::{Path, Query, State};
@@ -58,7 +58,7 @@ pub(super) async fn published(
     Ok((consensus_version(fork), answer).into_response())
 }
 
-/// A header tells whether the blobs are in the body.
+/// A header says whether the blobs are in the body.
 pub(super) async fn publish(
     State(chain): Api,
     headers: HeaderMap,
@@ -85,7 +85,7 @@ pub(super) struct SlotQuery {
     slot: Slot,
 }
 
-/// Without a block of the slot there is nothing to vote on.
+/// Without a block of the slot there is nothing to attest to.
 pub(super) async fn attestation_data(
     State(chain): Api,
     headers: HeaderMap,

@@ -90,7 +90,7 @@ pub(super) async fn produce_v4_with_builders(
     } else {
         read_json::<BuilderConfig>(&body)?
     };
-    // This chain has a single builder, and it bids to all. What is shown to others is checked all the same.
+    // This chain has a single builder, and it bids to all. The authorizations for other builders are checked all the same.
     let requests = config.builders.iter().map(|builder| builder.auth.clone()).collect();
     validation::messages(&chain, requests).await;
     let builder_boost_factor = config.builder_boost_factor;

@@ -43,7 +43,7 @@ pub(super) struct CommitteesQuery {
     epoch: Option<Epoch>,
 }
 
-/// Of the requested epoch, or of the current one.
+/// Responds for the requested epoch, or else for the current one.
 pub(super) async fn committees(
     State(chain): Api,
     Path(id): Path<String>,
@@ -65,7 +65,7 @@ pub(super) async fn committees(
     Ok(state_data(places.map(describe).collect::<Vec<Value>>()))
 }
 
-/// Of the requested epoch, or of the current one.
+/// Responds for the requested epoch, or else for the current one.
 pub(super) async fn sync_committees(
     State(chain): Api,
     Path(id): Path<String>,

@@ -99,7 +99,7 @@ impl ValidatorMessage for ReceivedAggregate {
 }
 
 impl ChainState {
-    /// Checks all rules except signatures. Returns the voters.
+    /// Checks all rules except signatures. Returns the attesters.
     fn check_aggregate(
         &self,
         now_ns: i64,
@@ -143,7 +143,7 @@ impl ChainState {
         Ok(())
     }
 
-    /// The aggregate of a committee's votes for that data.
+    /// The aggregate of a committee's attestations for that data.
     pub(crate) fn aggregate(
         &self,
         slot: Slot,

@@ -41,9 +41,9 @@ pub(crate) struct BlockClaims {
     aggregates: Vec<Option<Claim>>,
     /// One for each exit in the block; none for an unknown validator.
     exits: Vec<Option<Claim>>,
-    /// That of the sync committee; none without signers.
+    /// The signature of the sync committee; none without signers.
     sync: Option<Claim>,
-    /// One for each vote on a payload in the block; none if the seats match no committee.
+    /// One for each payload attestation in the block; none if the seats match no committee.
     payload_votes: Vec<Option<Claim>>,
 }
 

@@ -1,4 +1,4 @@
-//! Validates what proposers show to builders that they ask for a payload (Gloas). The builder of this chain needs none.
+//! Validates the authorizations with which proposers request payloads from builders (Gloas). The builder of this chain needs none.
 
 use bls::Signature;
 use eth::{Container, DomainType, Epoch, Fork, SignedBuilderRequestAuth, Slot, signing_root};

@@ -48,7 +48,7 @@ impl ChainState {
         Ok((first..first + self.spec.slots_per_epoch).map(Slot).filter_map(duty).collect())
     }
 
-    /// The slots of an epoch in which these validators vote on payloads. Each is in one committee at most.
+    /// The slots of an epoch in which these validators are in the payload committee. Each is in one committee at most.
     pub(crate) fn payload_committee_duties(
         &self,
         now_ns: i64,

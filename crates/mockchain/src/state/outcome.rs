@@ -61,7 +61,7 @@ impl ChainState {
         })
     }
 
-    /// A committee that has seen no block in time does not vote.
+    /// A committee that has seen no block in time does not attest.
     fn payload_voter_outcomes(&self, slot: Slot) -> Vec<PayloadVoterOutcome> {
         let due_ns = self.spec.payload_attestation_due_ns();
         let proposed = self.messages.proposal(slot).filter(|proposed| proposed.arrived_ns < due_ns);

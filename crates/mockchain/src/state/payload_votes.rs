@@ -1,4 +1,4 @@
-//! Validates votes of the payload committee: the rules of the `payload_attestation_message` topic (Gloas).
+//! Validates payload attestations: the rules of the `payload_attestation_message` topic (Gloas).
 
 use bls::Signature;
 use eth::{
@@ -56,7 +56,7 @@ impl ValidatorMessage for PayloadAttestationMessage {
 }
 
 impl ChainState {
-    /// What the payload committee of a slot votes as of now; none without a block of the slot.
+    /// The payload attestation data of a slot as of now; none without a block of the slot.
     pub(crate) fn payload_attestation_data(
         &self,
         now_ns: i64,
@@ -90,7 +90,8 @@ impl ChainState {
         Ok(())
     }
 
-    /// Refuses the votes that denied a payload before it came in time. Their validators had to wait for it.
+    /// Refuses the payload attestations that denied a payload which then came in time. Their validators should have waited until it
+    /// was due.
     pub(super) fn name_denials(&mut self, slot: Slot, block: Root) {
         let of_slot = (slot, ValidatorIndex(0))..=(slot, ValidatorIndex(u64::MAX));
         let votes = self.messages.payload_votes.range(of_slot);

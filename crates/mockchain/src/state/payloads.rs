@@ -72,7 +72,7 @@ impl ValidatorMessage for ReceivedPayload {
 }
 
 impl ChainState {
-    /// The block of a payload, which must be what the block promises.
+    /// The block of a payload, which must match the block's bid.
     fn check_promised(&self, received: &ReceivedPayload) -> Result<&Block, Rejection> {
         let (message, root) = (&received.signed.message, received.block());
         let block = self.tree.block(&root).ok_or(Rejection::UnknownBlock(root))?;
@@ -90,7 +90,7 @@ impl ChainState {
         if belong { Ok(block) } else { Err(Rejection::WrongPayload("blobs")) }
     }
 
-    /// Adds the payload of a known block. Votes that denied it before are named as wrong if it has come in time.
+    /// Adds the payload of a known block. If the payload has come in time, earlier payload attestations that denied it are refused.
     fn reveal(&mut self, signed: SignedExecutionPayloadEnvelope, arrived_ns: i64) -> Option<Event> {
         let root = signed.message.beacon_block_root;
         let event = {
@@ -157,14 +157,14 @@ impl ChainState {
         if is_there { parent.execution } else { parent.execution_parent }
     }
 
-    /// The index in a vote of a slot: 1 if the payload of an earlier block is there.
+    /// The index in an attestation of a slot: 1 if the payload of an earlier block is there.
     pub(super) fn payload_index(&self, head: &Block, slot: Slot) -> CommitteeIndex {
         let is_told = self.fork_of(slot) >= Fork::Gloas && head.header.slot < slot;
         let arrived = head.promised.as_ref().and_then(|promised| promised.arrived_ns);
         CommitteeIndex(u64::from(is_told && arrived.is_some()))
     }
 
-    /// Whether a vote has the right index. While the payload was coming, both are.
+    /// Whether an attestation has the right index. While the payload was on its way, both 0 and 1 are right.
     pub(super) fn check_index(&self, data: &AttestationData, head: &Block) -> Result<(), Rejection> {
         let expected = self.payload_index(head, data.slot);
         let came_meanwhile = |promised: &Promised| {

@@ -67,14 +67,14 @@ impl ChainState {
         if found == expected { Ok(()) } else { Err(Rejection::WrongProposer { expected, found }) }
     }
 
-    /// The fee recipient that the proposer of a slot of Gloas asked for.
+    /// The fee recipient in the proposer preferences for a slot (Gloas).
     pub(super) fn preferred(&self, slot: Slot) -> Option<Address> {
         let dependent_root = self.attester_dependent_root(self.spec.epoch_of(slot));
         self.preferences.get(&(slot, dependent_root)).map(|preferences| preferences.fee_recipient)
     }
 
-    /// The fee recipient of a validator's block in a slot, if it is known: from preferences since Gloas, and before from
-    /// what its client sent in that epoch or the two before.
+    /// The fee recipient of a validator's block in a slot, if it is known: from the proposer preferences since Gloas, and before
+    /// from what its client sent in that epoch or the two before.
     pub(crate) fn fee_recipient(&self, validator: ValidatorIndex, slot: Slot) -> Option<Address> {
         if self.fork_of(slot) >= Fork::Gloas { self.preferred(slot) } else { self.prepared(validator, slot) }
     }

@@ -94,7 +94,7 @@ impl ChainState {
         registration.filter(|_| wanted).map(|registration| registration.message.fee_recipient)
     }
 
-    /// The votes on the parent's payload, if the parent is of the slot before.
+    /// The payload attestations for the parent, if the parent is of the slot before.
     fn waiting_payload_votes(&self, slot: Slot, parent: &Block) -> Vec<PayloadVotes> {
         let before = parent.header.slot;
         if before.0 + 1 != slot.0 || self.fork_of(before) < Fork::Gloas {

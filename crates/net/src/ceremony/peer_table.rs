@@ -34,7 +34,7 @@ pub(crate) struct PeerState {
     pub(crate) abort_reason: Option<String>,
     /// Whether the peer knows why we aborted the ceremony.
     pub(crate) knows_our_abort: bool,
-    /// Whether the peer has told us that it is done, and we the peer.
+    /// Whether the peer and this node have reported to each other that they are done.
     pub(crate) has_left: bool,
     pub(crate) knows_we_left: bool,
 }

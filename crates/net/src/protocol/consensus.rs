@@ -1,4 +1,5 @@
-//! Consensus messages, one per stream, one way (docs/protocol/wire.md 4).
+//! Consensus messages, one way (docs/protocol/wire.md 4). Charon opens a stream for each message; Phalanx nodes share a stream
+//! between small ones.
 
 use qbft::PeerIndex;
 use wire::charon::Codec;

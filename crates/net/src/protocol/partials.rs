@@ -1,4 +1,5 @@
-//! Partial signatures, one set per stream, one way (docs/protocol/wire.md 5).
+//! Sets of partial signatures, one way (docs/protocol/wire.md 5). Charon opens a stream for each set; Phalanx nodes share a stream
+//! between small ones.
 
 use duty::DutyKind;
 use qbft::PeerIndex;

@@ -123,7 +123,7 @@ impl PeerInfoClient {
         }
     }
 
-    /// Returns whether the peer has told its information.
+    /// Returns whether the peer has sent its information.
     async fn query(&self, shown: &mut Option<PeerInfo>) -> bool {
         let Requester { peer, event_queues, .. } = &self.requester;
         let begun = Instant::now();

@@ -1,4 +1,5 @@
-//! Once an epoch each node tells each peer what it prefers, and gets the peer's preferences back (docs/protocol/wire.md 4.8).
+//! Charon's priority protocol: once an epoch each node sends its priorities to each peer, and gets the peer's in response
+//! (docs/protocol/wire.md 4.8).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -28,24 +29,24 @@ use crate::send::stream_error;
 /// The versions of the protocol suite that this node speaks: v1.11 and all before.
 const LATEST_MINOR_VERSION: u32 = 11;
 
-/// Preferences of one peer that are kept. It has new ones once an epoch.
+/// How many messages of one peer are kept. A peer sends new priorities once an epoch.
 const KEPT: usize = 2;
 
-/// This node's preferences, and what peers told of theirs.
+/// This node's priorities, and those received from peers.
 pub(crate) struct Exchange {
     key: NodeKey,
     peer_id: String,
     topics: Vec<Topic>,
-    told: Mutex<BTreeMap<PeerIndex, VecDeque<SignedPreferences>>>,
-    /// Notified when a peer has told its preferences.
+    received: Mutex<BTreeMap<PeerIndex, VecDeque<SignedPreferences>>>,
+    /// Notified when a peer has sent its priorities.
     heard: Notify,
 }
 
 impl Exchange {
     pub(crate) fn new(key: NodeKey, takes_builders: bool) -> Exchange {
         let peer_id = peer_id(&key.public_key()).to_base58();
-        let (told, heard) = (Mutex::default(), Notify::new());
-        Exchange { key, peer_id, topics: topics(takes_builders), told, heard }
+        let (received, heard) = (Mutex::default(), Notify::new());
+        Exchange { key, peer_id, topics: topics(takes_builders), received, heard }
     }
 
     fn own(&self, slot: Slot) -> SignedPreferences {
@@ -54,17 +55,17 @@ impl Exchange {
         charon::sign_priorities(&self.key, preferences)
     }
 
-    fn told(&self) -> MutexGuard<'_, BTreeMap<PeerIndex, VecDeque<SignedPreferences>>> {
+    fn received(&self) -> MutexGuard<'_, BTreeMap<PeerIndex, VecDeque<SignedPreferences>>> {
         // A panic cannot leave a half-made entry.
-        self.told.lock()
+        self.received.lock()
     }
 
-    /// Keeps the first that a peer tells for a slot.
-    fn keep(&self, from: PeerIndex, told: SignedPreferences) {
-        let mut all = self.told();
+    /// Keeps the first priorities that a peer sends for a slot.
+    fn keep(&self, from: PeerIndex, received: SignedPreferences) {
+        let mut all = self.received();
         let of_peer = all.entry(from).or_default();
-        if of_peer.iter().all(|known| known.preferences.duty != told.preferences.duty) {
-            of_peer.push_back(told);
+        if of_peer.iter().all(|known| known.preferences.duty != received.preferences.duty) {
+            of_peer.push_back(received);
             if of_peer.len() > KEPT {
                 of_peer.pop_front();
             }
@@ -73,14 +74,14 @@ impl Exchange {
         self.heard.notify_waiters();
     }
 
-    /// What peers have told for the slot.
+    /// The priorities that peers have sent for the slot.
     fn of(&self, slot: Slot) -> Vec<SignedPreferences> {
-        let told = self.told();
-        let of_slot = told.values().flatten().filter(|told| told.preferences.duty.slot == slot);
+        let received = self.received();
+        let of_slot = received.values().flatten().filter(|received| received.preferences.duty.slot == slot);
         of_slot.cloned().collect()
     }
 
-    /// Keeps a peer's preferences, and answers with this node's for the same slot.
+    /// Keeps a peer's priorities, and responds with this node's for the same slot.
     pub(crate) async fn receive(
         &self,
         decoder: &Decoder,
@@ -90,17 +91,17 @@ impl Exchange {
     ) -> Result<(), PeerFault> {
         let class = Class::Priorities;
         let decode = move |codec: &Codec, bytes: &[u8]| codec.priorities(bytes, from);
-        let told = decoder.decode(from, class, bytes, decode).await?;
-        let told = told.map_err(|reject| PeerFault::Message { class, reject })?;
-        let own = self.own(told.preferences.duty.slot);
-        self.keep(from, told);
+        let received = decoder.decode(from, class, bytes, decode).await?;
+        let received = received.map_err(|reject| PeerFault::Message { class, reject })?;
+        let own = self.own(received.preferences.duty.slot);
+        self.keep(from, received);
         // A write fails only when the peer is gone.
         let _ = Frame::new(&encode_priorities(&own)).write(stream).await;
         Ok(())
     }
 
-    /// Tells all peers this node's preferences for the slot, and returns theirs and its own: of all, or of those who told
-    /// in time.
+    /// Sends this node's priorities for the slot to all peers. Returns them together with the priorities of the peers that respond
+    /// within `patience`.
     pub(crate) async fn with(
         &self,
         peers: &BTreeMap<PeerIndex, Requester>,
@@ -121,14 +122,14 @@ impl Exchange {
         };
         // Whoever is late is left out.
         let _ = timeout(patience, join(join_all(peers.values().map(ask)), all)).await;
-        let mut told = self.of(slot);
-        told.push(own);
-        told
+        let mut received = self.of(slot);
+        received.push(own);
+        received
     }
 
     async fn ask(&self, peer: &Requester, codec: &Codec, own: &SignedPreferences) {
         match self.request(peer, codec, own).await {
-            Ok(told) => self.keep(peer.peer, told),
+            Ok(received) => self.keep(peer.peer, received),
             Err(RequestError::Peer(fault)) => peer.event_queues.report(peer.peer, fault),
             Err(RequestError::Network(error)) => {
                 tracing::debug!(peer = peer.name, %error, "cannot exchange preferences with the peer");
@@ -162,15 +163,15 @@ impl Exchange {
             error => error,
         })?;
         let refused = |reject| RequestError::Peer(PeerFault::Message { class, reject });
-        let told = decode_answer(class, || codec.priorities(&answer, peer.peer))?;
-        match told.preferences.duty == own.preferences.duty {
-            true => Ok(told),
+        let received = decode_answer(class, || codec.priorities(&answer, peer.peer))?;
+        match received.preferences.duty == own.preferences.duty {
+            true => Ok(received),
             false => Err(refused(wire::Reject::Malformed("answer: it is for another slot"))),
         }
     }
 }
 
-/// What this node prefers, in Charon's words.
+/// This node's priorities, under Charon's names.
 fn topics(takes_builders: bool) -> Vec<Topic> {
     let topic = |topic: &str, priorities| Topic { topic: topic.to_owned(), priorities };
     let versions = (0..=LATEST_MINOR_VERSION).rev().map(|minor| format!("v1.{minor}"));

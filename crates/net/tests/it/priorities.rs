@@ -1,4 +1,4 @@
-//! The exchange of preferences: between hosts, with Charon's former name of the protocol, and what is refused.
+//! The exchange of priorities: between hosts, with Charon's former name of the protocol, and under a flood.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -102,7 +102,7 @@ fn the_identity_in_priorities_is_that_of_libp2p() {
     }
 }
 
-/// A peer that names one slot after the other takes no place of another peer's preferences.
+/// A peer that names one slot after the other takes no place of another peer's priorities.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_flood_of_slots_costs_only_the_peer_itself() {
     let mut node = start(config(0, 3)).await;

@@ -20,7 +20,7 @@ pub(super) fn request(topic: Topic, announcement: &[u8]) -> Vec<u8> {
     envelope(topic, IN_REQUEST, announcement)
 }
 
-/// The answer to a request for an endorsement.
+/// The response to a request for an endorsement.
 pub fn response(topic: Topic, signature: &[u8; 65]) -> Vec<u8> {
     envelope(topic, 2, signature)
 }

@@ -10,9 +10,9 @@ use zeroize::Zeroize;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Channel {
-    /// A peer asks us to endorse its announcement.
+    /// A peer requests this node's endorsement of its announcement.
     Endorse = 1,
-    /// A peer's endorsement of ours.
+    /// A peer's endorsement of this node's announcement.
     Endorsement = 2,
     /// A peer's announcement with the endorsements of all operators.
     Announcement = 3,

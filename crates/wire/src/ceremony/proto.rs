@@ -6,13 +6,13 @@ use prost::Message;
 
 use crate::charon::Timestamp;
 
-/// What a node tells each peer ten times a second.
+/// The report of its step that a node sends to each peer ten times a second.
 #[derive(Clone, PartialEq, Message)]
 pub struct SyncReport {
     /// When the report was sent.
     #[prost(message, optional, tag = "1")]
     pub timestamp: Option<Timestamp>,
-    /// Of the definition hash, by the node's key.
+    /// The signature of the definition hash by the node's key.
     #[prost(bytes = "vec", tag = "2")]
     pub hash_signature: Vec<u8>,
     /// Whether the sender is done and about to leave.
@@ -29,7 +29,7 @@ pub struct SyncReport {
     pub nickname: String,
 }
 
-/// The answer to each report.
+/// The response to each report.
 #[derive(Clone, PartialEq, Message)]
 pub struct SyncAnswer {
     /// The timestamp of the report.
@@ -40,7 +40,8 @@ pub struct SyncAnswer {
     pub error: String,
 }
 
-/// Whom a part of a FROST message concerns. Shares are numbered from 1; a target of 0 means everybody.
+/// The validator, the sender and the recipient of an entry of a FROST message. Shares are numbered from 1; a target of 0 means
+/// everybody.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(super) struct FrostParties {
     #[prost(uint32, tag = "1")]
@@ -51,7 +52,7 @@ pub(super) struct FrostParties {
     pub(super) target: u32,
 }
 
-/// A dealer's commitment for one validator, and the proof that it knows what is behind it.
+/// A dealer's commitment for one validator, and the proof that the dealer knows the committed secret.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct FrostOpening {
     #[prost(message, optional, tag = "1")]
@@ -69,7 +70,7 @@ pub(super) struct FrostOpening {
 pub(super) struct FrostShare {
     #[prost(message, optional, tag = "1")]
     pub(super) parties: Option<FrostParties>,
-    /// The member once more.
+    /// The recipient's share number, which repeats the target of `parties`.
     #[prost(uint32, tag = "2")]
     pub(super) member: u32,
     #[prost(bytes = "vec", tag = "3")]
@@ -96,7 +97,7 @@ pub(super) struct NodeSignature {
     pub(super) peer_index: u32,
 }
 
-/// The latest epoch that an operator's old shares know of. Phalanx's own.
+/// The latest epoch that an operator's old shares know of. Only Phalanx nodes send this message.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct SignedUpTo {
     #[prost(uint64, tag = "1")]
@@ -115,10 +116,10 @@ pub(super) struct PedersenDeals {
     pub(super) deals: Vec<PedersenDeal>,
     #[prost(bytes = "vec", repeated, tag = "3")]
     pub(super) commitment: Vec<Vec<u8>>,
-    /// Of the operators' keys for the ceremony, and the validator's number.
+    /// Derived from the operators' keys for the ceremony and the validator's number.
     #[prost(bytes = "vec", tag = "4")]
     pub(super) session: Vec<u8>,
-    /// By the dealer's key for the ceremony.
+    /// The signature by the dealer's key for the ceremony.
     #[prost(bytes = "vec", tag = "5")]
     pub(super) signature: Vec<u8>,
 }
@@ -132,7 +133,7 @@ pub(super) struct PedersenDeal {
     pub(super) sealed: Vec<u8>,
 }
 
-/// What a member thinks of the dealers' shares.
+/// A member's verdicts on the shares that the dealers sent it.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct PedersenResponses {
     #[prost(uint32, tag = "1")]
@@ -154,7 +155,7 @@ pub(super) struct PedersenResponse {
     pub(super) is_right: bool,
 }
 
-/// What a dealer shows after complaints.
+/// The shares that a dealer publishes after members have complained about them.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct PedersenJustifications {
     #[prost(uint32, tag = "1")]
@@ -167,7 +168,7 @@ pub(super) struct PedersenJustifications {
     pub(super) signature: Vec<u8>,
 }
 
-/// A share that is no secret any more.
+/// A share that its dealer has published.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct PedersenJustification {
     #[prost(uint32, tag = "1")]

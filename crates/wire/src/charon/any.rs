@@ -5,7 +5,7 @@ use crate::reject::Reject;
 
 /// The type of the values that a cluster agrees on.
 pub(crate) const UNSIGNED_DATA_SET: &str = "type.googleapis.com/core.corepb.v1.UnsignedDataSet";
-/// The type of what peers have in common, on which a cluster agrees, too.
+/// The type of the result of the priority protocol, which is a consensus value too.
 pub(crate) const PRIORITY_RESULT: &str = "type.googleapis.com/core.corepb.v1.PriorityResult";
 pub(crate) const STRING_VALUE: &str = "type.googleapis.com/google.protobuf.Value";
 

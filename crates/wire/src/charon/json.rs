@@ -16,7 +16,7 @@ pub(super) fn array(bytes: &[u8]) -> Option<&[u8]> {
     beginning_with(b"[", bytes)
 }
 
-/// Whether the bytes may be read as JSON.
+/// Whether the bytes begin like a JSON object or array.
 pub(super) fn is_text(bytes: &[u8]) -> bool {
     matches!(bytes.trim_ascii_start().first(), Some(b'{' | b'['))
 }

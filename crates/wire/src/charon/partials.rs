@@ -23,7 +23,7 @@ pub struct DecodedPartials {
     pub refused: Vec<(String, Reject)>,
 }
 
-/// Reported invalid entries per set. More would tell the operator nothing new.
+/// The most invalid entries of a set that are reported. More would only repeat the same fault.
 const MAX_REFUSED: usize = 16;
 
 impl Codec {

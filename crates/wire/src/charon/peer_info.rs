@@ -14,7 +14,7 @@ pub struct PeerInfo {
     pub version: String,
     /// Hash of the lock it runs with.
     pub lock_hash: Vec<u8>,
-    /// Its clock when it answered, unix nanoseconds.
+    /// The peer's clock when it sent the message, unix nanoseconds.
     pub sent_at_ns: i64,
     /// The commit it was built from: 7 hex digits, or `unknown`.
     pub git_hash: String,
@@ -26,7 +26,7 @@ pub struct PeerInfo {
     pub nickname: String,
     /// The program; empty means Charon.
     pub client: String,
-    /// Whether it can do its duties for all validators of its lock; `None` if its program does not tell.
+    /// Whether it can do its duties for all validators of its lock; `None` if its program does not report that.
     pub is_able: Option<bool>,
 }
 
@@ -94,8 +94,8 @@ impl PeerInfo {
         }
     }
 
-    /// The second release candidate of v1.11 was the first to read them, and the first to name its client. A peer that
-    /// calls itself v1.11-dev may be older.
+    /// The second release candidate of v1.11 was the first to read several contributions of one validator, and the first to name
+    /// its client. A peer that calls itself v1.11-dev may be older.
     fn is_since_v1_11_rc2(&self, version: &SuiteVersion<'_>) -> bool {
         let label = match version.numbers.cmp(&(1, 11)) {
             Ordering::Less => return false,

@@ -1,4 +1,4 @@
-//! Preferences of peers, and what they have in common (docs/protocol/wire.md 4.8).
+//! Charon's priority protocol: the priorities of each peer, and the result that a cluster agrees on (docs/protocol/wire.md 4.8).
 
 use std::sync::Arc;
 
@@ -16,17 +16,17 @@ use super::{Codec, proto};
 use crate::fields::{Field, Fields};
 use crate::reject::Reject;
 
-/// The most bytes of one peer's preferences. Charon's have about one kilobyte.
+/// The most bytes of one peer's priorities. Charon's have about one kilobyte.
 pub const MAX_PRIORITY_BYTES: usize = 64 << 10;
 
-/// Signs the preferences of a node.
+/// Signs the priorities of a node.
 pub fn sign_priorities(key: &NodeKey, preferences: Preferences) -> SignedPreferences {
     let unsigned = SignedPreferences { preferences, signature: Vec::new() };
     let signature = key.sign(&hash_bytes(&encode(&unsigned).encode_to_vec())).to_vec();
     SignedPreferences { signature, ..unsigned }
 }
 
-/// Encodes signed preferences.
+/// Encodes signed priorities.
 pub fn encode_priorities(signed: &SignedPreferences) -> Vec<u8> {
     encode(signed).encode_to_vec()
 }
@@ -57,7 +57,7 @@ fn encode(signed: &SignedPreferences) -> proto::PeerPriorities {
     }
 }
 
-/// What peers have in common, as the value that they agree on.
+/// The result of the priority protocol, as a consensus value.
 pub(super) fn value(common: Arc<CommonPreferences>) -> Value {
     let bytes = encode_common(&common);
     Value { hash: Hash(hash_bytes(&bytes)), content: duty::Content::Preferences(common), bytes: bytes.into() }
@@ -80,18 +80,18 @@ fn encode_common(common: &CommonPreferences) -> Vec<u8> {
 }
 
 impl Codec {
-    /// What these peers have in common, as a value to agree on: what at least `minimum` of them name. None if their
-    /// preferences cannot be scored.
+    /// Scores the priorities of these peers, and returns those that at least `minimum` of them name as a consensus value. None if
+    /// the priorities cannot be scored.
     pub fn common(&self, told: Vec<SignedPreferences>, minimum: usize) -> Option<Value> {
         let preferences: Vec<Preferences> = told.iter().map(|signed| signed.preferences.clone()).collect();
         let topics = priority::score(&preferences, minimum, topic_hash).ok()?;
         Some(value(Arc::new(CommonPreferences { told, topics })))
     }
 
-    /// Decodes the preferences that this peer sent, and verifies its signature.
+    /// Decodes the priorities that this peer sent, and verifies its signature.
     ///
     /// # Errors
-    /// What is wrong with them.
+    /// The message is malformed, names another node, or has a wrong signature.
     pub fn priorities(&self, bytes: &[u8], from: PeerIndex) -> Result<SignedPreferences, Reject> {
         let signed = read(bytes)?;
         if self.signer(&signed.preferences)? != from {
@@ -101,8 +101,8 @@ impl Codec {
         Ok(signed)
     }
 
-    /// Decodes what a leader says that peers have in common, and verifies that the peers said what it builds on. The
-    /// engine judges whether it follows from that.
+    /// Decodes a leader's result, and verifies the signatures of the peers' priorities in it. The engine checks whether the scores
+    /// follow from those priorities.
     pub(super) fn common_priorities(&self, received: &[u8]) -> Result<Value, Reject> {
         // Checked before anything is allocated for it.
         let limit = (self.peers.len() + 1) * MAX_PRIORITY_BYTES;
@@ -127,7 +127,7 @@ impl Codec {
         Ok(Value { hash: Hash(hash_bytes(received)), content, bytes: received.into() })
     }
 
-    /// The peer whose preferences they claim to be.
+    /// The peer that the priorities name as their sender.
     fn signer(&self, preferences: &Preferences) -> Result<PeerIndex, Reject> {
         let claims = |key: &NodePublicKey| peer_id(key) == preferences.peer_id;
         let index = self.peers.iter().position(claims).and_then(|index| u8::try_from(index).ok());
@@ -150,7 +150,7 @@ impl Codec {
     }
 }
 
-/// Decodes the preferences of one peer. Their signature is not verified.
+/// Decodes the priorities of one peer. Their signature is not verified.
 pub(crate) fn read(bytes: &[u8]) -> Result<SignedPreferences, Reject> {
     if bytes.len() > MAX_PRIORITY_BYTES {
         return Err(Reject::Malformed("preferences: they are too long"));

@@ -17,7 +17,7 @@ pub struct Timestamp {
     pub nanos: i32,
 }
 
-/// Request and response alike.
+/// The request and the response have the same form.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct PeerInformation {
     #[prost(string, tag = "1")]
@@ -36,12 +36,12 @@ pub(crate) struct PeerInformation {
     pub(crate) nickname: String,
     #[prost(string, tag = "8")]
     pub(crate) client: String,
-    /// Only Phalanx sends it. The number leaves room for fields that Charon may add.
+    /// Whether the node can do its duties. Only Phalanx sends this field. Its number leaves room for fields that Charon may add.
     #[prost(bool, optional, tag = "1000")]
     pub(crate) is_able: Option<bool>,
 }
 
-/// What is to be done, in which slot.
+/// The slot and the type of a duty.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Duty {
     #[prost(uint64, tag = "1")]
@@ -94,7 +94,7 @@ pub(crate) struct Wrapped {
     pub(crate) value: Vec<u8>,
 }
 
-/// Request and response alike.
+/// The request and the response have the same form.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct PeerPriorities {
     #[prost(message, optional, tag = "1")]
@@ -104,11 +104,12 @@ pub(crate) struct PeerPriorities {
     /// The libp2p identity in base58.
     #[prost(string, tag = "3")]
     pub(crate) peer_id: String,
-    /// By the node's key, over all other fields.
+    /// The signature of all other fields by the node's key.
     #[prost(bytes = "vec", tag = "4")]
     pub(crate) signature: Vec<u8>,
 }
 
+/// A peer's priorities for one topic.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct PeerTopic {
     #[prost(message, optional, tag = "1")]
@@ -127,6 +128,7 @@ pub(crate) struct CommonResult {
     pub(crate) topics: Vec<CommonTopic>,
 }
 
+/// The priorities for one topic that enough peers name.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct CommonTopic {
     #[prost(message, optional, tag = "1")]
@@ -136,6 +138,7 @@ pub(crate) struct CommonTopic {
     pub(crate) priorities: Vec<ScoredPriority>,
 }
 
+/// A priority with the sum of its scores.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ScoredPriority {
     #[prost(message, optional, tag = "1")]

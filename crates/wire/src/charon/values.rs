@@ -20,7 +20,7 @@ pub(crate) const MAX_ENTRIES: usize = 16_384;
 const MOST_JSON: usize = 8;
 const ROOM: usize = 4096;
 
-/// Makes a value from its content: encodes and hashes it. `spec` tells the forks of aggregates.
+/// Makes a value from its content: encodes and hashes it. `spec` gives the forks of aggregates.
 pub fn value(spec: &Spec, content: Content) -> Value {
     let set: BTreeMap<String, Vec<u8>> = match &content {
         Content::Preferences(common) => return priorities::value(common.clone()),
@@ -60,7 +60,7 @@ impl Codec {
     /// entries.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The value is malformed or padded, or duties of this kind have no values.
     pub fn value(&self, kind: DutyKind, received: &[u8]) -> Result<Value, Reject> {
         if let Some(known) = self.cache().value(kind, received) {
             return Ok(known);
@@ -86,7 +86,7 @@ impl Codec {
         Ok(value)
     }
 
-    /// Frees the cached copies of blocks and other large values. One that comes again is decoded again.
+    /// Frees the cached copies of blocks and other large values. A value that arrives again is decoded again.
     pub fn forget_large_values(&self) {
         self.cache().forget_large_values();
     }

@@ -1,4 +1,4 @@
-//! Headers that tell the fork of the data behind them (docs/protocol/wire.md 4.7 and 5.2).
+//! Headers that name the fork of the data behind them (docs/protocol/wire.md 4.7 and 5.2).
 
 use eth::{DecodeError, Fork};
 

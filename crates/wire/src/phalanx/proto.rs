@@ -22,7 +22,7 @@ pub(super) struct WatermarkQuery {
     /// `at_ns` of the last reply.
     #[prost(sint64, optional, tag = "2")]
     pub(super) echo_ns: Option<i64>,
-    /// Whether the node asks what the peer has seen of it.
+    /// Whether the node requests the watermarks that the peer has of it.
     #[prost(bool, tag = "3")]
     pub(super) asks: bool,
 }
@@ -33,18 +33,18 @@ pub(super) struct WatermarkReply {
     /// Nanoseconds since genesis.
     #[prost(sint64, tag = "1")]
     pub(super) at_ns: i64,
-    /// Whether the reply says what the peer has seen: nothing, if no mark follows.
+    /// Whether `marks` answers such a request. If so, an empty list means that the peer has seen no signature.
     #[prost(bool, tag = "2")]
     pub(super) tells: bool,
     #[prost(message, repeated, tag = "3")]
     pub(super) marks: Vec<Mark>,
-    /// The oldest other process of the asking node that is running.
+    /// The oldest other process of the requesting node that is running.
     #[prost(message, optional, tag = "4")]
     pub(super) duplicate: Option<Instance>,
     /// Since when the peer has listened without a break, nanoseconds since genesis. Earlier releases leave it out.
     #[prost(sint64, optional, tag = "5")]
     pub(super) since_ns: Option<i64>,
-    /// Since when the asking node has reached the peer without a break, likewise.
+    /// Since when the requesting node has reached the peer without a break, nanoseconds since genesis.
     #[prost(sint64, optional, tag = "6")]
     pub(super) linked_since_ns: Option<i64>,
 }
@@ -52,7 +52,7 @@ pub(super) struct WatermarkReply {
 /// The highest signatures that the peer has seen of one validator.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Mark {
-    /// The validator's own public key.
+    /// The validator's group key.
     #[prost(bytes = "vec", tag = "1")]
     pub(super) key: Vec<u8>,
     #[prost(message, optional, tag = "2")]
@@ -61,6 +61,7 @@ pub(super) struct Mark {
     pub(super) block_slot: Option<u64>,
 }
 
+/// The highest source and target epochs of attestations.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(super) struct AttestationMark {
     #[prost(uint64, tag = "1")]

@@ -10,7 +10,7 @@ use crate::charon::MAX_ENTRIES;
 use crate::fields::{Field, Fields};
 use crate::reject::Reject;
 
-/// The number of the field with the marks.
+/// The number of the field with the watermarks.
 const MARKS: u32 = 3;
 
 /// Encodes a query.

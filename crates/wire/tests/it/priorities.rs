@@ -50,7 +50,7 @@ fn preferences_that_are_unsound_or_not_the_senders_are_refused() {
     }
 }
 
-/// Whatever a leader claims that others told must be signed by them.
+/// The priorities of each peer in a leader's result must be signed by that peer.
 #[test]
 fn a_result_with_a_forged_preference_is_refused() {
     let forged = charon::sign_priorities(&key(2), priorities_of(3, &[]));

@@ -36,7 +36,7 @@ const VALIDATORS: u64 = 32;
 /// Seconds nodes get to start before genesis.
 const HEADSTART_SECONDS: u64 = 10;
 
-/// Longer than a start on a busy machine.
+/// Longer than a node needs to start on a busy machine.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const START_PAUSE: Duration = Duration::from_millis(5);
 

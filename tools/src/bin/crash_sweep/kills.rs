@@ -189,7 +189,7 @@ impl Kill {
 /// The `strace` processes of one slot.
 struct Tracers {
     role: Tracer,
-    /// For the ledger's thread, unless the other one traces it already.
+    /// The tracer of the ledger's thread, unless the other tracer has that thread already.
     ledger: Option<Tracer>,
 }
 

@@ -33,7 +33,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use options::{Options, Part};
 use sweep::{Outcome, sweep};
 
-/// The code of test programs that were skipped.
+/// The usual exit code of a test program that was skipped.
 const SKIPPED: u8 = 77;
 
 /// Kills a real node at each system call of a signing slot, and lets its disk fail.

@@ -183,7 +183,7 @@ impl PeerObserver {
     }
 
     fn take_in_partials(&mut self, at: i64, set: &[u8]) {
-        // The peer decoded it before it recorded it. Recordings contain every set as the first peer would send it.
+        // The peer decoded the set before recording it. Recordings contain every set as the first peer would send it.
         let Ok(decoded) = self.codec.partial_set(set, PeerIndex(0)) else { return };
         let set = decoded.set;
         let first = self.arrived.entry((set.duty.slot, set.duty.kind)).or_insert(at);
@@ -247,8 +247,8 @@ fn bytes(hex: &Value) -> Vec<u8> {
     hex.as_str().and_then(|hex| const_hex::decode(hex).ok()).unwrap_or_default()
 }
 
-/// Whether signing both is slashable. For data of the client only the slot is known: that is enough to find two votes
-/// for one epoch and two blocks of one slot.
+/// Whether signing both is slashable. For data of the client only the slot is known: that is enough to find two attestations for
+/// one epoch and two blocks of one slot.
 fn contradict(one: &Released, other: &Released, spec: &Spec) -> bool {
     if one.kind != other.kind || one.signing_root == other.signing_root {
         return false;

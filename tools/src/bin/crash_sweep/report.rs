@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-/// Violations kept word by word; the counts go on.
+/// The most violations whose text is kept. Further ones are only counted.
 const KEPT: usize = 64;
 
 /// The results of a sweep.

@@ -1,4 +1,4 @@
-//! Reads what the beacon node accepted of that which blocks do not show, from the record of `e2e/witness.py`.
+//! Reads the accepted messages that blocks do not show, from the record of `e2e/witness.py`.
 
 use std::collections::BTreeSet;
 use std::io::BufRead;
@@ -14,14 +14,14 @@ use crate::Error;
 /// A slot, a committee or subcommittee, and a validator.
 pub(crate) type Place = (u64, u64, u64);
 
-/// What the beacon node accepted, by aggregator, voter or proposer.
+/// What the beacon node accepted, by aggregator, member of the payload committee or proposer.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Accepted {
     pub(crate) aggregates: BTreeSet<Place>,
     pub(crate) contributions: BTreeSet<Place>,
-    /// Votes on payloads; the committee is 0.
+    /// Payload attestations; the committee is 0.
     pub(crate) payload_votes: BTreeSet<Place>,
-    /// Preferences of proposers; the committee is 0.
+    /// Proposer preferences; the committee is 0.
     pub(crate) preferences: BTreeSet<Place>,
 }
 

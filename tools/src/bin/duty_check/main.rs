@@ -35,7 +35,7 @@ use rows::{Cluster, Row};
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause between two records: a reorg may change an epoch's duties early on.
 const RECORD_INTERVAL: Duration = Duration::from_secs(4);
-/// Epochs at the end whose votes may still wait for a block.
+/// Epochs at the end whose attestations may still wait for a block.
 const OPEN_EPOCHS: u64 = 2;
 
 type Error = Box<dyn std::error::Error>;

@@ -95,7 +95,8 @@ impl Cluster {
             members.map(|member| (*slot, 0, member.0))
         });
         let votes = members.map(|vote: Place| (vote, accepted.payload_votes.contains(&vote)));
-        // The next block includes the votes, if it is of the next slot. A member of several positions votes for one.
+        // The next block includes the payload attestations, if it is of the next slot. A member with several positions attests for
+        // one of them.
         let on_chain = slots.iter().filter_map(|slot| Some((*slot, inclusion.block(Slot(slot + 1))?)));
         let on_chain = on_chain.flat_map(|(slot, next)| {
             let votes = next.payload_votes().into_iter().filter(|voted| *voted).count();
@@ -110,7 +111,7 @@ impl Cluster {
         ]
     }
 
-    /// Votes on chain of committees without a validator of the cluster. If only the cluster aggregates, there are none.
+    /// Attestations on chain of committees without a validator of the cluster. If only the cluster aggregates, there are none.
     pub(crate) fn aggregated_by_others(&self, inclusion: &Inclusion) -> BTreeSet<Place> {
         let attesters = self.duties(|slot| inclusion.attesters(slot).collect());
         let own = self.own(&attesters).into_iter();

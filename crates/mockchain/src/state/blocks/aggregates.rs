@@ -12,17 +12,17 @@ use super::super::ChainState;
 use super::super::message::Claim;
 use super::BlockChecks;
 
-/// The votes in a block.
+/// The attestations in a block.
 #[derive(Default)]
 pub(super) struct Votes {
-    /// The validators that voted for the correct target of an epoch.
+    /// The validators that attested to the correct target of an epoch.
     pub(super) targets: BTreeMap<Epoch, BTreeSet<ValidatorIndex>>,
-    /// All voters, with the slot.
+    /// All attesters, with the slot.
     pub(super) included: Vec<(Slot, ValidatorIndex)>,
 }
 
 impl ChainState {
-    /// The votes in a block (`process_attestation`), or the first invalid attestation.
+    /// The attestations in a block (`process_attestation`), or the first invalid attestation.
     pub(super) fn check_aggregates(
         &self,
         slot: Slot,
@@ -57,7 +57,7 @@ impl ChainState {
         votes.included.extend(voters.into_iter().map(|voter| (aggregate.data.slot, voter)));
     }
 
-    /// Whether a block of that slot may include the vote, the state before it being `finality`.
+    /// Whether a block of that slot may include the attestation, the state before it being `finality`.
     pub(in crate::state) fn may_include(
         &self,
         slot: Slot,
@@ -86,7 +86,7 @@ impl ChainState {
         })
     }
 
-    /// The validators whose bits are set. None unless there is a bit for each member and a voter in each committee.
+    /// The validators whose bits are set. None unless there is a bit for each member and an attester in each committee.
     pub(in crate::state) fn voters(&self, aggregate: &Aggregate) -> Option<Vec<ValidatorIndex>> {
         let committees = self.committees(aggregate.data.slot);
         let mut bits = aggregate.bits.iter();

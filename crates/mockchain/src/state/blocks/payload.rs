@@ -1,4 +1,4 @@
-//! Validates a block's payload, or since Gloas the promise of one and the votes on the one before.
+//! Validates a block's payload, or since Gloas the bid for one and the payload attestations for the slot before.
 
 use eth::containers::gloas::SignedExecutionPayloadBid;
 use eth::{Address, Container, DomainType, Fork, Slot, signing_root};
@@ -108,7 +108,7 @@ impl ChainState {
         self.spec.domain(DomainType::BeaconBuilder, self.spec.epoch_of(slot))
     }
 
-    /// `process_payload_attestation`. Returns the seats that voted.
+    /// `process_payload_attestation`. Returns the seats that attested.
     fn check_payload_votes(
         &self,
         slot: Slot,
@@ -128,7 +128,7 @@ impl ChainState {
         Ok(seats)
     }
 
-    /// The signatures of the votes on payloads in a block, with their keys and messages.
+    /// The signatures of the payload attestations in a block, with their keys and messages.
     pub(super) fn payload_vote_claims(&self, content: &Content) -> Vec<Option<Claim>> {
         let PayloadContent::Promised { votes, .. } = &content.payload else { return Vec::new() };
         let claim = |votes: &PayloadVotes| {

@@ -1,4 +1,4 @@
-//! Selects the votes and signatures for a block.
+//! Selects the attestations and signatures for a block.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -11,8 +11,8 @@ use super::super::super::tree::Block;
 use super::super::ChainState;
 
 impl ChainState {
-    /// Votes that no block of the branch includes: first the received aggregates, then, unless the scenario excludes
-    /// them, single attestations. Within each group, those with the most voters come first.
+    /// Attestations that no block of the branch includes: first the received aggregates, then, unless the scenario excludes them,
+    /// single attestations. Within each group, those with the most attesters come first.
     pub(super) fn waiting_votes(&self, slot: Slot, parent: &Block, finality: &Finality) -> Vec<Aggregate> {
         let previous_epoch = Epoch(self.spec.epoch_of(slot).0.saturating_sub(1));
         let branch = self.tree.branch(&parent.root, previous_epoch);

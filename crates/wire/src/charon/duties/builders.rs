@@ -9,7 +9,7 @@ use eth::{
 use crate::charon::json;
 use crate::reject::Reject;
 
-/// What a proposer asks of builders, signed: 172 bytes of SSZ, or JSON.
+/// Signed proposer preferences: 172 bytes of SSZ, or JSON.
 pub(crate) fn encode_proposer_preferences(
     message: ProposerPreferences,
     signature: SignatureBytes,
@@ -22,7 +22,7 @@ pub(crate) fn decode_proposer_preferences(bytes: &[u8]) -> Result<(Signed, Signa
     Ok((Signed::Preferences(signed.message), signed.signature))
 }
 
-/// What a proposer shows to a builder, signed: SSZ, or JSON.
+/// The signed authorization of a proposer's request to a builder: SSZ, or JSON.
 pub(crate) fn encode_request(message: &BuilderRequestAuth, signature: SignatureBytes) -> Vec<u8> {
     SignedBuilderRequestAuth { message: message.clone(), signature }.to_ssz()
 }

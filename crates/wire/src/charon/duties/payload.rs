@@ -32,7 +32,7 @@ struct JsonValue {
     data: PayloadAttestationData,
 }
 
-/// A vote on a payload: a header with the fork, then 42 bytes of SSZ; or JSON.
+/// The data of a payload attestation: a header with the fork, then 42 bytes of SSZ; or JSON.
 pub(crate) fn encode_attestation_value(spec: &Spec, vote: &PayloadAttestationData) -> Vec<u8> {
     versioned::encode_aggregate(spec.fork_at(spec.epoch_of(vote.slot)), &vote.to_ssz())
 }
@@ -51,7 +51,7 @@ struct JsonSigned {
     message: PayloadAttestationMessage,
 }
 
-/// A signed vote on a payload: a header with the fork, then 146 bytes of SSZ; or JSON.
+/// A signed payload attestation: a header with the fork, then 146 bytes of SSZ; or JSON.
 pub(crate) fn encode_signed_attestation(
     spec: &Spec,
     data: PayloadAttestationData,
