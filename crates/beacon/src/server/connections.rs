@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use axum::body::Body;
 use bytes::Bytes;
 use hyper::body::{Frame, SizeHint};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -70,7 +70,7 @@ impl ConnectionLimiter {
         }
         let state = State { requests: 0, idle_since: Instant::now() };
         let connection = Arc::new(Connection { state: Mutex::new(state), evicted: CancellationToken::new() });
-        let mut open = locked(&self.open);
+        let mut open = self.open.lock();
         open.accepted += 1;
         let number = open.accepted;
         open.by_number.insert(number, connection.clone());
@@ -79,7 +79,7 @@ impl ConnectionLimiter {
     }
 
     fn evict_longest_idle(&self) {
-        let open = locked(&self.open);
+        let open = self.open.lock();
         let idle =
             open.by_number.values().filter_map(|connection| Some((connection.idle_since()?, connection)));
         let longest = idle.min_by_key(|(since, _)| *since);
@@ -93,7 +93,7 @@ impl ConnectionLimiter {
 impl Connection {
     /// Marks the connection as busy until the guard is dropped.
     pub(crate) fn begin_request(self: &Arc<Self>) -> ActiveRequest {
-        locked(&self.state).requests += 1;
+        self.state.lock().requests += 1;
         ActiveRequest(self.clone())
     }
 
@@ -107,14 +107,14 @@ impl Connection {
     }
 
     fn idle_since(&self) -> Option<Instant> {
-        let state = locked(&self.state);
+        let state = self.state.lock();
         (state.requests == 0).then_some(state.idle_since)
     }
 }
 
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
-        locked(&self.limiter.open).by_number.remove(&self.number);
+        self.limiter.open.lock().by_number.remove(&self.number);
     }
 }
 
@@ -127,7 +127,7 @@ impl ActiveRequest {
 
 impl Drop for ActiveRequest {
     fn drop(&mut self) {
-        let mut state = locked(&self.0.state);
+        let mut state = self.0.state.lock();
         state.requests -= 1;
         state.idle_since = Instant::now();
     }
@@ -158,10 +158,6 @@ impl hyper::body::Body for ResponseBody {
     }
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -169,7 +165,7 @@ mod tests {
     /// As if it had been idle for so many seconds.
     fn idle_for(slot: &ConnectionSlot, seconds: u64) {
         let long_ago = Instant::now().checked_sub(Duration::from_secs(seconds)).expect("the clock runs");
-        locked(&slot.connection.state).idle_since = long_ago;
+        slot.connection.state.lock().idle_since = long_ago;
     }
 
     #[tokio::test]
@@ -199,6 +195,6 @@ mod tests {
         let limiter = ConnectionLimiter::new(1);
         drop(limiter.acquire().await);
         let _slot = limiter.acquire().await;
-        assert_eq!(locked(&limiter.open).by_number.len(), 1);
+        assert_eq!(limiter.open.lock().by_number.len(), 1);
     }
 }
