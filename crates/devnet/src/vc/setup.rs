@@ -1,12 +1,14 @@
 //! Loads the chain's configuration and the validators.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::GroupKey;
 use eth::{Genesis, PublicKeyBytes, Spec, ValidatorIndex};
 use futures::future::BoxFuture;
+use mockchain::Clock;
+use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use signer::{Keyring, Signer as _};
@@ -16,7 +18,6 @@ use validator::{Client, Parts, Permits};
 use super::api::{Api, Failure};
 use super::node::HttpNode;
 use super::{RETRY_PAUSE, Session, ValidatorClientConfig, duties};
-use crate::chain::Clock;
 
 /// The timeout until the slot duration is known.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -45,7 +46,7 @@ pub(super) async fn start(config: ValidatorClientConfig) -> Session {
         signer: Arc::new(Arc::clone(&signer)),
         permits: Arc::new(OwnLedger(Mutex::new(ledger))),
         spec: Arc::clone(&spec),
-        clock: Arc::new(clock.clone()),
+        clock: Arc::new(ChainClock(clock.clone())),
         signs_ahead: false,
     });
     Session { node, client, signer, spec, clock }
@@ -57,7 +58,7 @@ struct OwnLedger(Mutex<Ledger<MemoryStore>>);
 
 impl Permits for OwnLedger {
     fn permit(&self, request: Request) -> BoxFuture<'_, Result<Permit, Refusal>> {
-        let permit = self.0.lock().unwrap_or_else(PoisonError::into_inner).permit(request);
+        let permit = self.0.lock().permit(request);
         Box::pin(std::future::ready(permit))
     }
 }
@@ -115,4 +116,18 @@ struct Known {
 #[derive(Deserialize)]
 struct KnownKey {
     pubkey: PublicKeyBytes,
+}
+
+/// The chain's clock as the validator client's.
+#[derive(Debug)]
+struct ChainClock(Clock);
+
+impl validator::Clock for ChainClock {
+    fn now_ns(&self) -> i64 {
+        self.0.now_ns()
+    }
+
+    fn until(&self, time_ns: i64) -> BoxFuture<'_, ()> {
+        Box::pin(self.0.until(time_ns))
+    }
 }

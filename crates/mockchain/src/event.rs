@@ -1,0 +1,236 @@
+//! The events of the chain.
+
+use eth::{
+    Attestation, Checkpoint, Epoch, Fork, Hash32, PayloadAttestationMessage, Root,
+    SignedContributionAndProof, SignedProposerPreferences, SignedVoluntaryExit, SingleAttestation, Slot,
+};
+use serde_json::{Value, json};
+
+/// Something that happened to the chain.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Event {
+    /// There is a new head.
+    Head {
+        /// Its slot.
+        slot: Slot,
+        /// The block.
+        block: Root,
+        /// The state after it.
+        state: Root,
+        /// Whether it is the first block of its epoch.
+        epoch_transition: bool,
+        /// What the attester duties of this epoch depend on.
+        previous_duty_dependent_root: Root,
+        /// What the attester duties of the next epoch depend on.
+        current_duty_dependent_root: Root,
+        /// The fork of its slot.
+        fork: Fork,
+        /// Whether its payload is there.
+        has_payload: bool,
+    },
+    /// A block was accepted.
+    Block {
+        /// Its slot.
+        slot: Slot,
+        /// The block.
+        block: Root,
+    },
+    /// A checkpoint became final.
+    Finalized {
+        /// The checkpoint.
+        checkpoint: Checkpoint,
+        /// The state after the block that made it so.
+        state: Root,
+    },
+    /// The new head is on another branch than the old one. A `Head` event follows.
+    Reorg(Reorganization),
+    /// A validator's attestation was accepted.
+    SingleAttestation(SingleAttestation),
+    /// An aggregate was accepted.
+    Attestation(Attestation),
+    /// A sync committee contribution was accepted.
+    Contribution(SignedContributionAndProof),
+    /// A voluntary exit was accepted.
+    Exit(SignedVoluntaryExit),
+    /// The payload of a block is there. Since Gloas it comes after the block.
+    Payload {
+        /// The slot of the block.
+        slot: Slot,
+        /// The block.
+        block: Root,
+        /// Who built the payload.
+        builder_index: u64,
+        /// The payload's hash.
+        block_hash: Hash32,
+        /// The head, if it is the payload's block.
+        head: Option<Box<Event>>,
+    },
+    /// A payload attestation was accepted.
+    PayloadVote(PayloadAttestationMessage),
+    /// A proposer's preferences were accepted.
+    Preferences(SignedProposerPreferences),
+}
+
+/// A change to another branch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Reorganization {
+    /// The new head's slot.
+    pub slot: Slot,
+    /// The new head's epoch.
+    pub epoch: Epoch,
+    /// Slots from the last block in common to the old head.
+    pub depth: u64,
+    /// The block that was the head.
+    pub old_head: Root,
+    /// The block that is the head.
+    pub new_head: Root,
+    /// The state after the old head.
+    pub old_state: Root,
+    /// The state after the new head.
+    pub new_state: Root,
+}
+
+/// All topics of the Beacon API. Most of them have no events here.
+const TOPICS: [&str; 26] = [
+    "attestation",
+    "attester_slashing",
+    "blob_sidecar",
+    "block",
+    "block_gossip",
+    "bls_to_execution_change",
+    "chain_reorg",
+    "contribution_and_proof",
+    "data_column_sidecar",
+    "execution_payload",
+    "execution_payload_available",
+    "execution_payload_bid",
+    "execution_payload_gossip",
+    "fast_confirmation",
+    "finalized_checkpoint",
+    "head",
+    "head_v2",
+    "light_client_finality_update",
+    "light_client_optimistic_update",
+    "payload_attestation_message",
+    "payload_attributes",
+    "proposer_preferences",
+    "proposer_slashing",
+    "single_attestation",
+    "sync_committee_contribution",
+    "voluntary_exit",
+];
+
+impl Event {
+    /// Whether the Beacon API has such a topic.
+    pub(crate) fn is_topic(topic: &str) -> bool {
+        TOPICS.contains(&topic)
+    }
+
+    /// The topic in the Beacon API.
+    pub fn topic(&self) -> &'static str {
+        match self {
+            Event::Head { .. } => "head",
+            Event::Block { .. } => "block",
+            Event::Finalized { .. } => "finalized_checkpoint",
+            Event::Reorg(_) => "chain_reorg",
+            Event::SingleAttestation(_) => "single_attestation",
+            Event::Attestation(_) => "attestation",
+            Event::Contribution(_) => "contribution_and_proof",
+            Event::Exit(_) => "voluntary_exit",
+            Event::Payload { .. } => "execution_payload",
+            Event::PayloadVote(_) => "payload_attestation_message",
+            Event::Preferences(_) => "proposer_preferences",
+        }
+    }
+
+    /// The server-sent events for it: topic and data.
+    pub(crate) fn sse_events(&self) -> Vec<(&'static str, Value)> {
+        let mut sse_events = vec![(self.topic(), self.to_json())];
+        match self {
+            Event::Head { .. } => sse_events.extend(self.head_v2()),
+            Event::Payload { slot, block, head, .. } => {
+                sse_events
+                    .push(("execution_payload_available", json!({ "slot": slot, "block_root": block })));
+                sse_events.extend(head.as_ref().and_then(|head| head.head_v2()));
+            }
+            _ => {}
+        }
+        sse_events
+    }
+
+    /// The newer form of a head event. It comes again when the head's payload is there.
+    fn head_v2(&self) -> Option<(&'static str, Value)> {
+        let Event::Head { fork, has_payload, .. } = self else { return None };
+        let mut head = self.to_json();
+        for (old, new) in [
+            ("previous_duty_dependent_root", "current_epoch_dependent_root"),
+            ("current_duty_dependent_root", "next_epoch_dependent_root"),
+        ] {
+            let root = head.as_object_mut().and_then(|head| head.remove(old));
+            head[new] = json!(root);
+        }
+        head["payload_status"] = json!(if *has_payload { "full" } else { "empty" });
+        Some(("head_v2", json!({ "version": fork, "data": head })))
+    }
+
+    /// The data in the Beacon API.
+    pub fn to_json(&self) -> Value {
+        match self {
+            Event::Head {
+                slot,
+                block,
+                state,
+                epoch_transition,
+                previous_duty_dependent_root,
+                current_duty_dependent_root,
+                ..
+            } => json!({
+                "slot": slot,
+                "block": block,
+                "state": state,
+                "epoch_transition": epoch_transition,
+                "previous_duty_dependent_root": previous_duty_dependent_root,
+                "current_duty_dependent_root": current_duty_dependent_root,
+                "execution_optimistic": false,
+            }),
+            Event::Block { slot, block } => {
+                json!({ "slot": slot, "block": block, "execution_optimistic": false })
+            }
+            Event::Finalized { checkpoint, state } => json!({
+                "block": checkpoint.root,
+                "state": state,
+                "epoch": checkpoint.epoch,
+                "execution_optimistic": false,
+            }),
+            Event::Reorg(reorg) => reorg.to_json(),
+            Event::SingleAttestation(attestation) => json!(attestation),
+            Event::Attestation(attestation) => json!(attestation),
+            Event::Contribution(contribution) => json!(contribution),
+            Event::Exit(exit) => json!(exit),
+            Event::Payload { slot, block, builder_index, block_hash, .. } => json!({
+                "slot": slot,
+                "builder_index": builder_index.to_string(),
+                "block_hash": block_hash,
+                "block_root": block,
+                "execution_optimistic": false,
+            }),
+            Event::PayloadVote(vote) => json!({ "version": Fork::Gloas, "data": vote }),
+            Event::Preferences(preferences) => json!({ "version": Fork::Gloas, "data": preferences }),
+        }
+    }
+}
+
+impl Reorganization {
+    fn to_json(self) -> Value {
+        json!({
+            "slot": self.slot,
+            "depth": self.depth.to_string(),
+            "old_head_block": self.old_head,
+            "new_head_block": self.new_head,
+            "old_head_state": self.old_state,
+            "new_head_state": self.new_state,
+            "epoch": self.epoch,
+            "execution_optimistic": false,
+        })
+    }
+}

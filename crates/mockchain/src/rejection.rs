@@ -1,0 +1,226 @@
+//! Reasons for which the chain refuses a message.
+
+use eth::{CommitteeIndex, Epoch, Fork, PublicKeyBytes, Root, Slot, SubcommitteeIndex, ValidatorIndex};
+
+/// The reason for which a message was refused. It is always a fault of the sender.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Rejection {
+    /// No such validator.
+    #[error("validator {0} is not in the registry")]
+    UnknownValidator(ValidatorIndex),
+    /// No validator with such a key.
+    #[error("no validator has the key {0}")]
+    UnknownKey(PublicKeyBytes),
+    /// The signature is invalid.
+    #[error("the signature is not validator {0}'s over this message")]
+    WrongSignature(ValidatorIndex),
+    /// The selection proof is invalid.
+    #[error("the selection proof is not validator {0}'s")]
+    WrongSelectionProof(ValidatorIndex),
+    /// The selection proof is valid, but does not select the validator.
+    #[error("validator {0} is not selected to aggregate")]
+    NotAggregator(ValidatorIndex),
+    /// The aggregate signature does not match the bits.
+    #[error("the aggregate's signature is not that of those whose bits are set")]
+    WrongAggregateSignature,
+    /// No bit is set.
+    #[error("no bit is set: the aggregate is empty")]
+    EmptyAggregate,
+    /// An aggregate is of one committee.
+    #[error("an aggregate is of exactly one committee, this one is of {0}")]
+    CommitteeCount(usize),
+    /// The slot has fewer committees.
+    #[error("there is no committee {0} in that slot")]
+    UnknownCommittee(CommitteeIndex),
+    /// Not a bit for each member.
+    #[error("the aggregate has {found} bits, its committee {expected} members")]
+    BitCount {
+        /// Bits there are.
+        found: usize,
+        /// Members of the committee.
+        expected: usize,
+    },
+    /// The validator has sent a different message before. Only the first counts. This is not slashable.
+    #[error("validator {validator} has sent another {what} for slot {slot}")]
+    Second {
+        /// The validator.
+        validator: ValidatorIndex,
+        /// The type of message.
+        what: &'static str,
+        /// The slot.
+        slot: Slot,
+    },
+    /// There are four subcommittees.
+    #[error("there is no sync subcommittee {0}")]
+    UnknownSubcommittee(SubcommitteeIndex),
+    /// The validator has no seat.
+    #[error("validator {validator} is not in the sync committee of slot {slot}")]
+    NotInSyncCommittee {
+        /// The validator.
+        validator: ValidatorIndex,
+        /// The slot.
+        slot: Slot,
+    },
+    /// The validator has no seat there.
+    #[error("validator {validator} is not in sync subcommittee {subcommittee}")]
+    NotInSubcommittee {
+        /// The validator.
+        validator: ValidatorIndex,
+        /// The subcommittee.
+        subcommittee: SubcommitteeIndex,
+    },
+    /// The exit is for an epoch that has not begun.
+    #[error("the exit is for epoch {0}, which has not begun")]
+    ExitTooEarly(Epoch),
+    /// The validator has exited before.
+    #[error("validator {0} is leaving already")]
+    AlreadyLeaving(ValidatorIndex),
+    /// The chain keeps its last validator, since it needs one.
+    #[error("validator {0} is the last and has to stay")]
+    LastValidator(ValidatorIndex),
+    /// The registration's timestamp is in the future.
+    #[error("the registration's time, {0}, is in the future")]
+    RegistrationTooEarly(u64),
+    /// The builder did not make this blinded block.
+    #[error("no builder here knows the payload of block {0}")]
+    UnknownPayload(Root),
+    /// The message contradicts an earlier one, which is slashable.
+    #[error("slashable: validator {validator} signed another {what}")]
+    Slashable {
+        /// The validator that would be slashed.
+        validator: ValidatorIndex,
+        /// What the validator had signed before.
+        what: String,
+    },
+    /// The message is for a slot that has not begun.
+    #[error("slot {0} has not begun")]
+    TooEarly(Slot),
+    /// The slot of the message is too old.
+    #[error("slot {0} is too long ago")]
+    TooLate(Slot),
+    /// Since Electra the committee index is not in the signed data. Since Gloas the index says whether the payload of an earlier
+    /// block is there.
+    #[error("the index in the attestation's data must be {expected}")]
+    DataIndex {
+        /// The right index.
+        expected: u64,
+    },
+    /// The validator does not attest in that slot and committee.
+    #[error("validator {validator} is not in that committee of slot {slot}")]
+    WrongCommittee {
+        /// The validator.
+        validator: ValidatorIndex,
+        /// The slot.
+        slot: Slot,
+    },
+    /// The target is not of the slot's epoch.
+    #[error("the target epoch {target} is not that of slot {slot}")]
+    WrongTargetEpoch {
+        /// The slot attested in.
+        slot: Slot,
+        /// The target's epoch.
+        target: Epoch,
+    },
+    /// An attestation for a block the chain does not have, or for one later than the attestation.
+    #[error("block {0} is not known as a head of that slot")]
+    UnknownHead(Root),
+    /// The target is not the checkpoint on the branch of the head.
+    #[error("the target root is not the checkpoint of the head's branch, which is {expected}")]
+    WrongTarget {
+        /// The checkpoint.
+        expected: Root,
+    },
+    /// The source is not the justified checkpoint of the head's branch.
+    #[error("the source is not the justified checkpoint, which is {expected_root} of epoch {expected_epoch}")]
+    WrongSource {
+        /// The justified epoch.
+        expected_epoch: Epoch,
+        /// The justified root.
+        expected_root: Root,
+    },
+    /// The block has the wrong proposer.
+    #[error("validator {expected} proposes in that slot, not {found}")]
+    WrongProposer {
+        /// The proposer of the slot.
+        expected: ValidatorIndex,
+        /// The proposer in the block.
+        found: ValidatorIndex,
+    },
+    /// The RANDAO reveal is not the proposer's over the epoch.
+    #[error("the RANDAO reveal is not validator {0}'s")]
+    WrongRandao(ValidatorIndex),
+    /// The block builds on one that is not known, or not before it.
+    #[error("the parent {0} is not known as a block before that slot")]
+    WrongParent(Root),
+    /// The block contradicts itself or the chain.
+    #[error("the block's {0} is wrong")]
+    WrongContent(&'static str),
+    /// The block includes an invalid attestation.
+    #[error("attestation {position} in the block is wrong: {why}")]
+    WrongAttestation {
+        /// Its place in the block.
+        position: usize,
+        /// The reason.
+        why: &'static str,
+    },
+    /// The block includes an invalid exit.
+    #[error("exit {position} in the block is wrong: {why}")]
+    WrongExit {
+        /// Its place in the block.
+        position: usize,
+        /// The reason.
+        why: &'static str,
+    },
+    /// The message has the form of another fork.
+    #[error("slot {slot} is of {expected}, the message of {found}")]
+    WrongFork {
+        /// The slot.
+        slot: Slot,
+        /// The slot's fork.
+        expected: Fork,
+        /// The message's fork.
+        found: Fork,
+    },
+    /// A payload or a payload attestation for a block that the chain does not have in that slot.
+    #[error("block {0} is not known as a block of that slot")]
+    UnknownBlock(Root),
+    /// The payload does not match the bid in its block.
+    #[error("the payload's {0} is not what its block promises")]
+    WrongPayload(&'static str),
+    /// The validator is not in the payload committee of that slot.
+    #[error("validator {validator} is not in the payload committee of slot {slot}")]
+    NotInPayloadCommittee {
+        /// The validator.
+        validator: ValidatorIndex,
+        /// The slot.
+        slot: Slot,
+    },
+    /// The payload attestation contradicts what the chain has seen of the payload.
+    #[error("the vote on the payload is wrong: in time it was {}", there(*.was_there))]
+    WrongPayloadVote {
+        /// Whether it came in time.
+        was_there: bool,
+    },
+    /// The proposer preferences do not belong to a proposal that is ahead.
+    #[error("the preferences' {0} is wrong")]
+    WrongPreferences(&'static str),
+    /// The chain is for tests only and keeps no duties that far ahead or back.
+    #[error("duties are known for epochs {first} to {last} only")]
+    EpochOutOfRange {
+        /// First epoch.
+        first: Epoch,
+        /// Last epoch.
+        last: Epoch,
+    },
+}
+
+fn there(was_there: bool) -> &'static str {
+    if was_there { "there" } else { "not there" }
+}
+
+impl Rejection {
+    /// Whether the message would be slashable on a real chain.
+    pub fn is_slashable(&self) -> bool {
+        matches!(self, Rejection::Slashable { .. })
+    }
+}

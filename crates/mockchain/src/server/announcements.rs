@@ -1,0 +1,122 @@
+//! Requests with fee recipients, registrations with builders, exits and subscriptions.
+
+use axum::body::Bytes;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::Response;
+use eth::{
+    Address, BuilderPreferencesEntry, Fork, SignedProposerPreferences, SignedValidatorRegistration,
+    SignedVoluntaryExit, ValidatorIndex,
+};
+use serde::Deserialize;
+
+use super::Api;
+use super::body::{read_list, validate_each, version};
+use super::reply::{Refusal, data, read_json};
+use crate::validation;
+
+#[derive(Deserialize)]
+struct Preparation {
+    validator_index: ValidatorIndex,
+    fee_recipient: Address,
+}
+
+pub(super) async fn prepare(State(chain): Api, body: Bytes) -> Result<StatusCode, Refusal> {
+    let preparations: Vec<Preparation> = read_json(&body)?;
+    let now_ns = chain.now_ns();
+    let mut state = chain.state();
+    for preparation in preparations {
+        state.prepare(now_ns, preparation.validator_index, preparation.fee_recipient);
+    }
+    Ok(StatusCode::OK)
+}
+
+pub(super) async fn register(
+    State(chain): Api,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<StatusCode, Refusal> {
+    let registrations: Vec<SignedValidatorRegistration> = read_list(&headers, &body)?;
+    validate_each(&chain, registrations).await
+}
+
+/// These messages have the form of Gloas, also in the epoch before the fork.
+pub(super) async fn prefer(
+    State(chain): Api,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<StatusCode, Refusal> {
+    let fork = version(&headers)?;
+    if fork < Fork::Gloas {
+        return Err(Refusal::bad_request(format!("{fork} has no proposer preferences")));
+    }
+    let preferences: Vec<SignedProposerPreferences> = read_list(&headers, &body)?;
+    validate_each(&chain, preferences).await
+}
+
+/// Tells builders who will ask them.
+pub(super) async fn prefer_builders(
+    State(chain): Api,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<StatusCode, Refusal> {
+    version(&headers)?;
+    let preferences: Vec<BuilderPreferencesEntry> = read_list(&headers, &body)?;
+    validate_each(&chain, preferences.into_iter().map(|entry| entry.auth).collect()).await
+}
+
+/// A request has one exit.
+pub(super) async fn exit(State(chain): Api, body: Bytes) -> Result<StatusCode, Refusal> {
+    let exit: SignedVoluntaryExit = read_json(&body)?;
+    for result in validation::messages(&chain, vec![exit]).await {
+        result?;
+    }
+    Ok(StatusCode::OK)
+}
+
+pub(super) async fn exits(State(chain): Api) -> Response {
+    data(chain.state().pooled_exits())
+}
+
+/// Subscriptions are checked and dropped: this chain has no subnets.
+pub(super) async fn subscribe_committees(body: Bytes) -> Result<StatusCode, Refusal> {
+    read_json::<Vec<CommitteeSubscription>>(&body)?;
+    Ok(StatusCode::OK)
+}
+
+/// Like `subscribe_committees`, for the sync committee.
+pub(super) async fn subscribe_sync(body: Bytes) -> Result<StatusCode, Refusal> {
+    read_json::<Vec<SyncSubscription>>(&body)?;
+    Ok(StatusCode::OK)
+}
+
+/// A beacon node cannot combine partial selection proofs.
+pub(super) async fn selections() -> Refusal {
+    Refusal::not_implemented("selections are for distributed validators; a beacon node combines no shares")
+}
+
+/// Parsed to check its format.
+#[derive(Deserialize)]
+struct CommitteeSubscription {
+    #[serde(rename = "validator_index")]
+    _validator_index: ValidatorIndex,
+    #[serde(rename = "committee_index")]
+    _committee_index: eth::CommitteeIndex,
+    #[serde(rename = "committees_at_slot", with = "eth::quoted_u64")]
+    _committees_at_slot: u64,
+    #[serde(rename = "slot")]
+    _slot: eth::Slot,
+    #[serde(rename = "is_aggregator")]
+    _is_aggregator: bool,
+}
+
+/// Parsed to check its format.
+#[derive(Deserialize)]
+struct SyncSubscription {
+    #[serde(rename = "validator_index")]
+    _validator_index: ValidatorIndex,
+    #[serde(rename = "sync_committee_indices")]
+    _seats: Vec<eth::SyncCommitteePosition>,
+    #[serde(rename = "until_epoch")]
+    _until_epoch: eth::Epoch,
+}

@@ -1,0 +1,225 @@
+//! Requests to produce and to publish blocks.
+
+use std::sync::Arc;
+
+use axum::body::Bytes;
+use axum::extract::{Path, Query, State};
+use axum::http::{HeaderMap, HeaderName, StatusCode};
+use axum::response::{IntoResponse, Response};
+use eth::{
+    BuilderConfig, Container as _, Fork, Graffiti, Preset, Proposal, SignatureBytes, SignedProposal, Slot,
+};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+
+use super::Api;
+use super::body::version;
+use super::reply::{Refusal, consensus_version, is_ssz, read_json, ssz, wants_ssz};
+use crate::constants::BLOCK_VALUE_WEI;
+use crate::state::BlockRequest;
+use crate::{Shared, contents, validation};
+
+#[derive(Deserialize)]
+pub(super) struct BlockQuery {
+    randao_reveal: SignatureBytes,
+    #[serde(default)]
+    graffiti: Graffiti,
+    #[serde(default = "default_boost_factor")]
+    builder_boost_factor: u64,
+}
+
+/// 100 percent: the more valuable block wins.
+fn default_boost_factor() -> u64 {
+    100
+}
+
+pub(super) async fn produce(
+    State(chain): Api,
+    headers: HeaderMap,
+    Path(slot): Path<Slot>,
+    Query(query): Query<BlockQuery>,
+) -> Result<Response, Refusal> {
+    check_generation(&chain, slot, false)?;
+    let BlockQuery { randao_reveal, graffiti, builder_boost_factor } = query;
+    let request = BlockRequest { slot, randao_reveal, graffiti, builder_boost_factor };
+    let proposal = validation::produce(&chain, request).await?;
+    let body = if wants_ssz(&headers) { ssz(proposal.to_ssz().to_vec()) } else { to_json(&proposal)? };
+    let value = BLOCK_VALUE_WEI.to_string();
+    let headers = [
+        ("eth-execution-payload-blinded", proposal.blinded().to_string()),
+        ("eth-execution-payload-value", value.clone()),
+        ("eth-consensus-block-value", value),
+        ("eth-execution-payload-source", source(&proposal).to_owned()),
+    ];
+    let headers = headers.map(|(name, value)| (HeaderName::from_static(name), value));
+    Ok((consensus_version(proposal.fork()), headers, body).into_response())
+}
+
+#[derive(Deserialize)]
+pub(super) struct BlockQueryV4 {
+    randao_reveal: SignatureBytes,
+    #[serde(default)]
+    graffiti: Graffiti,
+    include_payload: bool,
+    /// Only without a body.
+    #[serde(default = "default_boost_factor")]
+    builder_boost_factor: u64,
+}
+
+/// The older form, without a configuration of builders.
+pub(super) async fn produce_v4(
+    State(chain): Api,
+    headers: HeaderMap,
+    Path(slot): Path<Slot>,
+    Query(query): Query<BlockQueryV4>,
+) -> Result<Response, Refusal> {
+    produce_apart(&chain, &headers, slot, query).await
+}
+
+/// The body, a configuration of builders, is required, and so is the header that names its fork.
+pub(super) async fn produce_v4_with_builders(
+    State(chain): Api,
+    headers: HeaderMap,
+    Path(slot): Path<Slot>,
+    Query(query): Query<BlockQueryV4>,
+    body: Bytes,
+) -> Result<Response, Refusal> {
+    chain.state().check_fork(slot, version(&headers)?)?;
+    let config = if is_ssz(&headers) {
+        BuilderConfig::from_ssz(&body).map_err(|why| Refusal::bad_request(format!("invalid body: {why}")))?
+    } else {
+        read_json::<BuilderConfig>(&body)?
+    };
+    // This chain has a single builder, and it bids to all. The authorizations for other builders are checked all the same.
+    let requests = config.builders.iter().map(|builder| builder.auth.clone()).collect();
+    validation::messages(&chain, requests).await;
+    let builder_boost_factor = config.builder_boost_factor;
+    produce_apart(&chain, &headers, slot, BlockQueryV4 { builder_boost_factor, ..query }).await
+}
+
+/// A block whose payload is apart from it.
+async fn produce_apart(
+    chain: &Arc<Shared>,
+    headers: &HeaderMap,
+    slot: Slot,
+    query: BlockQueryV4,
+) -> Result<Response, Refusal> {
+    check_generation(chain, slot, true)?;
+    let BlockQueryV4 { randao_reveal, graffiti, include_payload, builder_boost_factor } = query;
+    let request = BlockRequest { slot, randao_reveal, graffiti, builder_boost_factor };
+    let mut proposal = validation::produce(chain, request).await?;
+    if !include_payload {
+        proposal = contents::blind(&proposal).map_err(|why| Refusal::bad_request(why.to_string()))?;
+    }
+    let (fork, is_included) = (proposal.fork(), !proposal.blinded());
+    let value = BLOCK_VALUE_WEI.to_string();
+    let body = if wants_ssz(headers) {
+        ssz(proposal.to_ssz().to_vec())
+    } else {
+        let data: Box<RawValue> = raw(&proposal)?;
+        let answer = ProducedApart {
+            version: fork.name(),
+            consensus_block_value: &value,
+            execution_payload_value: &value,
+            execution_payload_included: is_included,
+            data: &data,
+        };
+        axum::Json(answer).into_response()
+    };
+    let headers = [
+        ("eth-execution-payload-included", is_included.to_string()),
+        ("eth-execution-payload-value", value.clone()),
+        ("eth-consensus-block-value", value),
+    ];
+    let headers = headers.map(|(name, value)| (HeaderName::from_static(name), value));
+    Ok((consensus_version(fork), headers, body).into_response())
+}
+
+/// Blocks of Gloas have a request of their own.
+fn check_generation(chain: &Shared, slot: Slot, is_apart: bool) -> Result<(), Refusal> {
+    let fork = chain.state().fork_of(slot);
+    if (fork >= Fork::Gloas) == is_apart {
+        return Ok(());
+    }
+    let right = if is_apart { "v3" } else { "v4" };
+    Err(Refusal::bad_request(format!(
+        "slot {slot} is of {fork}, whose blocks {right} of this request produces"
+    )))
+}
+
+pub(super) async fn publish(
+    State(chain): Api,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<StatusCode, Refusal> {
+    let preset = chain.state().spec().preset;
+    let is_bare = version(&headers)? >= Fork::Gloas;
+    validation::block(&chain, read(preset, is_bare, &headers, &body)?).await?;
+    Ok(StatusCode::OK)
+}
+
+pub(super) async fn publish_blinded(
+    State(chain): Api,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<StatusCode, Refusal> {
+    let preset = chain.state().spec().preset;
+    if version(&headers)? >= Fork::Gloas {
+        return Err(Refusal::bad_request("since gloas no block is blinded"));
+    }
+    validation::blinded_block(&chain, read(preset, true, &headers, &body)?).await?;
+    Ok(StatusCode::OK)
+}
+
+fn to_json(proposal: &Proposal) -> Result<Response, Refusal> {
+    let contents = raw(proposal)?;
+    let value = BLOCK_VALUE_WEI.to_string();
+    let answer = Produced {
+        version: proposal.fork().name(),
+        execution_payload_blinded: proposal.blinded(),
+        execution_payload_value: &value,
+        consensus_block_value: &value,
+        execution_payload_source: source(proposal),
+        data: &contents,
+    };
+    Ok(axum::Json(answer).into_response())
+}
+
+fn raw(proposal: &Proposal) -> Result<Box<RawValue>, Refusal> {
+    let invalid = |why: String| Refusal::bad_request(why);
+    let contents = String::from_utf8(proposal.to_json()).map_err(|why| invalid(why.to_string()))?;
+    RawValue::from_string(contents).map_err(|why| invalid(why.to_string()))
+}
+
+fn source(proposal: &Proposal) -> &'static str {
+    if proposal.blinded() { "builder" } else { "engine" }
+}
+
+#[derive(serde::Serialize)]
+struct Produced<'a> {
+    version: &'a str,
+    execution_payload_blinded: bool,
+    execution_payload_value: &'a str,
+    consensus_block_value: &'a str,
+    execution_payload_source: &'a str,
+    data: &'a RawValue,
+}
+
+#[derive(serde::Serialize)]
+struct ProducedApart<'a> {
+    version: &'a str,
+    consensus_block_value: &'a str,
+    execution_payload_value: &'a str,
+    execution_payload_included: bool,
+    data: &'a RawValue,
+}
+
+fn read(preset: Preset, blinded: bool, headers: &HeaderMap, body: &Bytes) -> Result<SignedProposal, Refusal> {
+    let fork = version(headers)?;
+    let signed = if is_ssz(headers) {
+        SignedProposal::from_ssz(preset, fork, blinded, body)
+    } else {
+        SignedProposal::from_json(preset, fork, blinded, body)
+    };
+    signed.map_err(|why| Refusal::bad_request(format!("invalid block: {why}")))
+}

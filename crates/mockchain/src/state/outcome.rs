@@ -1,0 +1,165 @@
+//! Compares the expected duties of a slot with the received messages.
+
+use std::collections::BTreeSet;
+
+use eth::{CommitteeIndex, Fork, Slot, SubcommitteeIndex, ValidatorIndex};
+
+use super::super::message_log::{
+    AggregateOutcome, AttesterOutcome, ContributionOutcome, PayloadOutcome, PayloadVoterOutcome, SlotOutcome,
+    SyncMemberOutcome,
+};
+use super::super::schedule::SyncCommittee;
+use super::ChainState;
+
+/// `TARGET_AGGREGATORS_PER_COMMITTEE`, and the same for sync subcommittees: with fewer than twice as many members, all
+/// aggregate.
+const TARGET_AGGREGATORS: usize = 16;
+
+impl ChainState {
+    /// The state of a slot's duties so far.
+    pub(crate) fn slot_outcome(&self, slot: Slot) -> SlotOutcome {
+        let committees = self.committees(slot);
+        let indices = committees.indices();
+        let sync = self.schedule.sync_committee_signing(slot);
+        let next = self.tree.canonical(Slot(slot.0.saturating_add(1)));
+        let included = next.map(|block| &block.sync_seats[..]);
+        SlotOutcome {
+            attesters: self
+                .attesters(slot)
+                .into_iter()
+                .map(|each| self.attester_outcome(slot, each))
+                .collect(),
+            proposal: self.messages.proposal(slot).copied(),
+            right_head: self.tree.ancestor(&self.tree.head().root, slot).map(|block| block.root),
+            aggregates: indices
+                .flat_map(|committee| {
+                    self.aggregate_outcomes(slot, committee, committees.members(slot, committee))
+                })
+                .collect(),
+            sync_members: self.sync_member_outcomes(slot, &sync, included.unwrap_or_default()),
+            contributions: SyncCommittee::subcommittees()
+                .flat_map(|part| {
+                    self.contribution_outcomes(slot, part, sync.subcommittee(part).unwrap_or_default())
+                })
+                .collect(),
+            sync_seats_included: included.map(<[usize]>::len),
+            payload: self.payload_outcome(slot),
+            payload_voters: self.payload_voter_outcomes(slot),
+            preferences: self.messages.preferences(slot).copied(),
+        }
+    }
+
+    fn payload_outcome(&self, slot: Slot) -> Option<PayloadOutcome> {
+        let block = self.tree.block(&self.messages.proposal(slot)?.root)?;
+        let promised = block.promised.as_ref()?;
+        let mut later = self.tree.branch(&self.tree.head().root, self.spec.epoch_of(slot));
+        let child = later.find(|child| child.header.parent_root == block.root);
+        Some(PayloadOutcome {
+            is_own: !promised.payload.by_builder,
+            revealed: self.messages.payload(slot).copied(),
+            is_built_on: child.map(|child| child.execution_parent == block.execution),
+        })
+    }
+
+    /// A committee that has seen no block in time does not attest.
+    fn payload_voter_outcomes(&self, slot: Slot) -> Vec<PayloadVoterOutcome> {
+        let due_ns = self.spec.payload_attestation_due_ns();
+        let proposed = self.messages.proposal(slot).filter(|proposed| proposed.arrived_ns < due_ns);
+        let Some(root) = proposed.map(|proposed| proposed.root).filter(|_| self.fork_of(slot) >= Fork::Gloas)
+        else {
+            return Vec::new();
+        };
+        let seats = self.schedule.payload_committee(slot);
+        let next = self.tree.canonical(Slot(slot.0 + 1)).filter(|next| next.header.parent_root == root);
+        let included = next.map(|next| next.payload_seats.iter().filter_map(|seat| seats.get(*seat)));
+        let included: Option<BTreeSet<&ValidatorIndex>> = included.map(Iterator::collect);
+        let members: BTreeSet<&ValidatorIndex> = seats.iter().collect();
+        let outcome = |validator: &ValidatorIndex| PayloadVoterOutcome {
+            validator: *validator,
+            voted: self.messages.payload_vote(slot, *validator).copied(),
+            is_included: included.as_ref().map(|included| included.contains(validator)),
+        };
+        members.into_iter().map(outcome).collect()
+    }
+
+    fn attester_outcome(&self, slot: Slot, validator: ValidatorIndex) -> AttesterOutcome {
+        AttesterOutcome {
+            validator,
+            attested: self.messages.attestation(slot, validator).copied(),
+            included: self.tree.inclusion(slot, validator),
+        }
+    }
+
+    fn aggregate_outcomes(
+        &self,
+        slot: Slot,
+        committee: CommitteeIndex,
+        members: &[ValidatorIndex],
+    ) -> Vec<AggregateOutcome> {
+        let came = self
+            .messages
+            .aggregates(slot, committee)
+            .map(|(aggregator, aggregated)| (aggregator, *aggregated));
+        let due = due(members, members.len(), came.collect());
+        due.map(|(aggregator, aggregated)| AggregateOutcome { committee, aggregator, aggregated }).collect()
+    }
+
+    fn contribution_outcomes(
+        &self,
+        slot: Slot,
+        subcommittee: SubcommitteeIndex,
+        seats: &[ValidatorIndex],
+    ) -> Vec<ContributionOutcome> {
+        let came = self
+            .messages
+            .contributions(slot, subcommittee)
+            .map(|(aggregator, came)| (aggregator, *came))
+            .collect();
+        let mut members = seats.to_vec();
+        members.sort_unstable();
+        members.dedup();
+        let due = due(&members, seats.len(), came);
+        due.map(|(aggregator, contributed)| ContributionOutcome { subcommittee, aggregator, contributed })
+            .collect()
+    }
+
+    fn sync_member_outcomes(
+        &self,
+        slot: Slot,
+        sync: &SyncCommittee,
+        included: &[usize],
+    ) -> Vec<SyncMemberOutcome> {
+        let outcome = |validator| {
+            let seats = sync.seats_of(validator);
+            let included = seats.iter().filter(|seat| included.contains(&(seat.0 as usize)));
+            SyncMemberOutcome {
+                validator,
+                seats: seats.len(),
+                signed: self.messages.sync_message(slot, validator).copied(),
+                seats_included: included.count(),
+            }
+        };
+        sync.members().into_iter().map(outcome).collect()
+    }
+}
+
+/// An entry for each expected aggregator with its message. In large committees the aggregators are unknown: then an
+/// entry for each received message, or one without an aggregator.
+fn due<T: Copy>(
+    members: &[ValidatorIndex],
+    seats: usize,
+    came: Vec<(ValidatorIndex, T)>,
+) -> impl Iterator<Item = (Option<ValidatorIndex>, Option<T>)> {
+    let of = |member: &ValidatorIndex| {
+        came.iter().find(|(aggregator, _)| aggregator == member).map(|(_, came)| *came)
+    };
+    let due: Vec<_> = match seats {
+        0 => Vec::new(),
+        few if few < 2 * TARGET_AGGREGATORS => {
+            members.iter().map(|member| (Some(*member), of(member))).collect()
+        }
+        _ if came.is_empty() => vec![(None, None)],
+        _ => came.iter().map(|(aggregator, came)| (Some(*aggregator), Some(*came))).collect(),
+    };
+    due.into_iter()
+}

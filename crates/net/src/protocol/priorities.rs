@@ -1,0 +1,187 @@
+//! Charon's priority protocol: once an epoch each node sends its priorities to each peer, and gets the peer's in response
+//! (docs/protocol/wire.md 4.8).
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cluster::NodeKey;
+use duty::priority::{self, Preferences, SignedPreferences, Topic};
+use duty::{Duty, DutyKind};
+use eth::Slot;
+use futures::future::{join, join_all};
+use libp2p::{Stream, StreamProtocol};
+use parking_lot::{Mutex, MutexGuard};
+use qbft::PeerIndex;
+use tokio::sync::Notify;
+use tokio::time::timeout;
+use wire::charon::{self, Codec, encode_priorities};
+
+use super::request::{RequestError, Requester, decode_answer};
+use crate::class::{Class, OLD_PRIORITIES};
+use crate::decode::Decoder;
+use crate::fault::PeerFault;
+use crate::frame::{Frame, FrameError};
+use crate::roster::peer_id;
+use crate::send::stream_error;
+
+/// The versions of the protocol suite that this node speaks: v1.11 and all before.
+const LATEST_MINOR_VERSION: u32 = 11;
+
+/// How many messages of one peer are kept. A peer sends new priorities once an epoch.
+const KEPT: usize = 2;
+
+/// This node's priorities, and those received from peers.
+pub(crate) struct Exchange {
+    key: NodeKey,
+    peer_id: String,
+    topics: Vec<Topic>,
+    received: Mutex<BTreeMap<PeerIndex, VecDeque<SignedPreferences>>>,
+    /// Notified when a peer has sent its priorities.
+    heard: Notify,
+}
+
+impl Exchange {
+    pub(crate) fn new(key: NodeKey, takes_builders: bool) -> Exchange {
+        let peer_id = peer_id(&key.public_key()).to_base58();
+        let (received, heard) = (Mutex::default(), Notify::new());
+        Exchange { key, peer_id, topics: topics(takes_builders), received, heard }
+    }
+
+    fn own(&self, slot: Slot) -> SignedPreferences {
+        let duty = Duty::new(slot, DutyKind::InfoSync);
+        let preferences = Preferences { peer_id: self.peer_id.clone(), duty, topics: self.topics.clone() };
+        charon::sign_priorities(&self.key, preferences)
+    }
+
+    fn received(&self) -> MutexGuard<'_, BTreeMap<PeerIndex, VecDeque<SignedPreferences>>> {
+        // A panic cannot leave a half-made entry.
+        self.received.lock()
+    }
+
+    /// Keeps the first priorities that a peer sends for a slot.
+    fn keep(&self, from: PeerIndex, received: SignedPreferences) {
+        let mut all = self.received();
+        let of_peer = all.entry(from).or_default();
+        if of_peer.iter().all(|known| known.preferences.duty != received.preferences.duty) {
+            of_peer.push_back(received);
+            if of_peer.len() > KEPT {
+                of_peer.pop_front();
+            }
+        }
+        drop(all);
+        self.heard.notify_waiters();
+    }
+
+    /// The priorities that peers have sent for the slot.
+    fn of(&self, slot: Slot) -> Vec<SignedPreferences> {
+        let received = self.received();
+        let of_slot = received.values().flatten().filter(|received| received.preferences.duty.slot == slot);
+        of_slot.cloned().collect()
+    }
+
+    /// Keeps a peer's priorities, and responds with this node's for the same slot.
+    pub(crate) async fn receive(
+        &self,
+        decoder: &Decoder,
+        from: PeerIndex,
+        bytes: Bytes,
+        stream: &mut Stream,
+    ) -> Result<(), PeerFault> {
+        let class = Class::Priorities;
+        let decode = move |codec: &Codec, bytes: &[u8]| codec.priorities(bytes, from);
+        let received = decoder.decode(from, class, bytes, decode).await?;
+        let received = received.map_err(|reject| PeerFault::Message { class, reject })?;
+        let own = self.own(received.preferences.duty.slot);
+        self.keep(from, received);
+        // A write fails only when the peer is gone.
+        let _ = Frame::new(&encode_priorities(&own)).write(stream).await;
+        Ok(())
+    }
+
+    /// Sends this node's priorities for the slot to all peers. Returns them together with the priorities of the peers that respond
+    /// within `patience`.
+    pub(crate) async fn with(
+        &self,
+        peers: &BTreeMap<PeerIndex, Requester>,
+        codec: &Codec,
+        slot: Slot,
+        patience: Duration,
+    ) -> Vec<SignedPreferences> {
+        let own = self.own(slot);
+        let ask = |peer| self.ask(peer, codec, &own);
+        let all = async {
+            loop {
+                let heard = self.heard.notified();
+                if self.of(slot).len() >= peers.len() {
+                    return;
+                }
+                heard.await;
+            }
+        };
+        // Whoever is late is left out.
+        let _ = timeout(patience, join(join_all(peers.values().map(ask)), all)).await;
+        let mut received = self.of(slot);
+        received.push(own);
+        received
+    }
+
+    async fn ask(&self, peer: &Requester, codec: &Codec, own: &SignedPreferences) {
+        match self.request(peer, codec, own).await {
+            Ok(received) => self.keep(peer.peer, received),
+            Err(RequestError::Peer(fault)) => peer.event_queues.report(peer.peer, fault),
+            Err(RequestError::Network(error)) => {
+                tracing::debug!(peer = peer.name, %error, "cannot exchange preferences with the peer");
+            }
+        }
+    }
+
+    async fn request(
+        &self,
+        peer: &Requester,
+        codec: &Codec,
+        own: &SignedPreferences,
+    ) -> Result<SignedPreferences, RequestError> {
+        let class = Class::Priorities;
+        let old = StreamProtocol::new(OLD_PRIORITIES);
+        // With a second name the peer's answer to the first is awaited. The second is only understood as the first of a
+        // stream.
+        let (name, mut stream) = peer.open(vec![class.protocol(), old.clone()]).await?;
+        if name == old {
+            (_, stream) = peer.open(vec![old]).await?;
+        }
+        let answer = peer.ask(stream, || Frame::new(&encode_priorities(own))).await;
+        let answer = answer.map_err(|error| match error {
+            // A peer that does not take part closes the stream.
+            RequestError::Peer(PeerFault::Frame { error: FrameError::Incomplete, .. }) => {
+                RequestError::Network(stream_error(io::ErrorKind::UnexpectedEof.into()))
+            }
+            RequestError::Peer(PeerFault::Frame { error: FrameError::Io(error), .. }) => {
+                RequestError::Network(stream_error(error))
+            }
+            error => error,
+        })?;
+        let refused = |reject| RequestError::Peer(PeerFault::Message { class, reject });
+        let received = decode_answer(class, || codec.priorities(&answer, peer.peer))?;
+        match received.preferences.duty == own.preferences.duty {
+            true => Ok(received),
+            false => Err(refused(wire::Reject::Malformed("answer: it is for another slot"))),
+        }
+    }
+}
+
+/// This node's priorities, under Charon's names.
+fn topics(takes_builders: bool) -> Vec<Topic> {
+    let topic = |topic: &str, priorities| Topic { topic: topic.to_owned(), priorities };
+    let versions = (0..=LATEST_MINOR_VERSION).rev().map(|minor| format!("v1.{minor}"));
+    let classes = [Class::Consensus, Class::Partials, Class::PeerInfo, Class::Priorities];
+    let protocols = classes.map(Class::id).into_iter().chain(["charon/priority/2.0.0"]);
+    let proposals = [(priority::BUILDER, takes_builders), ("full", true)];
+    let proposals = proposals.into_iter().filter(|(_, is_taken)| *is_taken).map(|(kind, _)| kind.to_owned());
+    vec![
+        topic(priority::VERSIONS, versions.collect()),
+        topic(priority::PROTOCOLS, protocols.map(str::to_owned).collect()),
+        topic(priority::PROPOSALS, proposals.collect()),
+    ]
+}

@@ -1,0 +1,155 @@
+//! Sync committee messages and contributions.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use duty::Signed;
+use eth::{
+    ContributionAndProof, Root, SignatureBytes, Slot, SubcommitteeIndex, SyncCommitteeMessage, SyncDuty,
+};
+use futures::future::{join, join_all};
+
+use crate::selecting::Contributor;
+use crate::signing::report;
+use crate::{Client, Failure, Node};
+
+/// The part of a slot, in percent, after which the next slot's selection proofs are signed: the block and the votes are done, and
+/// aggregates are not due. There may be hundreds of proofs.
+const QUIET_PART: i64 = 40;
+
+impl<N: Node> Client<N> {
+    /// Does the sync committee's duties of one slot, as [`Client::run`] does in each: signs the head with every member, and
+    /// contributes with those that were selected. Each signature waits for a verified head, at most until the slot ends.
+    pub async fn serve_sync_committee(self: Arc<Self>, slot: Slot) {
+        join(serve_now(&self, slot), select_ahead(&self, slot)).await;
+    }
+}
+
+/// Selects the next slot's contributors. If that fails, the next slot tries again and reports why.
+async fn select_ahead<N: Node>(client: &Client<N>, slot: Slot) {
+    if !client.parts.signs_ahead {
+        return;
+    }
+    client.until_part(QUIET_PART).await;
+    let next = Slot(slot.0 + 1);
+    let duties = members(client, next);
+    if !duties.is_empty() && client.verified_head(slot).await.is_ok() {
+        client.select_members_ahead(next, &duties).await;
+    }
+}
+
+async fn serve_now<N: Node>(client: &Client<N>, slot: Slot) {
+    let duties = members(client, slot);
+    // Nobody signs the genesis.
+    if duties.is_empty() || slot == Slot(0) {
+        return;
+    }
+    let selection = async {
+        match client.contributors.take(slot, &duties) {
+            Some(selected) => Ok(selected),
+            None => {
+                client.verified_head(slot).await?;
+                client.select_members(slot, &duties).await.map(|(selected, _)| selected)
+            }
+        }
+    };
+    match join(selection, sign_head(client, slot, &duties)).await {
+        (Ok(selected), Ok(head)) => contribute(client, slot, head, selected).await,
+        (selected, voted) => {
+            let mut failures: Vec<Failure> = selected.err().into_iter().chain(voted.err()).collect();
+            failures.dedup_by_key(|why| why.code());
+            for why in failures {
+                tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "a sync committee duty failed");
+            }
+        }
+    }
+}
+
+/// The members whose shares the signer has. The messages of a slot go into the next slot's block, so that slot's committee signs
+/// them.
+fn members<N: Node>(client: &Client<N>, slot: Slot) -> Vec<SyncDuty> {
+    let spec = &client.parts.spec;
+    let period = spec.epoch_of(Slot(slot.0 + 1)).0 / spec.epochs_per_sync_committee_period;
+    let own = client.parts.signer.validators();
+    let duties = client.duties.sync(period).unwrap_or_default().into_iter();
+    duties.filter(|duty| client.has(&own, &duty.pubkey)).collect()
+}
+
+/// Signs the head. Returns it.
+async fn sign_head<N: Node>(client: &Client<N>, slot: Slot, duties: &[SyncDuty]) -> Result<Root, Failure> {
+    client.until_head(slot, client.parts.spec.sync_message_due_ns(slot)).await;
+    let head = client.verified_head(slot).await?;
+    client.after_attestations(slot).await;
+    let message = |duty: &SyncDuty| {
+        (duty.pubkey, Signed::SyncMessage { slot, block: head, validator: duty.validator_index })
+    };
+    // One message for each validator, even if it has several seats.
+    let signed = client.sign(slot, duties.iter().map(message)).await;
+    let message = |(position, signature): (usize, SignatureBytes)| {
+        let validator_index = duties[position].validator_index;
+        SyncCommitteeMessage { slot, beacon_block_root: head, validator_index, signature }
+    };
+    let messages: Vec<_> = signed.into_iter().map(message).collect();
+    if !messages.is_empty() {
+        for refused in
+            client.parts.node.submit_sync_messages(messages).await.into_iter().filter_map(Result::err)
+        {
+            report(slot, &refused.into());
+        }
+    }
+    Ok(head)
+}
+
+/// Contributes for every subcommittee in which a validator was selected, when contributions are due.
+async fn contribute<N: Node>(
+    client: &Client<N>,
+    slot: Slot,
+    head: Root,
+    selected: BTreeMap<SubcommitteeIndex, Vec<Contributor>>,
+) {
+    let spec = &client.parts.spec;
+    client.parts.clock.until(spec.slot_start_ns(slot) + spec.contribution_due_ns(slot)).await;
+    join_all(selected.into_iter().map(|(subcommittee, contributors)| async move {
+        if let Err(why) = contribute_for(client, slot, head, subcommittee, contributors).await {
+            tracing::warn!(
+                topic = "sign", %slot, %subcommittee, reason = why.code(), %why,
+                "the subcommittee's contribution was not signed"
+            );
+        }
+    }))
+    .await;
+}
+
+async fn contribute_for<N: Node>(
+    client: &Client<N>,
+    slot: Slot,
+    head: Root,
+    subcommittee: SubcommitteeIndex,
+    contributors: Vec<Contributor>,
+) -> Result<(), Failure> {
+    let contribution = client.parts.node.contribution(slot, subcommittee, head).await?;
+    // A block that came after the vote may have made the head optimistic.
+    client.verified_head(slot).await?;
+    let asked = (slot, subcommittee, head);
+    let found = (contribution.slot(), contribution.subcommittee_index(), contribution.beacon_block_root());
+    if found != asked {
+        return Err(Failure::OtherDuty("a contribution of another slot, subcommittee or head".to_owned()));
+    }
+    let message =
+        |by: &Contributor| Arc::new(ContributionAndProof::new(by.validator, contribution.clone(), by.proof));
+    let messages: Vec<Arc<ContributionAndProof>> = contributors.iter().map(message).collect();
+    let keyed = contributors.iter().zip(&messages);
+    let keyed = keyed.map(|(by, message)| (by.pubkey, Signed::Contribution(Arc::clone(message))));
+    let signed = client.sign(slot, keyed).await.into_iter();
+    let signed: Vec<_> = signed
+        .map(|(position, signature)| ContributionAndProof::clone(&messages[position]).sign(signature))
+        .collect();
+    if !signed.is_empty() {
+        for refused in
+            client.parts.node.submit_contributions(signed).await.into_iter().filter_map(Result::err)
+        {
+            report(slot, &refused.into());
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,185 @@
+//! Sets of partial signatures (docs/protocol/wire.md 5). The entries are encoded in `duties/`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cluster::GroupKey;
+use duty::{Duty, DutyKind, Partial, PartialSet, Signed};
+use eth::{SignatureBytes, Slot};
+use prost::Message as _;
+use qbft::PeerIndex;
+
+use super::duties::{aggregator, attester, builders, exit, payload, proposer, sync_committee};
+use super::values::{MAX_ENTRIES, group_key};
+use super::{Codec, proto};
+use crate::fields::{Field, Fields, map_entry, put_bytes, put_map_entry};
+use crate::reject::Reject;
+
+/// The result of decoding a received set.
+#[derive(Debug)]
+pub struct DecodedPartials {
+    /// The valid entries. Their signatures are not verified.
+    pub set: PartialSet,
+    /// The shortened keys of the invalid entries, with the reason.
+    pub refused: Vec<(String, Reject)>,
+}
+
+/// The most invalid entries of a set that are reported. More would only repeat the same fault.
+const MAX_REFUSED: usize = 16;
+
+impl Codec {
+    /// Encodes this node's partial signatures. A set has one entry per validator, so a validator in several sync
+    /// subcommittees needs several sets (docs/protocol/wire.md 5.4).
+    pub fn encode_partials(&self, set: &PartialSet) -> Vec<u8> {
+        let mut entries = Vec::new();
+        for (key, partial) in &set.partials {
+            let entry = proto::PartialSignature {
+                data: self.encode_signed(partial),
+                signature: partial.signature.as_bytes().to_vec(),
+                share_index: i32::from(partial.share.number()),
+            };
+            put_map_entry(1, key.to_string().as_bytes(), &entry.encode_to_vec(), &mut entries);
+        }
+        write_set(&proto::Duty { slot: set.duty.slot.0, r#type: i32::from(set.duty.kind.number()) }, &entries)
+    }
+
+    /// Decodes a set from the peer `from`. Each entry is checked on its own, so an invalid one does not affect the
+    /// others.
+    ///
+    /// # Errors
+    /// When the set cannot be read, is empty, or is for an unknown duty.
+    pub fn partial_set(&self, bytes: &[u8], from: PeerIndex) -> Result<DecodedPartials, Reject> {
+        let (duty, entries) = read_set(bytes)?;
+        let kind = DutyKind::from_number(i64::from(duty.r#type)).ok_or(Reject::DutyType(duty.r#type))?;
+        if !has_partials(kind) {
+            return Err(Reject::UnsupportedDuty(kind));
+        }
+        let duty = Duty::new(Slot(duty.slot), kind);
+        let mut set = PartialSet { duty, partials: BTreeMap::new() };
+        let (mut refused, mut seen) = (Vec::new(), BTreeSet::new());
+        for entry in entries {
+            let (key, entry) = entry?;
+            let partial = if seen.insert(key) {
+                self.entry(duty.kind, from, key, entry)
+            } else {
+                Err(Reject::TwiceTheKey)
+            };
+            match partial {
+                Ok((key, partial)) => drop(set.partials.insert(key, partial)),
+                Err(reject) if refused.len() < MAX_REFUSED => refused.push((shown(key), reject)),
+                Err(_) => {}
+            }
+        }
+        if seen.is_empty() { Err(Reject::EmptySet) } else { Ok(DecodedPartials { set, refused }) }
+    }
+
+    fn entry(
+        &self,
+        kind: DutyKind,
+        from: PeerIndex,
+        key: &[u8],
+        entry: &[u8],
+    ) -> Result<(GroupKey, Partial), Reject> {
+        let key = group_key(key)?;
+        let entry = proto::PartialSignature::decode(entry)?;
+        let share = self.shares.bind_sender(from, i64::from(entry.share_index))?;
+        let (signed, signature) = self.decode_signed(kind, &entry.data)?;
+        Ok((key, Partial { share, signed, signature }))
+    }
+
+    fn encode_signed(&self, partial: &Partial) -> Vec<u8> {
+        let signature = partial.signature;
+        match &partial.signed {
+            Signed::Attestation { data, validator, committee } => {
+                attester::encode_signed(&self.spec, data, *validator, *committee, signature)
+            }
+            Signed::Block(proposal) => proposer::encode_signed(proposal, signature),
+            Signed::Randao { epoch } => proposer::encode_randao(*epoch, signature),
+            Signed::CommitteeSelection { slot, validator } => {
+                aggregator::encode_selection(*slot, *validator, signature)
+            }
+            Signed::Aggregate(aggregate) => aggregator::encode_signed(&self.spec, aggregate, signature),
+            Signed::SyncMessage { slot, block, validator } => {
+                sync_committee::encode_message(*slot, *block, *validator, signature)
+            }
+            Signed::SyncSelection { data, validator } => {
+                sync_committee::encode_selection(*data, *validator, signature)
+            }
+            Signed::Contribution(contribution) => sync_committee::encode_signed(contribution, signature),
+            Signed::Exit(exit) => exit::encode_signed(*exit, signature),
+            Signed::Payload { slot, root } => payload::encode_envelope(*slot, *root, signature),
+            Signed::PayloadAttestation { data, validator } => {
+                payload::encode_signed_attestation(&self.spec, *data, *validator, signature)
+            }
+            Signed::Preferences(preferences) => {
+                builders::encode_proposer_preferences(*preferences, signature)
+            }
+            Signed::BuilderRequest(request) => builders::encode_request(request, signature),
+        }
+    }
+
+    fn decode_signed(&self, kind: DutyKind, data: &[u8]) -> Result<(Signed, SignatureBytes), Reject> {
+        let preset = self.spec.preset;
+        match kind {
+            DutyKind::Proposer => proposer::decode_signed(preset, data),
+            DutyKind::Attester => attester::decode_signed(preset, data),
+            DutyKind::Exit => exit::decode_signed(data),
+            DutyKind::Randao => proposer::decode_randao(data),
+            DutyKind::PrepareAggregator => aggregator::decode_selection(data),
+            DutyKind::Aggregator => aggregator::decode_signed(preset, data),
+            DutyKind::SyncMessage => sync_committee::decode_message(data),
+            DutyKind::PrepareSyncContribution => sync_committee::decode_selection(preset, data),
+            DutyKind::SyncContribution => sync_committee::decode_signed(preset, data),
+            DutyKind::Payload => payload::decode_envelope(data),
+            DutyKind::PayloadAttestation => payload::decode_signed_attestation(data),
+            DutyKind::ProposerPreferences => builders::decode_proposer_preferences(data),
+            DutyKind::BuilderRequests => builders::decode_request(data),
+            DutyKind::Signature | DutyKind::BuilderRegistration | DutyKind::InfoSync => {
+                Err(Reject::UnsupportedDuty(kind))
+            }
+        }
+    }
+}
+
+/// Whether nodes exchange partial signatures for duties of this kind outside of key ceremonies. Builder registrations
+/// are signed when the cluster is created and not exchanged any more (docs/protocol/wire.md 3.4).
+fn has_partials(kind: DutyKind) -> bool {
+    !matches!(kind, DutyKind::Signature | DutyKind::BuilderRegistration | DutyKind::InfoSync)
+}
+
+/// A set with its entries, each of them written by [`put_map_entry`] as field 1.
+pub(crate) fn write_set(duty: &proto::Duty, entries: &[u8]) -> Vec<u8> {
+    let mut out = Vec::with_capacity(entries.len() + 32);
+    put_bytes(1, &duty.encode_to_vec(), &mut out);
+    put_bytes(2, entries, &mut out);
+    out
+}
+
+/// The duty and the entries, each with key and value. Refuses more entries than a cluster can have.
+#[allow(clippy::type_complexity)]
+pub(crate) fn read_set(
+    bytes: &[u8],
+) -> Result<(proto::Duty, impl Iterator<Item = Result<(&[u8], &[u8]), Reject>>), Reject> {
+    let (mut duty, mut set) = (None, None);
+    for field in Fields::of(bytes) {
+        match field? {
+            Field::Bytes(1, bytes) => duty = Some(bytes),
+            Field::Bytes(2, bytes) => set = Some(bytes),
+            _ => {}
+        }
+    }
+    let duty = proto::Duty::decode(duty.ok_or(Reject::Missing("duty"))?)?;
+    let set = set.ok_or(Reject::Missing("data_set"))?;
+    if Fields::of(set).count() > MAX_ENTRIES {
+        return Err(Reject::TooManyEntries { limit: MAX_ENTRIES });
+    }
+    let entries = Fields::of(set).filter_map(|field| match field {
+        Ok(Field::Bytes(1, entry)) => Some(map_entry(entry)),
+        Ok(_) => None,
+        Err(reject) => Some(Err(reject)),
+    });
+    Ok((duty, entries))
+}
+
+fn shown(key: &[u8]) -> String {
+    String::from_utf8_lossy(key).chars().take(100).collect()
+}

@@ -1,0 +1,166 @@
+//! Consensus values: sets of unsigned duty data by validator (docs/protocol/wire.md 4.7). The entries are encoded in `duties/`.
+
+use std::collections::BTreeMap;
+
+use cluster::GroupKey;
+use cluster::hash::hash_bytes;
+use duty::{Content, DutyKind, Value};
+use eth::{PublicKeyBytes, Spec};
+use qbft::Hash;
+
+use super::duties::{aggregator, attester, payload, proposer, sync_committee};
+use super::{Codec, json, priorities};
+use crate::fields::{Field, Fields, map_entry, put_map_entry};
+use crate::reject::Reject;
+
+/// The most entries of a set. No cluster has as many validators.
+pub(crate) const MAX_ENTRIES: usize = 16_384;
+
+/// The most bytes of JSON for each byte of SSZ, and an allowance for field names.
+const MOST_JSON: usize = 8;
+const ROOM: usize = 4096;
+
+/// Makes a value from its content: encodes and hashes it. `spec` gives the forks of aggregates.
+pub fn value(spec: &Spec, content: Content) -> Value {
+    let set: BTreeMap<String, Vec<u8>> = match &content {
+        Content::Preferences(common) => return priorities::value(common.clone()),
+        Content::Attester(data) => entries(data.iter(), attester::encode_value),
+        Content::Proposer { key, proposal } => [(key.to_string(), proposer::encode_value(proposal))].into(),
+        Content::Aggregator(set) => {
+            entries(set.iter(), |aggregate| aggregator::encode_value(spec, aggregate))
+        }
+        Content::SyncContribution(set) => {
+            entries(set.iter(), |contributions| sync_committee::encode_value(contributions))
+        }
+        Content::PayloadAttestation(set) => {
+            entries(set.iter(), |vote| payload::encode_attestation_value(spec, vote))
+        }
+    };
+    let bytes = encode_set(set.iter().map(|(key, value)| (key.as_bytes(), value.as_slice())));
+    Value { hash: Hash(hash(&bytes)), content, bytes: bytes.into() }
+}
+
+/// The deterministic encoding of a set whose entries come in ascending order of their keys.
+pub fn encode_set<'a>(entries: impl IntoIterator<Item = (&'a [u8], &'a [u8])>) -> Vec<u8> {
+    let mut out = Vec::new();
+    for (key, value) in entries {
+        put_map_entry(1, key, value, &mut out);
+    }
+    out
+}
+
+/// The hash of a deterministic encoding: the hash tree root of its chunks, without the length (docs/protocol/wire.md
+/// 4.2).
+pub fn hash(encoding: &[u8]) -> [u8; 32] {
+    hash_bytes(encoding)
+}
+
+impl Codec {
+    /// Decodes a received value. Its hash is that of the deterministic encoding, whatever the order of the received
+    /// entries.
+    ///
+    /// # Errors
+    /// The value is malformed or padded, or duties of this kind have no values.
+    pub fn value(&self, kind: DutyKind, received: &[u8]) -> Result<Value, Reject> {
+        if let Some(known) = self.cache().value(kind, received) {
+            return Ok(known);
+        }
+        if kind == DutyKind::InfoSync {
+            let value = self.common_priorities(received)?;
+            self.cache().remember(kind, value.clone());
+            return Ok(value);
+        }
+        let set = read_set(received)?;
+        let content = self.content(kind, &set)?;
+        if set.values().any(|entry| json::is_text(entry)) {
+            // JSON needs a few times the bytes of SSZ. More is padding, which every node that votes for the value would
+            // forward.
+            let plain = self::value(&self.spec, content.clone()).bytes.len();
+            if received.len() > MOST_JSON * plain + ROOM {
+                return Err(Reject::Malformed("value: it is padded"));
+            }
+        }
+        let bytes = encode_set(set.iter().map(|(key, value)| (*key, *value)));
+        let value = Value { hash: Hash(hash(&bytes)), content, bytes: bytes.into() };
+        self.cache().remember(kind, value.clone());
+        Ok(value)
+    }
+
+    /// Frees the cached copies of blocks and other large values. A value that arrives again is decoded again.
+    pub fn forget_large_values(&self) {
+        self.cache().forget_large_values();
+    }
+
+    fn content(&self, kind: DutyKind, set: &BTreeMap<&[u8], &[u8]>) -> Result<Content, Reject> {
+        let preset = self.spec.preset;
+        match kind {
+            DutyKind::Attester => {
+                let data: BTreeMap<_, _> = contents(set, attester::decode_value)?;
+                Ok(Content::Attester(data.into()))
+            }
+            DutyKind::Proposer => {
+                let (Some((key, bytes)), 1) = (set.first_key_value(), set.len()) else {
+                    return Err(Reject::ProposalCount(set.len()));
+                };
+                let proposal = proposer::decode_value(preset, bytes)?.into();
+                Ok(Content::Proposer { key: group_key(key)?, proposal })
+            }
+            DutyKind::Aggregator => {
+                let aggregates = contents(set, |bytes| aggregator::decode_value(preset, bytes))?;
+                Ok(Content::Aggregator(aggregates.into()))
+            }
+            DutyKind::SyncContribution => {
+                let contributions = contents(set, |bytes| sync_committee::decode_value(preset, bytes))?;
+                Ok(Content::SyncContribution(contributions.into()))
+            }
+            DutyKind::PayloadAttestation => {
+                Ok(Content::PayloadAttestation(contents(set, payload::decode_attestation_value)?.into()))
+            }
+            other => Err(Reject::UnsupportedDuty(other)),
+        }
+    }
+
+    pub(super) fn cache(&self) -> std::sync::MutexGuard<'_, super::cache::Cache> {
+        // A panic cannot leave the cache inconsistent, because every change is a single call.
+        self.cache.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+    }
+}
+
+fn entries<'a, T: 'a>(
+    set: impl Iterator<Item = (&'a GroupKey, &'a T)>,
+    encode: impl Fn(&T) -> Vec<u8>,
+) -> BTreeMap<String, Vec<u8>> {
+    set.map(|(key, content)| (key.to_string(), encode(content))).collect()
+}
+
+fn contents<T>(
+    set: &BTreeMap<&[u8], &[u8]>,
+    decode: impl Fn(&[u8]) -> Result<T, Reject>,
+) -> Result<BTreeMap<GroupKey, T>, Reject> {
+    set.iter().map(|(key, bytes)| Ok((group_key(key)?, decode(bytes)?))).collect()
+}
+
+/// The entries of a set, by key. Other fields show that the message has another type or a newer version.
+fn read_set(set: &[u8]) -> Result<BTreeMap<&[u8], &[u8]>, Reject> {
+    let mut entries = BTreeMap::new();
+    for field in Fields::of(set) {
+        let Field::Bytes(1, entry) = field? else {
+            return Err(Reject::NotCanonical("a value"));
+        };
+        let (key, value) = map_entry(entry)?;
+        if entries.insert(key, value).is_some() {
+            return Err(Reject::TwiceTheKey);
+        }
+        if entries.len() > MAX_ENTRIES {
+            return Err(Reject::TooManyEntries { limit: MAX_ENTRIES });
+        }
+    }
+    if entries.is_empty() { Err(Reject::EmptySet) } else { Ok(entries) }
+}
+
+/// Reads a validator's key as it stands in sets: `0x` and 96 lower-case hex digits.
+pub(crate) fn group_key(text: &[u8]) -> Result<GroupKey, Reject> {
+    let text = std::str::from_utf8(text).map_err(|_| Reject::Key)?;
+    let key: PublicKeyBytes = text.parse().map_err(|_| Reject::Key)?;
+    if key.to_string() == text { Ok(GroupKey(key)) } else { Err(Reject::Key) }
+}
