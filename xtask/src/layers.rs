@@ -14,7 +14,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("dkg", &["eth", "bls", "qbft", "cluster"]),
     ("duty", &["eth", "bls", "qbft", "cluster", "slashing"]),
     ("wire", &["eth", "bls", "qbft", "cluster", "dkg", "duty"]),
-    ("sim", &["eth", "bls", "qbft", "cluster", "dkg", "slashing", "duty"]),
+    ("sim", &["eth", "bls", "qbft", "cluster", "dkg", "slashing", "duty", "wire"]),
     ("https", &[]),
     ("beacon", &["eth", "bls", "cluster", "duty", "https"]),
     ("signer", &["eth", "bls", "cluster", "slashing", "duty", "https"]),

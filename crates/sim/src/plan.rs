@@ -121,6 +121,8 @@ impl Plan {
         let mut random = Random::new(base ^ 0x0f00_f417);
         let mut settings = Settings { seed, ..settings(base, &mut random) };
         settings.split_keys = split_keys(base);
+        // Encoding every message is slow, so only some worlds have the uplink of a home.
+        settings.uplink_mbit = Random::new(base ^ 0x00b1_15ec).one_in(32).then_some(25);
         let checking = settings.split_keys.map_or(0, |_| DOPPELGANGER_SLOTS);
         let faults_end = slots.max(QUIET_SLOTS + 2) - QUIET_SLOTS + checking;
         let recovery = faults_end + checking;

@@ -31,6 +31,7 @@ mod rollback;
 mod settings;
 mod shorthand;
 mod stage;
+mod uplink;
 mod wall_time;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -54,6 +55,7 @@ use self::fees::FeeChange;
 use self::lies::Lie;
 use self::network::{Network, Packet};
 use self::queue::Queue;
+use self::uplink::Uplinks;
 use crate::byzantine::Program;
 use crate::checker::{Checker, Violation};
 use crate::cost::Meter;
@@ -94,6 +96,8 @@ pub struct World {
     pub(crate) cryptography: Cryptography,
     pub(crate) random: Random,
     network: Network,
+    /// None if messages take no time to send.
+    uplinks: Option<Uplinks>,
     queue: Queue,
     /// Empty between steps. Kept to reuse its memory.
     outputs: Vec<Output>,
@@ -237,6 +241,7 @@ impl World {
             fee_changes: Vec::new(),
             reached: WorldCoverage::default(),
             network: Network::default(),
+            uplinks: settings.uplink_mbit.map(|rate| Uplinks::new(rate, &spec)),
             now: Time(-500_000_000),
             nodes: Vec::new(),
             queue: Queue::default(),

@@ -86,7 +86,7 @@ fn a_node_restarts_after_its_machine_has_slept_but_not_when_wall_time_is_set_wro
     world.set_wall_time(1, 3_600_000);
     world.run_until_slot(26);
     assert!(is_wrong(&world, 1) && world.nodes[1].clock == Default::default(), "it keeps its own time");
-    world.check_everything(16..24).expect("every duty is published");
+    world.assert_nothing_missed(16..24);
 }
 
 #[test]

@@ -133,5 +133,5 @@ fn a_cluster_does_its_duties_by_other_rules_with_a_node_dead() {
     let mut world = World::new(Settings { rules, ..Settings::default() });
     world.crash(3);
     world.run_until_slot(18);
-    world.check_everything(8..16).expect("every duty is published");
+    world.assert_nothing_missed(8..16);
 }

@@ -241,10 +241,14 @@ impl Chain {
         let is_empty = builds == Builds::EmptyPayload;
         match builds {
             _ if !self.is_gloas(slot) => {
-                old_block(&self.old_contents(slot, randao_reveal, parent, (fees, is_empty)))
+                let mut contents = self.old_contents(slot, randao_reveal, parent, (fees, is_empty));
+                if let Builds::Blobs(count) = builds {
+                    add_blobs(&mut contents, count.into());
+                }
+                old_block(&contents)
             }
             Builds::Bid(gwei) => self.block_of_builder(slot, randao_reveal, parent, (fees, gwei)),
-            Builds::Payload(_) | Builds::EmptyPayload => {
+            Builds::Payload(_) | Builds::Blobs(_) | Builds::EmptyPayload => {
                 self.block_with_payload(slot, randao_reveal, parent, (fees, is_empty))
             }
         }
@@ -284,6 +288,14 @@ pub(super) const TRANSACTION: [u8; 1] = [2];
 
 /// The branch that a reorganisation has cut off before the epoch's checkpoint. Beacon nodes know it, and none follows it.
 pub const ORPHANED: u8 = 3;
+
+/// Adds blobs, each with its commitment and the proofs of its 128 cells.
+fn add_blobs(contents: &mut BlockContents, count: usize) {
+    contents.block.body.blob_kzg_commitments =
+        vec![Default::default(); count].try_into().expect("a few blobs");
+    contents.kzg_proofs = vec![Default::default(); 128 * count].try_into().expect("a few blobs");
+    contents.blobs = vec![Default::default(); count].try_into().expect("a few blobs");
+}
 
 /// A block as it was before Gloas.
 pub(super) fn old_block(contents: &BlockContents) -> Proposal {

@@ -181,10 +181,17 @@ impl World {
         if self.random.per_mille(self.settings.lost) {
             return self.break_connection(pair);
         }
+        let left_at = self.uplinks.as_mut().map_or(self.now, |uplinks| uplinks.send(from, self.now, &packet));
+        let after_ms = after_ms + (left_at.0 - self.now.0) / 1_000_000;
         if self.random.per_mille(self.settings.duplicated) {
             self.arrive_later(from, to, after_ms, packet.clone());
         }
         self.arrive_later(from, to, after_ms, packet);
+    }
+
+    /// How many bytes the node has sent. They are counted only in a world with an uplink.
+    pub fn bytes_sent(&self, node: usize) -> u64 {
+        self.uplinks.as_ref().map_or(0, |uplinks| uplinks.sent_by(node))
     }
 
     fn arrive_later(&mut self, from: usize, to: usize, after_ms: i64, packet: Packet) {

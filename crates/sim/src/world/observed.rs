@@ -29,7 +29,7 @@ impl World {
         }
     }
 
-    pub fn check_everything(&self, slots: Range<u64>) -> Verdict {
+    pub(crate) fn check_everything(&self, slots: Range<u64>) -> Verdict {
         self.expected(slots).into_iter().try_for_each(|(duty, seat)| self.check_published(duty, seat))
     }
 

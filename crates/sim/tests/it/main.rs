@@ -4,4 +4,5 @@ mod ceremonies;
 mod determinism;
 mod lasting_faults;
 mod liars;
+mod uplinks;
 mod worlds;

@@ -52,6 +52,8 @@ pub const PAYLOAD_GWEI: u64 = 40_000_000;
 pub enum Builds {
     /// An own payload with transactions. It may report what that pays, in Gwei.
     Payload(Option<u64>),
+    /// An own payload with transactions and, before Gloas, so many blobs.
+    Blobs(u8),
     /// An own payload without transactions.
     EmptyPayload,
     /// From Gloas on a builder's bid of so many Gwei, whatever it was asked for.
@@ -62,7 +64,7 @@ impl Builds {
     pub(in crate::world) fn reported_gwei(self) -> Option<u64> {
         match self {
             Builds::Payload(reported) => reported,
-            Builds::EmptyPayload | Builds::Bid(_) => None,
+            Builds::Blobs(_) | Builds::EmptyPayload | Builds::Bid(_) => None,
         }
     }
 }
