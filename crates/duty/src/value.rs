@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use cluster::GroupKey;
 use eth::{
-    Attestation, AttestationData, AttesterDuty, PayloadAttestationData, Proposal, SyncCommitteeContribution,
+    Attestation, AttestationData, AttesterDuty, PayloadAttestationData, Proposal, Root,
+    SyncCommitteeContribution,
 };
 use qbft::Hash;
 
@@ -60,6 +61,15 @@ impl Content {
             Content::SyncContribution(set) => set.len(),
             Content::PayloadAttestation(set) => set.len(),
             Content::Preferences(_) => 0,
+        }
+    }
+
+    /// The block that the attestations are for, or that the block builds on.
+    pub(crate) fn basis(&self) -> Option<Root> {
+        match self {
+            Content::Proposer { proposal, .. } => Some(proposal.parent_root()),
+            Content::Attester(set) => set.values().next().map(|datum| datum.data.beacon_block_root),
+            _ => None,
         }
     }
 
@@ -136,14 +146,14 @@ pub struct AttesterDatum {
     pub duty: AttesterDuty,
 }
 
-/// A verified consensus message, with the values that it and its justification name.
+/// A verified consensus message, with the values that came with it.
 #[derive(Clone, Debug)]
 pub struct ConsensusMessage {
     /// The instance it belongs to.
     pub duty: crate::Duty,
     /// What it says.
     pub message: qbft::Message,
-    /// The preimages of every hash in it.
+    /// Values whose hashes are in the message or its justification: all of them if [`crate::ConsensusRules::votes_carry_values`].
     pub values: Vec<Value>,
 }
 

@@ -12,13 +12,11 @@
 //! reach us and it accepts ours. Messages to a peer that disconnects are dropped, and the ceremony sends them again
 //! when the peer joins again.
 //!
-//! **Never here:** what a message means for the ceremony (`dkg`), journals and files (`setup`).
+//! **Never here:** the encodings of messages (`wire::ceremony`), what a message means for the ceremony (`dkg`), journals and files
+//! (`setup`).
 //!
 //! **Read next:** [`Host`], then [`Codec`], then `sync.rs`.
 
-mod channel;
-mod charon_version;
-mod codec;
 mod endorsement_requests;
 mod host;
 mod inbox;
@@ -29,15 +27,10 @@ mod send;
 mod sync;
 
 use qbft::PeerIndex;
+use wire::ceremony::{CharonVersion, Codec, IncomingMessage};
 
 use crate::config::HostConfig;
 
-pub use crate::wire::Reject;
-pub use channel::{Channel, IncomingMessage};
-pub use charon_version::CharonVersion;
-pub use codec::Codec;
-#[cfg(feature = "fuzzing")]
-pub(crate) use codec::response;
 pub use host::Host;
 
 /// The configuration of a key ceremony's host.

@@ -27,7 +27,6 @@ use std::time::Duration;
 use cluster::{Lock, NodePublicKey};
 use dkg::{Plan, Stage};
 use net::RelaySource;
-pub use net::ceremony::CharonVersion;
 use net::ceremony::Host;
 use net::{PeerAddress, peers};
 use qbft::PeerIndex;
@@ -36,6 +35,7 @@ use store::ledger_control::LedgerControl;
 use store::names;
 use store::{cluster_files, directory};
 use tokio_util::sync::CancellationToken;
+pub use wire::ceremony::CharonVersion;
 
 use crate::Error;
 use event_loop::CeremonyLoop;

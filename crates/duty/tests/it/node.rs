@@ -67,11 +67,13 @@ impl Node {
             me: ME,
             peers: 4,
             threshold: 3,
+            rules: duty::ConsensusRules::CHARON,
             validators: keys(settings.validators).map(|key| (key, validator.clone())).collect(),
             takes_builders: false,
             min_bid_gwei: 0,
             nonce: [1; 16],
             trusts_ledger: true,
+            doppelganger_epochs: 0,
         };
         change(&mut config);
         let spec = config.spec.clone();
@@ -100,7 +102,7 @@ impl Node {
                 if let Output::Send { to: To::All, duty, draft, values } = output {
                     let message = draft.clone().signed(ME, Arc::from([]));
                     let message = ConsensusMessage { duty: *duty, message, values: values.clone() };
-                    inputs.push_back(Input::Consensus(message));
+                    inputs.push_back(sim::world::from_signer(message));
                 }
             }
             all.extend(outputs);
@@ -168,13 +170,17 @@ impl Node {
 
     /// The own beacon node answers what it would have the cluster agree on.
     pub(crate) fn fetched(&mut self, duty: Duty, value: &Value) -> Outputs {
-        self.step(Input::Fetched { duty, value: value.clone(), payload_gwei: None })
+        let value = value.clone();
+        self.step(match duty.kind {
+            duty::DutyKind::InfoSync => Input::Priorities { slot: duty.slot, value },
+            _ => Input::Fetched { duty, value, info: duty::FetchInfo::default() },
+        })
     }
 
     /// A peer says that, showing these values.
     pub(crate) fn hear(&mut self, duty: Duty, message: Message, values: &[&Value]) -> Outputs {
         let values = values.iter().copied().cloned().collect();
-        self.step(Input::Consensus(ConsensusMessage { duty, message, values }))
+        self.step(sim::world::from_signer(ConsensusMessage { duty, message, values }))
     }
 
     /// The leader of the round proposes the value; after the first round a quorum has left the one before.
@@ -327,7 +333,9 @@ impl Outputs {
     }
 
     pub(crate) fn fetched(&self) -> Vec<(Duty, &Fetch)> {
-        self.all(|output| if let Output::Fetch { duty, what } = output { Some((*duty, what)) } else { None })
+        self.all(
+            |output| if let Output::Fetch { duty, what, .. } = output { Some((*duty, what)) } else { None },
+        )
     }
 
     /// How many signatures are to be verified.

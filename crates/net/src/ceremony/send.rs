@@ -1,23 +1,23 @@
 //! Sends the messages of a ceremony. Each is repeated until the peer has read it or disconnects.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::AsyncWriteExt;
-use libp2p::Stream;
+use libp2p::{Stream, StreamProtocol};
+use parking_lot::Mutex;
 use qbft::PeerIndex;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use wire::ceremony::{Channel, CharonVersion, IncomingMessage, OutgoingMessage, Subject};
 
-use super::codec::{OutgoingMessage, Subject};
 use super::inbox::Inbox;
 use super::peer_table::PeerTable;
-use super::{Channel, CharonVersion, IncomingMessage};
-use crate::frame::{self, Budget, FrameError};
+use crate::frame::{self, Budget, Frame, FrameError};
 use crate::roster::Roster;
 use crate::send::{RETRY_PAUSE, SendError, read_to_end, stream_error};
 use crate::streams::Control;
@@ -76,7 +76,7 @@ impl CeremonySender {
     /// Cancels the last message of the same subject.
     fn replace(&self, outgoing: &OutgoingMessage, cancel: CancellationToken) {
         let subject = (outgoing.to, outgoing.channel, outgoing.subject);
-        let mut in_flight = self.0.in_flight.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut in_flight = self.0.in_flight.lock();
         if let Some(before) = in_flight.insert(subject, cancel) {
             before.cancel();
         }
@@ -115,9 +115,13 @@ impl CeremonySender {
 
     async fn try_send(&self, outgoing: &OutgoingMessage) -> Result<(), SendError> {
         let id = self.0.roster.id(outgoing.to).expect("every peer with a session is an operator");
-        let protocol = self.0.charon_version.protocol(outgoing.channel);
+        let protocol = StreamProtocol::new(self.0.charon_version.protocol(outgoing.channel));
         let (_, mut stream) = self.0.control.open(id, vec![protocol]).await?;
-        outgoing.frame.write(&mut stream).await.map_err(stream_error)?;
+        let frame = match outgoing.channel {
+            Channel::Shares => Frame::secret(&outgoing.bytes),
+            _ => Frame::new(&outgoing.bytes),
+        };
+        frame.write(&mut stream).await.map_err(stream_error)?;
         stream.close().await.map_err(stream_error)?;
         match outgoing.channel {
             Channel::Endorse => self.read_endorsement(outgoing.to, &mut stream).await,

@@ -120,14 +120,26 @@ impl World {
         if runs(&node) { node } else { others().unwrap_or(node) }
     }
 
+    /// The running nodes of other operators from which a request of this node gets an answer.
+    pub(super) fn reachable_from(&self, node: usize) -> Vec<usize> {
+        let is_lost = |way| self.network.cut.contains(&way) || self.network.silent.contains(&way);
+        let mut peers = self.peers_of(node);
+        peers.retain(|&peer| {
+            self.is_running(peer)
+                && !is_lost((node, peer))
+                && !is_lost((peer, node))
+                && !self.is_broken(node, peer)
+        });
+        peers
+    }
+
     fn is_broken(&self, a: usize, b: usize) -> bool {
         self.network.broken.get(&(a.min(b), a.max(b))).is_some_and(|until| self.now < *until)
     }
 
     /// Peers exchange versions and the time once they are connected.
     fn send_version(&mut self, from: usize, to: usize) {
-        let [theirs, own] = [from, to].map(|node| self.nodes[node].clock.local(self.now).0);
-        self.input_in(to, 240, Input::PeerClock { peer: self.peer(from), ahead_ns: theirs - own });
+        self.measure_clock(to, from);
         if let Some(reads_plural_contributions) = self.nodes[from].reads_plurals {
             let peer = self.peer(from);
             self.input_in(to, 250, Input::PeerTold { peer, reads_plural_contributions });
@@ -169,10 +181,17 @@ impl World {
         if self.random.per_mille(self.settings.lost) {
             return self.break_connection(pair);
         }
+        let left_at = self.uplinks.as_mut().map_or(self.now, |uplinks| uplinks.send(from, self.now, &packet));
+        let after_ms = after_ms + (left_at.0 - self.now.0) / 1_000_000;
         if self.random.per_mille(self.settings.duplicated) {
             self.arrive_later(from, to, after_ms, packet.clone());
         }
         self.arrive_later(from, to, after_ms, packet);
+    }
+
+    /// How many bytes the node has sent. They are counted only in a world with an uplink.
+    pub fn bytes_sent(&self, node: usize) -> u64 {
+        self.uplinks.as_ref().map_or(0, |uplinks| uplinks.sent_by(node))
     }
 
     fn arrive_later(&mut self, from: usize, to: usize, after_ms: i64, packet: Packet) {
@@ -183,7 +202,7 @@ impl World {
             self.schedule(self.now.plus_ms(after_ms), Event::LiarReceives { node: to, from, packet });
         }
         let input = match packet {
-            Packet::Consensus(message) => Input::Consensus(message),
+            Packet::Consensus(message) => Input::Consensus { from: self.peer(from), message },
             Packet::Partials(set) => Input::Partials { from: self.peer(from), set },
             Packet::WatermarkQuery { asker, id, query } => {
                 self.askers.insert(id, asker);

@@ -1,5 +1,9 @@
 //! The settings of a world.
 
+use duty::ConsensusRules;
+
+use super::doppelganger::SplitKeys;
+
 /// The settings of a world.
 #[derive(Clone, Debug)]
 pub struct Settings {
@@ -7,6 +11,8 @@ pub struct Settings {
     pub seed: u64,
     /// Number of operators.
     pub nodes: usize,
+    /// The rules of consensus. Unless votes carry values, PREPAREs and COMMITs are sent without them.
+    pub rules: ConsensusRules,
     /// Number of validators.
     pub validators: u8,
     /// One of them proposes every so many slots; 0 for never.
@@ -27,6 +33,8 @@ pub struct Settings {
     pub asks_who_aggregates: bool,
     /// Least and greatest delay of a message.
     pub delay_ms: (i64, i64),
+    /// The bandwidth of each node's uplink in Mbit/s. None if messages take no time to send, which is faster to simulate.
+    pub uplink_mbit: Option<u64>,
     /// Messages in a thousand that arrive twice.
     pub duplicated: u64,
     /// Messages in a thousand that are lost, and their connection with them.
@@ -41,6 +49,8 @@ pub struct Settings {
     pub head_ms: Option<i64>,
     /// The epoch in which the chain forks from Fulu to Gloas. None if it does not.
     pub gloas_from: Option<u64>,
+    /// How the cluster begins if its keys were split. None for new keys, which need no doppelganger check.
+    pub split_keys: Option<SplitKeys>,
 }
 
 impl Default for Settings {
@@ -48,6 +58,7 @@ impl Default for Settings {
         Settings {
             seed: 1,
             nodes: 4,
+            rules: ConsensusRules::CHARON,
             validators: 8,
             propose_every: 4,
             committee_length: 64,
@@ -58,6 +69,7 @@ impl Default for Settings {
             one_selection_per_request: false,
             asks_who_aggregates: false,
             delay_ms: (5, 60),
+            uplink_mbit: None,
             duplicated: 0,
             lost: 0,
             has_real_signatures: false,
@@ -65,6 +77,7 @@ impl Default for Settings {
             is_observed: true,
             head_ms: Some(2_000),
             gloas_from: None,
+            split_keys: None,
         }
     }
 }

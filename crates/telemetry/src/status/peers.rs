@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use eth::Root;
-use net::wire::PeerInfo;
 use parking_lot::{Mutex, MutexGuard};
 use qbft::PeerIndex;
+use wire::charon::PeerInfo;
 
 /// The latest report of each peer. It stays when the peer disconnects, because that event may arrive after the report of the next
 /// connection. Each new connection requests a new report.

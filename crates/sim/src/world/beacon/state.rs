@@ -24,6 +24,10 @@ pub struct Beacon {
     pub knows_parents: bool,
     /// The branch that its execution client has not verified.
     pub unverified: Option<u8>,
+    /// Whether it gives attestation data and blocks on that branch, against the Beacon API.
+    pub answers_while_optimistic: bool,
+    /// Whether it reports the first validator as slashed.
+    pub reports_slashing: bool,
     /// Whether it has aggregates and contributions.
     pub aggregates: bool,
     /// Votes in its aggregates.
@@ -48,6 +52,8 @@ pub const PAYLOAD_GWEI: u64 = 40_000_000;
 pub enum Builds {
     /// An own payload with transactions. It may report what that pays, in Gwei.
     Payload(Option<u64>),
+    /// An own payload with transactions and, before Gloas, so many blobs.
+    Blobs(u8),
     /// An own payload without transactions.
     EmptyPayload,
     /// From Gloas on a builder's bid of so many Gwei, whatever it was asked for.
@@ -58,7 +64,7 @@ impl Builds {
     pub(in crate::world) fn reported_gwei(self) -> Option<u64> {
         match self {
             Builds::Payload(reported) => reported,
-            Builds::EmptyPayload | Builds::Bid(_) => None,
+            Builds::Blobs(_) | Builds::EmptyPayload | Builds::Bid(_) => None,
         }
     }
 }
@@ -113,6 +119,8 @@ impl Default for Beacon {
             fee_recipient: FEE_RECIPIENT,
             knows_parents: true,
             unverified: None,
+            answers_while_optimistic: false,
+            reports_slashing: false,
             aggregates: true,
             votes: 30,
             participants: 6,

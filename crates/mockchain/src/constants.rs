@@ -1,0 +1,41 @@
+//! Constants of this chain, and the limits of its memory.
+
+use eth::Address;
+
+/// Gas limit of every payload.
+pub(crate) const GAS_LIMIT: u64 = 60_000_000;
+/// Base fee of every payload, wei.
+pub(crate) const BASE_FEE_PER_GAS_WEI: u64 = 7;
+/// Effective balance of every validator, Gwei.
+pub(crate) const BALANCE_GWEI: u64 = 32_000_000_000;
+/// The fee recipient of a proposer whose client sent none.
+pub(crate) const UNPREPARED_FEE_RECIPIENT: Address = Address([0; 20]);
+/// The value of a block in the headers of a produced block, wei. No one is paid on this chain.
+pub(crate) const BLOCK_VALUE_WEI: u64 = 1_000_000_000;
+/// What a builder's bid pays the proposer since Gloas, Gwei.
+pub(crate) const BID_GWEI: u64 = 1;
+/// How far a message may be ahead of the clock, nanoseconds: `MAXIMUM_GOSSIP_CLOCK_DISPARITY`.
+pub(crate) const CLOCK_DISPARITY_NS: i64 = 500_000_000;
+/// Blobs in a block at most; more than any fork planned so far allows.
+pub(crate) const BLOBS_AT_MOST: usize = 32;
+/// How far the time in a registration with builders may be ahead of the clock, seconds.
+pub(crate) const REGISTRATION_AHEAD_SECONDS: u64 = 10;
+/// `MIN_VALIDATOR_WITHDRAWABILITY_DELAY`, in every preset.
+pub(crate) const WITHDRAWABILITY_DELAY_EPOCHS: u64 = 256;
+/// Epochs for which a fee recipient stays valid after the one in which a client sent it.
+pub(crate) const PREPARED_EPOCHS: u64 = 2;
+
+/// Blocks kept; the oldest are dropped first.
+pub(crate) const BLOCKS_KEPT: usize = 4096;
+/// Blocks whose bodies are kept.
+pub(crate) const BODIES_KEPT: usize = 64;
+/// Epochs of duties, attestations and received messages kept.
+pub(crate) const EPOCHS_KEPT: u64 = 128;
+/// Signed attestations kept for each validator, to find contradictions.
+pub(crate) const VOTES_KEPT: usize = 256;
+/// Validators a chain may have.
+pub(crate) const VALIDATORS_AT_MOST: usize = 65_536;
+/// Events a slow reader may lag behind before it loses some.
+pub(crate) const EVENTS_BUFFERED: usize = 8192;
+/// Bytes of a request's body at most: a block with every blob has a few.
+pub(crate) const BODY_BYTES: usize = 16 << 20;

@@ -1,0 +1,246 @@
+//! The embedded beacon chain: a Beacon API server that validates messages as a real beacon node does.
+//!
+//! ```text
+//!   server ── requests ──► validation ── signatures verified ──► state ── events ──► server (SSE)
+//!                                                                  │
+//!                    schedule   tree   finality   history   pool   message_log
+//! ```
+//!
+//! The chain is at Fulu from genesis on. It has no beacon states: no deposits and no rewards, and the "state root" of a block is a
+//! hash over the blocks before it. Everything that duties depend on is as on a real chain: committees, aggregators, the sync
+//! committee, proposers, parents, checkpoints, justification, exits and slashing rules. A [`Scenario`] adds a builder, blobs, a
+//! reorg, or a network that includes only aggregated attestations.
+//!
+//! **Never here:** code that a production cluster needs; nodes and validator clients (`devnet`).
+//!
+//! **Terms.** The *message log* is the chain's record of which messages arrived when.
+//!
+//! **Read next:** [`Chain`], then `validation.rs` and `state.rs`.
+
+// This crate may read the clock; the files of `contents/sized` are compiled once for each preset.
+#![allow(clippy::disallowed_types, clippy::disallowed_methods, clippy::duplicate_mod)]
+
+mod clock;
+mod config;
+mod constants;
+mod contents;
+mod error;
+mod event;
+mod finality;
+mod history;
+mod keys;
+mod known;
+mod message_log;
+mod pool;
+mod rejection;
+mod scenario;
+mod schedule;
+mod server;
+mod state;
+mod tree;
+mod validation;
+
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use eth::{Address, Epoch, Fork, Root, Slot, Spec, ValidatorIndex};
+use tokio::net::TcpListener;
+use tokio::sync::{Semaphore, broadcast};
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use url::Url;
+
+pub use clock::Clock;
+pub use config::ChainConfig;
+pub use error::Error;
+pub use event::{Event, Reorganization};
+pub use keys::interop_key;
+pub use message_log::*;
+pub use rejection::Rejection;
+pub use scenario::{LaterFork, Reorg, Scenario};
+
+use self::state::ChainState;
+
+/// Batches of signatures verified at the same time.
+const VERIFICATIONS: usize = 2;
+
+/// A running chain. Ends when dropped.
+#[derive(Debug)]
+pub struct Chain {
+    shared: Arc<Shared>,
+    address: SocketAddr,
+    server: JoinHandle<()>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Shared {
+    state: Mutex<ChainState>,
+    clock: Clock,
+    events: broadcast::Sender<Event>,
+    verifications: Semaphore,
+    /// Held while a request of validator messages is validated.
+    one_request: Semaphore,
+    /// Held while a block is validated.
+    one_block: Semaphore,
+    ended: CancellationToken,
+}
+
+/// The head and the checkpoints of a chain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ChainStatus {
+    /// Slot of the head block.
+    pub head: Slot,
+    /// The justified epoch.
+    pub justified: Epoch,
+    /// The finalized epoch.
+    pub finalized: Epoch,
+}
+
+impl Chain {
+    /// Starts a chain with the machine's clock.
+    ///
+    /// # Errors
+    /// [`Error::Options`] when the configuration makes no chain, [`Error::Listen`] when the address is taken.
+    pub async fn start(config: ChainConfig) -> Result<Chain, Error> {
+        let clock = Clock::Wall { genesis_time: config.genesis_time };
+        Chain::start_by(clock, config).await
+    }
+
+    /// Starts a chain with the caller's clock.
+    ///
+    /// # Errors
+    /// As [`Chain::start`].
+    pub async fn start_by(clock: Clock, config: ChainConfig) -> Result<Chain, Error> {
+        let state = ChainState::new(&config)?;
+        let listen_error = |why| Error::Listen { address: config.listen, why };
+        let listener = TcpListener::bind(config.listen).await.map_err(listen_error)?;
+        let address = listener.local_addr().map_err(listen_error)?;
+        let shared = Arc::new(Shared {
+            state: Mutex::new(state),
+            clock,
+            events: broadcast::Sender::new(constants::EVENTS_BUFFERED),
+            verifications: Semaphore::new(VERIFICATIONS),
+            one_request: Semaphore::new(1),
+            one_block: Semaphore::new(1),
+            ended: CancellationToken::new(),
+        });
+        let server = tokio::spawn(server::serve(listener, Arc::clone(&shared)));
+        Ok(Chain { shared, address, server })
+    }
+
+    /// Where the Beacon API is.
+    pub fn url(&self) -> Url {
+        Url::parse(&format!("http://{}/", self.address)).expect("an address makes a URL")
+    }
+
+    /// The chain's configuration.
+    pub fn spec(&self) -> Spec {
+        self.shared.state().spec().clone()
+    }
+
+    /// Nanoseconds since genesis.
+    pub fn now_ns(&self) -> i64 {
+        self.shared.clock.now_ns()
+    }
+
+    /// The head and the checkpoints of a chain.
+    pub fn status(&self) -> ChainStatus {
+        let state = self.shared.state();
+        let head = state.tree().head();
+        ChainStatus {
+            head: head.header.slot,
+            justified: head.finality.current_justified.epoch,
+            finalized: head.finality.finalized.epoch,
+        }
+    }
+
+    /// A copy of the message log.
+    pub fn messages(&self) -> MessageLog {
+        self.shared.state().messages().clone()
+    }
+
+    /// The state of a slot's duties so far.
+    pub fn slot(&self, slot: Slot) -> SlotOutcome {
+        self.shared.state().slot_outcome(slot)
+    }
+
+    /// The validators that have to attest in a slot.
+    pub fn attesters(&self, slot: Slot) -> Vec<ValidatorIndex> {
+        self.shared.state().attesters(slot)
+    }
+
+    /// The validator that has to propose in a slot.
+    pub fn proposer(&self, slot: Slot) -> ValidatorIndex {
+        self.shared.state().schedule().proposer(slot)
+    }
+
+    /// The members of the sync committee that signs in a slot, by position. In the last slot of a period that is the
+    /// next period's committee, as on a real chain.
+    pub fn sync_committee(&self, slot: Slot) -> Vec<ValidatorIndex> {
+        self.shared.state().schedule().sync_committee_signing(slot).seats().to_vec()
+    }
+
+    /// Whether a validator has attester and proposer duties in an epoch. After its exit it may still be in the sync
+    /// committee.
+    pub fn is_active(&self, validator: ValidatorIndex, epoch: Epoch) -> bool {
+        self.shared.state().schedule().is_active(validator, epoch)
+    }
+
+    /// The fee recipient of a validator's block in a slot, if its client sent it in that epoch or the two before, or since Gloas if
+    /// it sent proposer preferences.
+    pub fn prepared(&self, validator: ValidatorIndex, slot: Slot) -> Option<Address> {
+        self.shared.state().fee_recipient(validator, slot)
+    }
+
+    /// The slot of the block that included a validator's attestation, if the head's branch has one.
+    pub fn inclusion(&self, slot: Slot, validator: ValidatorIndex) -> Option<Slot> {
+        self.shared.state().tree().inclusion(slot, validator)
+    }
+
+    /// The head that a correct attestation of a slot names.
+    pub fn right_head(&self, slot: Slot) -> Option<Root> {
+        let state = self.shared.state();
+        state.tree().ancestor(&state.tree().head().root, slot).map(|block| block.root)
+    }
+
+    /// The members of the payload committee of a slot, by seat; none before Gloas.
+    pub fn payload_committee(&self, slot: Slot) -> Vec<ValidatorIndex> {
+        let state = self.shared.state();
+        if state.fork_of(slot) < Fork::Gloas { Vec::new() } else { state.schedule().payload_committee(slot) }
+    }
+
+    /// All events from now on.
+    pub fn subscribe(&self) -> broadcast::Receiver<Event> {
+        self.shared.events.subscribe()
+    }
+
+    /// Ends the chain; open requests are cut off.
+    pub async fn stop(mut self) {
+        self.shared.ended.cancel();
+        // The server ends after its streams. Its result has no information.
+        let _ = (&mut self.server).await;
+    }
+}
+
+impl Drop for Chain {
+    fn drop(&mut self) {
+        self.shared.ended.cancel();
+    }
+}
+
+impl Shared {
+    pub(crate) fn state(&self) -> MutexGuard<'_, ChainState> {
+        self.state.lock().expect("nothing panics while it holds the state")
+    }
+
+    pub(crate) fn now_ns(&self) -> i64 {
+        self.clock.now_ns()
+    }
+
+    /// Sends events to all subscribers. Without subscribers there is nothing to do.
+    pub(crate) fn publish(&self, events: Vec<Event>) {
+        for event in events {
+            let _ = self.events.send(event);
+        }
+    }
+}

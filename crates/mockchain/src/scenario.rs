@@ -1,0 +1,114 @@
+//! Extra conditions on an embedded chain.
+
+use std::str::FromStr;
+
+use eth::{Epoch, Fork, Slot, ValidatorIndex};
+
+use super::constants::BLOBS_AT_MOST;
+use crate::Error;
+
+/// Extra conditions on an embedded chain. The default has none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Scenario {
+    /// Blocks include only received aggregates and contributions, as on a large network. Otherwise they include every attestation
+    /// and signature.
+    pub only_aggregates: bool,
+    /// There is a builder, which makes the blocks of registered validators unless they ask for a boost of 0.
+    pub builder: bool,
+    /// Blobs in each block, at most 32. Commitments and proofs are made up but have the right size.
+    pub blobs: usize,
+    /// `MAX_SEED_LOOKAHEAD`: an exit in a block of epoch `e` takes effect in epoch `e + 1 + this`. At least 1, since
+    /// the duties of the next epoch are already fixed.
+    pub exit_lookahead_epochs: u64,
+    /// A reorg that drops blocks.
+    pub reorg: Option<Reorg>,
+    /// The last epoch that is justified, as if too few validators attested afterwards.
+    pub last_justified: Option<Epoch>,
+    /// The first validator that sits in a single sync subcommittee, as nearly all do on a large network. Those before it may sit in
+    /// several, and without it all may.
+    pub one_subcommittee_from: Option<ValidatorIndex>,
+    /// Slots of an epoch, if not those of the preset.
+    pub slots_per_epoch: Option<u64>,
+    /// A fork after genesis.
+    pub fork: Option<LaterFork>,
+}
+
+/// A fork that begins in a later epoch. The chain begins at Fulu.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LaterFork {
+    /// The fork: Gloas.
+    pub fork: Fork,
+    /// Its first epoch.
+    pub epoch: Epoch,
+}
+
+/// A block that builds on an earlier one than the head. If that changes the dependent root of an epoch, its duties are
+/// shuffled again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Reorg {
+    /// The first block from this slot on causes the reorg. In the first slot of an epoch it changes the duties of the
+    /// next.
+    pub at: Slot,
+    /// The reorg drops the blocks of this many slots before it: 1 to the slots of an epoch.
+    pub depth: u64,
+}
+
+impl Default for Scenario {
+    fn default() -> Scenario {
+        Scenario {
+            only_aggregates: false,
+            builder: false,
+            blobs: 0,
+            exit_lookahead_epochs: 4,
+            reorg: None,
+            last_justified: None,
+            one_subcommittee_from: None,
+            slots_per_epoch: None,
+            fork: None,
+        }
+    }
+}
+
+impl FromStr for LaterFork {
+    type Err = String;
+
+    /// Reads `gloas@2`.
+    fn from_str(text: &str) -> Result<LaterFork, String> {
+        let (name, epoch) =
+            text.split_once('@').ok_or("expected a fork and its first epoch, as in gloas@2")?;
+        let fork: Fork = name.parse().map_err(|why: eth::UnknownFork| why.to_string())?;
+        if fork != Fork::Gloas {
+            return Err(format!("the chain forks to {} only, not to {fork}", Fork::Gloas));
+        }
+        match epoch.parse() {
+            Ok(0) => Err("the chain begins before the fork: its first epoch is 1 at least".to_owned()),
+            Ok(epoch) => Ok(LaterFork { fork, epoch: Epoch(epoch) }),
+            Err(_) => Err(format!("{epoch:?} is no epoch")),
+        }
+    }
+}
+
+impl Scenario {
+    /// Refuses impossible values.
+    pub(crate) fn check(&self, slots_per_epoch: u64) -> Result<(), Error> {
+        let refuse = |why: String| Err(Error::Options(why));
+        if slots_per_epoch == 0 {
+            return refuse("an epoch has a slot at least".to_owned());
+        }
+        if self.blobs > BLOBS_AT_MOST {
+            return refuse(format!("{} blobs; a block takes {BLOBS_AT_MOST} at most", self.blobs));
+        }
+        if self.exit_lookahead_epochs == 0 {
+            return refuse("an exit takes effect an epoch later at the earliest".to_owned());
+        }
+        match self.reorg {
+            Some(Reorg { depth, .. }) if depth == 0 || depth > slots_per_epoch => {
+                refuse(format!("a reorg of {depth} slots; it takes 1 to an epoch's"))
+            }
+            Some(Reorg { at, depth }) if at.0 <= depth => {
+                refuse(format!("a reorg of {depth} slots at slot {at} would drop genesis"))
+            }
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! Requests for blocks.
+
+use axum::extract::{Path, State};
+use axum::response::{IntoResponse, Response};
+use eth::Slot;
+use serde_json::{Value, json};
+
+use super::Api;
+use super::reply::{Refusal, consensus_version, json_body, state_data};
+use crate::tree::{Block, Tree};
+
+pub(super) async fn root(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
+    let state = chain.state();
+    let block = find(state.tree(), state.spec().slots_per_epoch, &id)?;
+    Ok(state_data(json!({ "root": block.root })))
+}
+
+pub(super) async fn header(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
+    let state = chain.state();
+    let tree = state.tree();
+    Ok(state_data(header_of(tree, find(tree, state.spec().slots_per_epoch, &id)?)))
+}
+
+/// Only the latest blocks have a body, and the genesis block has none.
+pub(super) async fn block(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
+    let state = chain.state();
+    let block = find(state.tree(), state.spec().slots_per_epoch, &id)?;
+    let gone = || Refusal::not_found(format!("the body of block {id} is not kept"));
+    let body = state.body(&block.root).ok_or_else(gone)?;
+    let contents: Value =
+        serde_json::from_slice(&body.to_json()).map_err(|why| Refusal::bad_request(why.to_string()))?;
+    // Before Gloas the block is in its contents.
+    let signed = contents.get("signed_block").unwrap_or(&contents);
+    let answer = json!({
+        "version": body.fork(),
+        "execution_optimistic": false,
+        "finalized": false,
+        "data": signed,
+    });
+    Ok((consensus_version(body.fork()), json_body(answer)).into_response())
+}
+
+/// The head's header; filters are not supported.
+pub(super) async fn headers(State(chain): Api) -> Response {
+    let state = chain.state();
+    state_data([header_of(state.tree(), state.tree().head())])
+}
+
+/// The block that an identifier of the Beacon API names; where it names a slot, one on the branch of the head.
+pub(super) fn find<'a>(tree: &'a Tree, slots_per_epoch: u64, id: &str) -> Result<&'a Block, Refusal> {
+    let head = tree.head();
+    let checkpoint = |checkpoint: eth::Checkpoint| {
+        tree.ancestor(&head.root, Slot(checkpoint.epoch.0.saturating_mul(slots_per_epoch)))
+    };
+    let block = match id {
+        "head" => Some(head),
+        "genesis" => tree.block(&tree.genesis()),
+        "finalized" => checkpoint(head.finality.finalized),
+        "justified" => checkpoint(head.finality.current_justified),
+        root if root.starts_with("0x") => {
+            let root = root.parse().map_err(|why| Refusal::bad_request(format!("block {id}: {why}")))?;
+            tree.block(&root)
+        }
+        slot => {
+            let slot = slot.parse().map_err(|_| Refusal::bad_request(format!("{id} names no block")))?;
+            tree.canonical(slot)
+        }
+    };
+    block.ok_or_else(|| Refusal::not_found(format!("no block {id}")))
+}
+
+fn header_of(tree: &Tree, block: &Block) -> Value {
+    let canonical = tree.canonical(block.header.slot).is_some_and(|there| there.root == block.root);
+    let header = json!({ "message": block.header, "signature": block.signature });
+    json!({ "root": block.root, "canonical": canonical, "header": header })
+}

@@ -1,0 +1,97 @@
+//! Bodies of requests: lists in JSON or SSZ.
+
+use std::sync::Arc;
+
+use axum::body::Bytes;
+use axum::http::{HeaderMap, StatusCode};
+use eth::{Container, DecodeError, Fork, Preset, Slot, split_list};
+use serde::de::DeserializeOwned;
+use serde_json::value::RawValue;
+
+use super::reply::{CONSENSUS_VERSION, Refusal, is_ssz, read_json, text};
+use crate::state::ValidatorMessage;
+use crate::{Shared, validation};
+
+/// A list of containers that are the same in every preset.
+pub(super) fn read_list<T: Container + DeserializeOwned>(
+    headers: &HeaderMap,
+    body: &Bytes,
+) -> Result<Vec<T>, Refusal> {
+    if !is_ssz(headers) {
+        return read_json(body);
+    }
+    let items = split_list(T::ssz_size(), body).map_err(invalid)?;
+    items.into_iter().map(T::from_ssz).collect::<Result<_, _>>().map_err(invalid)
+}
+
+/// Decodes containers whose layout depends on the preset.
+#[derive(Clone, Copy)]
+pub(super) struct Reader<T> {
+    pub(super) from_json: fn(Preset, &[u8]) -> Result<T, DecodeError>,
+    pub(super) from_ssz: fn(Preset, &[u8]) -> Result<T, DecodeError>,
+    /// The size of an item in SSZ, if all items have the same size.
+    pub(super) size: fn(Preset) -> Option<usize>,
+}
+
+/// Reads a list of containers whose layout depends on the preset.
+pub(super) fn read_list_of_preset<T>(
+    headers: &HeaderMap,
+    body: &Bytes,
+    preset: Preset,
+    reader: Reader<T>,
+) -> Result<Vec<T>, Refusal> {
+    if is_ssz(headers) {
+        let items = split_list((reader.size)(preset), body).map_err(invalid)?;
+        return items
+            .into_iter()
+            .map(|item| (reader.from_ssz)(preset, item))
+            .collect::<Result<_, _>>()
+            .map_err(invalid);
+    }
+    let items: Vec<Box<RawValue>> = read_json(body)?;
+    let items = items.iter().map(|item| (reader.from_json)(preset, item.get().as_bytes()));
+    items.collect::<Result<_, _>>().map_err(invalid)
+}
+
+/// The fork that the header names, which must be one of this chain.
+pub(super) fn version(headers: &HeaderMap) -> Result<Fork, Refusal> {
+    let name = text(headers, CONSENSUS_VERSION);
+    let name = name.ok_or_else(|| Refusal::bad_request("Eth-Consensus-Version is missing"))?;
+    let fork: Fork = name.parse().map_err(|why: eth::UnknownFork| Refusal::bad_request(why.to_string()))?;
+    if fork < Fork::Fulu {
+        return Err(Refusal::bad_request(format!("this chain begins at fulu, not at {fork}")));
+    }
+    Ok(fork)
+}
+
+/// Checks that the header names the fork of each slot. A wrong one is a fault of the sender like a wrong message.
+pub(super) fn check_version(
+    chain: &Shared,
+    headers: &HeaderMap,
+    slots: impl IntoIterator<Item = Slot>,
+) -> Result<(), Refusal> {
+    let fork = version(headers)?;
+    let mut state = chain.state();
+    for slot in slots {
+        if let Err(rejection) = state.check_fork(slot, fork) {
+            state.messages_mut().rejected("request", &rejection);
+            return Err(rejection.into());
+        }
+    }
+    Ok(())
+}
+
+/// Validates each item. The answer lists the refused ones.
+pub(super) async fn validate_each<S: ValidatorMessage>(
+    chain: &Arc<Shared>,
+    messages: Vec<S>,
+) -> Result<StatusCode, Refusal> {
+    let results = validation::messages(chain, messages).await;
+    let refused = results.into_iter().enumerate().filter_map(|(index, result)| Some((index, result.err()?)));
+    let failures: Vec<(usize, String)> = refused.map(|(index, why)| (index, why.to_string())).collect();
+    if failures.is_empty() { Ok(StatusCode::OK) } else { Err(Refusal::of_items(failures)) }
+}
+
+fn invalid(why: DecodeError) -> Refusal {
+    Refusal::bad_request(format!("invalid body: {why}"))
+}

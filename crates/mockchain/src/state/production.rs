@@ -1,0 +1,116 @@
+//! Produces blocks.
+
+mod packing;
+
+use eth::{
+    Address, DomainType, Fork, Graffiti, Proposal, SignatureBytes, SignedProposal, Slot, ValidatorIndex,
+    epoch_root, signing_root,
+};
+
+use super::super::constants::UNPREPARED_FEE_RECIPIENT;
+use super::super::contents::{PayloadVotes, Plan};
+use super::super::rejection::Rejection;
+use super::super::tree::Block;
+use super::ChainState;
+use super::message::Claim;
+
+/// The parameters of a client's request for a block.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BlockRequest {
+    pub(crate) slot: Slot,
+    pub(crate) randao_reveal: SignatureBytes,
+    pub(crate) graffiti: Graffiti,
+    /// The factor for a builder's block, percent. With 0 the client wants none.
+    pub(crate) builder_boost_factor: u64,
+}
+
+impl ChainState {
+    /// The RANDAO reveal with its key and message, and the proposer. The slot must be the current one.
+    pub(crate) fn randao_claim(
+        &self,
+        now_ns: i64,
+        request: &BlockRequest,
+    ) -> Result<(ValidatorIndex, Claim), Rejection> {
+        let slot = request.slot;
+        self.check_begun(now_ns, slot)?;
+        if slot < self.slot_at(now_ns) || slot == Slot(0) {
+            return Err(Rejection::TooLate(slot));
+        }
+        let proposer = self.schedule.proposer(slot);
+        let epoch = self.spec.epoch_of(slot);
+        let root = signing_root(epoch_root(epoch), self.spec.domain(DomainType::Randao, epoch));
+        Ok((proposer, Claim { keys: vec![self.key(proposer)?], root, signature: request.randao_reveal }))
+    }
+
+    /// The contents of a block on the head, with all pending messages. The RANDAO reveal must be valid.
+    pub(crate) fn plan(&self, request: &BlockRequest) -> Result<Plan, Rejection> {
+        let BlockRequest { slot, randao_reveal, graffiti, .. } = *request;
+        let parent = self.parent_for(slot).ok_or(Rejection::TooLate(slot))?;
+        let proposer_index = self.schedule.proposer(slot);
+        let built_for = self.built_for(proposer_index, request);
+        let prepared = || self.fee_recipient(proposer_index, slot).unwrap_or(UNPREPARED_FEE_RECIPIENT);
+        let built_on = self.latest_execution(parent, slot);
+        Ok(Plan {
+            fork: self.fork_of(slot),
+            slot,
+            proposer_index,
+            parent_root: parent.root,
+            parent_state_root: parent.header.state_root,
+            randao_reveal,
+            graffiti,
+            aggregates: self.waiting_votes(slot, parent, &self.finality_after(parent, slot)?),
+            exits: self.waiting_exits(&parent.root),
+            sync: self.waiting_sync(slot, parent),
+            payload_votes: self.waiting_payload_votes(slot, parent),
+            payload: self.payload_on(built_on, parent, slot, built_for.unwrap_or_else(prepared)),
+            by_builder: built_for.is_some(),
+            builder_domain: self.builder_domain(slot),
+            blobs: self.scenario.blobs,
+        })
+    }
+
+    /// Keeps a block until it comes back signed: of builders until its epoch is over, and since Gloas those of the latest
+    /// slot, whose payloads may be asked for.
+    pub(crate) fn keep_built(&mut self, proposal: Proposal) {
+        let slot = proposal.slot();
+        self.built.retain(|_, known| known.fork() < Fork::Gloas || known.slot() >= slot);
+        self.built.insert(proposal.block_root(), proposal);
+    }
+
+    /// The full block of a signed blinded one.
+    pub(crate) fn unblind(&self, signed: &SignedProposal) -> Result<SignedProposal, Rejection> {
+        let root = signed.block_root();
+        let built = self.built.get(&root).ok_or(Rejection::UnknownPayload(root))?;
+        Ok(built.clone().sign(signed.signature()))
+    }
+
+    /// The fee recipient of a builder's block, if a builder makes it.
+    fn built_for(&self, proposer: ValidatorIndex, request: &BlockRequest) -> Option<Address> {
+        let wanted = self.scenario.builder && request.builder_boost_factor > 0;
+        if self.fork_of(request.slot) >= Fork::Gloas {
+            return self.preferred(request.slot).filter(|_| wanted);
+        }
+        let registration = self.registrations.get(&proposer);
+        registration.filter(|_| wanted).map(|registration| registration.message.fee_recipient)
+    }
+
+    /// The payload attestations for the parent, if the parent is of the slot before.
+    fn waiting_payload_votes(&self, slot: Slot, parent: &Block) -> Vec<PayloadVotes> {
+        let before = parent.header.slot;
+        if before.0 + 1 != slot.0 || self.fork_of(before) < Fork::Gloas {
+            return Vec::new();
+        }
+        self.payload_pool.aggregates(before, parent.root, &self.schedule.payload_committee(before))
+    }
+
+    /// The head, or an earlier block for the scenario's reorg.
+    fn parent_for(&self, slot: Slot) -> Option<&Block> {
+        let head = self.tree.head();
+        let due = self.scenario.reorg.filter(|reorg| reorg.at <= slot && head.header.slot < reorg.at);
+        let last = match due {
+            Some(reorg) => reorg.at.0 - 1 - reorg.depth,
+            None => slot.0.saturating_sub(1),
+        };
+        self.tree.ancestor(&head.root, Slot(last))
+    }
+}

@@ -1,0 +1,254 @@
+//! The tree of blocks, with their attestations and checkpoints.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use eth::{
+    BeaconBlockHeader, Checkpoint, Container, Epoch, Hash32, KzgCommitment, Root, SignatureBytes, Slot,
+    ValidatorIndex,
+};
+
+use super::constants::BLOCKS_KEPT;
+use super::contents::PayloadPlan;
+use super::finality::{Finality, Support};
+
+/// A block that was accepted.
+#[derive(Clone, Debug)]
+pub(crate) struct Block {
+    pub(crate) root: Root,
+    pub(crate) header: BeaconBlockHeader,
+    pub(crate) signature: SignatureBytes,
+    /// The execution block that the payload builds on.
+    pub(crate) execution_parent: ExecutionBlock,
+    /// The payload.
+    pub(crate) execution: ExecutionBlock,
+    /// The payload, if it is apart from the block: since Gloas.
+    pub(crate) promised: Option<Promised>,
+    pub(crate) randao_mix: Hash32,
+    /// The validators that attested to the correct target, by epoch, in the attestations of this block.
+    pub(crate) target_votes: BTreeMap<Epoch, BTreeSet<ValidatorIndex>>,
+    /// The validators whose attestations this block included, with the attestation's slot.
+    pub(crate) included: Vec<(Slot, ValidatorIndex)>,
+    /// The sync committee's seats whose signatures this block included.
+    pub(crate) sync_seats: Vec<usize>,
+    /// The payload committee's seats whose payload attestations for the parent this block included.
+    pub(crate) payload_seats: Vec<usize>,
+    /// In the epoch of this block.
+    pub(crate) finality: Finality,
+}
+
+/// A block of the execution layer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ExecutionBlock {
+    pub(crate) hash: Hash32,
+    pub(crate) number: u64,
+}
+
+/// A payload that comes after its block.
+#[derive(Clone, Debug)]
+pub(crate) struct Promised {
+    pub(crate) payload: PayloadPlan,
+    pub(crate) commitments: Vec<KzgCommitment>,
+    /// When it came, nanoseconds since genesis.
+    pub(crate) arrived_ns: Option<i64>,
+}
+
+impl Block {
+    /// Whether its payload is there.
+    pub(crate) fn has_payload(&self) -> bool {
+        self.promised.as_ref().is_none_or(|promised| promised.arrived_ns.is_some())
+    }
+}
+
+/// All blocks since genesis or the oldest that is kept. The head is the block of the highest slot. A block that arrives after its
+/// successor is not on the head's branch, as the fork choice of a real chain would decide.
+#[derive(Debug)]
+pub(crate) struct Tree {
+    slots_per_epoch: u64,
+    validators: u64,
+    /// The exit epochs of validators that leave.
+    exits: Vec<Epoch>,
+    /// No later epoch is justified.
+    last_justified: Option<Epoch>,
+    genesis: Root,
+    head: Root,
+    blocks: BTreeMap<Root, Block>,
+    by_slot: BTreeMap<(Slot, Root), ()>,
+}
+
+impl Tree {
+    pub(crate) fn new(
+        genesis: BeaconBlockHeader,
+        slots_per_epoch: u64,
+        validators: u64,
+        last_justified: Option<Epoch>,
+    ) -> Tree {
+        let root = genesis.root();
+        let block = Block {
+            root,
+            header: genesis,
+            signature: SignatureBytes::ZERO,
+            execution_parent: ExecutionBlock { hash: Hash32::ZERO, number: 0 },
+            execution: ExecutionBlock { hash: Hash32(root.0), number: 0 },
+            promised: None,
+            randao_mix: Hash32(root.0),
+            target_votes: BTreeMap::new(),
+            included: Vec::new(),
+            sync_seats: Vec::new(),
+            payload_seats: Vec::new(),
+            finality: Finality::default(),
+        };
+        let mut tree = Tree {
+            slots_per_epoch,
+            validators,
+            exits: Vec::new(),
+            last_justified,
+            genesis: root,
+            head: root,
+            blocks: BTreeMap::new(),
+            by_slot: BTreeMap::new(),
+        };
+        tree.insert(block);
+        tree
+    }
+
+    pub(crate) fn genesis(&self) -> Root {
+        self.genesis
+    }
+
+    pub(crate) fn head(&self) -> &Block {
+        self.block(&self.head).expect("the head is never forgotten")
+    }
+
+    pub(crate) fn block(&self, root: &Root) -> Option<&Block> {
+        self.blocks.get(root)
+    }
+
+    /// Adds a block whose parent is known. Returns whether it is the new head.
+    pub(crate) fn insert(&mut self, block: Block) -> bool {
+        let root = block.root;
+        let leads = self.blocks.get(&self.head).is_none_or(|head| block.header.slot > head.header.slot);
+        self.by_slot.insert((block.header.slot, root), ());
+        self.blocks.insert(root, block);
+        if leads {
+            self.head = root;
+        }
+        self.forget_oldest();
+        leads
+    }
+
+    /// Notes that the payload of a block has come.
+    pub(crate) fn reveal(&mut self, root: &Root, arrived_ns: i64) {
+        if let Some(promised) = self.blocks.get_mut(root).and_then(|block| block.promised.as_mut()) {
+            promised.arrived_ns.get_or_insert(arrived_ns);
+        }
+    }
+
+    /// Adds the exit epoch of a validator.
+    pub(crate) fn leave(&mut self, epoch: Epoch) {
+        self.exits.push(epoch);
+    }
+
+    /// The last block at or before a slot on the branch of `tip`, or the oldest kept block of the branch.
+    pub(crate) fn ancestor(&self, tip: &Root, slot: Slot) -> Option<&Block> {
+        let mut block = self.block(tip)?;
+        while block.header.slot > slot {
+            match self.block(&block.header.parent_root) {
+                Some(parent) => block = parent,
+                None => break,
+            }
+        }
+        Some(block)
+    }
+
+    /// The block of exactly that slot on the branch of the head.
+    pub(crate) fn canonical(&self, slot: Slot) -> Option<&Block> {
+        self.ancestor(&self.head, slot).filter(|block| block.header.slot == slot)
+    }
+
+    /// The checkpoint of an epoch on the branch of `tip`.
+    pub(crate) fn checkpoint(&self, tip: &Root, epoch: Epoch) -> Option<Checkpoint> {
+        let root = self.ancestor(tip, self.first_slot(epoch))?.root;
+        Some(Checkpoint { epoch, root })
+    }
+
+    /// The checkpoints on the branch of `tip` in an epoch, which is not before that of `tip`.
+    pub(crate) fn finality(&self, tip: &Root, epoch: Epoch) -> Option<Finality> {
+        let block = self.block(tip)?;
+        let mut finality = block.finality;
+        let support = |epoch| {
+            let support = self.support(tip, epoch)?;
+            let is_too_late = self.last_justified.is_some_and(|last| epoch > last);
+            Some(if is_too_late { Support { votes: 0, ..support } } else { support })
+        };
+        for ended in self.epoch_of(block.header.slot).0..epoch.0 {
+            let (previous, current) = (support(Epoch(ended.saturating_sub(1)))?, support(Epoch(ended))?);
+            finality = finality.end_epoch(previous, current, self.active(Epoch(ended)));
+        }
+        Some(finality)
+    }
+
+    /// The dependent root of a duty: that of the last block before an epoch, or genesis.
+    pub(crate) fn dependent_root(&self, epoch: Option<Epoch>) -> Root {
+        self.dependent_root_on(&self.head, epoch)
+    }
+
+    /// The same on the branch of `tip`.
+    pub(crate) fn dependent_root_on(&self, tip: &Root, epoch: Option<Epoch>) -> Root {
+        let last_slot = epoch.and_then(|epoch| self.first_slot(epoch).0.checked_sub(1));
+        let block = last_slot.and_then(|slot| self.ancestor(tip, Slot(slot)));
+        block.map_or(self.genesis, |block| block.root)
+    }
+
+    /// The slot of the last block that two branches have in common.
+    pub(crate) fn last_in_common(&self, one: &Root, other: &Root) -> Slot {
+        let shared = self.branch(one, Epoch(0)).find(|block| self.is_on_branch(&block.root, other));
+        shared.map_or(Slot(0), |block| block.header.slot)
+    }
+
+    /// Blocks on the branch of `tip` from that epoch on, the latest first.
+    pub(crate) fn branch(&self, tip: &Root, from: Epoch) -> impl Iterator<Item = &Block> {
+        let first_slot = self.first_slot(from);
+        let parent = |block: &&Block| self.block(&block.header.parent_root);
+        std::iter::successors(self.block(tip), parent)
+            .take_while(move |block| block.header.slot >= first_slot)
+    }
+
+    /// The slot of the first block on the head's branch that includes a validator's attestation of a slot.
+    pub(crate) fn inclusion(&self, slot: Slot, validator: ValidatorIndex) -> Option<Slot> {
+        let blocks = self.branch(&self.head, self.epoch_of(slot));
+        let including = blocks.filter(|block| block.included.contains(&(slot, validator)));
+        including.map(|block| block.header.slot).min()
+    }
+
+    /// Whether a block is on the branch of `tip`. True for blocks that are no longer kept.
+    pub(crate) fn is_on_branch(&self, root: &Root, tip: &Root) -> bool {
+        let Some(block) = self.block(root) else { return true };
+        self.ancestor(tip, block.header.slot).is_some_and(|there| there.root == *root)
+    }
+
+    /// How many validators have an attestation in an epoch.
+    fn active(&self, epoch: Epoch) -> u64 {
+        self.validators - self.exits.iter().filter(|exit| **exit <= epoch).count() as u64
+    }
+
+    fn support(&self, tip: &Root, epoch: Epoch) -> Option<Support> {
+        let votes = self.branch(tip, epoch).filter_map(|block| block.target_votes.get(&epoch));
+        let voters: BTreeSet<ValidatorIndex> = votes.flatten().copied().collect();
+        Some(Support { checkpoint: self.checkpoint(tip, epoch)?, votes: voters.len() as u64 })
+    }
+
+    fn epoch_of(&self, slot: Slot) -> Epoch {
+        Epoch(slot.0 / self.slots_per_epoch)
+    }
+
+    fn first_slot(&self, epoch: Epoch) -> Slot {
+        Slot(epoch.0.saturating_mul(self.slots_per_epoch))
+    }
+
+    fn forget_oldest(&mut self) {
+        while self.blocks.len() > BLOCKS_KEPT {
+            let Some(((_, root), ())) = self.by_slot.pop_first() else { return };
+            self.blocks.remove(&root);
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! Verifies signatures in worker threads, then applies the rules of the chain.
+
+mod signatures;
+
+use std::sync::Arc;
+
+use eth::{Fork, Proposal, SignedProposal};
+
+use self::signatures::verify;
+use super::Shared;
+use super::contents;
+use super::history::Seen;
+use super::rejection::Rejection;
+use super::state::{Arrival, BlockRequest, ChainState, ValidatorMessage};
+
+/// Validates the messages of a request. Returns a result for each.
+pub(crate) async fn messages<S: ValidatorMessage>(
+    shared: &Arc<Shared>,
+    messages: Vec<S>,
+) -> Vec<Result<Seen, Rejection>> {
+    let arrived_ns = shared.now_ns();
+    // Each node of a cluster submits the same messages. One at a time, the later requests are duplicates and need no verification.
+    let _permit = shared.one_request.acquire().await.expect("the semaphore is never closed");
+    let claims: Vec<_> = {
+        let state = shared.state();
+        messages.iter().map(|message| message.claims(&state, arrived_ns)).collect()
+    };
+    let to_verify = claims.iter().flatten().flatten().cloned().map(Some).collect();
+    let mut verified = verify(shared, to_verify).await.into_iter();
+    let mut state = shared.state();
+    let mut results = Vec::with_capacity(messages.len());
+    let mut events = Vec::new();
+    for (message, claims) in messages.iter().zip(claims) {
+        let taken = claims.and_then(|claims| {
+            let signatures: Vec<_> = verified.by_ref().take(claims.len()).collect();
+            message.take(&mut state, arrived_ns, &signatures)
+        });
+        let result = taken.map(|(seen, event)| {
+            events.extend(event);
+            seen
+        });
+        note(&mut state, || message.name(), &result);
+        results.push(result);
+    }
+    drop(state);
+    shared.publish(events);
+    results
+}
+
+/// Validates a full block.
+pub(crate) async fn block(shared: &Arc<Shared>, signed: SignedProposal) -> Result<Seen, Rejection> {
+    let result = validate_block(shared, &signed, false).await;
+    note_block(shared, &signed, &result);
+    result
+}
+
+/// Adds the builder's payload to a blinded block and validates the full one.
+pub(crate) async fn blinded_block(shared: &Arc<Shared>, signed: SignedProposal) -> Result<Seen, Rejection> {
+    let full = shared.state().unblind(&signed);
+    let result = match full {
+        Ok(full) => validate_block(shared, &full, true).await,
+        Err(rejection) => Err(rejection),
+    };
+    note_block(shared, &signed, &result);
+    result
+}
+
+/// Produces a block after it has verified the RANDAO reveal: a full block, or a builder's blinded one.
+pub(crate) async fn produce(shared: &Arc<Shared>, request: BlockRequest) -> Result<Proposal, Rejection> {
+    let asked_ns = shared.now_ns();
+    let (proposer, claim) = shared.state().randao_claim(asked_ns, &request)?;
+    if verify(shared, vec![Some(claim)]).await.iter().any(Option::is_none) {
+        let rejection = Rejection::WrongRandao(proposer);
+        shared
+            .state()
+            .messages_mut()
+            .rejected(&format!("request for a block of slot {}", request.slot), &rejection);
+        return Err(rejection);
+    }
+    let (plan, preset) = {
+        let state = shared.state();
+        (state.plan(&request)?, state.spec().preset)
+    };
+    let proposal = contents::assemble(preset, &plan);
+    if plan.fork >= Fork::Gloas {
+        if !plan.by_builder {
+            shared.state().keep_built(proposal.clone());
+        }
+        return Ok(proposal);
+    }
+    if !plan.by_builder {
+        return Ok(proposal);
+    }
+    let blinded = contents::blind(&proposal).map_err(|_| Rejection::WrongContent("encoding"))?;
+    shared.state().keep_built(proposal);
+    Ok(blinded)
+}
+
+async fn validate_block(
+    shared: &Arc<Shared>,
+    signed: &SignedProposal,
+    blinded: bool,
+) -> Result<Seen, Rejection> {
+    let at_ns = shared.now_ns();
+    // Each node submits the block. To verify every copy would take the processors from the nodes' attestations.
+    let _permit = shared.one_block.acquire().await.expect("the semaphore is never closed");
+    if shared.state().knows_block(signed) {
+        return Ok(Seen::Before);
+    }
+    let encoding = |_| Rejection::WrongContent("encoding");
+    // Blocks may have megabytes, so this runs without the lock on the state.
+    let content = contents::content(signed.proposal()).map_err(encoding)?;
+    let body = contents::without_blobs(signed).map_err(encoding)?;
+    let claims = shared.state().block_claims(signed, &content)?;
+    let checks = claims.checks(&verify(shared, claims.list()).await);
+    let arrival = Arrival { at_ns, verified_ns: shared.now_ns(), signed, content: &content, blinded };
+    let (seen, events) = {
+        let mut state = shared.state();
+        let taken = state.propose(&arrival, &checks)?;
+        if taken.0 == Seen::New {
+            state.keep_body(body);
+        }
+        taken
+    };
+    shared.publish(events);
+    Ok(seen)
+}
+
+fn note_block(shared: &Arc<Shared>, signed: &SignedProposal, result: &Result<Seen, Rejection>) {
+    let name = || format!("block {} of slot {}", signed.block_root(), signed.slot());
+    note(&mut shared.state(), name, result);
+}
+
+fn note(state: &mut ChainState, name: impl FnOnce() -> String, result: &Result<Seen, Rejection>) {
+    match result {
+        Ok(Seen::Before) => state.messages_mut().counts.duplicates += 1,
+        Ok(Seen::New) => {}
+        Err(rejection) => state.messages_mut().rejected(&name(), rejection),
+    }
+}

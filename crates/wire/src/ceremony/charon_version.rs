@@ -1,0 +1,72 @@
+//! The differences between two minor versions of Charon in a ceremony (docs/protocol/wire.md 2.3, 6.3).
+
+use std::fmt;
+
+use dkg::Digest;
+use sha2::{Digest as _, Sha256};
+
+use super::Channel;
+use crate::charon::SuiteVersion;
+
+/// The minor version of Charon whose protocol a ceremony follows. All operators need the same one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CharonVersion {
+    /// Version 1.0.0 of broadcasts: signatures cover only the content.
+    V1_10,
+    /// Version 2.0.0 of broadcasts: signatures cover ceremony, topic and content.
+    V1_11,
+}
+
+impl CharonVersion {
+    /// Whether a peer with this version can take part. Major and minor version have to match.
+    pub fn matches(self, version: &str) -> bool {
+        let minor = match self {
+            CharonVersion::V1_10 => 10,
+            CharonVersion::V1_11 => 11,
+        };
+        SuiteVersion::read(version).is_some_and(|version| version.numbers == (1, minor))
+    }
+
+    /// The protocol for the channel's messages. An endorsement is the answer on the stream of its request.
+    pub fn protocol(self, channel: Channel) -> &'static str {
+        match (channel, self) {
+            (Channel::Endorse | Channel::Endorsement, CharonVersion::V1_10) => "/charon/dkg/bcast/1.0.0/sig",
+            (Channel::Endorse | Channel::Endorsement, CharonVersion::V1_11) => "/charon/dkg/bcast/2.0.0/sig",
+            (Channel::Announcement, CharonVersion::V1_10) => "/charon/dkg/bcast/1.0.0/msg",
+            (Channel::Announcement, CharonVersion::V1_11) => "/charon/dkg/bcast/2.0.0/msg",
+            (Channel::Shares, _) => "/charon/dkg/frost/2.0.0/round1/p2p",
+            (Channel::Signatures, _) => "/charon/parsigex/2.0.0",
+            (Channel::Deals, _) => "/charon/dkg/pedersen/1.0.0/deal_bundle",
+            (Channel::Responses, _) => "/charon/dkg/pedersen/1.0.0/resp_bundle",
+            (Channel::Justifications, _) => "/charon/dkg/pedersen/1.0.0/just_bundle",
+            (Channel::ShareKeys, _) => "/charon/dkg/pedersen/1.0.0/val_pubkey_share",
+        }
+    }
+
+    /// What operators sign to endorse an announcement.
+    pub(crate) fn digest(self, session: &[u8; 32], id: &str, type_url: &str, value: &[u8]) -> Digest {
+        let mut hash = Sha256::new();
+        match self {
+            CharonVersion::V1_10 => {
+                hash.update(type_url);
+                hash.update(value);
+            }
+            CharonVersion::V1_11 => {
+                for part in [session.as_slice(), id.as_bytes(), type_url.as_bytes(), value] {
+                    hash.update((part.len() as u64).to_be_bytes());
+                    hash.update(part);
+                }
+            }
+        }
+        hash.finalize().into()
+    }
+}
+
+impl fmt::Display for CharonVersion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            CharonVersion::V1_10 => "v1.10",
+            CharonVersion::V1_11 => "v1.11",
+        })
+    }
+}

@@ -1,0 +1,55 @@
+//! Encodes and decodes the messages of a running cluster in Charon's encodings.
+//!
+//! Peers sign and agree on hashes of exact bytes. So a peer's signed message is never encoded again from its fields:
+//! the received bytes are kept, and refused unless they equal the output of Go's deterministic protobuf encoding.
+
+pub(crate) mod any;
+mod cache;
+mod consensus;
+mod duties;
+mod json;
+mod partials;
+mod peer_info;
+pub(crate) mod priorities;
+pub(crate) mod proto;
+mod values;
+mod versioned;
+
+use std::sync::{Arc, Mutex};
+
+use cluster::NodePublicKey;
+use eth::Spec;
+
+use crate::share_map::ShareMap;
+
+pub use any::string_any;
+#[cfg(feature = "fuzzing")]
+pub(crate) use consensus::envelope;
+pub use consensus::{duty_encoding, encode as encode_consensus, sign};
+pub use partials::DecodedPartials;
+pub(crate) use partials::{read_set, write_set};
+pub use peer_info::{PeerInfo, timestamp};
+pub(crate) use peer_info::{SuiteVersion, shortened};
+pub use priorities::{MAX_PRIORITY_BYTES, encode_priorities, peer_id, sign_priorities};
+pub use proto::Timestamp;
+pub(crate) use values::{MAX_ENTRIES, group_key};
+pub use values::{encode_set, hash as hash_encoding, value};
+
+/// Encodes and decodes the messages of one cluster on one chain.
+///
+/// It caches verified messages and decoded values, because messages return in justifications and values in every
+/// message that names them.
+pub struct Codec {
+    peers: Vec<NodePublicKey>,
+    shares: ShareMap<qbft::PeerIndex>,
+    spec: Arc<Spec>,
+    cache: Mutex<cache::Cache>,
+}
+
+impl Codec {
+    /// A codec for the cluster with these node keys, in the order of the lock.
+    pub fn new(peers: Vec<NodePublicKey>, spec: Arc<Spec>) -> Codec {
+        let shares = ShareMap::by_position(peers.len());
+        Codec { peers, shares, spec, cache: Mutex::default() }
+    }
+}

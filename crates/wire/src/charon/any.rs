@@ -1,0 +1,42 @@
+//! `google.protobuf.Any`: a message together with the name of its type.
+
+use crate::fields::{Field, Fields, put_bytes};
+use crate::reject::Reject;
+
+/// The type of the values that a cluster agrees on.
+pub(crate) const UNSIGNED_DATA_SET: &str = "type.googleapis.com/core.corepb.v1.UnsignedDataSet";
+/// The type of the result of the priority protocol, which is a consensus value too.
+pub(crate) const PRIORITY_RESULT: &str = "type.googleapis.com/core.corepb.v1.PriorityResult";
+pub(crate) const STRING_VALUE: &str = "type.googleapis.com/google.protobuf.Value";
+
+/// Wraps a message.
+pub(crate) fn encode(type_url: &str, message: &[u8]) -> Vec<u8> {
+    let mut any = Vec::with_capacity(message.len() + type_url.len() + 16);
+    put_bytes(1, type_url.as_bytes(), &mut any);
+    if !message.is_empty() {
+        put_bytes(2, message, &mut any);
+    }
+    any
+}
+
+/// The type's name and the message inside.
+pub(crate) fn decode(any: &[u8]) -> Result<(&str, &[u8]), Reject> {
+    let (mut type_url, mut message): (&[u8], &[u8]) = (&[], &[]);
+    for field in Fields::of(any) {
+        match field? {
+            Field::Bytes(1, bytes) => type_url = bytes,
+            Field::Bytes(2, bytes) => message = bytes,
+            _ => return Err(Reject::NotCanonical("a wrapped value")),
+        }
+    }
+    let type_url =
+        std::str::from_utf8(type_url).map_err(|_| Reject::Protobuf("type name is not text".to_owned()))?;
+    Ok((type_url, message))
+}
+
+/// A text as the priority protocol wraps it. Its hash includes the wrapping (docs/protocol/wire.md 4.8).
+pub fn string_any(text: &str) -> Vec<u8> {
+    let mut value = Vec::new();
+    put_bytes(3, text.as_bytes(), &mut value);
+    encode(STRING_VALUE, &value)
+}
