@@ -1,6 +1,6 @@
 //! Messages of peers.
 
-use duty::priority::{Preferences, Topic};
+use duty::priority::{PeerPriorities, Topic};
 use duty::{
     Duty, DutyKind, InstanceId, Time, VoteMark, Watermark, WatermarkQuery, WatermarkReply, Watermarks,
 };
@@ -46,7 +46,7 @@ pub(crate) fn preferences_seeds() -> Vec<Vec<u8>> {
         topic: topic.to_owned(),
         priorities: priorities.iter().map(|priority| (*priority).to_owned()).collect(),
     };
-    let preferences = Preferences {
+    let preferences = PeerPriorities {
         peer_id: "16Uiu2HAmCge1MCtSGYsadDPDm1Su5nNBDnjiJvEyiuLBmXUwQVL5".to_owned(),
         duty: Duty::new(Slot(SLOT), DutyKind::InfoSync),
         topics: vec![topic("version", &["v1.11", "v1.10"]), topic("proposal", &["full"]), topic("", &[])],

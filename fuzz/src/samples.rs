@@ -154,7 +154,7 @@ pub(crate) fn signed(slot: u64) -> Vec<(DutyKind, Signed)> {
         (DutyKind::Proposer, Signed::Block(Arc::new(with_payload(slot).without_payload()))),
         (DutyKind::Payload, Signed::Payload { slot: Slot(slot), root: Root([1; 32]) }),
         (DutyKind::PayloadAttestation, Signed::PayloadAttestation { data: payload_vote(slot), validator }),
-        (DutyKind::ProposerPreferences, Signed::Preferences(preferences)),
+        (DutyKind::ProposerPreferences, Signed::ProposerPreferences(preferences)),
     ]
 }
 

@@ -4,99 +4,34 @@ use std::path::Path;
 
 use crate::{name, packages, read};
 
-/// Each crate with the crates it may use.
-const ALLOWED: &[(&str, &[&str])] = &[
-    ("eth", &[]),
-    ("bls", &[]),
-    ("qbft", &[]),
-    ("cluster", &["eth", "bls", "qbft"]),
-    ("slashing", &["eth", "bls", "cluster"]),
-    ("dkg", &["eth", "bls", "qbft", "cluster"]),
-    ("duty", &["eth", "bls", "qbft", "cluster", "slashing"]),
-    ("wire", &["eth", "bls", "qbft", "cluster", "dkg", "duty"]),
-    ("sim", &["eth", "bls", "qbft", "cluster", "dkg", "slashing", "duty", "wire"]),
-    ("https", &[]),
-    ("beacon", &["eth", "bls", "cluster", "duty", "https"]),
-    ("signer", &["eth", "bls", "cluster", "slashing", "duty", "https"]),
-    ("net", &["eth", "bls", "qbft", "cluster", "dkg", "duty", "wire", "https"]),
-    ("validator", &["eth", "bls", "cluster", "slashing", "duty", "beacon", "signer"]),
-    ("store", &["eth", "bls", "qbft", "cluster", "slashing", "duty", "https", "signer", "net"]),
-    (
-        "telemetry",
-        &["eth", "bls", "qbft", "cluster", "slashing", "duty", "https", "beacon", "signer", "net", "store"],
-    ),
-    (
-        "setup",
-        &[
-            "eth",
-            "bls",
-            "qbft",
-            "cluster",
-            "dkg",
-            "slashing",
-            "https",
-            "beacon",
-            "signer",
-            "net",
-            "store",
-            "telemetry",
-        ],
-    ),
-    (
-        "node",
-        &[
-            "eth",
-            "bls",
-            "qbft",
-            "cluster",
-            "slashing",
-            "duty",
-            "wire",
-            "https",
-            "beacon",
-            "signer",
-            "net",
-            "validator",
-            "store",
-            "telemetry",
-        ],
-    ),
-    ("mockchain", &["eth", "bls"]),
-    (
-        "devnet",
-        &[
-            "mockchain",
-            "eth",
-            "bls",
-            "qbft",
-            "cluster",
-            "slashing",
-            "duty",
-            "beacon",
-            "signer",
-            "net",
-            "validator",
-            "https",
-            "store",
-            "telemetry",
-        ],
-    ),
-    // For development only. Its tests compare the model with these crates.
-    ("model", &[]),
+/// The crates in the order of ARCHITECTURE.md, each with the crates that it may use.
+const ALLOWED: &[(&str, &str)] = &[
+    ("eth", ""),
+    ("bls", ""),
+    ("qbft", ""),
+    ("cluster", "eth bls qbft"),
+    ("slashing", "eth bls cluster"),
+    ("dkg", "eth bls qbft cluster"),
+    ("duty", "eth bls qbft cluster slashing"),
+    ("wire", "eth bls qbft cluster dkg duty"),
+    ("https", ""),
+    ("beacon", "eth bls cluster https"),
+    ("signer", "eth bls cluster slashing duty https"),
+    ("net", "eth bls qbft cluster dkg duty wire https"),
+    ("validator", "eth bls cluster slashing duty beacon signer"),
+    ("store", "eth bls qbft cluster slashing duty wire https signer net"),
+    ("telemetry", "eth bls qbft cluster slashing duty wire https beacon signer net store"),
+    ("setup", "eth bls qbft cluster dkg slashing wire https beacon signer net store telemetry"),
+    ("node", "eth bls qbft cluster slashing duty wire https beacon signer net validator store telemetry"),
+    ("mockchain", "eth bls"),
+    ("devnet", "eth bls cluster slashing duty https beacon signer validator store telemetry mockchain"),
     (
         "phalanx",
-        &[
-            "eth",
-            "bls",
-            "qbft",
-            "cluster",
-            "dkg",
-            "slashing",
-            "duty",
-"https","signer","net","store","telemetry","setup","node","mockchain",
-            "devnet",
-        ],
+        "eth bls qbft cluster dkg slashing duty https signer net store telemetry setup node mockchain devnet",
     ),
+    ("sim", "eth bls qbft cluster dkg slashing duty wire"),
+    // Only the tests of the model use other crates, to compare the two.
+    ("model", ""),
 ];
 
 /// Crates that do no I/O.
@@ -129,7 +64,7 @@ pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
         };
         for dependency in dependencies(&read(&package.join("Cargo.toml"))) {
             let is_package = ALLOWED.iter().any(|(package, _)| *package == dependency);
-            if is_package && !allowed.contains(&dependency.as_str()) {
+            if is_package && !allowed.split(' ').any(|allowed| allowed == dependency) {
                 complaints.push(format!(
                     "crates/{name} may not use {dependency}, which is in the same or a higher layer"
                 ));

@@ -35,15 +35,17 @@ mod sync;
 mod transport;
 mod validators;
 
-use std::sync::{Arc, Mutex, RwLock};
+use std::sync::Arc;
 
 use eth::{Genesis, Root, Spec};
+use parking_lot::{Mutex, RwLock};
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
 
 use crate::error::Error;
 use blocks::ChosenBuilder;
 use endpoint::Endpoint;
+use failover::Source;
 use metrics::ClientMetrics;
 pub(crate) use metrics::latency_buckets;
 use publication::RequestedValidation;
@@ -68,6 +70,8 @@ pub(crate) use validators::{ValidatorList, ValidatorQuery};
 #[derive(Clone)]
 pub struct Client {
     inner: Arc<Inner>,
+    /// Shared by the clones of a client that [`noting_source`](Client::noting_source) has returned.
+    source: Option<Arc<Source>>,
 }
 
 pub(crate) struct Inner {
@@ -100,6 +104,7 @@ impl Client {
         let metrics = ClientMetrics::register(registry);
         let genesis = config.chain.as_ref().map(|known| known.spec.genesis);
         Ok(Client {
+            source: None,
             inner: Arc::new(Inner {
                 config,
                 endpoints,

@@ -126,8 +126,8 @@ pub enum Problem {
     Unverified,
     /// It is behind, so its events are late, and another endpoint is not.
     BehindOthers,
-    /// Its head is not the one that was announced.
-    OtherHead,
+    /// Its answer is valid, but the caller would prefer another.
+    SecondBest,
     /// It has seen no block of the slot.
     NoBlock,
     /// It follows another chain than the first endpoint, or than the cluster.
@@ -231,7 +231,7 @@ impl Problem {
             Problem::UnsupportedFork(_)
             | Problem::Unverified
             | Problem::BehindOthers
-            | Problem::OtherHead
+            | Problem::SecondBest
             | Problem::NoBlock
             | Problem::NotImported(_) => false,
             _ => true,
@@ -257,7 +257,7 @@ impl Problem {
             },
             Problem::TooLarge { .. } | Problem::Malformed(_) => "check that the URL is a beacon node's",
             Problem::UnsupportedFork(_) => "update this program",
-            Problem::Syncing { .. } | Problem::BehindOthers | Problem::OtherHead | Problem::NoBlock => {
+            Problem::Syncing { .. } | Problem::BehindOthers | Problem::SecondBest | Problem::NoBlock => {
                 "wait until it has caught up"
             }
             Problem::NoExecution | Problem::Unverified => "check its execution client",
@@ -292,7 +292,7 @@ impl fmt::Display for Problem {
             Problem::Unverified => write!(f, "has not verified the block"),
             Problem::Syncing { distance } => write!(f, "is syncing, {distance} slots behind"),
             Problem::BehindOthers => write!(f, "is behind while another beacon node is synced"),
-            Problem::OtherHead => write!(f, "has another head than the one that was announced"),
+            Problem::SecondBest => write!(f, "gave an answer that another beacon node may improve on"),
             Problem::NoBlock => write!(f, "has seen no block of the slot"),
             Problem::WrongNetwork { expected, found } => {
                 write!(f, "is of another network: expected genesis fork version {expected}, found {found}")

@@ -82,6 +82,6 @@ impl DoppelgangerCheck {
 
     /// Why the validator may not sign.
     pub(crate) fn refusal(&self, key: &GroupKey) -> Refusal {
-        if self.found.contains(key) { Refusal::SignedElsewhere } else { Refusal::KeysWatched }
+        if self.found.contains(key) { Refusal::SignedElsewhere } else { Refusal::DoppelgangerCheck }
     }
 }

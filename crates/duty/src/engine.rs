@@ -30,7 +30,7 @@ use crate::doppelganger::DoppelgangerCheck;
 use crate::duties::Duties;
 use crate::kinds::{View, randao_reveal, steps};
 use crate::missed::{MissCause, Progress, miss_cause};
-use crate::priority::CommonPreferences;
+use crate::priority::CommonPriorities;
 use crate::rollback::RollbackCheck;
 use crate::schedule::Schedule;
 use crate::selections::Asked;
@@ -91,7 +91,7 @@ pub struct Engine {
     /// Whether they read several contributions of one validator, of the peers that told.
     plural_readers: BTreeMap<PeerIndex, bool>,
     /// What the nodes' preferences have in common, as last agreed on.
-    common: Option<Arc<CommonPreferences>>,
+    common: Option<Arc<CommonPriorities>>,
     selections: Selections,
     /// With the slot in which they were given away.
     jobs: BTreeMap<JobId, (Slot, Job)>,
@@ -209,7 +209,7 @@ impl Engine {
             }
             Input::PeerClock { peer, sample } => self.clocks.set_sample(peer, sample),
             Input::WallTime { ahead_ns } => self.wall_time(ahead_ns, out),
-            Input::PeerTold { peer, reads_plural_contributions } => {
+            Input::PeerInfo { peer, reads_plural_contributions } => {
                 self.plural_readers.insert(peer, reads_plural_contributions);
             }
             Input::Ask { request, question } => self.ask(request, question, out),

@@ -110,7 +110,7 @@ pub enum Input {
     /// The last connection to the peer is gone.
     Disconnected(PeerIndex),
     /// The peer told what it can read.
-    PeerTold {
+    PeerInfo {
         /// The peer.
         peer: PeerIndex,
         /// Whether it reads values with several contributions of one validator (docs/protocol/wire.md 4.7).
@@ -404,7 +404,7 @@ pub enum Submission {
     /// Votes on a payload signed with shares.
     PayloadAttestations(Vec<PayloadAttestationMessage>),
     /// What proposers ask of builders, signed with shares.
-    Preferences(Vec<SignedProposerPreferences>),
+    ProposerPreferences(Vec<SignedProposerPreferences>),
     /// What proposers show to builders, signed with shares.
     BuilderRequests(Vec<SignedBuilderRequestAuth>),
 }

@@ -68,7 +68,7 @@ pub(crate) fn decision(
             let is_ours = votes.keys().any(|key| validators.contains_key(key));
             if is_ours { Ok(()) } else { Err(Reason::ForeignValidator) }
         }
-        (DutyKind::InfoSync, Content::Preferences(_)) => Ok(()),
+        (DutyKind::InfoSync, Content::Priorities(_)) => Ok(()),
         _ => Err(Reason::WrongKindOfValue),
     }
 }

@@ -27,7 +27,7 @@ use crate::config::Config;
 use crate::duties::Duties;
 use crate::judge::Judgement;
 use crate::partials::Complete;
-use crate::priority::CommonPreferences;
+use crate::priority::CommonPriorities;
 use crate::schedule::Schedule;
 use crate::window::Window;
 use crate::{
@@ -45,7 +45,7 @@ pub(crate) struct View<'a> {
     /// Whether they read several contributions of one validator, of the peers that told.
     pub(crate) plural_readers: &'a BTreeMap<PeerIndex, bool>,
     /// What the nodes' preferences have in common, once they have agreed on it.
-    pub(crate) common: Option<&'a CommonPreferences>,
+    pub(crate) common: Option<&'a CommonPriorities>,
     pub(crate) now: Time,
 }
 

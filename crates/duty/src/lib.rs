@@ -87,5 +87,6 @@ pub use rollback::{
 };
 pub use slashing::{VoteMark, Watermark};
 pub use value::{
-    AggregateSet, AttesterDatum, AttesterSet, ConsensusMessage, Content, ContributionSet, PayloadVotes, Value,
+    AggregateSet, AttesterDatum, AttesterSet, ConsensusMessage, Content, ContributionSet,
+    PayloadAttestationSet, Value,
 };

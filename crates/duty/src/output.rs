@@ -15,7 +15,7 @@ use eth::{
 use qbft::{Draft, Hash, PeerIndex, Round};
 use slashing::{Refusal, Request, Watermark};
 
-use crate::priority::CommonPreferences;
+use crate::priority::CommonPriorities;
 use crate::{
     Answer, DoppelgangerEnd, DuplicateStatus, Duty, Head, InstanceId, JobId, PartialSet, PeerMemory, Reason,
     RequestId, Seat, TrustReason, Value, WatermarkQuery, WatermarkQueryId, WatermarkReply,
@@ -238,7 +238,7 @@ pub enum Publication {
     /// Votes on a payload with group signatures.
     PayloadAttestations(Vec<PayloadAttestationMessage>),
     /// What proposers ask of builders, with group signatures.
-    Preferences(Vec<SignedProposerPreferences>),
+    ProposerPreferences(Vec<SignedProposerPreferences>),
     /// What proposers show to builders, with group signatures.
     BuilderRequests(Vec<SignedBuilderRequestAuth>),
 }
@@ -325,6 +325,13 @@ pub enum Notice {
         /// The block.
         block: Root,
     },
+    /// The local beacon node gave a value that rests on a block which is not verified. The engine drops the value and requests another.
+    OwnValueOptimistic {
+        /// The duty.
+        duty: Duty,
+        /// The block.
+        block: Root,
+    },
     /// The ledger refused some of the decided value.
     SigningRefused {
         /// The duty.
@@ -384,11 +391,11 @@ pub enum Notice {
     /// The duty's deadline has passed, and the cluster has not agreed.
     Undecided(Duty),
     /// The cluster agreed on what its nodes' preferences have in common.
-    PreferencesAgreed {
+    PrioritiesAgreed {
         /// The duty.
         duty: Duty,
         /// What that is.
-        common: Arc<CommonPreferences>,
+        common: Arc<CommonPriorities>,
     },
     /// Another client has attested with the whole keys of validators, so the doppelganger check begins again.
     DoppelgangerFound {

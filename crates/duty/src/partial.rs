@@ -96,7 +96,7 @@ pub enum Signed {
         validator: ValidatorIndex,
     },
     /// What a proposer asks of builders.
-    Preferences(ProposerPreferences),
+    ProposerPreferences(ProposerPreferences),
     /// What a proposer shows to a builder.
     BuilderRequest(BuilderRequestAuth),
 }
@@ -133,7 +133,7 @@ impl Signed {
             Signed::Exit(exit) => exit.root(),
             Signed::Payload { root, .. } => *root,
             Signed::PayloadAttestation { data, .. } => data.root(),
-            Signed::Preferences(preferences) => preferences.root(),
+            Signed::ProposerPreferences(preferences) => preferences.root(),
             Signed::BuilderRequest(request) => request.root(),
         }
     }
@@ -165,7 +165,7 @@ impl Signed {
             Signed::PayloadAttestation { data, .. } => {
                 spec.domain(DomainType::PtcAttester, spec.epoch_of(data.slot))
             }
-            Signed::Preferences(preferences) => {
+            Signed::ProposerPreferences(preferences) => {
                 spec.domain(DomainType::ProposerPreferences, spec.epoch_of(preferences.proposal_slot))
             }
             Signed::BuilderRequest(request) => {

@@ -101,7 +101,7 @@ pub(crate) fn request(duty: Duty, content: &Content, spec: &Spec) -> Request {
         Content::Aggregator(_)
         | Content::SyncContribution(_)
         | Content::PayloadAttestation(_)
-        | Content::Preferences(_) => Vec::new(),
+        | Content::Priorities(_) => Vec::new(),
     };
     let kind = match duty.kind {
         DutyKind::Proposer => slashing::Kind::Block,
@@ -118,7 +118,7 @@ pub(crate) fn signables(content: &Content) -> Vec<(GroupKey, Signable)> {
         Content::Aggregator(_)
         | Content::SyncContribution(_)
         | Content::PayloadAttestation(_)
-        | Content::Preferences(_) => Vec::new(),
+        | Content::Priorities(_) => Vec::new(),
     }
 }
 

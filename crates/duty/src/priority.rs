@@ -18,7 +18,7 @@ pub const MAX_TOPICS: usize = 100;
 
 /// What one peer prefers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Preferences {
+pub struct PeerPriorities {
     /// The peer's libp2p identity in base58; it fixes the order of processing.
     pub peer_id: String,
     /// The duty the exchange is for.
@@ -38,23 +38,23 @@ pub struct Topic {
 
 /// What one peer prefers, signed by its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SignedPreferences {
+pub struct SignedPriorities {
     /// The preferences.
-    pub preferences: Preferences,
+    pub preferences: PeerPriorities,
     /// The node's signature.
     pub signature: Vec<u8>,
 }
 
 /// What the peers have in common, as a leader proposes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CommonPreferences {
+pub struct CommonPriorities {
     /// What peers told the leader.
-    pub told: Vec<SignedPreferences>,
+    pub reports: Vec<SignedPriorities>,
     /// What follows from that.
     pub topics: Vec<Scored>,
 }
 
-impl CommonPreferences {
+impl CommonPriorities {
     /// What the peers have in common on the topic, most preferred first.
     pub fn on(&self, topic: &str) -> impl Iterator<Item = &str> {
         let topic = self.topics.iter().find(|scored| scored.topic == topic);
@@ -65,7 +65,7 @@ impl CommonPreferences {
     pub fn against_builders(&self) -> BTreeSet<&str> {
         let takes_none =
             |topic: &Topic| topic.topic == PROPOSALS && !topic.priorities.iter().any(|kind| kind == BUILDER);
-        let told = self.told.iter().map(|signed| &signed.preferences);
+        let told = self.reports.iter().map(|signed| &signed.preferences);
         told.filter(|told| told.topics.iter().any(takes_none)).map(|told| told.peer_id.as_str()).collect()
     }
 
@@ -77,7 +77,7 @@ impl CommonPreferences {
 
     /// Whether the topics are what follows from what peers told for this duty. Their order does not matter.
     pub(crate) fn is_right(&self, duty: crate::Duty, minimum: usize) -> bool {
-        let told: Vec<&Preferences> = self.told.iter().map(|signed| &signed.preferences).collect();
+        let told: Vec<&PeerPriorities> = self.reports.iter().map(|signed| &signed.preferences).collect();
         let by_topic = |scored: &Scored| (scored.topic.clone(), scored.priorities.clone());
         let claimed: BTreeMap<String, _> = self.topics.iter().map(by_topic).collect();
         let is_for_it = told.iter().all(|preferences| preferences.duty == duty);
@@ -129,16 +129,16 @@ pub enum PriorityError {
 /// # Errors
 /// There are no preferences, or a peer's are unsound; [`PriorityError`] says how.
 pub fn score(
-    preferences: &[Preferences],
+    preferences: &[PeerPriorities],
     minimum: usize,
     topic_hash: impl Fn(&str) -> [u8; 32],
 ) -> Result<Vec<Scored>, PriorityError> {
-    let preferences: Vec<&Preferences> = preferences.iter().collect();
+    let preferences: Vec<&PeerPriorities> = preferences.iter().collect();
     Ok(add_up(&preferences, minimum, topic_hash)?.into_values().collect())
 }
 
 fn add_up<K: Ord>(
-    preferences: &[&Preferences],
+    preferences: &[&PeerPriorities],
     minimum: usize,
     order: impl Fn(&str) -> K,
 ) -> Result<BTreeMap<K, Scored>, PriorityError> {
@@ -168,7 +168,7 @@ fn add_up<K: Ord>(
     Ok(topics)
 }
 
-fn check(preferences: &[&Preferences]) -> Result<(), PriorityError> {
+fn check(preferences: &[&PeerPriorities]) -> Result<(), PriorityError> {
     let first = preferences.first().ok_or(PriorityError::Empty)?;
     let mut peers = BTreeSet::new();
     for peer in preferences {
@@ -183,7 +183,7 @@ fn check(preferences: &[&Preferences]) -> Result<(), PriorityError> {
     Ok(())
 }
 
-impl Preferences {
+impl PeerPriorities {
     /// Checks the preferences of one peer.
     ///
     /// # Errors

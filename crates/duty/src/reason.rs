@@ -106,7 +106,7 @@ pub enum Reason {
     /// The vote says that the payload of a block of its own slot was there.
     PayloadTooEarly,
     /// What the peers are said to have in common does not follow from their preferences.
-    WrongPreferences,
+    WrongPriorities,
     /// The block has not as many blobs and proofs as its commitments need.
     BlobsMissing,
     /// The own beacon node has two blocks after the block's parent.
@@ -217,7 +217,7 @@ impl Reason {
         Reason::BlockOptimistic,
         Reason::PayloadDiffers,
         Reason::PayloadTooEarly,
-        Reason::WrongPreferences,
+        Reason::WrongPriorities,
         Reason::BlobsMissing,
         Reason::StaleParent,
         Reason::PaysTooLittle,
@@ -265,7 +265,7 @@ impl Reason {
             | Reason::BlockOptimistic
             | Reason::PayloadDiffers
             | Reason::PayloadTooEarly
-            | Reason::WrongPreferences
+            | Reason::WrongPriorities
             | Reason::BlobsMissing
             | Reason::StaleParent
             | Reason::PaysTooLittle

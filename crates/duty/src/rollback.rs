@@ -162,7 +162,7 @@ impl RollbackCheck {
         clocks_agree: bool,
     ) {
         let since = since.or_else(|| self.peers_began.get(&peer).copied());
-        self.trust.listens(peer, since.filter(|_| clocks_agree));
+        self.trust.set_listening_since(peer, since.filter(|_| clocks_agree));
         self.trust.linked(peer, linked_since);
     }
 

@@ -12,7 +12,7 @@ use eth::{
 use qbft::Hash;
 
 use crate::Signed;
-use crate::priority::CommonPreferences;
+use crate::priority::CommonPriorities;
 
 /// A consensus value: its content, and its hash as the wire defines it.
 ///
@@ -46,9 +46,9 @@ pub enum Content {
     /// subcommittee.
     SyncContribution(ContributionSet),
     /// What each validator of the cluster in the payload timeliness committee votes.
-    PayloadAttestation(PayloadVotes),
+    PayloadAttestation(PayloadAttestationSet),
     /// What the peers' preferences have in common.
-    Preferences(Arc<CommonPreferences>),
+    Priorities(Arc<CommonPriorities>),
 }
 
 impl Content {
@@ -60,7 +60,7 @@ impl Content {
             Content::Aggregator(set) => set.len(),
             Content::SyncContribution(set) => set.len(),
             Content::PayloadAttestation(set) => set.len(),
-            Content::Preferences(_) => 0,
+            Content::Priorities(_) => 0,
         }
     }
 
@@ -111,7 +111,7 @@ pub type AggregateSet = Arc<BTreeMap<GroupKey, Attestation>>;
 pub type ContributionSet = Arc<BTreeMap<GroupKey, Vec<SyncCommitteeContribution>>>;
 
 /// Votes on a payload by validator. Cheap to clone.
-pub type PayloadVotes = Arc<BTreeMap<GroupKey, PayloadAttestationData>>;
+pub type PayloadAttestationSet = Arc<BTreeMap<GroupKey, PayloadAttestationData>>;
 
 /// Attestation data by validator. Cheap to clone: a value is passed on with every message that names it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -183,6 +183,8 @@ impl<'a> Node<'a> {
             min_bid_gwei: 0,
             nonce: [0; 16],
             trusts_ledger: true,
+            doppelganger_epochs: 0,
+            rules: duty::ConsensusRules::CHARON,
         };
         let slot_start = Time(scene.spec.slot_start_ns(SLOT));
         let engine = Engine::new(config, slot_start.plus_ms(-1));
@@ -205,11 +207,10 @@ impl<'a> Node<'a> {
         let commit = |peer| draft(Kind::Commit, &scene.value, vec![]).signed(PeerIndex(peer), Arc::from([]));
         let commits = (1..NODES).map(commit).collect();
         let message = draft(Kind::Decided, &scene.value, commits).signed(PeerIndex(1), Arc::from([]));
-        node.step(Input::Consensus(ConsensusMessage {
-            duty: DUTY,
-            message,
-            values: vec![scene.value.clone()],
-        }));
+        node.step(Input::Consensus {
+            from: PeerIndex(1),
+            message: ConsensusMessage { duty: DUTY, message, values: vec![scene.value.clone()] },
+        });
         let question = Question::AttestationData { slot: SLOT, committee: CommitteeIndex(0) };
         node.step(Input::Ask { request: RequestId(1), question });
         node

@@ -316,7 +316,7 @@ impl Backend for EngineBackend {
             self.allow(item.message.validator_index)?;
             self.chain.as_ref().map_or(Ok(()), |chain| chain.check_client_preferences(&item.message))
         };
-        self.submit_checked(items, check, Submission::Preferences).await
+        self.submit_checked(items, check, Submission::ProposerPreferences).await
     }
 
     async fn submit_builder_requests(

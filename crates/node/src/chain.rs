@@ -7,6 +7,7 @@ mod done_by_peers;
 mod duties;
 mod fetch;
 mod inclusion;
+mod liveness;
 mod publish;
 mod subscriptions;
 mod validators;
@@ -19,7 +20,7 @@ use std::time::Duration;
 use beacon::api::HeadEvent;
 use beacon::client::Client;
 use cluster::GroupKey;
-use duty::{Head, Input};
+use duty::{BeaconNodeId, Head, Input};
 use eth::{Address, Graffiti, Root, SignedBuilderRequestAuth, Slot, Spec, ValidatorIndex};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
@@ -110,12 +111,12 @@ impl ChainClient {
         let topics: Vec<&str> = HeadEvent::TOPICS.into_iter().chain(block_events::TOPICS).collect();
         let mut events = self.config.client.events(&topics);
         let mut blocks = BlockWatch::new(self.config.metrics.blocks.clone());
-        let mut beacon_node = String::new();
+        let (mut beacon_node, mut source) = (String::new(), BeaconNodeId::default());
         while let Some(item) = events.next().await {
             let (name, data) = match item {
                 EventItem::Event { name, data } => (name, data),
-                EventItem::Connected { endpoint } => {
-                    beacon_node = endpoint;
+                EventItem::Connected { endpoint, source: position } => {
+                    (beacon_node, source) = (endpoint, BeaconNodeId(position));
                     self.state.subscriptions.send_modify(subscriptions::Wanted::connected);
                     continue;
                 }
@@ -141,7 +142,7 @@ impl ChainClient {
                     let delay_ns = now.0.saturating_sub(slot_start_ns).max(0);
                     let delay = Duration::from_nanos(delay_ns.unsigned_abs());
                     self.config.metrics.upstream.head(&beacon_node, head.slot, delay);
-                    if inputs.send(Input::Head(head)).await.is_err() {
+                    if inputs.send(Input::Head { source, head }).await.is_err() {
                         return;
                     }
                     self.remind_of_fee_recipients();

@@ -23,7 +23,6 @@
 mod backend;
 mod chain;
 mod chain_watch;
-mod clock_monitor;
 mod config;
 mod error;
 mod fees;
@@ -31,7 +30,6 @@ mod fees;
 #[path = "../../store/src/fixtures.rs"]
 mod fixtures;
 mod graffiti;
-mod key_watch;
 mod memory;
 pub mod process;
 pub mod relay;

@@ -6,7 +6,7 @@
 mod inputs;
 mod jobs;
 mod outputs;
-mod preferences;
+mod priorities;
 mod upkeep;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -22,7 +22,7 @@ use signer::KeyTable;
 use store::clock::Clock;
 use store::exits::PartialExitStore;
 use store::ledger::LedgerHandle;
-use store::selections::{OfferedSelections, SelectionStore};
+use store::selections::SelectionStore;
 use telemetry::metrics::Metrics;
 use telemetry::record::Recorder;
 use telemetry::status::Status;
@@ -33,9 +33,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::backend::EngineRequest;
 use crate::chain::ChainClient;
-use crate::clock_monitor::ClockMonitor;
 use crate::fees::PeerQueues;
-use crate::key_watch::SigningPeers;
 use crate::restart::RestartRequest;
 use crate::signing::OwnSigning;
 
@@ -68,8 +66,6 @@ pub(crate) struct Components {
     pub(crate) restart: RestartRequest,
     /// Signs what needs no validator client.
     pub(crate) own_signing: Option<OwnSigning>,
-    /// Counts the peers that sign, while the node watches its validators' keys.
-    pub(crate) signing_peers: Option<SigningPeers>,
     /// The validators whose fee recipients had changed before this start.
     pub(crate) changed_fees: BTreeMap<cluster::GroupKey, duty::ValidatorConfig>,
     /// Takes the builder registrations that peers send.
@@ -97,7 +93,9 @@ pub(crate) struct Runtime {
     result_sender: mpsc::Sender<Input>,
     tasks: TaskTracker,
     slot: eth::Slot,
-    clock_monitor: ClockMonitor,
+    /// How far wall time was ahead at the last comparison that the engine got, in nanoseconds.
+    wall_ahead_ns: i64,
+    is_clock_wrong: bool,
     /// When the log last warned of the clock.
     clock_warned: Option<Instant>,
     /// When the log last named each peer's faults.
@@ -105,15 +103,13 @@ pub(crate) struct Runtime {
     /// Partial exits from before the restart. They are submitted when the validators on the chain are known.
     stored_exits: Vec<SignedVoluntaryExit>,
     /// The common priorities of the nodes that were last logged.
-    common: Option<preferences::Common>,
+    common: Option<priorities::Common>,
 }
 
 impl Runtime {
     pub(crate) fn new(parts: Components) -> Runtime {
         let (result_sender, results) = mpsc::channel(RESULTS);
         let stored_exits = parts.exits.load();
-        let faults = qbft::faults(parts.host.nodes());
-        let clock_monitor = ClockMonitor::new(parts.spec.slot_duration_ns(), faults);
         Runtime {
             began: parts.clock.now(),
             parts,
@@ -128,7 +124,8 @@ impl Runtime {
             result_sender,
             tasks: TaskTracker::new(),
             slot: eth::Slot(u64::MAX),
-            clock_monitor,
+            wall_ahead_ns: 0,
+            is_clock_wrong: false,
             clock_warned: None,
             peer_fault_logged: BTreeMap::new(),
             stored_exits,
@@ -189,10 +186,11 @@ impl Runtime {
         let mut outputs = Vec::new();
         self.feed(from, input, &mut outputs);
         while let Some(message) = self.own.pop_front() {
-            self.feed(None, Input::Consensus(message), &mut outputs);
+            self.feed(None, Input::Consensus { from: self.parts.me, message }, &mut outputs);
         }
         self.note_slot();
         self.note_withheld();
+        self.note_clock();
     }
 
     /// Feeds the engine one input and carries out its outputs.
@@ -202,13 +200,12 @@ impl Runtime {
         if let Some(recorder) = recorder {
             recorder.record(now, engine.next_job().0, from, &input);
         }
-        let offered = from.and_then(|_| OfferedSelections::of(&input));
         engine.step(now, input, outputs);
-        if let Some((from, set)) = offered.and_then(|offered| offered.if_taken(outputs, &self.parts.keys)) {
-            self.store_selections(from, &set);
-        }
         for output in outputs.drain(..) {
-            self.carry_out(output);
+            // Proofs that no peer has just sent were read from the disk, and are not stored twice.
+            if from.is_some() || !matches!(output, Output::StoreSelections { .. }) {
+                self.carry_out(output);
+            }
         }
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use beacon::client::Client;
-use duty::Input;
+use duty::{BeaconNodeId, Input};
 use https::execution::Rpc;
 use telemetry::metrics::Metrics;
 use telemetry::status::{BeaconNode, Status};
@@ -25,12 +25,14 @@ pub(crate) async fn watch_beacon(
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        let beacon = match client.syncing().await {
+        let asked = client.noting_source();
+        let beacon = match asked.syncing().await {
             Err(_) => BeaconNode::Down,
             Ok(sync) => {
                 let peers = client.peer_count().await.ok().map(|count| count.connected);
                 metrics.upstream.peers(peers.unwrap_or(0));
-                if inputs.send(Input::HeadSlot(sync.head_slot)).await.is_err() {
+                let source = BeaconNodeId(asked.source().unwrap_or_default());
+                if inputs.send(Input::HeadSlot { source, slot: sync.head_slot }).await.is_err() {
                     return;
                 }
                 let syncing = sync.is_syncing || sync.is_optimistic || sync.el_offline;

@@ -116,7 +116,7 @@ fn of_input(input: &Input) -> (&'static str, Option<Duty>, u64) {
         Input::WallTime { ahead_ns } => ("wall time", None, *ahead_ns as u64),
         Input::FeeRecipients(changed) => ("fee recipients", None, changed.len() as u64),
         Input::PeerClock { peer, .. } => ("peer clock", None, u64::from(peer.0)),
-        Input::PeerTold { peer, .. } => ("peer version", None, u64::from(peer.0)),
+        Input::PeerInfo { peer, .. } => ("peer version", None, u64::from(peer.0)),
         Input::Ask { request, .. } => ("ask", None, request.0),
         Input::Submit { request, .. } => ("submit", None, request.0),
         Input::Consulted { duty, refused, .. } => ("consulted", Some(*duty), refused.len() as u64),

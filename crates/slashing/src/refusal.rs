@@ -104,7 +104,7 @@ pub enum Refusal {
         "this node still watches whether another client signs with the keys that were split. It signs when two epochs were \
          quiet"
     )]
-    KeysWatched,
+    DoppelgangerCheck,
     /// Another client signs for the validator.
     #[error(
         "another client votes for this validator: stop it for good, or the validator is slashed. This node signs when \
@@ -164,7 +164,7 @@ impl Refusal {
             Refusal::ConflictingBlock { .. } => "conflicting_block",
             Refusal::SlotBelowFloor { .. } => "slot_below_watermark",
             Refusal::SharesExpired { .. } => "turn_over",
-            Refusal::KeysWatched => "keys_watched",
+            Refusal::DoppelgangerCheck => "keys_watched",
             Refusal::SignedElsewhere => "signed_elsewhere",
             Refusal::ValidatorSlashed => "validator_slashed",
             Refusal::StoreFailed { .. } => "store_failed",

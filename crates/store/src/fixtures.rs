@@ -59,7 +59,7 @@ pub(crate) fn signed(recipient: u8, slot: u64) -> (GroupKey, SignedProposerPrefe
         fee_recipient: Address([recipient; 20]),
         ..Default::default()
     };
-    let signature = secret.sign(Signed::Preferences(message).signing_root(&spec()).as_bytes());
+    let signature = secret.sign(Signed::ProposerPreferences(message).signing_root(&spec()).as_bytes());
     let signed = SignedProposerPreferences { message, signature: SignatureBytes(signature.to_bytes()) };
     (GroupKey(PublicKeyBytes(secret.public_key().to_bytes())), signed)
 }

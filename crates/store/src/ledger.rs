@@ -29,8 +29,6 @@ enum Message {
     Permit(Request, oneshot::Sender<Result<Permit, Refusal>>),
     FastForward(Vec<(GroupKey, Watermark)>, oneshot::Sender<Result<Vec<Behind>, Refusal>>),
     Command(Command, EpochClock, oneshot::Sender<Reply>),
-    Suspend(BTreeMap<GroupKey, Refusal>),
-    Resume(BTreeSet<GroupKey>),
     Slashed(BTreeSet<GroupKey>),
     PromisedHandover(oneshot::Sender<Option<Handover>>),
     Compact,
@@ -83,22 +81,10 @@ impl LedgerHandle {
         answered.await.unwrap_or(Err(Refusal::LedgerClosed))
     }
 
-    /// Refuses to permit anything for these validators, until they are resumed. [`check`](LedgerHandle::check) does not
-    /// change, so that the cluster goes on agreeing for its other validators.
-    pub async fn suspend(&self, validators: BTreeMap<GroupKey, Refusal>) {
-        // If the thread has ended, nothing is permitted anyway.
-        let _ = self.requests.send(Message::Suspend(validators)).await;
-    }
-
     /// Replaces the set of slashed validators, for which nothing is permitted. Since the set is replaced, a wrong response of a
     /// beacon node counts only until the next response.
     pub async fn set_slashed(&self, validators: BTreeSet<GroupKey>) {
         let _ = self.requests.send(Message::Slashed(validators)).await;
-    }
-
-    /// Ends the suspension of these validators. Slashed ones stay refused.
-    pub async fn resume(&self, validators: BTreeSet<GroupKey>) {
-        let _ = self.requests.send(Message::Resume(validators)).await;
     }
 
     /// Raises the ledger to what peers have seen of this node. Returns the validators for which it held less.
@@ -166,8 +152,6 @@ struct LedgerThread<S: Store, F> {
     promised_handover: Option<Handover>,
     /// Validators for which the ledger held too little, not reported yet.
     unreported: Vec<Behind>,
-    /// Validators for which nothing is permitted, with the reason.
-    suspended: BTreeMap<GroupKey, Refusal>,
     /// Validators that are slashed on the chain.
     slashed: BTreeSet<GroupKey>,
 }
@@ -185,7 +169,6 @@ impl<S: Store, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> LedgerThre
             inherited,
             promised_handover,
             unreported: Vec::new(),
-            suspended: BTreeMap::new(),
             slashed: BTreeSet::new(),
         }
     }
@@ -199,7 +182,7 @@ impl<S: Store, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> LedgerThre
     fn serve(&mut self, message: Message) {
         self.reopen_if_closed();
         let present = self.present();
-        let LedgerThread { ledger, known, promised_handover, unreported, suspended, slashed, .. } = self;
+        let LedgerThread { ledger, known, promised_handover, unreported, slashed, .. } = self;
         if let Some(ledger) = ledger {
             ledger.set_present(present);
         }
@@ -210,21 +193,12 @@ impl<S: Store, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> LedgerThre
                 let refused = || vec![Err(Refusal::LedgerClosed); request.items.len()];
                 let _ = answer.send(ledger.map_or_else(refused, |ledger| ledger.check(&request)));
             }
-            Message::Permit(mut request, answer) => {
-                let mut refused = Vec::new();
-                let why = |key: &GroupKey| match slashed.contains(key) {
-                    true => Some(Refusal::ValidatorSlashed),
-                    false => suspended.get(key).cloned(),
-                };
-                request.items.retain(|item| match why(&item.key) {
-                    Some(refusal) => {
-                        refused.push((item.key, refusal));
-                        false
-                    }
-                    None => true,
+            Message::Permit(request, answer) => {
+                let permit = ledger.map_or(Err(Refusal::LedgerClosed), |ledger| {
+                    // A ledger that was reopened has forgotten them.
+                    ledger.set_slashed(slashed.clone());
+                    ledger.permit(request)
                 });
-                let permit = ledger.map_or(Err(Refusal::LedgerClosed), |ledger| ledger.permit(request));
-                let permit = permit.map(|permit| permit.with_refused(refused));
                 for item in permit.iter().flat_map(|permit| permit.granted()) {
                     raise(known, item.key, Watermark::of(item.what));
                 }
@@ -252,8 +226,6 @@ impl<S: Store, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> LedgerThre
             }
             // Without a ledger the channel is dropped, which the handle reports as an error.
             Message::PromisedHandover(answer) => drop(ledger.map(|ledger| answer.send(ledger.handover()))),
-            Message::Suspend(validators) => suspended.extend(validators),
-            Message::Resume(validators) => suspended.retain(|key, _| !validators.contains(key)),
             Message::Slashed(validators) => *slashed = validators,
             Message::Compact => {
                 if let Some(Err(error)) = ledger.map(Ledger::compact) {

@@ -16,6 +16,7 @@
 
 mod after_charon;
 mod declaration;
+mod doppelganger;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -31,6 +32,7 @@ use declaration::Declaration;
 
 pub use after_charon::{declare_after_charon, trace_of_phalanx};
 pub use after_charon::{may_lack_charon, remove_charon_marker};
+pub use doppelganger::{begin_doppelganger_check, remove_doppelganger_marker};
 
 /// Checks that there is a ledger, or a readable declaration to create it from. Opens and writes nothing.
 ///

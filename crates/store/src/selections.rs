@@ -14,10 +14,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
-use duty::{DutyKind, Input, Notice, Output, PartialSet};
+use duty::{DutyKind, PartialSet};
 use eth::{Epoch, Spec};
 use qbft::PeerIndex;
-use signer::KeyTable;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use wire::charon::Codec;
 
@@ -34,31 +33,6 @@ const WAITING_BYTES: usize = 16 << 20;
 
 /// Epochs after the current one for which the engine takes selection proofs.
 const EPOCHS_AHEAD: u64 = 2;
-
-/// A peer's selection proofs that the engine is about to judge.
-pub struct OfferedSelections(PeerIndex, PartialSet);
-
-impl OfferedSelections {
-    /// A copy of the input's selection proofs, if it has any.
-    pub fn of(input: &Input) -> Option<OfferedSelections> {
-        match input {
-            Input::Partials { from, set } if has_selections(set) => {
-                Some(OfferedSelections(*from, set.clone()))
-            }
-            _ => None,
-        }
-    }
-
-    /// The proofs for the cluster's validators, if the engine's outputs for that input show that it took any.
-    pub fn if_taken(self, outputs: &[Output], keys: &KeyTable) -> Option<(PeerIndex, PartialSet)> {
-        let OfferedSelections(from, mut set) = self;
-        let is_taken = |output: &Output| matches!(output, Output::Notice(Notice::PartialsStored { duty, .. }) if *duty == set.duty);
-        outputs.iter().any(is_taken).then(|| {
-            set.partials.retain(|key, _| keys.has(key));
-            (from, set)
-        })
-    }
-}
 
 fn has_selections(set: &PartialSet) -> bool {
     matches!(set.duty.kind, DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution)
@@ -284,23 +258,5 @@ mod tests {
             (0..10).for_each(|_| store.store(PeerIndex(1), &set, &codec, &spec(), Epoch(2)));
             assert_eq!(receiver.try_iter().count(), 3);
         }
-    }
-
-    #[test]
-    fn only_what_the_engine_took_is_stored() {
-        let lock = crate::fixtures::cluster().lock;
-        let (ours, keys) = (lock.validators[0].group_key, KeyTable::of_verified(&lock));
-        let mut offered = set(16, 1, DutyKind::PrepareAggregator);
-        let partial = offered.partials.values().next().expect("one proof").clone();
-        let taken = |duty| Output::Notice(Notice::PartialsStored { duty, share: partial.share, count: 1 });
-        offered.partials.insert(ours, partial.clone());
-        let input = Input::Partials { from: PeerIndex(1), set: offered.clone() };
-        let stored = |outputs: &[Output]| {
-            let (_, set) = OfferedSelections::of(&input)?.if_taken(outputs, &keys)?;
-            Some(set.partials.into_keys().collect::<Vec<_>>())
-        };
-        assert_eq!(stored(&[]), None);
-        assert_eq!(stored(&[taken(Duty::new(Slot(16), DutyKind::Attester))]), None);
-        assert_eq!(stored(&[taken(offered.duty)]), Some(vec![ours]));
     }
 }

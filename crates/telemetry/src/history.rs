@@ -185,7 +185,7 @@ impl History {
     /// Takes what happened at this time.
     pub fn happened(&self, input: &Input, now: Time, spec: &Spec) {
         match input {
-            Input::Fetched { duty, .. } => {
+            Input::Fetched { duty, info, .. } if !info.is_optimistic => {
                 self.step(*duty, now, spec, |steps, at| {
                     steps.fetched.get_or_insert(at);
                 });

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 
 use cluster::GroupKey;
-use duty::priority::CommonPreferences;
+use duty::priority::CommonPriorities;
 use duty::{Duty, DutyKind, Notice, Time};
 use eth::Spec;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -367,7 +367,11 @@ impl Metrics {
                 self.values_refused.get_or_create(&label).inc();
             }
             // Not a refusal: the beacon node may verify the block within the round.
-            Notice::BlockOptimistic { .. } => {}
+            Notice::BlockOptimistic { .. }
+            | Notice::OwnValueOptimistic { .. }
+            | Notice::ValueMissing { .. }
+            | Notice::DoppelgangerFound { .. }
+            | Notice::DoppelgangerCheckEnded(_) => {}
             Notice::SigningRefused { duty, refusal, .. } => {
                 let label = OfReason { duty: duty.kind.name(), reason: refusal.code() };
                 self.refusals.get_or_create(&label).inc();
@@ -394,7 +398,7 @@ impl Metrics {
                 let pubkey = upstream::short(&key.to_string());
                 self.exits.get_or_create(&OfKey { pubkey }).inc();
             }
-            Notice::PreferencesAgreed { common, .. } => self.priorities.show(common),
+            Notice::PrioritiesAgreed { common, .. } => self.priorities.show(common),
             Notice::Closed(tally) => self.tracker.closed(tally),
             Notice::Started(_) | Notice::Expected { .. } | Notice::Over(_) => {}
             Notice::LedgerTrusted(_)
@@ -465,7 +469,7 @@ impl PriorityMetrics {
         registry.register("phalanx_cluster_preferences", help, self.0.clone());
     }
 
-    fn show(&self, common: &CommonPreferences) {
+    fn show(&self, common: &CommonPriorities) {
         self.0.clear();
         for scored in &common.topics {
             for (preference, place) in common.on(&scored.topic).zip(1..) {

@@ -2,7 +2,7 @@
 
 mod rollback;
 
-use duty::{Duty, DutyKind, DutyReport, Notice, Reason};
+use duty::{DoppelgangerEnd, Duty, DutyKind, DutyReport, Notice, Reason};
 use eth::Epoch;
 use qbft::PeerIndex;
 use slashing::{Handover, Refusal};
@@ -46,6 +46,34 @@ pub fn log(
             let (reason, text) = (Reason::BlockOptimistic.code(), Reason::BlockOptimistic.text());
             tracing::warn!(topic = "qbft", %duty, %block, reason, text, "waiting with a leader's value");
         }
+        Notice::OwnValueOptimistic { duty, block } => {
+            let error = Reason::BlockOptimistic;
+            tracing::warn!(topic = "fetcher", %duty, %block, %error, "cannot fetch a value for the duty from a beacon node");
+        }
+        Notice::ValueMissing { duty, senders, .. } => {
+            let peers: Vec<String> = senders.iter().map(|peer| peer_name(*peer)).collect();
+            tracing::warn!(topic = "qbft", %duty, ?peers, "the cluster has decided on a value that has not arrived here");
+        }
+        Notice::DoppelgangerFound { epoch, validators, epochs } => {
+            let validator = validators.first().map(ToString::to_string);
+            tracing::error!(
+                topic = "ledger", %epoch, validators = validators.len(), validator,
+                "another client votes with the whole keys of these validators: stop it for good. This node signs nothing for the \
+                 cluster until {epochs} epochs in a row were quiet, or the validators would be slashed"
+            );
+        }
+        Notice::DoppelgangerCheckEnded(DoppelgangerEnd::Quiet) => {
+            tracing::info!(
+                topic = "ledger",
+                "no other client votes with these keys: the node signs from now on"
+            );
+        }
+        Notice::DoppelgangerCheckEnded(DoppelgangerEnd::PeersSign) => {
+            tracing::info!(
+                topic = "ledger",
+                "the cluster signs already, so this node does not watch its keys"
+            );
+        }
         Notice::SigningRefused { duty, key, refusal } => {
             let (key, code) = (key.map(|key| key.to_string()), refusal.code());
             tracing::error!(topic = "ledger", %duty, key, code, %refusal, "the slashing ledger refused a signature");
@@ -65,7 +93,7 @@ pub fn log(
         }
         Notice::ExitSigned(key) => tracing::debug!(topic = "parsigdb", %key, "a share has signed an exit"),
         // The runtime logs what is new of these.
-        Notice::PreferencesAgreed { .. } | Notice::Closed(_) => {}
+        Notice::PrioritiesAgreed { .. } | Notice::Closed(_) => {}
         Notice::Aggregated { duty, count, .. } => {
             tracing::debug!(topic = "sigagg", %duty, count, "combined signatures");
         }

@@ -1,6 +1,5 @@
 //! Whether the node is ready, with the codes that operators' alerts use.
 
-mod clocks;
 mod peers;
 mod signing;
 mod start_check;
@@ -15,7 +14,6 @@ use parking_lot::Mutex;
 use signer::Signer;
 use tokio::sync::watch;
 
-pub use clocks::PeerClocks;
 pub(crate) use peers::PeerReport;
 pub use peers::PeerReports;
 pub use signing::SigningCoverage;
@@ -64,7 +62,7 @@ pub enum Readiness {
     /// The node is ready, but this release cannot sign the blocks of a scheduled fork.
     ForkAhead = 16,
     /// The keys were split, and the node still watches whether another client signs with them.
-    KeysWatched = 17,
+    DoppelgangerCheck = 17,
 }
 
 impl Readiness {
@@ -110,7 +108,7 @@ impl Readiness {
             Readiness::DutiesUnknown => {
                 "the beacon node does not return all duties of the current epoch, so some are missed: see the log"
             }
-            Readiness::KeysWatched => {
+            Readiness::DoppelgangerCheck => {
                 "the keys were split, so the node watches whether another client still votes with them \
                  before it signs: see the log"
             }
@@ -157,7 +155,9 @@ pub struct State {
     /// Whether duties of the current epoch are missing.
     pub are_duties_unknown: bool,
     /// Whether the node still watches if another client signs with its validators' keys.
-    pub are_keys_watched: bool,
+    pub is_checking_for_doppelgangers: bool,
+    /// Whether most peers contradict this machine's clock.
+    pub is_clock_wrong: bool,
     /// The last epoch in which this node's key shares sign, if new ones replace them.
     pub last_epoch: Option<Epoch>,
 }
@@ -168,8 +168,6 @@ pub struct Status {
     /// How many other peers make a quorum with this node.
     needed: usize,
     state: Mutex<State>,
-    /// The peers' clocks.
-    pub clocks: PeerClocks,
     /// The peers' locks, and whether they can do their duties.
     pub peers: PeerReports,
     /// What is signed with this node's key shares.
@@ -201,10 +199,10 @@ impl Status {
                 start_check: None,
                 is_ledger_closed: false,
                 are_duties_unknown: false,
-                are_keys_watched: false,
+                is_checking_for_doppelgangers: false,
+                is_clock_wrong: false,
                 last_epoch: None,
             }),
-            clocks: PeerClocks::new(needed),
             peers: PeerReports::default(),
             signing: SigningCoverage::default(),
             history: History::default(),
@@ -322,12 +320,12 @@ impl Status {
                 Readiness::BeaconNodeSyncing
             }
             () if matches!(state.beacon, BeaconNode::Up { peers: Some(0), .. }) => Readiness::BeaconNodeAlone,
-            () if self.clocks.contradict() => Readiness::ClockWrong,
+            () if state.is_clock_wrong => Readiness::ClockWrong,
             () if state.are_duties_unknown => Readiness::DutiesUnknown,
             () if peerless_ns > PEERLESS_SLOTS * slot_ns => Readiness::TooFewPeers,
             () if state.withheld == Some(Reason::RunTwice) => Readiness::RunsTwice,
             () if is_unwitnessed => Readiness::LedgerUnwitnessed,
-            () if state.are_keys_watched => Readiness::KeysWatched,
+            () if state.is_checking_for_doppelgangers => Readiness::DoppelgangerCheck,
             () if silent_ns > 2 * epoch_ns => Readiness::ValidatorClientSilent,
             () if !self.signing.unsigned(epoch).is_empty() => Readiness::KeysMissing,
             () if fork.as_ref().is_some_and(|fork| fork.epoch <= epoch) => Readiness::ForkUnknown,
@@ -491,7 +489,7 @@ mod tests {
             });
             assert_eq!(status.is_able(Time(0), &spec(), 1), (!is_time_confirmed).then_some(false));
         }
-        status.update(|state| state.are_keys_watched = true);
+        status.update(|state| state.is_checking_for_doppelgangers = true);
         assert_eq!(status.is_able(Time(0), &spec(), 1), Some(false), "the wait hides no other problem");
     }
 

@@ -112,7 +112,7 @@ impl<N: Node> Client<N> {
         });
         let of_own: Vec<(PublicKeyBytes, ProposerPreferences)> = of_own.collect();
         let messages =
-            of_own.iter().map(|(pubkey, preferences)| (*pubkey, Signed::Preferences(*preferences)));
+            of_own.iter().map(|(pubkey, preferences)| (*pubkey, Signed::ProposerPreferences(*preferences)));
         let signed = self.sign(self.slot_now(), messages).await;
         let complete = |(position, signature): (usize, SignatureBytes)| SignedProposerPreferences {
             message: of_own[position].1,

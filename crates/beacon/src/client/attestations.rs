@@ -1,6 +1,6 @@
 //! Fetches attestation data and submits attestations.
 
-use eth::{AttestationData, CommitteeIndex, Fork, Root, SingleAttestation, Slot};
+use eth::{AttestationData, CommitteeIndex, Fork, SingleAttestation, Slot};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -10,8 +10,8 @@ use super::read;
 use crate::error::{Error, Problem};
 
 impl Client {
-    /// The attestation data for `slot`. If `head` is given, it prefers the first endpoint with that head, because
-    /// others may be a moment behind. Since Gloas requests name no committee: the index in the data says something else.
+    /// The attestation data for `slot`. Data for which `is_preferred` fails is returned only if no other endpoint has
+    /// better within the hedge delay. Since Gloas requests name no committee: the index in the data says something else.
     ///
     /// # Errors
     /// When no endpoint answers, or none for this slot.
@@ -19,7 +19,7 @@ impl Client {
         &self,
         slot: Slot,
         committee: Option<CommitteeIndex>,
-        head: Option<Root>,
+        is_preferred: impl Fn(&AttestationData) -> bool + Send + Sync,
     ) -> Result<AttestationData, Error> {
         let committee = committee.map(|index| format!("&committee_index={index}")).unwrap_or_default();
         let path = format!("/eth/v1/validator/attestation_data?slot={slot}{committee}");
@@ -30,9 +30,9 @@ impl Client {
                 let why = format!("asked for slot {slot}, answered slot {}", data.slot);
                 return Err(Problem::Malformed(why));
             }
-            if head.is_some_and(|head| head != data.beacon_block_root) {
+            if !is_preferred(&data) {
                 other.send_if_modified(|first| first.is_none() && first.replace(data).is_none());
-                return Err(Problem::OtherHead);
+                return Err(Problem::SecondBest);
             }
             Ok(data)
         };

@@ -1,7 +1,5 @@
 //! Requests unsigned blocks. `publication.rs` submits the signed ones.
 
-use std::sync::PoisonError;
-
 use eth::{BUILDER_URL_MAX, BuilderConfig, Fork, Graffiti, Preset, Proposal, Root, SignatureBytes, Slot};
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -130,7 +128,7 @@ impl Client {
         };
         let (produced, url) = self.first(call, read).await?;
         let chosen = url.map(|url| ChosenBuilder { block: produced.proposal.block_root(), url });
-        *self.inner.builder.lock().unwrap_or_else(PoisonError::into_inner) = chosen;
+        *self.inner.builder.lock() = chosen;
         Ok(produced)
     }
 }

@@ -1,7 +1,5 @@
 //! Queries about the chain and the beacon node itself.
 
-use std::sync::PoisonError;
-
 use eth::{Checkpoint, Epoch, Genesis, Root, Slot, Spec};
 use serde::Deserialize;
 use serde_json::Value;
@@ -20,7 +18,7 @@ impl Client {
     /// # Errors
     /// When no endpoint of the right network answers. Beacon nodes answer 404 before genesis is known.
     pub async fn genesis(&self) -> Result<Genesis, Error> {
-        let known = *self.inner.genesis.read().unwrap_or_else(PoisonError::into_inner);
+        let known = *self.inner.genesis.read();
         match known {
             Some(genesis) => Ok(genesis),
             None => {
@@ -97,25 +95,29 @@ impl Client {
         self.first(self.get("node_peer_count", "/eth/v1/node/peer_count", Limits::SMALL), read::data).await
     }
 
-    /// The block with this root; `None` when no endpoint knows it. If one endpoint has verified its execution payload
-    /// and another has not, the first one's answer counts.
+    /// The block with this root; `None` when no endpoint knows it. A header for which `is_preferred` fails is returned
+    /// only if no other endpoint has better.
     ///
     /// # Errors
     /// When an endpoint failed and none of the others knows the block.
-    pub async fn block_header(&self, root: Root) -> Result<Option<BlockSummary>, Error> {
+    pub async fn block_header(
+        &self,
+        root: Root,
+        is_preferred: impl Fn(&BlockSummary) -> bool + Send + Sync,
+    ) -> Result<Option<BlockSummary>, Error> {
         let call = self.get("block_header", format!("/eth/v1/beacon/headers/{root}"), Limits::HEADER);
         let named = move |answer: &Answer| match summary(answer)? {
             summary if summary.root == root => Ok(summary),
             summary => Err(Problem::Malformed(format!("asked for block {root}, answered {}", summary.root))),
         };
-        let verified = |answer: &Answer| match named(answer)? {
-            summary if summary.execution_optimistic => Err(Problem::Unverified),
+        let preferred = |answer: &Answer| match named(answer)? {
+            summary if !is_preferred(&summary) => Err(Problem::SecondBest),
             summary => Ok(summary),
         };
-        match self.first(call.clone(), verified).await {
+        match self.first(call.clone(), preferred).await {
             Ok(summary) => Ok(Some(summary)),
             Err(Error::Failed { failures, .. })
-                if failures.iter().any(|failure| failure.problem == Problem::Unverified) =>
+                if failures.iter().any(|failure| failure.problem == Problem::SecondBest) =>
             {
                 self.first(call, named).await.map(Some)
             }

@@ -1,10 +1,11 @@
 //! One beacon node: its address, its health, and single requests to it.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
+use parking_lot::Mutex;
 use reqwest::header::{ACCEPT, CONTENT_TYPE, HeaderMap};
 use url::Url;
 
@@ -81,15 +82,15 @@ impl Endpoint {
     }
 
     pub(crate) fn state(&self) -> State {
-        self.health.lock().unwrap_or_else(PoisonError::into_inner).state()
+        self.health.lock().state()
     }
 
     pub(crate) fn recoveries(&self) -> u64 {
-        self.health.lock().unwrap_or_else(PoisonError::into_inner).recoveries()
+        self.health.lock().recoveries()
     }
 
     pub(crate) fn take_probe(&self, config: &ClientConfig) -> bool {
-        let mut health = self.health.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut health = self.health.lock();
         health.take_probe(Instant::now(), config.recheck_max)
     }
 
@@ -99,7 +100,7 @@ impl Endpoint {
     }
 
     pub(crate) fn set_state(&self, state: State) -> bool {
-        let mut health = self.health.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut health = self.health.lock();
         health.set(state, Instant::now())
     }
 

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 use std::pin::Pin;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
@@ -35,6 +35,8 @@ pub enum EventItem {
     Connected {
         /// The endpoint, without credentials.
         endpoint: String,
+        /// Its position among the endpoints.
+        source: u8,
     },
     /// An event of the beacon node.
     Event {
@@ -112,7 +114,10 @@ impl Listener {
         match opened {
             Ok(connection) => {
                 self.connection = Some(connection);
-                EventItem::Connected { endpoint: endpoint.name().to_owned() }
+                EventItem::Connected {
+                    endpoint: endpoint.name().to_owned(),
+                    source: u8::try_from(endpoint.position).unwrap_or(u8::MAX),
+                }
             }
             Err(problem) => {
                 self.pause = problem.pause(self.pause, 2 * self.client.inner.config.backoff_max);
@@ -165,7 +170,7 @@ impl Connection {
             }
             response => {
                 let response = response?;
-                let mut told = endpoint.logged_topics.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut told = endpoint.logged_topics.lock();
                 told.retain(|topic| !topics.contains(topic));
                 response
             }
@@ -202,7 +207,7 @@ impl Connection {
 impl Endpoint {
     /// Logs the topics that the endpoint does not support, each once.
     fn log_missing_topics(&self, asked: &[String], offered: &[String], refusal: &Problem) {
-        let mut told = self.logged_topics.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut told = self.logged_topics.lock();
         told.retain(|topic| !offered.contains(topic));
         if told.len() > LOGGED_TOPICS_MAX {
             told.clear();

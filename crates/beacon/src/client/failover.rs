@@ -1,7 +1,7 @@
 //! Queries with failover: the healthiest endpoint is asked first and the next one when it fails or is slow. The first
 //! good answer wins.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use futures::StreamExt;
@@ -16,7 +16,30 @@ use super::read;
 use crate::api::Syncing;
 use crate::error::{Error, Problem};
 
+/// The positions of the endpoints that were the first to give an answer, and the first to give one that was second best.
+#[derive(Default)]
+pub(super) struct Source {
+    best: OnceLock<usize>,
+    second_best: OnceLock<usize>,
+}
+
 impl Client {
+    /// The same client, which notes for [`source`](Client::source) the endpoint that answers.
+    pub fn noting_source(&self) -> Client {
+        Client { inner: Arc::clone(&self.inner), source: Some(Arc::default()) }
+    }
+
+    /// The position of the endpoint whose answer was the first to be used since [`noting_source`](Client::noting_source). The
+    /// fallbacks come after the other endpoints.
+    pub fn source(&self) -> Option<u8> {
+        let source = self.source.as_ref()?;
+        source
+            .best
+            .get()
+            .or(source.second_best.get())
+            .map(|position| u8::try_from(*position).unwrap_or(u8::MAX))
+    }
+
     /// Returns the first valid answer of an endpoint.
     ///
     /// # Errors
@@ -59,9 +82,13 @@ impl Client {
                 Some((endpoint, result)) = running.next() => match result {
                     Ok(value) => {
                         self.record_winner(&endpoint, &asked, call);
+                        self.source.iter().for_each(|source| _ = source.best.set(endpoint.position));
                         return Ok(value);
                     }
                     Err(problem) => {
+                        if problem == Problem::SecondBest {
+                            self.source.iter().for_each(|source| _ = source.second_best.set(endpoint.position));
+                        }
                         asked.retain(|other| other.position != endpoint.position);
                         failures.push(endpoint.failure(problem));
                     }

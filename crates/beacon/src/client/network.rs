@@ -1,8 +1,8 @@
 //! Checks that an endpoint follows the cluster's chain: the same genesis, the same constants, the same forks so far.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use eth::{Epoch, Genesis, Slot, Spec};
@@ -19,8 +19,8 @@ use crate::error::{EndpointFailure, Problem};
 impl Client {
     /// From now on uses only endpoints that have this configuration's constants, and its forks up to the present.
     pub fn follow(&self, spec: &Spec) {
-        *self.inner.genesis.write().unwrap_or_else(PoisonError::into_inner) = Some(spec.genesis);
-        *self.inner.followed.write().unwrap_or_else(PoisonError::into_inner) = Some(spec.clone());
+        *self.inner.genesis.write() = Some(spec.genesis);
+        *self.inner.followed.write() = Some(spec.clone());
         self.inner.endpoints.iter().for_each(|endpoint| endpoint.forget_network());
     }
 
@@ -103,20 +103,20 @@ impl Endpoint {
 
 impl Inner {
     fn knows_chain(&self) -> bool {
-        self.config.chain.is_some() || self.followed.read().unwrap_or_else(PoisonError::into_inner).is_some()
+        self.config.chain.is_some() || self.followed.read().is_some()
     }
 
     /// Refuses a configuration that differs from what is known of the chain.
     pub(super) fn admit_spec(&self, told: &Spec) -> Result<(), Problem> {
         let known = self.config.chain.as_ref().map_or(Ok(()), |known| known.admit(told));
-        let followed = self.followed.read().unwrap_or_else(PoisonError::into_inner);
+        let followed = self.followed.read();
         let followed = followed.as_ref().map_or(Ok(()), |spec| spec.require_same(told, present(spec)));
         known.and(followed).map_err(|difference| Problem::OtherChain(Box::new(difference)))
     }
 
     /// While nothing else is known of the chain: stores the first genesis, and refuses endpoints with a different one.
     fn admit_genesis(&self, found: Genesis) -> Result<(), Problem> {
-        let mut known = self.genesis.write().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.genesis.write();
         let known = known.get_or_insert(found);
         let found = if known.genesis_fork_version != found.genesis_fork_version {
             found.genesis_fork_version.to_string()

@@ -4,7 +4,7 @@
 //! builders before they answer, and stop when the connection closes. Failed endpoints are retried until one has the
 //! block.
 
-use std::sync::{Arc, LazyLock, PoisonError};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use eth::{Fork, Root, SignedOwnPayload, SignedProposal, Slot};
@@ -64,7 +64,7 @@ impl Client {
     /// also applies to later blocks until one of them has its own request, because other nodes of the cluster may
     /// publish the block before our validator client submits it.
     pub fn request_validation(&self, slot: Slot, level: Option<BroadcastValidation>) {
-        let mut requested = self.inner.validation.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut requested = self.inner.validation.lock();
         let of_others = if requested.slot == slot { requested.level } else { None };
         *requested = RequestedValidation { slot, level: of_others.max(level) };
     }
@@ -157,13 +157,13 @@ impl Client {
     }
 
     fn validation_query(&self) -> String {
-        let level = self.inner.validation.lock().unwrap_or_else(PoisonError::into_inner).level;
+        let level = self.inner.validation.lock().level;
         level.map(|level| format!("?broadcast_validation={}", level.name())).unwrap_or_default()
     }
 
     /// The builder of this block, if it was produced here.
     fn builder_url(&self, block: Root) -> Option<String> {
-        let builder = self.inner.builder.lock().unwrap_or_else(PoisonError::into_inner);
+        let builder = self.inner.builder.lock();
         builder.as_ref().filter(|builder| builder.block == block).map(|builder| builder.url.clone())
     }
 

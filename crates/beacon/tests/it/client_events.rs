@@ -62,7 +62,7 @@ async fn a_broken_stream_is_reported_and_continues_at_the_next_endpoint() {
     assert_eq!(next(&mut events).await, event("head", "1"));
     let EventItem::Gap(failure) = next(&mut events).await else { panic!("the gap is told") };
     assert!(first.url().as_str().starts_with(&failure.endpoint));
-    let EventItem::Connected { endpoint } = next(&mut events).await else { panic!("connected again") };
+    let EventItem::Connected { endpoint, .. } = next(&mut events).await else { panic!("connected again") };
     assert!(second.url().as_str().starts_with(&endpoint));
     assert_eq!(next(&mut events).await, event("head", "2"));
 }
@@ -132,7 +132,7 @@ async fn the_stream_leaves_a_node_that_is_behind() {
     client.syncing().await.expect("it says that it has no execution client");
     let EventItem::Gap(failure) = next(&mut events).await else { panic!("the gap is told") };
     assert_eq!(failure.problem, Problem::BehindOthers);
-    let EventItem::Connected { endpoint } = next(&mut events).await else { panic!("connected again") };
+    let EventItem::Connected { endpoint, .. } = next(&mut events).await else { panic!("connected again") };
     assert!(good.url().as_str().starts_with(&endpoint));
     assert_eq!(next(&mut events).await, event("head", "2"));
 }

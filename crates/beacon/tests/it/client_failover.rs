@@ -134,9 +134,14 @@ async fn the_vote_is_for_the_head_that_was_announced() {
     let (old, new) = (Root([8; 32]), Root([9; 32]));
     let (late, prompt) = (voting(9, old).await, voting(9, new).await);
     let both = client([late.url(), prompt.url()]);
-    let head = async |client: &beacon::Client, announced| {
-        let data = client.attestation_data(Slot(9), Some(CommitteeIndex(0)), announced).await;
-        data.expect("an answer").beacon_block_root
+    let head = async |client: &beacon::Client, announced: Option<Root>| {
+        let client = client.noting_source();
+        let is_announced =
+            |data: &eth::AttestationData| announced.is_none_or(|head| head == data.beacon_block_root);
+        let data = client.attestation_data(Slot(9), Some(CommitteeIndex(0)), is_announced).await;
+        let head = data.expect("an answer").beacon_block_root;
+        assert_eq!(client.source(), Some(u8::from(head == new)), "the endpoint whose answer was used");
+        head
     };
     assert_eq!(head(&both, Some(new)).await, new);
     assert_eq!(head(&both, None).await, old, "the first one is still healthy");
@@ -154,7 +159,7 @@ async fn attestation_data_of_another_slot_is_refused() {
     let (stale, fresh) = (voting(8, Root([8; 32])).await, voting(9, Root([9; 32])).await);
     let client = client([stale.url(), fresh.url()]);
     let data = client
-        .attestation_data(Slot(9), Some(CommitteeIndex(3)), None)
+        .attestation_data(Slot(9), Some(CommitteeIndex(3)), |_| true)
         .await
         .expect("the second one is right");
     assert_eq!(data.beacon_block_root, Root([9; 32]));
@@ -267,9 +272,18 @@ async fn accepted_submissions_do_not_make_an_endpoint_healthy() {
 async fn an_unknown_block_is_not_an_error() {
     let empty = Node::start(Router::new()).await;
     let root = Root([7; 32]);
-    assert_eq!(client([empty.url()]).block_header(root).await.expect("404 is an answer"), None);
+    assert_eq!(
+        client([empty.url()])
+            .block_header(root, |header| !header.execution_optimistic)
+            .await
+            .expect("404 is an answer"),
+        None
+    );
     let client = client([empty.url(), unused_address().await]);
-    client.block_header(root).await.expect_err("the unreachable endpoint may know it");
+    client
+        .block_header(root, |header| !header.execution_optimistic)
+        .await
+        .expect_err("the unreachable endpoint may know it");
 }
 
 /// A beacon node that has the block, verified or not.
@@ -287,11 +301,19 @@ async fn a_block_is_verified_if_one_endpoint_has_verified_it() {
     let root = Root([7; 32]);
     let (behind, empty) = (with_block(root, true).await, Node::start(Router::new()).await);
     let alone = client([behind.url(), empty.url()]);
-    let found = alone.block_header(root).await.expect("an answer").expect("it is known");
+    let found = alone
+        .block_header(root, |header| !header.execution_optimistic)
+        .await
+        .expect("an answer")
+        .expect("it is known");
     assert!(found.execution_optimistic && found.slot == Slot(9));
     let verified = with_block(root, false).await;
     let both = client([behind.url(), verified.url()]);
-    let found = both.block_header(root).await.expect("an answer").expect("it is known");
+    let found = both
+        .block_header(root, |header| !header.execution_optimistic)
+        .await
+        .expect("an answer")
+        .expect("it is known");
     assert!(!found.execution_optimistic);
 }
 

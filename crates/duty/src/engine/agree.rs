@@ -314,9 +314,9 @@ impl Engine {
                 self.answer_held(duty, out);
             }
         }
-        if let Some(Content::Preferences(common)) = self.decision(duty) {
+        if let Some(Content::Priorities(common)) = self.decision(duty) {
             let common = Arc::clone(common);
-            out.push(Output::Notice(Notice::PreferencesAgreed { duty, common: Arc::clone(&common) }));
+            out.push(Output::Notice(Notice::PrioritiesAgreed { duty, common: Arc::clone(&common) }));
             self.common = Some(common);
         }
         if duty.kind == DutyKind::Proposer {

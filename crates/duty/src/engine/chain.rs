@@ -149,7 +149,7 @@ impl Engine {
         if let Some(block) =
             value.content.basis().filter(|block| info.is_optimistic && !self.heads.is_verified(*block))
         {
-            out.push(Output::Notice(Notice::BlockOptimistic { duty, block }));
+            out.push(Output::Notice(Notice::OwnValueOptimistic { duty, block }));
             return self.fetch_failed(duty, out);
         }
         if let Content::PayloadAttestation(all) = &value.content
@@ -197,7 +197,7 @@ impl Engine {
                 agreement.own.blocks.insert(proposal.parent_root(), Some(parent));
                 agreement.own.block = Some(OwnBlock::of(proposal, payload_gwei));
             }
-            Content::Aggregator(_) | Content::SyncContribution(_) | Content::Preferences(_) => {}
+            Content::Aggregator(_) | Content::SyncContribution(_) | Content::Priorities(_) => {}
             Content::PayloadAttestation(_) => {
                 // What the beacon node said before counts no more.
                 agreement.own.value = None;

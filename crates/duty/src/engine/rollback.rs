@@ -125,7 +125,7 @@ impl Engine {
 
     pub(super) fn watermarks_unsupported(&mut self, peer: PeerIndex) {
         if self.is_other(peer) {
-            self.rollback.trust.cannot(peer);
+            self.rollback.trust.mark_unsupported(peer);
         }
     }
 

@@ -33,7 +33,7 @@ impl Engine {
             Submission::PayloadAttestations(items) => {
                 items.iter().map(|item| kinds::submitted_payload_vote(view, item)).collect()
             }
-            Submission::Preferences(items) => {
+            Submission::ProposerPreferences(items) => {
                 items.iter().map(|item| kinds::submitted_preferences(view, item)).collect()
             }
             Submission::BuilderRequests(items) => {

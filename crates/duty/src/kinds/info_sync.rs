@@ -13,8 +13,8 @@ impl Steps for InfoSync {
     fn judge(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Judgement {
         let duty = Duty::new(slot, DutyKind::InfoSync);
         match proposed.content {
-            Content::Preferences(common) if common.is_right(duty, view.config.threshold) => Judgement::Accept,
-            Content::Preferences(_) => Judgement::Refuse(Reason::WrongPreferences),
+            Content::Priorities(common) if common.is_right(duty, view.config.threshold) => Judgement::Accept,
+            Content::Priorities(_) => Judgement::Refuse(Reason::WrongPriorities),
             _ => Judgement::Refuse(Reason::WrongKindOfValue),
         }
     }

@@ -17,7 +17,7 @@ impl Steps for Preferences {
     }
 
     fn is_signed(&self, _view: View<'_>, slot: Slot, _key: &GroupKey, signed: &Signed) -> bool {
-        matches!(signed, Signed::Preferences(preferences) if preferences.proposal_slot == slot)
+        matches!(signed, Signed::ProposerPreferences(preferences) if preferences.proposal_slot == slot)
     }
 
     fn publications(
@@ -27,10 +27,10 @@ impl Steps for Preferences {
         complete: Vec<(Seat, Complete)>,
     ) -> Vec<(Vec<Seat>, Publication)> {
         let preferences = |_: &Seat, Complete { signed, signature, .. }| match signed {
-            Signed::Preferences(message) => Some(SignedProposerPreferences { message, signature }),
+            Signed::ProposerPreferences(message) => Some(SignedProposerPreferences { message, signature }),
             _ => None,
         };
-        together(complete, preferences, Publication::Preferences)
+        together(complete, preferences, Publication::ProposerPreferences)
     }
 }
 
@@ -52,5 +52,5 @@ pub(crate) fn submitted(
         return Err(Reason::WrongFeeRecipient);
     }
     let duty = Duty::new(slot, DutyKind::ProposerPreferences);
-    Ok(Submitted { duty, key, signed: Signed::Preferences(message), signature, selection: None })
+    Ok(Submitted { duty, key, signed: Signed::ProposerPreferences(message), signature, selection: None })
 }

@@ -10,7 +10,7 @@ use super::{Proposed, Steps, Submitted, View};
 use crate::agreement::Agreement;
 use crate::judge::{self, Judgement, ProposerView};
 use crate::partials::Complete;
-use crate::priority::CommonPreferences;
+use crate::priority::CommonPriorities;
 use crate::{
     Answer, BlockPosition, BlockStatus, Content, Duty, DutyKind, Fetch, Publication, Question, Reason, Seat,
     Signed,
@@ -35,7 +35,7 @@ impl Steps for Proposer {
         let randao_reveal = randao_reveal(view, slot, &key)?;
         // Nodes that take no builder's block would refuse it, and the slot would wait for the next leader.
         let is_shared =
-            |common: &CommonPreferences| !common.rules_out_builders(view.config.peers, view.config.threshold);
+            |common: &CommonPriorities| !common.rules_out_builders(view.config.peers, view.config.threshold);
         let from_builders = view.config.takes_builders && view.common.is_none_or(is_shared);
         Some(Fetch::Block { key, randao_reveal, from_builders })
     }

@@ -18,7 +18,7 @@ struct Node {
     schedule: Schedule,
     duties: Duties,
     plural_readers: BTreeMap<PeerIndex, bool>,
-    common: Option<CommonPreferences>,
+    common: Option<CommonPriorities>,
 }
 
 impl Node {
@@ -277,9 +277,10 @@ fn what_is_signed_since_gloas_belongs_to_its_slot() {
             Signed::PayloadAttestation { data, validator: ValidatorIndex(1) }
         }
         DutyKind::Payload => Signed::Payload { slot, root: Root::ZERO },
-        _ => {
-            Signed::Preferences(ProposerPreferences { proposal_slot: slot, ..ProposerPreferences::default() })
-        }
+        _ => Signed::ProposerPreferences(ProposerPreferences {
+            proposal_slot: slot,
+            ..ProposerPreferences::default()
+        }),
     };
     for kind in [DutyKind::PayloadAttestation, DutyKind::Payload, DutyKind::ProposerPreferences] {
         let is_signed = |signed| steps(kind).is_signed(node.view(), SLOT, &key(1), &signed);

@@ -225,7 +225,7 @@ impl Reason {
                 "The vote says that the payload of a block of its own slot was there, which the network rejects. The \
                  leader's beacon node is wrong: tell its operator to update it.",
             ),
-            Reason::WrongPreferences => (
+            Reason::WrongPriorities => (
                 "wrong_preferences",
                 "What the leader says that the nodes' preferences have in common does not follow from them. No duty \
                  depends on it; tell the leader's operator to update its node.",

@@ -176,7 +176,7 @@ impl Trust {
     }
 
     /// Notes since when the peer has listened; none if its clock differs.
-    pub(crate) fn listens(&mut self, peer: PeerIndex, since: Option<Time>) {
+    pub(crate) fn set_listening_since(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
             Some(since) => drop(self.listening.insert(peer, since)),
             None => drop(self.listening.remove(&peer)),
@@ -232,7 +232,7 @@ impl Trust {
     }
 
     /// The peer does not speak the protocol.
-    pub(crate) fn cannot(&mut self, peer: PeerIndex) {
+    pub(crate) fn mark_unsupported(&mut self, peer: PeerIndex) {
         if self.asks(peer) {
             self.mute.insert(peer);
         }
@@ -268,7 +268,7 @@ impl Trust {
         }
         let told = self.vouched.into_iter().chain(self.told_until(now, window)).min();
         self.vouched = told;
-        let own = confirmed_at.and_then(|at| self.ended(told.is_some(), at, now, window));
+        let own = confirmed_at.and_then(|at| self.previous_process_end(told.is_some(), at, now, window));
         let Some(until) = told.filter(|_| !self.is_disputed).into_iter().chain(own).min() else {
             self.missing = None;
             return None;
@@ -341,7 +341,13 @@ impl Trust {
     /// When former processes had ended. None while that is open.
     ///
     /// One that still runs counts as a faulty node. A cluster that tolerates none gives it two epochs, unless peers would tell of it.
-    fn ended(&self, can_peers_tell: bool, confirmed_at: Time, now: Time, window: &Window) -> Option<Time> {
+    fn previous_process_end(
+        &self,
+        can_peers_tell: bool,
+        confirmed_at: Time,
+        now: Time,
+        window: &Window,
+    ) -> Option<Time> {
         let (epoch_ns, slot_ns) = (window.epoch_ns(), window.slot_ns());
         let may_run_on = self.size.faults == 0 && !can_peers_tell;
         if may_run_on && now < after(self.since, 2 * epoch_ns) {

@@ -1,8 +1,12 @@
 //! Which answers of beacon nodes count, and what the engine does about wrong clocks and at the end of an epoch.
 
-use duty::{BeaconNodeId, FetchInfo, Head, Input, Notice, Output};
+use cluster::GroupKey;
+use duty::{BeaconNodeId, Duty, DutyKind, FetchInfo, Head, Input, Notice, Output, PartialSet, Signed};
 use eth::Slot;
+use qbft::PeerIndex;
 use sim::world::beacon::{Beacon, InvalidData};
+use sim::world::chain::validator_index;
+use sim::world::fake::key;
 use sim::world::{Settings, World, attesting, leader};
 
 use crate::node::{Node, data};
@@ -20,7 +24,7 @@ fn a_value_on_an_optimistic_block_is_proposed_only_if_some_beacon_node_has_verif
         });
         node.step(Input::Head { source: BeaconNodeId(0), head: Head { is_optimistic: true, ..head } });
         let (value, info) = (node.vote(slot, 0), FetchInfo { is_optimistic: true, ..FetchInfo::default() });
-        let notice = Notice::BlockOptimistic { duty, block: data(&value).beacon_block_root };
+        let notice = Notice::OwnValueOptimistic { duty, block: data(&value).beacon_block_root };
         let fetched = node.step(Input::Fetched { duty, value, info });
         assert_eq!(
             (fetched.said(duty).is_empty(), fetched.has(&notice)),
@@ -38,7 +42,7 @@ fn nothing_slashable_is_signed_while_all_beacon_nodes_answer_on_an_optimistic_he
         (node.beacon.unverified, node.beacon.answers_while_optimistic) = (Some(0), true);
     }
     world.run_until_slot(6);
-    let is_proposal = |(_, kind): &(duty::Duty, qbft::Kind)| *kind == qbft::Kind::PrePrepare;
+    let is_proposal = |(_, kind): &(Duty, qbft::Kind)| *kind == qbft::Kind::PrePrepare;
     assert!(world.nodes.iter().all(|node| !node.votes.iter().any(is_proposal)));
     assert!((0..4).all(|node| world.checks.releases(node) == 0));
 }
@@ -101,8 +105,29 @@ fn priorities_are_exchanged_once_in_the_last_slot_of_each_epoch() {
 
     let mut world = World::new(Settings::default());
     world.run_until_slot(8);
-    let has_agreed = |(_, notice): &(duty::Time, Notice)| matches!(notice, Notice::PreferencesAgreed { .. });
+    let has_agreed = |(_, notice): &(duty::Time, Notice)| matches!(notice, Notice::PrioritiesAgreed { .. });
     assert!(
         world.nodes.iter().all(|node| node.notices.iter().filter(|notice| has_agreed(notice)).count() == 1)
     );
+}
+
+#[test]
+fn only_selection_proofs_that_the_engine_took_are_stored() {
+    let mut node = Node::before(10);
+    let (ours, foreign) = (key(0), key(200));
+    let mut stored = |kind, keys: &[GroupKey]| {
+        let signed = Signed::CommitteeSelection { slot: Slot(16), validator: validator_index(0) };
+        let partials = keys.iter().map(|key| (*key, node.partial(1, key, signed.clone()))).collect();
+        let set = PartialSet { duty: Duty::new(Slot(16), kind), partials };
+        node.step(Input::Partials { from: PeerIndex(1), set }).0.into_iter().find_map(|output| match output {
+            Output::StoreSelections { from: PeerIndex(1), set } => {
+                Some(set.partials.into_keys().collect::<Vec<_>>())
+            }
+            _ => None,
+        })
+    };
+    assert_eq!(stored(DutyKind::PrepareAggregator, &[foreign]), None);
+    assert_eq!(stored(DutyKind::Attester, &[ours]), None);
+    assert_eq!(stored(DutyKind::PrepareAggregator, &[ours, foreign]), Some(vec![ours]));
+    assert_eq!(stored(DutyKind::PrepareAggregator, &[ours]), None, "it has them already");
 }

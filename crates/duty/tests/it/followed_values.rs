@@ -28,7 +28,7 @@ fn part_of(whole: &Value) -> Option<Value> {
         Content::Aggregator(set) => Content::Aggregator(Arc::new(rest(set))),
         Content::SyncContribution(set) => Content::SyncContribution(Arc::new(rest(set))),
         Content::PayloadAttestation(votes) => Content::PayloadAttestation(Arc::new(rest(votes))),
-        Content::Proposer { .. } | Content::Preferences(_) => return None,
+        Content::Proposer { .. } | Content::Priorities(_) => return None,
     }))
 }
 

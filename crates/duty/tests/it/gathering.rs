@@ -135,7 +135,7 @@ fn an_older_peer_is_sent_one_selection_of_a_validator() {
         node.at(10, 4_500);
         for peer in 1..4 {
             let reads_plural_contributions = Some(peer) != older;
-            node.step(Input::PeerTold { peer: PeerIndex(peer), reads_plural_contributions });
+            node.step(Input::PeerInfo { peer: PeerIndex(peer), reads_plural_contributions });
         }
         let selections = [2, 3].map(|subcommittee| selected(&node, subcommittee));
         let asked = node.ask(Question::SyncSelections(selections.to_vec()));

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use duty::priority::{Preferences, PriorityError, Topic, score};
+use duty::priority::{PeerPriorities, PriorityError, Topic, score};
 use duty::{Duty, DutyKind};
 use eth::Slot;
 use serde_json::Value;
@@ -25,9 +25,9 @@ fn text(value: &Value) -> String {
     value.as_str().expect("a string").to_owned()
 }
 
-fn preferences(input: &Value) -> Vec<Preferences> {
+fn preferences(input: &Value) -> Vec<PeerPriorities> {
     let duty = Duty::new(Slot(input["slot"].as_u64().expect("a slot")), DutyKind::InfoSync);
-    let of_peer = |peer: &Value| Preferences {
+    let of_peer = |peer: &Value| PeerPriorities {
         peer_id: text(&peer["peer_id"]),
         duty,
         topics: vec![
@@ -79,7 +79,7 @@ fn scores_are_those_of_the_vectors() {
 fn what_enough_peers_prefer_comes_first() {
     let duty = Duty::new(Slot(1), DutyKind::InfoSync);
     let peers = [["new", "old"].as_slice(), &["new", "old"], &["old"], &["new", "own"]];
-    let of = |(peer, priorities): (usize, &&[&str])| Preferences {
+    let of = |(peer, priorities): (usize, &&[&str])| PeerPriorities {
         peer_id: peer.to_string(),
         duty,
         topics: vec![Topic {
@@ -87,7 +87,7 @@ fn what_enough_peers_prefer_comes_first() {
             priorities: priorities.iter().map(|priority| (*priority).to_owned()).collect(),
         }],
     };
-    let preferences: Vec<Preferences> = peers.iter().enumerate().map(of).collect();
+    let preferences: Vec<PeerPriorities> = peers.iter().enumerate().map(of).collect();
     let scored = |minimum| {
         let topics = score(&preferences, minimum, topic_hash).expect("sound preferences");
         assert_eq!(topics.len(), 1);
@@ -102,7 +102,7 @@ fn what_enough_peers_prefer_comes_first() {
 #[test]
 fn unsound_preferences_are_refused() {
     let duty = Duty::new(Slot(1), DutyKind::InfoSync);
-    let of = |peer: &str, topics: Vec<(&str, Vec<String>)>| Preferences {
+    let of = |peer: &str, topics: Vec<(&str, Vec<String>)>| PeerPriorities {
         peer_id: peer.to_owned(),
         duty,
         topics: topics
@@ -110,7 +110,7 @@ fn unsound_preferences_are_refused() {
             .map(|(topic, priorities)| Topic { topic: topic.to_owned(), priorities })
             .collect(),
     };
-    let refused = |preferences: &[Preferences]| score(preferences, 1, topic_hash).expect_err("unsound");
+    let refused = |preferences: &[PeerPriorities]| score(preferences, 1, topic_hash).expect_err("unsound");
     let one = || vec!["a".to_owned()];
     assert_eq!(refused(&[]), PriorityError::Empty);
     assert_eq!(refused(&[of("x", vec![]), of("x", vec![])]), PriorityError::DuplicatePeer);
@@ -122,6 +122,6 @@ fn unsound_preferences_are_refused() {
     let topics = |count| of("x", names.iter().take(count).map(|name| (name.as_str(), one())).collect());
     assert_eq!(refused(&[topics(101)]), PriorityError::TooManyTopics);
     assert_eq!(score(&[topics(100)], 1, topic_hash).map(|topics| topics.len()), Ok(100));
-    let other = Preferences { duty: Duty::new(Slot(2), DutyKind::InfoSync), ..of("y", vec![]) };
+    let other = PeerPriorities { duty: Duty::new(Slot(2), DutyKind::InfoSync), ..of("y", vec![]) };
     assert_eq!(refused(&[of("x", vec![]), other]), PriorityError::DifferentDuties);
 }

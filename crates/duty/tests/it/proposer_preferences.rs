@@ -27,16 +27,18 @@ fn before(fork: Fork) -> (Node, GroupKey, ProposerPreferences) {
 }
 
 fn hand_in(node: &mut Node, key: &GroupKey, message: ProposerPreferences) -> Outputs {
-    let signature = node.partial(0, key, Signed::Preferences(message)).signature;
+    let signature = node.partial(0, key, Signed::ProposerPreferences(message)).signature;
     let item = SignedProposerPreferences { message, signature };
-    let submitted = node.submit(Submission::Preferences(vec![item]));
+    let submitted = node.submit(Submission::ProposerPreferences(vec![item]));
     let verified = node.carry_out(&submitted);
     Outputs([submitted.0, verified.0].into_iter().flatten().collect())
 }
 
 fn published(outputs: &Outputs) -> Vec<SignedProposerPreferences> {
     let preferences = |output: &Output| match output {
-        Output::Publish { duty: ASKING, what: Publication::Preferences(items), .. } => Some(items.clone()),
+        Output::Publish { duty: ASKING, what: Publication::ProposerPreferences(items), .. } => {
+            Some(items.clone())
+        }
         _ => None,
     };
     outputs.0.iter().filter_map(preferences).flatten().collect()
@@ -49,8 +51,8 @@ fn preferences_are_signed_ahead_and_again_after_a_reorganisation() {
     for message in [first, second] {
         let own = hand_in(&mut node, &key, message);
         assert_eq!((own.received(), own.sent().len()), (vec![Ok(())], 1));
-        let complete = node.completed(ASKING, key, &Signed::Preferences(message));
-        let signature = group_sign(&key, Signed::Preferences(message).signing_root(&node.spec));
+        let complete = node.completed(ASKING, key, &Signed::ProposerPreferences(message));
+        let signature = group_sign(&key, Signed::ProposerPreferences(message).signing_root(&node.spec));
         assert_eq!(published(&complete), [SignedProposerPreferences { message, signature }]);
     }
 }
@@ -71,7 +73,7 @@ fn a_proposer_without_preferences_is_reported() {
     for (is_told, missed) in [(false, Some(Reason::ValidatorClientSilent)), (true, None)] {
         let (mut node, key, preferences) = before(Fork::Gloas);
         if is_told {
-            let complete = node.completed(ASKING, key, &Signed::Preferences(preferences));
+            let complete = node.completed(ASKING, key, &Signed::ProposerPreferences(preferences));
             assert_eq!(published(&complete).len(), 1);
             node.step(duty::Input::Published { duty: ASKING, seats: vec![key.into()], accepted: true });
         }

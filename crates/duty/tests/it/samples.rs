@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cluster::GroupKey;
-use duty::priority::{CommonPreferences, PROPOSALS, Preferences, SignedPreferences, Topic, score};
+use duty::priority::{CommonPriorities, PROPOSALS, PeerPriorities, SignedPriorities, Topic, score};
 use duty::{Content, Duty, DutyKind, Fetch, Question, Signed, Value, WantedContribution};
 use eth::{
     AggregateAndProof, AttesterDuty, BuilderRequestAuth, Container, ContributionAndProof, Fork,
@@ -163,7 +163,7 @@ impl Sample {
             | Signed::SyncMessage { .. }
             | Signed::SyncSelection { .. }
             | Signed::Exit(_)
-            | Signed::Preferences(_)
+            | Signed::ProposerPreferences(_)
             | Signed::BuilderRequest(_) => None,
         }
     }
@@ -210,11 +210,11 @@ fn agreed_value(node: &Node, duty: Duty, beacon: &Beacon) -> Option<Value> {
 
 fn common_preferences(duty: Duty) -> Value {
     let topics = vec![Topic { topic: PROPOSALS.to_owned(), priorities: vec!["full".to_owned()] }];
-    let of_node = |node: u8| Preferences { peer_id: node.to_string(), duty, topics: topics.clone() };
-    let told: Vec<Preferences> = (0..4).map(of_node).collect();
+    let of_node = |node: u8| PeerPriorities { peer_id: node.to_string(), duty, topics: topics.clone() };
+    let told: Vec<PeerPriorities> = (0..4).map(of_node).collect();
     let topics = score(&told, 3, |topic| hash(&[topic.as_bytes()])).expect("sound preferences");
-    let told = told.into_iter().map(|preferences| SignedPreferences { preferences, signature: Vec::new() });
-    value(Content::Preferences(Arc::new(CommonPreferences { told: told.collect(), topics })))
+    let told = told.into_iter().map(|preferences| SignedPriorities { preferences, signature: Vec::new() });
+    value(Content::Priorities(Arc::new(CommonPriorities { reports: told.collect(), topics })))
 }
 
 fn index_of(key: &GroupKey) -> ValidatorIndex {
@@ -250,7 +250,7 @@ fn asked_for_by(node: &Node, value: &Value) -> Vec<(GroupKey, Signed)> {
             let signed = |key: &GroupKey, data| Signed::PayloadAttestation { data, validator: index_of(key) };
             votes.iter().map(|(key, data)| (*key, signed(key, *data))).collect()
         }
-        Content::Preferences(_) => Vec::new(),
+        Content::Priorities(_) => Vec::new(),
     }
 }
 
@@ -265,7 +265,7 @@ fn signed_without_agreement(node: &Node, duty: Duty, beacon: &Beacon) -> Vec<(Gr
             let Some(Content::Proposer { proposal, .. }) = block else { panic!("it is a block: {block:?}") };
             Signed::Payload { slot, root: proposal.own_payload_root().expect("the proposer built it") }
         }
-        DutyKind::ProposerPreferences => Signed::Preferences(ProposerPreferences {
+        DutyKind::ProposerPreferences => Signed::ProposerPreferences(ProposerPreferences {
             dependent_root: Root([1; 32]),
             proposal_slot: slot,
             validator_index: proposer.validator,

@@ -74,7 +74,7 @@ impl Scene {
         let (log, waiting) = (Outputs(Vec::new()), Outputs(Vec::new()));
         let mut scene = Scene { node, beacon: Beacon::default(), log, waiting, held_back: BTreeSet::new() };
         for peer in (1..4).map(PeerIndex) {
-            scene.step(Input::PeerTold { peer, reads_plural_contributions: true });
+            scene.step(Input::PeerInfo { peer, reads_plural_contributions: true });
         }
         scene
     }
@@ -265,8 +265,8 @@ impl Scene {
                     signature,
                 }])
             }
-            Signed::Preferences(message) => {
-                Submission::Preferences(vec![SignedProposerPreferences { message, signature }])
+            Signed::ProposerPreferences(message) => {
+                Submission::ProposerPreferences(vec![SignedProposerPreferences { message, signature }])
             }
             Signed::BuilderRequest(message) => {
                 Submission::BuilderRequests(vec![SignedBuilderRequestAuth { message, signature }])

@@ -99,13 +99,13 @@ fn nearly(node: &Node, signed: &Signed) -> Vec<Signed> {
             ];
             others.map(|data| Signed::PayloadAttestation { data, validator }).into()
         }
-        Signed::Preferences(right) => {
+        Signed::ProposerPreferences(right) => {
             let others = [
                 ProposerPreferences { dependent_root: OTHER, ..right },
                 ProposerPreferences { fee_recipient: Address([7; 20]), ..right },
                 ProposerPreferences { target_gas_limit: right.target_gas_limit + 1, ..right },
             ];
-            others.map(Signed::Preferences).into()
+            others.map(Signed::ProposerPreferences).into()
         }
         Signed::BuilderRequest(mut request) => {
             request.data = b"one.exampld".to_vec().try_into().expect("a short name");

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::NodeKey;
-use duty::priority::{self, Preferences, SignedPreferences, Topic};
+use duty::priority::{self, PeerPriorities, SignedPriorities, Topic};
 use duty::{Duty, DutyKind};
 use eth::Slot;
 use futures::future::{join, join_all};
@@ -37,7 +37,7 @@ pub(crate) struct Exchange {
     key: NodeKey,
     peer_id: String,
     topics: Vec<Topic>,
-    received: Mutex<BTreeMap<PeerIndex, VecDeque<SignedPreferences>>>,
+    received: Mutex<BTreeMap<PeerIndex, VecDeque<SignedPriorities>>>,
     /// Notified when a peer has sent its priorities.
     heard: Notify,
 }
@@ -49,19 +49,19 @@ impl Exchange {
         Exchange { key, peer_id, topics: topics(takes_builders), received, heard }
     }
 
-    fn own(&self, slot: Slot) -> SignedPreferences {
+    fn own(&self, slot: Slot) -> SignedPriorities {
         let duty = Duty::new(slot, DutyKind::InfoSync);
-        let preferences = Preferences { peer_id: self.peer_id.clone(), duty, topics: self.topics.clone() };
+        let preferences = PeerPriorities { peer_id: self.peer_id.clone(), duty, topics: self.topics.clone() };
         charon::sign_priorities(&self.key, preferences)
     }
 
-    fn received(&self) -> MutexGuard<'_, BTreeMap<PeerIndex, VecDeque<SignedPreferences>>> {
+    fn received(&self) -> MutexGuard<'_, BTreeMap<PeerIndex, VecDeque<SignedPriorities>>> {
         // A panic cannot leave a half-made entry.
         self.received.lock()
     }
 
     /// Keeps the first priorities that a peer sends for a slot.
-    fn keep(&self, from: PeerIndex, received: SignedPreferences) {
+    fn keep(&self, from: PeerIndex, received: SignedPriorities) {
         let mut all = self.received();
         let of_peer = all.entry(from).or_default();
         if of_peer.iter().all(|known| known.preferences.duty != received.preferences.duty) {
@@ -75,7 +75,7 @@ impl Exchange {
     }
 
     /// The priorities that peers have sent for the slot.
-    fn of(&self, slot: Slot) -> Vec<SignedPreferences> {
+    fn of(&self, slot: Slot) -> Vec<SignedPriorities> {
         let received = self.received();
         let of_slot = received.values().flatten().filter(|received| received.preferences.duty.slot == slot);
         of_slot.cloned().collect()
@@ -108,7 +108,7 @@ impl Exchange {
         codec: &Codec,
         slot: Slot,
         patience: Duration,
-    ) -> Vec<SignedPreferences> {
+    ) -> Vec<SignedPriorities> {
         let own = self.own(slot);
         let ask = |peer| self.ask(peer, codec, &own);
         let all = async {
@@ -127,7 +127,7 @@ impl Exchange {
         received
     }
 
-    async fn ask(&self, peer: &Requester, codec: &Codec, own: &SignedPreferences) {
+    async fn ask(&self, peer: &Requester, codec: &Codec, own: &SignedPriorities) {
         match self.request(peer, codec, own).await {
             Ok(received) => self.keep(peer.peer, received),
             Err(RequestError::Peer(fault)) => peer.event_queues.report(peer.peer, fault),
@@ -141,8 +141,8 @@ impl Exchange {
         &self,
         peer: &Requester,
         codec: &Codec,
-        own: &SignedPreferences,
-    ) -> Result<SignedPreferences, RequestError> {
+        own: &SignedPriorities,
+    ) -> Result<SignedPriorities, RequestError> {
         let class = Class::Priorities;
         let old = StreamProtocol::new(OLD_PRIORITIES);
         // With a second name the peer's answer to the first is awaited. The second is only understood as the first of a

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use duty::priority::{CommonPreferences, PROPOSALS, PROTOCOLS, VERSIONS};
+use duty::priority::{CommonPriorities, PROPOSALS, PROTOCOLS, VERSIONS};
 use duty::{ConsensusMessage, Content, Duty, DutyKind, Value};
 use eth::Slot;
 use futures::{AsyncReadExt, AsyncWriteExt};
@@ -17,8 +17,8 @@ use crate::samples::{PRIORITY_SLOT, draft, key, keys, priorities_of, signed_prio
 const NAME: &str = "/charon/priority/2.0.0";
 const FORMER_NAME: &str = "charon/priority/2.0.0";
 
-fn content(value: &Value) -> &CommonPreferences {
-    let Content::Preferences(common) = &value.content else { panic!("it is {value:?}") };
+fn content(value: &Value) -> &CommonPriorities {
+    let Content::Priorities(common) = &value.content else { panic!("it is {value:?}") };
     common
 }
 
@@ -33,7 +33,7 @@ async fn nodes_find_out_what_they_have_in_common() {
     for value in futures::future::join_all(exchanges).await {
         let value = value.expect("sound preferences");
         let common = content(&value);
-        assert_eq!(common.told.len(), 4);
+        assert_eq!(common.reports.len(), 4);
         assert_eq!(common.on(VERSIONS).collect::<Vec<_>>()[..2], ["v1.11", "v1.10"]);
         assert_eq!(common.on(PROTOCOLS).next(), Some("/charon/consensus/qbft/2.0.0"));
         assert_eq!(common.on(PROPOSALS).collect::<Vec<_>>(), ["full"]);
@@ -53,7 +53,7 @@ async fn who_does_not_answer_is_left_out() {
     nodes[1].host.shutdown().await;
     let value = nodes[0].host.common_priorities(PRIORITY_SLOT, 2, Duration::from_millis(50)).await;
     let value = value.expect("its own preferences are sound");
-    assert_eq!(content(&value).told.len(), 1);
+    assert_eq!(content(&value).reports.len(), 1);
     assert_eq!(content(&value).on(VERSIONS).count(), 0, "nothing has two supporters");
 }
 
@@ -125,6 +125,6 @@ async fn a_flood_of_slots_costs_only_the_peer_itself() {
         .expect("sound preferences");
     let of = |peer: u8| signed_priorities(peer, &[]).preferences.peer_id;
     let heard: Vec<&str> =
-        content(&value).told.iter().map(|told| told.preferences.peer_id.as_str()).collect();
+        content(&value).reports.iter().map(|told| told.preferences.peer_id.as_str()).collect();
     assert_eq!(heard, [of(2), of(0)]);
 }

@@ -78,7 +78,7 @@ impl ChainClient {
             Publication::PayloadAttestations(votes) => {
                 client.submit_payload_attestations(fork(), votes).await
             }
-            Publication::Preferences(preferences) => {
+            Publication::ProposerPreferences(preferences) => {
                 self.submit_preferences(fork(), seats, preferences).await
             }
             Publication::BuilderRequests(requests) => {

@@ -225,7 +225,9 @@ async fn a_head_with_two_events_is_passed_on_once() {
     let (inputs, mut heads) = mpsc::channel(8);
     let watching = tokio::spawn(chain_at(routes).await.watch_heads(inputs));
     for slot in [5, 6] {
-        let Some(Input::Head(head)) = heads.recv().await else { panic!("a head") };
+        let Some(Input::Head { source: BeaconNodeId(0), head }) = heads.recv().await else {
+            panic!("a head")
+        };
         assert_eq!((head.slot, head.previous_dependent_root), (Slot(slot), root(2)));
     }
     watching.abort();
@@ -236,7 +238,7 @@ async fn the_engine_learns_that_a_beacon_node_does_not_answer() {
     let silent = chain(vec![(503, json!({}))]).await;
     assert!(matches!(silent.clone().resolve(Epoch(3)).await, Input::ResolveFailed(Epoch(3))));
     let what = Fetch::Attestation(Vec::new());
-    assert!(matches!(silent.clone().fetch(DUTY, what).await, Input::FetchFailed { duty: DUTY }));
+    assert!(matches!(silent.clone().fetch(DUTY, what, None).await, Input::FetchFailed { duty: DUTY }));
     let checked = silent.check_block(DUTY, Root([4; 32])).await;
     assert!(matches!(checked, Input::BlockChecked { status: BlockStatus::Unknown, .. }));
 }
@@ -260,11 +262,11 @@ async fn attesting(head: Slot, is_optimistic: bool) -> ChainClient {
 const HEAD: Root = Root([4; 32]);
 
 #[tokio::test]
-async fn a_block_that_is_not_verified_is_neither_proposed_nor_accepted() {
+async fn the_engine_learns_that_a_block_is_not_verified() {
     let what = || Fetch::Attestation(vec![eth::AttesterDuty { pubkey: KEYS[0].0, ..Default::default() }]);
     let optimistic = attesting(DUTY.slot, true).await;
-    let fetched = optimistic.clone().fetch(DUTY, what()).await;
-    assert!(matches!(fetched, Input::FetchFailed { .. }), "{fetched:?}");
+    let fetched = optimistic.clone().fetch(DUTY, what(), None).await;
+    assert!(matches!(fetched, Input::Fetched { info, .. } if info.is_optimistic), "{fetched:?}");
     for (head, is_optimistic, expected) in [
         (DUTY.slot, true, BlockStatus::Optimistic),
         (DUTY.slot, false, BlockStatus::Known { is_of_slot: true }),
@@ -276,8 +278,12 @@ async fn a_block_that_is_not_verified_is_neither_proposed_nor_accepted() {
             panic!("a block was checked")
         };
         assert_eq!(status, expected, "{head} {is_optimistic}");
-        let fetched = chain.fetch(DUTY, what()).await;
-        assert_eq!(matches!(fetched, Input::Fetched { .. }), !is_optimistic, "{fetched:?}");
+        let fetched = chain.fetch(DUTY, what(), None).await;
+        assert_eq!(
+            matches!(fetched, Input::Fetched { info, .. } if !info.is_optimistic),
+            !is_optimistic,
+            "{fetched:?}"
+        );
     }
 }
 
@@ -321,6 +327,25 @@ async fn the_engine_learns_where_a_block_stands_in_the_own_chain() {
 }
 
 #[tokio::test]
+async fn the_engine_learns_which_validators_have_attested() {
+    let chain = chain_answering(|path| match path {
+        "/eth/v1/beacon/states/head/validators" => {
+            let record = |index: usize| json!({ "index": index.to_string(), "balance": "1", "status": "active_ongoing", "validator": { "pubkey": KEYS[index] } });
+            (200, json!({ "data": [record(0), record(1)] }))
+        }
+        "/eth/v1/validator/liveness/3" => (200, json!({ "data": [{ "index": "0", "is_live": false }, { "index": "1", "is_live": true }] })),
+        _ => starting(),
+    })
+    .await;
+    for (epoch, expected) in [(Epoch(3), Some([KEYS[1]].into())), (Epoch(4), None)] {
+        let Input::Liveness { epoch: of, live } = chain.clone().liveness(epoch).await else {
+            panic!("an answer")
+        };
+        assert_eq!((of, live), (epoch, expected));
+    }
+}
+
+#[tokio::test]
 async fn nothing_is_signed_for_a_slashed_validator() {
     let validator = |index: usize, status: &str| {
         let record = json!({
@@ -340,9 +365,6 @@ async fn nothing_is_signed_for_a_slashed_validator() {
     let ledger = chain.config.ledger.clone();
     chain.clone().resolve(Epoch(0)).await;
     assert_eq!([0, 1].map(|index| chain.config.status.is_slashed(ValidatorIndex(index))), [false, true]);
-    // A watch over split keys begins and ends.
-    ledger.suspend(KEYS.map(|key| (key, slashing::Refusal::KeysWatched)).into()).await;
-    ledger.resume(KEYS.into()).await;
     assert_eq!(crate::testing::vote(&ledger, KEYS[0], 1).await, Ok(()));
     assert_eq!(crate::testing::vote(&ledger, KEYS[1], 1).await, Err("validator_slashed"));
 }

@@ -94,7 +94,7 @@ impl ChainClient {
         let mut preferred = self.config.preferences.preferred();
         preferred.forget_before(Slot(now.0.saturating_sub(1)));
         for partial in set.partials.values() {
-            if let Signed::Preferences(signed) = partial.signed
+            if let Signed::ProposerPreferences(signed) = partial.signed
                 && spec.epoch_of(signed.proposal_slot).0 <= spec.epoch_of(now).0 + EPOCHS_AHEAD
             {
                 preferred.note_peer(peer, signed);

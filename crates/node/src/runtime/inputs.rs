@@ -1,6 +1,6 @@
 //! What happens around the node, as inputs of the engine: job results, validator clients' requests, events of peers.
 
-use duty::{DutyKind, Input, RequestId, Submission, WatermarkQueryId};
+use duty::{ClockSample, DutyKind, Input, RequestId, Submission, WatermarkQueryId};
 use telemetry::notices;
 
 use super::Runtime;
@@ -26,7 +26,7 @@ impl Runtime {
         if let Some(own_signing) = &self.parts.own_signing {
             match &input {
                 Input::Resolved(duties) => own_signing.resolved(duties),
-                Input::Head(head) => own_signing.saw(head),
+                Input::Head { head, .. } => own_signing.saw(head),
                 _ => {}
             }
         }
@@ -71,11 +71,10 @@ impl Runtime {
 
     pub(super) fn on_peer_event(&mut self, event: net::Event) {
         match event {
-            net::Event::Consensus { from, message } => self.step_from(Some(from), Input::Consensus(message)),
+            net::Event::Consensus { from, message } => {
+                self.step_from(Some(from), Input::Consensus { from, message })
+            }
             net::Event::Partials { from, set } => {
-                if let Some(signing_peers) = &self.parts.signing_peers {
-                    signing_peers.signed(from, &set);
-                }
                 self.parts.chain.note_preferences(from, &set);
                 self.step_from(Some(from), Input::Partials { from, set });
             }
@@ -89,20 +88,21 @@ impl Runtime {
             }
             net::Event::Disconnected(peer) => {
                 self.count_peers();
-                self.parts.status.clocks.remove(peer);
                 self.step(Input::Disconnected(peer));
             }
             net::Event::PeerInfo { peer, info, clock_offset_ns, round_trip } => {
-                self.parts.status.clocks.peer_offset(peer, clock_offset_ns, round_trip);
                 self.parts.status.peers.insert(peer, &info);
                 notices::log_peer_info(self.parts.host.peer_name(peer), &info, clock_offset_ns);
-                self.clock_monitor.peer_time(peer, clock_offset_ns);
                 let doubt_ns = i64::try_from(round_trip.as_nanos() / 2).unwrap_or(i64::MAX);
-                let offset_ns = clock_offset_ns.saturating_add(self.parts.clock.behind_ns());
-                let ahead_ns = offset_ns.saturating_add(doubt_ns.saturating_mul(offset_ns.signum()));
-                self.step(Input::PeerClock { peer, ahead_ns });
+                let wall_ahead_ns = self.parts.clock.behind_ns();
+                let sample = ClockSample {
+                    ahead_ns: clock_offset_ns.saturating_add(wall_ahead_ns),
+                    wall_ahead_ns,
+                    doubt_ns,
+                };
+                self.step(Input::PeerClock { peer, sample });
                 let reads_plural_contributions = info.reads_plural_contributions();
-                self.step(Input::PeerTold { peer, reads_plural_contributions });
+                self.step(Input::PeerInfo { peer, reads_plural_contributions });
             }
             net::Event::WatermarkQuery { from, query, responder } => {
                 self.next_query += 1;

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use duty::{ConsensusMessage, Duty, DutyKind, Input, Notice, Output, PartialSet, To};
+use duty::{ConsensusMessage, Duty, DutyKind, Input, Marker, Notice, Output, PartialSet, To};
 use store::ledger_setup;
 use telemetry::notices;
 use tokio::time::Instant;
 
 use super::Runtime;
+use crate::restart::RestartReason;
 
 /// The pause between two log lines about one peer's faults.
 const BETWEEN_PEER_FAULTS: Duration = Duration::from_secs(1);
@@ -16,7 +17,13 @@ impl Runtime {
     pub(super) fn carry_out(&mut self, output: Output) {
         match output {
             Output::Resolve(epoch) => self.spawn(|parts| parts.chain.clone().resolve(epoch)),
-            Output::Fetch { duty, what } => self.spawn(|parts| parts.chain.clone().fetch(duty, what)),
+            Output::Fetch { duty, what, head } => {
+                self.spawn(|parts| parts.chain.clone().fetch(duty, what, head))
+            }
+            Output::CheckLiveness(epoch) => self.spawn(|parts| parts.chain.clone().liveness(epoch)),
+            Output::ExchangePriorities { slot, patience_ns } => self.exchange_priorities(slot, patience_ns),
+            Output::MeasureClocks => self.parts.host.refresh_peer_info(),
+            Output::Restart => self.parts.restart.request(RestartReason::Clock),
             Output::CheckBlock { duty, block } => {
                 self.spawn(|parts| parts.chain.clone().check_block(duty, block));
             }
@@ -56,7 +63,19 @@ impl Runtime {
             }
             Output::FastForward(seen) => self.fast_forward_ledger(seen),
             Output::StoreWatermarks(memory) => drop(self.parts.peer_watermarks.send_replace(memory)),
+            Output::StoreSelections { from, set } => self.store_selections(from, &set),
+            Output::DeleteMarker(Marker::AfterCharon) => {
+                ledger_setup::remove_charon_marker(&self.parts.ledger_file)
+            }
+            Output::DeleteMarker(Marker::Doppelganger) => self.end_doppelganger_check(),
             Output::Notice(notice) => self.report(&notice),
+        }
+    }
+
+    fn end_doppelganger_check(&self) {
+        self.parts.status.update(|state| state.is_checking_for_doppelgangers = false);
+        if let Err(error) = ledger_setup::remove_doppelganger_marker(&self.parts.ledger_file) {
+            tracing::warn!(topic = "ledger", %error, "cannot delete this file; the next start would watch the keys again");
         }
     }
 
@@ -89,9 +108,6 @@ impl Runtime {
     /// Logs and counts what the engine noticed.
     fn report(&mut self, notice: &Notice) {
         let now = self.parts.clock.now();
-        if matches!(notice, Notice::LedgerTrusted(_)) {
-            ledger_setup::remove_charon_marker(&self.parts.ledger_file);
-        }
         self.parts.chain.noticed(notice);
         self.parts.metrics.count(notice, now, &self.parts.spec);
         self.parts.status.history.noticed(notice, self.parts.me, now, &self.parts.spec);
@@ -100,8 +116,8 @@ impl Runtime {
         {
             return;
         }
-        if let Notice::PreferencesAgreed { common, .. } = notice {
-            self.log_preferences(common);
+        if let Notice::PrioritiesAgreed { common, .. } = notice {
+            self.log_priorities(common);
         }
         let host = &self.parts.host;
         let is_connected = |peer| peer == self.parts.me || host.connected().contains(&peer);

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use duty::Input;
 use store::clock::WARN_DRIFT_NS;
 use telemetry::notices;
-use telemetry::status::start_check_text;
+use telemetry::status::{Readiness, start_check_text};
 use tokio::time::Instant;
 
 use super::Runtime;
-use crate::restart::RestartReason;
 
 /// How often the clock is compared with wall time.
 pub(super) const CLOCK_CHECK: Duration = Duration::from_secs(1);
@@ -21,7 +21,6 @@ impl Runtime {
     pub(super) fn check_clock(&mut self) {
         let drift_ns = self.parts.clock.correct(self.parts.spec.slot_duration_ns());
         self.parts.metrics.clock_drift(drift_ns);
-        self.parts.status.clocks.set_drift(drift_ns);
         let now = Instant::now();
         let is_due = self.clock_warned.is_none_or(|last| now >= last + BETWEEN_CLOCK_WARNINGS);
         if drift_ns.abs() > WARN_DRIFT_NS && is_due {
@@ -33,11 +32,23 @@ impl Runtime {
                 "wall time and the node's clock differ. Check time sync"
             );
         }
-        if self.clock_monitor.must_restart(drift_ns) {
-            self.parts.restart.request(RestartReason::Clock);
+        // The clocks usually differ by microseconds, and an input each second would only fill the recording.
+        let ahead_ns = drift_ns - drift_ns % 1_000_000;
+        if std::mem::replace(&mut self.wall_ahead_ns, ahead_ns) != 0 || ahead_ns != 0 {
+            self.step(Input::WallTime { ahead_ns });
         }
-        if self.clock_monitor.needs_peers() {
-            self.parts.host.refresh_peer_info();
+    }
+
+    /// Reports whether the peers contradict this machine's clock.
+    pub(super) fn note_clock(&mut self) {
+        let is_wrong = self.parts.engine.is_clock_wrong();
+        if is_wrong == std::mem::replace(&mut self.is_clock_wrong, is_wrong) {
+            return;
+        }
+        self.parts.status.update(|state| state.is_clock_wrong = is_wrong);
+        if is_wrong {
+            let text = Readiness::ClockWrong.text();
+            tracing::error!(topic = "clock", text, "this machine's clock is wrong, and duties are missed");
         }
     }
 
@@ -78,7 +89,6 @@ impl Runtime {
         self.slot = slot;
         let epoch = self.parts.spec.epoch_of(slot);
         self.parts.metrics.slot(slot.0, epoch.0);
-        self.exchange_preferences(slot);
         if slot != self.parts.spec.first_slot(epoch) {
             return;
         }

@@ -165,7 +165,8 @@ mod tests {
             ..EpochDuties::default()
         };
         let mut signed = async || {
-            let Some(EngineRequest::Submission(Submission::Preferences(items), answer)) = asked.recv().await
+            let Some(EngineRequest::Submission(Submission::ProposerPreferences(items), answer)) =
+                asked.recv().await
             else {
                 panic!("no preferences")
             };

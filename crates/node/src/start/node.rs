@@ -1,6 +1,5 @@
 //! Starts the parts of a node, connects them, and stops them again.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,7 +32,6 @@ use crate::backend::{EngineBackend, EngineRequest, REQUESTS};
 use crate::chain::{ChainClient, ChainConfig};
 use crate::chain_watch::BeaconNodes;
 use crate::fees::{FeeChanges, FeeState, PeerQueues};
-use crate::key_watch::{self, KeyWatchParts, SigningPeers};
 use crate::restart::RestartRequest;
 use crate::runtime::{Components, Runtime};
 use crate::signing::OwnSigning;
@@ -80,7 +78,7 @@ impl Node {
             setup;
         let Chain { known, beacon_nodes, registrations } = chain;
         let (client, spec) = (beacon_nodes.client.clone(), Arc::new(known.spec.clone()));
-        let watched = watched_keys(config, &spec)?;
+        let doppelganger_epochs = doppelganger_epochs(config, &spec)?;
         let ledger = open_ledger(config, &membership, &spec)?;
         beacon_nodes.store_at_start(&known)?;
         let control_server = control_server(config, &membership, &spec, &ledger);
@@ -118,10 +116,6 @@ impl Node {
             preferences,
             ledger: ledger.clone(),
         });
-        let signing_peers = match watched {
-            Some(marker) => Some(watch_keys(config, &membership, &chain.config, marker).await),
-            None => None,
-        };
 
         let (request_sender, requests) = mpsc::channel(REQUESTS);
         let backend = EngineBackend::new(request_sender, client.clone(), Arc::clone(&status));
@@ -141,7 +135,9 @@ impl Node {
         );
 
         let watermark_file = WatermarkFile::for_ledger(&config.ledger_file, membership.lock.lock_hash);
-        let engine = Engine::new(settings::engine(config, &membership, &spec), clock.now());
+        let engine =
+            Engine::new(settings::engine(config, &membership, &spec, doppelganger_epochs), clock.now());
+        status.update(|state| state.is_checking_for_doppelgangers = engine.is_checking_for_doppelgangers());
         let engine = engine.remembering(watermark_file.load());
         let (peer_watermarks, latest) = watch::channel(PeerMemory::default());
         let watermark_writer = watermark_file.store_latest(latest);
@@ -161,13 +157,18 @@ impl Node {
             stored_selections,
             ledger_file: config.ledger_file.clone(),
             peer_watermarks,
-            recorder: Recorder::start(settings::recorder(config, &membership, &spec, clock.now())?),
+            recorder: Recorder::start(settings::recorder(
+                config,
+                &membership,
+                &spec,
+                doppelganger_epochs,
+                clock.now(),
+            )?),
             keys: membership.key_table(),
             metrics: metrics.clone(),
             status: Arc::clone(&status),
             restart: restart.clone(),
             own_signing,
-            signing_peers,
             changed_fees: fees.validators(),
             fee_news,
             takes_builders: config.builder_api,
@@ -236,26 +237,6 @@ impl Node {
     }
 }
 
-/// Watches whether another client signs with the validators' keys.
-async fn watch_keys(
-    config: &Config,
-    membership: &Membership,
-    chain: &ChainConfig,
-    marker: PathBuf,
-) -> SigningPeers {
-    let parts = KeyWatchParts {
-        client: chain.client.clone(),
-        ledger: chain.ledger.clone(),
-        status: Arc::clone(&chain.status),
-        spec: Arc::clone(&chain.spec),
-        clock: chain.clock.clone(),
-        validators: membership.lock.validators.iter().map(|validator| validator.group_key).collect(),
-        epochs: config.doppelganger_epochs,
-        peers: qbft::faults(membership.lock.definition.operators.len()) + 1,
-    };
-    key_watch::start(parts, marker).await
-}
-
 /// Starts the tasks that follow the beacon nodes and the execution node.
 fn watch_upstream(config: &Config, chain: &ChainClient, runtime: &Runtime) -> [JoinHandle<()>; 5] {
     let ChainConfig { client, spec, metrics, status, .. } = &*chain.config;
@@ -275,13 +256,25 @@ fn watch_upstream(config: &Config, chain: &ChainClient, runtime: &Runtime) -> [J
     ]
 }
 
-/// The marker of the watch over split keys, if there has to be one.
-fn watched_keys(config: &Config, spec: &Spec) -> Result<Option<PathBuf>, Error> {
-    if config.doppelganger_epochs == 0 {
-        key_watch::skip(&config.ledger_file);
-        return Ok(None);
+/// The epochs of the doppelganger check that this start needs, or zero.
+fn doppelganger_epochs(config: &Config, spec: &Spec) -> Result<u64, Error> {
+    let (ledger, epochs) = (&config.ledger_file, config.doppelganger_epochs);
+    if epochs == 0 {
+        // If the marker stays, only a later start without this flag is affected.
+        let _ = ledger_setup::remove_doppelganger_marker(ledger);
+        return Ok(0);
     }
-    key_watch::begin(&config.ledger_file, &config.signing_history_file, EpochClock::of(spec).current_epoch())
+    let now = EpochClock::of(spec).current_epoch();
+    if !ledger_setup::begin_doppelganger_check(ledger, &config.signing_history_file, now)? {
+        return Ok(0);
+    }
+    tracing::warn!(
+        topic = "ledger",
+        epochs,
+        "these keys were split: the node signs no attestation and no block until no other client has \
+         voted with them for some epochs (--doppelganger-epochs)"
+    );
+    Ok(epochs)
 }
 
 fn open_ledger(config: &Config, membership: &Membership, spec: &Spec) -> Result<LedgerHandle, Error> {

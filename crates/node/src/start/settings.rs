@@ -183,6 +183,7 @@ pub(super) fn recorder(
     config: &Config,
     membership: &Membership,
     spec: &Arc<Spec>,
+    doppelganger_epochs: u64,
     began: Time,
 ) -> Result<record::RecorderConfig, Error> {
     Ok(record::RecorderConfig {
@@ -193,6 +194,7 @@ pub(super) fn recorder(
         takes_builders: config.builder_api,
         min_bid_gwei: config.builder_min_bid,
         trusts_ledger: trusts_ledger(config),
+        doppelganger_epochs,
         began,
         spec: Arc::clone(spec),
         lock: Arc::clone(&membership.lock),
@@ -201,7 +203,12 @@ pub(super) fn recorder(
     })
 }
 
-pub(super) fn engine(config: &Config, membership: &Membership, spec: &Spec) -> duty::Config {
+pub(super) fn engine(
+    config: &Config,
+    membership: &Membership,
+    spec: &Spec,
+    doppelganger_epochs: u64,
+) -> duty::Config {
     if config.trusts_ledger && !trusts_ledger(config) {
         tracing::warn!(
             topic = "witness",
@@ -216,8 +223,10 @@ pub(super) fn engine(config: &Config, membership: &Membership, spec: &Spec) -> d
         validators: membership.validators(),
         takes_builders: config.builder_api,
         min_bid_gwei: config.builder_min_bid,
+        rules: duty::ConsensusRules::CHARON,
         nonce: nonce(),
         trusts_ledger: trusts_ledger(config),
+        doppelganger_epochs,
     }
 }
 

@@ -168,7 +168,11 @@ fn line(output: &Output) -> Option<String> {
             format!("move the ledger above what peers have seen of {} validators", floors.len())
         }
         Output::Notice(notice) => return describe(notice),
-        Output::StoreWatermarks(_) => return None,
+        Output::CheckLiveness(epoch) => format!("ask which validators have attested in epoch {epoch}"),
+        Output::ExchangePriorities { slot, .. } => format!("exchange priorities for slot {slot}"),
+        Output::MeasureClocks => "measure the peers' clocks".to_owned(),
+        Output::Restart => "restart, to set the node's clock".to_owned(),
+        Output::StoreWatermarks(_) | Output::StoreSelections { .. } | Output::DeleteMarker(_) => return None,
     })
 }
 
@@ -212,8 +216,8 @@ fn describe(notice: &Notice) -> Option<String> {
         Notice::PeerRunsTwice { peer, .. } => format!("peer {}: a duplicate node runs", peer.0),
         Notice::PeerRunsOnce(peer) => format!("peer {}: the duplicate node has stopped", peer.0),
         Notice::ExitSigned(key) => format!("a share has signed an exit of {key}"),
-        Notice::PreferencesAgreed { duty, common } => {
-            format!("{duty}: {} nodes have told what they prefer", common.told.len())
+        Notice::PrioritiesAgreed { duty, common } => {
+            format!("{duty}: {} nodes have told what they prefer", common.reports.len())
         }
         Notice::Undecided(duty) => format!("{duty}: over, and not decided"),
         Notice::PartialsStored { .. } | Notice::Expected { .. } | Notice::Over(_) | Notice::Closed(_) => {

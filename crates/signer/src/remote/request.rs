@@ -218,7 +218,7 @@ fn content<'a>(signed: &'a Signed, spec: &Spec) -> Option<(Content<'a>, DomainTy
                 epoch,
             )
         }
-        Signed::Preferences(preferences) => {
+        Signed::ProposerPreferences(preferences) => {
             let epoch = spec.epoch_of(preferences.proposal_slot);
             let proposer_preferences = Versioned { version: spec.fork_at(epoch), data: preferences };
             (Content::ProposerPreferences { proposer_preferences }, DomainType::ProposerPreferences, epoch)

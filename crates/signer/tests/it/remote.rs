@@ -127,7 +127,7 @@ async fn a_signer_that_refuses_the_types_of_a_scheduled_gloas_is_found_without_a
 #[tokio::test]
 async fn a_refused_message_of_gloas_names_the_release_that_is_needed() {
     let server = Server::start(|_| answer(400, "")).await;
-    let preferences = [(key(1), Message::Duty(Signed::Preferences(Default::default())))];
+    let preferences = [(key(1), Message::Duty(Signed::ProposerPreferences(Default::default())))];
     let order = SigningOrder::unslashable(preferences, &spec(), Instant::now() + PATIENCE).expect("harmless");
     let error = client(&server.url, 1).sign(order).await.remove(0).expect_err("no signature");
     assert_eq!(error.code(), "signer_lacks_gloas");

@@ -135,7 +135,8 @@ async fn messages_of_gloas_are_sent_whole() {
 
     let preferences = ProposerPreferences { proposal_slot: Slot(17), ..Default::default() };
     let value = json!({ "version": "FULU", "data": preferences });
-    expect(Signed::Preferences(preferences), "PROPOSER_PREFERENCES", "proposer_preferences", value).await;
+    expect(Signed::ProposerPreferences(preferences), "PROPOSER_PREFERENCES", "proposer_preferences", value)
+        .await;
 }
 
 #[tokio::test]

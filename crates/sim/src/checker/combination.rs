@@ -199,9 +199,9 @@ fn signed(what: &Publication, seats: &[Seat]) -> Vec<(Signed, ValidatorIndex, Si
             };
             votes.iter().map(item).collect()
         }
-        Publication::Preferences(preferences) => {
+        Publication::ProposerPreferences(preferences) => {
             let item = |one: &eth::SignedProposerPreferences| {
-                (Signed::Preferences(one.message), one.message.validator_index, one.signature)
+                (Signed::ProposerPreferences(one.message), one.message.validator_index, one.signature)
             };
             preferences.iter().map(item).collect()
         }

@@ -35,8 +35,8 @@ const OTHER_CLIENTS: Expected = Expected::Unreached("needs a cluster with nodes 
 /// Whether worlds are expected to reach the case. Cases that are not named must be reached.
 pub fn expected(case: Case) -> Expected {
     match case {
-        Case::Value(ValueKind::Preferences, Reason::WrongKindOfValue | Reason::WrongPreferences) => FEW,
-        Case::Value(ValueKind::Preferences, _) => NOT,
+        Case::Value(ValueKind::Priorities, Reason::WrongKindOfValue | Reason::WrongPriorities) => FEW,
+        Case::Value(ValueKind::Priorities, _) => NOT,
         Case::Value(ValueKind::PayloadVote, reason) => of_payload_vote(reason),
         Case::Value(kind, reason) => of_reason(reason)[kind as usize],
         // Where the own beacon node's value is refused and nothing is decided, that refusal is given as the cause.
@@ -120,7 +120,7 @@ const fn of_reason(reason: Reason) -> [Expected; 7] {
         Reason::BlockOptimistic => [NOT, NOT, NOT, NOT, NOT, NOT, NOT],
         Reason::PayloadDiffers => [YES, NOT, NOT, NOT, NOT, NOT, NOT],
         Reason::PayloadTooEarly => [YES, NOT, NOT, NOT, NOT, NOT, NOT],
-        Reason::WrongPreferences => [NOT, NOT, NOT, NOT, NOT, NOT, NOT],
+        Reason::WrongPriorities => [NOT, NOT, NOT, NOT, NOT, NOT, NOT],
         Reason::BlobsMissing | Reason::StaleParent | Reason::PaysTooLittle => {
             [NOT, FEW, NOT, NOT, NOT, NOT, NOT]
         }
@@ -173,7 +173,7 @@ const fn of_refusal(refusal: RefusalKind) -> [Expected; 2] {
         RefusalKind::ConflictingBlock => [FEW, FEW],
         RefusalKind::SlotBelowFloor => [FEW, FEW],
         RefusalKind::SharesExpired => [HANDOVER, HANDOVER],
-        RefusalKind::KeysWatched | RefusalKind::SignedElsewhere | RefusalKind::ValidatorSlashed => {
+        RefusalKind::DoppelgangerCheck | RefusalKind::SignedElsewhere | RefusalKind::ValidatorSlashed => {
             [Expected::Unreached("the node still votes for values that it may not sign"), YES]
         }
         RefusalKind::StoreFailed => [Expected::Unreached("a check writes nothing"), YES],

@@ -132,7 +132,7 @@ pub fn value(content: Content) -> Value {
         Content::PayloadAttestation(votes) => {
             votes.iter().flat_map(|(key, vote)| [key.0.0.to_vec(), vote.to_ssz()].concat()).collect()
         }
-        Content::Preferences(common) => format!("{common:?}").into_bytes(),
+        Content::Priorities(common) => format!("{common:?}").into_bytes(),
     };
     Value { hash: Hash(hash(&[&bytes])), content, bytes: bytes.into() }
 }

@@ -81,7 +81,7 @@ impl World {
     /// Builders pay what a proposer's preferences say.
     pub(super) fn check_preferences(&mut self, node: usize, set: &PartialSet) {
         for partial in set.partials.values() {
-            let Signed::Preferences(preferences) = &partial.signed else { return };
+            let Signed::ProposerPreferences(preferences) = &partial.signed else { return };
             let is_ours = self.is_recipient(node, preferences.fee_recipient, preferences.proposal_slot);
             self.checks.ensure(is_ours, Invariant::FeesGoToTheCluster, || {
                 format!("node {node} signed {preferences:?}")

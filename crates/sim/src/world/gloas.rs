@@ -183,10 +183,10 @@ impl World {
             fee_recipient: self.nodes[node].latest_recipient(),
             target_gas_limit: 60_000_000,
         };
-        let root = Signed::Preferences(message).signing_root(&self.spec);
+        let root = Signed::ProposerPreferences(message).signing_root(&self.spec);
         let signature = self.client_signs(node, &proposer.key, root);
         let preferences = vec![SignedProposerPreferences { message, signature }];
-        self.hand_in_later(node, Asked::Preferences(slot), Submission::Preferences(preferences));
+        self.hand_in_later(node, Asked::Preferences(slot), Submission::ProposerPreferences(preferences));
     }
     /// The client signs what the proposer of a later slot shows to builders.
     pub(super) fn client_asks_builders(&mut self, node: usize, slot: Slot) {

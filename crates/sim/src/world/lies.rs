@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cluster::GroupKey;
-use duty::{AttesterDatum, AttesterSet, Content, Duty, PayloadVotes, Value};
+use duty::{AttesterDatum, AttesterSet, Content, Duty, PayloadAttestationSet, Value};
 use eth::{
     Address, Attestation, AttestationData, CommitteeIndex, PayloadAttestationData, Preset, Root,
     SignatureBytes, Slot, SubcommitteeIndex, SyncCommitteeContribution,
@@ -119,7 +119,7 @@ impl Lie {
             Content::Aggregator(set) => self.aggregates(chain, duty, set),
             Content::SyncContribution(set) => self.contributions(set),
             Content::PayloadAttestation(votes) => self.payload_votes(duty, votes),
-            Content::Preferences(_) => None,
+            Content::Priorities(_) => None,
             Content::Proposer { key, proposal } => {
                 let block = |slot, randao, parent, fees| {
                     let proposal = Arc::new(chain.block(slot, randao, parent, fees));
@@ -219,7 +219,7 @@ impl Lie {
         })
     }
 
-    fn payload_votes(self, duty: Duty, right: &PayloadVotes) -> Option<Vec<Value>> {
+    fn payload_votes(self, duty: Duty, right: &PayloadAttestationSet) -> Option<Vec<Value>> {
         let changed = |change: &dyn Fn(&mut PayloadAttestationData)| {
             let mut votes = BTreeMap::clone(right);
             votes.values_mut().for_each(change);

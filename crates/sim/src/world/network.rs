@@ -142,7 +142,7 @@ impl World {
         self.measure_clock(to, from);
         if let Some(reads_plural_contributions) = self.nodes[from].reads_plurals {
             let peer = self.peer(from);
-            self.input_in(to, 250, Input::PeerTold { peer, reads_plural_contributions });
+            self.input_in(to, 250, Input::PeerInfo { peer, reads_plural_contributions });
         }
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use duty::priority::{self, BUILDER, CommonPreferences, PROPOSALS, Preferences, SignedPreferences, Topic};
+use duty::priority::{self, BUILDER, CommonPriorities, PROPOSALS, PeerPriorities, SignedPriorities, Topic};
 use duty::{Content, Duty, DutyKind, Input};
 use eth::Slot;
 
@@ -21,15 +21,15 @@ impl World {
         let topic = Topic { topic: PROPOSALS.to_owned(), priorities: kinds.map(str::to_owned).collect() };
         let duty = Duty::new(slot, DutyKind::InfoSync);
         let of_peer =
-            |peer: &usize| Preferences { peer_id: peer.to_string(), duty, topics: vec![topic.clone()] };
-        let all: Vec<Preferences> = peers.iter().map(of_peer).collect();
+            |peer: &usize| PeerPriorities { peer_id: peer.to_string(), duty, topics: vec![topic.clone()] };
+        let all: Vec<PeerPriorities> = peers.iter().map(of_peer).collect();
         let topics =
             priority::score(&all, qbft::quorum(self.settings.nodes), |topic| hash(&[topic.as_bytes()]));
         let told = all
             .into_iter()
-            .map(|preferences| SignedPreferences { preferences, signature: Vec::new() })
+            .map(|preferences| SignedPriorities { preferences, signature: Vec::new() })
             .collect();
-        let common = CommonPreferences { told, topics: topics.expect("each peer is there once") };
+        let common = CommonPriorities { reports: told, topics: topics.expect("each peer is there once") };
         let after_ms = match peers.len() == self.settings.nodes {
             true => 2 * self.settings.delay_ms.1,
             false => patience_ns / 1_000_000,
@@ -37,7 +37,7 @@ impl World {
         self.input_in(
             node,
             after_ms,
-            Input::Priorities { slot, value: value(Content::Preferences(Arc::new(common))) },
+            Input::Priorities { slot, value: value(Content::Priorities(Arc::new(common))) },
         );
     }
 }

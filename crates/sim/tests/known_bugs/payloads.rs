@@ -69,7 +69,7 @@ pub(crate) fn preferences_are_signed_anew_after_a_reorganisation() {
         let sets = world.nodes[node].sent_partials.iter().filter(|(_, set)| set.duty == preferring);
         let signed = sets.flat_map(|(_, set)| set.partials.values().map(|partial| &partial.signed));
         let roots = signed.filter_map(|signed| match signed {
-            Signed::Preferences(preferences) => Some(preferences.dependent_root),
+            Signed::ProposerPreferences(preferences) => Some(preferences.dependent_root),
             _ => None,
         });
         assert_eq!(roots.collect::<BTreeSet<Root>>().len(), 2, "builders ignore those for the old block");

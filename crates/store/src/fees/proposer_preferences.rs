@@ -58,7 +58,7 @@ impl PreferenceStore {
         let claim = |entry: &Entry| Verify {
             key: GroupKey(entry.pubkey),
             share: None,
-            signing_root: Signed::Preferences(entry.preferences.message).signing_root(spec),
+            signing_root: Signed::ProposerPreferences(entry.preferences.message).signing_root(spec),
             signature: entry.preferences.signature,
         };
         let verdicts = keys.verify(&entries.iter().map(claim).collect::<Vec<_>>());

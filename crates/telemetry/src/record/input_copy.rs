@@ -2,7 +2,10 @@
 
 use bls::ShareIndex;
 use cluster::GroupKey;
-use duty::{ConsensusMessage, Duty, Input, PartialSet, Question, RequestId, Signed, Submission, Value};
+use duty::{
+    ConsensusMessage, Duty, DutyKind, FetchInfo, Input, PartialSet, Question, RequestId, Signed, Submission,
+    Value,
+};
 use eth::SignatureBytes;
 use qbft::PeerIndex;
 use slashing::Watermark;
@@ -28,7 +31,7 @@ const AGGREGATE_BYTES: usize = 17 << 10;
 pub(super) fn size_of_copy(input: &Input) -> usize {
     let items = |count: usize| count * ITEM_BYTES;
     let listed = match input {
-        Input::Consensus(ConsensusMessage { message, values, .. }) => {
+        Input::Consensus { message: ConsensusMessage { message, values, .. }, .. } => {
             let signed = message.justification.iter().chain([message]).map(|one| ITEM_BYTES + one.wire.len());
             signed.chain(values.iter().map(|value| value.bytes.len())).sum()
         }
@@ -41,7 +44,8 @@ pub(super) fn size_of_copy(input: &Input) -> usize {
             });
             items(set.partials.len()) + sizes.sum::<usize>()
         }
-        Input::Fetched { value, .. } => value.bytes.len(),
+        Input::Fetched { value, .. } | Input::Priorities { value, .. } => value.bytes.len(),
+        Input::Liveness { live, .. } => live.as_ref().map_or(0, |live| live.len() * size_of::<GroupKey>()),
         Input::Resolved(duties) => duties.validators.len() * ITEM_BYTES / 2,
         Input::WatermarkReply { reply, .. } => {
             reply.seen.as_ref().map_or(0, |seen| seen.len() * size_of::<(GroupKey, Watermark)>())
@@ -60,7 +64,7 @@ pub(super) fn size_of_copy(input: &Input) -> usize {
             Submission::SyncMessages(list) => items(list.len()),
             Submission::Contributions(list) => items(list.len()),
             Submission::PayloadAttestations(list) => items(list.len()),
-            Submission::Preferences(list) => items(list.len()),
+            Submission::ProposerPreferences(list) => items(list.len()),
             Submission::Exit(_) | Submission::Payload(_) => 0,
         },
         _ => 0,
@@ -72,7 +76,10 @@ pub(super) fn size_of_copy(input: &Input) -> usize {
 pub(crate) enum InputCopy {
     /// Small enough to be written as it is.
     Line(Box<Line>),
-    Consensus(ConsensusMessage),
+    Consensus {
+        from: PeerIndex,
+        message: ConsensusMessage,
+    },
     Partials {
         from: PeerIndex,
         set: PartialSet,
@@ -80,7 +87,7 @@ pub(crate) enum InputCopy {
     Fetched {
         duty: Duty,
         value: Value,
-        payload_gwei: Option<u64>,
+        info: FetchInfo,
     },
     Ask {
         request: RequestId,
@@ -95,10 +102,17 @@ pub(crate) enum InputCopy {
 impl InputCopy {
     pub(crate) fn of(input: &Input) -> InputCopy {
         match input {
-            Input::Consensus(message) => InputCopy::Consensus(message.clone()),
+            Input::Consensus { from, message } => {
+                InputCopy::Consensus { from: *from, message: message.clone() }
+            }
+            Input::Priorities { slot, value } => InputCopy::Fetched {
+                duty: Duty::new(*slot, DutyKind::InfoSync),
+                value: value.clone(),
+                info: FetchInfo::default(),
+            },
             Input::Partials { from, set } => InputCopy::Partials { from: *from, set: set.clone() },
-            Input::Fetched { duty, value, payload_gwei } => {
-                InputCopy::Fetched { duty: *duty, value: value.clone(), payload_gwei: *payload_gwei }
+            Input::Fetched { duty, value, info } => {
+                InputCopy::Fetched { duty: *duty, value: value.clone(), info: *info }
             }
             Input::Ask { request, question } => {
                 InputCopy::Ask { request: *request, question: question.clone() }
@@ -114,7 +128,14 @@ impl InputCopy {
     pub(super) fn line(self, codec: &Codec) -> Line {
         match self {
             InputCopy::Line(line) => *line,
-            InputCopy::Consensus(message) => Line::Consensus(Bytes(encode_consensus(&message))),
+            InputCopy::Consensus { from, message } => {
+                let line = Line::Consensus(Bytes(encode_consensus(&message)));
+                if from == message.message.source {
+                    line
+                } else {
+                    Line::From { source: from.0, input: Box::new(line) }
+                }
+            }
             InputCopy::Partials { from, mut set } => {
                 let mut marks = Vec::with_capacity(MARK * set.partials.len());
                 for partial in set.partials.values_mut() {
@@ -124,8 +145,14 @@ impl InputCopy {
                 let set = Bytes(codec.encode_partials(&set));
                 Line::Partials { from: from.0, set, marks: Some(Bytes(marks)) }
             }
-            InputCopy::Fetched { duty, value, payload_gwei } => {
-                Line::Fetched { duty: duty_name(duty), value: Bytes(value.bytes.to_vec()), payload_gwei }
+            InputCopy::Fetched { duty, value, info: FetchInfo { source, payload_gwei, is_optimistic } } => {
+                Line::Fetched {
+                    duty: duty_name(duty),
+                    value: Bytes(value.bytes.to_vec()),
+                    payload_gwei,
+                    optimistic: is_optimistic,
+                }
+                .of_beacon_node(source)
             }
             InputCopy::Ask { request, question } => Line::Ask { request: request.0, question },
             InputCopy::Submit { request, mut submission } => {

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use bls::ShareIndex;
 use cluster::GroupKey;
 use duty::{
-    BlockPosition, BlockStatus, Combination, Duty, DutyKind, EpochDuties, Input, JobId, PayloadMember,
-    ProposerSlot, RequestId, Seat, Submission, SyncMember, ValidatorConfig, WatermarkQueryId,
+    BeaconNodeId, BlockPosition, BlockStatus, ClockSample, Combination, Duty, DutyKind, EpochDuties,
+    FetchInfo, Input, JobId, PayloadMember, ProposerSlot, RequestId, Seat, Submission, SyncMember,
+    ValidatorConfig, WatermarkQueryId,
 };
 use eth::{
     DecodeError, Epoch, Fork, PayloadSignature, Preset, PublicKeyBytes, Root, SignatureBytes,
@@ -33,12 +34,22 @@ fn duty((slot, number): DutyName) -> Result<Duty, String> {
 }
 
 impl Line {
+    /// The line with the beacon node that it came from. A line that names none is of the first.
+    pub(super) fn of_beacon_node(self, BeaconNodeId(source): BeaconNodeId) -> Line {
+        if source == 0 { self } else { Line::From { source, input: Box::new(self) } }
+    }
+
     /// The line of a small input. The large ones are encoded by the writer.
     pub(super) fn of(input: &Input) -> Line {
         match input {
             Input::Resolved(duties) => Line::Resolved(Box::new(duties.into())),
             Input::ResolveFailed(epoch) => Line::ResolveFailed(*epoch),
-            Input::Head(head) => Line::Head(*head),
+            Input::Head { source, head } => Line::Head(*head).of_beacon_node(*source),
+            Input::Liveness { epoch, live } => Line::Liveness {
+                epoch: *epoch,
+                live: live.as_ref().map(|live| live.iter().map(|key| key.0).collect()),
+            },
+            Input::WallTime { ahead_ns } => Line::WallTime(*ahead_ns),
             Input::FetchFailed { duty } => Line::FetchFailed(duty_name(*duty)),
             Input::FeeRecipients(changed) => {
                 let changed = changed
@@ -46,9 +57,11 @@ impl Line {
                     .map(|(key, one)| (key.0, one.fee_recipient, one.former_recipients.clone()));
                 Line::FeeRecipients(changed.collect())
             }
-            Input::HeadSlot(slot) => Line::HeadSlot(*slot),
-            Input::PeerClock { peer, ahead_ns } => Line::PeerClock { peer: peer.0, ahead_ns: *ahead_ns },
-            Input::BlockChecked { duty, block, status, position } => Line::BlockChecked {
+            Input::HeadSlot { source, slot } => Line::HeadSlot(*slot).of_beacon_node(*source),
+            &Input::PeerClock { peer, sample: ClockSample { ahead_ns, wall_ahead_ns, doubt_ns } } => {
+                Line::PeerClock { peer: peer.0, ahead_ns, doubt_ns, wall_ahead_ns }
+            }
+            Input::BlockChecked { duty, block, source, status, position } => Line::BlockChecked {
                 duty: duty_name(*duty),
                 block: *block,
                 known: matches!(status, BlockStatus::Known { .. }),
@@ -56,7 +69,8 @@ impl Line {
                 of_slot: *status == BlockStatus::Known { is_of_slot: true },
                 later_blocks: position.later_blocks,
                 checkpoint: position.checkpoint,
-            },
+            }
+            .of_beacon_node(source.unwrap_or_default()),
             Input::Published { duty, seats, accepted } => Line::Published {
                 duty: duty_name(*duty),
                 seats: seats.iter().map(|seat| (seat.key.0, seat.subcommittee)).collect(),
@@ -64,7 +78,7 @@ impl Line {
             },
             Input::Connected(peer) => Line::Connected(peer.0),
             Input::Disconnected(peer) => Line::Disconnected(peer.0),
-            Input::PeerTold { peer, reads_plural_contributions } => {
+            Input::PeerInfo { peer, reads_plural_contributions } => {
                 Line::PeerTold { peer: peer.0, plural: *reads_plural_contributions }
             }
             Input::Consulted { duty, value, refused } => Line::Consulted {
@@ -100,7 +114,8 @@ impl Line {
                 Err(refusal) => Err(refusal.code().to_owned()),
             }),
             Input::Tick
-            | Input::Consensus(_)
+            | Input::Consensus { .. }
+            | Input::Priorities { .. }
             | Input::Partials { .. }
             | Input::Fetched { .. }
             | Input::Ask { .. }
@@ -111,14 +126,32 @@ impl Line {
     /// The input that this line records. A permit comes back as the list of its validators, because only a ledger can make a
     /// permit.
     pub(super) fn input(self, preset: Preset, codec: &Codec) -> Result<Recorded, String> {
-        let input = match self {
+        let (named, line) = match self {
+            Line::From { source, input } => (Some(source), *input),
+            line => (None, line),
+        };
+        let source = BeaconNodeId(named.unwrap_or(0));
+        let input = match line {
+            Line::From { .. } => return Err("it names two sources".to_owned()),
+            Line::Liveness { epoch, live } => {
+                Input::Liveness { epoch, live: live.map(|live| live.into_iter().map(GroupKey).collect()) }
+            }
+            Line::WallTime(ahead_ns) => Input::WallTime { ahead_ns },
             Line::Tick => Input::Tick,
             Line::Resolved(duties) => Input::Resolved((*duties).into()),
             Line::ResolveFailed(epoch) => Input::ResolveFailed(epoch),
-            Line::Head(head) => Input::Head(head),
-            Line::Fetched { duty: name, value, payload_gwei } => {
+            Line::Head(head) => Input::Head { source, head },
+            Line::Fetched { duty: name, value, payload_gwei, optimistic } => {
                 let duty = duty(name)?;
-                Input::Fetched { duty, value: codec.value(duty.kind, &value.0).map_err(text)?, payload_gwei }
+                let value = codec.value(duty.kind, &value.0).map_err(text)?;
+                match duty.kind {
+                    DutyKind::InfoSync => Input::Priorities { slot: duty.slot, value },
+                    _ => Input::Fetched {
+                        duty,
+                        value,
+                        info: FetchInfo { source, payload_gwei, is_optimistic: optimistic },
+                    },
+                }
             }
             Line::FetchFailed(name) => Input::FetchFailed { duty: duty(name)? },
             Line::FeeRecipients(changed) => {
@@ -127,8 +160,11 @@ impl Line {
                 };
                 Input::FeeRecipients(changed.into_iter().map(validator).collect())
             }
-            Line::HeadSlot(slot) => Input::HeadSlot(slot),
-            Line::PeerClock { peer, ahead_ns } => Input::PeerClock { peer: PeerIndex(peer), ahead_ns },
+            Line::HeadSlot(slot) => Input::HeadSlot { source, slot },
+            Line::PeerClock { peer, ahead_ns, doubt_ns, wall_ahead_ns } => Input::PeerClock {
+                peer: PeerIndex(peer),
+                sample: ClockSample { ahead_ns, wall_ahead_ns, doubt_ns },
+            },
             Line::BlockChecked {
                 duty: name,
                 block,
@@ -146,6 +182,7 @@ impl Line {
                 Input::BlockChecked {
                     duty: duty(name)?,
                     block,
+                    source: (known || optimistic).then_some(source),
                     status,
                     position: BlockPosition { later_blocks, checkpoint },
                 }
@@ -154,7 +191,10 @@ impl Line {
                 let seat = |(key, subcommittee)| Seat { key: GroupKey(key), subcommittee };
                 Input::Published { duty: duty(name)?, seats: seats.into_iter().map(seat).collect(), accepted }
             }
-            Line::Consensus(bytes) => Input::Consensus(codec.consensus_message(&bytes.0).map_err(text)?),
+            Line::Consensus(bytes) => {
+                let message = codec.consensus_message(&bytes.0).map_err(text)?;
+                Input::Consensus { from: named.map_or(message.message.source, PeerIndex), message }
+            }
             Line::Partials { from, set, marks: None } => {
                 let from = PeerIndex(from);
                 Input::Partials { from, set: codec.partial_set(&set.0, from).map_err(text)?.set }
@@ -174,7 +214,7 @@ impl Line {
             Line::Connected(peer) => Input::Connected(PeerIndex(peer)),
             Line::Disconnected(peer) => Input::Disconnected(PeerIndex(peer)),
             Line::PeerTold { peer, plural } => {
-                Input::PeerTold { peer: PeerIndex(peer), reads_plural_contributions: plural }
+                Input::PeerInfo { peer: PeerIndex(peer), reads_plural_contributions: plural }
             }
             Line::Ask { request, question } => Input::Ask { request: RequestId(request), question },
             Line::Submit { request, submission } => {
@@ -340,7 +380,7 @@ impl From<Submission> for SubmissionLine {
                 SubmissionLine::Payload { slot, root, signature }
             }
             Submission::PayloadAttestations(items) => SubmissionLine::PayloadAttestations(items),
-            Submission::Preferences(items) => SubmissionLine::Preferences(items),
+            Submission::ProposerPreferences(items) => SubmissionLine::Preferences(items),
             Submission::BuilderRequests(items) => SubmissionLine::BuilderRequests(items),
         }
     }
@@ -369,7 +409,7 @@ impl SubmissionLine {
                 Submission::Payload(PayloadSignature { slot, root, signature })
             }
             SubmissionLine::PayloadAttestations(items) => Submission::PayloadAttestations(items),
-            SubmissionLine::Preferences(items) => Submission::Preferences(items),
+            SubmissionLine::Preferences(items) => Submission::ProposerPreferences(items),
             SubmissionLine::BuilderRequests(items) => Submission::BuilderRequests(items),
         })
     }

@@ -171,6 +171,8 @@ impl Actor {
             min_bid_gwei: header.min_bid_gwei,
             nonce: [0; 16],
             trusts_ledger: header.trusts_ledger,
+            doppelganger_epochs: header.doppelganger_epochs,
+            rules: duty::ConsensusRules::CHARON,
         };
         if config.threshold < qbft::minimum_threshold(config.peers) {
             return Err("its lock has a threshold below the quorum".to_owned());
@@ -233,7 +235,21 @@ fn shown(input: &Input) -> String {
             duties.unknown.iter().map(|kind| format!("; not told: {kind}")).collect::<String>()
         ),
         Input::ResolveFailed(epoch) => format!("the beacon node does not tell the duties of epoch {epoch}"),
-        Input::Head(head) => format!("head of slot {}: {}", head.slot, head.root),
+        Input::Liveness { epoch, live: Some(live) } => {
+            format!("{} validators have attested in epoch {epoch}", live.len())
+        }
+        Input::Liveness { epoch, live: None } => {
+            format!("the beacon node does not report who has attested in epoch {epoch}")
+        }
+        Input::WallTime { ahead_ns } => {
+            format!("wall time is {} ms ahead of the node's clock", ahead_ns / 1_000_000)
+        }
+        Input::Priorities { slot, value } => format!(
+            "{}: the priorities have {} in common",
+            Duty::new(*slot, duty::DutyKind::InfoSync),
+            short(&value.hash)
+        ),
+        Input::Head { head, .. } => format!("head of slot {}: {}", head.slot, head.root),
         Input::Fetched { duty, value, .. } => {
             format!("{duty}: the beacon node would sign {}", short(&value.hash))
         }
@@ -249,7 +265,7 @@ fn shown(input: &Input) -> String {
         Input::Published { duty, seats, accepted } => {
             format!("{duty}: published for {}, taken: {accepted}", seats.len())
         }
-        Input::Consensus(message) => {
+        Input::Consensus { message, .. } => {
             let duty::ConsensusMessage { duty, message, .. } = message;
             let value = message.value.as_ref().map(short).unwrap_or_default();
             format!(
@@ -265,11 +281,11 @@ fn shown(input: &Input) -> String {
         Input::FeeRecipients(changed) => {
             format!("the fee recipients of {} validators have changed", changed.len())
         }
-        Input::HeadSlot(slot) => format!("the beacon node's head is in slot {slot}"),
-        Input::PeerClock { peer, ahead_ns } => {
-            format!("the clock of peer {} is {} ms ahead", peer.0, ahead_ns / 1_000_000)
+        Input::HeadSlot { slot, .. } => format!("the beacon node's head is in slot {slot}"),
+        Input::PeerClock { peer, sample } => {
+            format!("the clock of peer {} is {} ms ahead", peer.0, sample.ahead_ns / 1_000_000)
         }
-        Input::PeerTold { peer, .. } => format!("peer {} tells about itself", peer.0),
+        Input::PeerInfo { peer, .. } => format!("peer {} tells about itself", peer.0),
         Input::Ask { request, question } => {
             let question = format!("{question:?}");
             format!(

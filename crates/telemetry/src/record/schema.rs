@@ -29,6 +29,9 @@ pub(super) struct Header {
     /// its peers already.
     #[serde(default)]
     pub(super) trusts_ledger: bool,
+    /// The epochs of a doppelganger check that had not ended when the file began.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(super) doppelganger_epochs: u64,
     /// When the engine started, nanoseconds since genesis.
     pub(super) began_ns: i64,
     /// The number of the first job after this line.
@@ -63,8 +66,8 @@ pub(super) struct Entry {
     pub(super) input: Line,
 }
 
-fn is_zero<N: Copy + Into<u64>>(number: &N) -> bool {
-    (*number).into() == 0
+fn is_zero<N: Default + PartialEq>(number: &N) -> bool {
+    *number == N::default()
 }
 
 /// A byte string.
@@ -91,7 +94,19 @@ pub(crate) enum Line {
         value: Bytes,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         payload_gwei: Option<u64>,
+        #[serde(default, skip_serializing_if = "is_false")]
+        optimistic: bool,
     },
+    /// An input from another beacon node than the first, or a consensus message that another peer than its signer delivered.
+    From {
+        source: u8,
+        input: Box<Line>,
+    },
+    Liveness {
+        epoch: Epoch,
+        live: Option<Vec<PublicKeyBytes>>,
+    },
+    WallTime(i64),
     FetchFailed(DutyName),
     HeadSlot(Slot),
     BlockChecked {
@@ -133,6 +148,11 @@ pub(crate) enum Line {
     PeerClock {
         peer: u8,
         ahead_ns: i64,
+        /// Older recordings lack this field and the next, and have the doubt added to `ahead_ns`.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        doubt_ns: i64,
+        #[serde(default, skip_serializing_if = "is_zero")]
+        wall_ahead_ns: i64,
     },
     Ask {
         request: u64,

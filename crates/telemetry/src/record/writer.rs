@@ -63,6 +63,8 @@ pub struct RecorderConfig {
     pub min_bid_gwei: u64,
     /// Whether the engine trusts its ledger from the start.
     pub trusts_ledger: bool,
+    /// The epochs of the engine's doppelganger check, or zero.
+    pub doppelganger_epochs: u64,
     /// When the engine started.
     pub began: Time,
     /// The chain's configuration.
@@ -221,6 +223,10 @@ impl Writer {
     pub(super) fn write(&mut self, at: Time, next_job: u64, input: InputCopy) -> io::Result<()> {
         let lost = self.lost.swap(0, Ordering::Relaxed);
         let entry = Entry { at: at.0, lost, input: input.line(&self.codec) };
+        // The engine requests no permit before its doppelganger check has ended, so later files begin without the check.
+        if matches!(entry.input, Line::Permitted { .. }) {
+            self.config.doppelganger_epochs = 0;
+        }
         let mut line = serde_json::to_string(&entry)?;
         if line.len() > MAX_LINE {
             self.lost.fetch_add(lost + 1, Ordering::Relaxed);
@@ -285,6 +291,7 @@ impl Writer {
             takes_builders: *takes_builders,
             min_bid_gwei: *min_bid_gwei,
             trusts_ledger: *trusts_ledger || next_job != 0,
+            doppelganger_epochs: self.config.doppelganger_epochs,
             // A later file is of an engine that has lived for a while: it votes in what begins after.
             began_ns: if next_job == 0 { began.0 } else { at.0 },
             next_job,

@@ -110,7 +110,7 @@ impl Codec {
             Signed::PayloadAttestation { data, validator } => {
                 payload::encode_signed_attestation(&self.spec, *data, *validator, signature)
             }
-            Signed::Preferences(preferences) => {
+            Signed::ProposerPreferences(preferences) => {
                 builders::encode_proposer_preferences(*preferences, signature)
             }
             Signed::BuilderRequest(request) => builders::encode_request(request, signature),

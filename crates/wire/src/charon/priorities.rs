@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cluster::hash::hash_bytes;
 use cluster::{NodeKey, NodePublicKey};
-use duty::priority::{self, CommonPreferences, Preferences, Scored, SignedPreferences, Topic};
+use duty::priority::{self, CommonPriorities, PeerPriorities, Scored, SignedPriorities, Topic};
 use duty::{Duty, DutyKind, Value};
 use eth::Slot;
 use prost::Message as _;
@@ -20,14 +20,14 @@ use crate::reject::Reject;
 pub const MAX_PRIORITY_BYTES: usize = 64 << 10;
 
 /// Signs the priorities of a node.
-pub fn sign_priorities(key: &NodeKey, preferences: Preferences) -> SignedPreferences {
-    let unsigned = SignedPreferences { preferences, signature: Vec::new() };
+pub fn sign_priorities(key: &NodeKey, preferences: PeerPriorities) -> SignedPriorities {
+    let unsigned = SignedPriorities { preferences, signature: Vec::new() };
     let signature = key.sign(&hash_bytes(&encode(&unsigned).encode_to_vec())).to_vec();
-    SignedPreferences { signature, ..unsigned }
+    SignedPriorities { signature, ..unsigned }
 }
 
 /// Encodes signed priorities.
-pub fn encode_priorities(signed: &SignedPreferences) -> Vec<u8> {
+pub fn encode_priorities(signed: &SignedPriorities) -> Vec<u8> {
     encode(signed).encode_to_vec()
 }
 
@@ -43,8 +43,8 @@ fn topic_hash(topic: &str) -> [u8; 32] {
     hash_bytes(&string_any(topic))
 }
 
-fn encode(signed: &SignedPreferences) -> proto::PeerPriorities {
-    let Preferences { peer_id, duty, topics } = &signed.preferences;
+fn encode(signed: &SignedPriorities) -> proto::PeerPriorities {
+    let PeerPriorities { peer_id, duty, topics } = &signed.preferences;
     let topic = |Topic { topic, priorities }: &Topic| proto::PeerTopic {
         topic: Some(wrap(topic)),
         priorities: priorities.iter().map(|priority| wrap(priority)).collect(),
@@ -58,12 +58,12 @@ fn encode(signed: &SignedPreferences) -> proto::PeerPriorities {
 }
 
 /// The result of the priority protocol, as a consensus value.
-pub(super) fn value(common: Arc<CommonPreferences>) -> Value {
+pub(super) fn value(common: Arc<CommonPriorities>) -> Value {
     let bytes = encode_common(&common);
-    Value { hash: Hash(hash_bytes(&bytes)), content: duty::Content::Preferences(common), bytes: bytes.into() }
+    Value { hash: Hash(hash_bytes(&bytes)), content: duty::Content::Priorities(common), bytes: bytes.into() }
 }
 
-fn encode_common(common: &CommonPreferences) -> Vec<u8> {
+fn encode_common(common: &CommonPriorities) -> Vec<u8> {
     let priority = |(priority, score): &(String, i64)| proto::ScoredPriority {
         priority: Some(wrap(priority)),
         score: *score,
@@ -73,7 +73,7 @@ fn encode_common(common: &CommonPreferences) -> Vec<u8> {
         priorities: priorities.iter().map(priority).collect(),
     };
     let result = proto::CommonResult {
-        messages: common.told.iter().map(encode).collect(),
+        messages: common.reports.iter().map(encode).collect(),
         topics: common.topics.iter().map(topic).collect(),
     };
     result.encode_to_vec()
@@ -82,17 +82,17 @@ fn encode_common(common: &CommonPreferences) -> Vec<u8> {
 impl Codec {
     /// Scores the priorities of these peers, and returns those that at least `minimum` of them name as a consensus value. None if
     /// the priorities cannot be scored.
-    pub fn common(&self, told: Vec<SignedPreferences>, minimum: usize) -> Option<Value> {
-        let preferences: Vec<Preferences> = told.iter().map(|signed| signed.preferences.clone()).collect();
+    pub fn common(&self, told: Vec<SignedPriorities>, minimum: usize) -> Option<Value> {
+        let preferences: Vec<PeerPriorities> = told.iter().map(|signed| signed.preferences.clone()).collect();
         let topics = priority::score(&preferences, minimum, topic_hash).ok()?;
-        Some(value(Arc::new(CommonPreferences { told, topics })))
+        Some(value(Arc::new(CommonPriorities { reports: told, topics })))
     }
 
     /// Decodes the priorities that this peer sent, and verifies its signature.
     ///
     /// # Errors
     /// The message is malformed, names another node, or has a wrong signature.
-    pub fn priorities(&self, bytes: &[u8], from: PeerIndex) -> Result<SignedPreferences, Reject> {
+    pub fn priorities(&self, bytes: &[u8], from: PeerIndex) -> Result<SignedPriorities, Reject> {
         let signed = read(bytes)?;
         if self.signer(&signed.preferences)? != from {
             return Err(Reject::PeerIdentity);
@@ -116,30 +116,30 @@ impl Codec {
         if result.messages.len() > self.peers.len() {
             return Err(Reject::TooManyEntries { limit: self.peers.len() });
         }
-        let told = result.messages.iter().map(|message| -> Result<SignedPreferences, Reject> {
+        let told = result.messages.iter().map(|message| -> Result<SignedPriorities, Reject> {
             let signed = decode(message)?;
             self.verify_priorities(&signed, self.signer(&signed.preferences)?)?;
             Ok(signed)
         });
         let told = told.collect::<Result<_, Reject>>()?;
         let topics = result.topics.iter().map(scored).collect::<Result<_, Reject>>()?;
-        let content = duty::Content::Preferences(Arc::new(CommonPreferences { told, topics }));
+        let content = duty::Content::Priorities(Arc::new(CommonPriorities { reports: told, topics }));
         Ok(Value { hash: Hash(hash_bytes(received)), content, bytes: received.into() })
     }
 
     /// The peer that the priorities name as their sender.
-    fn signer(&self, preferences: &Preferences) -> Result<PeerIndex, Reject> {
+    fn signer(&self, preferences: &PeerPriorities) -> Result<PeerIndex, Reject> {
         let claims = |key: &NodePublicKey| peer_id(key) == preferences.peer_id;
         let index = self.peers.iter().position(claims).and_then(|index| u8::try_from(index).ok());
         index.map(PeerIndex).ok_or(Reject::PeerIdentity)
     }
 
-    fn verify_priorities(&self, signed: &SignedPreferences, signer: PeerIndex) -> Result<(), Reject> {
+    fn verify_priorities(&self, signed: &SignedPriorities, signer: PeerIndex) -> Result<(), Reject> {
         let digest = digest(&encode_priorities(signed));
         if self.cache().is_verified(&digest) {
             return Ok(());
         }
-        let unsigned = SignedPreferences { signature: Vec::new(), ..signed.clone() };
+        let unsigned = SignedPriorities { signature: Vec::new(), ..signed.clone() };
         let hash = hash_bytes(&encode_priorities(&unsigned));
         let key = self.peers.get(usize::from(signer.0));
         if !key.is_some_and(|key| key.verify(&hash, &signed.signature)) {
@@ -151,7 +151,7 @@ impl Codec {
 }
 
 /// Decodes the priorities of one peer. Their signature is not verified.
-pub(crate) fn read(bytes: &[u8]) -> Result<SignedPreferences, Reject> {
+pub(crate) fn read(bytes: &[u8]) -> Result<SignedPriorities, Reject> {
     if bytes.len() > MAX_PRIORITY_BYTES {
         return Err(Reject::Malformed("preferences: they are too long"));
     }
@@ -162,7 +162,7 @@ pub(crate) fn read(bytes: &[u8]) -> Result<SignedPreferences, Reject> {
     decode(&message)
 }
 
-fn decode(message: &proto::PeerPriorities) -> Result<SignedPreferences, Reject> {
+fn decode(message: &proto::PeerPriorities) -> Result<SignedPriorities, Reject> {
     let duty = message.duty.as_ref().ok_or(Reject::Missing("duty"))?;
     match DutyKind::from_number(duty.r#type.into()) {
         Some(DutyKind::InfoSync) => {}
@@ -176,13 +176,13 @@ fn decode(message: &proto::PeerPriorities) -> Result<SignedPreferences, Reject> 
             priorities: priorities.collect::<Result<_, Reject>>()?,
         })
     };
-    let preferences = Preferences {
+    let preferences = PeerPriorities {
         peer_id: message.peer_id.clone(),
         duty: Duty::new(Slot(duty.slot), DutyKind::InfoSync),
         topics: message.topics.iter().map(topic).collect::<Result<_, Reject>>()?,
     };
     preferences.check()?;
-    Ok(SignedPreferences { preferences, signature: message.signature.clone() })
+    Ok(SignedPriorities { preferences, signature: message.signature.clone() })
 }
 
 fn scored(topic: &proto::CommonTopic) -> Result<Scored, Reject> {

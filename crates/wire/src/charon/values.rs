@@ -23,7 +23,7 @@ const ROOM: usize = 4096;
 /// Makes a value from its content: encodes and hashes it. `spec` gives the forks of aggregates.
 pub fn value(spec: &Spec, content: Content) -> Value {
     let set: BTreeMap<String, Vec<u8>> = match &content {
-        Content::Preferences(common) => return priorities::value(common.clone()),
+        Content::Priorities(common) => return priorities::value(common.clone()),
         Content::Attester(data) => entries(data.iter(), attester::encode_value),
         Content::Proposer { key, proposal } => [(key.to_string(), proposer::encode_value(proposal))].into(),
         Content::Aggregator(set) => {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use duty::priority::{CommonPreferences, Preferences, SignedPreferences, Topic};
+use duty::priority::{CommonPriorities, PeerPriorities, SignedPriorities, Topic};
 use duty::{ConsensusMessage, Content, Duty, DutyKind, Value};
 use eth::{PayloadAttestationData, Preset, Slot};
 use qbft::{Kind, PeerIndex};
@@ -14,8 +14,8 @@ use crate::samples::{
     aggregate, attester_value, contribution, draft, group_key, key, keys, proposer_value, spec,
 };
 
-fn priorities(peer: u8) -> SignedPreferences {
-    let preferences = Preferences {
+fn priorities(peer: u8) -> SignedPriorities {
+    let preferences = PeerPriorities {
         peer_id: charon::peer_id(&key(peer).public_key()),
         duty: Duty::new(Slot(9), DutyKind::InfoSync),
         topics: vec![Topic { topic: "proposal".to_owned(), priorities: vec!["full".to_owned()] }],
@@ -37,10 +37,9 @@ fn value_of(kind: DutyKind) -> Value {
         DutyKind::PayloadAttestation => {
             Content::PayloadAttestation(of_one(PayloadAttestationData::default()))
         }
-        DutyKind::InfoSync => Content::Preferences(Arc::new(CommonPreferences {
-            told: vec![priorities(1)],
-            topics: Vec::new(),
-        })),
+        DutyKind::InfoSync => {
+            Content::Priorities(Arc::new(CommonPriorities { told: vec![priorities(1)], topics: Vec::new() }))
+        }
         other => panic!("{other} needs a sample value"),
     };
     charon::value(&spec(), content)

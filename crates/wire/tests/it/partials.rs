@@ -162,14 +162,14 @@ fn votes_on_payloads_have_the_forks_header_and_may_be_json() {
 #[test]
 fn preferences_are_172_bytes_of_ssz_or_json() {
     let message = ProposerPreferences { proposal_slot: Slot(33), target_gas_limit: 9, ..Default::default() };
-    let received = round_trip(&single(DutyKind::ProposerPreferences, Signed::Preferences(message)));
-    assert!(matches!(received.signed, Signed::Preferences(found) if found == message));
+    let received = round_trip(&single(DutyKind::ProposerPreferences, Signed::ProposerPreferences(message)));
+    assert!(matches!(received.signed, Signed::ProposerPreferences(found) if found == message));
     let signed = SignedProposerPreferences { message, signature: SIGNATURE };
     assert_eq!(signed.to_ssz().len(), 172);
     let json = serde_json::to_vec(&signed).expect("JSON");
     for content in [signed.to_ssz(), json] {
         let received = only(&set_of(15, &content)).expect("sound preferences");
-        assert!(matches!(received.signed, Signed::Preferences(found) if found == message));
+        assert!(matches!(received.signed, Signed::ProposerPreferences(found) if found == message));
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use duty::priority::{BUILDER, CommonPreferences, PROPOSALS, PriorityError, SignedPreferences};
+use duty::priority::{BUILDER, CommonPriorities, PROPOSALS, PriorityError, SignedPriorities};
 use duty::{Content, DutyKind};
 use qbft::PeerIndex;
 use wire::Reject;
@@ -16,7 +16,7 @@ fn codec() -> Codec {
 
 #[test]
 fn preferences_that_are_unsound_or_not_the_senders_are_refused() {
-    let refused = |signed: &SignedPreferences| {
+    let refused = |signed: &SignedPriorities| {
         codec().priorities(&charon::encode_priorities(signed), PeerIndex(1)).expect_err("it is refused")
     };
     let sound = signed_priorities(1, &[(PROPOSALS, &[BUILDER, "full"])]);
@@ -56,8 +56,8 @@ fn a_result_with_a_forged_preference_is_refused() {
     let forged = charon::sign_priorities(&key(2), priorities_of(3, &[]));
     for (by, expected) in [(signed_priorities(3, &[]), None), (forged, Some(Reject::Signature(PeerIndex(3))))]
     {
-        let common = CommonPreferences { told: vec![signed_priorities(1, &[]), by], topics: vec![] };
-        let value = charon::value(&spec(), Content::Preferences(common.into()));
+        let common = CommonPriorities { reports: vec![signed_priorities(1, &[]), by], topics: vec![] };
+        let value = charon::value(&spec(), Content::Priorities(common.into()));
         assert_eq!(codec().value(DutyKind::InfoSync, &value.bytes).err(), expected);
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ::cluster::{GroupKey, NodeKey, NodePublicKey};
 use bls::ShareIndex;
-use duty::priority::{Preferences, SignedPreferences, Topic};
+use duty::priority::{PeerPriorities, SignedPriorities, Topic};
 use duty::{AttesterDatum, ConsensusMessage, Content, Duty, DutyKind, Partial, PartialSet, Signed, Value};
 use eth::{
     Attestation, AttestationData, AttesterDuty, Checkpoint, CommitteeIndex, Epoch, Fork, Genesis, Preset,
@@ -135,18 +135,18 @@ pub(crate) fn partials(from: u8, slot: u64) -> PartialSet {
 /// The slot of the sample priorities.
 pub(crate) const PRIORITY_SLOT: Slot = Slot(31);
 
-pub(crate) fn priorities_of(of: u8, topics: &[(&str, &[&str])]) -> Preferences {
+pub(crate) fn priorities_of(of: u8, topics: &[(&str, &[&str])]) -> PeerPriorities {
     let topic = |(topic, priorities): &(&str, &[&str])| Topic {
         topic: (*topic).to_owned(),
         priorities: priorities.iter().map(|priority| (*priority).to_owned()).collect(),
     };
-    Preferences {
+    PeerPriorities {
         peer_id: charon::peer_id(&key(of).public_key()),
         duty: Duty::new(PRIORITY_SLOT, DutyKind::InfoSync),
         topics: topics.iter().map(topic).collect(),
     }
 }
 
-pub(crate) fn signed_priorities(by: u8, topics: &[(&str, &[&str])]) -> SignedPreferences {
+pub(crate) fn signed_priorities(by: u8, topics: &[(&str, &[&str])]) -> SignedPriorities {
     charon::sign_priorities(&key(by), priorities_of(by, topics))
 }

@@ -46,7 +46,7 @@ impl Starting {
 
     /// The peer tells what it has seen since then.
     fn hear(&mut self, peer: u8, since: Time, highest: Option<Watermark>) {
-        self.trust.listens(PeerIndex(peer), Some(since));
+        self.trust.set_listening_since(PeerIndex(peer), Some(since));
         let seen = highest.map(|highest| (KEY, highest)).into_iter().collect();
         let is_false = self.trust.take_claims(PeerIndex(peer), seen, &Watermarks::new(), present(), START);
         assert!(!is_false, "an honest claim");
@@ -104,7 +104,7 @@ fn all_peers_are_waited_for_a_moment_and_no_longer() {
 
     let mut node = Starting::among(6, 2);
     (1..=5).for_each(|peer| node.hear(peer, LONG_AGO, None));
-    node.trust.cannot(PeerIndex(6));
+    node.trust.mark_unsupported(PeerIndex(6));
     assert!(node.settle(1).is_some(), "nor who cannot answer");
 }
 
@@ -132,7 +132,7 @@ fn the_word_of_those_who_may_all_lie_is_not_enough() {
     {
         let mut node = Starting::among(6, 2);
         (1..=answer).for_each(|peer| node.hear(peer, LONG_AGO, None));
-        (answer + 1..=answer + cannot).for_each(|peer| node.trust.cannot(PeerIndex(peer)));
+        (answer + 1..=answer + cannot).for_each(|peer| node.trust.mark_unsupported(PeerIndex(peer)));
         assert_eq!(node.settle(GRACE).is_some(), is_enough, "{answer} answer, {cannot} cannot");
     }
 }
@@ -143,10 +143,10 @@ fn a_peer_that_was_restored_or_whose_clock_is_wrong_confirms_nothing() {
     node.hear(1, LONG_AGO, None);
     node.hear(2, Time(START.0 - SLOT_NS), None);
     node.hear(3, LONG_AGO, None);
-    node.trust.listens(PeerIndex(3), None);
+    node.trust.set_listening_since(PeerIndex(3), None);
     assert_eq!(node.settle(GRACE), None);
     assert_eq!(node.trust.clearance(), Clearance::Nothing, "nor is the time known");
-    node.trust.listens(PeerIndex(3), Some(LONG_AGO));
+    node.trust.set_listening_since(PeerIndex(3), Some(LONG_AGO));
     assert!(node.settle(GRACE).is_some());
 }
 
@@ -165,7 +165,7 @@ fn peers_that_have_just_started_themselves_vouch_for_what_came_later() {
 #[test]
 fn who_can_ask_nobody_signs_above_all_that_can_have_been_signed() {
     let mut node = Starting::in_time(3, 1);
-    (1..=3).for_each(|peer| node.trust.cannot(PeerIndex(peer)));
+    (1..=3).for_each(|peer| node.trust.mark_unsupported(PeerIndex(peer)));
     assert_eq!(node.settle(0), None);
     assert_eq!(node.store(0), None, "the running slot and epoch are not over");
     assert_eq!(node.allows(85, (9, 11)), (false, false), "no floor is stored yet");
@@ -185,7 +185,7 @@ fn who_can_ask_nobody_signs_above_all_that_can_have_been_signed() {
 #[test]
 fn nothing_is_signed_nor_stored_before_the_time_is_confirmed() {
     let mut node = Starting::among(3, 1);
-    (1..=3).for_each(|peer| node.trust.cannot(PeerIndex(peer)));
+    (1..=3).for_each(|peer| node.trust.mark_unsupported(PeerIndex(peer)));
     assert_eq!(node.settle(3 * EPOCH_NS), None);
     assert_eq!((node.trust.clearance(), node.store(3 * EPOCH_NS)), (Clearance::Nothing, None));
     (1..=2).for_each(|peer| node.time.set_clock(PeerIndex(peer), 0));
@@ -209,7 +209,7 @@ fn what_the_chain_may_still_take_is_ruled_out_before_the_ledger_is_trusted() {
     let started = 4 * SLOT_NS;
     let mut node = Starting::in_time(3, 1);
     node.trust = Trust::new(ClusterSize { others: 3, faults: 1 }, Time(START.0 + started), None);
-    (1..=3).for_each(|peer| node.trust.cannot(PeerIndex(peer)));
+    (1..=3).for_each(|peer| node.trust.mark_unsupported(PeerIndex(peer)));
     assert_eq!((node.settle(started), node.store(started)), (None, None));
     let later = started + 2 * EPOCH_NS;
     assert_eq!(node.settle(later), Some(TrustReason::Waited));
@@ -233,7 +233,7 @@ fn a_cluster_that_tolerates_no_faulty_node_waits_two_epochs() {
 #[test]
 fn a_mute_peer_that_comes_again_is_asked_again() {
     let mut trust = Starting::among(6, 2).trust;
-    trust.cannot(PeerIndex(2));
+    trust.mark_unsupported(PeerIndex(2));
     trust.lost(PeerIndex(2));
     assert!(trust.asks(PeerIndex(2)) && !trust.is_mute(PeerIndex(2)));
 }
@@ -406,7 +406,7 @@ fn a_peer_vouches_only_for_the_time_of_its_link_unless_all_have_answered() {
     assert_eq!(node.allows(84, (9, 10)), (false, false));
     node.hear(3, START, None);
     assert_eq!(node.settle(GRACE), None, "it may have been restored too");
-    node.trust.listens(PeerIndex(3), Some(LONG_AGO));
+    node.trust.set_listening_since(PeerIndex(3), Some(LONG_AGO));
     node.trust.linked(PeerIndex(3), Some(START));
     assert!(node.settle(GRACE).is_some());
 }
@@ -419,7 +419,7 @@ fn a_peer_that_restarts_does_not_take_back_what_it_has_vouched_for() {
     node.settle(GRACE);
     node.store(GRACE);
     assert_eq!(node.allows(84, (9, 10)), (true, true));
-    node.trust.listens(PeerIndex(2), Some(Time(START.0 + GRACE)));
+    node.trust.set_listening_since(PeerIndex(2), Some(Time(START.0 + GRACE)));
     node.settle(2 * GRACE);
     assert_eq!(node.allows(84, (9, 10)), (true, true));
     node.trust.doubt(Time(START.0 + 2 * GRACE));

@@ -63,7 +63,7 @@ async fn a_block_is_proposed_with_its_payload_and_sent_without_its_blobs() {
     .await;
     let what = Fetch::Block { key: KEYS[0], randao_reveal: SignatureBytes::ZERO, from_builders: false };
     let proposing = Duty { slot: Slot(5), kind: DutyKind::Proposer };
-    let Input::Fetched { value, .. } = chain.fetch(proposing, what).await else { panic!("a block") };
+    let Input::Fetched { value, .. } = chain.fetch(proposing, what, None).await else { panic!("a block") };
     let duty::Content::Proposer { proposal, .. } = &value.content else { panic!("{value:?}") };
     let payload = Proposal::own_payload(proposal).expect("a full block");
     assert!(payload.has_blobs(), "this node publishes them");
@@ -73,7 +73,7 @@ async fn a_block_is_proposed_with_its_payload_and_sent_without_its_blobs() {
 
 /// The beacon node sees no block first, then says that it is too early to tell, then has the block without the payload.
 #[tokio::test]
-async fn what_to_vote_on_a_payload_is_asked_until_it_is_final_or_the_vote_is_due() {
+async fn each_answer_about_a_payload_goes_to_the_engine_as_it_is() {
     let (chain, asked) = chain_of_gloas(|query, number| {
         let slot = query.strip_prefix("slot=").and_then(|slot| slot.parse().ok()).expect("a slot");
         let seen = |payload_present, blob_data_available| {
@@ -95,7 +95,7 @@ async fn what_to_vote_on_a_payload_is_asked_until_it_is_final_or_the_vote_is_due
     .await;
     let vote = |slot| {
         let duty = Duty { slot, kind: DutyKind::PayloadAttestation };
-        chain.clone().fetch(duty, Fetch::PayloadAttestation(KEYS.to_vec()))
+        chain.clone().fetch(duty, Fetch::PayloadAttestation(KEYS.to_vec()), None)
     };
     let told = |input| {
         let Input::Fetched { value, .. } = input else { panic!("it has the block by now: {input:?}") };
@@ -103,13 +103,13 @@ async fn what_to_vote_on_a_payload_is_asked_until_it_is_final_or_the_vote_is_due
         let vote = votes[&KEYS[1]];
         (votes.len(), vote.payload_present, vote.blob_data_available)
     };
-    let past = Slot(current_slot(&chain).0 - 1);
-    assert!(matches!(vote(past).await, Input::FetchFailed { .. }), "too late for a vote");
-    assert_eq!(asked.lock().expect("no panic").len(), 1);
-    let next = Slot(current_slot(&chain).0 + 2);
-    assert_eq!(told(vote(next).await), (2, true, true));
-    assert_eq!(asked.lock().expect("no panic").len(), 5);
-    assert_eq!(told(vote(past).await), (2, false, true), "the payload has not come in time");
+    let slot = Slot(current_slot(&chain).0 + 2);
+    for _ in 0..2 {
+        assert!(matches!(vote(slot).await, Input::FetchFailed { .. }));
+    }
+    for expected in [(2, false, false), (2, true, false), (2, true, true), (2, false, true)] {
+        assert_eq!(told(vote(slot).await), expected);
+    }
     assert_eq!(asked.lock().expect("no panic").len(), 6);
 }
 
@@ -138,20 +138,13 @@ async fn preferences_replace_fee_recipients_which_are_sent_only_before_a_proposa
     });
     let asking = Duty { slot: preferences[0].message.proposal_slot, kind: DutyKind::ProposerPreferences };
     let until = Instant::now() + Duration::from_secs(60);
-    let what = Publication::Preferences(preferences.to_vec());
+    let what = Publication::ProposerPreferences(preferences.to_vec());
     *asked.lock().expect("no panic") = vec![String::new()];
     let published = chain.clone().publish(asking, vec![KEYS[0].into()], what, until).await;
     assert!(matches!(published, Input::Published { accepted: true, .. }));
     assert_eq!(asked.lock().expect("no panic")[1..], ["POST /eth/v1/validator/proposer_preferences"]);
     let soon = chain.preferences_of_next_slots();
     assert!(soon.iter().all(|one| *one == preferences[0]), "{soon:?}");
-}
-
-#[test]
-fn a_vote_against_a_payload_leaves_the_cluster_time_to_sign() {
-    let spec = Spec::local(Preset::Minimal, genesis(), 12_000, Fork::Gloas);
-    let is_final = |ms: i64| fetch::is_final(&PayloadAttestationData::default(), ms * 1_000_000, &spec);
-    assert_eq!([6_000, 7_499, 7_500].map(is_final), [false, false, true], "votes are due after 9 s");
 }
 
 #[tokio::test]
@@ -162,7 +155,7 @@ async fn attestation_data_is_asked_for_without_a_committee() {
         StatusCode::NOT_FOUND.into_response()
     })
     .await;
-    chain.fetch(DUTY, Fetch::Attestation(Vec::new())).await;
+    chain.fetch(DUTY, Fetch::Attestation(Vec::new()), None).await;
     assert_eq!(queries.try_recv().as_deref(), Ok("slot=5"));
 }
 
@@ -247,7 +240,7 @@ async fn a_node_gives_way_to_the_registered_gas_limit_only_after_its_peers_had_t
     for (peer, target_gas_limit) in [(1, 200_000_000), (2, 200_000_000), (3, 100_000_000)] {
         let partial = duty::Partial {
             share: bls::ShareIndex::new(peer + 1).expect("not zero"),
-            signed: duty::Signed::Preferences(ProposerPreferences { target_gas_limit, ..registered }),
+            signed: duty::Signed::ProposerPreferences(ProposerPreferences { target_gas_limit, ..registered }),
             signature: SignatureBytes::ZERO,
         };
         let duty = Duty::new(registered.proposal_slot, DutyKind::ProposerPreferences);

@@ -228,7 +228,7 @@ async fn signs(event: Said, answer: Said, signer: Arc<dyn Signer>, spec: &Spec) 
         let (inputs, mut heads) = mpsc::channel(1);
         tokio::select! {
             () = chain.watch(inputs) => panic!("it watches for ever"),
-            Some(Input::Head(head)) = heads.recv() => client.saw(client_head(&head)),
+            Some(Input::Head { head, .. }) = heads.recv() => client.saw(client_head(&head)),
         }
     }
     let mut signed = [false; 2];

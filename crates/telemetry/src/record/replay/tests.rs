@@ -46,6 +46,7 @@ fn recorder_config(place: &Path, lock: Lock) -> RecorderConfig {
         takes_builders: false,
         min_bid_gwei: 0,
         trusts_ledger: true,
+        doppelganger_epochs: 0,
         began: Time(0),
         spec: spec(Preset::Minimal).into(),
         validators: store::cluster_files::validators(&lock),

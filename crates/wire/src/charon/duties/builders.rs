@@ -19,7 +19,7 @@ pub(crate) fn encode_proposer_preferences(
 
 pub(crate) fn decode_proposer_preferences(bytes: &[u8]) -> Result<(Signed, SignatureBytes), Reject> {
     let signed = json::ssz_or_json(SignedProposerPreferences::from_ssz(bytes), bytes, json::read)?;
-    Ok((Signed::Preferences(signed.message), signed.signature))
+    Ok((Signed::ProposerPreferences(signed.message), signed.signature))
 }
 
 /// The signed authorization of a proposer's request to a builder: SSZ, or JSON.

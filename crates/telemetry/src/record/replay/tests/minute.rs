@@ -103,6 +103,8 @@ impl Minute {
             min_bid_gwei: 0,
             nonce: [0; 16],
             trusts_ledger: true,
+            doppelganger_epochs: 0,
+            rules: duty::ConsensusRules::CHARON,
         };
         let mut ledger = Ledger::open(MemoryStore::new(Root([7; 32]))).expect("an empty store");
         ledger.register(validators.iter().copied()).expect("an empty store takes keys");
@@ -134,7 +136,7 @@ impl Minute {
     fn pass(&mut self) {
         for peer in (0..NODES).map(PeerIndex).filter(|peer| *peer != ME) {
             self.later(1, Input::Connected(peer));
-            self.later(2, Input::PeerTold { peer, reads_plural_contributions: true });
+            self.later(2, Input::PeerInfo { peer, reads_plural_contributions: true });
         }
         let first = self.spec.first_slot(EPOCH);
         self.client(first, 50, Task::SelectionProofs);
@@ -148,7 +150,7 @@ impl Minute {
                 is_optimistic: false,
             };
             self.client(slot, 20, Task::SyncSelectionProofs);
-            self.at(slot, 2_500, Event::Input(Input::Head(head).into()));
+            self.at(slot, 2_500, Event::Input(Input::Head { source: duty::BeaconNodeId(0), head }.into()));
             self.client(slot, 2_600, Task::Attest);
             self.client(slot, 2_700, Task::SyncMessages);
             self.client(slot, 8_050, Task::Aggregate);
@@ -203,7 +205,7 @@ impl Minute {
     fn carry_out(&mut self, output: Output) {
         match output {
             Output::Resolve(epoch) => self.later(30, Input::Resolved(self.duties(epoch))),
-            Output::Fetch { duty, what } => {
+            Output::Fetch { duty, what, .. } => {
                 let value = self.value(duty, what);
                 let leader =
                     u8::try_from((duty.leader_offset() + 1) % u64::from(NODES)).expect("a few nodes");
@@ -218,11 +220,20 @@ impl Minute {
                     };
                     self.says(leader, 40, duty, &draft, std::slice::from_ref(&value));
                 }
-                self.later(20, Input::Fetched { duty, value, payload_gwei: None });
+                self.later(20, Input::Fetched { duty, value, info: Default::default() });
             }
             Output::CheckBlock { duty, block } => {
                 let status = duty::BlockStatus::Known { is_of_slot: block == block_root(duty.slot) };
-                self.later(2, Input::BlockChecked { duty, block, status, position: Default::default() });
+                self.later(
+                    2,
+                    Input::BlockChecked {
+                        duty,
+                        block,
+                        source: Some(duty::BeaconNodeId(0)),
+                        status,
+                        position: Default::default(),
+                    },
+                );
             }
             Output::Publish { duty, seats, .. } => {
                 *self.published.entry(duty.kind).or_default() += seats.len();
@@ -268,7 +279,7 @@ impl Minute {
     fn says(&mut self, node: u8, after_ms: i64, duty: Duty, draft: &Draft, values: &[Value]) {
         let message = sign(&node_key(node), PeerIndex(node), duty, draft.clone());
         let message = ConsensusMessage { duty, message, values: values.to_vec() };
-        self.later(after_ms, Input::Consensus(message));
+        self.later(after_ms, Input::Consensus { from: message.message.source, message });
     }
 
     fn signature(&mut self) -> SignatureBytes {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use duty::priority::{BUILDER, CommonPreferences, PROPOSALS, Preferences, SignedPreferences, Topic, score};
+use duty::priority::{BUILDER, CommonPriorities, PROPOSALS, PeerPriorities, SignedPriorities, Topic, score};
 use duty::{Content, Duty, DutyKind, Fetch, Notice, Reason, Value};
 use eth::Slot;
 use qbft::{Kind, PeerIndex};
@@ -17,8 +17,8 @@ const OWN: Duty = Duty::new(Slot(10), DutyKind::InfoSync);
 const OF_A_PEER: Duty = Duty::new(Slot(11), DutyKind::InfoSync);
 
 /// What nodes have in common that take these kinds of blocks, with a threshold of three.
-fn common(duty: Duty, nodes: &[&[&str]]) -> CommonPreferences {
-    let of_node = |(node, proposals): (usize, &&[&str])| Preferences {
+fn common(duty: Duty, nodes: &[&[&str]]) -> CommonPriorities {
+    let of_node = |(node, proposals): (usize, &&[&str])| PeerPriorities {
         peer_id: node.to_string(),
         duty,
         topics: vec![Topic {
@@ -26,14 +26,14 @@ fn common(duty: Duty, nodes: &[&[&str]]) -> CommonPreferences {
             priorities: proposals.iter().map(|proposal| (*proposal).to_owned()).collect(),
         }],
     };
-    let preferences: Vec<Preferences> = nodes.iter().enumerate().map(of_node).collect();
+    let preferences: Vec<PeerPriorities> = nodes.iter().enumerate().map(of_node).collect();
     let topics = score(&preferences, 3, |topic| hash(&[topic.as_bytes()])).expect("sound preferences");
-    let sign = |preferences| SignedPreferences { preferences, signature: Vec::new() };
-    CommonPreferences { told: preferences.into_iter().map(sign).collect(), topics }
+    let sign = |preferences| SignedPriorities { preferences, signature: Vec::new() };
+    CommonPriorities { reports: preferences.into_iter().map(sign).collect(), topics }
 }
 
-fn agreed_on(common: CommonPreferences) -> Value {
-    value(Content::Preferences(Arc::new(common)))
+fn agreed_on(common: CommonPriorities) -> Value {
+    value(Content::Priorities(Arc::new(common)))
 }
 
 const ALIKE: [&[&str]; 4] = [&["full"]; 4];
@@ -55,9 +55,9 @@ fn the_leader_proposes_what_it_has_heard() {
 fn another_result_is_accepted_if_it_is_right() {
     let (own, fewer) = (common(OF_A_PEER, &ALIKE), common(OF_A_PEER, &ALIKE[..3]));
     let invented =
-        CommonPreferences { topics: common(OF_A_PEER, &[[BUILDER].as_slice(); 4]).topics, ..own.clone() };
+        CommonPriorities { topics: common(OF_A_PEER, &[[BUILDER].as_slice(); 4]).topics, ..own.clone() };
     let repeated =
-        CommonPreferences { topics: [own.topics.clone(), own.topics.clone()].concat(), ..own.clone() };
+        CommonPriorities { topics: [own.topics.clone(), own.topics.clone()].concat(), ..own.clone() };
     let earlier = common(OWN, &ALIKE);
     for (proposed, is_right) in [(fewer, true), (invented, false), (repeated, false), (earlier, false)] {
         let mut node = Node::before(11);
@@ -69,7 +69,7 @@ fn another_result_is_accepted_if_it_is_right() {
         let is_refused = outputs.notices().into_iter().any(|notice| {
             matches!(
                 notice,
-                Notice::ValueRefused { reason: Reason::WrongPreferences, leader: PeerIndex(1), .. }
+                Notice::ValueRefused { reason: Reason::WrongPriorities, leader: PeerIndex(1), .. }
             )
         });
         assert_eq!((prepared, is_refused), (is_right, !is_right), "{outputs:?}");
@@ -108,10 +108,10 @@ fn builders_are_asked_only_if_enough_nodes_take_their_blocks() {
         let common = common(OF_A_PEER, &nodes);
         let decided = node.decided(OF_A_PEER, &agreed_on(common.clone()));
         assert!(
-            !decided.has(&Notice::PreferencesAgreed { duty: OF_A_PEER, common: Arc::new(common.clone()) })
+            !decided.has(&Notice::PrioritiesAgreed { duty: OF_A_PEER, common: Arc::new(common.clone()) })
         );
         let begun = node.fetched(OF_A_PEER, &agreed_on(common.clone()));
-        assert!(begun.has(&Notice::PreferencesAgreed { duty: OF_A_PEER, common: Arc::new(common) }));
+        assert!(begun.has(&Notice::PrioritiesAgreed { duty: OF_A_PEER, common: Arc::new(common) }));
         let proposer = node.chain.proposer(Slot(12)).expect("one of ours").key;
         let reveal = duty::Signed::Randao { epoch: eth::Epoch(1) };
         node.completed(Duty::new(Slot(12), DutyKind::Randao), proposer, &reveal);

@@ -1,17 +1,14 @@
-//! The nodes' preferences: exchanged in the last slot of each epoch. What they have in common is agreed on like a duty.
+//! Exchanges priorities with the peers when the engine demands it, and logs what the cluster agrees on.
 
 use std::time::Duration;
 
-use duty::priority::{CommonPreferences, PROPOSALS, PROTOCOLS, VERSIONS};
-use duty::{Duty, DutyKind, Input};
+use duty::Input;
+use duty::priority::{CommonPriorities, PROPOSALS, PROTOCOLS, VERSIONS};
 use eth::Slot;
 
 use super::Runtime;
 
-/// How long late peers are waited for, as Charon does; in short slots half of the slot.
-const PATIENCE: Duration = Duration::from_secs(6);
-
-/// What nodes have in common, as far as the log tells it.
+/// What the nodes have in common, as far as the log shows it.
 #[derive(PartialEq, Eq)]
 pub(super) struct Common {
     /// By topic, most preferred first.
@@ -20,27 +17,20 @@ pub(super) struct Common {
 }
 
 impl Runtime {
-    /// Begins the exchange in the last slot of an epoch.
-    pub(super) fn exchange_preferences(&self, slot: Slot) {
-        let spec = &self.parts.spec;
-        if spec.epoch_of(Slot(slot.0.saturating_add(1))) == spec.epoch_of(slot) {
-            return;
-        }
-        let half_a_slot = Duration::from_nanos(spec.slot_duration_ns().unsigned_abs() / 2);
-        let (patience, minimum) = (PATIENCE.min(half_a_slot), self.parts.engine.threshold());
-        self.spawn(|parts| {
-            let (host, duty) = (parts.host.clone(), Duty::new(slot, DutyKind::InfoSync));
-            async move {
-                match host.common_priorities(slot, minimum, patience).await {
-                    Some(value) => Input::Fetched { duty, value, payload_gwei: None },
-                    None => Input::FetchFailed { duty },
-                }
+    pub(super) fn exchange_priorities(&self, slot: Slot, patience_ns: i64) {
+        let (host, results) = (self.parts.host.clone(), self.input_sender());
+        let (patience, minimum) =
+            (Duration::from_nanos(patience_ns.unsigned_abs()), self.parts.engine.threshold());
+        self.tasks.spawn(async move {
+            if let Some(value) = host.common_priorities(slot, minimum, patience).await {
+                // The runtime may have stopped.
+                let _ = results.send(Input::Priorities { slot, value }).await;
             }
         });
     }
 
     /// Logs what the cluster agreed on, when it is something new.
-    pub(super) fn log_preferences(&mut self, common: &CommonPreferences) {
+    pub(super) fn log_priorities(&mut self, common: &CommonPriorities) {
         let texts = |topic| common.on(topic).map(str::to_owned).collect::<Vec<_>>();
         let topics = common.topics.iter().map(|one| (one.topic.clone(), texts(&one.topic))).collect();
         let is_without_builders =
@@ -57,7 +47,7 @@ impl Runtime {
             version,
             ?protocols,
             ?proposals,
-            nodes = common.told.len(),
+            nodes = common.reports.len(),
             "the cluster agreed on what its nodes have in common"
         );
         if self.parts.takes_builders && is_without_builders {

@@ -1,0 +1,107 @@
+//! The marker of a doppelganger check that has not ended. The engine runs the check.
+//!
+//! The check belongs to the first start of a cluster whose keys were split. A later start would see the attestations of the cluster
+//! itself, so the marker beside the ledger shows whether the check is still needed.
+
+use std::path::Path;
+use std::{fs, io};
+
+use eth::Epoch;
+use slashing::Interchange;
+
+use super::{declared, exists};
+use crate::{Error, names};
+
+/// Writes the marker if this is the first start of a cluster whose keys were split, and returns whether the marker exists. Call it
+/// before the ledger is created.
+///
+/// # Errors
+/// A declared history cannot be read, or the marker cannot be written.
+pub fn begin_doppelganger_check(ledger: &Path, declaration: &Path, now: Epoch) -> Result<bool, Error> {
+    let marker = ledger.with_file_name(names::KEYS_WATCHED);
+    if marker.exists() {
+        return Ok(true);
+    }
+    let is_first = !exists(ledger)?;
+    let declared = declared(ledger, declaration)?;
+    let is_split = declaration.with_file_name(names::KEYS_SPLIT).exists();
+    if !is_first || !declared.is_some_and(|(_, history)| is_split || has_signed_before(&history, now)) {
+        return Ok(false);
+    }
+    fs::write(&marker, "").map_err(|cause| Error::Write { path: marker, cause })?;
+    Ok(true)
+}
+
+/// Deletes the marker, if there is one.
+///
+/// # Errors
+/// The marker cannot be deleted.
+pub fn remove_doppelganger_marker(ledger: &Path) -> Result<(), Error> {
+    let path = ledger.with_file_name(names::KEYS_WATCHED);
+    match fs::remove_file(&path) {
+        Err(cause) if cause.kind() != io::ErrorKind::NotFound => Err(Error::Write { path, cause }),
+        _ => Ok(()),
+    }
+}
+
+/// Whether the keys have signed elsewhere before, which is the only sign of keys that another program has split. A history that
+/// reaches the present epoch may be that of a changed cluster, whose old key shares sign until then.
+fn has_signed_before(history: &Interchange, now: Epoch) -> bool {
+    let attestations = history.data.iter().flat_map(|validator| &validator.signed_attestations);
+    attestations.map(|attestation| attestation.target_epoch).max().is_some_and(|last| last < now)
+}
+
+#[cfg(test)]
+mod tests {
+    use cluster::GroupKey;
+    use eth::{PublicKeyBytes, Root};
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    const KEY: GroupKey = GroupKey(PublicKeyBytes([1; 48]));
+
+    /// A history with an attestation for this target, if any.
+    fn history(target: Option<u64>) -> Interchange {
+        let votes: Vec<Value> = target
+            .iter()
+            .map(|epoch| json!({ "source_epoch": "0", "target_epoch": epoch.to_string() }))
+            .collect();
+        let metadata = json!({ "interchange_format_version": "5", "genesis_validators_root": Root([7; 32]) });
+        let data = json!([{ "pubkey": KEY, "signed_blocks": [], "signed_attestations": votes }]);
+        let text = json!({ "metadata": metadata, "data": data }).to_string();
+        Interchange::parse(text.as_bytes()).expect("a history")
+    }
+
+    #[test]
+    fn only_the_first_start_with_keys_that_signed_before_begins_a_check() {
+        let place = tempfile::tempdir().expect("a directory");
+        let (ledger, declaration) = (place.path().join("ledger"), place.path().join("history.json"));
+        let begins = |target| {
+            fs::write(&declaration, history(target).to_json()).expect("written");
+            begin_doppelganger_check(&ledger, &declaration, Epoch(9)).expect("readable")
+        };
+        assert!(!begins(None), "keys that never signed");
+        assert!(!begins(Some(20)), "the old shares of a changed cluster sign until then");
+        assert!(begins(Some(8)));
+        fs::write(&ledger, "").expect("written");
+        assert!(begins(Some(8)), "the check was not over");
+        remove_doppelganger_marker(&ledger).expect("removed");
+        assert!(!begins(Some(8)), "a later start");
+    }
+
+    #[test]
+    fn split_keys_are_checked_whatever_their_history_says() {
+        for target in [None, Some(9), Some(20)] {
+            let place = tempfile::tempdir().expect("a directory");
+            let (ledger, declaration) = (place.path().join("ledger"), place.path().join("history.json"));
+            fs::write(&declaration, history(target).to_json()).expect("written");
+            fs::write(place.path().join(names::KEYS_SPLIT), "").expect("written");
+            let begins = || begin_doppelganger_check(&ledger, &declaration, Epoch(9)).expect("readable");
+            assert!(begins(), "{target:?}");
+            fs::write(&ledger, "").expect("written");
+            remove_doppelganger_marker(&ledger).expect("removed");
+            assert!(!begins(), "a later start");
+        }
+    }
+}
