@@ -73,13 +73,17 @@ async fn ask(question: u8) {
         2 => drop(client.syncing().await),
         3 => drop(client.version().await),
         4 => drop(client.peer_count().await),
-        5 => drop(client.block_header(root).await),
+        5 => drop(client.block_header(root, |header| !header.execution_optimistic).await),
         6 => drop(client.head().await),
         7 => drop(client.head_root().await),
         8 => drop(client.attester_duties(Epoch(1), &[one]).await),
         9 => drop(client.proposer_duties(Epoch(1)).await),
         10 => drop(client.sync_duties(Epoch(1), &[one]).await),
-        11 => drop(client.attestation_data(SLOT, Some(CommitteeIndex(0)), Some(eth::Root::ZERO)).await),
+        11 => drop(
+            client
+                .attestation_data(SLOT, Some(CommitteeIndex(0)), |data| data.beacon_block_root.is_zero())
+                .await,
+        ),
         12 => drop(client.aggregate(preset, SLOT, root, CommitteeIndex(2)).await),
         13 => drop(client.contribution(preset, SLOT, SubcommitteeIndex(1), root).await),
         14 => drop(client.validators_by_pubkey(&[PublicKeyBytes([1; 48])]).await),

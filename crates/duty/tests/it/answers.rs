@@ -4,8 +4,8 @@ use cluster::GroupKey;
 use duty::{BeaconNodeId, Duty, DutyKind, FetchInfo, Head, Input, Notice, Output, PartialSet, Signed};
 use eth::Slot;
 use qbft::PeerIndex;
-use sim::world::beacon::{Beacon, InvalidData};
-use sim::world::chain::validator_index;
+use sim::world::beacon::{Beacon, SeenBlock};
+use sim::world::chain::{block_root, validator_index};
 use sim::world::fake::key;
 use sim::world::{Settings, World, attesting, leader};
 
@@ -42,21 +42,32 @@ fn nothing_slashable_is_signed_while_all_beacon_nodes_answer_on_an_optimistic_he
         (node.beacon.unverified, node.beacon.answers_while_optimistic) = (Some(0), true);
     }
     world.run_until_slot(6);
-    let is_proposal = |(_, kind): &(Duty, qbft::Kind)| *kind == qbft::Kind::PrePrepare;
+    let is_proposal =
+        |(duty, kind): &(Duty, qbft::Kind)| duty.kind.is_slashable() && *kind == qbft::Kind::PrePrepare;
     assert!(world.nodes.iter().all(|node| !node.votes.iter().any(is_proposal)));
     assert!((0..4).all(|node| world.checks.releases(node) == 0));
 }
 
 #[test]
 fn a_fallback_with_the_announced_head_is_preferred_to_a_beacon_node_with_another() {
-    for has_fallback in [false, true] {
-        let mut world = World::new(Settings::default());
+    for (has_fallback, head) in [(false, 2), (true, 3)] {
+        let mut world = World::new(Settings { gloas_from: Some(0), ..Settings::default() });
         for node in &mut world.nodes {
-            node.beacon.invalid_data = Some(InvalidData::Zero);
+            node.beacon.seen = SeenBlock::Missing;
             node.fallback = has_fallback.then(Beacon::default);
         }
         world.run_until_slot(4);
-        assert_eq!(world.checks.published_seats(attesting(3)).is_empty(), !has_fallback);
+        let (_, set) = world.nodes[0]
+            .sent_partials
+            .iter()
+            .find(|(_, set)| set.duty == attesting(3))
+            .expect("it attests");
+        let Some(Signed::Attestation { data, .. }) =
+            set.partials.values().next().map(|partial| &partial.signed)
+        else {
+            panic!("{set:?}")
+        };
+        assert_eq!(data.beacon_block_root, block_root(Slot(head), 0));
     }
 }
 

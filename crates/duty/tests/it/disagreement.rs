@@ -115,7 +115,7 @@ fn every_kind_of_duty_ends_while_beacon_nodes_keep_disagreeing() {
     }
 }
 
-/// Beacon nodes are asked until the votes are due, after three quarters of the slot. The network takes votes only in their own slot.
+/// A payload gets five eighths of the slot to arrive. The network takes payload attestations only in their own slot.
 #[test]
 fn votes_on_a_payload_that_never_comes_are_published_within_their_slot() {
     for dead in [None, Some(1)] {
@@ -125,7 +125,7 @@ fn votes_on_a_payload_that_never_comes_are_published_within_their_slot() {
         for slot in SLOTS {
             let votes = world.expected(slot..slot + 1).into_iter();
             let votes: Vec<_> = votes.filter(|(duty, _)| duty.kind == DutyKind::PayloadAttestation).collect();
-            for (ms, is_published) in [(9_000, false), (12_000, true)] {
+            for (ms, is_published) in [(7_500, false), (12_000, true)] {
                 world.run_until(world.at(slot, ms));
                 let published: Vec<bool> =
                     votes.iter().map(|(duty, seat)| world.checks.is_published(*duty, *seat)).collect();

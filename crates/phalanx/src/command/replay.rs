@@ -199,6 +199,14 @@ fn describe(notice: &Notice) -> Option<String> {
         Notice::BlockOptimistic { duty, block } => {
             format!("{duty}: the value waits, block {block} is not verified")
         }
+        Notice::OwnValueOptimistic { duty, block } => {
+            format!("{duty}: the beacon node's value is dropped, block {block} is not verified")
+        }
+        Notice::ValueMissing { duty, .. } => format!("{duty}: the decided value has not arrived"),
+        Notice::DoppelgangerFound { epoch, validators, .. } => {
+            format!("another client has attested for {} validators in epoch {epoch}", validators.len())
+        }
+        Notice::DoppelgangerCheckEnded(why) => format!("the doppelganger check has ended: {why:?}"),
         Notice::SigningRefused { duty, refusal, .. } => format!("{duty}: the ledger refused: {refusal}"),
         Notice::Fault { peer, duty, why } => format!("{duty}: peer {} {why}", peer.0),
         Notice::Aggregated { duty, count, .. } => format!("{duty}: {count} signatures are complete"),

@@ -1,7 +1,7 @@
 //! Partial signatures: each counts for its sender only, an invalid one costs no valid one, and a lost connection loses none.
 
 use cluster::GroupKey;
-use duty::{ConsensusMessage, Duty, DutyKind, Input};
+use duty::{ConsensusMessage, Duty, DutyKind};
 use eth::Slot;
 use qbft::{Hash, Kind};
 use sim::world::client::Client;

@@ -84,6 +84,7 @@ pub struct Recorder {
     lost: Arc<AtomicU64>,
 }
 
+#[expect(clippy::large_enum_variant, reason = "nearly every message is an input")]
 enum Message {
     Input {
         at: Time,
