@@ -21,12 +21,35 @@ use draft::LockDraft;
 use peers::Peers;
 pub use stage::{Stage, Waiting};
 
-/// Whether the output ends a ceremony, or belongs to its end. A node that was killed still has to carry out these.
+/// Whether the output ends a ceremony, or belongs to its end. A node that restarts must still carry out these outputs.
 pub fn is_end(output: &Output) -> bool {
     matches!(output, Output::WithdrawHandover | Output::Finished | Output::Failed(_))
 }
 
 /// The part of one node in a ceremony.
+///
+/// # What the caller must do
+///
+/// 1. Create the ceremony with [`new`](Ceremony::new), and keep the seed secret: this node's secret polynomials derive from it.
+/// 2. Pass every event to [`step`](Ceremony::step), with the sender authenticated. Write each input to a journal first, so that a
+///    restarted node cannot contradict what it has sent.
+/// 3. Carry out the outputs, and respond with the input that an output's documentation names. Respond to [`Output::Encode`] at once; that
+///    response needs no entry in the journal. Pass [`Input::HandoverPromised`] and [`Input::Stored`] only when the promise or the result
+///    is on disk.
+/// 4. Decide how long to wait. The ceremony has no timeouts, and [`waiting`](Ceremony::waiting) names the missing operators. Once
+///    [`has_signed`](Ceremony::has_signed) is true, keep the journal even if this node gives up, since a peer may have a complete lock
+///    and need this node to finish.
+///
+/// After a crash, create the ceremony with the same plan and seed, replay the journal without carrying out the outputs, step with
+/// [`Input::Restarted`], and pass the collected outputs to [`resume`](Ceremony::resume). Then carry out what that leaves.
+///
+/// # What the ceremony promises
+///
+/// - The same plan, seed and inputs lead to the same state and outputs.
+/// - The work of a stage begins only when all operators have reached the stage.
+/// - [`Output::Store`] has a lock that all shares and all nodes of that lock have signed. From then on no message of a peer makes the
+///   ceremony fail. An operator that leaves the cluster stores nothing.
+/// - No step has outputs after [`Output::Finished`] or [`Output::Failed`].
 #[derive(Debug)]
 pub struct Ceremony {
     plan: Plan,
@@ -79,7 +102,7 @@ impl Ceremony {
         };
         if let Err(failure) = taken.and_then(|()| self.advance(out)) {
             self.is_over = true;
-            // There will be no lock without our node's signature, so the old shares may go on.
+            // There will be no lock without this node's signature, so the old shares may go on signing.
             if self.stage >= Stage::Lock && !self.has_signed() && self.handover.is_bound(&self.plan) {
                 out.push(Output::WithdrawHandover);
             }
@@ -91,7 +114,7 @@ impl Ceremony {
     /// or are lost. Peers get theirs again when they reconnect. Outputs that end the ceremony stay.
     pub fn resume(&self, out: &mut Vec<Output>) {
         out.retain(is_end);
-        // A peer may wait for this step, even if we only wait for others to leave.
+        // A peer may wait for this step, even if this node only waits for others to leave.
         out.insert(0, Output::Step(self.plan.step(self.stage)));
         if self.is_over {
             return;
@@ -111,7 +134,7 @@ impl Ceremony {
         self.draft.lock().filter(|_| self.stage >= Stage::Storing)
     }
 
-    /// Our shares for the finished lock of another operator; none if this ceremony did not make the lock.
+    /// This node's shares for the finished lock of another operator; none if this ceremony did not make the lock.
     ///
     /// A verified lock proves that all operators have their shares, so a node that missed the end needs nothing else.
     pub fn shares_of(&self, lock: &Lock) -> Option<Vec<SecretKey>> {
@@ -128,13 +151,13 @@ impl Ceremony {
         fits.then(|| keys.iter().map(|keys| keys.secret.clone()).collect())
     }
 
-    /// Whether another operator may have a complete lock: our node has signed it, or is leaving the cluster, so that its
-    /// signature is not needed.
+    /// Whether another operator may have a complete lock: this node has signed it, or is leaving the cluster, so that its signature is
+    /// not needed.
     pub fn has_signed(&self) -> bool {
         self.has_announced_signature() || (self.stage == Stage::NodeSignatures && self.is_leaving())
     }
 
-    /// Whether our node has sent its signature of the lock, or the message that stands for it.
+    /// Whether this node has sent its signature of the lock, or the message that stands for it.
     fn has_announced_signature(&self) -> bool {
         self.stage > Stage::NodeSignatures || (self.stage == Stage::NodeSignatures && self.has_begun)
     }
@@ -180,7 +203,7 @@ impl Ceremony {
                 self.signatures.take(&self.plan, self.draft.signers(set.object), from, set);
             }
             Input::Unreadable { from, why } => return Err(Failure::by(from, Cause::Unreadable(why))),
-            // After signing the lock, continue: another operator may need only us.
+            // After signing the lock, continue: another operator may need only this node.
             Input::GaveUp { .. } if self.has_announced_signature() => {}
             Input::GaveUp { peer, why } => return Err(Failure::by(peer, Cause::GaveUp(why))),
             Input::SignedUpTo(epoch) => self.handover.answer(epoch),
@@ -274,7 +297,7 @@ impl Ceremony {
         }
     }
 
-    /// Begins our part of the stage's work.
+    /// Begins this node's part of the stage's work.
     fn begin(&mut self, out: &mut Vec<Output>) -> Result<(), Failure> {
         match self.stage {
             Stage::Keys => {
@@ -345,7 +368,7 @@ impl Ceremony {
         Ok(true)
     }
 
-    /// Signs with our shares what this stage needs.
+    /// Signs with this node's shares what the stage needs.
     fn sign(&mut self, out: &mut Vec<Output>) {
         if self.is_leaving() {
             return;
@@ -356,7 +379,7 @@ impl Ceremony {
         }
     }
 
-    /// Signs the lock with our node's key. A node that leaves sends a message that stands for the signature.
+    /// Signs the lock with this node's key. A node that leaves sends a message that stands for the signature.
     fn sign_as_node(&mut self, out: &mut Vec<Output>) {
         let signature = match self.is_leaving() {
             true => LEAVING.to_vec(),

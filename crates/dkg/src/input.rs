@@ -14,7 +14,7 @@ pub enum Input {
     Joined(PeerIndex),
     /// A peer has disconnected.
     Left(PeerIndex),
-    /// This node was killed and has restarted: no peer is connected, and some may wait for us.
+    /// This node was killed and has restarted: no peer is connected, and some peers may be waiting for this node.
     Restarted,
     /// A peer has reached a step.
     Reached {
@@ -23,22 +23,22 @@ pub enum Input {
         /// Its step, see [`Stage`](crate::Stage).
         step: u64,
     },
-    /// Our own announcement, encoded: the answer to [`Output::Encode`](crate::Output::Encode).
+    /// This node's announcement, encoded: the response to [`Output::Encode`](crate::Output::Encode).
     Encoded(EncodedAnnouncement),
-    /// A peer asks for an endorsement of its announcement.
+    /// A peer requests an endorsement of its announcement.
     Endorse {
         /// The peer.
         from: PeerIndex,
         /// Its announcement.
         announcement: EncodedAnnouncement,
-        /// The request, for the answer.
+        /// Identifies the request in the response.
         request_id: RequestId,
     },
-    /// A peer has endorsed our announcement.
+    /// A peer has endorsed this node's announcement.
     Endorsement {
         /// The peer.
         by: PeerIndex,
-        /// The topic of our announcement.
+        /// The topic of the announcement.
         topic: Topic,
         /// The peer's signature of the digest.
         signature: Vec<u8>,
@@ -50,7 +50,7 @@ pub enum Input {
         /// Its announcement.
         announcement: EndorsedAnnouncement,
     },
-    /// A dealer's shares for us.
+    /// A dealer's shares for this node.
     Shares {
         /// The dealer.
         from: PeerIndex,
@@ -85,12 +85,12 @@ pub enum Input {
         /// Its reason.
         why: String,
     },
-    /// The answer to [`Output::AskSignedUpTo`](crate::Output::AskSignedUpTo): the current epoch, or a later one in which the
-    /// old shares have signed.
+    /// The response to [`Output::AskSignedUpTo`](crate::Output::AskSignedUpTo): the current epoch, or a later one in which the old shares
+    /// have signed.
     SignedUpTo(Epoch),
     /// The ledger has promised the handover of [`Output::PromiseHandover`](crate::Output::PromiseHandover), on disk.
     HandoverPromised,
-    /// The ledger cannot promise it: old shares have signed in this later epoch.
+    /// The ledger cannot promise the handover: old shares have signed in this later epoch.
     HandoverTooLate(Epoch),
     /// The result is on disk.
     Stored,

@@ -11,7 +11,7 @@ use crate::{
     Announcement, EncodedAnnouncement, EndorsedAnnouncement, Failure, PedersenMessage, Share, SignatureSet,
 };
 
-/// Identifies a request, for its answer.
+/// Identifies a request in its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RequestId(pub u64);
 
@@ -19,29 +19,29 @@ pub struct RequestId(pub u64);
 /// reconnects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
-    /// Tell all peers that we have reached this step.
+    /// Report to all peers that this node has reached this step.
     Step(u64),
-    /// Encode our announcement and return it as [`Input::Encoded`](crate::Input::Encoded).
+    /// Encode this node's announcement and return it as [`Input::Encoded`](crate::Input::Encoded).
     Encode(Announcement),
-    /// Ask a peer to endorse our announcement.
+    /// Request a peer's endorsement of this node's announcement.
     AskEndorsement {
         /// The peer.
         of: PeerIndex,
-        /// Our announcement.
+        /// The announcement.
         announcement: EncodedAnnouncement,
     },
     /// Endorse a peer's announcement.
     Endorse {
         /// The request, from the input.
         request_id: RequestId,
-        /// Our signature of its digest.
+        /// This node's signature of the announcement's digest.
         signature: [u8; 65],
     },
-    /// Send our announcement with the endorsements of all operators.
+    /// Send this node's announcement with the endorsements of all operators.
     Announce {
         /// The peer.
         to: PeerIndex,
-        /// Our announcement.
+        /// The announcement.
         announcement: Arc<EndorsedAnnouncement>,
     },
     /// Send a member its shares. They are secret and for this peer alone.
@@ -59,27 +59,26 @@ pub enum Output {
         /// The message, which is the same for all peers.
         message: Arc<PedersenMessage>,
     },
-    /// Send the signatures of our shares.
+    /// Send the signatures of this node's shares.
     Signatures {
         /// The peer.
         to: PeerIndex,
         /// The signatures.
         set: Arc<SignatureSet>,
     },
-    /// Ask the ledger of our old shares how far it has signed, and answer with
-    /// [`Input::SignedUpTo`](crate::Input::SignedUpTo).
+    /// Request from the ledger of the old shares how far it has signed, and respond with [`Input::SignedUpTo`](crate::Input::SignedUpTo).
     AskSignedUpTo,
-    /// Have the ledger of our old shares promise to sign nothing after this epoch. Answer with
+    /// Have the ledger of the old shares promise to sign nothing after this epoch. Respond with
     /// [`Input::HandoverPromised`](crate::Input::HandoverPromised) when the promise is on disk, or with
     /// [`Input::HandoverTooLate`](crate::Input::HandoverTooLate) if the ledger has signed later already.
     PromiseHandover(Epoch),
     /// Have the ledger withdraw the promise: there will be no new shares.
     WithdrawHandover,
-    /// Write the result to disk, completely or not at all, and answer with [`Input::Stored`](crate::Input::Stored).
+    /// Write the result to disk, completely or not at all, and respond with [`Input::Stored`](crate::Input::Stored).
     Store(Box<CeremonyResult>),
     /// The ceremony is over, and all operators have their keys.
     Finished,
-    /// The ceremony is over, and no operator gets keys. Tell all peers the cause.
+    /// The ceremony is over, and no operator gets keys. Report the cause to all peers.
     Failed(Failure),
 }
 

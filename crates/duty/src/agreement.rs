@@ -17,14 +17,14 @@ pub use self::rules::ConsensusRules;
 pub use self::values::MOST_NAMED_BYTES;
 pub(crate) use self::values::{Excess, ValueStatus, ValueStore};
 
-/// The pause before the engine asks the beacon node again. It doubles each time.
+/// The first pause before the engine repeats a request to the beacon node. The pause doubles each time.
 const FIRST_PAUSE_MS: i64 = 250;
 
 /// The longest pause while a client waits for the duty.
 const LONGEST_PAUSE_MS: i64 = 1_000;
 
-/// The pause after that. An attestation may stay undecided for an epoch, and a beacon node in trouble must not get a stream of
-/// requests for each.
+/// The pause once no client waits any more. An attestation may stay undecided for an epoch, and a beacon node in trouble must not get a
+/// stream of requests for each such duty.
 const LATE_PAUSE_MS: i64 = 8_000;
 
 /// How long after the start of the slot a node waits for its own block, to compare the leader's with it. It leaves half a
@@ -46,37 +46,37 @@ pub(crate) struct Agreement {
     /// When to look whether peers have signed a value, and so have decided it.
     pub(crate) follow_at: Option<Time>,
     pub(crate) own: OwnView,
-    /// What the ledger said of a value that it refused to all its validators, unless it has accepted another one since.
+    /// The ledger's reason for refusing a value to all its validators, unless the ledger has accepted another value since.
     pub(crate) refused: Option<(Reason, Refusal)>,
     pub(crate) values: ValueStore,
     /// Until when a client waits for the duty.
     answer_by: Time,
 }
 
-/// What this node's own beacon node has reported for the duty.
+/// What the local beacon node has reported for the duty.
 #[derive(Debug, Default)]
 pub(crate) struct OwnView {
     /// The value that this node proposes.
     pub(crate) value: Option<Value>,
-    /// The attestation data that it would sign.
+    /// The attestation data that this node would sign.
     pub(crate) attestation: Option<AttestationData>,
-    /// The blocks that values build on or vote for; `None` until it answers.
+    /// The status of each block that a value builds on or attests to; `None` until the beacon node responds.
     pub(crate) blocks: BTreeMap<Root, Option<BlockStatus>>,
-    /// Where the known ones of them stand in its chain.
+    /// Where the checked blocks stand in the beacon node's chain.
     pub(crate) positions: BTreeMap<Root, BlockPosition>,
-    /// The block that it has built, as far as a leader's block is compared with it.
+    /// The properties of the local beacon node's block with which a leader's block is compared.
     pub(crate) block: Option<OwnBlock>,
-    /// When to stop waiting for that block; set only while a leader's block waits for it.
+    /// When to stop waiting for the local block. Set only while the verdict on a leader's block waits for the comparison.
     pub(crate) compare_at: Option<Time>,
-    /// Why this node refused its latest value.
+    /// Why this node refused the latest value of the local beacon node.
     pub(crate) refused: Option<Reason>,
-    /// The round in which it first said what to vote on a payload. It may hold back that answer for some rounds.
+    /// The round in which the beacon node first returned final payload attestation data. That may take some rounds.
     pub(crate) votes_since: Option<Round>,
     /// Whether a request is running.
     pub(crate) fetching: bool,
-    /// When to ask again.
+    /// When to repeat the request.
     pub(crate) ask_at: Option<Time>,
-    /// The pause before that.
+    /// The pause before the next repetition.
     pause_ms: i64,
 }
 
@@ -113,7 +113,7 @@ impl Agreement {
         self.count_turn_if_open(now);
     }
 
-    /// Notes a peer's ROUND_CHANGE. True if the current round has become a further leader's turn with it.
+    /// Notes a peer's ROUND_CHANGE. True if the message makes the current round count as the turn of one more leader.
     fn count_round_change(&mut self, peer: PeerIndex, round: Round, now: Time) -> bool {
         let turns = self.turns.len();
         if usize::from(peer.0) < self.config.peers {
@@ -124,8 +124,8 @@ impl Agreement {
         self.turns.len() > turns
     }
 
-    /// Counts the current round if its leader can propose in it: a quorum has come to it, and time is left. The timer alone
-    /// does not show that, since liars can keep a proposal from one node and let it run through rounds by itself.
+    /// Counts the current round as a turn if its leader can propose in it: a quorum has entered the round, and time is left. The timer
+    /// alone does not show that, since Byzantine peers can withhold a proposal from one node, which then passes through rounds alone.
     fn count_turn_if_open(&mut self, now: Time) {
         let arrived = self.round_changes.values().filter(|round| **round >= self.round).count();
         let has_quorum = self.round == Round::FIRST || arrived >= qbft::quorum(self.config.peers);
@@ -150,10 +150,10 @@ impl Agreement {
         self.values.note_supporters(message) || is_new_turn
     }
 
-    /// Whether the value is judged by the weaker rules, which let honest differences between beacon nodes pass.
+    /// Whether the value is judged by the weaker rules, which tolerate honest differences between beacon nodes.
     ///
-    /// That takes f + 1 rounds and as many seconds, and a sign that liars alone have not brought it about. Either f + 1 leaders have had their
-    /// turn: then an honest one has failed already, or the current one is honest. Or an honest peer has accepted the value.
+    /// That takes f + 1 rounds and as many seconds, and evidence that Byzantine peers alone have not caused the delay. Either f + 1
+    /// leaders have had their turn, so that an honest leader has failed already or leads now. Or an honest peer has accepted the value.
     pub(crate) fn is_late(&self, hash: &Hash) -> bool {
         let faults = qbft::faults(self.config.peers);
         let first = self.own.votes_since.unwrap_or(Round::FIRST);
@@ -170,12 +170,12 @@ impl Agreement {
         }
     }
 
-    /// Until when a leader's block waits for the own one.
+    /// Until when the verdict on a leader's block waits for the local beacon node's block.
     pub(crate) fn own_block_by(&self) -> Time {
         self.config.timer.anchor.plus_ms(OWN_BLOCK_PATIENCE_MS)
     }
 
-    /// Where a block stands in the own beacon node's chain.
+    /// Where a block stands in the local beacon node's chain.
     pub(crate) fn position(&self, block: &Root) -> BlockPosition {
         self.own.positions.get(block).copied().unwrap_or_default()
     }
@@ -197,13 +197,13 @@ impl Agreement {
         self.values.get_open(hash).filter(|_| self.decided.is_none())
     }
 
-    /// Takes the value of the local beacon node for one that votes have named and that has not arrived. True if they are the same.
+    /// Stores the local beacon node's value if votes have named its hash and no peer has delivered it. True if the value was stored.
     pub(crate) fn supply_own_value(&mut self) -> bool {
         let same = self.own.value.as_ref().filter(|own| self.values.is_missing(&own.hash));
         same.cloned().map(|own| self.values.hold(own)).is_some()
     }
 
-    /// Plans to ask the beacon node again, unless that is planned already or a request is running.
+    /// Plans to repeat the request to the beacon node, unless that is planned already or a request is running.
     pub(crate) fn ask_again(&mut self, now: Time) {
         let own = &mut self.own;
         if self.decided.is_none() && own.ask_at.is_none() && !own.fetching {
@@ -220,7 +220,7 @@ impl Agreement {
         self.own.pause_ms = 0;
     }
 
-    /// When time alone changes something.
+    /// When the next timer of the agreement fires.
     pub(crate) fn deadline(&self) -> Option<Time> {
         let times = [self.instance.deadline(), self.own.ask_at, self.own.compare_at, self.follow_at];
         times.into_iter().flatten().min().filter(|_| self.decided.is_none())

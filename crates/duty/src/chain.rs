@@ -1,6 +1,6 @@
-//! Which answers of beacon nodes count.
+//! Which responses of beacon nodes count.
 //!
-//! The code that talks to beacon nodes only requests and reports. It uses the functions here to choose between the answers of several
+//! The code that talks to beacon nodes only requests and reports. It uses the functions here to choose between the responses of several
 //! beacon nodes and to find out what else to request, and the simulator does the same.
 
 mod block_check;
@@ -57,13 +57,13 @@ pub fn prefers_header(header: &BlockHeader) -> bool {
 
 /// The block whose header must be requested to fill in [`FetchInfo::is_optimistic`](crate::FetchInfo::is_optimistic), if any.
 ///
-/// A beacon node should give no attestation data and no block while its head is optimistic, but not every one keeps to that.
+/// A beacon node should return no attestation data and no block while its head is optimistic, but some beacon nodes do.
 pub fn block_to_verify(content: &Content, announced: Option<&Head>) -> Option<Root> {
     content.basis().filter(|block| !announced.is_some_and(|head| is_verified_head(head, *block)))
 }
 
-/// Whether this node may propose the data of a payload attestation. A payload or blobs that are missing get half of the time until the
-/// attestations are due. The cluster needs the other half to agree and sign.
+/// Whether this node may propose the data of a payload attestation. If the payload or blobs are missing, the node waits for half of the
+/// time between the payload's due time and that of the attestations. The cluster needs the other half to agree and sign.
 pub(crate) fn is_final(data: &PayloadAttestationData, slot: Slot, now: Time, window: &Window) -> bool {
     let spec = window.spec();
     let in_slot_ns = now.0.saturating_sub(window.slot_start(slot).0);

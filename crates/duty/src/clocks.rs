@@ -19,11 +19,11 @@ use crate::window::Window;
 /// The difference between clocks from which duties are missed. A consensus round takes about as long.
 const WARNING_NS: i64 = 1_000_000_000;
 
-/// Comparisons in a row that must find the two clocks apart before a restart. Operators set wall time wrong, and right again.
+/// Comparisons in a row that must find the two clocks apart before a restart. An operator may set wall time wrong and correct it soon.
 const COMPARISONS: u32 = 10;
 
-/// Comparisons after which wall time is believed even without enough peers to confirm it. Peers are asked at once, and then once a
-/// minute.
+/// Comparisons after which wall time is believed even without enough peers to confirm it. The peers' clocks are measured at once, and
+/// then once a minute.
 const COMPARISONS_WITHOUT_PEERS: u32 = 90;
 
 /// A measurement of a peer's clock. All values are nanoseconds.
@@ -73,10 +73,10 @@ pub(crate) struct Clocks {
 
 #[derive(Debug, Default)]
 struct PeerClock {
-    /// How far the peer's clock is from the node's at most, by its latest measurement or timestamp.
+    /// An upper bound of the distance between the peer's clock and the node's, from the latest measurement or timestamp.
     distance_ns: u64,
     sample: Option<ClockSample>,
-    /// Whether the sample was taken since wall time and the node's clock have parted.
+    /// Whether the sample was taken after wall time and the node's clock had moved a slot or more apart.
     is_since_parting: bool,
 }
 
@@ -93,8 +93,8 @@ impl Clocks {
             .insert(peer, PeerClock { distance_ns, sample: Some(sample), is_since_parting: self.apart > 0 });
     }
 
-    /// Takes the timestamp of a peer's message. Its time on the way is not known, so it only serves the rollback check, for which a
-    /// slow message errs on the safe side.
+    /// Takes the timestamp of a peer's message. The message's delay is unknown, so the timestamp serves only the rollback check, for
+    /// which a slow message errs on the safe side.
     pub(crate) fn set_clock(&mut self, peer: PeerIndex, ahead_ns: i64) {
         self.peers.entry(peer).or_default().distance_ns = ahead_ns.unsigned_abs();
     }
@@ -118,7 +118,7 @@ impl Clocks {
         self.peers.keys().filter(|peer| self.agrees(**peer, window)).count() > faults
     }
 
-    /// Whether the chain does not contradict the clock either: its head is not in the future, and not more than an epoch old.
+    /// Whether f + 1 peers agree with the node's clock, and the head of the chain is neither in the future nor more than an epoch old.
     fn is_confirmed(&self, faults: usize, now: Time, window: &Window) -> bool {
         let present = window.slot_at(now).0;
         let oldest = present.saturating_sub(window.spec().slots_per_epoch);
@@ -139,8 +139,8 @@ impl Clocks {
         self.confirmed_at.is_some()
     }
 
-    /// Whether most peers contradict wall time, which a validator client uses, or the node's clock. It takes the samples of `needed`
-    /// peers.
+    /// Whether most peers contradict wall time, which a validator client uses, or the node's clock. False if fewer than `needed` peers
+    /// have been measured.
     pub(crate) fn is_contradicted(&self, needed: usize) -> bool {
         let offsets =
             || self.peers.values().filter_map(|clock| Some(clock.sample?.surely_ahead_of_wall_ns()));

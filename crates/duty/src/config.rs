@@ -45,8 +45,8 @@ pub struct ValidatorConfig {
     pub former_recipients: Vec<(Address, Epoch)>,
 }
 
-/// Full epochs in which a former fee recipient stays valid. Nodes and beacon nodes switch at different moments, and builders
-/// were told the recipient up to an epoch ahead.
+/// Full epochs in which a former fee recipient stays valid. Nodes and beacon nodes switch at different moments, and builders receive the
+/// recipient up to an epoch ahead.
 const FORMER_RECIPIENT_EPOCHS: u64 = 2;
 
 impl ValidatorConfig {
@@ -62,7 +62,7 @@ impl ValidatorConfig {
         self.former_recipients.retain(|(address, last)| *address != fee_recipient && *last >= epoch);
     }
 
-    /// Lets blocks pay this address until the end of that epoch, because published preferences name it.
+    /// Lets blocks pay this address until the end of that epoch, because published proposer preferences name it.
     pub fn honour(&mut self, published: Address, epoch: Epoch) {
         if !self.recipients_in(epoch).contains(&published) {
             self.former_recipients.push((published, epoch));

@@ -65,8 +65,8 @@ impl DoppelgangerCheck {
         self.is_requested && epoch == self.next
     }
 
-    /// Takes the validators that have attested in the requested epoch. An epoch of which the beacon node could not report that is
-    /// not quiet. True if the check is over.
+    /// Takes the validators that have attested in the requested epoch. `None` means that the beacon node could not report them, and such
+    /// an epoch does not count as quiet. True if the check is over.
     pub(crate) fn take_liveness(&mut self, live: Option<&BTreeSet<GroupKey>>) -> bool {
         self.quiet_epochs = if live.is_some_and(BTreeSet::is_empty) { self.quiet_epochs + 1 } else { 0 };
         self.found.extend(live.into_iter().flatten());

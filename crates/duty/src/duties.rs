@@ -17,10 +17,10 @@ const MAX_REQUESTS: usize = 4_096;
 #[derive(Default)]
 pub(crate) struct Duties {
     all: BTreeMap<Duty, DutyState>,
-    /// Every duty that waits for something, and some that have changed since the last look: most inputs change few
-    /// duties, and only these need to be looked at.
+    /// Every duty that waits for something, and those that have changed since the last call of `is_quiet`. Timers and requests are looked
+    /// for only in these duties, which are few.
     waiting: BTreeSet<Duty>,
-    /// Until when time alone changes nothing; none after a change.
+    /// When the next timer fires. `None` after a change, until it is computed again.
     quiet_until: Option<Time>,
 }
 
@@ -47,7 +47,7 @@ impl Duties {
         self.all.iter()
     }
 
-    /// The agreement on the duty, as far as there is one.
+    /// The agreement on the duty, if there is one.
     pub(crate) fn agreement(&self, duty: &Duty) -> Option<&Agreement> {
         self.get(duty)?.agreement.as_deref()
     }
@@ -61,7 +61,7 @@ impl Duties {
         Some(self.get(&duty)?.signatures.complete(seat)?.signature)
     }
 
-    /// The duties that wait for something and of which that holds.
+    /// The waiting duties whose state satisfies the predicate.
     pub(crate) fn waiting(&self, is_meant: impl Fn(&DutyState) -> bool) -> Vec<Duty> {
         self.waiting_states().filter(|(_, state)| is_meant(state)).map(|(duty, _)| duty).collect()
     }
@@ -79,7 +79,7 @@ impl Duties {
         has_room
     }
 
-    /// Lets go of the requests that wait for the duty.
+    /// Removes and returns the requests that wait for the duty.
     pub(crate) fn release(&mut self, duty: Duty) -> Vec<(RequestId, Question)> {
         self.get_mut(&duty).map(|state| std::mem::take(&mut state.requests)).unwrap_or_default()
     }
@@ -94,14 +94,14 @@ impl Duties {
         self.waiting_states().map(|(_, state)| state.requests.len()).sum()
     }
 
-    /// Takes back what the ledger permitted these validators to sign of the duty.
+    /// Revokes these validators' permits for the duty.
     pub(crate) fn revoke(&mut self, duty: Duty, keys: &BTreeSet<GroupKey>) {
         if let Some(DutyState { phase: Phase::Decided(permit), .. }) = self.all.get_mut(&duty) {
             permit.revoke(keys);
         }
     }
 
-    /// Whether time alone changes no duty by now.
+    /// Whether no timer of any duty is due at `now`.
     pub(crate) fn is_quiet(&mut self, now: Time, window: &Window) -> bool {
         let Duties { all, waiting, quiet_until } = self;
         let until = quiet_until.get_or_insert_with(|| {
@@ -116,7 +116,7 @@ impl Duties {
         now < *until
     }
 
-    /// When time alone changes a duty; the end of time if it does not.
+    /// When the next timer of any duty fires; the end of time if there is no timer.
     pub(crate) fn deadline(&self, window: &Window) -> Time {
         let first = || {
             let times = self.waiting_states().filter_map(|(duty, state)| state.deadline(duty, window));
@@ -136,11 +136,11 @@ impl Duties {
         self.quiet_until = None;
     }
 
-    /// Keeps the values that a message on this duty names, as `ValueStore::keep` says.
+    /// Keeps the values that a message for this duty names, within the limits of `ValueStore::keep`.
     pub(crate) fn keep(&mut self, duty: &Duty, message: &Message, values: Vec<Value>) -> Result<(), Excess> {
         let is_known =
             |agreement: &Agreement| values.iter().all(|value| agreement.values.get(&value.hash).is_some());
-        // Most messages bring what is here already.
+        // Most messages carry only values that are stored already.
         if self.agreement(duty).is_none_or(is_known) {
             return Ok(());
         }

@@ -31,13 +31,13 @@ pub enum DutyKind {
     SyncContribution = 12,
     /// Agree on what the peers' versions have in common.
     InfoSync = 13,
-    /// Vote on whether the payload of the slot's block came in time (Gloas).
+    /// Attest to whether the payload of the slot's block came in time (Gloas).
     PayloadAttestation = 14,
-    /// Tell builders what a proposer asks of them (Gloas).
+    /// Publish proposer preferences for builders (Gloas).
     ProposerPreferences = 15,
     /// Sign the payload of a block that the proposer built itself (Gloas).
     Payload = 16,
-    /// Prove to builders that a proposer asks them for a payload (Gloas).
+    /// Authorize a proposer's requests to builders (Gloas).
     BuilderRequests = 17,
 }
 
@@ -109,7 +109,7 @@ impl DutyKind {
 }
 
 impl DutyKind {
-    /// Whether two different signatures for it can cost the stake, so that the ledger is asked first.
+    /// Whether two different signatures for the duty are slashable, so that a signature needs the ledger's permit.
     pub const fn is_slashable(self) -> bool {
         matches!(self, DutyKind::Proposer | DutyKind::Attester)
     }

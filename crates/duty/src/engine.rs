@@ -42,7 +42,7 @@ use crate::{
     Seat, Tally,
 };
 
-/// Jobs with the workers at the same time, at most; a submission beyond it is refused.
+/// The most jobs that the workers may have at the same time. A submission beyond that is refused.
 const MAX_JOBS: usize = 4_096;
 
 /// Slots after which the engine gives up a job, because the worker has lost it.
@@ -55,7 +55,7 @@ pub struct Holdings {
     pub epochs: usize,
     /// Duties with a consensus instance.
     pub agreements: usize,
-    /// Values the instances speak of.
+    /// Values that the consensus instances hold.
     pub values: usize,
     /// Bytes of these values, as they are encoded.
     pub bytes: usize,
@@ -63,37 +63,64 @@ pub struct Holdings {
     pub collections: usize,
     /// Partial signatures.
     pub partials: usize,
-    /// Requests of the validator client that wait for an answer.
+    /// Requests of the validator client that wait for a response.
     pub requests: usize,
     /// Jobs with the workers.
     pub jobs: usize,
-    /// How high peers have signed, one entry for each validator and peer.
+    /// The peers' watermarks, one for each validator and peer.
     pub peer_watermarks: usize,
 }
 
 /// All duties of a node, from their beginning to their end.
+///
+/// # What the caller must do
+///
+/// 1. Create the engine with [`new`](Engine::new). If an earlier process has stored the peers' watermarks, pass them to
+///    [`remembering`](Engine::remembering) before the first step.
+/// 2. Step with [`Input::Tick`], which makes the engine request the duties. Then pass changed fee recipients as [`Input::FeeRecipients`],
+///    and the selection proofs that an earlier process has stored as [`Input::Partials`].
+/// 3. Pass every event to [`step`](Engine::step), and carry out the outputs in their order. Sign each consensus message to all peers, and
+///    return it as [`Input::Consensus`] before the next event.
+/// 4. After every event, read [`deadline`](Engine::deadline) again, and step with [`Input::Tick`] at that time if nothing else has
+///    happened.
+///
+/// Respond to each output with the input that its documentation names, also after a failure. The engine has no timeout for
+/// [`Output::Fetch`], [`Output::CheckBlock`], [`Output::CheckLiveness`], [`Output::Consult`] and [`Output::Permit`], so a missing
+/// response can stall the duty or the doppelganger check.
+///
+/// The engine relies on the caller to authenticate the peer that an input names, to verify the signatures of consensus messages and their
+/// justifications, and to give each request of a validator client a new [`RequestId`]. The hash, bytes and content of a
+/// [`Value`](crate::Value) must belong together. Partial signatures need not be verified beforehand.
+///
+/// # What the engine promises
+///
+/// - It performs no I/O and reads no clock. The same configuration, stored watermarks, inputs and times give the same outputs.
+/// - It sends a partial signature of an attestation or a block only after [`Input::Permitted`] has granted that signing root.
+/// - It responds to each request of a validator client with an [`Output::Answer`], which is a refusal if the request has waited too long.
+/// - It gives up a worker's job in the second slot after the one in which the job began, and ignores a later outcome.
+/// - It sends no votes for a slot that began before the engine was created, since an earlier process may have voted in that slot.
 pub struct Engine {
     config: Config,
     window: Window,
     now: Time,
-    /// When this process began: it does not vote on what may have begun before.
+    /// When this process began. The node does not vote in instances that may have begun earlier.
     began: Time,
-    /// When it was first connected to a peer.
+    /// When this node first connected to a peer.
     first_connected: Option<Time>,
     schedule: Schedule,
     heads: Heads,
     clocks: Clocks,
     doppelganger: Option<DoppelgangerCheck>,
     duties: Duties,
-    /// Whether a permit was not asked for because this node may not sign now.
+    /// Whether a request for a permit was withheld because this node was not allowed to sign.
     has_withheld: bool,
     connected: BTreeSet<PeerIndex>,
-    /// Whether they read several contributions of one validator, of the peers that told.
+    /// For each peer that has reported it: whether the peer accepts several sync contributions for one validator.
     plural_readers: BTreeMap<PeerIndex, bool>,
-    /// What the nodes' preferences have in common, as last agreed on.
+    /// What the nodes' priorities have in common, as last agreed on.
     common: Option<Arc<CommonPriorities>>,
     selections: Selections,
-    /// With the slot in which they were given away.
+    /// The running jobs, each with the slot in which it began.
     jobs: BTreeMap<JobId, (Slot, Job)>,
     next_job: u64,
     swept: Slot,
@@ -102,17 +129,17 @@ pub struct Engine {
     duplicated_peers: BTreeSet<PeerIndex>,
 }
 
-/// What a worker has been asked to do, to make sense of its answer.
+/// The context of a worker's job, which the engine needs to handle the outcome.
 enum Job {
     /// Combining partial signatures of the duty for these seats.
     Combine { duty: Duty, seats: Vec<Seat>, since: Time },
-    /// Verifying what the validator client handed in.
+    /// Verifying a submission of the validator client.
     Submission { request: RequestId, items: Vec<SubmittedItem> },
-    /// Verifying the validator client's RANDAO reveal, on its way to a block.
+    /// Verifying the partial RANDAO reveal in the validator client's request for a block.
     Randao { request: RequestId, slot: Slot, key: GroupKey, partial: Box<Partial> },
     /// Verifying complete selection proofs that a peer has shown.
     Proofs(Vec<proofs::ShownProof>),
-    /// Verifying the validator client's selection proofs, on their way to complete ones.
+    /// Verifying the partial selection proofs in the validator client's request for complete proofs.
     Selections { request: RequestId, asked: Asked, items: Vec<(Duty, GroupKey, Partial)> },
 }
 
@@ -132,7 +159,10 @@ enum SubmittedItem {
 }
 
 impl Engine {
-    /// An engine that begins now.
+    /// An engine that begins at `now`. It has no outputs until the first [`step`](Engine::step).
+    ///
+    /// # Panics
+    /// The threshold is below [`qbft::minimum_threshold`] for the number of peers.
     pub fn new(config: Config, now: Time) -> Engine {
         assert!(
             config.threshold >= qbft::minimum_threshold(config.peers),
@@ -163,7 +193,7 @@ impl Engine {
         }
     }
 
-    /// The same engine, numbering its jobs from here on: it is to be told what another one was told after its start.
+    /// Sets the next job ID, to replay a recording that begins in the middle of a run.
     pub fn numbering_jobs_from(mut self, next: JobId) -> Engine {
         self.next_job = next.0;
         self
@@ -174,7 +204,9 @@ impl Engine {
         JobId(self.next_job)
     }
 
-    /// Processes an event and adds to `out` what to do about it. Time never runs backwards.
+    /// Handles the input, then everything that is due at `now`, and appends the resulting outputs to `out`.
+    ///
+    /// If `now` is earlier than in a previous step, the engine keeps the later time.
     pub fn step(&mut self, now: Time, input: Input, out: &mut Vec<Output>) {
         self.now = self.now.max(now);
         match input {
@@ -184,7 +216,7 @@ impl Engine {
                 self.config.validators.extend(changed);
             }
             Input::Resolved(duties) => self.resolved(duties, out),
-            // The epoch is asked for again in the next slot.
+            // The epoch's duties are requested again in the next slot.
             Input::ResolveFailed(_) => {}
             Input::Head { source, head } => self.head(source, head, out),
             Input::HeadSlot { slot, .. } => self.clocks.set_head(slot),
@@ -226,7 +258,8 @@ impl Engine {
         self.advance(out);
     }
 
-    /// When to call `step` again even if nothing happens.
+    /// When to call [`step`](Engine::step) with [`Input::Tick`] if no other input comes first. Every step can change this time. An
+    /// earlier tick does no harm.
     pub fn deadline(&self, now: Time) -> Time {
         let earliest =
             self.schedule.next_event(&self.window, now).min(self.rollback.deadline(now, &self.window));
@@ -282,7 +315,7 @@ impl Engine {
         }
     }
 
-    /// Refuses requests that have waited long enough. The reason says how far their duty came.
+    /// Refuses requests that have waited long enough, with a reason that shows how far their duty came.
     fn expire_requests(&mut self, out: &mut Vec<Output>) {
         let mut expired = self.duties.asked_for();
         expired.retain(|duty| self.window.answer_by(*duty) <= self.now);
@@ -331,7 +364,7 @@ impl Engine {
         self.schedule.evict(&self.window, now);
     }
 
-    /// Gives up lost jobs: answers the requests that wait for them, and combines signatures again.
+    /// Gives up lost jobs: refuses the requests that wait for them, and combines signatures again.
     fn abandon_jobs(&mut self, out: &mut Vec<Output>) {
         let slot = self.window.slot_at(self.now);
         let over = self.jobs.iter().filter(|(_, (since, _))| slot.0 >= since.0 + JOB_TIMEOUT_SLOTS);
@@ -414,10 +447,10 @@ impl Engine {
         })
     }
 
-    /// Expects the duty of these seats, those that were expected before not twice.
+    /// Expects these seats to do the duty. A seat that is expected already is not reported again.
     ///
-    /// It may be done already: a node that has just started publishes what its peers show it, whatever it knows of
-    /// the duty.
+    /// A seat may have done the duty already: a node that has just started publishes what its peers' partial signatures complete, even
+    /// before it knows its duties.
     fn expect(&mut self, duty: Duty, seats: Vec<Seat>, out: &mut Vec<Output>) {
         for seat in seats {
             let state = self.duties.state(duty);

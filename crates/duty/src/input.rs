@@ -1,4 +1,4 @@
-//! Everything that can happen to a node, on one screen.
+//! The inputs of the engine: every event that it handles.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,9 +29,9 @@ pub enum Input {
     /// The fee recipients of all validators for which the operators have changed them.
     FeeRecipients(BTreeMap<GroupKey, ValidatorConfig>),
 
-    /// The duties of an epoch, as the beacon node tells them.
+    /// The duties of an epoch, as the beacon node reports them.
     Resolved(EpochDuties),
-    /// The beacon node could not tell the duties of the epoch.
+    /// The request for the duties of the epoch has failed.
     ResolveFailed(Epoch),
     /// A beacon node has announced a new head.
     Head {
@@ -47,7 +47,7 @@ pub enum Input {
         /// The slot.
         slot: Slot,
     },
-    /// The answer to [`crate::Output::Fetch`]: the value that this node would propose.
+    /// The response to [`crate::Output::Fetch`]: the value that this node would propose.
     Fetched {
         /// The duty it was fetched for.
         duty: Duty,
@@ -56,38 +56,38 @@ pub enum Input {
         /// What else the beacon node has reported.
         info: FetchInfo,
     },
-    /// The beacon node could not say what to agree on, or has seen no block to vote on.
+    /// The beacon node has returned no value. For a payload attestation this also means that it has seen no block of the slot.
     FetchFailed {
         /// The duty it was fetched for.
         duty: Duty,
     },
-    /// What the beacon node says of a block that a value builds on or votes for.
+    /// The response to [`crate::Output::CheckBlock`], for a block that a value builds on or attests to.
     BlockChecked {
-        /// The duty that asked.
+        /// The duty for which the block was checked.
         duty: Duty,
         /// The block's root.
         block: Root,
         /// The beacon node that has reported the block, if one has.
         source: Option<BeaconNodeId>,
-        /// What it says.
+        /// Whether the beacon node knows the block and has verified it.
         status: BlockStatus,
         /// Where a known block stands in the beacon node's chain.
         position: BlockPosition,
     },
-    /// The answer to [`crate::Output::CheckLiveness`].
+    /// The response to [`crate::Output::CheckLiveness`].
     Liveness {
         /// The epoch.
         epoch: Epoch,
         /// The cluster's validators that have attested in it. `None` if no beacon node could report that.
         live: Option<BTreeSet<GroupKey>>,
     },
-    /// The beacon node took, or refused, a publication.
+    /// The beacon node has accepted or refused a publication.
     Published {
         /// The duty that was published.
         duty: Duty,
         /// The seats it was published for.
         seats: Vec<Seat>,
-        /// Whether the beacon node took it.
+        /// Whether the beacon node has accepted the publication.
         accepted: bool,
     },
 
@@ -105,11 +105,11 @@ pub enum Input {
         /// The signatures.
         set: PartialSet,
     },
-    /// A connection to the peer stands.
+    /// The peer has connected.
     Connected(PeerIndex),
     /// The last connection to the peer is gone.
     Disconnected(PeerIndex),
-    /// The peer told what it can read.
+    /// The peer has reported which formats it supports.
     PeerInfo {
         /// The peer.
         peer: PeerIndex,
@@ -117,7 +117,7 @@ pub enum Input {
         reads_plural_contributions: bool,
     },
 
-    /// The answer to [`crate::Output::ExchangePriorities`]. There is none if the priorities could not be scored.
+    /// The response to [`crate::Output::ExchangePriorities`]. There is none if the priorities could not be scored.
     Priorities {
         /// The slot of the exchange.
         slot: Slot,
@@ -138,51 +138,52 @@ pub enum Input {
         ahead_ns: i64,
     },
 
-    /// The validator client asks for something to sign.
+    /// The validator client requests something to sign.
     Ask {
-        /// Names the request in the answer.
+        /// Identifies the request in the response.
         request: RequestId,
-        /// What it asks for.
+        /// What the client requests.
         question: Question,
     },
-    /// The validator client hands in partial signatures.
+    /// The validator client submits partial signatures.
     Submit {
-        /// Names the request in the answer.
+        /// Identifies the request in the response.
         request: RequestId,
-        /// What it hands in.
+        /// What the client submits.
         submission: Submission,
     },
 
-    /// What the ledger would say to a value; nothing was recorded.
+    /// The response to [`crate::Output::Consult`]. The ledger has recorded nothing.
     Consulted {
-        /// The duty that asked.
+        /// The duty for which the value was checked.
         duty: Duty,
         /// The value judged.
         value: Hash,
         /// Validators that may not sign it, with the reason.
         refused: Vec<(GroupKey, Refusal)>,
     },
-    /// The ledger's decision on the decided value; what it grants is on disk.
+    /// The response to [`crate::Output::Permit`]. Whatever the permit grants is on disk.
     Permitted {
-        /// The duty that asked.
+        /// The duty for which the permit was requested.
         duty: Duty,
         /// The permit, or why there is none.
         permit: Result<Permit, Refusal>,
     },
-    /// A peer asks what this node has seen of it; answer with [`crate::Output::WatermarkReply`].
+    /// A peer requests the highest signatures that this node has seen from it. The engine responds with
+    /// [`crate::Output::WatermarkReply`].
     WatermarkQuery {
         /// The peer, authenticated by the connection.
         from: PeerIndex,
-        /// Names the query in the answer.
+        /// Identifies the query in the reply.
         id: WatermarkQueryId,
-        /// What it asks.
+        /// The query.
         query: WatermarkQuery,
     },
-    /// A peer's answer to [`crate::Output::WatermarkQuery`].
+    /// A peer's response to [`crate::Output::WatermarkQuery`].
     WatermarkReply {
         /// The peer, authenticated by the connection.
         from: PeerIndex,
-        /// What it has seen.
+        /// What the peer has seen from this node.
         reply: WatermarkReply,
     },
     /// The peer is connected, but does not speak the protocol of the rollback check.
@@ -209,7 +210,7 @@ pub enum Input {
 /// What a beacon node has reported beside a value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FetchInfo {
-    /// The beacon node. Of a value that took several requests, the one that answered first.
+    /// The beacon node. If the value took several requests, this is the beacon node that responded first.
     pub source: BeaconNodeId,
     /// What the payload of a block pays, in Gwei, if the beacon node reports it.
     pub payload_gwei: Option<u64>,
@@ -218,11 +219,11 @@ pub struct FetchInfo {
     pub is_optimistic: bool,
 }
 
-/// Names a validator client's request, so that its answer finds it.
+/// Identifies a validator client's request, so that the response can be matched with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
-/// Names a job given to a worker, so that its outcome finds its duty.
+/// Identifies a worker's job, so that the outcome can be matched with its duty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct JobId(pub u64);
 
@@ -239,14 +240,14 @@ pub struct EpochDuties {
     pub proposer_dependent_root: Root,
     /// Proposing validators of the cluster.
     pub proposers: Vec<ProposerSlot>,
-    /// Sync committee members of the cluster, those included that have left the validator set since.
+    /// The cluster's sync committee members, including those that have left the validator set since they were selected.
     pub sync_members: Vec<SyncMember>,
     /// Members of the payload timeliness committee of the cluster (Gloas).
     pub payload_committee: Vec<PayloadMember>,
     /// The cluster's validators on the chain.
     pub validators: BTreeMap<ValidatorIndex, GroupKey>,
-    /// What the beacon node did not tell this time, of attester, proposer, sync message and payload attestation duties. What
-    /// was known of it stays.
+    /// The kinds of duties that the beacon node has not reported this time: any of attester, proposer, sync message and payload
+    /// attestation. The engine keeps what it knew of these kinds.
     pub unknown: BTreeSet<DutyKind>,
 }
 
@@ -283,29 +284,29 @@ pub struct ProposerSlot {
     pub validator: ValidatorIndex,
 }
 
-/// What the own beacon node says of a block.
+/// What the local beacon node reports of a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BlockStatus {
-    /// It does not know it, or the duty may not build on it or vote for it.
+    /// The beacon node does not know the block, or the duty may not build on the block or attest to it.
     Unknown,
-    /// It knows it, but its execution client has not verified the payload yet: nothing may be signed on its word.
+    /// The beacon node knows the block, but its execution client has not verified the payload yet. That does not justify a signature.
     Optimistic,
-    /// It knows it and has verified it.
+    /// The beacon node knows the block and has verified it.
     Known {
         /// Whether it is the block of the duty's own slot.
         is_of_slot: bool,
     },
 }
 
-/// Where a block stands in the chain of the own beacon node. The default speaks against no value: it stands for a block
-/// at the tip of that chain, and for whatever the beacon node could not tell.
+/// Where a block stands in the chain of the local beacon node. The default causes no value to be refused: it stands for a block at the
+/// tip of that chain, and for a position that the beacon node could not report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BlockPosition {
     /// For the parent of a block: how many verified blocks that chain has in later slots before the duty's, counted up to
     /// [`BlockPosition::MOST_LATER_BLOCKS`].
     pub later_blocks: u8,
-    /// For the head of a vote: its latest ancestor, or itself, at or before the first slot of the duty's epoch. `None` if
-    /// the block shares that ancestor with the beacon node's own head.
+    /// For the head of an attestation: the block or its latest ancestor at or before the first slot of the duty's epoch. `None` if the
+    /// block shares that ancestor with the beacon node's head.
     pub checkpoint: Option<Root>,
 }
 
@@ -329,7 +330,7 @@ pub struct Head {
     pub is_optimistic: bool,
 }
 
-/// What a validator client can ask for.
+/// What a validator client can request.
 #[derive(Clone, Debug)]
 pub enum Question {
     /// Data to attest to.
@@ -364,11 +365,11 @@ pub enum Question {
         /// The block its members signed.
         block: Root,
     },
-    /// Complete selection proofs for these partial ones. The question hands in the partial ones.
+    /// The complete selection proofs for these partial proofs. The request also submits the partial proofs.
     CommitteeSelections(Vec<BeaconCommitteeSelection>),
     /// The same for sync subcommittees.
     SyncSelections(Vec<SyncCommitteeSelection>),
-    /// Which of these validators aggregate, by their complete selection proofs. The question hands in the partial ones.
+    /// Which of these validators aggregate, according to their complete selection proofs. The request also submits the partial proofs.
     Aggregators(Vec<AggregatorQuery>),
     /// The payload of the decided block, to sign.
     Payload {
@@ -377,14 +378,14 @@ pub enum Question {
         /// The block.
         block: Root,
     },
-    /// What the payload timeliness committee votes.
+    /// The data of a payload attestation.
     PayloadAttestationData {
         /// The slot.
         slot: Slot,
     },
 }
 
-/// What a validator client can hand in.
+/// What a validator client can submit.
 #[derive(Clone, Debug)]
 pub enum Submission {
     /// Attestations signed with shares.
@@ -401,15 +402,15 @@ pub enum Submission {
     Exit(SignedVoluntaryExit),
     /// The decided payload signed with a share.
     Payload(PayloadSignature),
-    /// Votes on a payload signed with shares.
+    /// Payload attestations signed with shares.
     PayloadAttestations(Vec<PayloadAttestationMessage>),
-    /// What proposers ask of builders, signed with shares.
+    /// Proposer preferences signed with shares.
     ProposerPreferences(Vec<SignedProposerPreferences>),
-    /// What proposers show to builders, signed with shares.
+    /// Authorizations of requests to builders, signed with shares.
     BuilderRequests(Vec<SignedBuilderRequestAuth>),
 }
 
-/// What became of one item of a combine job.
+/// The outcome of one item of a combine job.
 #[derive(Clone, Debug)]
 pub struct Combination {
     /// The group signature, verified under the group key; none when too few good partials are there.
@@ -418,7 +419,7 @@ pub struct Combination {
     pub culprits: Vec<ShareIndex>,
 }
 
-/// What a validator client is answered.
+/// The response to a validator client.
 #[derive(Clone, Debug)]
 pub enum Answer {
     /// Data to attest to.
@@ -429,18 +430,18 @@ pub enum Answer {
     Aggregate(Box<Attestation>),
     /// A contribution to sign.
     Contribution(Box<SyncCommitteeContribution>),
-    /// The complete selection proofs that are there, in the order of the question.
+    /// The complete selection proofs that are available, in the order of the request.
     CommitteeSelections(Vec<BeaconCommitteeSelection>),
     /// The same for sync subcommittees.
     SyncSelections(Vec<SyncCommitteeSelection>),
-    /// By item of the question: whether the validator aggregates.
+    /// For each item of the request: whether the validator aggregates.
     Aggregators(Vec<bool>),
     /// A payload to sign.
     Payload(OwnPayload),
-    /// What to vote on a payload.
+    /// The data of a payload attestation.
     PayloadAttestationData(PayloadAttestationData),
     /// By item of the submission.
     Received(Vec<Result<(), crate::Reason>>),
-    /// The question has no answer.
+    /// The request is refused.
     Refused(crate::Reason),
 }

@@ -8,19 +8,19 @@
 //!                                     │ decided
 //!   ledger: check, permit ◄──────► permit ───── recorded on disk before anything else
 //!                                     │ permitted
-//!   validator client: asks ◄──────► requests ── answered with the decision, or with a reason at the deadline
+//!   validator client: requests ◄──► requests ── answered with the decision, or with a reason at the deadline
 //!   validator client: signs ──────────┐
 //!   peers: partial signatures ◄──────► partials ── a threshold of shares over one root
 //!                                     │ combined and verified by a worker
 //!   beacon node: publication ◄────────┘         missed: why an expected duty was not done
-//!   peers: highest signed ◄─────────► rollback ─── what each has seen the others sign; no permit before they answered
+//!   peers: highest signed ◄─────────► rollback ─── what each has seen the others sign; no permit before peers have replied
 //! ```
 //!
 //! Never here: a clock, a socket, a disk, a key, a signature check, a hash of a value, randomness, or anything that
 //! waits. What takes time leaves as an [`Output`] and comes back as an [`Input`].
 //!
-//! What must hold, whatever comes in: a partial signature over a vote or a block leaves only if the ledger's permit
-//! for that very signing root came first; a value is prepared only after this node's own judgement; no peer's partial
+//! What must hold, whatever comes in: a partial signature over an attestation or a block leaves only if the ledger's
+//! permit for that very signing root came first; a value is prepared only after this node's own judgement; no peer's partial
 //! signature displaces another's; all that is held is bounded by duties alive × peers × validators ([`Holdings`]).
 //!
 //! Words: a *duty* is what all validators of the cluster have to do in a slot, of one kind; a *value* is what they agree to
@@ -29,8 +29,12 @@
 //!
 //! Where to look: all that is known of one duty is its `DutyState` (`state.rs`), which begins and ends in `duties.rs`. What
 //! differs from kind to kind is in `kinds/`, one file for each (a new kind: docs/develop/adding-a-duty.md). `engine.rs`
-//! routes each input to its handler in `engine/`. `judge.rs` says which values are accepted, `rollback.rs` whether the
-//! ledger may be trusted.
+//! routes each input to its handler in `engine/`. The documentation of [`Engine`] has the contract with its caller.
+//!
+//! `agreement.rs` holds one duty's consensus instance, with the cluster's rules in `agreement/rules.rs` and the proposed values in
+//! `agreement/values.rs`. `judge.rs` decides which values are accepted, and `chain.rs` which responses of beacon nodes count.
+//! `rollback.rs` decides whether the ledger may be trusted, `clocks.rs` whether the time may be trusted, and `doppelganger.rs`
+//! whether another client still attests with the validators' keys.
 
 mod agreement;
 pub mod chain;

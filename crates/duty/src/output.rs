@@ -1,4 +1,4 @@
-//! Everything a node can be made to do, on one screen.
+//! The outputs of the engine: every action that its caller has to carry out.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -24,31 +24,31 @@ use crate::{
 /// What comes out of [`crate::Engine::step`].
 #[derive(Debug)]
 pub enum Output {
-    /// Ask the beacon node for the duties of the epoch; answer with `Resolved` or `ResolveFailed`.
+    /// Request the duties of the epoch from the beacon node; respond with `Resolved` or `ResolveFailed`.
     Resolve(Epoch),
-    /// Ask the beacon node what to agree on; answer with `Fetched` or `FetchFailed`.
+    /// Request a value to propose from the beacon node; respond with `Fetched` or `FetchFailed`.
     Fetch {
         /// For this duty.
         duty: Duty,
-        /// What is needed to ask.
+        /// The parameters of the request.
         what: Fetch,
         /// The latest head that was announced, for the functions of [`crate::chain`].
         head: Option<Head>,
     },
-    /// Request from the beacon node which of the cluster's validators have attested in the epoch; answer with `Liveness`.
+    /// Request from the beacon node which of the cluster's validators have attested in the epoch; respond with `Liveness`.
     CheckLiveness(Epoch),
-    /// Give the beacon nodes the registrations with builders that the cluster's lock holds, once more.
+    /// Submit the builder registrations in the cluster's lock to the beacon nodes again.
     Register(Epoch),
-    /// Have the beacon nodes collect the votes of these validators' committees, which the validators aggregate.
+    /// Subscribe the beacon nodes to the attestations of the committees that these validators aggregate.
     Subscribe(Vec<AttesterDuty>),
-    /// Run a [`crate::chain::BlockCheck`] against the beacon nodes; answer with `BlockChecked`.
+    /// Run a [`crate::chain::BlockCheck`] against the beacon nodes; respond with `BlockChecked`.
     CheckBlock {
         /// For this duty.
         duty: Duty,
         /// The block.
         block: Root,
     },
-    /// Give a complete signature to the beacon node, until it takes it or the duty expires; answer with `Published`.
+    /// Submit signed objects to the beacon node, until it accepts them or the duty expires; respond with `Published`.
     Publish {
         /// The duty.
         duty: Duty,
@@ -58,18 +58,18 @@ pub enum Output {
         what: Publication,
     },
 
-    /// Sign a consensus message and send it. One to all comes back as `Consensus` at once.
+    /// Sign a consensus message and send it. A message to all peers must also return to the engine as `Consensus` at once.
     Send {
         /// The receivers.
         to: To,
         /// The instance.
         duty: Duty,
-        /// What it says.
+        /// The message, not yet signed.
         draft: Draft,
         /// The values it names.
         values: Vec<Value>,
     },
-    /// Send partial signatures of our own.
+    /// Send this node's partial signatures.
     SendPartials {
         /// The receivers.
         to: To,
@@ -77,35 +77,37 @@ pub enum Output {
         set: PartialSet,
     },
 
-    /// Exchange priorities with all peers (docs/protocol/wire.md 4.8); answer with `Priorities`.
+    /// Exchange priorities with all peers (docs/protocol/wire.md 4.8); respond with `Priorities`.
     ExchangePriorities {
         /// The slot that names the exchange.
         slot: Slot,
         /// How long to wait for peers that do not answer, in nanoseconds.
         patience_ns: i64,
     },
-    /// Measure the clocks of all connected peers now; answer with a `PeerClock` for each.
+    /// Measure the clocks of all connected peers now; respond with a `PeerClock` for each.
     MeasureClocks,
-    /// Stop the node in order, so that it is started again with a clock that is set to wall time.
+    /// Shut the node down cleanly, so that it is started again with a clock that is set to wall time.
     Restart,
 
-    /// Ask a peer what it has seen of this node; answer with `WatermarkReply`, or `WatermarksUnsupported`, or not at all.
+    /// Request the highest signatures that a peer has seen from this node; respond with `WatermarkReply` or `WatermarksUnsupported`, or
+    /// not at all.
     WatermarkQuery {
         /// The peer.
         to: PeerIndex,
-        /// What to ask.
+        /// The query.
         query: WatermarkQuery,
     },
-    /// Answer a peer's query.
+    /// Reply to a peer's query.
     WatermarkReply {
         /// The query.
         query: WatermarkQueryId,
-        /// The answer.
+        /// The reply.
         reply: WatermarkReply,
     },
-    /// Raise the ledger's floors where peers have seen more than it holds; answer with `FastForwarded`.
+    /// Raise the ledger's floors where peers have seen more than it holds; respond with `FastForwarded`.
     FastForward(Vec<(GroupKey, Watermark)>),
-    /// Store what was seen of peers for the next start. It may be late or get lost: then this node can warn peers of less.
+    /// Store the peers' watermarks for the next start. The write may be late or get lost: this node may then fail to warn a peer whose
+    /// ledger was rolled back.
     StoreWatermarks(PeerMemory),
     /// Store a peer's partial selection proofs, and give them to the next engine as `Partials`. Peers send them only once, up to two
     /// epochs ahead.
@@ -118,15 +120,15 @@ pub enum Output {
     /// Delete a marker file, if it exists. If that fails, the next start is more careful than it need be.
     DeleteMarker(Marker),
 
-    /// Answer a validator client.
+    /// Respond to a validator client.
     Answer {
         /// The request.
         request: RequestId,
-        /// The answer.
+        /// The response.
         answer: Answer,
     },
 
-    /// Ask the ledger what it would say, recording nothing; answer with `Consulted`.
+    /// Check a request against the ledger without recording it; respond with `Consulted`.
     Consult {
         /// For this duty.
         duty: Duty,
@@ -135,21 +137,21 @@ pub enum Output {
         /// What would be signed.
         request: Request,
     },
-    /// Ask the ledger's permit; answer with `Permitted`.
+    /// Request a permit from the ledger; respond with `Permitted`.
     Permit {
         /// For this duty.
         duty: Duty,
         /// What will be signed.
         request: Request,
     },
-    /// Verify signatures; answer with `Verified`.
+    /// Verify signatures; respond with `Verified`.
     Verify {
         /// Names the job.
         job: JobId,
         /// The signatures.
         items: Vec<Verify>,
     },
-    /// Combine partial signatures and verify the results; answer with `Combined`.
+    /// Combine partial signatures and verify the results; respond with `Combined`.
     Combine {
         /// Names the job.
         job: JobId,
@@ -179,7 +181,7 @@ pub enum To {
     Peer(PeerIndex),
 }
 
-/// What is needed to ask a beacon node for a value.
+/// The parameters of a request to the beacon node for a value.
 #[derive(Clone, Debug)]
 pub enum Fetch {
     /// Attestation data for these validators; `pubkey` is the group key.
@@ -202,8 +204,7 @@ pub enum Fetch {
     },
     /// Contributions of sync subcommittees.
     Contributions(Vec<WantedContribution>),
-    /// The data of a payload attestation for these validators. Request it once: the engine repeats this output until the answer is
-    /// final.
+    /// The data of a payload attestation for these validators. Request it once: the engine repeats this output until the data is final.
     PayloadAttestation(Vec<GroupKey>),
 }
 
@@ -235,11 +236,11 @@ pub enum Publication {
     Exit(SignedVoluntaryExit),
     /// A payload with its proposer's group signature.
     Payload(Box<SignedOwnPayload>),
-    /// Votes on a payload with group signatures.
+    /// Payload attestations with group signatures.
     PayloadAttestations(Vec<PayloadAttestationMessage>),
-    /// What proposers ask of builders, with group signatures.
+    /// Proposer preferences with group signatures.
     ProposerPreferences(Vec<SignedProposerPreferences>),
-    /// What proposers show to builders, with group signatures.
+    /// Authorizations of requests to builders, with group signatures.
     BuilderRequests(Vec<SignedBuilderRequestAuth>),
 }
 
@@ -248,7 +249,7 @@ pub enum Publication {
 pub struct Verify {
     /// The validator.
     pub key: GroupKey,
-    /// Its share, or the validator's own key where there is none.
+    /// The share that has signed. `None` for a signature by the group key.
     pub share: Option<ShareIndex>,
     /// The 32 bytes that are signed.
     pub signing_root: Root,
@@ -267,7 +268,8 @@ pub struct Combine {
     pub partials: Vec<(ShareIndex, SignatureBytes)>,
 }
 
-/// What is worth counting or logging. None of it steers anything.
+/// An event to count or to log. No notice affects what is signed or stored, but the node's tracking of inclusion reads `Expected` and
+/// `Over` for its reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
     /// The duty's instance began.
@@ -287,7 +289,7 @@ pub enum Notice {
     Decided {
         /// The duty.
         duty: Duty,
-        /// The value's name, the same at all nodes.
+        /// The value's hash, which is the same at all nodes.
         value: Hash,
         /// The round of the decision.
         round: Round,
@@ -315,10 +317,10 @@ pub enum Notice {
         leader: PeerIndex,
         /// Why.
         reason: Reason,
-        /// What the slashing ledger said, if it refused the value.
+        /// The slashing ledger's reason, if the ledger refused the value.
         refusal: Option<Refusal>,
     },
-    /// The own beacon node knows a block that a value builds on or votes for, but has not verified it: the value waits.
+    /// The local beacon node knows a block that a value builds on or attests to, but has not verified it. The verdict on the value waits.
     BlockOptimistic {
         /// The duty.
         duty: Duty,
@@ -332,7 +334,7 @@ pub enum Notice {
         /// The block.
         block: Root,
     },
-    /// The ledger refused some of the decided value.
+    /// This node may not sign the decided value, for one validator or for all.
     SigningRefused {
         /// The duty.
         duty: Duty,
@@ -382,7 +384,7 @@ pub enum Notice {
         /// The validator.
         key: GroupKey,
     },
-    /// A duty of one validator is over.
+    /// One validator's duty was done or missed.
     Over(DutyReport),
     /// The duty's deadline has passed for all its validators.
     Closed(Tally),
@@ -390,11 +392,11 @@ pub enum Notice {
     ExitSigned(GroupKey),
     /// The duty's deadline has passed, and the cluster has not agreed.
     Undecided(Duty),
-    /// The cluster agreed on what its nodes' preferences have in common.
+    /// The cluster has agreed on what its nodes' priorities have in common.
     PrioritiesAgreed {
         /// The duty.
         duty: Duty,
-        /// What that is.
+        /// The common priorities.
         common: Arc<CommonPriorities>,
     },
     /// Another client has attested with the whole keys of validators, so the doppelganger check begins again.
@@ -408,27 +410,27 @@ pub enum Notice {
     },
     /// The doppelganger check has ended, and the node signs from now on.
     DoppelgangerCheckEnded(DoppelgangerEnd),
-    /// The ledger may be used from now on, as soon as it knows what peers have seen.
+    /// The ledger is trusted from now on. It is used as soon as it has recorded what peers have seen.
     LedgerTrusted(TrustReason),
-    /// The ledger is not the one that was written last: peers have seen signatures that it does not hold. Its floors
-    /// are above them now.
+    /// The ledger is not the one that was written last: peers have seen signatures that it does not hold. Its floors have been raised to
+    /// cover those signatures.
     LedgerBehind {
-        /// Of how many validators.
+        /// How many validators are affected.
         validators: usize,
-        /// The highest the ledger held of them.
+        /// The highest watermark that the ledger held for these validators.
         ledger: Watermark,
-        /// The highest that was seen of them.
+        /// The highest watermark that peers have seen for these validators.
         seen: Watermark,
-        /// The peers that have seen it.
+        /// The peers that have seen more than the ledger held.
         peers: Vec<PeerIndex>,
     },
     /// A peer claims to have seen what this node cannot have signed yet.
     FalseWatermarks(PeerIndex),
-    /// What peers say of this node running twice is another than before.
+    /// This node's duplicate status, which follows from its peers' reports, has changed.
     RunsTwice {
-        /// What it amounts to.
+        /// The new status.
         status: DuplicateStatus,
-        /// The peers that say so.
+        /// The peers that report a duplicate.
         peers: Vec<PeerIndex>,
         /// The oldest other process.
         other: Option<InstanceId>,
@@ -442,7 +444,7 @@ pub enum Notice {
         /// The other.
         newer: InstanceId,
     },
-    /// It does no longer.
+    /// The peer no longer runs twice.
     PeerRunsOnce(PeerIndex),
 }
 
@@ -461,7 +463,7 @@ pub enum DutyFault {
     ForeignShare,
     /// It signed something else than the duty.
     OtherDuty,
-    /// Its share signed twice, or wrongly before.
+    /// Its share has signed two different things, or has made a wrong signature before.
     ConflictingPartial,
     /// It keeps signing exits of one validator.
     TooManyExits,
@@ -492,26 +494,26 @@ pub struct DutyReport {
     pub duty: Duty,
     /// The validator.
     pub key: GroupKey,
-    /// None when it was published; otherwise why it was not.
+    /// Why the duty was missed. `None` if it was done.
     pub missed: Option<Reason>,
-    /// What the slashing ledger said, if it was missed for that.
+    /// The slashing ledger's reason, if the duty was missed because the ledger refused it.
     pub refusal: Option<Refusal>,
     /// Shares whose partial signature arrived.
     pub participants: Vec<ShareIndex>,
-    /// Peers from which none arrived, this node among them.
+    /// The peers whose partial signature did not arrive, which may include this node.
     pub absent: Vec<PeerIndex>,
 }
 
-/// What became of a duty of all its validators.
+/// The outcome of a duty for all its validators together.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tally {
     /// The duty.
     pub duty: Duty,
-    /// How many validators had it; a validator counts once for each sync subcommittee.
+    /// How many validators had the duty. A validator counts once for each sync subcommittee.
     pub expected: usize,
-    /// Of how many it was published.
+    /// How many of these validators have done the duty.
     pub done: usize,
-    /// Why it was not of the others, each reason once.
+    /// Why the other validators have missed the duty, each reason once.
     pub missed: BTreeSet<Reason>,
     /// By peer, in the operators' order: for how many validators its partial signature came, however late.
     pub partials: Vec<usize>,

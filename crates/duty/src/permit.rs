@@ -10,30 +10,30 @@ use slashing::{DutyId, Item, Permit, Refusal, Request, Signable};
 use crate::partial::SigningRoots;
 use crate::{Content, Duty, DutyKind, Reason, Signed};
 
-/// How long to wait before asking a ledger that could not write again.
+/// How long to wait before a permit is requested again from a ledger that could not write.
 const RETRY_MS: i64 = 500;
 
-/// How far the ledger has permitted one decision.
+/// The state of the permit for one decision.
 #[derive(Debug)]
 pub(crate) enum PermitStatus {
-    /// Nothing of the duty can be slashed: the ledger is not asked.
+    /// The duty is not slashable, so it needs no permit.
     NotAsked,
-    /// The ledger has been asked.
+    /// The permit has been requested.
     Asked,
-    /// The ledger could not write. It is asked again at that time; none when the answer would be too late.
+    /// The ledger could not write. The request is repeated at `ask_at`, which is `None` if the permit would come too late.
     Unavailable { ask_at: Option<Time>, refusal: Refusal },
-    /// This node may sign nothing slashable at the moment; the ledger is asked when it may.
+    /// This node may sign nothing slashable at the moment. The permit is requested as soon as that changes.
     Withheld(Reason),
-    /// The decision is not what its duty is for: more peers lied than the cluster tolerates, or its operators
-    /// configured it differently. The ledger is not even asked.
+    /// The decision does not fit its duty: more peers are Byzantine than the cluster tolerates, or the operators have configured their
+    /// nodes differently. No permit is requested.
     Refused(Reason),
-    /// The ledger has recorded the roots; what is signed for them may leave the process. Of the validators that may not sign it
-    /// has what the ledger said; nothing where it had permitted the signature at first.
+    /// The ledger has recorded `roots`, so signatures over them may leave the process. `refused` has the validators that may not sign,
+    /// each with the reason, or with `None` if its permit was granted and then revoked.
     Granted { roots: BTreeMap<GroupKey, Root>, refused: BTreeMap<GroupKey, Option<Refusal>> },
 }
 
 impl PermitStatus {
-    /// Takes in the ledger's answer; a client waits for it until `answer_by`.
+    /// The status after the ledger's response. A validator client waits for the duty until `answer_by`.
     pub(crate) fn from_permit(permit: Result<Permit, Refusal>, now: Time, answer_by: Time) -> PermitStatus {
         let again = now.plus_ms(RETRY_MS);
         match permit {
@@ -47,7 +47,7 @@ impl PermitStatus {
         }
     }
 
-    /// Takes back the permits of validators for which the ledger turned out to be an old one.
+    /// Revokes the permits of validators for which the ledger turned out to be outdated.
     pub(crate) fn revoke(&mut self, keys: &BTreeSet<GroupKey>) {
         if let PermitStatus::Granted { roots, refused } = self {
             let revoked = roots.extract_if(.., |key, _| keys.contains(key));
@@ -55,7 +55,7 @@ impl PermitStatus {
         }
     }
 
-    /// Whether that may be signed for the validator.
+    /// Whether the validator may sign this signing root.
     pub(crate) fn allows(&self, key: &GroupKey, signing_root: Root) -> Result<(), Reason> {
         match self {
             PermitStatus::NotAsked => Err(Reason::NotTheDecidedValue),
@@ -72,7 +72,7 @@ impl PermitStatus {
     }
 }
 
-/// Why a value cannot be signed for the validators that the ledger refuses, and which of its refusals says so: the worst.
+/// The reason to refuse a value that the ledger has refused for these validators, and the most serious of the refusals.
 pub(crate) fn why_refused(refused: &[(GroupKey, Refusal)]) -> (Reason, Option<&Refusal>) {
     let find = |is_meant: fn(&Refusal) -> bool| {
         refused.iter().map(|(_, refusal)| refusal).find(|refusal| is_meant(refusal))
@@ -86,7 +86,7 @@ pub(crate) fn why_refused(refused: &[(GroupKey, Refusal)]) -> (Reason, Option<&R
     }
 }
 
-/// What signing the content would mean to the ledger.
+/// The request to the ledger for signing the content.
 pub(crate) fn request(duty: Duty, content: &Content, spec: &Spec) -> Request {
     let mut roots = SigningRoots::new(spec);
     let items = match content {
@@ -97,7 +97,7 @@ pub(crate) fn request(duty: Duty, content: &Content, spec: &Spec) -> Request {
             let signing_root = roots.of(&Signed::Block(proposal.clone()));
             vec![Item { key: *key, what: Signable::Block { slot: proposal.slot() }, signing_root }]
         }
-        // Two of these are not slashable: the ledger does not know them.
+        // These contents are not slashable, so the ledger does not record them.
         Content::Aggregator(_)
         | Content::SyncContribution(_)
         | Content::PayloadAttestation(_)
@@ -110,7 +110,7 @@ pub(crate) fn request(duty: Duty, content: &Content, spec: &Spec) -> Request {
     Request { duty: DutyId { slot: duty.slot, kind }, items }
 }
 
-/// What would be signed of it that can be slashed.
+/// The slashable messages that validators would sign for the content.
 pub(crate) fn signables(content: &Content) -> Vec<(GroupKey, Signable)> {
     match content {
         Content::Attester(set) => set.iter().map(|(key, datum)| (*key, vote(&datum.data))).collect(),

@@ -21,11 +21,11 @@ pub(crate) struct DutyState {
     pub(crate) signatures: PartialSignatures,
     /// Requests of the validator client that wait for the decision.
     pub(crate) requests: Vec<(RequestId, Question)>,
-    /// When to request the data of a payload attestation again, because the last answer was not final.
+    /// When to request the data of a payload attestation again, because the last response was not final.
     pub(crate) poll_at: Option<Time>,
     /// The seats whose signatures this node expects to be published, and whether they were.
     expected: BTreeMap<Seat, bool>,
-    /// When its steps ended, to tell why it was missed.
+    /// When the duty's steps ended, to explain why the duty was missed.
     pub(crate) times: Times,
     /// The peers that signed for an expected seat after the deadline.
     late: BTreeSet<(Seat, PeerIndex)>,
@@ -34,7 +34,7 @@ pub(crate) struct DutyState {
 /// When the steps of a duty first ended.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Times {
-    /// The own beacon node delivered a value.
+    /// The local beacon node delivered a value.
     pub(crate) fetched: Option<Time>,
     /// The cluster decided.
     pub(crate) decided: Option<Time>,
@@ -50,11 +50,11 @@ pub(crate) enum Phase {
     Idle,
     /// Due, but no validator of the cluster is known to be selected for it.
     AwaitingSelection,
-    /// Due, but the own beacon node has seen no block to vote on.
+    /// Due, but the local beacon node has not returned final data for the payload attestation yet.
     AwaitingBlock,
-    /// The own beacon node has seen no block in time: the duty begins only if a peer has begun it.
+    /// The local beacon node has seen no block in time: the duty begins only if a peer has begun it.
     WithoutBlock,
-    /// The cluster agrees on a value.
+    /// Consensus is running.
     Agreeing,
     /// The cluster has decided on a hash in that round, but the value has not arrived. Nothing can be signed until it does.
     DecidedWithoutValue { round: Round, leader: PeerIndex },
@@ -85,14 +85,14 @@ impl DutyState {
         self.agreement.as_deref().filter(|_| !is_refused).and_then(Agreement::decision)
     }
 
-    /// Whether the duty waits for time to pass, for the ledger or for an answer to the validator client.
+    /// Whether the duty waits for a timer or for the ledger, or holds a request of the validator client.
     pub(crate) fn is_waiting(&self) -> bool {
         let is_unpermitted =
             matches!(self.permit(), Some(PermitStatus::Unavailable { .. } | PermitStatus::Withheld(_)));
         self.is_agreeing() || is_unpermitted || !self.requests.is_empty() || self.poll_at.is_some()
     }
 
-    /// When time alone changes something.
+    /// When the duty's next timer fires.
     pub(crate) fn deadline(&self, duty: Duty, window: &Window) -> Option<Time> {
         let phase = match &self.phase {
             Phase::Agreeing => self.agreement.as_deref().and_then(Agreement::deadline),
@@ -132,7 +132,7 @@ impl DutyState {
         self.late.range((seat, PeerIndex(0))..=(seat, PeerIndex(u8::MAX))).map(|(_, peer)| *peer)
     }
 
-    /// Expects nothing more: what became of the duty is reported.
+    /// Clears the expected seats, once the outcome of the duty has been reported.
     pub(crate) fn close(&mut self) {
         self.expected.clear();
     }

@@ -45,9 +45,9 @@ pub enum Content {
     /// The contributions for each validator of the cluster that aggregates sync messages in the slot, by ascending
     /// subcommittee.
     SyncContribution(ContributionSet),
-    /// What each validator of the cluster in the payload timeliness committee votes.
+    /// The payload attestation data for each validator of the cluster in the payload timeliness committee.
     PayloadAttestation(PayloadAttestationSet),
-    /// What the peers' preferences have in common.
+    /// What the peers' priorities have in common.
     Priorities(Arc<CommonPriorities>),
 }
 
@@ -81,7 +81,7 @@ impl Content {
         }
     }
 
-    /// Whether it has the validator sign that.
+    /// Whether this content requires the validator to sign `signed`.
     pub(crate) fn asks_for(&self, validator: &GroupKey, signed: &Signed) -> bool {
         match (self, signed) {
             (Content::Attester(set), Signed::Attestation { data, .. }) => {
@@ -107,10 +107,10 @@ impl Content {
 /// Aggregates by aggregating validator. Cheap to clone.
 pub type AggregateSet = Arc<BTreeMap<GroupKey, Attestation>>;
 
-/// Contributions by aggregating validator, those of one by ascending subcommittee. Cheap to clone.
+/// Contributions by aggregating validator, each validator's in ascending order of subcommittees. Cheap to clone.
 pub type ContributionSet = Arc<BTreeMap<GroupKey, Vec<SyncCommitteeContribution>>>;
 
-/// Votes on a payload by validator. Cheap to clone.
+/// Payload attestation data by validator. Cheap to clone.
 pub type PayloadAttestationSet = Arc<BTreeMap<GroupKey, PayloadAttestationData>>;
 
 /// Attestation data by validator. Cheap to clone: a value is passed on with every message that names it.
@@ -151,7 +151,7 @@ pub struct AttesterDatum {
 pub struct ConsensusMessage {
     /// The instance it belongs to.
     pub duty: crate::Duty,
-    /// What it says.
+    /// The message itself.
     pub message: qbft::Message,
     /// Values whose hashes are in the message or its justification: all of them if [`crate::ConsensusRules::votes_carry_values`].
     pub values: Vec<Value>,

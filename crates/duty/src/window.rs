@@ -1,11 +1,11 @@
-//! When a duty begins, when it is due, and when it is over: the only place that knows.
+//! When a duty begins, when it is due, and when it is over.
 
 use eth::{Slot, Spec};
 use qbft::Time;
 
 use crate::{Duty, DutyKind};
 
-/// Epochs ahead for which selection proofs, exits and proposers' preferences are taken.
+/// How many epochs ahead selection proofs, exits, proposer preferences and authorizations for builders are accepted.
 const EPOCHS_AHEAD: u64 = 2;
 
 /// The time windows of duties on one chain.
@@ -56,7 +56,7 @@ impl Window {
             // Late in the slot, when attestations and blocks no longer need the beacon node
             // (docs/protocol/wire.md 3.4).
             DutyKind::BuilderRegistration => self.slot_ns() / 4 * 3,
-            // The payload has come by then, or it is late: what to vote does not change any more.
+            // By then the payload has either arrived or is late, so its timeliness no longer changes.
             DutyKind::PayloadAttestation => self.spec.payload_due_ns(),
             _ => 0,
         };
@@ -78,15 +78,15 @@ impl Window {
         after(after(self.slot_start(duty.slot), duration), slot_ns / 12)
     }
 
-    /// When a validator client's request for the duty ends without an answer.
+    /// When a validator client's request for the duty is refused if it is still waiting.
     ///
-    /// An attestation stays useful for an epoch, but a client gives up long before; it can ask again.
+    /// An attestation stays useful for an epoch, but a client gives up long before. The client can repeat its request.
     pub(crate) fn answer_by(&self, duty: Duty) -> Time {
         self.deadline(duty).min(self.slot_start(Slot(duty.slot.0.saturating_add(2))))
     }
 
-    /// When what became of the duty is reported: when it is over; selection proofs are kept longer than they are of
-    /// use.
+    /// When the outcome of the duty is reported. That is its deadline, except for selection proofs, which are kept longer than they are
+    /// of use.
     pub(crate) fn reported_at(&self, duty: Duty) -> Time {
         match duty.kind {
             DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution => {
@@ -96,11 +96,10 @@ impl Window {
         }
     }
 
-    /// When a request for complete selection proofs is answered with those that are there, given the earliest duty they are
-    /// for.
+    /// When a request for complete selection proofs gets those that are available. `needed_for` is the earliest duty that needs one.
     ///
-    /// Clients give up after a slot; where the proofs are needed in this very slot, when they aggregate, and some of them do
-    /// without it then.
+    /// Clients give up after a slot. If the proofs are needed in the current slot, clients wait only until aggregation is due, and some
+    /// of them then skip the aggregation.
     pub(crate) fn selections_by(&self, now: Time, needed_for: Option<Duty>) -> Time {
         let timeout = after(now, self.slot_ns() / 4 * 3);
         let Some(duty) = needed_for else { return timeout };

@@ -12,10 +12,10 @@ pub enum Input {
     /// A verified message of this instance. Its justification is verified, too. This node's own broadcasts also count only when they
     /// return this way, signed.
     Receive(Message),
-    /// The answer to [`Output::Check`](crate::Output::Check), or a verdict without a question. The latest one counts.
+    /// The response to [`Output::Check`](crate::Output::Check), or a verdict that was not requested. The latest one counts.
     ///
-    /// Reject only values that no honest node should sign. If one honest peer has prepared a value that f + 1 others always reject,
-    /// no decision is possible.
+    /// Reject only values that no honest node should sign. If one honest peer has prepared a value that f + 1 others always reject, no
+    /// decision is possible.
     Verdict {
         /// The value.
         value: Hash,

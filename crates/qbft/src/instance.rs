@@ -16,7 +16,24 @@ use crate::{
 
 /// One process of one consensus instance.
 ///
-/// No message of a peer makes it fail or panic. The caller drops it when the duty expires.
+/// # What the caller must do
+///
+/// 1. Create the instance with [`new`](Instance::new). All peers must use the same number of peers, order of leaders and timer. An
+///    instance stores nothing on disk, so a node that may have voted before a restart must join as a [`Role::Observer`].
+/// 2. Pass [`Input::Start`] when the duty begins, and [`Input::Propose`] when this node has a value. Messages may be passed before the
+///    start, and count once the instance has started.
+/// 3. Verify the signatures of a message and of its justification, and that both belong to this instance, before [`Input::Receive`].
+/// 4. Carry out the outputs of each [`step`](Instance::step) in their order. Sign each [`Output::Broadcast`] and return it as
+///    [`Input::Receive`] at once. Respond to [`Output::Check`] with [`Input::Verdict`] or [`Input::Dismiss`].
+/// 5. After every step, read [`deadline`](Instance::deadline) again, and pass [`Input::Tick`] at that time.
+/// 6. Keep the instance after its decision, so that it can give the proof to peers that are behind. Drop it when the duty expires.
+///
+/// # What the instance promises
+///
+/// - It outputs [`Output::Decide`] at most once. If at most f peers are Byzantine, all honest peers that decide have the same value,
+///   provided that [`Input::Follow`] names only a value which an honest peer has decided.
+/// - It sends a PREPARE only for a value that the caller has accepted. A quorum of COMMITs decides a value whatever the verdict.
+/// - No message of a peer makes it fail or panic.
 #[derive(Clone, Debug)]
 pub struct Instance {
     config: Config,
@@ -55,7 +72,7 @@ struct Prepared {
 struct Proposal {
     round: Round,
     value: Hash,
-    /// Whether this node has entered its round, doubled the timer, and asked for a verdict.
+    /// Whether this node has entered its round, doubled the timer, and requested a verdict.
     considered: bool,
 }
 
@@ -77,6 +94,9 @@ struct Proof {
 
 impl Instance {
     /// An instance that waits for [`Input::Start`]. `me` is the position of this node.
+    ///
+    /// # Panics
+    /// The number of peers is not between 1 and 256, or `me` is not one of the peers.
     pub fn new(config: Config, me: PeerIndex) -> Instance {
         assert!((1..=256).contains(&config.peers), "a cluster has 1 to 256 peers");
         assert!(config.has(me), "this node must be one of the peers");
@@ -100,7 +120,10 @@ impl Instance {
         }
     }
 
-    /// Handles `input`, applies all rules, then ends the rounds that are over at `now`. Appends the outputs.
+    /// Handles `input`, applies all rules, then ends the rounds that are over at `now`. Appends the outputs to `out`.
+    ///
+    /// # Panics
+    /// [`Input::Propose`] names [`Hash::ZERO`], which stands for no value.
     pub fn step(&mut self, now: Time, input: Input, out: &mut Vec<Output>) {
         match input {
             Input::Start => self.start(out),
@@ -119,7 +142,9 @@ impl Instance {
         }
     }
 
-    /// When the current round ends. None before the start and after the decision.
+    /// When the current round ends. `None` before the start, after the decision, and for an observer.
+    ///
+    /// Every step can change this time. After a step it is later than that step's `now`.
     pub fn deadline(&self) -> Option<Time> {
         (self.started && !self.decided && self.config.role == Role::Voter)
             .then(|| self.config.timer.deadline(self.round, self.doubled && !self.is_proposal_dismissed()))

@@ -19,9 +19,30 @@ pub use import::{Conflict, Imported, Strategy};
 
 /// Everything that a node permitted, kept in a store.
 ///
-/// After a failed write the ledger stays closed. The records may have reached the disk or not, and a later sync may not cover
-/// them (a kernel may drop dirty pages after a failed one). Reopening the store reads and syncs it again, which removes the
-/// doubt; the node does so with a backoff.
+/// # What the caller must do
+///
+/// 1. [`open`](Ledger::open) the store, and use no second ledger for the same key shares. [`register`](Ledger::register) new validators,
+///    since unknown ones are refused.
+/// 2. Call [`set_present`](Ledger::set_present) before every [`check`](Ledger::check) and [`permit`](Ledger::permit).
+/// 3. Release a signature of an attestation or a block only if a [`Permit`] grants its signing root. A successful check is no permit.
+/// 4. Pass what peers have seen of this node, and this process has not sent, to [`reconcile`](Ledger::reconcile).
+///
+/// # What the ledger promises
+///
+/// An item is granted only when its record is durable, and never if it is slashable together with an earlier record. The ledger cannot
+/// notice by itself that its store was replaced by an older copy.
+///
+/// # Reopening
+///
+/// After a failed write the ledger stays closed. The records may have reached the disk or not, and a later sync may not cover them (a
+/// kernel may drop dirty pages after a failed one). Reopening the store reads and syncs it again, which removes the doubt. The node does
+/// so before the next request:
+///
+/// 1. Keep a copy of [`inherited`](Ledger::inherited), and drop the closed ledger, whose store may hold a lock.
+/// 2. Open the store again, and pass the copy to [`continuing`](Ledger::continuing).
+/// 3. In case the store is now an older copy, [`fast_forward`](Ledger::fast_forward) to all that this process has permitted or learned
+///    from peers, and repeat a promised handover.
+/// 4. Set the present and the slashed validators again, since neither is stored.
 #[derive(Debug)]
 pub struct Ledger<S> {
     store: S,
@@ -52,7 +73,7 @@ impl Inherited {
 }
 
 impl<S: Store> Ledger<S> {
-    /// Reads everything the store keeps.
+    /// Reads everything that the store keeps. These records count as [`Inherited`]. The present and the slashed validators are not set.
     ///
     /// # Errors
     /// The store cannot be read.
@@ -107,14 +128,15 @@ impl<S: Store> Ledger<S> {
         Ok(())
     }
 
-    /// Tells the ledger the time: it permits nothing beyond it. A node does so before every request. A ledger that was never
-    /// told judges by its records alone, as EIP-3076 does.
+    /// Sets the current slot. From then on the ledger refuses a block after the next slot, and an attestation whose target is after the
+    /// epoch of the next slot. A node calls this before every request. Without a present the ledger sets no limit in time, as in
+    /// EIP-3076.
     pub fn set_present(&mut self, present: Present) {
         self.present = Some(present);
     }
 
-    /// Permits nothing for these validators, in place of those that were named before: one wrong answer of a beacon node then counts
-    /// only until the next. This is not stored. [`check`](Ledger::check) does not change, so that the cluster goes on agreeing for its
+    /// Replaces the set of slashed validators, for which nothing is permitted. A wrong response of a beacon node therefore counts only
+    /// until the next response. The set is not stored. [`check`](Ledger::check) ignores it, so that the cluster goes on agreeing for its
     /// other validators.
     pub fn set_slashed(&mut self, validators: BTreeSet<GroupKey>) {
         self.slashed = validators;
@@ -151,7 +173,9 @@ impl<S: Store> Ledger<S> {
         Ok(Permit::new(duty, granted, refused))
     }
 
-    /// What [`permit`](Ledger::permit) would answer for each item alone. Records nothing.
+    /// For each item, in their order: whether [`permit`](Ledger::permit) would grant the item alone, if its validator is not slashed.
+    ///
+    /// Nothing is recorded or reserved, so a later request for a permit may still be refused. A closed ledger refuses every item.
     pub fn check(&self, request: &Request) -> Vec<Result<(), Refusal>> {
         let verdict = |item| self.require_open().and_then(|()| self.judge(request.duty, item)).map(|_| ());
         request.items.iter().map(verdict).collect()
@@ -212,11 +236,11 @@ impl<S: Store> Ledger<S> {
         Ok(behind)
     }
 
-    /// Records in one durable commit what peers saw and this process did not send. Returns the validators whose inherited history
-    /// lacked it: another process signed for them.
+    /// Records in one durable commit the watermarks that peers have seen and this process has not sent. Returns the validators whose
+    /// inherited history is below these watermarks: another process has signed for them. Unknown validators are ignored.
     ///
-    /// Their floors rise. What this process was permitted up to there may conflict with signatures of the other one, so it is
-    /// never permitted again.
+    /// The floors of the returned validators rise. What this process was permitted up to the watermarks may conflict with signatures of
+    /// the other process, so it is never permitted again. The caller must stop using such permits.
     ///
     /// # Errors
     /// The store fails, or has failed before.

@@ -39,8 +39,8 @@ impl ConsensusRules {
     }
 }
 
-/// How many rounds values are judged by the strict rules: one for each of f + 1 leaders, and at least f + 1 seconds, because beacon
-/// nodes do not catch up faster when rounds are shorter.
+/// For how many rounds values are judged by the strict rules: one round for each of f + 1 leaders, and at least f + 1 seconds, because
+/// beacon nodes do not catch up faster when rounds are shorter.
 pub(super) fn strict_rounds(config: &qbft::Config) -> u64 {
     let leaders = qbft::faults(config.peers) as u64 + 1;
     leaders.max((leaders * PATIENCE_MS).div_ceil(config.timer.round_ms.max(1).into()))

@@ -109,7 +109,8 @@ impl ValueStore {
         Ok(())
     }
 
-    /// An honest peer names one value in a round, and more rounds than this pass only if Byzantine peers lead them in turn.
+    /// Whether the peer has named twice as many values as there are peers. An honest peer names one value in a round, and that many
+    /// rounds pass only if Byzantine peers lead them in turn.
     fn has_named_too_many(&self, signer: PeerIndex) -> bool {
         self.named.get(&signer).is_some_and(|named| named.values >= 2 * self.peers)
     }

@@ -48,8 +48,8 @@ pub struct BlockCheck {
 enum Stage {
     /// Requests the block itself.
     Block(Root),
-    /// Finds out whether this ancestor is on the beacon node's own chain. Some beacon nodes call every block canonical that is
-    /// requested by its root, so the block of its slot is requested.
+    /// Finds out whether this ancestor is on the chain that the beacon node follows. Some beacon nodes report every block as canonical
+    /// when it is requested by its root, so the block is requested by its slot.
     Canonical(BlockHeader),
     /// Requests the parent of this ancestor.
     Parent(BlockHeader),

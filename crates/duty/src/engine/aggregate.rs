@@ -24,8 +24,8 @@ impl Engine {
         }
     }
 
-    /// Begins what a peer has begun: the peer knows of a selected validator or of a block to vote on, and the cluster needs this
-    /// node's vote. A restarted node may have lost its own share of the proofs.
+    /// Joins an instance that a peer has begun: the peer knows of a selected validator or of a block for a payload attestation, and the
+    /// cluster needs this node's vote. A restarted node may have lost its own partial selection proofs.
     pub(super) fn join(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if self.awaits_selection(duty) || self.awaits_block(duty) {
             self.begin_agreement(duty, out);
@@ -36,7 +36,7 @@ impl Engine {
         self.duties.get(&duty).is_some_and(|state| matches!(state.phase, Phase::AwaitingSelection))
     }
 
-    /// Whether the duty is due and the own beacon node has seen no block to vote on.
+    /// Whether a payload attestation is due and the local beacon node has not returned final data for it.
     pub(super) fn awaits_block(&self, duty: Duty) -> bool {
         let awaits = |state: &DutyState| matches!(state.phase, Phase::AwaitingBlock | Phase::WithoutBlock);
         self.duties.get(&duty).is_some_and(awaits)
@@ -57,8 +57,8 @@ impl Engine {
         }
     }
 
-    /// Has the beacon nodes collect the votes that these seats aggregate in these slots. Some clients subscribe before they know
-    /// the selected validators, and some beacon nodes collect votes only for aggregators that were subscribed.
+    /// Subscribes the beacon nodes to the attestations that these seats aggregate in these slots. Some validator clients subscribe before
+    /// they know the selected validators, and some beacon nodes collect attestations only for subscribed aggregators.
     pub(super) fn subscribe(
         &self,
         slots: impl IntoIterator<Item = Slot>,
@@ -90,7 +90,7 @@ impl Engine {
         self.duties.get(&duty).is_some_and(DutyState::is_agreeing)
     }
 
-    /// What was decided, unless it is not what the duty is for.
+    /// The decided content, unless this node has refused it.
     pub(super) fn decision(&self, duty: Duty) -> Option<&Content> {
         self.duties.get(&duty)?.decision()
     }

@@ -133,8 +133,8 @@ impl Engine {
                 agreement.enter(round, cause, now);
                 self.judge(duty, out);
             }
-            // They begin when peers have told their preferences, or when it is certain that a payload has not come: rounds before
-            // that are no news.
+            // These instances start late: when peers have reported their priorities, or when it is certain that a payload has not come.
+            // Rounds that were over before the start are not reported.
             qbft::Output::RoundTimedOut { .. }
                 if matches!(duty.kind, DutyKind::InfoSync | DutyKind::PayloadAttestation)
                     && agreement.started == Some(now) => {}
@@ -210,8 +210,8 @@ impl Engine {
         out.push(Output::Consult { duty, value, request });
     }
 
-    /// Asks the beacon node once for the block that a value builds on or votes for. If it does not know the block, the engine
-    /// asks again later.
+    /// Starts the first check of the block that a value builds on or attests to. If the beacon node does not know the block, the engine
+    /// repeats the check later.
     fn check_block(&mut self, duty: Duty, value: Hash, out: &mut Vec<Output>) {
         let Some(block) = self.content(duty, &value).and_then(Content::basis) else { return };
         if let Entry::Vacant(unknown) = self.agreement(duty).own.blocks.entry(block) {
@@ -220,7 +220,7 @@ impl Engine {
         }
     }
 
-    /// Refuses the value for that reason, with what the ledger said if it is the ledger's.
+    /// Refuses the value for that reason. `refusal` is set if the reason comes from the ledger.
     fn refuse_value(
         &mut self,
         duty: Duty,
@@ -239,11 +239,11 @@ impl Engine {
                 | Reason::LedgerUnavailable
         );
         if may_be_behind {
-            // This node's beacon node may be a block behind, so ask it again before the round is over.
+            // The local beacon node may be a block behind, so the request is repeated before the round is over.
             agreement.ask_again(now);
         }
-        // A block that comes after a doubled round is too late for the votes of its slot, so a refused one adds no time to its
-        // round. But where an honest peer has accepted it, the quorum may be waiting for this node to catch up.
+        // A block that comes after a doubled round is too late for the attestations of its slot, so a refused block adds no time to its
+        // round. But if an honest peer has accepted the block, the quorum may be waiting for this node to catch up.
         let verdict = match may_be_behind && agreement.values.is_vouched_for(&value) {
             true => qbft::Input::Verdict { value, accept: false },
             false => qbft::Input::Dismiss(value),
@@ -274,7 +274,7 @@ impl Engine {
             return;
         };
         let (reason, refusal) = permit::why_refused(refused);
-        // One validator with a history of its own must not cost all the others their duty: the permit leaves it out.
+        // One validator with a conflicting history must not cost all the others their duty: the permit leaves that validator out.
         if reason != Reason::LedgerUnavailable && refused.len() < validators {
             agreement.refused = None;
             agreement.values.set_status(&value, ValueStatus::Accepted);
@@ -329,8 +329,8 @@ impl Engine {
         }
     }
 
-    /// Asks the ledger to permit the decision: no signature over it leaves before the permit is on disk. Validators of other
-    /// clusters are left out.
+    /// Requests the ledger's permit for the decision. No signature over the decision leaves before the permit is on disk. Validators of
+    /// other clusters are left out.
     pub(super) fn ask_permit(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(content) = self.decision(duty) else { return };
         let mut request = permit::request(duty, content, self.window.spec());
@@ -378,7 +378,7 @@ impl Engine {
         self.answer_held(duty, out);
     }
 
-    /// Asks the ledger again for a permit that it could not write: its disk may have space by now.
+    /// Repeats the requests for permits that the ledger could not write, since its disk may have space by now.
     pub(super) fn consult_again_if_due(&mut self, out: &mut Vec<Output>) {
         let now = self.now;
         let is_due = |state: &DutyState| matches!(state.permit(), Some(PermitStatus::Unavailable { ask_at: Some(at), .. }) if now >= *at);

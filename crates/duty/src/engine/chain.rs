@@ -1,4 +1,4 @@
-//! What the beacon node tells: duties, heads, values to propose, and what became of publications.
+//! Begins duties, and handles what the beacon node reports: duties, heads, values to propose, and checked blocks.
 
 use eth::{Root, Slot};
 
@@ -27,7 +27,7 @@ impl Engine {
         for duty in self.running_in(|duty, window| window.spec().epoch_of(duty.slot) == epoch) {
             self.judge(duty, out);
         }
-        // Clients ask for the selections of an epoch whose duties may not be known yet.
+        // Clients may have requested the selections of this epoch before its duties were known.
         let spec = self.window.spec();
         let first = spec.first_slot(epoch).0;
         let slots = first.max(self.slot_at(self.now).0)..first.saturating_add(spec.slots_per_epoch);
@@ -40,7 +40,7 @@ impl Engine {
         self.heads.set(source, head);
         self.clocks.set_head(head.slot);
         self.schedule.set_head(&self.window, head);
-        // What the beacon node did not know or saw otherwise, it may know now.
+        // With a new head, the beacon node may now know a missing block or return other data.
         for duty in self.running_in(|duty, _| duty.slot.0 <= head.slot.0.saturating_add(1)) {
             let now = self.now;
             self.agreement(duty).ask_now(now);
@@ -66,7 +66,7 @@ impl Engine {
             DutyKind::Aggregator | DutyKind::SyncContribution => self.begin_aggregating(duty, out),
             DutyKind::PayloadAttestation => self.await_block(duty, out),
             DutyKind::Proposer => {
-                // They are due before the slot. Too late they are of no use, but then the operator should know.
+                // Proposer preferences are due before the slot. Late ones are of no use, but the operator should learn of the miss.
                 let preferences = Duty::new(duty.slot, DutyKind::ProposerPreferences);
                 self.expect(preferences, self.seats(preferences), out);
                 self.begin_agreement(duty, out);
@@ -75,7 +75,7 @@ impl Engine {
         }
     }
 
-    /// Asks for the block to vote on. Without one there is nothing to agree on, and nobody misses a duty.
+    /// Requests the data of a payload attestation. If the slot has no block, there is nothing to agree on, and no duty is missed.
     fn await_block(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if self.duties.agreement(&duty).is_some() {
             return self.begin_agreement(duty, out);
@@ -131,7 +131,7 @@ impl Engine {
         steps(duty.kind).seats(self.view(), duty.slot)
     }
 
-    /// Asks the own beacon node what to agree on, unless it is being asked or the answer is of no use.
+    /// Requests a value from the local beacon node, unless a request is running or the value would be of no use.
     pub(super) fn fetch(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(request) = self.fetch_request(duty) else { return };
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
@@ -199,7 +199,7 @@ impl Engine {
             }
             Content::Aggregator(_) | Content::SyncContribution(_) | Content::Priorities(_) => {}
             Content::PayloadAttestation(_) => {
-                // What the beacon node said before counts no more.
+                // The new data replaces the earlier value even if the new data is refused.
                 agreement.own.value = None;
                 agreement.own.votes_since.get_or_insert(agreement.round);
             }
@@ -216,7 +216,7 @@ impl Engine {
         self.judge(duty, out);
     }
 
-    /// What we would refuse of another we do not propose either: the own beacon node is asked again instead.
+    /// Drops a value of the local beacon node that this node would refuse from a peer, and plans to request another.
     fn refuse_own(&mut self, duty: Duty, reason: Reason, out: &mut Vec<Output>) {
         let (now, leader) = (self.now, self.config.me);
         let agreement = self.agreement(duty);
@@ -264,7 +264,7 @@ impl Engine {
         self.judge(duty, out);
     }
 
-    /// Fires what is due: rounds, and questions to be asked again.
+    /// Fires the timers that are due: round timeouts, and requests to repeat.
     pub(super) fn fire_timers(&mut self, out: &mut Vec<Output>) {
         let now = self.now;
         let is_due = |state: &DutyState| {

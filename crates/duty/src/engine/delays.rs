@@ -1,4 +1,4 @@
-//! What took the time of a duty that was missed. Only reasons depend on it.
+//! Finds out what delayed a missed duty. The result affects only the reason that is reported.
 
 use qbft::{PeerIndex, Time};
 
@@ -7,7 +7,7 @@ use crate::missed::Delays;
 use crate::state::Times;
 use crate::{Duty, DutyKind, PartialSet, Seat};
 
-/// Signing and the exchange of partial signatures need about this part of a slot: a second of twelve.
+/// Signing and the exchange of partial signatures need about one twelfth of a slot.
 const SIGNING_PART: i64 = 12;
 
 impl Engine {
@@ -29,12 +29,12 @@ impl Engine {
         }
     }
 
-    /// Whether the own beacon node needed half of a proposal's time for the block. Without a quorum of peers a faster one would
-    /// not have helped, unless the block came only after the deadline.
+    /// Whether the local beacon node took at least half of a proposal's time to build the block. Without a quorum of peers a faster
+    /// beacon node would not have helped, so the block then counts as late only if it came after the deadline.
     fn is_block_late(&self, duty: Duty, times: Times) -> bool {
         let Some(fetched) = times.fetched else { return false };
         let (due, deadline) = (self.window.due(duty), self.window.deadline(duty));
-        // The beacon node is asked only when the RANDAO reveal is complete.
+        // The block is requested only when the RANDAO reveal is complete.
         let reveal = self.duties.get(&Duty::new(duty.slot, DutyKind::Randao));
         let asked = reveal.and_then(|state| state.times.complete).map_or(due, |at| at.max(due));
         let has_quorum = self.connected.len() + 1 >= qbft::quorum(self.config.peers);

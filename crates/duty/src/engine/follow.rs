@@ -9,7 +9,7 @@ use super::Engine;
 use crate::agreement::ValueStatus;
 use crate::{Duty, Output, Value};
 
-/// How long COMMITs may come after a peer's signatures. They are better: they can be passed on as a proof.
+/// How long to wait for COMMITs after a peer's signatures have arrived. COMMITs are preferred, because they can be passed on as a proof.
 const GRACE_MS: i64 = 250;
 
 impl Engine {
@@ -43,15 +43,15 @@ impl Engine {
         let fits = |value: &&Value| signed.iter().all(|(key, signed)| value.content.asks_for(key, signed));
         let mut candidates: Vec<&Value> = agreement.values.iter().filter(fits).collect();
         if candidates.len() > 1 {
-            // A liar can name further values that the signatures fit, but it cannot make an honest node stand for them. The value
-            // that is signed in full is not the better one: the signatures for the rest of a larger one may be on their way.
+            // A Byzantine peer can name further values that the signatures fit, but it cannot make an honest node accept them. A value is
+            // not preferred for being signed in full: the remaining signatures of a larger value may be on their way.
             candidates.retain(|value| {
                 agreement.values.status(&value.hash) == Some(ValueStatus::Accepted)
                     || agreement.values.is_vouched_for(&value.hash)
             });
         }
         let [value] = candidates[..] else { return None };
-        // Peers may still need this node's vote on it.
+        // Peers may still need this node's vote on a value that it is checking.
         let is_being_checked = matches!(
             agreement.values.status(&value.hash),
             Some(ValueStatus::Waiting | ValueStatus::Consulting)

@@ -31,7 +31,7 @@ impl Engine {
         let mut roots = SigningRoots::new(self.window.spec());
         let mut selections = BTreeMap::new();
         for ((key, partial), check) in partials.into_iter().zip(checks) {
-            // A refused signature makes no state: that of an exit would never end.
+            // A refused signature creates no state, because the state of an exit would never expire.
             if let Err(why) = check {
                 note(&mut faults, why);
                 continue;
@@ -53,7 +53,7 @@ impl Engine {
                 Added::OtherValidator => note(&mut faults, DutyFault::OtherDuty),
             }
         }
-        // Each kind once, however many entries have it.
+        // Each kind of fault is reported once, however many entries have it.
         out.extend(faults.into_iter().map(|why| fault(from, duty, why)));
         if !stored.is_empty() {
             let count = stored.len();
@@ -68,8 +68,8 @@ impl Engine {
         }
     }
 
-    /// What can be seen without cryptography. The share is bound to the connection, so that no peer can
-    /// displace another's partial signature.
+    /// The checks that need no cryptography. The share is bound to the connection, so that no peer can displace another's partial
+    /// signature.
     fn check_partial(
         &self,
         from: PeerIndex,
@@ -80,7 +80,8 @@ impl Engine {
         if !self.is_ours(key) {
             return Err(DutyFault::ForeignValidator);
         }
-        // Of its own signatures a node reads selections back from disk, to send them to peers that restart, too.
+        // The only signatures of its own that a node receives are selection proofs. It reads them back from disk, so that it can send
+        // them to peers that restart, too.
         let is_selection =
             matches!(duty.kind, DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution);
         if partial.share != share_of(from) || (from == self.config.me && !is_selection) {
@@ -93,7 +94,7 @@ impl Engine {
         if is_for_duty { Ok(()) } else { Err(DutyFault::OtherDuty) }
     }
 
-    /// Stores partial signatures of our own, verified, and sends them to all.
+    /// Stores this node's verified partial signatures, and sends them to all peers.
     pub(super) fn add_own(
         &mut self,
         duty: Duty,
@@ -127,8 +128,8 @@ impl Engine {
         self.combine(duty, out);
     }
 
-    /// Who gets what validators sign for further subcommittees. An older Charon keeps one signature of a validator, the first
-    /// to arrive, and messages may overtake each other.
+    /// The receivers of a validator's signatures for its second and further subcommittees. An older Charon keeps only the first signature
+    /// of a validator that arrives, and messages may overtake each other.
     fn readers_of_further_sets(&self) -> Vec<To> {
         if self.plural_readers.values().all(|reads| *reads) {
             return vec![To::All];
@@ -142,7 +143,7 @@ impl Engine {
         self.plural_readers.get(&peer).is_none_or(|reads| *reads)
     }
 
-    /// What was sent to all may not have reached a peer that was away.
+    /// Sends this node's partial signatures again to a peer that has connected, since the peer may have missed the broadcasts.
     pub(super) fn send_own_partials_again(&mut self, since: u64, peer: PeerIndex, out: &mut Vec<Output>) {
         let share = self.my_share();
         let is_of_use = |duty: &Duty| duty.slot.0 >= since || duty.kind == DutyKind::Exit;
@@ -165,7 +166,7 @@ impl Engine {
         out.push(Output::Combine { job, items });
     }
 
-    /// The worker has lost the job.
+    /// Combines the seats' partial signatures again, after a worker has lost the job.
     pub(super) fn combine_again(&mut self, duty: Duty, seats: &[Seat], out: &mut Vec<Output>) {
         let Some(state) = self.duties.get_mut(&duty) else { return };
         seats.iter().for_each(|seat| state.signatures.give_up_combining(seat));

@@ -1,5 +1,5 @@
-//! Complete selection proofs that peers show: each aggregate and contribution that a peer signs carries one. A node that was away
-//! when its peers sent their partial proofs learns from it who aggregates.
+//! Learns complete selection proofs from peers: each aggregate and contribution that a peer signs carries one. A node that was away when
+//! its peers sent their partial proofs finds out in this way which validators aggregate.
 
 use std::collections::BTreeMap;
 
@@ -38,7 +38,7 @@ impl Engine {
         set.partials.iter().filter_map(|(key, partial)| shown((key, &partial.signed))).collect()
     }
 
-    /// Has them verified. A peer shows one for each seat, since it signs once.
+    /// Starts a job that verifies the proofs. A peer shows at most one proof for each seat, since it signs once.
     pub(super) fn verify_proofs(&mut self, proofs: Vec<ShownProof>, out: &mut Vec<Output>) {
         if proofs.is_empty() || self.jobs.len() >= MAX_JOBS {
             return;

@@ -1,4 +1,4 @@
-//! What complete signatures are for.
+//! Publishes complete signatures, and continues the duties that depend on them.
 
 use super::Engine;
 use crate::kinds::steps;
@@ -6,7 +6,7 @@ use crate::partials::Complete;
 use crate::{Duty, DutyKind, Output, Seat};
 
 impl Engine {
-    /// Publishes what is complete, and goes on with what has waited for it.
+    /// Publishes the complete signatures, and continues the duties and requests that have waited for them.
     pub(super) fn complete(&mut self, duty: Duty, complete: Vec<(Seat, Complete)>, out: &mut Vec<Output>) {
         self.note_time(duty, |times| &mut times.complete);
         let seats: Vec<Seat> = complete.iter().map(|(seat, _)| *seat).collect();
@@ -55,7 +55,7 @@ impl Engine {
         }
     }
 
-    /// The duty of the seat is done; reported once.
+    /// Marks the seat's duty as done, and reports that the first time.
     pub(super) fn done(&mut self, duty: Duty, seat: Seat, out: &mut Vec<Output>) {
         let Some(state) = self.duties.get_mut(&duty) else { return };
         if state.done(&seat)

@@ -1,4 +1,5 @@
-//! Selection proofs: partial ones in, complete ones out, as soon as they are there and at the latest in time.
+//! Exchanges the validator client's partial selection proofs for complete ones. A request gets its response when all its proofs are
+//! complete, or at its deadline with those that are.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,7 +41,7 @@ impl Engine {
         out.push(Output::Verify { job, items: verifications });
     }
 
-    /// A partial proof that is to be verified; none when it, or the complete one, is known.
+    /// The partial proof to verify. `None` if this partial proof or the complete proof is known already.
     fn checked_selection(&self, item: AskedItem) -> Result<Option<(Duty, GroupKey, Partial)>, Reason> {
         let AskedItem { duty, validator, signed, signature } = item;
         let key = self.view().key_of(validator)?;
@@ -89,7 +90,7 @@ impl Engine {
         self.hold_selections(request, asked, out);
     }
 
-    /// Holds the request until those of its proofs are complete that have partial signatures.
+    /// Holds the request until each of its proofs that has a partial signature is complete.
     fn hold_selections(&mut self, request: RequestId, asked: Asked, out: &mut Vec<Output>) {
         let proofs = asked.items().into_iter().filter_map(|item| {
             let seat = item.signed.seat(self.view().key_of(item.validator).ok()?);
@@ -104,7 +105,7 @@ impl Engine {
         if self.selections.is_full() {
             return refuse(request, Reason::TooManyRequests, out);
         }
-        // What is still missing and of use sets the time, not what is over.
+        // The earliest duty that lacks a proof and is not due yet sets the deadline.
         let needed = asked.purpose().and_then(|kind| {
             let duties = missing.iter().map(|(proof, _)| Duty::new(proof.slot, kind));
             duties.filter(|duty| self.now < self.window.due(*duty)).min()
@@ -167,7 +168,7 @@ impl Engine {
         self.duties.signature(item.duty, &seat)
     }
 
-    /// The query does not tell how large the committee is; the own beacon node does.
+    /// The query lacks the size of the committee, so the size is taken from the duties that the local beacon node has reported.
     fn is_aggregator(&self, query: &AggregatorQuery, proof: &SignatureBytes) -> bool {
         let on_duty = self.schedule.attesters(&self.window, query.slot);
         let place = self

@@ -1,4 +1,4 @@
-//! What the validator client asks for.
+//! Serves the validator client's requests for something to sign.
 
 use std::collections::BTreeMap;
 
@@ -92,8 +92,8 @@ impl Engine {
         out.push(Output::Verify { job, items: vec![item] });
     }
 
-    /// Refuses a request for a block, unless the client may know the proposer before this node does: then it waits until the
-    /// beacon node has told the duties again.
+    /// Refuses a request for a block, unless the client may know the proposer before this node does. In that case the request waits until
+    /// the beacon node has reported the duties again.
     fn refuse_block(
         &mut self,
         request: RequestId,
@@ -140,7 +140,7 @@ impl Engine {
         }
     }
 
-    /// Answers the requests held for the duty, if what they wait for is there.
+    /// Responds to the requests held for the duty, once the duty is decided and no permit is pending.
     pub(super) fn answer_held(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if !self.is_answerable(duty) {
             return;
@@ -158,7 +158,7 @@ impl Engine {
         )
     }
 
-    /// What a client that asks for the decided duty is answered.
+    /// The response to a client's request for a decided duty.
     fn answer_to(&self, duty: Duty, question: &Question) -> Result<Answer, Reason> {
         let none = BTreeMap::new();
         let permitted = match self.permit(duty) {
@@ -199,7 +199,7 @@ impl Engine {
         out: &mut Vec<Output>,
     ) {
         if !is_good {
-            // The duties may have been told while the signature was verified.
+            // New duties may have arrived while the signature was being verified.
             let is_proposer = |proposer: &ProposerSlot| proposer.key == key;
             return match self.schedule.proposer(&self.window, slot).is_none_or(is_proposer) {
                 true => self.refuse_block(request, slot, partial.signature, Reason::WrongSignature, out),

@@ -1,4 +1,4 @@
-//! What the validator client hands in, item by item: none costs the others anything.
+//! Handles the validator client's submissions item by item, so that a refused item does not affect the others.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +48,7 @@ impl Engine {
         self.verify_submission(request, items, out);
     }
 
-    /// What is known of the selection proof inside: none where it is the complete one.
+    /// The selection proof inside a submitted item, to be verified. `None` if it equals the complete proof that this node has.
     fn proof(
         &self,
         duty: Duty,
@@ -138,7 +138,7 @@ impl Engine {
             let mut is_next_good = || verdicts.next() == Some(true);
             let is_signed = is_next_good();
             answers.push(match proof.map(|inside| inside.judge(&mut is_next_good)) {
-                // It is as good as one that the client would have asked with.
+                // The partial proof counts as if the client had sent it in a request for selections.
                 Some(Selection::Partial(inside)) => {
                     accepted.entry(inside.duty).or_default().push((inside.key, inside.partial));
                     Err(Reason::SelectionIncomplete)
@@ -160,7 +160,7 @@ impl Engine {
 }
 
 impl SubmittedItem {
-    /// The signatures to verify before it counts.
+    /// The signatures to verify before the item is accepted.
     fn verifications(&self) -> Vec<Verify> {
         let SubmittedItem::Verifying { key, signing_root, partial, proof, .. } = self else {
             return Vec::new();
@@ -169,7 +169,7 @@ impl SubmittedItem {
         std::iter::once(verification(*key, *signing_root, partial)).chain(inside).collect()
     }
 
-    /// The answer, when what is not verified ends for that reason.
+    /// The result for this item. An item that still awaits verification fails with `unverified`.
     fn answer(&self, unverified: Reason) -> Result<(), Reason> {
         match self {
             SubmittedItem::Refused(reason) => Err(*reason),
@@ -187,9 +187,9 @@ pub(super) struct SelectionInside {
     duty: Duty,
     key: GroupKey,
     signing_root: Root,
-    /// Whether the complete one is not here to compare with.
+    /// True if this node has no complete selection proof to compare with.
     may_be_complete: bool,
-    /// The proof, if it is this node's share's.
+    /// The proof, read as a partial signature of this node's share.
     partial: Partial,
 }
 
@@ -206,7 +206,7 @@ impl SelectionInside {
         self.may_be_complete.then_some(Verify { share: None, ..of_share }).into_iter().chain([of_share])
     }
 
-    /// Asks for one verdict after the other, in the order of the verifications.
+    /// Consumes this proof's verification results, in the order of `verifications`.
     fn judge(self: Box<Self>, is_next_good: &mut impl FnMut() -> bool) -> Selection {
         let is_complete = self.may_be_complete && is_next_good();
         match (is_complete, is_next_good()) {
