@@ -1,8 +1,8 @@
 //! Whether a value may be prepared: the validity predicate of consensus, as pure functions.
 //!
-//! A lie that a node can see costs a round; docs/decisions/0004-what-makes-a-value-valid.md lists those that it cannot see.
-//! An honest leader whose beacon node sees another head costs nothing.
-//! What cannot be judged yet is neither accepted nor refused: the round's timeout bounds the wait.
+//! A dishonest value that a node can detect costs a round; docs/decisions/0004-what-makes-a-value-valid.md lists those that a node
+//! cannot detect. An honest leader whose beacon node sees another head costs no round. A value that cannot be judged yet is neither
+//! accepted nor refused: the round's timeout bounds the wait.
 
 mod aggregation;
 mod block;
@@ -17,22 +17,22 @@ use crate::{AttesterDatum, BlockStatus, Content, Duty, DutyKind, Reason, Validat
 pub(crate) use aggregation::{AggregatorView, ContributionView, aggregator, contributions};
 pub(crate) use block::{Alternative, OwnBlock, ProposerView, proposer};
 
-/// The outcome.
+/// The outcome of judging a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Judgement {
-    /// It is valid. The ledger may still refuse it.
+    /// The value is valid. The ledger may still refuse it.
     Accept,
     /// This node does not know enough yet.
     Wait(Reason),
-    /// It is not valid: this node sends no PREPARE for it.
+    /// The value is not valid: this node sends no PREPARE for it.
     Refuse(Reason),
 }
 
 /// Checks a decided value, which this node may never have checked before.
 ///
-/// It checks only what follows from the duty and the cluster's files. If this node's beacon node disagrees about the chain,
-/// the node follows the quorum: so many honest nodes have prepared the value that it cannot be a lie. The ledger says what
-/// may be signed after what was signed before.
+/// Only what follows from the duty and the cluster's files is checked. If the local beacon node disagrees about the chain, this node
+/// follows the quorum, because enough honest nodes have checked and prepared the value. The ledger still decides whether signing the
+/// value is safe, given the earlier signatures.
 pub(crate) fn decision(
     content: &Content,
     duty: Duty,
@@ -77,16 +77,16 @@ pub(crate) fn decision(
 pub(crate) struct AttesterView<'a> {
     pub(crate) spec: &'a Spec,
     pub(crate) slot: Slot,
-    /// The validators on duty as the own beacon node tells it; none while unknown.
+    /// The validators on duty according to the local beacon node; none while unknown.
     pub(crate) on_duty: Option<&'a BTreeMap<GroupKey, AttesterDuty>>,
-    /// What the own beacon node would sign.
+    /// The attestation data from the local beacon node.
     pub(crate) own: Option<&'a AttestationData>,
-    /// What the own beacon node says of the block that is voted for; none while it has not said anything.
+    /// The local beacon node's status of the proposed head block; none until the beacon node has responded.
     pub(crate) head: Option<BlockStatus>,
-    /// The checkpoint that this block descends from, where the own beacon node has it on another branch than its own head.
+    /// The checkpoint that the proposed head descends from, if the local beacon node has that block on another branch than its own head.
     pub(crate) checkpoint_of_head: Option<Root>,
-    /// Whether more rounds have passed than there may be liars: from then on validators may be left out, and any head will do
-    /// that the own beacon node does not know to be unverified.
+    /// Whether the weaker rules hold, which takes at least f + 1 rounds. Validators may then be left out, and any head is accepted that
+    /// the local beacon node does not know to be unverified.
     pub(crate) is_late: bool,
 }
 
@@ -112,20 +112,21 @@ pub(crate) fn attester(set: &BTreeMap<GroupKey, AttesterDatum>, view: &AttesterV
     }
 }
 
-/// Heads may differ. But a vote for a block that does not exist is lost, and there is only one in an epoch. What the own
-/// beacon node knows to be unverified stays out however late it is: otherwise one execution client could speak for all.
+/// Heads may differ. But an attestation to a block that does not exist is lost, and a validator attests only once an epoch. A block
+/// that the local beacon node knows to be unverified is not accepted in any round: otherwise one execution client could decide for the
+/// whole cluster.
 fn head(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_>) -> Judgement {
     if [own.beacon_block_root, own.target.root].contains(&data.beacon_block_root) {
         return Judgement::Accept;
     }
-    // No honest beacon node gives such a vote and the network rejects it, so this rule never weakens.
+    // No honest beacon node produces such an attestation and the network rejects it, so this rule holds in every round.
     if view.checkpoint_of_head.is_some_and(|checkpoint| checkpoint != data.target.root) {
         return Judgement::Refuse(Reason::HeadOffTarget);
     }
     match view.head {
         None => Judgement::Wait(Reason::HeadUnknown),
         Some(BlockStatus::Optimistic) => Judgement::Wait(Reason::BlockOptimistic),
-        // Whether it is of the vote's own slot is not known either, and then it must not speak of a payload.
+        // An unknown block may be of the attestation's own slot, so the attestation must not claim that its payload is present.
         Some(BlockStatus::Unknown) if !view.is_late || data.index.0 != 0 => {
             Judgement::Refuse(Reason::HeadUnknown)
         }
@@ -133,8 +134,9 @@ fn head(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_>) 
     }
 }
 
-/// From Gloas on the index says whether the payload of the block was there. Of a block of the vote's own slot it cannot be, and
-/// the network rejects a vote that says so; of an older one honest nodes may see it at different moments.
+/// From Gloas on, the index states whether the head block's payload was present. For a block of the attestation's own slot the payload
+/// cannot be present yet, and the network rejects an attestation that claims so. Honest nodes may see the payload of an older block at
+/// different moments.
 fn payload(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_>) -> Judgement {
     let is_same_block = data.beacon_block_root == own.beacon_block_root;
     if is_same_block && data.index != own.index && !view.is_late {
@@ -149,7 +151,7 @@ fn payload(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_
     }
 }
 
-/// What is wrong whatever the chain says.
+/// The checks of attestation data that do not depend on the state of the chain.
 fn intrinsic(
     set: &BTreeMap<GroupKey, AttesterDatum>,
     data: &AttestationData,
@@ -189,19 +191,19 @@ fn membership(
     Ok(())
 }
 
-/// What this node knows when it judges votes on a payload.
+/// What this node knows when it judges payload attestations.
 pub(crate) struct PayloadVoteView<'a> {
     pub(crate) slot: Slot,
-    /// The members of the committee as the own beacon node tells it; none while unknown.
+    /// The members of the committee according to the local beacon node; none while unknown.
     pub(crate) members: Option<&'a BTreeMap<GroupKey, ValidatorIndex>>,
-    /// What the own beacon node would vote.
+    /// The payload attestation data from the local beacon node.
     pub(crate) own: Option<&'a PayloadAttestationData>,
-    /// Whether more rounds have passed than there may be liars: from then on members may be left out, and the payload may have
-    /// come for others and not here.
+    /// Whether the weaker rules hold, which takes at least f + 1 rounds. Members may then be left out, and the value may differ from
+    /// the local view of the payload, which can have reached other nodes but not this one.
     pub(crate) is_late: bool,
 }
 
-/// Judges votes on the payload of the slot's block. None of them can be slashed, so a wrong one only costs its reward.
+/// Judges the payload attestations for a slot. They are not slashable, so a wrong one costs only its reward.
 pub(crate) fn payload_votes(
     votes: &BTreeMap<GroupKey, PayloadAttestationData>,
     view: &PayloadVoteView<'_>,
@@ -227,7 +229,7 @@ pub(crate) fn payload_votes(
     }
 }
 
-/// What is wrong with them whatever the chain says.
+/// The checks of payload attestations that do not depend on the state of the chain.
 fn intrinsic_payload_votes(
     votes: &BTreeMap<GroupKey, PayloadAttestationData>,
     slot: Slot,

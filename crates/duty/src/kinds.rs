@@ -1,7 +1,7 @@
 //! What differs from one kind of duty to the next: one file for each kind, or for two that belong together.
 //!
-//! The engine does the same for all kinds: it agrees, asks the ledger, gathers signatures, publishes. Where a kind has
-//! its own way it asks the kind's [`Steps`], which only look at what the node knows and say what is to be done.
+//! The engine does the same for all kinds: it reaches consensus, requests a permit from the ledger, gathers signatures and publishes.
+//! For whatever is specific to a kind it calls the kind's [`Steps`], which only read the node's state and return what is to be done.
 
 mod aggregator;
 mod attester;
@@ -42,14 +42,14 @@ pub(crate) struct View<'a> {
     pub(crate) window: &'a Window,
     pub(crate) schedule: &'a Schedule,
     pub(crate) duties: &'a Duties,
-    /// Whether they read several contributions of one validator, of the peers that told.
+    /// For each peer that reported it: whether the peer accepts several sync contributions for one validator.
     pub(crate) plural_readers: &'a BTreeMap<PeerIndex, bool>,
-    /// What the nodes' preferences have in common, once they have agreed on it.
+    /// The priorities that the nodes have in common, once the cluster has agreed on them.
     pub(crate) common: Option<&'a CommonPriorities>,
     pub(crate) now: Time,
 }
 
-/// What one kind of duty does in its own way. By default, a kind has nothing to agree on, to sign or to publish.
+/// The behaviour that is specific to one kind of duty. By default, a kind has nothing to agree on, to sign or to publish.
 pub(crate) trait Steps: Sync {
     /// The seats for which this node would do the duty.
     fn seats(&self, _view: View<'_>, _slot: Slot) -> Vec<Seat> {
@@ -76,7 +76,7 @@ pub(crate) trait Steps: Sync {
         Judgement::Refuse(Reason::WrongKindOfValue)
     }
 
-    /// The answer to the validator client. For a slashable duty, `permitted` has the signing roots that the ledger permits.
+    /// The response to the validator client. For a slashable duty, `permitted` has the signing roots that the ledger permits.
     fn answer(
         &self,
         _decision: &Content,
@@ -86,12 +86,12 @@ pub(crate) trait Steps: Sync {
         Err(Reason::NotTheDecidedValue)
     }
 
-    /// Why the validator client will never get an answer, if that is known.
+    /// Why the validator client's request can never be fulfilled, if that is known.
     fn why_it_cannot_come(&self, _view: View<'_>, _slot: Slot, _question: &Question) -> Option<Reason> {
         None
     }
 
-    /// Whether a peer's partial signature may belong to the duty, as far as this node can tell without the decision.
+    /// Whether a peer's partial signature may belong to the duty, as far as this node can check without the decision.
     fn is_signed(&self, _view: View<'_>, _slot: Slot, _key: &GroupKey, _signed: &Signed) -> bool {
         false
     }
@@ -115,11 +115,11 @@ pub(crate) trait Steps: Sync {
 /// A value that is to be judged.
 pub(crate) struct Proposed<'a> {
     pub(crate) content: &'a Content,
-    /// The agreement, with what this node's own beacon node has reported.
+    /// The agreement, with what the local beacon node has reported.
     pub(crate) agreement: &'a Agreement,
     /// Whether the weaker rules hold, as [`Agreement::is_late`] decides.
     pub(crate) is_late: bool,
-    /// Whether f + 1 peers have prepared it, so that an honest one has accepted it.
+    /// Whether f + 1 peers have prepared the value, so that an honest peer has accepted it.
     pub(crate) is_vouched_for: bool,
 }
 
@@ -129,7 +129,7 @@ pub(crate) struct Submitted {
     pub(crate) key: GroupKey,
     pub(crate) signed: Signed,
     pub(crate) signature: SignatureBytes,
-    /// The selection proof inside.
+    /// The selection proof inside an aggregate or a contribution.
     pub(crate) selection: Option<(Signed, SignatureBytes)>,
 }
 
@@ -223,7 +223,7 @@ impl<'a> View<'a> {
         state.into_iter().flat_map(|state| state.signatures.all_complete())
     }
 
-    /// Whether the complete signature of the seat is here, or of any.
+    /// Whether this node has the complete signature of the seat or, if no seat is given, of any seat.
     fn is_complete(self, slot: Slot, kind: DutyKind, seat: Option<&Seat>) -> bool {
         match seat {
             Some(seat) => self.duties.signature(Duty::new(slot, kind), seat).is_some(),
@@ -231,8 +231,8 @@ impl<'a> View<'a> {
         }
     }
 
-    /// What this node's own beacon node knows of the block; `None` until it has answered. No event tells that an optimistic
-    /// head was verified, so the engine asks about such a head.
+    /// The local beacon node's status of the block; `None` until the beacon node has responded. No event reports that an optimistic
+    /// head was verified, so the engine requests the status of such a head.
     fn block_status(self, slot: Slot, agreement: &Agreement, root: &Root) -> Option<BlockStatus> {
         let head = self.schedule.head().filter(|head| head.root == *root && !head.is_optimistic);
         let announced = head.map(|head| BlockStatus::Known { is_of_slot: head.slot == slot });
@@ -240,7 +240,7 @@ impl<'a> View<'a> {
     }
 }
 
-/// The duty of making the selection proofs for this one, which aggregates.
+/// The duty that makes the selection proofs for an aggregation duty.
 pub(crate) fn proving(aggregating: Duty) -> Duty {
     let kind = match aggregating.kind {
         DutyKind::Aggregator => DutyKind::PrepareAggregator,
@@ -249,7 +249,7 @@ pub(crate) fn proving(aggregating: Duty) -> Duty {
     Duty::new(aggregating.slot, kind)
 }
 
-/// The duty that aggregates, of the one that makes its selection proofs.
+/// The aggregation duty that uses the selection proofs of `proving`.
 pub(crate) fn aggregating(proving: Duty) -> Duty {
     let kind = match proving.kind {
         DutyKind::PrepareAggregator => DutyKind::Aggregator,

@@ -10,34 +10,34 @@ use crate::{Content, Duty, DutyKind, Reason, Seat};
 /// How far the signatures of one validator came.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Progress {
-    /// The own validator client signed.
+    /// The local validator client signed.
     pub(crate) own_partial: bool,
     /// The group signature is complete.
     pub(crate) complete: bool,
-    /// A block could not be asked for.
+    /// No block could be requested, because the RANDAO reveal is incomplete.
     pub(crate) randao_incomplete: bool,
-    /// The beacon node has told the duties of the slot.
+    /// The beacon node has reported the duties of the slot.
     pub(crate) duties_known: bool,
-    /// Different things that shares have signed.
+    /// How many different roots the shares have signed.
     pub(crate) roots: usize,
-    /// Shares that have signed anything.
+    /// How many shares have signed anything.
     pub(crate) shares: usize,
-    /// Partial signatures that make a group signature.
+    /// How many partial signatures make a group signature.
     pub(crate) threshold: usize,
-    /// What is missing of other duties: selections, the decided attestation or a sync committee message.
+    /// What this duty still needs from other duties: selections, the decided attestation or a sync committee message.
     pub(crate) prerequisite: Option<Reason>,
-    /// What took the duty's time.
+    /// What delayed the duty.
     pub(crate) delays: Delays,
 }
 
-/// What took the time of a duty. The step at which the time ran out is not to blame for it.
+/// What delayed a duty. A miss is attributed to the delay, not to the step at which the time ran out.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Delays {
-    /// The own beacon node built the block too late.
+    /// The local beacon node built the block too late.
     pub(crate) block_late: bool,
     /// The decision left too little time to sign.
     pub(crate) decided_late: bool,
-    /// The duty is one of the sync committee, and the head of its slot was not verified.
+    /// The duty is a sync committee duty, and the head of its slot was not verified.
     pub(crate) head_optimistic: bool,
     /// Peers whose partial signature came only after the deadline.
     pub(crate) late_shares: usize,
@@ -46,9 +46,9 @@ pub(crate) struct Delays {
 /// Why a duty was not done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MissCause<'a> {
-    /// The step at which it stopped, as a reason.
+    /// The step at which the duty stopped, as a reason.
     pub(crate) reason: Reason,
-    /// What the ledger said, if it stopped there.
+    /// The ledger's refusal, if the duty stopped at the ledger.
     pub(crate) refusal: Option<&'a Refusal>,
 }
 
@@ -58,7 +58,7 @@ impl From<Reason> for MissCause<'_> {
     }
 }
 
-/// Why the duty was not done; by one seat where one is named.
+/// Why the duty was not done, for one seat if a seat is given.
 pub(crate) fn miss_cause<'a>(
     duty: Duty,
     seat: Option<&Seat>,
@@ -137,7 +137,7 @@ fn undecided(duty: Duty, agreement: &Agreement, progress: Progress) -> MissCause
     reason.into()
 }
 
-/// Why a decided duty that no ledger is asked for is not done.
+/// Why a decided duty that needs no permit from the ledger was not done.
 fn decided(duty: Duty, seat: Option<&Seat>, agreement: &Agreement, progress: Progress) -> Reason {
     let holds = |seat: &Seat| match agreement.decision() {
         Some(Content::Aggregator(set)) => set.contains_key(&seat.key),
@@ -149,7 +149,7 @@ fn decided(duty: Duty, seat: Option<&Seat>, agreement: &Agreement, progress: Pro
     if seat.is_some_and(|seat| !holds(seat)) { Reason::OmitsValidators } else { unsigned(duty, progress) }
 }
 
-/// Why there is no complete signature over what is known.
+/// Why there is no complete signature, although the message to sign was known.
 fn unsigned(duty: Duty, progress: Progress) -> Reason {
     let signs_a_head = duty.kind == DutyKind::SyncMessage;
     if !progress.own_partial {

@@ -40,7 +40,7 @@ pub enum Signed {
     Attestation {
         /// The signed data.
         data: AttestationData,
-        /// The attesting validator, where the sender told it.
+        /// The attesting validator, if the sender included it.
         validator: Option<ValidatorIndex>,
         /// Its committee.
         committee: CommitteeIndex,
@@ -61,9 +61,9 @@ pub enum Signed {
     },
     /// An aggregate of a committee's attestations.
     Aggregate(Arc<AggregateAndProof>),
-    /// A sync committee member's word on the head. Slot and validator are not covered by the signature.
+    /// A sync committee message for the head. Slot and validator are not covered by the signature.
     SyncMessage {
-        /// When.
+        /// The slot of the message.
         slot: Slot,
         /// The signed block root.
         block: Root,
@@ -88,21 +88,21 @@ pub enum Signed {
         /// Root of its envelope.
         root: Root,
     },
-    /// A vote on a payload. The validator is not covered by the signature.
+    /// A payload attestation. The validator is not covered by the signature.
     PayloadAttestation {
         /// The signed data.
         data: PayloadAttestationData,
         /// The member of the committee.
         validator: ValidatorIndex,
     },
-    /// What a proposer asks of builders.
+    /// Proposer preferences: the fee recipient and gas limit that builders are to use.
     ProposerPreferences(ProposerPreferences),
-    /// What a proposer shows to a builder.
+    /// A builder authorization, with which a proposer authenticates its requests to a builder.
     BuilderRequest(BuilderRequestAuth),
 }
 
-/// A place for one signature of a duty: a validator and, as it may sit in several sync subcommittees and ask several builders, one
-/// of these.
+/// A place for one signature of a duty. A validator usually has one seat. It has several if it sits in several sync subcommittees, or
+/// sends requests to several builders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Seat {
     /// The validator.
@@ -119,7 +119,7 @@ impl From<GroupKey> for Seat {
 }
 
 impl Signed {
-    /// The root under which partial signatures of the same thing meet (last column of docs/protocol/wire.md 3.1).
+    /// The root by which partial signatures of the same message are grouped (last column of docs/protocol/wire.md 3.1).
     pub fn root(&self) -> Root {
         match self {
             Signed::Attestation { data, .. } => data.root(),
@@ -138,7 +138,7 @@ impl Signed {
         }
     }
 
-    /// The domain it is signed in on the chain of `spec` (docs/protocol/wire.md 5.3).
+    /// The message's signing domain on the chain of `spec` (docs/protocol/wire.md 5.3).
     pub fn domain(&self, spec: &Spec) -> Domain {
         match self {
             Signed::Attestation { data, .. } => spec.domain(DomainType::BeaconAttester, data.target.epoch),
@@ -174,7 +174,7 @@ impl Signed {
         }
     }
 
-    /// The seat it is for.
+    /// The seat that the message is for.
     pub fn seat(&self, key: GroupKey) -> Seat {
         let subcommittee = match self {
             Signed::SyncSelection { data, .. } => data.subcommittee_index,
@@ -193,8 +193,8 @@ impl Signed {
         eth::signing_root(self.object_root(spec), self.domain(spec))
     }
 
-    /// The root of what is signed in the fork in force: [`Signed::root`], but for Gloas, which hashes the same aggregate
-    /// otherwise. Decoding has refused aggregates of forks that are not built in.
+    /// The root of the message in the fork of its slot. This equals [`Signed::root`], except that Gloas hashes aggregates differently.
+    /// Decoding has already refused aggregates of forks that are not built in.
     fn object_root(&self, spec: &Spec) -> Root {
         match self {
             Signed::Aggregate(aggregate) => {

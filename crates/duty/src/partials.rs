@@ -10,25 +10,24 @@ use crate::{Combination, Combine, Duty, DutyKind, Partial, PartialSet, Seat, Sig
 
 /// The partial signatures of one duty.
 ///
-/// A share has one signature per seat: an honest node signs one thing per duty, so a second one is a fault and
-/// cannot displace the first. Hence memory is bounded by seats × shares, and where a single validator has the
-/// duty by shares alone.
+/// A share has one signature per seat: an honest node signs one message per duty, so a second signature is a fault and cannot displace
+/// the first. Hence memory is bounded by seats × shares, and by the shares alone if a single validator has the duty.
 #[derive(Debug, Default)]
 pub(crate) struct PartialSignatures {
     seats: BTreeMap<Seat, Gathered>,
-    /// For how many seats a share can sign. Where one validator has the duty, a peer cannot fill the memory with signatures for
-    /// others.
+    /// For how many seats a share can sign. If only one validator has the duty, this keeps a peer from filling the memory with
+    /// signatures for other validators.
     most_seats: usize,
-    /// Whether what a share has signed may be replaced: a reorganisation changes the block on which a proposer's preferences
-    /// depend. Nothing else may change.
+    /// Whether a share's signature may be replaced. This is true only for proposer preferences, because a reorganisation changes the
+    /// block on which they depend.
     may_change: bool,
 }
 
-/// Validators for which a share can sign the RANDAO reveal or the preferences of one slot's proposer. Nodes sign them before the
+/// For how many validators a share can sign the RANDAO reveal or the proposer preferences of one slot. Nodes sign these before the
 /// slot, and a reorganisation of the chain may then make another validator the proposer.
 const PROPOSERS: usize = 4;
 
-/// Builders that a proposer can ask for a payload.
+/// The most builders from which a proposer can request a payload.
 pub const BUILDERS_MAX: usize = 8;
 
 #[derive(Debug, Default)]
@@ -37,9 +36,10 @@ struct Gathered {
     partials: BTreeMap<ShareIndex, Box<Stored>>,
     /// Shares whose signature turned out to be wrong.
     culprits: BTreeSet<ShareIndex>,
-    /// The signing root that is being combined, and of how many partials.
+    /// The signing root that is being combined, and the number of partial signatures used.
     combining: Option<(Root, usize)>,
-    /// How many partials failed to combine without a culprit. The same ones would fail again.
+    /// The number of partial signatures in the last attempt to combine that found no culprit. Another attempt needs more, because the
+    /// same signatures would fail again.
     fruitless: usize,
     complete: Option<Box<Complete>>,
     /// Whether the beacon node took the complete signature.
@@ -66,24 +66,24 @@ pub(crate) struct Complete {
 /// The result of adding a partial signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Added {
-    /// It is new.
+    /// The signature is new.
     New,
-    /// It was here before.
+    /// The signature was already stored.
     Known,
     /// The share has signed something else, or signed wrongly, before.
     Conflicting,
-    /// The share has signed for as many others as can have the duty.
+    /// The share has already signed for as many other seats as can have the duty.
     OtherValidator,
 }
 
 /// What is known of a share's signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SignatureStatus {
-    /// Nothing.
+    /// No stored signature of the share rules this one out.
     New,
-    /// That very one.
+    /// The same signature is stored.
     Known,
-    /// One over something else.
+    /// A signature of the share over another root is stored.
     Otherwise,
 }
 
@@ -134,7 +134,7 @@ impl PartialSignatures {
         others.count() >= self.most_seats
     }
 
-    /// What can be combined now: a threshold of shares over one root, not combined or being combined yet.
+    /// Starts combining for each seat where a threshold of shares has signed one root that is neither combined nor being combined.
     pub(crate) fn ready(&mut self, threshold: usize) -> Vec<(Seat, Combine)> {
         let mut ready = Vec::new();
         for (seat, gathered) in &mut self.seats {
@@ -165,7 +165,7 @@ impl PartialSignatures {
         self.seats.get(seat).is_some_and(|gathered| gathered.is_published)
     }
 
-    /// The outcome of combining will never come: it may be tried again.
+    /// Notes that the result of combining will never arrive, so that combining may be tried again.
     pub(crate) fn give_up_combining(&mut self, seat: &Seat) {
         if let Some(gathered) = self.seats.get_mut(seat) {
             gathered.combining = None;
@@ -177,7 +177,7 @@ impl PartialSignatures {
         let gathered = self.seats.get_mut(&seat)?;
         let (root, count) = gathered.combining.take()?;
         let Combination { signature, culprits } = combination;
-        // What is over the root is looked up before the culprits go: they may be all that was left.
+        // The signed message is looked up before the culprits' signatures are removed, because no other signature may be left.
         let signed = gathered.over(root);
         gathered.fruitless = if culprits.is_empty() { count } else { 0 };
         for culprit in culprits {
@@ -189,7 +189,7 @@ impl PartialSignatures {
         Some(complete)
     }
 
-    /// Takes in a complete signature that was verified; false if there is one.
+    /// Stores a verified complete signature. Returns false, and changes nothing, if the seat already has one.
     pub(crate) fn learn(&mut self, seat: Seat, complete: &Complete) -> bool {
         let known = &mut self.seats.entry(seat).or_default().complete;
         let is_new = known.is_none();
@@ -207,13 +207,13 @@ impl PartialSignatures {
         self.seats.iter().filter_map(|(seat, gathered)| Some((seat, gathered.complete.as_deref()?)))
     }
 
-    /// How many different things shares have signed for the seat.
+    /// How many different roots the shares have signed for the seat.
     pub(crate) fn roots(&self, seat: &Seat) -> usize {
         let partials = self.seats.get(seat).into_iter().flat_map(|gathered| gathered.partials.values());
         partials.map(|stored| stored.root).collect::<BTreeSet<Root>>().len()
     }
 
-    /// The most different things shares have signed for any one seat.
+    /// The largest number of different roots that the shares have signed for any one seat.
     pub(crate) fn most_roots(&self) -> usize {
         self.seats.keys().map(|seat| self.roots(seat)).max().unwrap_or_default()
     }
@@ -223,7 +223,7 @@ impl PartialSignatures {
         self.seats.get(seat).map(|gathered| gathered.partials.keys().copied().collect()).unwrap_or_default()
     }
 
-    /// What is here of the share's signature over the root.
+    /// How the share's signature over the root compares with the stored one.
     pub(crate) fn signature_status(
         &self,
         seat: &Seat,
@@ -235,7 +235,7 @@ impl PartialSignatures {
         match stored {
             None => SignatureStatus::New,
             Some(stored) if stored.root == root && stored.signature == *signature => SignatureStatus::Known,
-            // A wrong signature over the same root takes nothing away: it is found out when it is verified.
+            // Another signature over the same root is no conflict: if it is wrong, verification will reject it.
             Some(stored) if stored.root == root => SignatureStatus::New,
             Some(_) if self.may_change => SignatureStatus::New,
             Some(_) => SignatureStatus::Otherwise,
@@ -261,7 +261,7 @@ impl PartialSignatures {
         own.collect()
     }
 
-    /// What at least so many shares have signed alike, one thing for each seat.
+    /// For each seat, a message that at least `shares` shares have signed, if there is one.
     pub(crate) fn signed_alike(&self, shares: usize) -> Vec<(GroupKey, Signed)> {
         let alike = |(seat, gathered): (&Seat, &Gathered)| {
             let (root, _) = gathered.root_with(shares)?;
@@ -278,8 +278,8 @@ impl PartialSignatures {
 }
 
 impl Gathered {
-    /// What is signed over the root. The fields a signature does not cover may differ from share to share; those of
-    /// the first are taken, and the publishing node prefers what it knows itself.
+    /// The signed message with that root. Fields that the signature does not cover may differ from share to share. Those of the first
+    /// share are taken, and the publishing node prefers the values that it knows itself.
     fn over(&self, root: Root) -> Option<Signed> {
         self.partials.values().find(|stored| stored.root == root).map(|stored| stored.signed.clone())
     }
@@ -300,8 +300,8 @@ impl PartialSet {
         PartialSet { duty, partials: BTreeMap::from([(key, partial)]) }
     }
 
-    /// As many sets as are needed: each has at most one signature per validator, so what a validator signs for several
-    /// subcommittees travels apart, that for the last one first (docs/protocol/wire.md 5.4).
+    /// Splits the signatures into as many sets as are needed. A set has at most one signature per validator, so a validator's
+    /// signatures for several subcommittees go into separate sets, the last subcommittee first (docs/protocol/wire.md 5.4).
     pub(crate) fn of(duty: Duty, partials: Vec<(GroupKey, Partial)>) -> Vec<PartialSet> {
         let mut validators: BTreeMap<GroupKey, BTreeMap<SubcommitteeIndex, Partial>> = BTreeMap::new();
         for (key, partial) in partials {

@@ -1,7 +1,7 @@
-//! What the cluster has asked of builders for coming proposals, and which gas limit a node asks for (Gloas).
+//! The cluster's proposer preferences for coming proposals, and the gas limit that this node puts in them (Gloas).
 //!
-//! The network takes only the first preferences of a proposal, and bids for the slot have to follow them. So once they are
-//! published they hold, whatever has changed since.
+//! The network accepts only the first proposer preferences for a proposal, and bids for the slot have to follow them. So published
+//! proposer preferences stay in force, whatever has changed since.
 
 use std::collections::BTreeMap;
 
@@ -9,14 +9,14 @@ use cluster::GroupKey;
 use eth::{ProposerPreferences, SignedProposerPreferences, Slot};
 use qbft::PeerIndex;
 
-/// The most preferences that are kept for a slot. Each reorganisation that changes the dependent root adds one.
+/// The most proposer preferences that are kept for a slot. Each reorganisation that changes the dependent root adds one entry.
 const MAX_BRANCHES: usize = 8;
 
-/// The published preferences, and those that peers have signed. The owner passes only slots within a few epochs, and calls
+/// The published proposer preferences, and those that peers have signed. The owner passes only slots within a few epochs, and calls
 /// [`Preferred::forget_before`].
 #[derive(Clone, Debug, Default)]
 pub struct Preferred {
-    /// For each slot, the ones that were published last come last.
+    /// For each slot, in the order of their latest publication.
     published: BTreeMap<Slot, Vec<(GroupKey, SignedProposerPreferences)>>,
     of_peers: BTreeMap<Slot, BTreeMap<PeerIndex, ProposerPreferences>>,
 }
@@ -27,7 +27,7 @@ fn is_same_proposal(one: &ProposerPreferences, other: &ProposerPreferences) -> b
 }
 
 impl Preferred {
-    /// Takes complete preferences and returns those to publish: the earlier ones, if the proposal has some.
+    /// Takes fully signed proposer preferences and returns those to publish: the earlier ones, if the proposal already has some.
     pub fn publish(
         &mut self,
         key: GroupKey,
@@ -43,18 +43,18 @@ impl Preferred {
         first.1
     }
 
-    /// The published preferences for the same proposal as these.
+    /// The published proposer preferences with the same slot, validator and dependent root as `proposal`.
     pub fn published_for(&self, proposal: &ProposerPreferences) -> Option<ProposerPreferences> {
         let branches = self.published.get(&proposal.proposal_slot)?.iter();
         branches.map(|(_, one)| one.message).find(|one| is_same_proposal(one, proposal))
     }
 
-    /// The preferences that were published last for the slot.
+    /// The proposer preferences that were published last for the slot.
     pub fn latest(&self, slot: Slot) -> Option<SignedProposerPreferences> {
         self.published.get(&slot)?.last().map(|(_, one)| *one)
     }
 
-    /// All published preferences. Publishing them in this order restores them.
+    /// All published proposer preferences. Publishing them in this order restores them.
     pub fn all(&self) -> impl Iterator<Item = &(GroupKey, SignedProposerPreferences)> {
         self.published.values().flatten()
     }
@@ -66,10 +66,10 @@ impl Preferred {
 
     /// Whether this node gives up the scheduled gas limit of `wanted` for the one in the validator's registration.
     ///
-    /// Earlier releases, validator clients and nodes whose beacon node has another schedule do not sign the scheduled limit.
-    /// The registered one is the only limit that all nodes know, and preferences with it are better than none. So a node gives
-    /// way if nothing is published and a peer has signed any other limit. Peers that agree are not counted, because their
-    /// signatures may be wrong. Ask only after the peers have had time to sign, or the fastest peer decides alone.
+    /// Earlier releases, validator clients and nodes whose beacon node has another schedule do not sign the scheduled limit. The
+    /// registered limit is the only one that all nodes know, and proposer preferences with that limit are better than none. So a node
+    /// gives way if nothing is published and a peer has signed any other limit. Peers that agree are not counted, because their
+    /// signatures may be wrong. Call this only after the peers have had time to sign, or the fastest peer decides alone.
     pub fn gives_way(&self, wanted: &ProposerPreferences) -> bool {
         let has_other_limit = |signed: &ProposerPreferences| {
             signed != wanted
@@ -79,7 +79,7 @@ impl Preferred {
         self.published_for(wanted).is_none() && of_peers.any(has_other_limit)
     }
 
-    /// Forgets all about earlier slots.
+    /// Forgets everything about earlier slots.
     pub fn forget_before(&mut self, slot: Slot) {
         self.published = self.published.split_off(&slot);
         self.of_peers = self.of_peers.split_off(&slot);

@@ -1,4 +1,4 @@
-//! What the peers' preferences have in common: the score of docs/protocol/wire.md 4.8.
+//! The priorities that the peers have in common, scored as in docs/protocol/wire.md 4.8.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ pub const VERSIONS: &str = "version";
 pub const PROTOCOLS: &str = "protocol";
 /// The topic of the kinds of blocks that a node takes.
 pub const PROPOSALS: &str = "proposal";
-/// The preference for builders' blocks.
+/// The priority that stands for builders' blocks.
 pub const BUILDER: &str = "builder";
 
 /// A peer names fewer priorities than this per topic.
@@ -16,7 +16,7 @@ pub const MAX_PRIORITIES: usize = 1_000;
 /// The most topics of a peer. Charon has three.
 pub const MAX_TOPICS: usize = 100;
 
-/// What one peer prefers.
+/// The priorities of one peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerPriorities {
     /// The peer's libp2p identity in base58; it fixes the order of processing.
@@ -27,7 +27,7 @@ pub struct PeerPriorities {
     pub topics: Vec<Topic>,
 }
 
-/// The preferences of one peer on one topic.
+/// The priorities of one peer on one topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
     /// The topic.
@@ -36,10 +36,10 @@ pub struct Topic {
     pub priorities: Vec<String>,
 }
 
-/// What one peer prefers, signed by its node.
+/// The priorities of one peer, signed by its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SignedPriorities {
-    /// The preferences.
+    /// The priorities.
     pub preferences: PeerPriorities,
     /// The node's signature.
     pub signature: Vec<u8>,
@@ -48,9 +48,9 @@ pub struct SignedPriorities {
 /// What the peers have in common, as a leader proposes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommonPriorities {
-    /// What peers told the leader.
+    /// The priorities that peers reported to the leader.
     pub reports: Vec<SignedPriorities>,
-    /// What follows from that.
+    /// The scores that follow from the reports.
     pub topics: Vec<Scored>,
 }
 
@@ -61,7 +61,7 @@ impl CommonPriorities {
         topic.into_iter().flat_map(|scored| scored.priorities.iter().map(|(priority, _)| priority.as_str()))
     }
 
-    /// The peers, by their libp2p identities, that have signed a list of the blocks they take without builders' blocks in it.
+    /// The libp2p identities of the peers whose signed list of accepted kinds of blocks lacks builders' blocks.
     pub fn against_builders(&self) -> BTreeSet<&str> {
         let takes_none =
             |topic: &Topic| topic.topic == PROPOSALS && !topic.priorities.iter().any(|kind| kind == BUILDER);
@@ -69,19 +69,19 @@ impl CommonPriorities {
         told.filter(|told| told.topics.iter().any(takes_none)).map(|told| told.peer_id.as_str()).collect()
     }
 
-    /// Whether so many peers take no builders' blocks that the others are fewer than the threshold. The leader chooses whose
-    /// preferences it shows, so a peer that is left out counts for builders.
+    /// Whether so many peers refuse builders' blocks that the others are fewer than the threshold. The leader chooses whose priorities
+    /// it includes, so a peer that is left out counts as accepting builders' blocks.
     pub fn rules_out_builders(&self, peers: usize, threshold: usize) -> bool {
         self.against_builders().len() > peers.saturating_sub(threshold)
     }
 
-    /// Whether the topics are what follows from what peers told for this duty. Their order does not matter.
+    /// Whether all reports are for this duty, and the scored topics follow from them. The order of the topics does not matter.
     pub(crate) fn is_right(&self, duty: crate::Duty, minimum: usize) -> bool {
         let told: Vec<&PeerPriorities> = self.reports.iter().map(|signed| &signed.preferences).collect();
         let by_topic = |scored: &Scored| (scored.topic.clone(), scored.priorities.clone());
         let claimed: BTreeMap<String, _> = self.topics.iter().map(by_topic).collect();
         let is_for_it = told.iter().all(|preferences| preferences.duty == duty);
-        // Any order of topics will do here, if no two have the same place.
+        // Topics are keyed by name, not by hash: any key that is unique to a topic will do here.
         is_for_it
             && claimed.len() == self.topics.len()
             && add_up(&told, minimum, str::to_owned)
@@ -98,13 +98,13 @@ pub struct Scored {
     pub priorities: Vec<(String, i64)>,
 }
 
-/// Why preferences cannot be scored.
+/// Why priorities cannot be scored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PriorityError {
     /// There is nothing to score.
     #[error("no peer sent preferences")]
     Empty,
-    /// Preferences for different duties.
+    /// The priorities are for different duties.
     #[error("the preferences are for different duties")]
     DifferentDuties,
     /// A peer occurs twice.
@@ -124,10 +124,10 @@ pub enum PriorityError {
     TooManyPriorities,
 }
 
-/// Scores the preferences: what at least `minimum` peers name, by position. Topics are ordered by `topic_hash`.
+/// Scores, by position, the priorities that at least `minimum` peers name. Topics are ordered by `topic_hash`.
 ///
 /// # Errors
-/// There are no preferences, or a peer's are unsound; [`PriorityError`] says how.
+/// No peer sent priorities, or a peer's priorities are invalid; see [`PriorityError`].
 pub fn score(
     preferences: &[PeerPriorities],
     minimum: usize,
@@ -184,10 +184,10 @@ fn check(preferences: &[&PeerPriorities]) -> Result<(), PriorityError> {
 }
 
 impl PeerPriorities {
-    /// Checks the preferences of one peer.
+    /// Checks the priorities of one peer.
     ///
     /// # Errors
-    /// They are too many, or one is named twice.
+    /// There are too many topics or priorities, or one is named twice.
     pub fn check(&self) -> Result<(), PriorityError> {
         if self.topics.len() > MAX_TOPICS {
             return Err(PriorityError::TooManyTopics);

@@ -15,7 +15,7 @@ pub enum Reason {
     TooEarly,
     /// The duty's deadline has passed.
     Expired,
-    /// The node's beacon node did not deliver what was to be agreed on.
+    /// The local beacon node did not deliver the value that was to be agreed on.
     BeaconNodeSilent,
     /// Too few peers took part for a decision.
     Undecided,
@@ -49,15 +49,15 @@ pub enum Reason {
     WrongSlot,
     /// Source or target epoch are not the slot's.
     WrongEpoch,
-    /// Source or target are not what the own beacon node says.
+    /// Source or target differ from those of the local beacon node.
     CheckpointsDiffer,
     /// The duties of the slot are not known yet.
     DutiesUnknown,
-    /// The own beacon node has not been heard yet.
+    /// The local beacon node has not responded yet.
     OwnViewMissing,
     /// The block is by another proposer.
     WrongProposer,
-    /// The block's parent is unknown to the own beacon node.
+    /// The block's parent is unknown to the local beacon node.
     ParentUnknown,
     /// The block's RANDAO reveal is not the validator's.
     WrongRandao,
@@ -67,7 +67,7 @@ pub enum Reason {
     LedgerRefusesValue,
     /// The node started while the duty may have been under way.
     StartedLate,
-    /// Too few partial selection proofs to tell who aggregates.
+    /// Too few partial selection proofs to determine who aggregates.
     SelectionsMissing,
     /// The validator does not aggregate in this slot.
     NotAnAggregator,
@@ -81,9 +81,9 @@ pub enum Reason {
     OtherBlock,
     /// Validators of one committee are given different aggregates.
     AggregatesDiffer,
-    /// The aggregate lacks votes that the own beacon node has.
+    /// The aggregate lacks attestations that the local beacon node has.
     ThinAggregate,
-    /// The own share has signed something else for the duty.
+    /// This node's share has signed something else for the duty.
     SignedOtherwise,
     /// The block is a builder's, and the cluster wants none.
     BuilderNotWanted,
@@ -93,56 +93,56 @@ pub enum Reason {
     LedgerUnwitnessed,
     /// The node runs twice, and this is the newer process.
     RunTwice,
-    /// New key shares sign instead of these.
+    /// New key shares sign instead of this node's shares.
     SharesExpired,
-    /// The block that is voted for is unknown to the own beacon node.
+    /// The attested block is unknown to the local beacon node.
     HeadUnknown,
     /// The client put its own partial selection proof where the complete one belongs.
     SelectionIncomplete,
-    /// The own beacon node has not verified the block that is voted for or built on.
+    /// The local beacon node has not verified the block that is attested to or built on.
     BlockOptimistic,
-    /// The vote says of the payload of its block what the own beacon node does not.
+    /// The attestation or payload attestation disagrees with the local beacon node about the block's payload.
     PayloadDiffers,
-    /// The vote says that the payload of a block of its own slot was there.
+    /// The attestation claims that the payload of a block of its own slot was present.
     PayloadTooEarly,
-    /// What the peers are said to have in common does not follow from their preferences.
+    /// The proposed common priorities do not follow from the priorities that peers reported.
     WrongPriorities,
-    /// The block has not as many blobs and proofs as its commitments need.
+    /// The numbers of blobs and proofs do not match the block's commitments.
     BlobsMissing,
-    /// The own beacon node has two blocks after the block's parent.
+    /// The local beacon node has two blocks after the block's parent.
     StaleParent,
     /// The block's bid or payload pays too little.
     PaysTooLittle,
-    /// The vote's head does not descend from its target.
+    /// The attestation's head does not descend from its target.
     HeadOffTarget,
     /// The payload that the block promises is not there.
     PayloadMissing,
-    /// The own beacon node has seen no block of the slot, so there is no payload to vote on.
+    /// The local beacon node has seen no block of the slot, so there is no payload to attest to.
     NoBlock,
-    /// The own beacon node built the block too late for the cluster to agree on it and sign it.
+    /// The local beacon node built the block too late for the cluster to agree on it and sign it.
     BlockLate,
     /// The cluster decided too close to the deadline to sign.
     DecidedLate,
     /// Enough partial signatures arrived, but some only after the deadline.
     PartialsLate,
-    /// Nothing of the sync committee is signed while the own beacon node's head is not verified.
+    /// No sync committee duty is signed while the local beacon node's head is not verified.
     HeadOptimistic,
 }
 
-/// The steps of a duty, in their order: a missed one stopped at one of them.
+/// The steps of a duty, in order. A missed duty stopped at one of these steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Step {
-    /// The beacon node tells who has the duty.
+    /// The beacon node reports who has the duty.
     Schedule,
-    /// Selection proofs tell who aggregates.
+    /// Selection proofs determine who aggregates.
     Select,
-    /// The beacon node tells what to sign.
+    /// The beacon node supplies the value to sign.
     Fetch,
-    /// The cluster agrees on it.
+    /// The cluster agrees on the value.
     Agree,
-    /// The slashing ledger permits it.
+    /// The slashing ledger permits signing the value.
     Permit,
-    /// The validator client signs it.
+    /// The validator client signs the value.
     Sign,
     /// The nodes exchange what their validator clients signed.
     Exchange,
@@ -235,7 +235,7 @@ impl Reason {
         self.entry().0
     }
 
-    /// The step at which a duty stops for it.
+    /// The step at which a duty stops for this reason.
     pub const fn step(self) -> Step {
         match self {
             Reason::NotOurDuty
@@ -297,17 +297,17 @@ impl Reason {
         }
     }
 
-    /// Whether peers had the time to sign a duty that is missed for it. If not, none of them is blamed for a missing signature.
+    /// Whether peers had time to sign a duty that was missed for this reason. If not, no peer is blamed for a missing signature.
     pub const fn peers_could_sign(self) -> bool {
         !matches!(self, Reason::BlockLate | Reason::DecidedLate)
     }
 
-    /// What it means and what to do about it.
+    /// What the reason means and what to do about it.
     pub const fn text(self) -> &'static str {
         self.entry().1
     }
 
-    /// What it means where a duty of that kind stops for it.
+    /// The text for a duty of that kind that stopped for this reason.
     pub const fn text_for(self, kind: DutyKind) -> &'static str {
         match (self, kind) {
             (

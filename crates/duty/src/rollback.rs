@@ -1,9 +1,9 @@
 //! The rollback check: nodes remember what their peers have signed, so that a ledger that was rolled back and a node that
 //! runs twice are noticed (docs/protocol/rollback-check.md).
 //!
-//! Independent parts: `links` knows for which time this node can speak of a peer, `duplicates` finds peers that run twice,
-//! `own_duplicates` tells whether this node does, `trust` whether
-//! its own ledger may be trusted and what may be signed until then.
+//! The parts are independent. `links` tracks since when each peer has reached this node, and `duplicates` finds peers that run twice.
+//! `own_duplicates` decides whether this node runs twice. `trust` decides whether the local ledger may be trusted, and what may be
+//! signed until then.
 
 pub(crate) mod duplicates;
 mod links;
@@ -24,26 +24,26 @@ use links::Links;
 use own_duplicates::OwnDuplicates;
 use trust::{Clearance, Trust};
 
-/// The highest that has been seen of one node's signatures: by validator the epochs of a vote and the slot of a block.
+/// The highest signatures seen from one node: for each validator, the source and target epochs of attestations and the slot of blocks.
 pub type Watermarks = BTreeMap<GroupKey, Watermark>;
 
-/// The highest that has been seen of each peer.
+/// The watermarks of each peer.
 pub type PeerWatermarks = BTreeMap<PeerIndex, Watermarks>;
 
 /// What a node has seen of its peers, as it is kept on disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerMemory {
-    /// The highest that has been seen of each peer.
+    /// The highest signatures seen from each peer.
     pub seen: PeerWatermarks,
     /// Since when the node has listened without a break.
     pub since: Time,
-    /// The peers that were linked to it when this was written, and since when.
+    /// The peers that were linked to the node when this record was written, and since when.
     pub linked: BTreeMap<PeerIndex, Time>,
-    /// When this was written.
+    /// When this record was written.
     pub until: Time,
 }
 
-/// Identifies one process of a node, from its start to its end. The earlier of two is the older one.
+/// Identifies one process of a node, from its start to its end. The older of two processes sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct InstanceId {
     /// When it began, by its own clock.
@@ -52,37 +52,37 @@ pub struct InstanceId {
     pub nonce: [u8; 16],
 }
 
-/// What a node asks each peer twice a slot.
+/// The request that a node sends to each peer twice a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WatermarkQuery {
-    /// The process that asks.
+    /// The process that sends the query.
     pub instance: InstanceId,
-    /// The time in the peer's last answer to this process: only a process that was running then can repeat it.
+    /// The time in the peer's last reply to this process. Only a process that was running then can repeat that time.
     pub echo: Option<Time>,
-    /// Whether it asks what the peer has seen of it.
+    /// Whether the sender requests the watermarks that the peer holds for the sender.
     pub asks: bool,
 }
 
-/// What the peer answers.
+/// A peer's reply to a watermark query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WatermarkReply {
-    /// When it answered, by its own clock; to be repeated in the next query.
+    /// When the peer replied, by the peer's clock. The next query repeats this time.
     pub at: Time,
-    /// What it has seen of the asking node, if that asked.
+    /// The peer's watermarks for the querying node, if the query requested them.
     pub seen: Option<Watermarks>,
-    /// Since when it has listened without a break. Older releases do not tell.
+    /// Since when the peer has listened without a break. Older releases do not report this.
     pub since: Option<Time>,
-    /// Since when the asking node has reached it without a break. Older releases do not tell.
+    /// Since when the querying node has reached the peer without a break. Older releases do not report this.
     pub linked_since: Option<Time>,
-    /// The oldest other process of the same node that is running.
+    /// The oldest other running process of the querying node.
     pub duplicate: Option<InstanceId>,
 }
 
-/// Names a query, so that its answer finds it.
+/// Identifies a query, so that the reply can be matched to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WatermarkQueryId(pub u64);
 
-/// What this node has seen of its peers, and what they have told about it.
+/// What this node has seen of its peers, and what the peers have reported about this node.
 #[derive(Debug)]
 pub(crate) struct RollbackCheck {
     pub(crate) instance: InstanceId,
@@ -91,17 +91,17 @@ pub(crate) struct RollbackCheck {
     /// Since when this node has listened without a break.
     listens_since: Time,
     links: Links,
-    /// When the running process of each peer began, as it says itself.
+    /// When the running process of each peer began, as that process reports.
     peers_began: BTreeMap<PeerIndex, Time>,
-    /// The highest that this process itself has sent to peers.
+    /// The highest signatures that this process has sent to peers.
     sent: Watermarks,
-    /// The highest that another process signed with this node's shares: the ledger learned of it from peers.
+    /// The highest signatures that another process made with this node's shares. The ledger learned of them from peers.
     foreign: Watermarks,
     pub(crate) duplicates: DuplicateDetector,
     pub(crate) trust: Trust,
-    /// What could be signed when this was last compared.
+    /// The clearance at the last call of `has_new_clearance`.
     clearance: Clearance,
-    /// Whether a vote was withheld because its source is too early.
+    /// Whether an attestation was withheld because its source epoch is too early.
     awaits_justification: bool,
     pub(crate) own_duplicates: OwnDuplicates,
     echoes: BTreeMap<PeerIndex, Time>,
@@ -128,7 +128,7 @@ impl RollbackCheck {
         }
     }
 
-    /// Takes in what a former process of this node has seen. After a break of up to `bridged_ns` nothing is missing: peers send
+    /// Restores what a former process of this node has seen. After a break of up to `bridged_ns` nothing is missing, because peers send
     /// their latest signatures again.
     pub(crate) fn remember(&mut self, memory: PeerMemory, bridged_ns: i64) {
         let PeerMemory { seen, since, linked, until } = memory;
@@ -146,15 +146,15 @@ impl RollbackCheck {
         raise(self.seen.entry(peer).or_default(), key, highest);
     }
 
-    /// Takes in which process of a peer is running.
+    /// Notes a peer's query, which shows that the link is alive and which process of the peer is running.
     pub(crate) fn hear(&mut self, peer: PeerIndex, query: &WatermarkQuery, now: Time) {
         self.duplicates.note_query(peer, query, now);
         self.links.hear(peer, now);
         self.peers_began.insert(peer, query.instance.began);
     }
 
-    /// Notes since when a peer has listened, and since when this node has reached it. The first counts only if the peer's clock agrees
-    /// with this node's.
+    /// Notes since when a peer has listened, and since when this node has reached that peer. The listening time counts only if the
+    /// peer's clock agrees with this node's.
     pub(crate) fn note_listening(
         &mut self,
         peer: PeerIndex,
@@ -188,7 +188,7 @@ impl RollbackCheck {
         raise(&mut self.foreign, key, highest);
     }
 
-    /// Whether that may be slashable together with what another process signed: it is at or below what peers saw.
+    /// Whether signing `what` may be slashable together with what another process signed, because it is not above what peers saw.
     pub(crate) fn is_foreign(&self, key: &GroupKey, what: Signable) -> bool {
         self.foreign.get(key).is_some_and(|foreign| foreign.conflicts_with(what))
     }
@@ -208,7 +208,7 @@ impl RollbackCheck {
         self.seen.values().map(Watermarks::len).sum()
     }
 
-    /// The answer to a peer's query.
+    /// The reply to a peer's query.
     pub(crate) fn reply(&self, to: PeerIndex, query: &WatermarkQuery, now: Time) -> WatermarkReply {
         let seen = || self.seen.get(&to).cloned().unwrap_or_default();
         WatermarkReply {
@@ -234,7 +234,7 @@ impl RollbackCheck {
         self.echoes.insert(peer, at);
     }
 
-    /// Whether it is time to query peers: twice a slot, and more often while answers are missing.
+    /// Whether it is time to query peers: twice a slot, and twelve times a slot while nothing slashable may be signed.
     pub(crate) fn is_query_due(&mut self, now: Time, window: &Window) -> bool {
         if now < self.query_at {
             return false;
@@ -245,13 +245,13 @@ impl RollbackCheck {
         true
     }
 
-    /// Whether something else may be signed than when this was last asked.
+    /// Whether the clearance has changed since the last call.
     pub(crate) fn has_new_clearance(&mut self) -> bool {
         let clearance = self.trust.clearance();
         std::mem::replace(&mut self.clearance, clearance) != clearance
     }
 
-    /// Whether these votes or blocks may be signed.
+    /// Checks whether these attestations or blocks may be signed.
     pub(crate) fn allows(&mut self, items: &[Item]) -> Result<(), Reason> {
         if self.own_duplicates.forbid_signing() {
             return Err(Reason::RunTwice);
@@ -264,7 +264,7 @@ impl RollbackCheck {
         refused.map_or(Ok(()), |_| Err(Reason::LedgerUnwitnessed))
     }
 
-    /// Why votes of that epoch may not be signed, if so.
+    /// Why attestations of that epoch may not be signed; none if they may.
     pub(crate) fn withholds(&self, epoch: Epoch) -> Option<Reason> {
         let is_waiting = match self.trust.clearance() {
             Clearance::Nothing => true,
@@ -277,7 +277,7 @@ impl RollbackCheck {
         }
     }
 
-    /// When time alone changes something.
+    /// The next time at which the check must run even if no input arrives.
     pub(crate) fn deadline(&self, now: Time, window: &Window) -> Time {
         self.trust.deadline(now, window).map_or(self.query_at, |at| at.min(self.query_at))
     }

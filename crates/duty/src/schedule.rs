@@ -9,17 +9,17 @@ use qbft::Time;
 use crate::window::Window;
 use crate::{Duty, DutyKind, EpochDuties, Head, PayloadMember, ProposerSlot, SyncMember};
 
-/// The engine asks for the duties of the next epoch in the last slots of an epoch; if it is of Gloas or later, during the whole
-/// epoch before, for builders are to know the proposers' preferences by then.
+/// The engine requests the next epoch's duties in this many last slots of an epoch. If the next epoch is of Gloas or later, the engine
+/// requests them a whole epoch ahead, because builders need the proposer preferences early.
 const AHEAD_SLOTS: u64 = 2;
 
-/// After so many slots without a head event the engine asks for the duties again, because it would not notice a reorganisation.
+/// After this many slots without a head event the engine requests the duties again, because it would not notice a reorganisation.
 const SILENT_SLOTS: u64 = 2;
 
 /// Slots between requests for the duties of a cluster whose validators are not on the chain yet.
 const ABSENT_SLOTS: u64 = 8;
 
-/// Heads of which it is remembered whether they were verified. Duties of the sync committee are reported two slots later.
+/// For how many heads the engine remembers whether they were verified. Sync committee duties are reported two slots later.
 const REMEMBERED_HEADS: usize = 4;
 
 /// The kinds of duties that begin by themselves in their slot.
@@ -36,12 +36,12 @@ const KINDS: [DutyKind; 6] = [
 #[derive(Debug, Default)]
 pub(crate) struct Schedule {
     epochs: BTreeMap<Epoch, Resolved>,
-    /// When the beacon node was last asked for an epoch: at most once a slot, whatever it answers.
+    /// When each epoch's duties were last requested. They are requested at most once a slot, whatever the beacon node responds.
     asked: BTreeMap<Epoch, Time>,
     head: Option<Head>,
     /// Whether the latest heads were optimistic when they were announced, by their slots.
     optimistic: BTreeMap<Slot, bool>,
-    /// The cluster's validators on the chain, as last told.
+    /// The cluster's validators on the chain, as the beacon node last reported them.
     validators: BTreeMap<ValidatorIndex, GroupKey>,
     /// The last slot of each kind that was begun: duties begin in rising slot order, so that what is signed for a
     /// later slot is never overtaken by an earlier one.
@@ -56,14 +56,14 @@ struct Resolved {
     proposer_dependent_root: Root,
     /// Whether a head shows that these duties have changed.
     is_outdated: bool,
-    /// Whether the beacon node did not tell all of these duties. The engine asks again in each slot.
+    /// Whether the beacon node's response lacked some kinds of duties. The engine then repeats the request in each slot.
     is_partial: bool,
     /// The kinds of duties of which nothing is known.
     unknown: BTreeSet<DutyKind>,
-    /// The slot in which the answer came: an answer from before the epoch is asked again in it.
+    /// The slot in which the response came. Duties that were received before their epoch are requested again when the epoch begins.
     resolved_in: Slot,
     attesters: BTreeMap<Slot, BTreeMap<GroupKey, AttesterDuty>>,
-    /// The attesters by what they are called in an attestation.
+    /// The attesters' keys by slot and validator index, which is how an attestation identifies its attester.
     keys: BTreeMap<(Slot, ValidatorIndex), GroupKey>,
     proposers: BTreeMap<Slot, ProposerSlot>,
     sync_members: BTreeMap<GroupKey, SyncMember>,
@@ -74,7 +74,7 @@ struct Resolved {
 type PayloadCommittees = BTreeMap<Slot, BTreeMap<GroupKey, ValidatorIndex>>;
 
 impl Resolved {
-    /// What was not told this time stays as it was.
+    /// Keeps the former duties of every kind that the new response lacks.
     fn complete_with(&mut self, former: Resolved) {
         let is_former = |kind| self.unknown.contains(&kind) && !former.unknown.contains(&kind);
         let (attesters, proposers, sync_members) =
@@ -134,8 +134,8 @@ impl Schedule {
         if slot == Slot(0) { &NO_MEMBERS } else { self.sync_committee(window, slot) }
     }
 
-    /// The cluster's members of the sync committee that may sign in the slot: the one of the next slot's epoch. Prysm signs
-    /// the genesis, too.
+    /// The cluster's members of the sync committee that may sign in the slot, which is the committee of the next slot's epoch. This
+    /// includes slot 0, because Prysm signs the genesis block too.
     pub(crate) fn sync_committee(&self, window: &Window, slot: Slot) -> &BTreeMap<GroupKey, SyncMember> {
         let epoch = window.spec().epoch_of(Slot(slot.0.saturating_add(1)));
         self.epochs.get(&epoch).map_or(&NO_MEMBERS, |resolved| &resolved.sync_members)
@@ -158,7 +158,7 @@ impl Schedule {
         self.validators.get(&validator).copied()
     }
 
-    /// Whether the beacon node has told which of the cluster's validators are on the chain.
+    /// Whether the beacon node has reported that any of the cluster's validators is on the chain.
     pub(crate) fn knows_validators(&self) -> bool {
         !self.validators.is_empty()
     }
@@ -206,7 +206,7 @@ impl Schedule {
         self.quiet_until = None;
     }
 
-    /// Sets the head. If it shows that duties have changed, the engine asks for them again.
+    /// Sets the head. If the head shows that duties have changed, the engine requests them again.
     pub(crate) fn set_head(&mut self, window: &Window, head: Head) {
         let epoch = window.spec().epoch_of(head.slot);
         self.outdate_if_moved(epoch, head.previous_dependent_root);
@@ -226,7 +226,8 @@ impl Schedule {
         self.optimistic.range(..=slot).next_back().is_some_and(|(_, is_optimistic)| *is_optimistic)
     }
 
-    /// Which of the two roots fixes proposers depends on the fork and on the beacon node's version of the endpoint.
+    /// Which of the head's two dependent roots determines the proposers depends on the fork and on the beacon node's version of the
+    /// endpoint.
     fn outdate_if_proposers_moved(&mut self, epoch: Epoch, head: &Head) {
         let Some(resolved) = self.epochs.get_mut(&epoch) else { return };
         let root = resolved.proposer_dependent_root;
@@ -255,7 +256,7 @@ impl Schedule {
         self.head.as_ref()
     }
 
-    /// The epochs to ask the beacon node for now; each is asked for at most once a slot.
+    /// The epochs whose duties are to be requested from the beacon node now; each is requested at most once a slot.
     pub(crate) fn wanted(&mut self, window: &Window, now: Time) -> Vec<Epoch> {
         let slot = window.slot_at(now);
         let epoch = window.spec().epoch_of(slot);
@@ -283,21 +284,21 @@ impl Schedule {
         wanted
     }
 
-    /// Whether the duties must be asked for again: a reorganisation changed them, or would go unnoticed. For a cluster without
-    /// validators on the chain the beacon node gives no dependent root. The engine asks less often then.
+    /// Whether the duties must be requested again: they are incomplete, or a reorganisation changed them or would go unnoticed. For a
+    /// cluster without validators on the chain the beacon node gives no dependent root, and the engine repeats the request less often.
     fn needs_resolving(&self, resolved: &Resolved, slot: Slot) -> bool {
         let is_time =
             self.knows_validators() || slot.0 >= resolved.resolved_in.0.saturating_add(ABSENT_SLOTS);
         resolved.is_outdated || resolved.is_partial || resolved.attester_dependent_root.is_zero() && is_time
     }
 
-    /// Whether the beacon node is asked again for the duties of the slot: those that are known may be outdated.
+    /// Whether the slot's duties are being requested again, because the known ones may be outdated.
     pub(crate) fn is_asked_again(&self, window: &Window, slot: Slot, now: Time) -> bool {
         self.is_stale(window, window.spec().epoch_of(slot), window.slot_at(now))
     }
 
-    /// Whether the duties of the running epoch are missing, outdated by a reorganisation, or from before the epoch began, or
-    /// whether there was no head event that could show it.
+    /// Whether the duties of the current epoch are missing, outdated by a reorganisation, or from before the epoch began, or whether
+    /// there was no recent head event that could show a reorganisation.
     fn is_stale(&self, window: &Window, epoch: Epoch, slot: Slot) -> bool {
         self.epochs.get(&epoch).is_none_or(|resolved| {
             self.needs_resolving(resolved, slot)
@@ -356,14 +357,14 @@ impl Schedule {
             DutyKind::PayloadAttestation => {
                 self.payload_committee(window, duty.slot).is_some_and(|members| !members.is_empty())
             }
-            // From Gloas on proposers tell builders their preferences instead.
+            // From Gloas on, proposer preferences replace builder registrations.
             DutyKind::BuilderRegistration => self.knows_validators() && !is_since_gloas(window, duty.slot),
             _ => false,
         }
     }
 
-    /// A duty begins when it is due; signing the head already when the block of the slot is the head, unless that very
-    /// head tells that others are on duty.
+    /// A duty begins when it is due. A duty that signs the head begins earlier, as soon as the slot's block is the head, unless that
+    /// head shows that the duties have changed.
     fn may_begin(&self, window: &Window, duty: Duty, now: Time) -> bool {
         let head_is_here = self.head.is_some_and(|head| head.slot >= duty.slot);
         let is_outdated =
@@ -372,15 +373,15 @@ impl Schedule {
         due && now < window.deadline(duty)
     }
 
-    /// Whether nothing can begin and nothing is to be asked for, for nothing has changed and it is not yet time.
+    /// Whether no duty can begin and no request is due, because nothing has changed since `settle` and the next event lies ahead.
     pub(crate) fn is_quiet(&self, now: Time) -> bool {
         self.quiet_until.is_some_and(|until| now < until)
     }
 
-    /// All that begins now has begun.
+    /// Notes that every duty that can begin now has begun.
     pub(crate) fn settle(&mut self, window: &Window, now: Time) {
         self.quiet_until = None;
-        // Before genesis the duties of its epoch are asked for once a slot.
+        // Before genesis the schedule is never quiet, so that the first epoch's duties are requested once a slot.
         if now >= window.slot_start(Slot(0)) {
             self.quiet_until = Some(self.next_event(window, now));
         }
@@ -417,7 +418,7 @@ impl Schedule {
     }
 }
 
-/// The kind of duties with which the beacon node tells those of this kind.
+/// The kind of duty whose response from the beacon node also determines who has duties of this kind.
 fn resolved_with(kind: DutyKind) -> DutyKind {
     match kind {
         DutyKind::Proposer

@@ -10,7 +10,7 @@ use qbft::Time;
 
 use crate::{Duty, DutyKind, RequestId, Seat, Signed};
 
-/// Requests held at the same time, at most. Some clients send one for each validator and slot.
+/// The most requests that are held at the same time. Some clients send one for each validator and slot.
 const MAX_HELD: usize = 16_384;
 
 /// The held requests.
@@ -25,7 +25,7 @@ struct Held {
     missing: BTreeSet<(Duty, Seat)>,
 }
 
-/// What a request asks for.
+/// The contents of a request.
 #[derive(Clone, Debug)]
 pub(crate) enum Asked {
     Committee(Vec<BeaconCommitteeSelection>),
@@ -43,7 +43,7 @@ pub(crate) struct AskedItem {
 }
 
 impl Asked {
-    /// The partial proofs in it, in its order.
+    /// The partial proofs of the request, in the request's order.
     pub(crate) fn items(&self) -> Vec<AskedItem> {
         match self {
             Asked::Committee(items) => items.iter().map(committee_item).collect(),
@@ -61,7 +61,7 @@ impl Asked {
         }
     }
 
-    /// What its proofs are for; none where a client asks ahead of everything.
+    /// The kind of duty that the proofs are for; none for a query of which validators aggregate.
     pub(crate) fn purpose(&self) -> Option<DutyKind> {
         match self {
             Asked::Committee(_) => Some(DutyKind::Aggregator),
@@ -93,12 +93,12 @@ fn sync_item(selection: &SyncCommitteeSelection) -> AskedItem {
 }
 
 impl Selections {
-    /// Whether there is room for no more.
+    /// Whether no further request can be held.
     pub(crate) fn is_full(&self) -> bool {
         self.0.len() >= MAX_HELD
     }
 
-    /// Holds a request until these proofs are complete, or `answer_by`.
+    /// Holds a request until the `missing` proofs are complete, or until `answer_by`.
     pub(crate) fn hold(
         &mut self,
         request: RequestId,
@@ -109,7 +109,7 @@ impl Selections {
         self.0.insert(request, Held { asked, answer_by, missing });
     }
 
-    /// Takes note that proofs are complete; the requests that miss nothing more leave.
+    /// Notes that these proofs are complete. Removes and returns the requests that lack no proof any more.
     pub(crate) fn completed(&mut self, complete: &[(Duty, Seat)]) -> Vec<(RequestId, Asked)> {
         for held in self.0.values_mut() {
             complete.iter().for_each(|proof| _ = held.missing.remove(proof));
@@ -117,7 +117,7 @@ impl Selections {
         self.release(|held| held.missing.is_empty())
     }
 
-    /// The requests that have waited long enough leave.
+    /// Removes and returns the requests whose deadline has come.
     pub(crate) fn expired(&mut self, now: Time) -> Vec<(RequestId, Asked)> {
         self.release(|held| held.answer_by <= now)
     }
@@ -127,7 +127,7 @@ impl Selections {
         leaving.map(|(request, held)| (request, held.asked)).collect()
     }
 
-    /// The earliest moment by which one must be answered.
+    /// The earliest deadline of any held request.
     pub(crate) fn deadline(&self) -> Option<Time> {
         self.0.values().map(|held| held.answer_by).min()
     }

@@ -1,4 +1,4 @@
-//! The rollback check: queries and their answers, what was seen of peers, and whether this node may sign.
+//! The rollback check: queries and their replies, the signatures seen from peers, and whether this node may sign.
 
 use std::collections::BTreeSet;
 
@@ -35,9 +35,9 @@ pub(super) fn begin(config: &Config, window: &Window, now: Time) -> RollbackChec
 
 /// A node that starts does not vote in instances that begin before this time.
 ///
-/// Two quorums share more nodes than may lie. Of three nodes none may lie, and two quorums share only one. If that node runs
-/// twice, each of its processes can be in another quorum. So it waits until it would have heard of the other process, two
-/// slots after its first connection to a peer.
+/// Two quorums must share an honest node. In a cluster of three, no node may be Byzantine, and two quorums share only one node. If that
+/// node runs twice, each of its processes can be in a different quorum. So a node that starts waits until it would have learned of
+/// another process, which is two slots after its first connection to a peer.
 pub(super) fn observes_until(
     peers: usize,
     began: Time,
@@ -51,7 +51,7 @@ pub(super) fn observes_until(
 }
 
 impl Engine {
-    /// The same engine, with what a former process had seen of its peers.
+    /// Restores what a former process of this node had seen of its peers.
     pub fn remembering(mut self, mut memory: PeerMemory) -> Engine {
         memory.seen.retain(|peer, _| self.is_other(*peer));
         memory.linked.retain(|peer, _| self.is_other(*peer));
@@ -129,7 +129,7 @@ impl Engine {
         }
     }
 
-    /// The slot so many slots from now, and its epoch.
+    /// The slot that lies `slots` after the current one, and its epoch.
     fn present(&self, slots: u64) -> ChainTime {
         let slot = Slot(self.window.slot_at(self.now).0.saturating_add(slots));
         ChainTime { epoch: self.window.spec().epoch_of(slot), slot }
@@ -152,7 +152,7 @@ impl Engine {
         }));
     }
 
-    /// Takes back permits of these validators that may conflict with what another process signed; higher ones stay.
+    /// Revokes those permits of these validators that may conflict with what another process signed. Higher permits stay.
     fn revoke_outdated(&mut self, keys: &BTreeSet<GroupKey>) {
         let outdated = |(duty, state): (&Duty, &DutyState)| {
             let signed = permit::signables(state.decision()?);
@@ -168,14 +168,15 @@ impl Engine {
         }
     }
 
-    /// The validators whose permit the ledger gave before it learned that another process signed at that height.
+    /// The validators in the permit whose signatures may conflict with what another process signed. The ledger granted the permit
+    /// before it learned of that process.
     pub(super) fn outdated(&self, permit: &Permit) -> BTreeSet<GroupKey> {
         let is_outdated = |item: &&Item| self.rollback.is_foreign(&item.key, item.what);
         permit.granted().iter().filter(is_outdated).map(|item| item.key).collect()
     }
 
-    /// Whether a verified signature of this node may still leave it: the ledger may have learned meanwhile that another
-    /// process signed at that height.
+    /// Whether a verified partial signature may still be sent. The ledger may have learned meanwhile that another process signed at
+    /// that height.
     pub(super) fn may_leave(&self, key: &GroupKey, signed: &Signed) -> bool {
         slashable(signed).is_none_or(|what| !self.rollback.is_foreign(key, what))
     }
@@ -198,7 +199,7 @@ impl Engine {
             out.push(Output::DeleteMarker(Marker::AfterCharon));
             out.push(Output::Notice(Notice::LedgerTrusted(reason)));
         }
-        // With a wrong clock, a lying peer could raise them to any time.
+        // If the local clock were wrong, a Byzantine peer could raise the floors to any epoch.
         if time.is_plausible(qbft::faults(self.config.peers), window)
             && let Some(floors) = trust.take_floors(self.config.validators.keys().copied(), now, window)
         {
@@ -207,7 +208,7 @@ impl Engine {
         self.release_withheld(out);
     }
 
-    /// Peers that do not speak the protocol are not asked until they connect again.
+    /// Peers that do not speak the protocol are not queried until they connect again.
     fn query_all(&self, out: &mut Vec<Output>) {
         let speaking = self.connected.iter().filter(|peer| !self.rollback.trust.is_mute(**peer));
         speaking.for_each(|peer| self.query_watermarks(*peer, out));
@@ -219,7 +220,7 @@ impl Engine {
         let (peers, other) = (self.rollback.own_duplicates.reporters(), self.rollback.own_duplicates.other());
         out.push(Output::Notice(Notice::RunsTwice { status, peers, other }));
         match status {
-            // The other process has signed what is not in this one's ledger.
+            // The other process has signed messages that this process's ledger lacks.
             DuplicateStatus::Newer => self.rollback.trust.doubt(self.now),
             DuplicateStatus::Older => self.rollback.trust.ask_again(),
             DuplicateStatus::Single | DuplicateStatus::Unconfirmed => {}
@@ -230,7 +231,7 @@ impl Engine {
         }
     }
 
-    /// Asks the ledger for what was withheld, once more may be signed.
+    /// Requests the withheld permits from the ledger when the clearance has changed.
     fn release_withheld(&mut self, out: &mut Vec<Output>) {
         let is_changed = self.rollback.has_new_clearance();
         if !is_changed || !self.has_withheld {
@@ -250,7 +251,7 @@ impl Engine {
         out.push(Output::StoreWatermarks(self.memory()));
     }
 
-    /// The peers that have told what they saw of this node's signatures.
+    /// The peers that have reported what they saw of this node's signatures.
     pub fn answered_by(&self) -> Vec<PeerIndex> {
         self.rollback.trust.answered().collect()
     }
@@ -260,18 +261,18 @@ impl Engine {
         self.rollback.trust.check(&self.clocks, &self.window)
     }
 
-    /// Why votes of the running epoch may not be signed, if so.
+    /// Why attestations of the current epoch may not be signed; none if they may.
     pub fn withholds(&self) -> Option<Reason> {
         self.rollback.withholds(self.present(0).epoch)
     }
 }
 
-/// How high a signature reaches, if two different ones of its kind can cost the stake.
+/// The watermark of a slashable message; none for any other message.
 pub(super) fn reached(signed: &Signed) -> Option<Watermark> {
     slashable(signed).map(Watermark::of)
 }
 
-/// What the ledger calls it, if two different ones of its kind can cost the stake.
+/// The message as the ledger describes it; none if it is not slashable.
 fn slashable(signed: &Signed) -> Option<Signable> {
     match signed {
         Signed::Attestation { data, .. } => {

@@ -1,8 +1,8 @@
-//! Judging aggregates and contributions. Neither is slashable; a lie costs the validators' reward, so it costs the
-//! leader its round.
+//! Judging aggregates and contributions. Neither is slashable, but a dishonest value costs the validators their reward, so a leader
+//! that proposes one loses its round.
 //!
-//! Whether the votes in an aggregate were really cast only their voters' keys could tell, which the node does not
-//! have; the beacon node refuses such an aggregate when it is published.
+//! Verifying an aggregate's signature needs the public keys of all its attesters, which this node does not have. The beacon node
+//! refuses a forged aggregate when it is published.
 
 use std::collections::BTreeMap;
 
@@ -19,13 +19,13 @@ pub(crate) struct AggregatorView<'a> {
     pub(crate) fork: Fork,
     /// What the cluster decided to attest to; none while this node does not know.
     pub(crate) decided: Option<&'a AttestationData>,
-    /// The validators on duty as the own beacon node tells it; none while unknown.
+    /// The validators on duty according to the local beacon node; none while unknown.
     pub(crate) on_duty: Option<&'a BTreeMap<GroupKey, AttesterDuty>>,
-    /// Whether they aggregate, of those whose complete selection proof is here.
+    /// For each seat whose complete selection proof this node has: whether the seat aggregates.
     pub(crate) selected: &'a BTreeMap<Seat, bool>,
-    /// The aggregates that the own beacon node has.
+    /// The aggregates that the local beacon node has.
     pub(crate) own: Option<&'a BTreeMap<GroupKey, Attestation>>,
-    /// Whether every honest leader had its round: from then on less must do.
+    /// Whether the weaker rules hold, which takes at least f + 1 rounds. Smaller aggregates and omitted validators are then accepted.
     pub(crate) is_late: bool,
 }
 
@@ -72,7 +72,7 @@ fn place(
     if selected.get(&Seat::from(*key)) == Some(&false) { Err(Reason::NotAnAggregator) } else { Ok(()) }
 }
 
-/// What is wrong with aggregates whatever the chain says.
+/// The checks of aggregates that do not depend on the state of the chain.
 pub(super) fn intrinsic_aggregates(
     set: &BTreeMap<GroupKey, Attestation>,
     slot: Slot,
@@ -90,7 +90,7 @@ pub(super) fn intrinsic_aggregates(
         if aggregate.data().index.0 >= fork.attestation_indices() {
             return Err(Reason::WrongCommittee);
         }
-        // A validator client asks by committee: its aggregators must be given the same.
+        // A validator client requests an aggregate by committee, so all aggregators of a committee must get the same one.
         if votes(aggregate) == 0 || *by_committee.entry(committee).or_insert(aggregate) != aggregate {
             return Err(Reason::AggregatesDiffer);
         }
@@ -105,15 +105,16 @@ fn votes(aggregate: &Attestation) -> usize {
 /// What this node knows when it judges contributions.
 pub(crate) struct ContributionView<'a> {
     pub(crate) slot: Slot,
-    /// The members of the sync committee as the own beacon node tells them; none while unknown.
+    /// The members of the sync committee according to the local beacon node; none while unknown.
     pub(crate) members: Option<&'a BTreeMap<GroupKey, SyncMember>>,
-    /// Whether they aggregate, of those whose complete selection proof is here.
+    /// For each seat whose complete selection proof this node has: whether the seat aggregates.
     pub(crate) selected: &'a BTreeMap<Seat, bool>,
     /// The blocks of the complete sync committee messages.
     pub(crate) blocks: &'a BTreeMap<GroupKey, Root>,
-    /// The contributions that the own beacon node has.
+    /// The contributions that the local beacon node has.
     pub(crate) own: Option<&'a BTreeMap<GroupKey, Vec<SyncCommitteeContribution>>>,
-    /// Whether every honest leader had its round: from then on less must do.
+    /// Whether the weaker rules hold, which takes at least f + 1 rounds. Smaller contributions and omitted validators are then
+    /// accepted.
     pub(crate) is_late: bool,
 }
 
@@ -139,7 +140,7 @@ pub(crate) fn contributions(
             Some(_) => {}
         }
     }
-    // Of several subcommittees a leader may leave out some: not all nodes of a cluster can read more than one.
+    // A leader may leave out some of a validator's subcommittees, because not every node accepts several contributions for one validator.
     let is_omitted = |(seat, selected): (&Seat, &bool)| {
         *selected && view.blocks.contains_key(&seat.key) && !set.contains_key(&seat.key)
     };
@@ -181,7 +182,7 @@ fn membership(
     Ok(())
 }
 
-/// What is wrong with contributions whatever the chain says.
+/// The checks of contributions that do not depend on the state of the chain.
 pub(super) fn intrinsic_contributions(
     set: &BTreeMap<GroupKey, Vec<SyncCommitteeContribution>>,
     slot: Slot,
@@ -210,10 +211,11 @@ pub(super) fn intrinsic_contributions(
     Ok(())
 }
 
-/// What is made of a sound value beside the own one, if there is one yet.
+/// Judges a well-formed value by its size. `is_thin` is whether it has fewer than half the participants of the local value, and none
+/// while there is no local value.
 ///
-/// A node that has just started may know of no aggregator: clients ask for selections once an epoch, and Charon does not repeat
-/// them. Then it has nothing to ask its own beacon node for, and the others need its vote now.
+/// A node that has just started may know of no aggregator: validator clients request selections once an epoch, and Charon does not
+/// repeat them. Such a node has nothing to request from the local beacon node, and its peers need its vote now.
 fn compare(is_thin: Option<bool>, selected: &BTreeMap<Seat, bool>, is_late: bool) -> Judgement {
     match is_thin {
         _ if is_late => Judgement::Accept,

@@ -1,4 +1,4 @@
-//! Whether a block may be prepared: what is wrong with it in itself, and what the own beacon node has against it.
+//! Whether a block may be prepared: checks of the block itself, and a comparison with the local beacon node's view.
 
 use cluster::GroupKey;
 use eth::{Address, Fork, Proposal, Root, SignatureBytes, Slot};
@@ -6,8 +6,8 @@ use eth::{Address, Fork, Proposal, Root, SignatureBytes, Slot};
 use super::Judgement;
 use crate::{BlockPosition, BlockStatus, ProposerSlot, Reason};
 
-/// What the own payload must pay before an empty one is refused: 0.01 ETH. Honest execution clients sometimes give an empty
-/// payload, and for less it is not worth making the block a round later.
+/// What the local block must pay before a leader's empty payload is refused: 0.01 ETH. Honest execution clients sometimes build an
+/// empty payload, and a smaller amount is not worth delaying the block by a round.
 const WORTH_A_ROUND_GWEI: u64 = 10_000_000;
 
 /// What this node knows when it judges a block.
@@ -17,13 +17,13 @@ pub(crate) struct ProposerView<'a> {
     pub(crate) fork: Fork,
     /// The validator that proposes; none while unknown.
     pub(crate) proposer: Option<&'a ProposerSlot>,
-    /// The complete RANDAO reveal, once it is.
+    /// The complete RANDAO reveal; none until it has been combined.
     pub(crate) randao_reveal: Option<SignatureBytes>,
-    /// What the own beacon node says of the block's parent; none while it has not said anything.
+    /// The local beacon node's status of the block's parent; none until the beacon node has responded.
     pub(crate) parent: Option<BlockStatus>,
-    /// How many blocks the own beacon node has after that parent.
+    /// How many blocks the local beacon node has after that parent.
     pub(crate) later_blocks: u8,
-    /// The addresses that it may pay.
+    /// The addresses that the block may pay.
     pub(crate) fee_recipients: &'a [Address],
     /// Whether the cluster takes blocks of builders.
     pub(crate) takes_builders: bool,
@@ -41,11 +41,11 @@ pub(crate) struct ProposerView<'a> {
 /// The block that this node would propose in place of the leader's.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Alternative {
-    /// The own beacon node may still build one in time.
+    /// The local beacon node may still build a block in time.
     Awaited,
-    /// The own beacon node has built none in time.
+    /// The local beacon node has built no block in time.
     Missing,
-    /// The own beacon node has built this one.
+    /// The local beacon node has built this block.
     Built(OwnBlock),
 }
 
@@ -53,14 +53,14 @@ pub(crate) enum Alternative {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OwnBlock {
     pub(crate) parent: Root,
-    /// Whether it has a builder's bid (Gloas).
+    /// Whether the block has a builder's bid (Gloas).
     pub(crate) has_bid: bool,
-    /// What it pays the fee recipient, in Gwei, if that is known.
+    /// What the block pays the fee recipient, in Gwei, if that is known.
     pub(crate) pays_gwei: Option<u64>,
 }
 
 impl OwnBlock {
-    /// The own beacon node's block, whose payload it may have reported to pay so much.
+    /// Summarizes the local beacon node's block. `reported_gwei` is the value of its payload, if the beacon node reported one.
     pub(crate) fn of(proposal: &Proposal, reported_gwei: Option<u64>) -> OwnBlock {
         let payload_gwei = if proposal.is_payload_empty() { Some(0) } else { reported_gwei };
         let bid_gwei = proposal.bid_gwei();
@@ -97,10 +97,10 @@ pub(crate) fn proposer(key: GroupKey, proposal: &Proposal, view: &ProposerView<'
     }
 }
 
-/// Holds a valid block against the own chain and the own block.
+/// Compares a valid block with the local beacon node's chain and block.
 fn compared(proposal: &Proposal, view: &ProposerView<'_>) -> Judgement {
-    // A low bid is the one lie that pays. A single honest node without a good block of its own would let it pass, so in the
-    // first round each node that has a block decides for itself.
+    // A low bid is the only dishonest value from which a leader profits. One honest node without a good block of its own would accept
+    // the bid and so make its peers lenient. Therefore, in the first round, each node that has a block decides for itself.
     let insists = view.is_first_round
         && proposal.bid_gwei().is_some()
         && matches!(view.alternative, Alternative::Built(_));
@@ -111,15 +111,15 @@ fn compared(proposal: &Proposal, view: &ProposerView<'_>) -> Judgement {
     }
 }
 
-/// Whether the block leaves out two blocks of the own chain. It may leave out one: beacon nodes do that on purpose with a
-/// block that came late, and the leader's may not have it yet.
+/// Whether the block skips two blocks of the local chain. Skipping one is allowed: beacon nodes deliberately skip a block that came
+/// late, and the leader's beacon node may not have that block yet.
 fn is_stale(proposal: &Proposal, view: &ProposerView<'_>) -> bool {
     let is_own_parent =
         matches!(view.alternative, Alternative::Built(own) if own.parent == proposal.parent_root());
     view.later_blocks >= BlockPosition::MOST_LATER_BLOCKS && !is_own_parent
 }
 
-/// Holds what the block pays against the own block. Only a bid and an empty payload show what they pay.
+/// Compares what the block pays with what the local block pays. Only a bid and an empty payload show what they pay.
 fn payment(proposal: &Proposal, view: &ProposerView<'_>) -> Judgement {
     let bid = proposal.bid_gwei();
     if bid.is_none() && !proposal.is_payload_empty() {
@@ -135,19 +135,20 @@ fn payment(proposal: &Proposal, view: &ProposerView<'_>) -> Judgement {
     if is_enough { Judgement::Accept } else { Judgement::Refuse(Reason::PaysTooLittle) }
 }
 
-/// Whether a bid stands up to the own block. Without this rule a leader could take a bid of its own builder for nothing, and
-/// keep the fees.
+/// Whether a bid pays enough compared with the local block. Without this rule a leader could take a bid of zero from its own builder,
+/// and keep the fees.
 fn is_fair_bid(bid: u64, own: OwnBlock, view: &ProposerView<'_>) -> bool {
-    // The own beacon node saw the public bids too, and preferred a payload whose value it does not report.
+    // The local beacon node saw the public bids too, and preferred a payload whose value it does not report.
     let Some(pays) = own.pays_gwei else { return false };
-    // Where the own beacon node found nothing but a bid below the minimum either, another round would bring no better one.
+    // If the local beacon node also found only a bid below the minimum, another round would bring no better bid.
     let minimum = if own.has_bid { view.min_bid_gwei.min(pays) } else { view.min_bid_gwei };
-    // Beacon nodes see different bids and transactions. But who wants no builders takes a bid only if it costs nothing.
+    // Beacon nodes see different bids and transactions, so half is enough. But a node that wants no builders, and has a payload of its
+    // own, accepts a bid only if the bid pays at least as much.
     let least = if view.takes_builders || own.has_bid { pays / 2 } else { pays };
     bid >= minimum.max(least)
 }
 
-/// What is wrong with a block whatever the chain says.
+/// The checks of a block that do not depend on the state of the chain.
 pub(super) fn intrinsic(
     proposal: &Proposal,
     (slot, fork): (Slot, Fork),
@@ -160,9 +161,9 @@ pub(super) fn intrinsic(
     if proposal.fork() != fork {
         return Err(Reason::WrongKindOfValue);
     }
-    // Before Gloas a builder's payload pays the builder, and the proposer is paid by a transaction in it, which nobody here
-    // sees. Since then the builder's bid says where it pays, and the chain enforces it. Beacon nodes fall back on such a bid
-    // even if they are asked for none.
+    // Before Gloas a builder's payload pays the builder, and the proposer is paid by a transaction in the payload, which no node of the
+    // cluster sees. From Gloas on the builder's bid names the fee recipient, and the chain enforces the payment. Beacon nodes fall back
+    // on such a bid even if the request was for a block without builders.
     let is_told = !proposal.blinded() || fork >= Fork::Gloas;
     if !is_told && !takes_builders {
         return Err(Reason::BuilderNotWanted);

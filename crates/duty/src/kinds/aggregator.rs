@@ -106,8 +106,8 @@ impl Steps for Aggregator {
 
     fn is_signed(&self, view: View<'_>, slot: Slot, _key: &GroupKey, signed: &Signed) -> bool {
         let Signed::Aggregate(aggregate) = signed else { return false };
-        // One committee is aggregated. There is room for all of a slot, and a peer could have us keep that much of each
-        // validator.
+        // An aggregate covers one committee. Its format has room for all committees of a slot, so without this limit a peer could make
+        // this node keep that much for each validator.
         let largest = usize::try_from(view.spec().preset.validators_per_committee()).unwrap_or(usize::MAX);
         aggregate.data().slot == slot && aggregate.size() <= largest
     }
@@ -126,7 +126,7 @@ impl Steps for Aggregator {
     }
 }
 
-/// Whether they aggregate in that slot, of those whose complete selection proof is here.
+/// For each seat whose complete selection proof this node has: whether the seat aggregates in that slot.
 fn selected(view: View<'_>, slot: Slot) -> BTreeMap<Seat, bool> {
     let Some(on_duty) = view.attesters(slot) else { return BTreeMap::new() };
     let proofs = view.complete(slot, DutyKind::PrepareAggregator);

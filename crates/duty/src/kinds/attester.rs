@@ -42,7 +42,7 @@ impl Steps for Attester {
         judge::attester(set, &view)
     }
 
-    /// The data is the same for all validators; it is shown if any of them may sign it.
+    /// The data is the same for all validators. It is returned if the ledger permits any of them to sign it.
     fn answer(
         &self,
         decision: &Content,
@@ -68,7 +68,7 @@ impl Steps for Attester {
         let on_duty = view.attesters(slot);
         let attestation = |seat: &Seat, Complete { signed, signature, .. }| {
             let Signed::Attestation { data, validator, committee } = signed else { return None };
-            // The indices are not signed: our own beacon node's word comes before a peer's.
+            // The indices are not signed, so those from the local beacon node take precedence over a peer's.
             let known = on_duty.and_then(|on_duty| on_duty.get(&seat.key));
             let place = known.map(|duty| (duty.validator_index, duty.committee_index));
             let (attester_index, committee_index) = place.or(validator.map(|index| (index, committee)))?;

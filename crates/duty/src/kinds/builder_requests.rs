@@ -1,5 +1,5 @@
-//! Proving to builders that a proposer itself asks them for a payload (Gloas). As with preferences there is nothing to agree on.
-//! A block can do without builders, so nobody misses the duty.
+//! Builder authorizations (Gloas), which prove to a builder that a request for a payload comes from the proposer. As with proposer
+//! preferences, there is nothing to agree on. A block can do without builders, so this duty is never reported as missed.
 
 use cluster::GroupKey;
 use eth::{BuilderRequestAuth, Fork, SignedBuilderRequestAuth, Slot};
@@ -8,8 +8,8 @@ use super::{Steps, Submitted, View, together};
 use crate::partials::Complete;
 use crate::{Duty, DutyKind, Publication, Reason, Seat, Signed};
 
-/// Bytes that a builder's proof may have: the name of a host has 253 at most. Peers may send proofs for two epochs ahead, so longer
-/// ones would fill the memory.
+/// The allowed length of an authorization's data, in bytes; a host name has at most 253. Peers may send authorizations for two epochs
+/// ahead, so longer data would fill the memory.
 const DATA: std::ops::RangeInclusive<usize> = 1..=255;
 
 pub(super) struct BuilderRequests;

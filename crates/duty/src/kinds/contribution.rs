@@ -45,7 +45,7 @@ impl Steps for SyncContribution {
         if all_read_plurals(view) {
             return selected.collect();
         }
-        // Of several subcommittees an older Charon knows the last (docs/protocol/wire.md 5.4).
+        // Of a validator's several subcommittees, an older Charon handles only the last (docs/protocol/wire.md 5.4).
         let last: BTreeMap<GroupKey, Seat> = selected.map(|seat| (seat.key, seat)).collect();
         last.into_values().collect()
     }
@@ -106,7 +106,8 @@ impl Steps for SyncContribution {
             return Err(Reason::NotTheDecidedValue);
         };
         let decided = || set.values().flatten().filter(|one| one.subcommittee_index() == *subcommittee);
-        // Prysm asks for the head of now, though it may have signed an earlier one; the decided is all there is.
+        // Prysm requests the contribution for the current head, though it may have signed an earlier head. Only the decided
+        // contribution can be signed, so that one is returned.
         let asked = decided().find(|one| one.beacon_block_root() == *block).or_else(|| decided().next());
         let answer = asked.map(|contribution| Answer::Contribution(Box::new(contribution.clone())));
         answer.ok_or(Reason::NotTheDecidedValue)
@@ -142,7 +143,7 @@ impl Steps for SyncContribution {
     }
 }
 
-/// Whether they aggregate in that slot, of those whose complete selection proof is here.
+/// For each seat whose complete selection proof this node has: whether the seat aggregates in that slot.
 fn selected(view: View<'_>, slot: Slot) -> BTreeMap<Seat, bool> {
     let members = view.sync_members(slot);
     let sits = |seat: &Seat| {
@@ -153,15 +154,15 @@ fn selected(view: View<'_>, slot: Slot) -> BTreeMap<Seat, bool> {
     proofs.map(|(seat, proof)| (*seat, eth::is_sync_committee_aggregator(preset, &proof.signature))).collect()
 }
 
-/// Whether several contributions of one validator can be proposed: with no peer known to read but one, and a quorum known
-/// to read them (docs/protocol/wire.md 4.7).
+/// Whether several contributions of one validator can be proposed: a quorum is known to accept them, and no peer is known to accept
+/// only one (docs/protocol/wire.md 4.7).
 fn all_read_plurals(view: View<'_>) -> bool {
     let readers = 1 + view.plural_readers.values().filter(|reads| **reads).count();
     readers >= qbft::quorum(view.config.peers) && view.plural_readers.values().all(|reads| *reads)
 }
 
-/// Whether the validator sits in the subcommittee, as far as is known of the slot: proofs are kept for two epochs, and a
-/// peer could send them for every validator and subcommittee.
+/// Whether the validator sits in the subcommittee; true while the slot's duties are unknown. Proofs are kept for two epochs, and
+/// without this check a peer could send one for every validator and subcommittee.
 fn may_sit(view: View<'_>, key: &GroupKey, slot: Slot, subcommittee: SubcommitteeIndex) -> bool {
     let members = view.schedule.sync_committee(view.window, slot);
     !view.knows(slot, DutyKind::SyncMessage)

@@ -11,7 +11,8 @@ use crate::config::share_of;
 use crate::partials::Complete;
 use crate::{Duty, DutyKind, Publication, Reason, Seat, Signed};
 
-/// Exits of one validator that one share may have waiting for others: operators who do not agree on an epoch try again.
+/// The most exits of one validator that one share may have pending. There can be several, because operators who chose different epochs
+/// try again.
 const MAX_EXITS: usize = 10;
 
 pub(super) struct Exit;
@@ -23,7 +24,7 @@ impl Steps for Exit {
         !is_other && view.spec().first_slot(exit.epoch) == slot
     }
 
-    /// Exits never expire, so time does not bound them.
+    /// Exits never expire, so their number needs a limit.
     fn used_up(&self, view: View<'_>, slot: Slot, share: ShareIndex) -> BTreeSet<GroupKey> {
         let others = view.duties.iter().filter(|(duty, _)| duty.kind == DutyKind::Exit && duty.slot != slot);
         let mut counts: BTreeMap<GroupKey, usize> = BTreeMap::new();

@@ -1,4 +1,5 @@
-//! Agreeing on what the peers' preferences have in common. Nothing is signed for it: the node begins it with what peers told.
+//! Agreeing on the priorities that the peers have in common. Nothing is signed for this duty: the node starts it with the priorities
+//! that peers reported.
 
 use eth::Slot;
 
@@ -9,7 +10,7 @@ use crate::{Content, Duty, DutyKind, Reason};
 pub(super) struct InfoSync;
 
 impl Steps for InfoSync {
-    /// Each node may have heard other peers, so the leader's result need not be the own one.
+    /// Each node may have reports from different peers, so the leader's result need not equal this node's.
     fn judge(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Judgement {
         let duty = Duty::new(slot, DutyKind::InfoSync);
         match proposed.content {

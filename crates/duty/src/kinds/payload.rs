@@ -27,7 +27,7 @@ impl Steps for Payload {
         *signed == slot && is_decided
     }
 
-    /// A node that does not know the decision has no payload to publish; others do.
+    /// A node that does not know the decision has no payload to publish, and leaves that to its peers.
     fn publications(
         &self,
         view: View<'_>,
@@ -55,7 +55,7 @@ fn decided<'a>(view: View<'a>, slot: Slot) -> Option<(&'a GroupKey, &'a Arc<Prop
     }
 }
 
-/// The same if the ledger has permitted the block. The block names its payload, so one permit covers both.
+/// The decided block and its proposer, if the ledger has permitted the block. The block commits to its payload, so one permit covers both.
 fn permitted<'a>(view: View<'a>, slot: Slot) -> Result<(&'a GroupKey, &'a Arc<Proposal>), Reason> {
     let permit = view.duties.get(&Duty::new(slot, DutyKind::Proposer)).and_then(DutyState::permit);
     let ((key, proposal), permit) = decided(view, slot).zip(permit).ok_or(Reason::NotTheDecidedValue)?;

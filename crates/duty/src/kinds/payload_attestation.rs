@@ -1,4 +1,4 @@
-//! Voting on whether the payload of the slot's block came in time, as a member of the payload timeliness committee (Gloas).
+//! Payload attestations (Gloas): members of the payload timeliness committee attest whether the payload of the slot's block came in time.
 
 use std::collections::BTreeMap;
 
@@ -67,7 +67,7 @@ impl Steps for PayloadAttestation {
         let members = view.payload_committee(slot);
         let message = |seat: &Seat, Complete { signed, signature, .. }| match signed {
             Signed::PayloadAttestation { data, validator } => {
-                // The index is not signed: our own beacon node's word comes before a peer's.
+                // The index is not signed, so the one from the local beacon node takes precedence over a peer's.
                 let known = members.and_then(|members| members.get(&seat.key)).copied();
                 Some(PayloadAttestationMessage {
                     validator_index: known.unwrap_or(validator),

@@ -1,5 +1,5 @@
-//! Telling builders what a proposer asks of them (Gloas). There is nothing to agree on: nodes with the same chain and cluster
-//! files sign the same.
+//! Proposer preferences (Gloas), which give builders a proposer's fee recipient and gas limit. There is nothing to agree on: nodes with
+//! the same chain and cluster files sign the same message.
 
 use cluster::GroupKey;
 use eth::{Fork, SignedProposerPreferences, Slot};
@@ -45,7 +45,7 @@ pub(crate) fn submitted(
     if view.fork(slot) < Fork::Gloas || view.knows(slot, DutyKind::Proposer) && is_other {
         return Err(Reason::NotOurDuty);
     }
-    // Builders pay what is signed here.
+    // Builders pay the fee recipient that is signed here.
     let recipients =
         view.config.validators.get(&key).map(|config| config.recipients_in(view.spec().epoch_of(slot)));
     if !recipients.unwrap_or_default().contains(&message.fee_recipient) {

@@ -18,7 +18,7 @@ use crate::{
 
 pub(super) struct Proposer;
 
-/// Its signatures are only used in the block.
+/// The RANDAO reveal. It is used only inside the block, and never published by itself.
 pub(super) struct Randao;
 
 impl Steps for Proposer {
@@ -33,7 +33,7 @@ impl Steps for Proposer {
     fn fetch(&self, view: View<'_>, slot: Slot) -> Option<Fetch> {
         let key = view.proposer(slot)?.key;
         let randao_reveal = randao_reveal(view, slot, &key)?;
-        // Nodes that take no builder's block would refuse it, and the slot would wait for the next leader.
+        // If too many nodes refuse builders' blocks, proposing one would only make the slot wait for the next leader.
         let is_shared =
             |common: &CommonPriorities| !common.rules_out_builders(view.config.peers, view.config.threshold);
         let from_builders = view.config.takes_builders && view.common.is_none_or(is_shared);
@@ -82,8 +82,8 @@ impl Steps for Proposer {
         matches!(signed, Signed::Block(proposal) if proposal.slot() == slot)
     }
 
-    /// A signature covers neither blobs nor their proofs: what the cluster decided has the right ones, a peer's word is
-    /// taken only where the decision is not known here.
+    /// A signature covers neither blobs nor their proofs. The decided block has the right ones, so a peer's copy is published only if
+    /// this node has no matching decision.
     fn publications(
         &self,
         view: View<'_>,
@@ -113,8 +113,8 @@ impl Steps for Randao {
     }
 }
 
-/// What the own beacon node knows of a block's parent. An announced head that is too old to be surely near the tip is asked
-/// about like any other block, since the announcements may have stopped.
+/// The local beacon node's status of a block's parent. If the announced head is too old to be surely near the tip, its status is
+/// requested like that of any other block, since head events may have stopped.
 fn parent_status(view: View<'_>, slot: Slot, agreement: &Agreement, parent: &Root) -> Option<BlockStatus> {
     let room = u64::from(BlockPosition::MOST_LATER_BLOCKS);
     if view.schedule.head().is_some_and(|head| head.slot.0.saturating_add(room) < slot.0) {

@@ -1,5 +1,4 @@
-//! Signing the head as a member of the sync committee. There is nothing to agree on: nodes with the same head sign the
-//! same.
+//! Signing the head as a member of the sync committee. There is nothing to agree on: nodes with the same head sign the same message.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +29,7 @@ impl Steps for SyncMessage {
         let members = view.schedule.sync_committee(view.window, slot);
         let message = |seat: &Seat, Complete { signed, signature, .. }| match signed {
             Signed::SyncMessage { slot, block: beacon_block_root, validator } => {
-                // The index is not signed: our own beacon node's word comes before a peer's.
+                // The index is not signed, so the one from the local beacon node takes precedence over a peer's.
                 let validator_index = members.get(&seat.key).map_or(validator, |member| member.validator);
                 Some(SyncCommitteeMessage { slot, beacon_block_root, validator_index, signature })
             }

@@ -1,8 +1,8 @@
 //! Peers that run twice.
 //!
-//! A restarted node does not run twice, though messages of its former process may arrive late. So each process proves
-//! that it runs: it repeats the time of the last answer it got, which a process that had ended cannot know. Between the
-//! first and the last time that it repeated, the process was running. Two processes whose spans overlap are duplicates.
+//! A restarted node does not run twice, though messages of its former process may arrive late. So each process proves that it is
+//! running: it repeats the time in the last reply that it received, which a process that had ended cannot know. The process was running
+//! between the first and the last time that it repeated. Two processes whose spans overlap are duplicates.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use qbft::{PeerIndex, Time};
 
 use super::{InstanceId, WatermarkQuery};
 
-/// Processes of one peer that are kept, at most. The one that was silent longest is dropped.
+/// The most processes that are tracked for one peer. Beyond that, the process that has been silent longest is dropped.
 const MAX_PROCESSES: usize = 4;
 
 /// The running processes of all peers.
@@ -25,7 +25,7 @@ pub(crate) struct DuplicateDetector {
 struct Heard {
     id: InstanceId,
     last: Time,
-    /// The earliest and the latest answer that it is known to have received.
+    /// The times of the earliest and the latest reply that the process is known to have received.
     alive: Option<(Time, Time)>,
 }
 
@@ -51,7 +51,7 @@ impl DuplicateDetector {
         heard.push(Heard { id: query.instance, last: now, alive: echo.map(|echo| (echo, echo)) });
     }
 
-    /// The oldest process of the peer that runs at the same time as that one.
+    /// The oldest other process of the peer that runs at the same time as the process `id`.
     pub(crate) fn other_of(&self, peer: PeerIndex, id: &InstanceId, now: Time) -> Option<InstanceId> {
         let heard = self.of.get(&peer)?;
         let this = heard.iter().find(|known| known.id == *id)?;

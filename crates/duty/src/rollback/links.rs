@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use qbft::{PeerIndex, Time};
 
-/// The links to peers, as their queries show them. Connections would not do: one may be dead long before anybody notices.
+/// The links to peers, derived from their queries. Connections are no evidence, because a connection may be dead long before either
+/// side notices.
 #[derive(Debug)]
 pub(crate) struct Links {
-    /// The longest time between two queries of a link without a break.
+    /// The longest pause between two queries that does not break a link.
     longest_pause_ns: i64,
     links: BTreeMap<PeerIndex, Link>,
 }
@@ -19,7 +20,7 @@ struct Link {
 }
 
 impl Links {
-    /// Peers ask twice a slot. An interruption of one slot is no break, because they send their latest signatures again.
+    /// Peers send two queries a slot. An interruption of one slot is no break, because peers send their latest signatures again.
     pub(crate) fn new(slot_ns: i64) -> Links {
         Links { longest_pause_ns: slot_ns.saturating_add(slot_ns / 2), links: BTreeMap::new() }
     }

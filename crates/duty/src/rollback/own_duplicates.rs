@@ -1,4 +1,4 @@
-//! Whether this node itself runs twice, as its peers tell it.
+//! Whether this node itself runs twice, according to its peers' reports.
 
 use std::collections::BTreeMap;
 
@@ -9,25 +9,26 @@ use super::InstanceId;
 /// What the peers' reports show.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DuplicateStatus {
-    /// No peer says that this node runs twice.
+    /// No peer reports that this node runs twice.
     #[default]
     Single,
-    /// Some peers say so, but no more than may lie.
+    /// Some peers report a second process, but at most f, so all of them may be Byzantine.
     Unconfirmed,
-    /// It runs twice, and this is the older process: it continues.
+    /// This node runs twice, and this process is the older one. It continues to sign.
     Older,
-    /// It runs twice, and this is the newer process: it signs nothing slashable.
+    /// This node runs twice, and this process is the newer one. It signs nothing slashable.
     Newer,
 }
 
-/// What each peer last told.
+/// Each peer's latest report of another process of this node.
 #[derive(Debug)]
 pub(crate) struct OwnDuplicates {
     me: InstanceId,
     faults: usize,
     told: BTreeMap<PeerIndex, (InstanceId, Time)>,
     status: DuplicateStatus,
-    /// Until when this process signs nothing, even if peers withdraw their reports: a restarted peer has forgotten.
+    /// Until when this process signs nothing slashable even if peers withdraw their reports. A peer that restarts withdraws its report
+    /// only because it has forgotten the other process.
     silent_until: Option<Time>,
     timeout_ns: i64,
 }
@@ -60,7 +61,7 @@ impl OwnDuplicates {
         let is_newer = older().count() > self.faults;
         if is_newer {
             let last = older().map(|(_, at)| at.0).max();
-            // A slot: by then a peer that starts again has heard both.
+            // Wait one slot: by then a restarted peer has received queries from both processes.
             self.silent_until = last.map(|last| Time(last.saturating_add(timeout_ns / 2)));
         }
         let status = match self.told.len() {
@@ -78,7 +79,7 @@ impl OwnDuplicates {
         self.status == DuplicateStatus::Newer
     }
 
-    /// Whether more peers report another process than may lie.
+    /// Whether more than f peers report another process, or did so a moment ago.
     pub(crate) fn is_confirmed(&self) -> bool {
         matches!(self.status, DuplicateStatus::Older | DuplicateStatus::Newer)
     }

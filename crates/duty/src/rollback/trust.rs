@@ -1,14 +1,14 @@
 //! Whether this node's own ledger may be trusted, and what may be signed until then.
 //!
-//! A ledger is written before a partial signature leaves, so no peer can have seen more than it holds, unless it is not
-//! the one that was written last. At the start peers are asked; what they saw raises the ledger's floors before the
-//! first permit. Votes' targets and blocks' slots are raised on the word of a single peer, but only as far as a former
-//! process can have signed: a false claim costs the duties of the epoch in which the node started, however late it comes. A
-//! source would cost all until the chain finalizes that epoch. So of sources, and of anything after the start, as many peers must
-//! speak that one of them is honest.
+//! The ledger is written before a partial signature leaves the node. So no peer can have seen more than the ledger holds, unless the
+//! ledger is an old copy. At its start the node queries its peers, and what they saw raises the ledger's floors before the first
+//! permit. A single peer's claim raises the target epoch and the block slot, but only as far as a former process can have signed. A
+//! false claim therefore costs at most the duties of the epoch in which the node started, however late the claim arrives. A false
+//! source epoch would block attestations until that epoch is finalized. So raising the source, or raising any floor beyond the node's
+//! start, needs f + 1 peers, of which one is honest.
 //!
-//! What nobody can tell was signed before some moment: before this process began, or before it was linked to an honest peer.
-//! [`FormerSignatures`] says how high that reaches, and the node signs above it.
+//! Any signature that no peer can report was made before a known moment: before this process began, or before the node was linked to an
+//! honest peer. [`FormerSignatures`] bounds such signatures, and the node signs only above that bound.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,7 @@ use super::Watermarks;
 use crate::clocks::{self, Clocks};
 use crate::window::Window;
 
-/// How long to wait before a ledger that could not write is asked again.
+/// How long to wait before raising the floors again after the ledger failed to write.
 const RETRY_MS: i64 = 500;
 
 /// Why a ledger is trusted.
@@ -31,39 +31,39 @@ pub enum TrustReason {
     BeforeGenesis,
     /// There are no other operators.
     Alone,
-    /// The operator vouches for it.
+    /// The operator vouches for the ledger.
     Operator,
-    /// These peers told what they have seen.
+    /// These peers reported what they have seen of this node.
     Peers(Vec<PeerIndex>),
-    /// Too few peers could be asked, and two epochs have passed: the duties of a former process are over.
+    /// Too few peers replied, but two epochs have passed, so the duties of a former process are over.
     Waited,
 }
 
-/// What a node waits for that does not trust its ledger yet.
+/// What a node waits for while it does not trust its ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StartCheck {
-    /// How many peers have told what they saw of this node, and have been there for long enough.
+    /// How many peers have reported what they saw of this node, and have been linked to it for long enough.
     pub answered: usize,
-    /// How many are needed.
+    /// How many such peers are needed.
     pub needed: usize,
     /// Whether peers' clocks and the beacon node's head have confirmed the time.
     pub is_time_confirmed: bool,
-    /// The first slot of which the node signs a block, even if no other peer answers.
+    /// The first slot for which the node signs a block, even if no further peer replies.
     pub blocks_from: Slot,
-    /// The first epoch in which it signs votes, if the chain has justified the one before the last.
+    /// The first epoch in which the node signs attestations, provided that the chain has justified a recent enough source.
     pub votes_from: Epoch,
-    /// The first epoch in which it signs votes whatever the chain has justified.
+    /// The first epoch in which the node signs attestations whatever the chain has justified.
     pub all_from: Epoch,
 }
 
-/// How many peers there are, and what they amount to.
+/// The number of other nodes in the cluster, and how many nodes may be faulty.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ClusterSize {
     pub(crate) others: usize,
     pub(crate) faults: usize,
 }
 
-/// The highest that can have been signed by now.
+/// The highest epoch and slot for which anything can have been signed by now.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ChainTime {
     pub(crate) epoch: Epoch,
@@ -75,49 +75,49 @@ pub(crate) struct ChainTime {
 pub(crate) enum Clearance {
     /// Nothing that can be slashed.
     Nothing,
-    /// What lies above all that the ledger may lack, as soon as these floors are on disk.
+    /// Only what lies above every signature that the ledger may lack, and only once the stored floor (the second field) covers those
+    /// signatures.
     Above(FormerSignatures, Watermark),
     /// Whatever the ledger permits.
     Everything,
 }
 
-/// The way to trust.
+/// The state of the check that decides whether the ledger is trusted.
 #[derive(Debug)]
 pub(crate) struct Trust {
     size: ClusterSize,
     since: Time,
     reason: Option<TrustReason>,
-    /// What each peer has seen, once for each process: a liar cannot raise the floors again and again.
+    /// What each peer claims to have seen. Only its first claim counts, so a Byzantine peer cannot raise the floors again and again.
     claims: BTreeMap<PeerIndex, Watermarks>,
-    /// Since when each peer has listened, by a clock that agreed with the own one.
+    /// Since when each peer has listened, for the peers whose clocks agreed with the local clock.
     listening: BTreeMap<PeerIndex, Time>,
-    /// Since when this node has reached each peer, of the peers that tell.
+    /// Since when this node has reached each peer, for the peers that report it.
     linked: BTreeMap<PeerIndex, Time>,
-    /// The earliest moment since which peers have vouched for this process. A peer that restarts or changes its answer later
-    /// does not take that back.
+    /// The earliest moment since which peers have vouched for this process. It stays valid if a peer restarts or changes its reply later.
     vouched: Option<Time>,
-    /// Until when another process of this node can have signed. It is set when peers' clocks first agree with the own one,
-    /// because a clock that is behind would cut true claims short.
+    /// Until when another process of this node can have signed. This is set only when peers' clocks first agree with the local clock,
+    /// because a local clock that is behind would cut true claims short.
     others_until: Option<Time>,
     /// Peers that do not speak the protocol.
     mute: BTreeSet<PeerIndex>,
-    /// Whether too few peers have seen the latest vote that the ledger lacked: its source is then no floor, and peers' word is not
-    /// enough to sign.
+    /// Whether a peer claims a later source epoch than the ledger held, and too few peers confirm the claim. That source does not
+    /// become a floor, and the peers' reports are then not enough to trust the ledger.
     is_disputed: bool,
     /// What the ledger may lack.
     missing: Option<FormerSignatures>,
-    /// The floor of every validator, independent of what peers say.
+    /// The floor that applies to every validator, independent of peers' claims.
     common_floor: Watermark,
     raising: Raising,
 }
 
-/// Whether the ledger knows what the peers know.
+/// The progress of raising the ledger's floors to what peers have reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Raising {
     Done,
     Due(Time),
     UnderWay,
-    /// More became known meanwhile.
+    /// The floors are being raised, and must be raised again because more became known meanwhile.
     UnderWayAgain,
 }
 
@@ -126,12 +126,12 @@ enum Raising {
 pub(crate) struct Found {
     /// Validators of which peers have seen more than the ledger held.
     pub(crate) behind: Vec<Behind>,
-    /// Those peers.
+    /// The peers that claim to have seen more.
     pub(crate) claimants: Vec<PeerIndex>,
 }
 
 impl Trust {
-    /// A ledger that is trusted for that reason, or not yet.
+    /// Starts the check. With a `reason`, the ledger is trusted from the beginning.
     pub(crate) fn new(size: ClusterSize, since: Time, reason: Option<TrustReason>) -> Trust {
         Trust {
             size,
@@ -160,12 +160,12 @@ impl Trust {
         }
     }
 
-    /// The peers that have answered.
+    /// The peers that have reported what they saw of this node.
     pub(crate) fn answered(&self) -> impl Iterator<Item = PeerIndex> + '_ {
         self.claims.keys().copied()
     }
 
-    /// Whether the peer is still to be asked.
+    /// Whether this node still has to request its watermarks from the peer.
     pub(crate) fn asks(&self, peer: PeerIndex) -> bool {
         !self.claims.contains_key(&peer)
     }
@@ -175,7 +175,7 @@ impl Trust {
         self.mute.contains(&peer)
     }
 
-    /// Notes since when the peer has listened; none if its clock differs.
+    /// Notes since when the peer has listened; none if the peer's clock disagrees with the local clock.
     pub(crate) fn set_listening_since(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
             Some(since) => drop(self.listening.insert(peer, since)),
@@ -183,7 +183,7 @@ impl Trust {
         }
     }
 
-    /// Notes since when this node has reached the peer; none if the peer's release does not tell.
+    /// Notes since when this node has reached the peer; none if the peer's release does not report that.
     pub(crate) fn linked(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
             Some(since) => drop(self.linked.insert(peer, since)),
@@ -197,14 +197,14 @@ impl Trust {
         Some(self.linked.get(peer).map_or(listening, |linked| listening.max(*linked)))
     }
 
-    /// Enough peers report another process of this node, so that one can have signed until now.
+    /// Notes that enough peers report another process of this node. That process can have signed until now.
     pub(crate) fn other_process_runs(&mut self) {
         self.others_until = None;
     }
 
-    /// Takes in what a peer has seen; true when it claims what cannot have been signed yet.
+    /// Records what a peer has seen of this node. Returns true if the peer claims signatures that cannot have been made yet.
     ///
-    /// Signatures that this process `sent` itself show nothing about others, so they are left out.
+    /// Signatures that this process `sent` itself are no evidence of another process, so they are left out.
     pub(crate) fn take_claims(
         &mut self,
         peer: PeerIndex,
@@ -231,25 +231,25 @@ impl Trust {
         is_false
     }
 
-    /// The peer does not speak the protocol.
+    /// Notes that the peer does not speak the protocol.
     pub(crate) fn mark_unsupported(&mut self, peer: PeerIndex) {
         if self.asks(peer) {
             self.mute.insert(peer);
         }
     }
 
-    /// The peer is gone: when it comes again it may be another program.
+    /// Notes that the peer has disconnected. It may run other software when it connects again.
     pub(crate) fn lost(&mut self, peer: PeerIndex) {
         self.mute.remove(&peer);
     }
 
-    /// Asks all peers again what they have seen that this process has not signed.
+    /// Forgets all claims, so that the next queries request the watermarks from every peer again.
     pub(crate) fn ask_again(&mut self) {
         self.claims.clear();
         self.vouched = None;
     }
 
-    /// Trusts nothing until peers have answered again.
+    /// Distrusts the ledger again, as if the node had started now.
     pub(crate) fn doubt(&mut self, now: Time) {
         self.ask_again();
         self.other_process_runs();
@@ -259,9 +259,10 @@ impl Trust {
         self.since = now;
     }
 
-    /// Finds out what the ledger may lack, and returns the reason to trust it when that is new.
+    /// Determines what the ledger may lack. Returns the reason for trusting the ledger at the moment when it becomes trusted.
     pub(crate) fn settle(&mut self, time: &mut Clocks, now: Time, window: &Window) -> Option<TrustReason> {
-        // This is noted even while the ledger is trusted. Otherwise a late dispute would count the limits from its own moment.
+        // The confirmation of the time is noted even while the ledger is trusted. Otherwise the limits after a late dispute would count
+        // from the moment of the dispute.
         let confirmed_at = time.confirmed_at(self.size.faults, now, window);
         if self.reason.is_some() {
             return None;
@@ -277,12 +278,12 @@ impl Trust {
         let present = window.slot_at(now);
         let is_before_genesis = until < window.slot_start(Slot(0));
         let is_waiting = !is_before_genesis && now < after(until, 2 * window.epoch_ns());
-        // Votes are taken for an epoch.
+        // Attestations are accepted for an epoch, so a target in the previous epoch still matters.
         let is_recent =
             !is_before_genesis && missing.last_target().0 + 1 >= window.spec().epoch_of(present).0;
         if is_waiting || is_recent {
             self.missing = confirmed_at.map(|_| missing);
-            // No floor is stored by an unconfirmed time.
+            // No floor is stored while the time is unconfirmed.
             confirmed_at?;
             let floor = self.common_floor.raised_to(missing.floor_in(present));
             if floor != self.common_floor {
@@ -321,7 +322,8 @@ impl Trust {
         })
     }
 
-    /// Until when an honest peer may have missed signatures. None while too few have answered, or others may answer in a moment.
+    /// Until when an honest peer may have missed signatures. None while too few peers have replied, or while the short grace period for
+    /// the remaining peers lasts.
     fn told_until(&self, now: Time, window: &Window) -> Option<Time> {
         let are_all_heard = self.claims.len() + self.mute.len() == self.size.others;
         if !are_all_heard && now < self.grace_until(window) {
@@ -329,18 +331,19 @@ impl Trust {
         }
         let mut since: Vec<Time> = self.claims.keys().filter_map(|peer| self.vouches_since(peer)).collect();
         since.sort_unstable();
-        // One of so many is honest, and it has seen everything since then or earlier.
+        // One of the f + 1 peers with the longest links is honest, and has seen every signature since this time.
         let linked = *since.get(self.size.faults)?;
-        // When all peers have answered, links do not matter: whichever of them the node reached is among them.
+        // When all peers have replied, links do not matter: every peer that the node may have reached is among them.
         let listening: Vec<Time> =
             self.claims.keys().filter_map(|peer| self.listening.get(peer)).copied().collect();
         let of_all = listening.iter().max().filter(|_| listening.len() == self.size.others);
         Some(of_all.map_or(linked, |of_all| linked.min(*of_all)))
     }
 
-    /// When former processes had ended. None while that is open.
+    /// The time by which all former processes of this node had ended; none while that is not known.
     ///
-    /// One that still runs counts as a faulty node. A cluster that tolerates none gives it two epochs, unless peers would tell of it.
+    /// A former process that still runs counts as a faulty node. A cluster that tolerates no faulty node waits two epochs for that
+    /// process, unless peers would report it.
     fn previous_process_end(
         &self,
         can_peers_tell: bool,
@@ -370,8 +373,8 @@ impl Trust {
         };
     }
 
-    /// The floors to raise now, if there are any; the outcome comes back to [`Trust::raised`]. To be called only while peers'
-    /// clocks agree with the own one.
+    /// The floors to raise now, if any. Pass the outcome to [`Trust::raised`]. Call this only while peers' clocks agree with the local
+    /// clock.
     pub(crate) fn take_floors(
         &mut self,
         validators: impl Iterator<Item = GroupKey>,
@@ -388,15 +391,14 @@ impl Trust {
         Some(validators.map(floor).filter(|(_, floor)| *floor != Watermark::default()).collect())
     }
 
-    /// Whether a peer claims a later source than the ledger held and enough peers confirm.
+    /// Whether a peer claims a source epoch that is later than both the ledger's source and the source that f + 1 peers confirm.
     fn disputes_source(&self, one: &Behind) -> bool {
         let source = |mark: Watermark| mark.vote.map(|vote| vote.source);
         let highest = self.claims.values().filter_map(|claim| source(*claim.get(&one.key)?)).max();
         highest > Some(self.agreed_source(&one.key)).max(source(one.ledger))
     }
 
-    /// The validator's floor that follows from what peers claim to have seen. A single peer is believed as far as former
-    /// processes reach.
+    /// The validator's floor that follows from peers' claims. A single peer is believed only up to what former processes can have signed.
     fn claimed_floor(&self, key: &GroupKey, former: FormerSignatures) -> Watermark {
         let claims = || self.claims.values().filter_map(|claim| claim.get(key));
         let targets = claims().filter_map(|claim| claim.vote.map(|vote| vote.target));
@@ -407,7 +409,7 @@ impl Trust {
         }
     }
 
-    /// The highest claim up to the limit, or the highest that an honest peer must have made.
+    /// The highest claim, capped at the limit, or the highest value that f + 1 claims reach if that is higher.
     fn believed<T: Copy + Ord>(&self, claims: Vec<T>, limit: T) -> Option<T> {
         let highest = claims.iter().max().map(|highest| limit.min(*highest));
         highest.max(self.agreed(claims))
@@ -419,13 +421,14 @@ impl Trust {
         self.agreed(sources.collect()).unwrap_or(Epoch(0))
     }
 
-    /// The highest value that more claims reach than peers may lie.
+    /// The highest value that f + 1 claims reach, so that an honest peer's claim is among them.
     fn agreed<T: Ord>(&self, mut claims: Vec<T>) -> Option<T> {
         claims.sort_unstable();
         claims.into_iter().rev().nth(self.size.faults)
     }
 
-    /// Takes in which validators the ledger was behind for; nothing of it when it could not write.
+    /// Processes the outcome of raising the floors. `behind` lists the validators for which the ledger was behind, and is none if the
+    /// ledger could not write.
     pub(crate) fn raised(&mut self, behind: Option<Vec<Behind>>, now: Time, window: &Window) -> Found {
         self.raising = match (self.raising, &behind) {
             (_, None) => Raising::Due(now.plus_ms(RETRY_MS)),
@@ -442,7 +445,7 @@ impl Trust {
         let found = Found { claimants: claimants.collect(), behind };
         if found.behind.iter().any(|one| self.disputes_source(one)) {
             self.is_disputed = true;
-            // After two epochs nothing that a former process signed is of the present any more.
+            // After two epochs, nothing that a former process signed concerns current duties.
             if now < after(self.since, 2 * window.epoch_ns()) {
                 self.reason = None;
             }
@@ -450,7 +453,7 @@ impl Trust {
         found
     }
 
-    /// When time alone changes something.
+    /// The next time at which the check must run even if no input arrives.
     pub(crate) fn deadline(&self, now: Time, window: &Window) -> Option<Time> {
         let retry = match self.raising {
             Raising::Due(at) if at > now => Some(at),
@@ -463,7 +466,7 @@ impl Trust {
 }
 
 impl Clearance {
-    /// Whether that may be signed now.
+    /// Whether the attestation or block may be signed now.
     pub(crate) fn allows(self, what: Signable) -> bool {
         match self {
             Clearance::Nothing => false,
@@ -472,7 +475,7 @@ impl Clearance {
         }
     }
 
-    /// Whether that vote waits only for the chain to justify a later epoch.
+    /// Whether the attestation waits only for the chain to justify a later epoch.
     pub(crate) fn lacks_source(self, what: Signable) -> bool {
         match (self, what) {
             (Clearance::Above(missing, stored), Signable::Attestation { target, .. }) => {
@@ -483,7 +486,7 @@ impl Clearance {
     }
 }
 
-/// Whether the floor refuses all of its kind that may be missing.
+/// Whether the stored floor refuses every signature that the ledger may lack, of the same kind as `what`.
 fn covers(stored: Watermark, missing: FormerSignatures, what: Signable) -> bool {
     match what {
         Signable::Attestation { .. } => stored.vote.is_some_and(|vote| vote.target >= missing.last_target()),
@@ -501,9 +504,9 @@ impl ChainTime {
     }
 }
 
-/// What can have been signed by that time of the own clock.
+/// What can have been signed until that time, by the local clock.
 fn former_signatures(until: Time, window: &Window) -> FormerSignatures {
-    // A clock that agrees with others may still be behind by the tolerance, and the former process's ahead.
+    // A clock that agrees with peers' clocks may still be behind by the tolerance, and the former process's clock may have been ahead.
     let margin_ns = clocks::tolerance_ns(window) + window.slot_ns() / 12;
     FormerSignatures::by(window.slot_at(after(until, margin_ns)), window.spec().slots_per_epoch.max(1))
 }
