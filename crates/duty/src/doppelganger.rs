@@ -1,8 +1,9 @@
 //! Doppelganger protection: checks that no other client still attests with keys that were split for the cluster.
 //!
 //! A slashing ledger cannot see such a client. So the node signs no attestation and no block until its beacon node has seen no
-//! attestation of the validators for some epochs in a row. The check also ends when f + 1 peers sign attestations: one of them is honest
-//! and has finished its own check, and from then on the attestations on the chain are the cluster's own.
+//! attestation of the validators for some epochs in a row. The check also ends when f + 1 peers sign attestations: one of them is honest,
+//! so it has finished its own check or its operator wants none. From then on the attestations on the chain are the cluster's own, and
+//! this node would wait for ever.
 
 use std::collections::BTreeSet;
 

@@ -358,7 +358,8 @@ impl Trust {
         }
         let ended = if may_run_on { after(self.since, epoch_ns) } else { self.since };
         let is_past = now >= after(ended, 2 * epoch_ns);
-        // The clock may have been set between the start and the confirmation, by less than a slot in that time.
+        // The time of the start was read from a clock that nobody had confirmed. So the end is taken to be no earlier than a slot before
+        // the moment of the confirmation.
         Some(if is_past { ended } else { ended.max(after(confirmed_at, -slot_ns)) })
     }
 
