@@ -24,7 +24,7 @@ use crate::event::{ConnectedPeers, Event, EventQueues};
 use crate::frame::Frame;
 use crate::limits::Limits;
 use crate::mesh::{self, Mesh};
-use crate::metrics::Metrics;
+use crate::metrics::{Metrics, PeerReading};
 use crate::outbox::{Outbox, QueuedMessage};
 use crate::protocol::partials::is_among_phalanx;
 use crate::protocol::peer_info::{LocalPeerInfo, PeerInfoClient};
@@ -216,6 +216,11 @@ impl Host {
     /// The peers that are connected now.
     pub fn connected(&self) -> BTreeSet<PeerIndex> {
         self.0.connected.borrow().keys().copied().collect()
+    }
+
+    /// What has been measured of each other node, in the operators' order.
+    pub fn peer_readings(&self) -> Vec<PeerReading> {
+        self.0.roster.others().map(|peer| self.0.metrics.read(self.peer_name(peer))).collect()
     }
 
     /// The addresses that are listened on, with the real ports.

@@ -70,6 +70,7 @@ pub use frame::FrameError;
 pub use host::{Host, To};
 pub use libp2p::{Multiaddr, PeerId};
 pub use limits::Limits;
+pub use metrics::PeerReading;
 pub use peer_name::peer_names;
 pub use peers::PeerAddress;
 pub use protocol::watermarks::WatermarkQueryError;

@@ -88,6 +88,17 @@ pub(crate) struct Client {
     pub(crate) dv_client: String,
 }
 
+/// What has been measured of a peer.
+#[derive(Clone, Copy, Debug)]
+pub struct PeerReading {
+    /// Whether the peer is connected and the latest ping succeeded.
+    pub answers_pings: bool,
+    /// The peer's clock minus this node's; 0 while that is unknown.
+    pub clock_offset_s: f64,
+    /// The seconds that all successful pings took, and their number.
+    pub round_trips: (f64, u64),
+}
+
 /// The metrics of one host.
 #[derive(Clone)]
 pub(crate) struct Metrics {
@@ -101,7 +112,9 @@ pub(crate) struct Metrics {
     pub(crate) sent_bytes: Family<Traffic, Counter>,
     pub(crate) streams: Family<StreamKind, Gauge>,
     pub(crate) ping_errors: Family<Peer, Counter>,
-    pub(crate) ping_seconds: SecondsByPeer<Peer>,
+    ping_seconds: SecondsByPeer<Peer>,
+    /// The sums and counts of `ping_seconds`, since a histogram cannot be read. They are not registered.
+    ping_totals: Family<Peer, (Counter<f64, AtomicU64>, Counter)>,
     pub(crate) ping_success: Family<Peer, Gauge>,
     pub(crate) send_seconds: SecondsByPeer<Sent>,
     pub(crate) lost: Family<Loss, Counter>,
@@ -137,6 +150,7 @@ impl Metrics {
             streams: Family::default(),
             ping_errors: Family::default(),
             ping_seconds: Family::new_with_constructor(round_trip_histogram),
+            ping_totals: Family::default(),
             ping_success: Family::default(),
             send_seconds: Family::new_with_constructor(send_histogram),
             lost: Family::default(),
@@ -183,6 +197,24 @@ impl Metrics {
         }
         for peer in roster.others() {
             self.ping_success.get_or_create(&Peer { peer: roster.name(peer).to_owned() }).set(0);
+        }
+    }
+
+    /// A peer responded to a ping.
+    pub(crate) fn pinged(&self, peer: &Peer, round_trip: Duration) {
+        self.ping_success.get_or_create(peer).set(1);
+        self.ping_seconds.get_or_create(peer).observe(round_trip.as_secs_f64());
+        let (seconds, count) = &*self.ping_totals.get_or_create(peer);
+        seconds.inc_by(round_trip.as_secs_f64());
+        count.inc();
+    }
+
+    pub(crate) fn read(&self, peer: &str) -> PeerReading {
+        let peer = Peer { peer: peer.to_owned() };
+        PeerReading {
+            answers_pings: self.ping_success.get(&peer).is_some_and(|success| success.get() == 1),
+            clock_offset_s: self.peer_info.clock_offset.get(&peer).map_or(0.0, |offset| offset.get()),
+            round_trips: self.ping_totals.get(&peer).map_or((0.0, 0), |sums| (sums.0.get(), sums.1.get())),
         }
     }
 

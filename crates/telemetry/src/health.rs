@@ -1,8 +1,6 @@
-//! Health checks: rules over the node's own metrics, for dashboards and alerts. Names and severities are Charon's.
+//! Health checks: rules over readings of the node's state, for dashboards and alerts. Names and severities are Charon's.
 
-mod scrapes;
-
-use std::sync::Arc;
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use prometheus_client::encoding::EncodeLabelSet;
@@ -11,12 +9,17 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
-pub use self::scrapes::Scrape;
-use self::scrapes::Scrapes;
-use crate::metrics::Identity;
+use crate::metrics::Readings;
 
 /// How often the checks are made.
 const PERIOD: Duration = Duration::from_secs(30);
+/// Readings over which rates and averages are formed: five minutes.
+const RECENT: usize = 10;
+/// Readings over which the heads are counted: an hour.
+const HOUR: usize = 120;
+
+/// The kinds of requests that may take longer.
+const BLOCK_REQUESTS: [&str; 3] = ["proposal", "submit_proposal", "submit_blinded_proposal"];
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Labels {
@@ -26,118 +29,133 @@ struct Labels {
 }
 
 /// A rule: its labels, and whether it is broken.
-type Check = (&'static str, &'static str, &'static str, fn(&Scrapes, &Identity) -> bool);
+type Check = (&'static str, &'static str, &'static str, fn(&Window) -> bool);
 
 const CHECKS: [Check; 14] = [
     (
         "critical",
         "beacon_node_syncing",
         "The beacon node or its execution client is syncing or offline, so no duty is done. If it lasts, see their logs.",
-        |scrapes, _| scrapes.latest("app_monitoring_readyz", "").any(|code| code == 3.0),
+        |window| window.now.is_syncing,
     ),
     (
         "critical",
         "insufficient_connected_peers",
         "Too few peers are connected for a quorum. Check their addresses and the relays.",
-        |scrapes, cluster| {
-            let connected = scrapes.latest("p2p_ping_success", "").filter(|success| *success == 1.0).count();
-            connected + 1 < qbft::quorum(cluster.operators)
-        },
+        |Window { now, .. }| now.peers.iter().filter(|peer| peer.answers_pings).count() + 1 < now.quorum,
     ),
     (
         "info",
         "pending_validators",
         "Some validators are not active yet. They begin when the chain activates them.",
-        |scrapes, _| {
-            scrapes.latest("core_scheduler_validator_status", "status=\"pending").any(|status| status == 1.0)
-        },
+        |window| window.now.has_pending_validators,
     ),
     (
         "warning",
         "high_registration_failures_rate",
         "No beacon node accepted the registrations with builders. See the log.",
-        |scrapes, _| scrapes.increase("core_scheduler_submit_registration_errors_total", "") > 0.0,
+        |window| window.now.registration_errors > window.minutes_ago.registration_errors,
     ),
     (
         "warning",
         "high_beacon_node_latency",
         "The beacon node takes more than a second for some requests: it has too much to do, or too little memory.",
-        |scrapes, _| scrapes.slowest("app_eth2_latency_seconds", |labels| !is_of_blocks(labels)) > 1.0,
+        |window| window.slowest_request(|kind| !BLOCK_REQUESTS.contains(kind)) > 1.0,
     ),
     (
         "warning",
         "high_beacon_node_proposal_latency",
         "The beacon node takes more than two seconds for a block: a builder's relay may be slow.",
-        |scrapes, _| scrapes.slowest("app_eth2_latency_seconds", is_of_blocks) > 2.0,
+        |window| window.slowest_request(|kind| BLOCK_REQUESTS.contains(kind)) > 2.0,
     ),
     (
         "warning",
         "high_peer_clock_offset",
         "A peer's clock differs by more than 200 ms. Check the time synchronisation of both machines.",
-        |scrapes, _| scrapes.latest("app_peerinfo_clock_offset_seconds", "").any(|offset| offset.abs() > 0.2),
+        |window| window.now.peers.iter().any(|peer| peer.clock_offset_s.abs() > 0.2),
     ),
     (
         "warning",
         "high_peer_ping_latency",
         "A message to a peer and back takes more than 150 ms. A direct connection is faster than one through a relay.",
-        |scrapes, _| scrapes.slowest("p2p_ping_latency_secs", |_| true) > 0.15,
+        |window| window.slowest_ping() > 0.15,
     ),
     (
         "warning",
         "using_fallback_beacon_nodes",
         "Another beacon node than the first answers. Check the first one.",
-        |scrapes, _| scrapes.latest("app_eth2_using_fallback", "").any(|fallback| fallback > 0.0),
+        |window| window.now.uses_fallback,
     ),
     (
         "warning",
         "high_consensus_rounds",
         "The cluster needed more than one round to agree on its latest block or attestation. It happens when a node restarts.",
-        |scrapes, _| {
-            let rounds = |duty| scrapes.latest("core_consensus_decided_rounds", duty);
-            rounds("duty=\"proposer\"").chain(rounds("duty=\"attester\"")).any(|rounds| rounds >= 2.0)
-        },
+        |window| window.now.rounds >= 2,
     ),
     (
         "warning",
         "local_block_proposal",
         "The latest block came from the beacon node, though builders are wanted. Check the connection to them.",
-        |scrapes, cluster| {
-            let own = format!(",peer=\"{}\"", cluster.peer_name);
-            let wants_builders =
-                scrapes.latest("app_peerinfo_builder_api_enabled", &own).any(|wants| wants == 1.0);
-            wants_builders && scrapes.latest("core_fetcher_proposal_blinded", "").any(|kind| kind == 2.0)
-        },
+        |window| window.now.wants_builders && window.now.is_block_local,
     ),
     (
         "critical",
         "local_proposal_fee_recipient_mismatch",
         "The beacon node built a block that pays another fee recipient. Other nodes refuse it. Restart the beacon node, \
          or remove it.",
-        |scrapes, _| {
-            scrapes.latest("core_fetcher_proposal_local_mismatch_fee_recipient", "").any(|kind| kind == 2.0)
-        },
+        |window| window.now.is_fee_recipient_wrong,
     ),
     (
         "warning",
         "high_beacon_node_sse_head_delay",
         "In the last hour more than 4 % of the heads came later than four seconds into their slots, so votes were for \
          older blocks.",
-        |scrapes, _| scrapes.late_heads() > 0.04,
+        |window| window.share_of_hour(|at| (at.late_heads as f64, at.heads)) > 0.04,
     ),
     (
         "warning",
         "sync_message_head_disagreement",
         "In the last hour the validator clients signed different heads in more than 5 % of the sync committee's slots: \
          one of the beacon nodes lags.",
-        |scrapes, _| scrapes.differing_heads() > 0.05,
+        |window| window.share_of_hour(|at| (at.differing_heads as f64, at.sync_duties)) > 0.05,
     ),
 ];
 
-/// Whether a series is about the requests that may take longer.
-fn is_of_blocks(labels: &str) -> bool {
-    ["proposal", "submit_proposal", "submit_blinded_proposal"]
-        .iter()
-        .any(|endpoint| labels.contains(&format!("endpoint=\"{endpoint}\"")))
+/// The latest readings, and the earlier ones that they are compared with.
+struct Window<'a> {
+    now: &'a Readings,
+    minutes_ago: &'a Readings,
+    hour_ago: &'a Readings,
+}
+
+impl Window<'_> {
+    /// `kept` holds at least one reading, the newest first.
+    fn of(kept: &VecDeque<Readings>) -> Window<'_> {
+        let oldest_of = |count| &kept[kept.len().min(count) - 1];
+        Window { now: oldest_of(1), minutes_ago: oldest_of(RECENT), hour_ago: oldest_of(HOUR) }
+    }
+
+    /// The highest mean latency in the last minutes among these kinds of requests.
+    fn slowest_request(&self, is_meant: impl Fn(&&'static str) -> bool) -> f64 {
+        let before = |kind| self.minutes_ago.requests.get(kind).copied().unwrap_or_default();
+        let meant = self.now.requests.iter().filter(|(kind, _)| is_meant(kind));
+        meant.map(|(kind, now)| mean_between(before(kind), *now)).fold(0.0, f64::max)
+    }
+
+    /// The highest mean round trip to a peer in the last minutes.
+    fn slowest_ping(&self) -> f64 {
+        let peers = self.minutes_ago.peers.iter().zip(&self.now.peers);
+        peers.map(|(before, now)| mean_between(before.round_trips, now.round_trips)).fold(0.0, f64::max)
+    }
+
+    fn share_of_hour(&self, part_and_all: impl Fn(&Readings) -> (f64, u64)) -> f64 {
+        mean_between(part_and_all(self.hour_ago), part_and_all(self.now))
+    }
+}
+
+/// The mean of the values that were added between two readings of a sum and a count; 0 if there were none.
+fn mean_between((sum_before, count_before): (f64, u64), (sum, count): (f64, u64)) -> f64 {
+    if count > count_before { (sum - sum_before) / (count - count_before) as f64 } else { 0.0 }
 }
 
 /// The outcomes of the checks.
@@ -157,21 +175,20 @@ impl HealthChecks {
         checks
     }
 
-    /// Makes the checks regularly, with the metrics as the endpoint shows them.
-    pub(crate) async fn run(self, identity: Arc<Identity>, metrics: impl Fn() -> Option<String>) {
-        let mut scrapes = Scrapes::default();
+    /// Takes readings and makes the checks regularly.
+    pub(crate) async fn run(self, read: impl Fn() -> Readings) {
+        let mut kept = VecDeque::new();
         loop {
             tokio::time::sleep(PERIOD).await;
-            if let Some(text) = metrics() {
-                scrapes.add(Scrape::read(&text));
-                self.check(&scrapes, &identity);
-            }
+            kept.truncate(HOUR - 1);
+            kept.push_front(read());
+            self.check(&Window::of(&kept));
         }
     }
 
-    fn check(&self, scrapes: &Scrapes, identity: &Identity) {
+    fn check(&self, window: &Window) {
         for (severity, name, description, is_failing) in CHECKS {
-            let (labels, fails) = (Labels { severity, name, description }, is_failing(scrapes, identity));
+            let (labels, fails) = (Labels { severity, name, description }, is_failing(window));
             self.failing.get_or_create(&labels).set(i64::from(fails));
             self.failed.get_or_create(&labels).inc_by(u64::from(fails));
         }

@@ -20,7 +20,7 @@
 
 pub mod dashboard;
 mod error;
-pub mod health;
+mod health;
 pub mod history;
 pub mod logging;
 pub mod metrics;

@@ -1,6 +1,7 @@
 //! The node's metrics, under the names that dashboards use.
 
 mod blocks;
+mod readings;
 mod rollback;
 mod tracker;
 mod upstream;
@@ -20,7 +21,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 
 pub use self::blocks::BlockMetrics;
-
+pub(crate) use self::readings::Readings;
 use self::rollback::RollbackMetrics;
 use self::tracker::Tracker;
 pub use self::upstream::UpstreamMetrics;

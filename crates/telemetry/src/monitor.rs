@@ -8,6 +8,7 @@ use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
+use beacon::Client;
 use beacon::server::ServerConfig;
 use eth::Spec;
 use parking_lot::Mutex;
@@ -43,7 +44,7 @@ impl Endpoint {
     ) -> Endpoint {
         let registry = Arc::new(registry);
         let first = Router::new()
-            .route("/metrics", get(move || async move { page(text(&registry)) }))
+            .route("/metrics", get(move || async move { page(&registry) }))
             .route("/livez", get(|| async { "ok" }))
             .route("/readyz", get(move || async move { (status_code(readiness), readiness.text()) }));
         let pages = Arc::new(Mutex::new(first));
@@ -65,12 +66,15 @@ impl Endpoint {
         Endpoint { pages, shutdown, task }
     }
 
-    /// Serves the metrics and the readiness of the running node and these further pages from now on, and starts the health checks.
+    /// Makes the health checks of the running node until the shutdown.
+    pub fn check_health(&self, monitor: Monitor, host: net::Host, client: Client, wants_builders: bool) {
+        let health = monitor.health.clone();
+        let read = move || monitor.metrics.read(monitor.readiness(), &host, &client, wants_builders);
+        tokio::spawn(self.shutdown.clone().run_until_cancelled_owned(health.run(read)));
+    }
+
+    /// Serves the metrics and the readiness of the running node and these further pages from now on.
     pub fn show(&self, monitor: Monitor, pages: Router<Monitor>) {
-        let (checked, ended) = (monitor.clone(), self.shutdown.clone());
-        let checks =
-            monitor.health.clone().run(Arc::clone(&monitor.identity), move || checked.metrics_text());
-        tokio::spawn(async move { ended.run_until_cancelled(checks).await });
         *self.pages.lock() = Router::new()
             .route("/metrics", get(metrics))
             .route("/livez", get(|| async { "ok" }))
@@ -88,7 +92,7 @@ impl Endpoint {
 /// What the endpoint reports of a running node.
 #[derive(Clone)]
 pub struct Monitor {
-    registry: Arc<Mutex<Registry>>,
+    registry: Arc<Registry>,
     pub(crate) status: Arc<Status>,
     pub(crate) clock: Clock,
     pub(crate) spec: Arc<Spec>,
@@ -112,7 +116,7 @@ impl Monitor {
     ) -> Monitor {
         let health = HealthChecks::register(&mut registry);
         Monitor {
-            registry: Arc::new(Mutex::new(registry)),
+            registry: Arc::new(registry),
             status,
             clock,
             spec,
@@ -123,12 +127,7 @@ impl Monitor {
         }
     }
 
-    /// The metrics as they are now.
-    fn metrics_text(&self) -> Option<String> {
-        self.readiness();
-        text(&self.registry.lock())
-    }
-
+    /// The readiness now. It also updates the gauges that depend on the time.
     pub(crate) fn readiness(&self) -> Readiness {
         let now = self.clock.now();
         let readiness = self.status.readiness(now, &self.spec);
@@ -139,17 +138,16 @@ impl Monitor {
 }
 
 async fn metrics(State(monitor): State<Monitor>) -> impl IntoResponse {
-    page(monitor.metrics_text())
+    monitor.readiness();
+    page(&monitor.registry)
 }
 
-fn text(registry: &Registry) -> Option<String> {
+fn page(registry: &Registry) -> impl IntoResponse + use<> {
     let mut text = String::new();
-    encode(&mut text, registry).is_ok().then_some(text)
-}
-
-fn page(text: Option<String>) -> impl IntoResponse {
-    let status = if text.is_some() { StatusCode::OK } else { StatusCode::INTERNAL_SERVER_ERROR };
-    let text = text.unwrap_or_default();
+    let (status, text) = match encode(&mut text, registry) {
+        Ok(()) => (StatusCode::OK, text),
+        Err(_) => (StatusCode::INTERNAL_SERVER_ERROR, String::new()),
+    };
     (status, [(header::CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], text)
 }
 

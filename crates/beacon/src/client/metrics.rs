@@ -1,8 +1,10 @@
 //! Metrics of requests to beacon nodes, under the names that operators' dashboards use.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -21,6 +23,8 @@ pub(crate) struct ClientMetrics {
     errors: Family<Kind, Counter<u64, AtomicU64>>,
     requests: Family<Kind, Counter<u64, AtomicU64>>,
     using_fallback: Gauge,
+    /// The sums and counts of `latency`, since a histogram cannot be read.
+    totals: Mutex<BTreeMap<&'static str, (f64, u64)>>,
 }
 
 impl ClientMetrics {
@@ -30,8 +34,9 @@ impl ClientMetrics {
             errors: Family::default(),
             requests: Family::default(),
             using_fallback: Gauge::default(),
+            totals: Mutex::default(),
         };
-        let ClientMetrics { latency, errors, requests, using_fallback } = &metrics;
+        let ClientMetrics { latency, errors, requests, using_fallback, .. } = &metrics;
         let help = "Latency in seconds of requests to beacon nodes, by kind of request";
         registry.register("app_eth2_latency_seconds", help, latency.clone());
         let help = "Requests to beacon nodes that failed at every endpoint, by kind of request";
@@ -55,10 +60,25 @@ impl ClientMetrics {
         if failed {
             self.errors.get_or_create(&Kind { endpoint }).inc();
         }
+        let mut totals = self.totals.lock();
+        let (seconds, count) = totals.entry(endpoint).or_default();
+        (*seconds, *count) = (*seconds + took.as_secs_f64(), *count + 1);
     }
 
     pub(crate) fn answered_by(&self, position: usize) {
         self.using_fallback.set((position > 0).into());
+    }
+}
+
+impl super::Client {
+    /// The seconds that all finished requests took and their number, by kind of request.
+    pub fn latency_totals(&self) -> BTreeMap<&'static str, (f64, u64)> {
+        self.inner.metrics.totals.lock().clone()
+    }
+
+    /// Whether another beacon node than the first configured one gave the latest response.
+    pub fn uses_fallback(&self) -> bool {
+        self.inner.metrics.using_fallback.get() > 0
     }
 }
 

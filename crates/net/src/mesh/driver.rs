@@ -379,8 +379,7 @@ impl Driver {
         let Some(link) = links.into_iter().find(|link| link.id == event.connection) else { return };
         match &event.result {
             Ok(round_trip) => {
-                self.metrics.ping_success.get_or_create(&label).set(1);
-                self.metrics.ping_seconds.get_or_create(&label).observe(round_trip.as_secs_f64());
+                self.metrics.pinged(&label, *round_trip);
                 link.failed_pings = 0;
                 self.close_replaced_circuits(&event.peer, peer);
                 self.renew_circuit(peer);

@@ -128,7 +128,7 @@ impl Node {
             backend
                 .for_clients(own_signing.as_ref().map(OwnSigning::signers))
                 .checking_preferences(chain.clone()),
-            client,
+            client.clone(),
             settings::shares(&membership),
             (*spec).clone(),
             &mut registry,
@@ -182,6 +182,7 @@ impl Node {
             identity,
             membership.me,
         );
+        monitoring.check_health(monitor.clone(), host.clone(), client, config.builder_api);
         monitoring.show(monitor, dashboard::routes());
         tracing::info!(
             topic = "app",

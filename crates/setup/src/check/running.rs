@@ -6,7 +6,6 @@ use std::time::Duration;
 use https::web;
 use net::peers;
 use store::cluster_files::Membership;
-use telemetry::health::Scrape;
 use telemetry::status::Readiness;
 
 use super::Config;
@@ -14,8 +13,8 @@ use super::Config;
 /// Longest page of metrics.
 const MAX_BYTES: usize = 64 << 20;
 
-/// The metrics of the node that is examined.
-pub(super) struct RunningNode(Scrape);
+/// The metrics page of the node that is examined.
+pub(super) struct RunningNode(String);
 
 impl RunningNode {
     /// `None` if nothing answers at the monitoring address, or another node.
@@ -24,7 +23,7 @@ impl RunningNode {
         let label = format!("cluster_peer=\"{}\"", names.get(usize::from(membership.me.0))?);
         let page = web::get_at(config.monitoring_address, "/metrics", MAX_BYTES).await.ok()?;
         let page = String::from_utf8_lossy(&page);
-        page.contains(&label).then(|| RunningNode(Scrape::read(&page)))
+        page.contains(&label).then(|| RunningNode(page.into_owned()))
     }
 
     pub(super) fn is(&self, readiness: Readiness) -> bool {
@@ -47,13 +46,21 @@ impl RunningNode {
     /// The mean round trip to a peer that answers pings.
     pub(super) fn round_trip(&self, peer: &str) -> Option<Duration> {
         let label = format!("peer=\"{peer}\"");
-        let value = |name| Some(self.0.of(name).find(|(labels, _)| labels.contains(&label))?.1);
+        let value = |name| Some(self.series(name).find(|(labels, _)| labels.contains(&label))?.1);
         let seconds = value("p2p_ping_latency_secs_sum")? / value("p2p_ping_latency_secs_count")?;
         let answers = value("p2p_ping_success")? > 0.0;
         Duration::try_from_secs_f64(seconds).ok().filter(|_| answers)
     }
 
     fn has(&self, gauge: &str, wanted: i64) -> bool {
-        self.0.of(gauge).any(|(_, value)| value as i64 == wanted)
+        self.series(gauge).any(|(_, value)| value as i64 == wanted)
+    }
+
+    /// The labels and the value of each series of a metric.
+    fn series(&self, name: &str) -> impl Iterator<Item = (&str, f64)> {
+        self.0.lines().filter_map(move |line| {
+            let (labels, value) = line.strip_prefix(name)?.rsplit_once(' ')?;
+            (labels.is_empty() || labels.starts_with('{')).then_some((labels, value.parse().ok()?))
+        })
     }
 }

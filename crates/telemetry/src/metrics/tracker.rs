@@ -27,7 +27,7 @@ const KINDS: [DutyKind; 10] = [
 pub(super) struct Tracker {
     /// The peers' names, in the lock's order.
     peers: Vec<String>,
-    expected: Family<OfDuty, Counter>,
+    pub(super) expected: Family<OfDuty, Counter>,
     succeeded: Family<OfDuty, Counter>,
     failed: Family<OfDuty, Counter>,
     failed_reasons: Family<OfReason, Counter>,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use beacon::api::Validator;
+use beacon::api::ValidatorStatus::{PendingInitialized, PendingQueued};
 use duty::DutyKind;
 use eth::Slot;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -50,12 +51,16 @@ pub struct UpstreamMetrics {
     version: Family<Version, Gauge>,
     head_slot: Family<Address, Gauge>,
     head_delay: Family<Address, Histogram>,
-    proposal_blinded: Gauge,
-    proposal_fees: Gauge,
+    pub(super) proposal_blinded: Gauge,
+    pub(super) proposal_fees: Gauge,
     blocks_missing: Family<OfDuty, Counter>,
     execution_version: Family<ExecutionVersion, Gauge>,
     balance: Family<Key, Gauge>,
     status: Family<KeyStatus, Gauge>,
+    // Not registered: totals for the health checks, which can neither read a histogram nor list a family.
+    pub(super) heads: Counter,
+    pub(super) late_heads: Counter,
+    pub(super) pending: Gauge,
 }
 
 impl Default for UpstreamMetrics {
@@ -71,6 +76,9 @@ impl Default for UpstreamMetrics {
             execution_version: Family::default(),
             balance: Family::default(),
             status: Family::default(),
+            heads: Counter::default(),
+            late_heads: Counter::default(),
+            pending: Gauge::default(),
         }
     }
 }
@@ -119,6 +127,8 @@ impl UpstreamMetrics {
         let address = Address { addr: addr.to_owned() };
         self.head_slot.get_or_create(&address).set(i64::try_from(slot.0).unwrap_or(i64::MAX));
         self.head_delay.get_or_create(&address).observe(delay.as_secs_f64());
+        self.heads.inc();
+        self.late_heads.inc_by(u64::from(delay > Duration::from_secs(4)));
     }
 
     /// Sets whether the block that was fetched came from a builder.
@@ -144,6 +154,9 @@ impl UpstreamMetrics {
 
     /// Sets the validators' balances and statuses.
     pub fn validators(&self, validators: &[Validator]) {
+        let pending =
+            validators.iter().filter(|one| matches!(one.status, PendingInitialized | PendingQueued));
+        self.pending.set(pending.count() as i64);
         self.status.clear();
         for validator in validators {
             let pubkey_full = validator.pubkey.to_string();

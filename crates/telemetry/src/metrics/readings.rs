@@ -1,0 +1,68 @@
+//! The values that the health checks examine.
+
+use std::collections::BTreeMap;
+
+use beacon::Client;
+use duty::DutyKind;
+use net::{Host, PeerReading};
+
+use super::{Metrics, OfDuty, OfTimer, PROTOCOL, TIMER};
+use crate::status::Readiness;
+
+/// The state of the node at one moment. Counts and sums are totals since the start.
+#[derive(Clone, Default)]
+pub(crate) struct Readings {
+    pub(crate) quorum: usize,
+    pub(crate) wants_builders: bool,
+    pub(crate) is_syncing: bool,
+    /// The other nodes, in the operators' order.
+    pub(crate) peers: Vec<PeerReading>,
+    /// The seconds and the number of requests to beacon nodes, by kind of request.
+    pub(crate) requests: BTreeMap<&'static str, (f64, u64)>,
+    pub(crate) uses_fallback: bool,
+    pub(crate) has_pending_validators: bool,
+    pub(crate) registration_errors: u64,
+    /// The rounds of the latest decision on a block or on an attestation, whichever took more.
+    pub(crate) rounds: i64,
+    /// Whether the beacon node built the latest fetched block itself.
+    pub(crate) is_block_local: bool,
+    pub(crate) is_fee_recipient_wrong: bool,
+    pub(crate) heads: u64,
+    pub(crate) late_heads: u64,
+    pub(crate) sync_duties: u64,
+    pub(crate) differing_heads: u64,
+}
+
+impl Metrics {
+    /// The current readings. Reading creates no series.
+    pub(crate) fn read(
+        &self,
+        ready: Readiness,
+        host: &Host,
+        client: &Client,
+        wants_builders: bool,
+    ) -> Readings {
+        let rounds = |kind: DutyKind| {
+            let label = OfTimer { protocol: PROTOCOL, duty: kind.name(), timer: TIMER };
+            self.decided_rounds.get(&label).map_or(0, |rounds| rounds.get())
+        };
+        let sync = OfDuty { duty: DutyKind::SyncMessage.name() };
+        Readings {
+            quorum: qbft::quorum(host.nodes()),
+            wants_builders,
+            is_syncing: ready == Readiness::BeaconNodeSyncing,
+            peers: host.peer_readings(),
+            requests: client.latency_totals(),
+            uses_fallback: client.uses_fallback(),
+            has_pending_validators: self.upstream.pending.get() > 0,
+            registration_errors: self.registration_errors.get(),
+            rounds: rounds(DutyKind::Proposer).max(rounds(DutyKind::Attester)),
+            is_block_local: self.upstream.proposal_blinded.get() == 2,
+            is_fee_recipient_wrong: self.upstream.proposal_fees.get() == 2,
+            heads: self.upstream.heads.get(),
+            late_heads: self.upstream.late_heads.get(),
+            sync_duties: self.tracker.expected.get(&sync).map_or(0, |duties| duties.get()),
+            differing_heads: self.heads_differed.get(&sync).map_or(0, |slots| slots.get()),
+        }
+    }
+}
