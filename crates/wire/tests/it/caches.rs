@@ -37,9 +37,10 @@ fn value_of(kind: DutyKind) -> Value {
         DutyKind::PayloadAttestation => {
             Content::PayloadAttestation(of_one(PayloadAttestationData::default()))
         }
-        DutyKind::InfoSync => {
-            Content::Priorities(Arc::new(CommonPriorities { told: vec![priorities(1)], topics: Vec::new() }))
-        }
+        DutyKind::InfoSync => Content::Priorities(Arc::new(CommonPriorities {
+            reports: vec![priorities(1)],
+            topics: Vec::new(),
+        })),
         other => panic!("{other} needs a sample value"),
     };
     charon::value(&spec(), content)
