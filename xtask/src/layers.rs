@@ -19,7 +19,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("signer", "eth bls cluster slashing duty https"),
     ("net", "eth bls qbft cluster dkg duty wire https"),
     ("validator", "eth bls cluster slashing duty beacon signer"),
-    ("store", "eth bls qbft cluster slashing duty wire https signer net"),
+    ("store", "eth bls qbft cluster slashing duty wire https signer"),
     ("telemetry", "eth bls qbft cluster slashing duty wire https beacon signer net store"),
     ("setup", "eth bls qbft cluster dkg slashing wire https beacon signer net store telemetry"),
     ("node", "eth bls qbft cluster slashing duty wire https beacon signer net validator store telemetry"),

@@ -6,7 +6,7 @@ pub mod block;
 mod media;
 mod validator;
 
-pub use media::{MediaType, negotiate};
+pub(crate) use media::{MediaType, negotiate};
 pub(crate) use validator::{StakeEntry, ValidatorEntry};
 pub use validator::{Validator, ValidatorStatus};
 
@@ -19,18 +19,18 @@ pub const CONSENSUS_VERSION: &str = "eth-consensus-version";
 /// Whether a produced block is blinded: `true` or `false`.
 pub const PAYLOAD_BLINDED: &str = "eth-execution-payload-blinded";
 /// Whether a produced block of Gloas comes with its payload: `true` or `false`.
-pub const PAYLOAD_INCLUDED: &str = "eth-execution-payload-included";
+pub(crate) const PAYLOAD_INCLUDED: &str = "eth-execution-payload-included";
 /// Whether a submitted payload comes with its blobs: `true` or `false`.
 pub const BLOBS_INCLUDED: &str = "eth-blob-data-included";
 /// The builder that has the payload of a produced block of Gloas; submitted with the signed block.
-pub const BUILDER_URL: &str = "eth-builder-url";
+pub(crate) const BUILDER_URL: &str = "eth-builder-url";
 /// Value of the execution payload in Wei, decimal.
 pub const PAYLOAD_VALUE: &str = "eth-execution-payload-value";
 /// Reward of the proposer paid by the consensus layer in Wei, decimal.
 pub const BLOCK_VALUE: &str = "eth-consensus-block-value";
 
 /// Most bytes of a single small item, such as an exit, that are read.
-pub const ITEM_BODY_MAX: usize = 4 << 10;
+pub(crate) const ITEM_BODY_MAX: usize = 4 << 10;
 /// Most bytes of a submitted list (attestations, validator ids) that are read. The longest are the selections of a
 /// whole epoch: 280 bytes of JSON for each validator, 2.8 MB for ten thousand.
 pub const LIST_BODY_MAX: usize = 8 << 20;
@@ -220,7 +220,7 @@ impl HeadEvent {
 /// submit the same one, so this counts as success, and so does an aggregate with more voters. Beacon nodes word it
 /// differently (`PriorAttestationKnown`, `BLOCK_ERROR_ALREADY_KNOWN`, `AttestationSupersetKnown`, `duplicate block`),
 /// so only letters are compared.
-pub fn is_already_known(message: &str) -> bool {
+pub(crate) fn is_already_known(message: &str) -> bool {
     const KNOWN: [&str; 6] = [
         "alreadyknown",
         "priorattestationknown",
@@ -241,7 +241,7 @@ pub(crate) fn may_be_importing(message: &str) -> bool {
 }
 
 /// Whether an error message means that the validator is already exiting.
-pub fn is_already_exited(message: &str) -> bool {
+pub(crate) fn is_already_exited(message: &str) -> bool {
     const EXITED: [&str; 4] =
         ["alreadyexited", "alreadyinitiatedexit", "alreadysubmittedanexit", "exitinitiated"];
     let letters = letters(message);

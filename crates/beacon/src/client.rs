@@ -57,7 +57,7 @@ pub(crate) use call::json_body;
 pub(crate) use call::{Answer, Call};
 pub use config::ClientConfig;
 pub use events::{EventItem, Events};
-pub use forward::{ByteStream, ForwardBody, Forwarded};
+pub(crate) use forward::ForwardBody;
 pub(crate) use liveness::Liveness;
 pub use proposers::Acknowledgements;
 pub(crate) use sse::encode as encode_event;

@@ -194,7 +194,7 @@ impl Problem {
     }
 
     /// Whether the endpoint follows another chain than the cluster.
-    pub fn is_other_chain(&self) -> bool {
+    pub(crate) fn is_other_chain(&self) -> bool {
         matches!(self, Problem::WrongNetwork { .. } | Problem::OtherChain(_))
     }
 

@@ -33,7 +33,7 @@ pub use client::{Client, ClientConfig};
 pub use error::{EndpointFailure, Error, Problem};
 
 /// Makes ring the process's TLS provider. It may be called again; [`Client::new`] calls it too.
-pub fn install_crypto() {
+fn install_crypto() {
     // An error only says that a provider is already installed, which is what we want.
     let _ = rustls::crypto::ring::default_provider().install_default();
 }

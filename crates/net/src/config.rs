@@ -126,7 +126,7 @@ pub fn ipv4_and_port(address: &Multiaddr) -> Option<(Ipv4Addr, u16)> {
 }
 
 /// The multiaddr of a UDP socket for QUIC.
-pub fn quic_address(socket: SocketAddr) -> Multiaddr {
+pub(crate) fn quic_address(socket: SocketAddr) -> Multiaddr {
     Multiaddr::from(socket.ip()).with(Protocol::Udp(socket.port())).with(Protocol::QuicV1)
 }
 

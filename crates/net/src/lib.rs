@@ -61,7 +61,7 @@ mod unreachable;
 
 pub use address_book::is_dialable;
 pub use class::Class;
-pub use config::{Config, HostConfig, NodeInfo, PeerConfig, ipv4_and_port, quic_address, tcp_address};
+pub use config::{Config, HostConfig, NodeInfo, PeerConfig, ipv4_and_port, tcp_address};
 pub use containment::is_contained;
 pub use error::Error;
 pub use event::{Event, WatermarkResponder};

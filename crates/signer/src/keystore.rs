@@ -14,8 +14,7 @@ use bls::SecretKey;
 use eth::PublicKeyBytes;
 
 pub use directory::{
-    KeystoreDirectory, LoadedKeystore, load_directory, random_password, write_directory,
-    write_directory_unless,
+    KeystoreDirectory, LoadedKeystore, load_directory, write_directory, write_directory_unless,
 };
 
 use json::Json;

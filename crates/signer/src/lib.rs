@@ -42,8 +42,8 @@ pub use error::{Error, remedy};
 pub use key_table::{KeyTable, OwnSignature, ValidatorKeys, batch_seed};
 pub use keyring::Keyring;
 pub use keystore::{
-    Keystore, KeystoreDirectory, KeystoreFault, LoadedKeystore, Protection, load_directory, random_password,
-    write_directory, write_directory_unless,
+    Keystore, KeystoreDirectory, KeystoreFault, LoadedKeystore, Protection, load_directory, write_directory,
+    write_directory_unless,
 };
 pub use ledger_file::{Owner, SqliteStore};
 pub use order::{Message, NeedsPermit, OrderedMessage, Signer, SignerError, SigningOrder};

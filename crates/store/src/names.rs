@@ -21,7 +21,7 @@ pub const KEYSTORES: &str = "validator_keys";
 pub const SIGNING_HISTORY: &str = "signing-history.json";
 
 /// Beside the declared history: marks that the whole keys existed before the cluster did.
-pub const KEYS_SPLIT: &str = "keys-split";
+pub(crate) const KEYS_SPLIT: &str = "keys-split";
 
 /// The node's flags.
 pub const CONFIGURATION: &str = "phalanx.toml";
@@ -64,7 +64,7 @@ pub(crate) const VERIFIED_LOCK: &str = "verified-lock";
 pub(crate) const AFTER_CHARON: &str = "after-charon";
 
 /// Marks that doppelganger protection is not over.
-pub const KEYS_WATCHED: &str = "keys-watched";
+pub(crate) const KEYS_WATCHED: &str = "keys-watched";
 
 /// The watermarks of the peers' signatures that this node has seen.
 pub(crate) const PEER_WATERMARKS: &str = "witness.json";

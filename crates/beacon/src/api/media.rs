@@ -2,7 +2,7 @@
 
 /// An encoding of the Beacon API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MediaType {
+pub(crate) enum MediaType {
     /// `application/json`.
     Json,
     /// `application/octet-stream`.
@@ -11,7 +11,7 @@ pub enum MediaType {
 
 impl MediaType {
     /// The name in `Content-Type` and `Accept`.
-    pub fn as_str(self) -> &'static str {
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
             MediaType::Json => "application/json",
             MediaType::Ssz => "application/octet-stream",
@@ -19,7 +19,7 @@ impl MediaType {
     }
 
     /// Reads a `Content-Type`; parameters such as `charset` are ignored. `None`: neither of the two.
-    pub fn of_content_type(value: &str) -> Option<MediaType> {
+    pub(crate) fn of_content_type(value: &str) -> Option<MediaType> {
         let name = value.split(';').next().unwrap_or_default().trim();
         [MediaType::Json, MediaType::Ssz].into_iter().find(|media| name.eq_ignore_ascii_case(media.as_str()))
     }
@@ -27,7 +27,7 @@ impl MediaType {
 
 /// The encoding an `Accept` header prefers (RFC 9110 12.5.1: quality values, wildcards; at equal quality JSON).
 /// Without a header everything is accepted. `None`: neither encoding is acceptable.
-pub fn negotiate(accept: Option<&str>) -> Option<MediaType> {
+pub(crate) fn negotiate(accept: Option<&str>) -> Option<MediaType> {
     let Some(accept) = accept.filter(|accept| !accept.trim().is_empty()) else {
         return Some(MediaType::Json);
     };

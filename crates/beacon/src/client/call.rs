@@ -22,7 +22,7 @@ impl Limits {
     /// A block header.
     pub const HEADER: usize = 16 << 10;
     /// The chain's configuration.
-    pub const SPEC: usize = 256 << 10;
+    pub(crate) const SPEC: usize = 256 << 10;
     /// Duties of an epoch.
     pub const DUTIES: usize = 8 << 20;
     /// Validators of a state, asked by id.
@@ -32,7 +32,7 @@ impl Limits {
     /// An error body.
     pub const ERROR: usize = 64 << 10;
     /// One server-sent event.
-    pub const EVENT: usize = 256 << 10;
+    pub(crate) const EVENT: usize = 256 << 10;
 }
 
 /// A request with its time and size limits.

@@ -17,10 +17,10 @@ use super::transport::transport_problem;
 use crate::error::{EndpointFailure, Error, Problem};
 
 /// A stream of bytes.
-pub type ByteStream = BoxStream<'static, io::Result<Bytes>>;
+pub(crate) type ByteStream = BoxStream<'static, io::Result<Bytes>>;
 
 /// The body of a forwarded request.
-pub enum ForwardBody {
+pub(crate) enum ForwardBody {
     /// The complete body, which may be empty. It can be sent to a second endpoint if the first one fails.
     Whole(Bytes),
     /// A body too large to buffer. It is sent to one endpoint only.
@@ -28,13 +28,13 @@ pub enum ForwardBody {
 }
 
 /// The answer to a forwarded request.
-pub struct Forwarded {
+pub(crate) struct Forwarded {
     /// The beacon node's status.
-    pub status: StatusCode,
+    pub(crate) status: StatusCode,
     /// Its headers, those about the connection removed.
-    pub headers: HeaderMap,
+    pub(crate) headers: HeaderMap,
     /// Its body, not decompressed.
-    pub body: ByteStream,
+    pub(crate) body: ByteStream,
 }
 
 /// Headers of a single connection, which must not be forwarded (RFC 9110 7.6.1).
@@ -57,7 +57,7 @@ impl Client {
     ///
     /// # Errors
     /// When no endpoint answers, or the path has dot segments.
-    pub async fn forward(
+    pub(crate) async fn forward(
         &self,
         method: Method,
         path_and_query: &str,

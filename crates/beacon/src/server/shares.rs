@@ -35,7 +35,7 @@ impl Shares {
     }
 
     /// The validator behind a share key of this node.
-    pub fn group_of(&self, share: &ShareKey) -> Option<GroupKey> {
+    fn group_of(&self, share: &ShareKey) -> Option<GroupKey> {
         self.groups.get(share).copied()
     }
 

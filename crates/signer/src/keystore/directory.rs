@@ -152,7 +152,7 @@ pub fn write_directory_unless(
 ///
 /// # Errors
 /// The system gives no random bytes.
-pub fn random_password() -> Result<Zeroizing<String>, KeystoreFault> {
+fn random_password() -> Result<Zeroizing<String>, KeystoreFault> {
     let mut bytes = Zeroizing::new([0; 16]);
     getrandom::fill(bytes.as_mut_slice()).map_err(|error| KeystoreFault::NoRandomness(error.to_string()))?;
     Ok(Zeroizing::new(const_hex::encode(bytes.as_slice())))
