@@ -2,7 +2,7 @@
 FROM rust:1.95-slim-bookworm AS build
 WORKDIR /build
 COPY . .
-RUN cargo build --locked --profile dist --package phalanx && mv target/dist/phalanx /phalanx
+RUN cargo rustc --locked --release --package phalanx --bin phalanx -- -Cstrip=symbols && mv target/release/phalanx /phalanx
 
 FROM debian:bookworm-slim
 RUN apt-get update \

@@ -12,7 +12,8 @@ pub(crate) const PAGE: &str = "docs/operate/reasons.md";
 pub(crate) fn render() -> String {
     let mut page = String::from(
         "# Reasons\n\nWhy a value was refused, a request ended without an answer, or a duty was missed. The code stands \
-         in logs, metrics\nand answers; the step is where a duty stops for it. Made by `cargo xtask reasons`.\n\n\
+         in logs, metrics\nand answers; the step is where a duty stops for it. Made by `cargo xtask reasons`.\n\
+         `stopping` is no reason of a duty: the validator API answers with it while the node shuts down.\n\n\
          | code | step | what it means and what to do |\n|---|---|---|\n",
     );
     for reason in duty::Reason::ALL {

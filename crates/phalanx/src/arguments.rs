@@ -72,7 +72,7 @@ pub(crate) enum Command {
     /// It takes the flags of `phalanx run` and changes nothing. It works before a cluster is joined, and tells most while the
     /// node runs. The exit code is 1 if something is wrong.
     Check(Box<Check>),
-    /// Show the state of a running node: its validators, the duties of the last epochs, its peers
+    /// Show the state of a running node: the duties of the last epochs and its peers
     ///
     /// The exit code is 1 if the node is not ready.
     Status(StatusOf),

@@ -5,14 +5,14 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{AMD64, Release, output};
+use super::{Release, output};
 use crate::crash_sweep::cargo;
 
 /// The minor version of Debian 12's C library, 2.36. The packages are for this system and newer ones.
 const NEWEST_LIBC: u32 = 36;
 
 /// Variables that change what cargo builds. Those of the machine must not count.
-const BUILD_VARIABLES: [&str; 10] = [
+const BUILD_VARIABLES: [&str; 11] = [
     "AWS_LC_SYS_",
     "CARGO_BUILD_",
     "CARGO_ENCODED_RUSTFLAGS",
@@ -21,62 +21,27 @@ const BUILD_VARIABLES: [&str; 10] = [
     "CARGO_RESOLVER_",
     "CARGO_UNSTABLE_",
     "CFLAGS",
+    "LIBSQLITE3_FLAGS",
     "RUSTFLAGS",
     "TARGET_CFLAGS",
 ];
 
-/// Packs the list of addresses that are adjusted when the program is loaded, which saves 0.7 MB. glibc reads it since 2.36.
-const PACKED_RELOCATIONS: &str = "-Clink-arg=-Wl,-z,pack-relative-relocs";
-
-/// Has LLD, Rust's linker for amd64, keep equal functions and equal constants once, which saves 0.6 MB. Rust's linker for
-/// Windows does so by default, so crates do not rely on their addresses.
-const FOLDING: &str = "-Clink-arg=-Wl,--icf=all,--ignore-data-address-equality,-O2";
-
-/// With frame pointers, accesses to the stack and the tables for unwinding are shorter. Functions that cannot panic need no such
-/// tables; all others keep them, since the network contains panics.
-const SMALLER_FRAMES: [&str; 2] = ["-Cforce-frame-pointers=yes", "-Cforce-unwind-tables=no"];
-
-/// Leaves out the parts of SQLite that search texts and places, read JSON and keep statistics, 0.4 MB.
-const SMALLER_SQLITE: &str = "-USQLITE_ENABLE_FTS3 -USQLITE_ENABLE_FTS3_PARENTHESIS -USQLITE_ENABLE_FTS5 \
-    -USQLITE_ENABLE_RTREE -DSQLITE_OMIT_JSON -USQLITE_ENABLE_STAT4 -USQLITE_ENABLE_DBSTAT_VTAB";
-
-/// Leaves out of the libraries in C what the program does not need, 0.6 MB.
-const SMALLER_C: [&str; 11] = [
-    // No panic unwinds through C.
-    "-fno-asynchronous-unwind-tables",
-    // AWS-LC's large tables for Curve25519. They speed up only handshakes with peers.
-    "-DMY_ASSEMBLER_IS_TOO_OLD_FOR_ADX_AVX2",
-    // Recordings are packed at level 3, which takes none of these. Every level can still be read.
-    "-DZSTD_EXCLUDE_GREEDY_BLOCK_COMPRESSOR",
-    "-DZSTD_EXCLUDE_LAZY_BLOCK_COMPRESSOR",
-    "-DZSTD_EXCLUDE_LAZY2_BLOCK_COMPRESSOR",
-    "-DZSTD_EXCLUDE_BTLAZY2_BLOCK_COMPRESSOR",
-    "-DZSTD_EXCLUDE_BTOPT_BLOCK_COMPRESSOR",
-    "-DZSTD_EXCLUDE_BTULTRA_BLOCK_COMPRESSOR",
-    // One variant of each decoder instead of several.
-    "-DHUF_FORCE_DECOMPRESS_X1",
-    "-DZSTD_FORCE_DECOMPRESS_SEQUENCES_SHORT",
-    "-DDYNAMIC_BMI2=0",
-];
-
-/// Builds the program with the profile `dist`.
+/// Builds the program with the profile `release`, as `cargo install` does, but without its symbols.
 pub(super) fn build(release: &Release) -> Result<PathBuf, String> {
     let target = ["--target", &release.target];
     // The sources must be there before their directories can be named.
     run(cargo(&release.root, ["fetch", "--locked"]).args(target))?;
     let targets = std::env::var_os("CARGO_TARGET_DIR").map(PathBuf::from);
-    let mut build = cargo(&release.root, ["rustc", "--locked", "--profile", "dist"]);
-    build.args(["--package", "phalanx", "--bin", "phalanx"]).args(target).args(["--", PACKED_RELOCATIONS]);
-    build.args((release.target == AMD64).then_some(FOLDING));
+    let mut build = cargo(&release.root, ["rustc", "--locked", "--release"]);
+    build.args(["--package", "phalanx", "--bin", "phalanx"]).args(target).args(["--", "-Cstrip=symbols"]);
     let set = std::env::vars_os().map(|(name, _)| name);
     for name in set.filter(|name| BUILD_VARIABLES.iter().any(|of| name.to_string_lossy().starts_with(of))) {
         build.env_remove(name);
     }
-    build.env("CARGO_ENCODED_RUSTFLAGS", flags()?).env("LIBSQLITE3_FLAGS", SMALLER_SQLITE);
-    build.env("CFLAGS", SMALLER_C.join(" "));
+    build.env("CARGO_ENCODED_RUSTFLAGS", flags()?);
     run(&mut build)?;
     let targets = release.root.join(targets.unwrap_or_else(|| "target".into()));
-    let built = targets.join(&release.target).join("dist/phalanx");
+    let built = targets.join(&release.target).join("release/phalanx");
     same_everywhere(&built, &[&targets, &release.root.join("crates")])?;
     Ok(built)
 }
@@ -96,9 +61,10 @@ fn same_everywhere(program: &Path, directories: &[&Path]) -> Result<(), String> 
 /// The compiler's flags. They leave the machine's paths out of the program. Cargo names the workspace's own sources by relative
 /// paths already.
 fn flags() -> Result<OsString, String> {
-    let mut flags = OsString::from(SMALLER_FRAMES.join("\x1f"));
+    let mut flags = OsString::new();
     for directory in sources()? {
-        flags.push("\x1f--remap-path-prefix=");
+        flags.push(if flags.is_empty() { "" } else { "\x1f" });
+        flags.push("--remap-path-prefix=");
         flags.push(directory);
         flags.push("/=");
     }

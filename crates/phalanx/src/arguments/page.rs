@@ -14,7 +14,7 @@ const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operate/flag
 const INTRODUCTION: &str = "\
 # Flags
 
-Made by `cargo xtask flags`. `phalanx COMMAND --help` says the same.
+Made by `cargo xtask flags`. `phalanx COMMAND --help` says the same. `phalanx devnet --help` lists the flags of the devnet.
 
 - **Variables.** Most flags are also environment variables, which `--help` names: `PHALANX_` and the flag's name in
   capitals with underscores. Where that is not set or empty, `CHARON_` with the same name counts. A flag on the command
