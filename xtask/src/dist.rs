@@ -25,7 +25,8 @@ Packs the program for this machine, or for the target TRIPLE. With --program it 
 const DIRECTORY: &str = "target/packages";
 
 /// Each target with Debian's name for its architecture.
-const TARGETS: [(&str, &str); 2] = [("x86_64-unknown-linux-gnu", "amd64"), ("aarch64-unknown-linux-gnu", "arm64")];
+const TARGETS: [(&str, &str); 2] =
+    [("x86_64-unknown-linux-gnu", "amd64"), ("aarch64-unknown-linux-gnu", "arm64")];
 
 /// The options of the command.
 #[derive(Debug, Default, PartialEq, Eq)]

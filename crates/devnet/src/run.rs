@@ -242,8 +242,9 @@ impl Run {
             // The nodes are idle then. At the end of the slot this work would delay the next block and its votes.
             self.clock.until(end_ns - self.spec.slot_duration_ns() / 6).await;
             self.chain.prepare(slot).await;
+            let has_slept = self.clock.now_ns() < end_ns;
             self.clock.until(end_ns).await;
-            self.measure_delay(slot, end_ns, progress);
+            self.measure_delay(slot, end_ns, has_slept, progress);
             self.nodes.notice_exits(progress);
             self.chain.observe(slot).await;
             if number <= options.slots {
@@ -257,11 +258,21 @@ impl Run {
         Ok(())
     }
 
-    /// Measures how much the machine delayed a slot. If the devnet itself wakes up late, the whole machine is slow.
-    fn measure_delay(&mut self, slot: Slot, due_ns: i64, progress: &mut impl FnMut(Progress)) {
+    /// Measures how much the machine delayed a slot. If the devnet itself wakes up late, the whole machine is slow. If it has
+    /// not slept at all, a slow beacon node may have held it up.
+    fn measure_delay(
+        &mut self,
+        slot: Slot,
+        due_ns: i64,
+        has_slept: bool,
+        progress: &mut impl FnMut(Progress),
+    ) {
         let late_ns = self.clock.now_ns().saturating_sub(due_ns);
         let late = Duration::from_nanos(late_ns.max(0).unsigned_abs());
-        let delay = Delay { waited: self.wait_meter.read(&self.nodes.process_ids()), late };
+        let delay = Delay {
+            waited: self.wait_meter.read(&self.nodes.process_ids()),
+            late: if has_slept { late } else { Duration::ZERO },
+        };
         if delay.overloads(self.spec.slot_duration_ms) {
             self.delays.insert(slot, delay);
         }

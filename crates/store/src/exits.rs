@@ -28,8 +28,13 @@ impl PartialExitStore {
     pub fn load(&self) -> Vec<SignedVoluntaryExit> {
         let Ok(entries) = fs::read_dir(&self.directory) else { return Vec::new() };
         let paths = entries.filter_map(|entry| Some(entry.ok()?.path()));
-        let mut paths: Vec<_> =
-            paths.filter(|path| path.extension().is_some_and(|end| end == "json")).collect();
+        let (mut paths, others): (Vec<_>, Vec<_>) =
+            paths.partition(|path| path.extension().is_some_and(|end| end == "json"));
+        // A process that was killed while it wrote leaves a draft, with a signature that would outlive its exit.
+        let is_draft = |path: &&PathBuf| {
+            path.extension().is_some_and(|end| end.as_encoded_bytes().starts_with(b"draft"))
+        };
+        others.iter().filter(is_draft).for_each(|draft| drop(fs::remove_file(draft)));
         paths.sort();
         let mut exits = Vec::new();
         for path in paths {
@@ -135,5 +140,9 @@ mod tests {
         fs::write(damaged.with_file_name("huge.json"), vec![b' '; 5_000]).expect("written");
         assert_eq!(exits.load().len(), 1);
         assert!(damaged.exists());
+        let drafts = ["a-5.draft", ".a-5.json.draft-77"].map(|name| damaged.with_file_name(name));
+        drafts.iter().for_each(|draft| fs::write(draft, "{").expect("written"));
+        assert_eq!(exits.load().len(), 1);
+        assert!(!drafts.iter().any(|draft| draft.exists()), "drafts of a killed process are deleted");
     }
 }

@@ -195,11 +195,13 @@ fn filter(level: &str) -> Result<EnvFilter, String> {
             .iter()
             .fold("warn,libp2p=error,yamux=off".to_owned(), |all, name| format!("{all},{name}={lower}"))
     } else {
-        // To an operator these crates are parts of `node`. A directive that names one of them comes later, and wins.
+        // To an operator these crates and modules are parts of `node`. A directive that names one of them comes later, and wins.
         let of_node = level.split(',').filter_map(|part| part.strip_prefix("node"));
         let levels = of_node.filter(|rest| rest.is_empty() || rest.starts_with('='));
-        let parts =
-            levels.flat_map(|rest| ["store", "telemetry", "setup"].map(|name| format!("{name}{rest},")));
+        let parts = levels.flat_map(|rest| {
+            ["store", "telemetry", "setup", "signer::signers", "net::peers"]
+                .map(|name| format!("{name}{rest},"))
+        });
         parts.collect::<String>() + level
     };
     EnvFilter::try_new(&directives).map_err(|error| format!("--log-level {level:?}: {error}"))

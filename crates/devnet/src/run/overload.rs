@@ -14,7 +14,8 @@ const REAL_SLOT_MS: u64 = 12_000;
 /// How much the machine delayed the work of one slot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Delay {
-    /// How long the threads of an average node were ready to run and got no processor. Zero where the system does not report it.
+    /// How long a node was ready to run and got no processor: its longest-waiting thread, on average over the nodes. Zero where the
+    /// system does not report it.
     pub(super) waited: Duration,
     /// How late the devnet itself woke up at the end of the slot.
     pub(super) late: Duration,
@@ -41,15 +42,18 @@ pub(super) struct WaitMeter {
 impl WaitMeter {
     /// How long an average one of these processes has waited since the last reading.
     pub(super) fn read(&mut self, processes: &[u32]) -> Duration {
-        self.advance(processes.iter().flat_map(|process| threads(*process)).collect(), processes.len())
+        self.advance(processes.iter().map(|process| threads(*process).collect()).collect())
     }
 
-    /// A new thread counts from its start. A thread that has ended no longer counts, so the result is never too high.
-    fn advance(&mut self, waited_ns: BTreeMap<u32, u64>, processes: usize) -> Duration {
-        let before = |thread| self.waited_ns.get(thread).copied().unwrap_or(0);
-        let sum: u64 = waited_ns.iter().map(|(thread, now)| now.saturating_sub(before(thread))).sum();
-        self.waited_ns = waited_ns;
-        Duration::from_nanos(sum.checked_div(processes as u64).unwrap_or(0))
+    /// Threads wait at the same time, so only the longest wait of each process counts. A new thread counts from its start.
+    fn advance(&mut self, processes: Vec<BTreeMap<u32, u64>>) -> Duration {
+        let since = |(thread, now): (&u32, &u64)| {
+            now.saturating_sub(self.waited_ns.get(thread).copied().unwrap_or(0))
+        };
+        let sum: u64 = processes.iter().filter_map(|threads| threads.iter().map(since).max()).sum();
+        let average = sum.checked_div(processes.len() as u64).unwrap_or(0);
+        self.waited_ns = processes.into_iter().flatten().collect();
+        Duration::from_nanos(average)
     }
 }
 
@@ -199,9 +203,12 @@ mod tests {
     fn waiting_is_counted_by_thread_and_averaged_over_processes() {
         assert_eq!((waited_ns("900 250 7\n"), waited_ns("900")), (Some(250), None));
         let mut meter = WaitMeter::default();
-        meter.advance(BTreeMap::from([(1, 100), (2, 5000)]), 2);
+        meter.advance(vec![[(1, 100), (2, 5000)].into(), [(4, 0)].into()]);
         // Thread 2 has ended, and thread 3 is new.
-        assert_eq!(meter.advance(BTreeMap::from([(1, 400), (3, 100)]), 2), Duration::from_nanos(200));
+        assert_eq!(
+            meter.advance(vec![[(1, 400), (3, 250)].into(), [(4, 100)].into()]),
+            Duration::from_nanos(200)
+        );
         assert_eq!(meter.read(&[]), Duration::ZERO);
     }
 }
