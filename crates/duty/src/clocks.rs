@@ -74,10 +74,10 @@ pub(crate) struct Clocks {
 #[derive(Debug, Default)]
 struct PeerClock {
     /// An upper bound of the distance between the peer's clock and the node's, from the latest measurement or timestamp.
-    distance_ns: u64,
+    distance_ns: Option<u64>,
     sample: Option<ClockSample>,
-    /// Whether the sample was taken after wall time and the node's clock had moved a slot or more apart.
-    is_since_parting: bool,
+    /// Whether the peer's clock was nearer to wall time than to the node's clock, if it was measured since those two have parted.
+    is_for_wall_time: Option<bool>,
 }
 
 /// The greatest difference between clocks that agree.
@@ -89,28 +89,36 @@ impl Clocks {
     /// Takes a measurement of a peer's clock.
     pub(crate) fn set_sample(&mut self, peer: PeerIndex, sample: ClockSample) {
         let distance_ns = sample.ahead_ns.unsigned_abs().saturating_add(sample.doubt_ns.unsigned_abs());
-        self.peers
-            .insert(peer, PeerClock { distance_ns, sample: Some(sample), is_since_parting: self.apart > 0 });
+        let is_for_wall_time = (self.apart > 0)
+            .then(|| sample.ahead_of_wall_ns().unsigned_abs() < sample.ahead_ns.unsigned_abs());
+        self.peers.insert(
+            peer,
+            PeerClock { distance_ns: Some(distance_ns), sample: Some(sample), is_for_wall_time },
+        );
     }
 
     /// Takes the timestamp of a peer's message. The message's delay is unknown, so the timestamp serves only the rollback check, for
     /// which a slow message errs on the safe side.
     pub(crate) fn set_clock(&mut self, peer: PeerIndex, ahead_ns: i64) {
-        self.peers.entry(peer).or_default().distance_ns = ahead_ns.unsigned_abs();
+        self.peers.entry(peer).or_default().distance_ns = Some(ahead_ns.unsigned_abs());
     }
 
     pub(crate) fn set_head(&mut self, slot: Slot) {
         self.head = Some(slot);
     }
 
-    /// Forgets a peer that has disconnected, since its clock may be set before it returns.
+    /// Forgets the clock of a peer that has disconnected, since it may be set before the peer returns. Its objection to a wrong wall time
+    /// stays, or a short outage of the network would restart the node into that time.
     pub(crate) fn forget(&mut self, peer: PeerIndex) {
-        self.peers.remove(&peer);
+        if let Some(PeerClock { is_for_wall_time: side @ Some(_), .. }) = self.peers.remove(&peer) {
+            self.peers.insert(peer, PeerClock { is_for_wall_time: side, ..PeerClock::default() });
+        }
     }
 
     /// Whether the peer's clock agrees with the node's.
     pub(crate) fn agrees(&self, peer: PeerIndex, window: &Window) -> bool {
-        self.peers.get(&peer).is_some_and(|clock| clock.distance_ns <= tolerance_ns(window).unsigned_abs())
+        let distance_ns = self.peers.get(&peer).and_then(|clock| clock.distance_ns);
+        distance_ns.is_some_and(|distance_ns| distance_ns <= tolerance_ns(window).unsigned_abs())
     }
 
     /// Whether more peers agree with the node's clock than may be Byzantine.
@@ -163,19 +171,16 @@ impl Clocks {
         self.wall_ahead_ns = wall_ahead_ns;
         if wall_ahead_ns.saturating_abs() < window.slot_ns() {
             self.apart = 0;
-            self.peers.values_mut().for_each(|clock| clock.is_since_parting = false);
+            self.peers.values_mut().for_each(|clock| clock.is_for_wall_time = None);
             return ClockAction::Nothing;
         }
         self.apart = self.apart.saturating_add(1);
-        let samples =
-            || self.peers.values().filter(|clock| clock.is_since_parting).filter_map(|clock| clock.sample);
-        let is_for_wall_time =
-            |sample: &ClockSample| sample.ahead_of_wall_ns().unsigned_abs() < sample.ahead_ns.unsigned_abs();
-        let for_wall_time = samples().filter(is_for_wall_time).count();
+        let sides = || self.peers.values().filter_map(|clock| clock.is_for_wall_time);
+        let for_wall_time = sides().filter(|is_for_wall_time| *is_for_wall_time).count();
         let needed = if for_wall_time > faults { COMPARISONS } else { COMPARISONS_WITHOUT_PEERS };
         match self.apart {
             1 => ClockAction::MeasurePeers,
-            apart if apart >= needed && 2 * for_wall_time >= samples().count() => ClockAction::Restart,
+            apart if apart >= needed && 2 * for_wall_time >= sides().count() => ClockAction::Restart,
             _ => ClockAction::Nothing,
         }
     }
@@ -330,5 +335,8 @@ mod tests {
         measure(&mut clocks, honest, -3_600 * S, 0);
         measure(&mut clocks, other, -3_599 * S, 0);
         assert!(!must_restart(&mut clocks, 3_600, 10 * COMPARISONS_WITHOUT_PEERS));
+        [honest, other, faulty].into_iter().for_each(|peer| clocks.forget(PeerIndex(peer)));
+        assert!(!must_restart(&mut clocks, 3_600, 1), "their objection outlasts a broken connection");
+        assert!(!clocks.agrees(PeerIndex(honest), &window()));
     }
 }

@@ -38,8 +38,8 @@ use crate::selections::Selections;
 use crate::state::DutyState;
 use crate::window::Window;
 use crate::{
-    Answer, Duty, DutyKind, DutyReport, Input, JobId, Notice, Output, Partial, Question, Reason, RequestId,
-    Seat, Tally,
+    Answer, Content, Duty, DutyKind, DutyReport, Input, JobId, Notice, Output, Partial, Question, Reason,
+    RequestId, Seat, Tally,
 };
 
 /// The most jobs that the workers may have at the same time. A submission beyond that is refused.
@@ -69,6 +69,17 @@ pub struct Holdings {
     pub jobs: usize,
     /// The peers' watermarks, one for each validator and peer.
     pub peer_watermarks: usize,
+}
+
+/// A duty that this node expects, and has reported neither as done nor as missed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OpenDuty {
+    /// The duty.
+    pub duty: Duty,
+    /// The validators for which it is open.
+    pub keys: BTreeSet<GroupKey>,
+    /// The block that the cluster has decided on, if this is a proposal and this node knows the decision.
+    pub decided_block: Option<Root>,
 }
 
 /// All duties of a node, from their beginning to their end.
@@ -265,6 +276,20 @@ impl Engine {
             self.schedule.next_event(&self.window, now).min(self.rollback.deadline(now, &self.window));
         let earliest = earliest.min(self.duties.deadline(&self.window));
         self.selections.deadline().map_or(earliest, |deadline| earliest.min(deadline))
+    }
+
+    /// The open duties. If the caller finds one on the chain, because peers have published it, it steps with [`Input::Published`].
+    pub fn open_duties(&self) -> Vec<OpenDuty> {
+        let open = |(duty, state): (&Duty, &DutyState)| {
+            let keys: BTreeSet<GroupKey> =
+                state.expected().filter(|(_, done)| !done).map(|(seat, _)| seat.key).collect();
+            let decided_block = match state.decision() {
+                Some(Content::Proposer { proposal, .. }) => Some(proposal.block_root()),
+                _ => None,
+            };
+            (!keys.is_empty()).then_some(OpenDuty { duty: *duty, keys, decided_block })
+        };
+        self.duties.iter().filter_map(open).collect()
     }
 
     /// Partial signatures that make a group signature.

@@ -69,7 +69,7 @@ pub use clocks::ClockSample;
 pub use config::{Config, ValidatorConfig};
 pub use doppelganger::DoppelgangerEnd;
 pub use duty::{Duty, DutyKind};
-pub use engine::{Engine, Holdings};
+pub use engine::{Engine, Holdings, OpenDuty};
 pub use input::{
     Answer, BlockPosition, BlockStatus, Combination, EpochDuties, FetchInfo, Head, Input, JobId,
     PayloadMember, ProposerSlot, Question, RequestId, Submission, SyncMember,

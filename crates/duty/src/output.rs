@@ -268,8 +268,7 @@ pub struct Combine {
     pub partials: Vec<(ShareIndex, SignatureBytes)>,
 }
 
-/// An event to count or to log. No notice affects what is signed or stored, but the node's tracking of inclusion reads `Expected` and
-/// `Over` for its reports.
+/// An event to count or to log. A notice steers nothing: a caller that drops all notices does its duties just the same.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
     /// The duty's instance began.

@@ -65,10 +65,6 @@ pub(crate) struct ChainState {
     validator_query: validators::ValidatorQuery,
     /// What the beacon nodes should be subscribed to.
     subscriptions: watch::Sender<subscriptions::Wanted>,
-    /// Duties that peers may have published.
-    open_duties: Mutex<done_by_peers::OpenDuties>,
-    /// The signing roots of the blocks that the cluster has decided on.
-    decided_blocks: Mutex<BTreeMap<Slot, Root>>,
     /// The published blocks that are being looked for on the chain.
     watched_blocks: Mutex<BTreeSet<Root>>,
     /// The latest head event.
@@ -94,12 +90,10 @@ impl ChainClient {
         self.config.spec.slot_at_ns(self.config.clock.now().0)
     }
 
-    /// Passes new heads, and duties that peers have published, to the engine, and keeps the beacon nodes subscribed. Returns when
-    /// the engine has stopped.
+    /// Passes new heads to the engine, and keeps the beacon nodes subscribed. Returns when the engine has stopped.
     pub(crate) async fn watch(self, inputs: mpsc::Sender<Input>) {
         tokio::select! {
-            () = self.clone().watch_heads(inputs.clone()) => {}
-            () = self.watch_open_duties(&inputs) => {}
+            () = self.clone().watch_heads(inputs) => {}
             () = self.keep_subscribed() => {}
         }
     }

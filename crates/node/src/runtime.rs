@@ -154,6 +154,8 @@ impl Runtime {
         for (from, set) in std::mem::take(&mut self.parts.stored_selections) {
             self.step(Input::Partials { from, set });
         }
+        let chain = self.parts.chain.clone();
+        let mut quiet_moment = Box::pin(chain.quiet_moment());
         loop {
             let now = self.parts.clock.now();
             let wake = self.parts.clock.instant(self.parts.engine.deadline(now));
@@ -166,6 +168,11 @@ impl Runtime {
                     Some(event) => self.on_peer_event(event),
                     None => break,
                 },
+                slot = &mut quiet_moment => {
+                    quiet_moment.set(chain.quiet_moment());
+                    let open = self.parts.engine.open_duties();
+                    self.tasks.spawn(chain.clone().search_block(slot, open, self.input_sender()));
+                }
                 _ = clock_check.tick() => {
                     self.check_clock();
                     self.report_ability();

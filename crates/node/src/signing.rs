@@ -163,7 +163,8 @@ impl Drop for OwnSigning {
     }
 }
 
-/// The node's ledger as the validator client uses it.
+/// The node's ledger as the validator client uses it. The ledger knows nothing of the doppelganger check or the rollback check: they hold
+/// because the client signs only the data that the engine has given it.
 #[derive(Debug)]
 struct ClientPermits(LedgerHandle);
 

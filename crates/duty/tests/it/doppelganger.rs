@@ -1,11 +1,15 @@
 //! The doppelganger check: a node whose keys were split signs nothing slashable until no other client attests with them.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use duty::{DoppelgangerEnd, Duty, DutyKind, Input, Marker, Notice, Output, PartialSet, Reason};
-use eth::{Epoch, Slot};
+use duty::{
+    Content, DoppelgangerEnd, Duty, DutyKind, Input, Marker, Notice, OpenDuty, Output, PartialSet, Reason,
+};
+use eth::{Epoch, Root, Slot};
 use qbft::PeerIndex;
-use sim::world::{Settings, SplitKeys, World, attesting};
+use sim::world::beacon::{FEE_RECIPIENT, value};
+use sim::world::{Settings, SplitKeys, World, attesting, proposing};
 
 use crate::node::{Node, Outputs, settings};
 
@@ -98,6 +102,22 @@ fn the_check_ends_when_more_peers_sign_than_may_be_byzantine() {
     assert!(!signs(0, DutyKind::Attester) && !signs(4, DutyKind::Attester), "neither is a peer");
     assert!(signs(2, DutyKind::Attester));
     assert_eq!(refusals(&mut node, 10), [].into());
+}
+
+/// The node needs that to tell the cluster's block from one of the other client.
+#[test]
+fn a_block_that_is_not_signed_stays_open_with_its_decision() {
+    let (mut node, duty) = (checking(), proposing(12));
+    node.at(12, 0);
+    let key = node.chain.proposer(duty.slot).expect("one proposes in every fourth slot").key;
+    let open = |node: &Node| node.engine.open_duties().into_iter().find(|open| open.duty == duty);
+    assert_eq!(open(&node), Some(OpenDuty { duty, keys: [key].into(), decided_block: None }));
+    let proposal = Arc::new(node.chain.block(duty.slot, Default::default(), Root::ZERO, FEE_RECIPIENT));
+    let decided_block = Some(proposal.block_root());
+    assert!(node.decided(duty, &value(Content::Proposer { key, proposal })).permits().is_empty());
+    assert_eq!(open(&node), Some(OpenDuty { duty, keys: [key].into(), decided_block }));
+    node.step(Input::Published { duty, seats: vec![key.into()], accepted: true });
+    assert_eq!(open(&node), None);
 }
 
 #[test]

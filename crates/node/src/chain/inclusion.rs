@@ -176,7 +176,7 @@ impl ChainClient {
     }
 
     /// Waits until the last sixth of a slot begins, and returns that slot.
-    pub(super) async fn quiet_moment(&self) -> Slot {
+    pub(crate) async fn quiet_moment(&self) -> Slot {
         let (spec, now) = (&self.config.spec, self.config.clock.now().0);
         let sixth = spec.slot_duration_ns() / 6;
         let slot = spec.slot_at_ns(now + sixth);

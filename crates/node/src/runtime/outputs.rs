@@ -45,10 +45,7 @@ impl Runtime {
                 }
             }
             Output::Consult { duty, value, request } => self.check_ledger(duty, value, request),
-            Output::Permit { duty, request } => {
-                self.parts.chain.decided(&request);
-                self.request_permit(duty, request);
-            }
+            Output::Permit { duty, request } => self.request_permit(duty, request),
             Output::Verify { job, items } => {
                 self.compute(move |keys| Input::Verified { job, good: keys.verify(&items) });
             }
@@ -108,7 +105,6 @@ impl Runtime {
     /// Logs and counts what the engine noticed.
     fn report(&mut self, notice: &Notice) {
         let now = self.parts.clock.now();
-        self.parts.chain.noticed(notice);
         self.parts.metrics.count(notice, now, &self.parts.spec);
         self.parts.status.history.noticed(notice, self.parts.me, now, &self.parts.spec);
         if let Notice::Fault { peer, .. } = notice

@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::Path;
 use axum::routing::post;
-use duty::{DutyReport, Notice};
+use duty::{Notice, OpenDuty};
 use prometheus_client::encoding::text::encode;
 use tokio::sync::{Notify, Semaphore};
 
@@ -267,18 +267,9 @@ async fn a_block_of_peers_counts_unless_another_was_decided_and_is_reported_if_i
         let (spec, slot) = (chain.spec(), Slot(6));
         let (duty, key) = (Duty::new(slot, DutyKind::Proposer), KEYS[0]);
         let (expected, history) = (Notice::Expected { duty, key }, &chain.config.status.history);
-        chain.noticed(&expected);
         history.noticed(&expected, qbft::PeerIndex(0), duty::Time(0), &spec);
-        if let Some(root) = decided {
-            let signing_root =
-                eth::signing_root(root, spec.domain(eth::DomainType::BeaconProposer, Epoch(0)));
-            let items = vec![slashing::Item { key, what: slashing::Signable::Block { slot }, signing_root }];
-            chain.decided(&slashing::Request {
-                duty: slashing::DutyId { slot, kind: slashing::Kind::Block },
-                items,
-            });
-        }
-        assert_eq!(chain.done_in(slot).await.expect("the block is there").len(), usize::from(counts));
+        let open = [OpenDuty { duty, keys: [key].into(), decided_block: decided }];
+        assert_eq!(chain.done_in(slot, &open).await.expect("the block is there").len(), usize::from(counts));
         until(async || chain.state.watched_blocks.lock().is_empty()).await;
         let mut left_out = None;
         history.note_inclusion(duty, |inclusion| left_out = Some(inclusion.left_out));
@@ -310,23 +301,10 @@ async fn open_duties_that_a_block_shows_are_done() {
     let of = |slot, kind| Duty::new(Slot(slot), kind);
     let (proposing, signing) = (of(6, DutyKind::Proposer), of(5, DutyKind::SyncMessage));
     let duties = [DUTY, signing, proposing, of(4, DutyKind::Attester), of(4, DutyKind::SyncMessage)];
-    let all = || duties.into_iter().flat_map(|duty| KEYS.map(|key| (duty, key)));
-    all().for_each(|(duty, key)| chain.noticed(&Notice::Expected { duty, key }));
-    let done = chain.done_in(Slot(6)).await.expect("the block is there");
+    let open = duties.map(|duty| OpenDuty { duty, keys: KEYS.into(), decided_block: None });
+    let done = chain.done_in(Slot(6), &open).await.expect("the block is there");
     let seat = |validator: usize| vec![Seat::from(KEYS[validator])];
     assert_eq!(done, [(DUTY, seat(1)), (signing, seat(1)), (proposing, seat(0))]);
-
-    for (duty, key) in all() {
-        let (participants, absent) = (Vec::new(), Vec::new());
-        chain.noticed(&Notice::Over(DutyReport {
-            duty,
-            key,
-            missed: None,
-            refusal: None,
-            participants,
-            absent,
-        }));
-    }
-    assert_eq!(chain.done_in(Slot(6)).await.expect("nothing is asked"), []);
+    assert_eq!(chain.done_in(Slot(6), &[]).await.expect("nothing is asked"), []);
     assert_eq!(reads.load(Ordering::SeqCst), 1, "no block is read while nothing is open");
 }
