@@ -116,8 +116,10 @@ fn a_node_whose_log_nobody_reads_starts_answers_and_ends() {
     std::thread::spawn(move || while pipe.write_all(&[b'\n'; 1 << 16]).is_ok() {});
     let mut node = Killed(command.spawn().expect("the program starts"));
 
-    // The ledger is made when the endpoint of the waiting node has ended.
-    wait_until(|| place.path().join("slashing-ledger.sqlite").exists());
+    // The endpoint listens before the ledger is made, and has the page once the node runs.
+    wait_until(|| {
+        place.path().join("slashing-ledger.sqlite").exists() && get(&address, "/status.json").0 != 404
+    });
     assert_eq!(get(&address, "/status.json").0, 200);
     let id = node.0.id().to_string();
     assert!(Command::new("kill").arg(id).status().expect("kill is there").success());
