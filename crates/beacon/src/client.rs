@@ -6,7 +6,6 @@
 //! (`publication.rs`). An endpoint of another chain is refused (`network.rs`). Every answer has a size limit
 //! (`call.rs`).
 
-mod aggregates;
 mod attestations;
 mod blocks;
 mod call;
@@ -19,8 +18,6 @@ mod exits;
 mod failover;
 mod forward;
 mod health;
-mod items;
-mod liveness;
 mod metrics;
 mod network;
 mod observation;
@@ -58,13 +55,12 @@ pub(crate) use call::{Answer, Call};
 pub use config::ClientConfig;
 pub use events::{EventItem, Events};
 pub(crate) use forward::ForwardBody;
-pub(crate) use liveness::Liveness;
 pub use proposers::Acknowledgements;
 pub(crate) use sse::encode as encode_event;
 #[cfg(feature = "fuzzing")]
 pub(crate) use sse::read as read_events;
 pub use subscriptions::Subscription;
-pub(crate) use validators::{ValidatorList, ValidatorQuery};
+pub(crate) use validators::{Liveness, ValidatorList, ValidatorQuery};
 
 /// The client. It is cheap to clone; clones share connections and the health of the endpoints.
 #[derive(Clone)]

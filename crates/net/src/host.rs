@@ -26,7 +26,7 @@ use crate::limits::Limits;
 use crate::mesh::{self, Mesh};
 use crate::metrics::{Metrics, PeerReading};
 use crate::outbox::{Outbox, QueuedMessage};
-use crate::protocol::partials::is_among_phalanx;
+use crate::protocol::one_way::is_among_phalanx;
 use crate::protocol::peer_info::{LocalPeerInfo, PeerInfoClient};
 use crate::protocol::priorities::Exchange;
 use crate::protocol::request::Requester;

@@ -1,4 +1,4 @@
-//! The network between the nodes of a cluster, over libp2p: one file per protocol.
+//! The network between the nodes of a cluster, over libp2p.
 //!
 //! ```text
 //!   node ── send_consensus, send_partials ──► Outbox per (peer, class) ──► PeerSender ──┐
@@ -47,7 +47,6 @@ mod outbox;
 mod peer_name;
 mod protocol;
 mod rate_limit;
-mod reachability;
 mod receive;
 mod redial;
 mod relay;

@@ -1,9 +1,7 @@
-//! The protocols of a running cluster, one file each.
+//! The protocols of a running cluster.
 
-pub(crate) mod consensus;
-pub(crate) mod partials;
+pub(crate) mod one_way;
 pub(crate) mod peer_info;
 pub(crate) mod priorities;
-pub(crate) mod registrations;
 pub(crate) mod request;
 pub(crate) mod watermarks;

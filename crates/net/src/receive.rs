@@ -15,8 +15,9 @@ use crate::decode::Decoder;
 use crate::fault::PeerFault;
 use crate::frame::{self, Budget, FrameError, Received};
 use crate::limits::Limits;
+use crate::protocol::one_way::{receive_consensus, receive_partials, receive_registrations};
 use crate::protocol::priorities::Exchange;
-use crate::protocol::{consensus, partials, peer_info, registrations, watermarks};
+use crate::protocol::{peer_info, watermarks};
 use crate::shared_stream;
 use crate::streams::{self, Inbound};
 
@@ -82,9 +83,9 @@ impl MessageReceiver {
             let received = self.read(from, class, deadline, reading).await?;
             let handled = match class {
                 Class::Consensus => {
-                    timeout_at(deadline, consensus::receive(&self.decoder, from, received)).await
+                    timeout_at(deadline, receive_consensus(&self.decoder, from, received)).await
                 }
-                _ => timeout_at(deadline, partials::receive(&self.decoder, from, received)).await,
+                _ => timeout_at(deadline, receive_partials(&self.decoder, from, received)).await,
             };
             // The next message may be a good one.
             if let Err(fault) = handled.unwrap_or(Err(PeerFault::Overrun(class))) {
@@ -121,9 +122,9 @@ impl MessageReceiver {
         let decoder = &self.decoder;
         let handling = async {
             match class {
-                Class::Consensus => consensus::receive(decoder, from, received).await?,
-                Class::Partials => partials::receive(decoder, from, received).await?,
-                Class::Registrations => registrations::receive(decoder, from, received).await?,
+                Class::Consensus => receive_consensus(decoder, from, received).await?,
+                Class::Partials => receive_partials(decoder, from, received).await?,
+                Class::Registrations => receive_registrations(decoder, from, received).await?,
                 Class::PeerInfo => peer_info::respond(&self.local_info, stream).await,
                 Class::Priorities => {
                     self.priorities.receive(decoder, from, received.bytes.clone(), stream).await?

@@ -6,18 +6,17 @@
 mod crypto;
 mod derivation;
 mod directory;
-mod hex;
 mod json;
-mod password;
 
 use bls::SecretKey;
 use eth::PublicKeyBytes;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use json::Json;
 
 pub use directory::{
     KeystoreDirectory, LoadedKeystore, load_directory, write_directory, write_directory_unless,
 };
-
-use json::Json;
 
 /// Bytes a keystore file may have; real ones have less than 2 KiB.
 const MAX_JSON_BYTES: usize = 64 * 1024;
@@ -111,7 +110,7 @@ impl Keystore {
         password: &str,
         protection: Protection,
     ) -> Result<Keystore, KeystoreFault> {
-        let crypto = crypto::encrypt(&secret.to_bytes(), &password::normalized(password), protection)?;
+        let crypto = crypto::encrypt(&secret.to_bytes(), &derivation::normalized(password), protection)?;
         let pubkey = PublicKeyBytes(secret.public_key().to_bytes());
         Ok(Keystore { json: Json::new(crypto, pubkey, SHARE_PATH) })
     }
@@ -122,7 +121,7 @@ impl Keystore {
     /// # Errors
     /// The password is wrong or the file damaged; or it holds no BLS secret key, or another than it declares.
     pub fn decrypt(&self, password: &str) -> Result<SecretKey, KeystoreFault> {
-        let bytes = crypto::decrypt(&self.json.crypto, &password::normalized(password))?;
+        let bytes = crypto::decrypt(&self.json.crypto, &derivation::normalized(password))?;
         let secret = SecretKey::from_bytes(&bytes).map_err(|_| KeystoreFault::NotAKey)?;
         let actual = PublicKeyBytes(secret.public_key().to_bytes());
         match self.public_key() {
@@ -139,5 +138,22 @@ impl Keystore {
     /// Memory that decrypting takes, in bytes.
     pub fn memory_bytes(&self) -> u64 {
         self.json.crypto.kdf.memory_bytes()
+    }
+}
+
+/// Bytes as hex without `0x`.
+#[derive(Clone, Debug)]
+struct Hex(Vec<u8>);
+
+impl Serialize for Hex {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&const_hex::encode(&self.0))
+    }
+}
+
+impl<'de> Deserialize<'de> for Hex {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Hex, D::Error> {
+        let text = std::borrow::Cow::<'de, str>::deserialize(deserializer)?;
+        const_hex::decode(text.as_ref()).map(Hex).map_err(serde::de::Error::custom)
     }
 }

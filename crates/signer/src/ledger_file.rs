@@ -5,7 +5,6 @@
 //! created on request.
 
 mod access;
-mod columns;
 mod digest;
 mod handover;
 mod open;
@@ -22,10 +21,10 @@ use rusqlite::{Connection, TransactionBehavior, params};
 use slashing::{Batch, Contents, Floor, Handover, Record, Signable, Store, StoreError};
 
 use access::Lock;
-use columns::{floors_of, root_of, sql_number};
 use digest::{Digest, Row};
 pub(crate) use open::sync_directory_of;
 use rows::Validator;
+use schema::{floors_of, root_of, sql_number};
 
 use crate::Error;
 

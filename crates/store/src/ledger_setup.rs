@@ -14,9 +14,8 @@
 //! ledger and the declaration, and a second import changes nothing. A node with neither of them does not start: a deleted
 //! ledger must never look like a new one. For the same reason no ledger begins with a declaration that cannot be marked.
 
-mod after_charon;
 mod declaration;
-mod doppelganger;
+mod markers;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -30,9 +29,10 @@ use slashing::{Imported, Interchange, Ledger, MemoryStore, Strategy};
 use crate::{Error, directory};
 use declaration::Declaration;
 
-pub use after_charon::{declare_after_charon, trace_of_phalanx};
-pub use after_charon::{may_lack_charon, remove_charon_marker};
-pub use doppelganger::{begin_doppelganger_check, remove_doppelganger_marker};
+pub use markers::{
+    begin_doppelganger_check, declare_after_charon, may_lack_charon, remove_charon_marker,
+    remove_doppelganger_marker, trace_of_phalanx,
+};
 
 /// Checks that there is a ledger, or a readable declaration to create it from. Opens and writes nothing.
 ///

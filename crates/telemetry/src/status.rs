@@ -1,8 +1,7 @@
-//! Whether the node is ready, with the codes that operators' alerts use.
+//! Whether the node is ready, with the codes that operators' alerts use, and what it waits for, in words.
 
 mod peers;
 mod signing;
-mod start_check;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -11,17 +10,14 @@ use cluster::GroupKey;
 use duty::{Reason, StartCheck, Time};
 use eth::{Epoch, Slot, Spec, ValidatorIndex};
 use parking_lot::Mutex;
-use signer::Signer;
+use signer::{Signer, Signers, VALIDATOR_CLIENT};
 use tokio::sync::watch;
+
+use crate::history::History;
 
 pub(crate) use peers::PeerReport;
 pub use peers::PeerReports;
 pub use signing::SigningCoverage;
-pub use start_check::start_check_text;
-
-use signer::{Signers, VALIDATOR_CLIENT};
-
-use crate::history::History;
 
 /// How long a quorum of peers may be missing, in slots. A peer that restarts must cause no alert.
 const PEERLESS_SLOTS: i64 = 6;
@@ -335,6 +331,27 @@ impl Status {
     }
 }
 
+/// What the node waits for, and until when.
+pub fn start_check_text(check: &StartCheck) -> String {
+    let StartCheck { answered, needed, is_time_confirmed, blocks_from, votes_from, all_from } = check;
+    let told = match answered {
+        0 => format!("no peer has told yet which signatures it has seen of this node; {needed} must"),
+        _ => format!(
+            "{answered} of {needed} peers that are needed have told which signatures they have seen of this node"
+        ),
+    };
+    if !is_time_confirmed {
+        return format!(
+            "{told}. Until then nothing slashable is signed before the clocks of {needed} peers and the beacon node's head \
+             confirm the time"
+        );
+    }
+    format!(
+        "{told}. Until then this node signs blocks from slot {blocks_from} on and attestations from epoch {votes_from} on, or \
+         from epoch {all_from} on if the chain does not finalize"
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -509,5 +526,23 @@ mod tests {
         let expected =
             format!("nobody signs for these validators: this node's keystores should sign for {key}.");
         assert!(text.starts_with(&expected), "{text}");
+    }
+
+    #[test]
+    fn the_operator_reads_what_is_waited_for_and_until_when() {
+        let check = StartCheck {
+            answered: 0,
+            needed: 2,
+            is_time_confirmed: false,
+            blocks_from: Slot(100),
+            votes_from: Epoch(4),
+            all_from: Epoch(5),
+        };
+        let text = start_check_text(&check);
+        assert!(text.contains("no peer has told") && text.contains("confirm the time"), "{text}");
+        let text = start_check_text(&StartCheck { answered: 1, is_time_confirmed: true, ..check });
+        for part in ["1 of 2 peers", "slot 100", "epoch 4", "epoch 5"] {
+            assert!(text.contains(part), "{text}");
+        }
     }
 }

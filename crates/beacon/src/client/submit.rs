@@ -1,16 +1,19 @@
-//! Submissions go to every endpoint, because each reaches other peers. One success is enough.
+//! Submissions go to every endpoint, because each reaches other peers. One success is enough, also for each item of a list.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
+use eth::Fork;
 use reqwest::StatusCode;
+use serde::Serialize;
 use tokio::sync::mpsc;
 
 use super::Client;
-use super::call::{Answer, Call};
+use super::call::{Answer, Call, json_body};
 use super::endpoint::Endpoint;
 use super::transport::message;
-use crate::api::is_already_known;
+use crate::api::{IndexedFailure, MediaType, is_already_known};
 use crate::error::{EndpointFailure, Error, Problem};
 
 impl Client {
@@ -103,4 +106,92 @@ pub(crate) struct Accepted {
 pub(crate) fn accepted(answer: &Answer) -> Result<Accepted, Problem> {
     let is_imported = answer.status != StatusCode::ACCEPTED;
     Ok(Accepted { is_imported, message: if is_imported { String::new() } else { message(&answer.body) } })
+}
+
+impl Client {
+    /// Submits a list to all endpoints. An item is accepted if one endpoint accepts it or already has it.
+    ///
+    /// # Errors
+    /// [`Error::Rejected`] with the items that every endpoint refused; [`Error::Failed`] when no endpoint could be
+    /// reached.
+    pub(crate) async fn submit_items<T: Serialize>(
+        &self,
+        name: &'static str,
+        path: &'static str,
+        fork: Option<Fork>,
+        items: &[T],
+    ) -> Result<(), Error> {
+        if items.is_empty() {
+            return Ok(());
+        }
+        let call = Call::submit(&self.inner.config, name, path, MediaType::Json, json_body(&items));
+        match self.submit_to_all(Call { fork, ..call }).await {
+            Err(Error::Failed { request, failures }) => verdict(request, failures),
+            result => result,
+        }
+    }
+}
+
+/// Combines the failures of all endpoints: an item is refused only if each endpoint that checked the items refused it.
+fn verdict(request: &'static str, failures: Vec<EndpointFailure>) -> Result<(), Error> {
+    let judged: Vec<&Vec<IndexedFailure>> =
+        failures.iter().filter_map(|failure| refused(&failure.problem)).collect();
+    if judged.is_empty() {
+        return Err(Error::Failed { request, failures });
+    }
+    let mut refusals: BTreeMap<usize, (usize, &str)> = BTreeMap::new();
+    for failure in
+        judged.iter().flat_map(|items| items.iter()).filter(|item| !is_already_known(&item.message))
+    {
+        refusals.entry(failure.index).or_insert((0, &failure.message)).0 += 1;
+    }
+    let unanimous = refusals.iter().filter(|(_, (count, _))| *count >= judged.len());
+    let failures: Vec<IndexedFailure> = unanimous
+        .map(|(&index, &(_, message))| IndexedFailure { index, message: message.chars().take(256).collect() })
+        .collect();
+    if failures.is_empty() { Ok(()) } else { Err(Error::Rejected { request, failures }) }
+}
+
+fn refused(problem: &Problem) -> Option<&Vec<IndexedFailure>> {
+    match problem {
+        // With a 5xx the list names items that could not be broadcast, not invalid ones. The submission is retried.
+        Problem::Status { code: 400..=499, failures, .. } if !failures.is_empty() => Some(failures),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn endpoint(items: &[(usize, &str)]) -> EndpointFailure {
+        answering(400, items)
+    }
+
+    fn answering(code: u16, items: &[(usize, &str)]) -> EndpointFailure {
+        let failures = items
+            .iter()
+            .map(|&(index, message)| IndexedFailure { index, message: message.to_owned() })
+            .collect();
+        let problem = Problem::Status { code, message: String::new(), failures, retry_after: None };
+        EndpointFailure { endpoint: "http://node".to_owned(), problem }
+    }
+
+    #[test]
+    fn an_item_is_refused_only_if_every_endpoint_refuses_it() {
+        let failures = vec![endpoint(&[(0, "bad"), (1, "bad")]), endpoint(&[(1, "bad"), (2, "bad")])];
+        let Err(Error::Rejected { failures, .. }) = verdict("submit", failures) else {
+            panic!("item 1 is refused")
+        };
+        assert_eq!(failures.iter().map(|item| item.index).collect::<Vec<_>>(), [1]);
+        let failures = vec![endpoint(&[(0, "bad")]), endpoint(&[(1, "bad")])];
+        assert!(verdict("submit", failures).is_ok(), "one endpoint accepted each item");
+        let failures = vec![endpoint(&[(0, "PriorAttestationKnown")])];
+        assert!(verdict("submit", failures).is_ok(), "an already known item is accepted");
+        let failures = vec![answering(500, &[(0, "could not broadcast")])];
+        assert!(
+            matches!(verdict("submit", failures), Err(Error::Failed { .. })),
+            "no endpoint checked the items"
+        );
+    }
 }

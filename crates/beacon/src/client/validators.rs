@@ -1,16 +1,15 @@
-//! Validators of a state, by public key or index.
+//! Queries about validators: their entries in a state, by public key or index, and their liveness.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use eth::PublicKeyBytes;
+use eth::{Epoch, PublicKeyBytes, ValidatorIndex};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::Client;
 use super::call::{Call, Limits, json_body};
-use super::read;
+use super::{Client, read};
 use crate::api::{Validator, ValidatorEntry};
 use crate::error::{Error, Problem};
 
@@ -145,4 +144,29 @@ fn query(ids: &[String], statuses: &[String]) -> String {
 
 fn is_unknown_route(problem: &Problem) -> bool {
     matches!(problem, Problem::Status { code: 404 | 405, .. })
+}
+
+/// An entry of the response to a liveness query.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Liveness {
+    pub(crate) index: ValidatorIndex,
+    pub(crate) is_live: bool,
+}
+
+impl Client {
+    /// Whether these validators were seen to vote in an epoch. Beacon nodes remember the last two.
+    ///
+    /// # Errors
+    /// When no endpoint answers, for instance because it does not watch liveness.
+    pub async fn liveness(
+        &self,
+        epoch: Epoch,
+        validators: &[ValidatorIndex],
+    ) -> Result<BTreeMap<ValidatorIndex, bool>, Error> {
+        let path = format!("/eth/v1/validator/liveness/{epoch}");
+        let call =
+            Call::ask_json(&self.inner.config, "liveness", path, json_body(&validators), Limits::DUTIES);
+        let answer: Vec<Liveness> = self.first(call, read::data).await?;
+        Ok(answer.into_iter().map(|entry| (entry.index, entry.is_live)).collect())
+    }
 }

@@ -1,4 +1,4 @@
-//! Accepts connections, with limits on their number, handshake, headers and idle time.
+//! Accepts connections, with limits on their number, TLS handshake, headers and idle time.
 
 use std::convert::Infallible;
 use std::io;
@@ -14,17 +14,20 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_io_timeout::TimeoutWriter;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
-use super::ServerConfig;
 use super::body_budget::BodyBudget;
 use super::connections::{Connection, ConnectionLimiter, ConnectionSlot};
-use super::handshake::{HandshakeError, handshake};
+use super::{ServerConfig, Tls};
+use crate::api::ErrorBody;
+use crate::client::json_body;
 
 /// Most bytes of a request's line and headers. Larger requests are refused with 431.
 const HEADERS_SIZE_MAX: usize = 64 << 10;
@@ -181,4 +184,55 @@ impl ConnectionHandler {
         let response = TowerToHyperService::new(self.router.clone()).call(request).await?;
         Ok(response.map(|body| active.until_written(body)))
     }
+}
+
+/// First byte of a TLS connection: a record of the handshake (RFC 8446 5.1).
+const HANDSHAKE_RECORD: u8 = 0x16;
+/// Most bytes of a plain request that are read before the connection is closed.
+const PLAIN_MAX: u64 = 64 << 10;
+
+/// Why a TLS connection was not accepted.
+#[derive(Debug, thiserror::Error)]
+enum HandshakeError {
+    /// The client closed the connection, or it broke.
+    #[error("the connection broke ({0})")]
+    Broke(#[from] std::io::Error),
+    /// The client does not speak TLS.
+    #[error("it does not use TLS; use https:// in the validator client's address of this node")]
+    Plain,
+    /// The handshake failed.
+    #[error("{0}; check the certificates on both sides")]
+    Handshake(std::io::Error),
+}
+
+/// Does the TLS handshake. A client that sends plain HTTP gets an HTTP error that says what to do.
+async fn handshake(tls: &Tls, mut stream: TcpStream) -> Result<TlsStream<TcpStream>, HandshakeError> {
+    let mut first = [0];
+    match stream.peek(&mut first).await? {
+        0 => return Err(std::io::Error::from(std::io::ErrorKind::UnexpectedEof).into()),
+        _ if first[0] == HANDSHAKE_RECORD => {}
+        _ => {
+            answer_plain_http(&mut stream).await?;
+            return Err(HandshakeError::Plain);
+        }
+    }
+    let tls = tls.clone();
+    let config = tokio::task::spawn_blocking(move || tls.current()).await.map_err(std::io::Error::other)?;
+    TlsAcceptor::from(config).accept(stream).await.map_err(HandshakeError::Handshake)
+}
+
+async fn answer_plain_http(stream: &mut TcpStream) -> std::io::Result<()> {
+    let message =
+        "this port requires TLS: use https:// in the validator client's address of this node".to_owned();
+    let body = json_body(&ErrorBody { code: 400, message, failures: Vec::new() });
+    let head = format!(
+        "HTTP/1.1 400 Bad Request\r\ncontent-type: application/json\r\ncontent-length: {}\r\nconnection: close\r\n\r\n",
+        body.len()
+    );
+    stream.write_all(head.as_bytes()).await?;
+    stream.write_all(&body).await?;
+    stream.shutdown().await?;
+    // Closing with unread bytes would reset the connection, and the client might not receive the response.
+    tokio::io::copy(&mut stream.take(PLAIN_MAX), &mut tokio::io::sink()).await?;
+    Ok(())
 }

@@ -1,17 +1,23 @@
-//! All routes of the validator API. Requests for other paths go to the proxy, which forwards some of them.
+//! All routes of the validator API, with the handlers of those that this node refuses or ignores. Requests for other paths go to
+//! the proxy, which forwards some of them.
 
 use std::sync::Arc;
 
 use axum::Router;
+use axum::body::Body;
+use axum::extract::State;
 use axum::handler::Handler;
+use axum::http::StatusCode;
+use axum::http::uri::Uri;
 use axum::middleware::{from_fn_with_state, map_request};
 use axum::routing::{MethodRouter, get, post};
 
 use super::observe::{Observed, observe};
 use super::{
-    App, Backend, admission, aggregators, attestations, blocks, duties, events, exits, liveness, node,
-    payloads, proxy, sync, unsupported, validators,
+    ApiError, App, Backend, admission, aggregators, attestations, blocks, duties, events, exits, liveness,
+    node, payloads, proxy, request, sync, validators,
 };
+use crate::api::BLOCK_BODY_MAX;
 
 /// All routes. A known path with another method goes to the proxy, too.
 pub(crate) fn router<B: Backend>(app: Arc<App<B>>) -> Router {
@@ -111,8 +117,8 @@ fn validator_routes<B: Backend>(table: Table<B>) -> Table<B> {
         .post("get_validators", "/eth/v1/beacon/states/{state}/validators", validators::by_body::<B>)
         .get("get_validator", "/eth/v1/beacon/states/{state}/validators/{id}", validators::one::<B>)
         .post("liveness", "/eth/v1/validator/liveness/{epoch}", liveness::liveness::<B>)
-        .post("submit_validator_registration", register, unsupported::discarded::<B>)
-        .post("submit_proposal_preparations", prepare, unsupported::discarded::<B>)
+        .post("submit_validator_registration", register, discarded::<B>)
+        .post("submit_proposal_preparations", prepare, discarded::<B>)
         .post("submit_voluntary_exit", "/eth/v1/beacon/pool/voluntary_exits", exits::submit::<B>)
 }
 
@@ -130,24 +136,20 @@ fn node_routes<B: Backend>(table: Table<B>) -> Table<B> {
 /// agreement.
 fn old_routes<B: Backend>(table: Table<B>) -> Table<B> {
     table
-        .post("submit_attestations_v1", "/eth/v1/beacon/pool/attestations", unsupported::old_version)
-        .get("propose_block_v2", "/eth/v2/validator/blocks/{slot}", unsupported::old_version)
-        .get("propose_blinded_block", "/eth/v1/validator/blinded_blocks/{slot}", unsupported::old_version)
-        .get("aggregate_attestation_v1", "/eth/v1/validator/aggregate_attestation", unsupported::old_version)
-        .post(
-            "submit_aggregate_and_proofs_v1",
-            "/eth/v1/validator/aggregate_and_proofs",
-            unsupported::old_version,
-        )
-        .get("teku_proposer_config", "/teku_proposer_config", unsupported::no_proposer_config)
-        .get("proposer_config", "/proposer_config", unsupported::no_proposer_config)
+        .post("submit_attestations_v1", "/eth/v1/beacon/pool/attestations", old_version)
+        .get("propose_block_v2", "/eth/v2/validator/blocks/{slot}", old_version)
+        .get("propose_blinded_block", "/eth/v1/validator/blinded_blocks/{slot}", old_version)
+        .get("aggregate_attestation_v1", "/eth/v1/validator/aggregate_attestation", old_version)
+        .post("submit_aggregate_and_proofs_v1", "/eth/v1/validator/aggregate_and_proofs", old_version)
+        .get("teku_proposer_config", "/teku_proposer_config", no_proposer_config)
+        .get("proposer_config", "/proposer_config", no_proposer_config)
 }
 
 /// Duty requests and submissions of later forks, and of endpoint versions that are not in the tables above. They must
 /// not be forwarded, because that would bypass the cluster.
 fn newer_routes<B: Backend>(mut table: Table<B>) -> Table<B> {
     for path in ["/eth/{version}/validator/{*rest}", "/eth/v4/{*rest}"] {
-        let unsupported = get(unsupported::later_fork).post(unsupported::later_fork);
+        let unsupported = get(later_fork).post(later_fork);
         table = table.route("unsupported_duty", path, unsupported);
     }
     for submitted in [
@@ -161,7 +163,7 @@ fn newer_routes<B: Backend>(mut table: Table<B>) -> Table<B> {
         "pool/voluntary_exits",
     ] {
         let path = format!("/eth/{{version}}/beacon/{submitted}");
-        table = table.post("unsupported_duty", &path, unsupported::later_fork);
+        table = table.post("unsupported_duty", &path, later_fork);
     }
     table
 }
@@ -194,4 +196,34 @@ impl<B: Backend> Table<B> {
         self.router = self.router.route(path, methods);
         self
     }
+}
+
+/// An endpoint of an older version.
+async fn old_version(uri: Uri) -> ApiError {
+    let message = "is not supported; use the newest version of the endpoint, which the validator client's \
+                   distributed mode does";
+    ApiError::not_found(format!("{:.128} {message}", uri.path()))
+}
+
+/// A duty of a later fork or endpoint version, which this release does not support.
+async fn later_fork(uri: Uri) -> ApiError {
+    let message = "is for a duty that this release does not support, and forwarding it would bypass the cluster; if \
+                   the chain forks soon, install a newer release";
+    ApiError::not_found(format!("{:.128} {message}", uri.path()))
+}
+
+/// Some validator clients ask here for fee recipients.
+async fn no_proposer_config() -> ApiError {
+    ApiError::not_found("the cluster lock sets the fee recipients; remove the proposer config URL")
+}
+
+/// Registrations and fee recipients are accepted and discarded. Registrations signed with a share cannot be combined,
+/// because each validator client sets its own timestamp, and the cluster lock sets the fee recipients. The node sends
+/// both to the beacon nodes itself.
+async fn discarded<B: Send + Sync + 'static>(
+    State(app): State<Arc<App<B>>>,
+    body: Body,
+) -> Result<StatusCode, ApiError> {
+    request::whole(body, BLOCK_BODY_MAX, app.config.body_timeout).await?;
+    Ok(StatusCode::OK)
 }

@@ -18,13 +18,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::relays::Relays;
 use super::swarm::{Behaviour, BehaviourEvent, ListeningSwarm};
-use crate::address_book::AddressBook;
+use crate::address_book::{AddressBook, is_public};
 use crate::config::{HostConfig, Purpose};
 use crate::event::ConnectedPeers;
 use crate::gate::UnknownPeer;
 use crate::limits::Limits;
 use crate::metrics::{self, Metrics};
-use crate::reachability::is_public;
 use crate::redial::Redial;
 use crate::relay::Queries;
 use crate::roster::Roster;

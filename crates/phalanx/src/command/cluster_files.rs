@@ -1,6 +1,5 @@
 //! `phalanx cluster show|verify|sign|typed-data|merge`: works with cluster files, without a central service.
 
-mod recipients;
 mod sign;
 mod summary;
 mod verify;
@@ -16,9 +15,8 @@ use tokio::runtime::Runtime;
 use crate::arguments::ClusterShow;
 use crate::terminal;
 
-pub(super) use recipients::{recipients, stakes, withdrawal_addresses};
 pub(crate) use sign::{merge, sign, typed_data};
-pub(super) use summary::{GWEI, eth, payments};
+pub(super) use summary::{GWEI, eth, payments, recipients, stakes, withdrawal_addresses};
 pub(crate) use verify::verify;
 pub(super) use wallets::{network, require_signed};
 

@@ -4,9 +4,36 @@
 pub(super) mod advice;
 mod check;
 mod combine;
-mod file;
 mod sign;
+
+use std::path::Path;
+
+use eth::{DepositData, Version};
+use serde::{Deserialize, Serialize};
+
+use crate::command::partials;
 
 pub(crate) use check::check;
 pub(crate) use combine::combine;
 pub(crate) use sign::sign;
+
+/// Longest file that is read. It has room for 65,536 validators with a few deposits each.
+const MAX_BYTES: u64 = 256 << 20;
+
+/// Deposits signed with one node's shares.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct PartialDeposits {
+    /// The index of the share that signed, from 1.
+    share_index: u8,
+    /// The network.
+    fork_version: Version,
+    /// The deposits, signed with the share.
+    deposits: Vec<DepositData>,
+}
+
+impl PartialDeposits {
+    /// Reads an operator's file.
+    fn read(path: &Path) -> anyhow::Result<PartialDeposits> {
+        partials::read(path, "phalanx deposit sign", MAX_BYTES)
+    }
+}

@@ -3,17 +3,19 @@
 mod after_edit;
 mod apply;
 mod changes;
-mod file;
 mod holding;
-mod kept_recipients;
 mod sign;
 
+use std::collections::BTreeMap;
+use std::path::Path;
 use std::process::ExitCode;
 
-use eth::ValidatorRegistration;
+use eth::{PublicKeyBytes, SignedValidatorRegistration, ValidatorRegistration, Version};
+use serde::{Deserialize, Serialize};
 use store::cluster_files;
 
 use crate::arguments::FeeRecipientList;
+use crate::command::partials;
 use crate::terminal;
 use holding::Holding;
 
@@ -34,4 +36,29 @@ pub(crate) fn list(arguments: &FeeRecipientList) -> anyhow::Result<ExitCode> {
         terminal::say(&format!("{key} {fee_recipient} gas limit {gas_limit}"))?;
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Longest file that is read. It has room for 65,536 validators.
+const MAX_BYTES: u64 = 64 << 20;
+
+/// Registrations signed with one node's shares.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct PartialRegistrations {
+    /// The index of the share that signed, from 1.
+    share_index: u8,
+    /// The network.
+    fork_version: Version,
+    /// The registrations, signed with the share.
+    registrations: Vec<SignedValidatorRegistration>,
+    /// For a change of the gas limit alone: the timestamp of the registration from which the first operator took each fee
+    /// recipient. An operator that knows a later one sees that the file would undo it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    fee_recipients_as_of: BTreeMap<PublicKeyBytes, u64>,
+}
+
+impl PartialRegistrations {
+    /// Reads an operator's file.
+    fn read(path: &Path) -> anyhow::Result<PartialRegistrations> {
+        partials::read(path, "phalanx fee-recipient sign", MAX_BYTES)
+    }
 }

@@ -3,9 +3,8 @@
 use eth::PublicKeyBytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::KeystoreFault;
 use super::derivation::Kdf;
-use super::hex::Hex;
+use super::{Hex, KeystoreFault};
 
 const VERSION: u64 = 4;
 

@@ -5,9 +5,8 @@ use rusqlite::Connection;
 use slashing::{Handover, HandoverChange};
 
 use super::State;
-use super::columns::{rust_number, sql_number};
 use super::digest::{Digest, Row};
-use super::schema::{CREATE_HANDOVER, DROP_HANDOVER, HANDOVER_VERSION, version_of};
+use super::schema::{CREATE_HANDOVER, DROP_HANDOVER, HANDOVER_VERSION, rust_number, sql_number, version_of};
 
 /// The handover in the file, if there is one.
 pub(super) fn read(connection: &Connection, digest: &mut Digest) -> rusqlite::Result<Option<Handover>> {

@@ -7,9 +7,9 @@ use eth::{Epoch, PublicKeyBytes, Root, Slot};
 use slashing::{Contents, Floor, Record, Signable};
 
 use super::SqliteStore;
-use super::columns::{floor_of, floors_of, root_of, rust_number};
 use super::digest::{Digest, Row};
 use super::handover;
+use super::schema::{floor_of, floors_of, root_of, rust_number};
 use crate::Error;
 
 /// A validator's row.

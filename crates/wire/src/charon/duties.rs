@@ -1,8 +1,7 @@
-//! The encodings of consensus values and signed objects, one file for each duty (docs/protocol/wire.md 4.7 and 5.2).
+//! The encodings of consensus values and signed objects, grouped by duty (docs/protocol/wire.md 4.7 and 5.2).
 
 pub(super) mod aggregator;
 pub(super) mod attester;
-pub(super) mod builders;
 pub(super) mod exit;
 pub(super) mod payload;
 pub(super) mod proposer;

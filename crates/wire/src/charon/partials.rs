@@ -8,7 +8,7 @@ use eth::{SignatureBytes, Slot};
 use prost::Message as _;
 use qbft::PeerIndex;
 
-use super::duties::{aggregator, attester, builders, exit, payload, proposer, sync_committee};
+use super::duties::{aggregator, attester, exit, payload, proposer, sync_committee};
 use super::values::{MAX_ENTRIES, group_key};
 use super::{Codec, proto};
 use crate::fields::{Field, Fields, map_entry, put_bytes, put_map_entry};
@@ -111,9 +111,9 @@ impl Codec {
                 payload::encode_signed_attestation(&self.spec, *data, *validator, signature)
             }
             Signed::ProposerPreferences(preferences) => {
-                builders::encode_proposer_preferences(*preferences, signature)
+                proposer::encode_proposer_preferences(*preferences, signature)
             }
-            Signed::BuilderRequest(request) => builders::encode_request(request, signature),
+            Signed::BuilderRequest(request) => proposer::encode_builder_request(request, signature),
         }
     }
 
@@ -131,8 +131,8 @@ impl Codec {
             DutyKind::SyncContribution => sync_committee::decode_signed(preset, data),
             DutyKind::Payload => payload::decode_envelope(data),
             DutyKind::PayloadAttestation => payload::decode_signed_attestation(data),
-            DutyKind::ProposerPreferences => builders::decode_proposer_preferences(data),
-            DutyKind::BuilderRequests => builders::decode_request(data),
+            DutyKind::ProposerPreferences => proposer::decode_proposer_preferences(data),
+            DutyKind::BuilderRequests => proposer::decode_builder_request(data),
             DutyKind::Signature | DutyKind::BuilderRegistration | DutyKind::InfoSync => {
                 Err(Reject::UnsupportedDuty(kind))
             }

@@ -11,7 +11,7 @@ use eth::{DepositData, DepositMessage, Root};
 use signer::KeyTable;
 use store::{cluster_files, directory};
 
-use super::file::PartialDeposits;
+use super::PartialDeposits;
 use crate::arguments::DepositCombine;
 use crate::command::cluster_files::{network, stakes};
 use crate::command::partials::{self, Gathered};

@@ -8,7 +8,7 @@ use cluster::{GroupKey, Lock};
 use eth::{Address, Container, DepositMessage, deposit_domain, signing_root};
 use store::cluster_files;
 
-use super::file::PartialDeposits;
+use super::PartialDeposits;
 use crate::arguments::DepositSign;
 use crate::command::cluster_files::{GWEI, stakes};
 use crate::command::{partials, shares};

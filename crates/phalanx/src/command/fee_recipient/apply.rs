@@ -10,10 +10,9 @@ use eth::{PublicKeyBytes, Root, SignedValidatorRegistration, ValidatorRegistrati
 use signer::KeyTable;
 use store::{cluster_files, fees};
 
-use super::changes::require_sound;
-use super::file::PartialRegistrations;
+use super::PartialRegistrations;
+use super::changes::{require_kept_recipients, require_sound};
 use super::holding::{Holding, overrides_file};
-use super::kept_recipients::require_kept_recipients;
 use crate::arguments::{FeeRecipientApply, ledger_beside};
 use crate::command::partials::{self, Gathered};
 use crate::terminal;

@@ -11,10 +11,9 @@ use cluster::{GroupKey, Lock};
 use eth::{PublicKeyBytes, SignedValidatorRegistration, ValidatorRegistration};
 use store::{cluster_files, fees};
 
-use super::changes::{in_words, require_sound};
-use super::file::PartialRegistrations;
+use super::PartialRegistrations;
+use super::changes::{first_return, in_words, require_kept_recipients, require_sound};
 use super::holding::{Holding, overrides_file};
-use super::kept_recipients::{first_return, require_kept_recipients};
 use crate::arguments::{FeeRecipientSign, ledger_beside};
 use crate::command::{partials, shares};
 use crate::terminal;

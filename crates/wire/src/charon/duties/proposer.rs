@@ -1,9 +1,13 @@
-//! Proposals: the RANDAO reveal, the block that a cluster agrees on, and its signed form.
+//! Proposals: the RANDAO reveal, the block that a cluster agrees on, its signed form, and what proposers sign for builders (Gloas):
+//! proposer preferences and the authorization of requests.
 
 use std::sync::Arc;
 
 use duty::Signed;
-use eth::{Epoch, Preset, Proposal, SignatureBytes, SignedProposal};
+use eth::{
+    BuilderRequestAuth, Container, Epoch, Preset, Proposal, ProposerPreferences, SignatureBytes,
+    SignedBuilderRequestAuth, SignedProposal, SignedProposerPreferences,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
@@ -76,4 +80,27 @@ pub(crate) fn decode_signed(preset: Preset, bytes: &[u8]) -> Result<(Signed, Sig
         SignedProposal::from_ssz(preset, fork, blinded, ssz)?
     };
     Ok((Signed::Block(Arc::new(signed.proposal().clone())), signed.signature()))
+}
+
+/// Signed proposer preferences: 172 bytes of SSZ, or JSON.
+pub(crate) fn encode_proposer_preferences(
+    message: ProposerPreferences,
+    signature: SignatureBytes,
+) -> Vec<u8> {
+    SignedProposerPreferences { message, signature }.to_ssz()
+}
+
+pub(crate) fn decode_proposer_preferences(bytes: &[u8]) -> Result<(Signed, SignatureBytes), Reject> {
+    let signed = json::ssz_or_json(SignedProposerPreferences::from_ssz(bytes), bytes, json::read)?;
+    Ok((Signed::ProposerPreferences(signed.message), signed.signature))
+}
+
+/// The signed authorization of a proposer's request to a builder: SSZ, or JSON.
+pub(crate) fn encode_builder_request(message: &BuilderRequestAuth, signature: SignatureBytes) -> Vec<u8> {
+    SignedBuilderRequestAuth { message: message.clone(), signature }.to_ssz()
+}
+
+pub(crate) fn decode_builder_request(bytes: &[u8]) -> Result<(Signed, SignatureBytes), Reject> {
+    let signed = json::ssz_or_json(SignedBuilderRequestAuth::from_ssz(bytes), bytes, json::read)?;
+    Ok((Signed::BuilderRequest(signed.message), signed.signature))
 }

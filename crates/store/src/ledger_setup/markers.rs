@@ -1,19 +1,22 @@
-//! The marker of a doppelganger check that has not ended. The engine runs the check.
+//! The markers beside the ledger, which record that a precaution of the first start has not ended.
 //!
-//! The check belongs to the first start of a cluster whose keys were split. A later start would see the attestations of the cluster
-//! itself, so the marker beside the ledger shows whether the check is still needed.
+//! **Doppelganger check.** The engine runs it at the first start of a cluster whose keys were split. A later start would see the
+//! attestations of the cluster itself, so a marker shows whether the check is still needed.
+//!
+//! **After Charon.** A Charon node keeps no ledger, so a ledger that begins in its directory lacks what that node has signed. The
+//! node at first signs only above what can have been signed, and ignores `--trust-ledger` until the ledger is trusted.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use eth::Epoch;
 use slashing::Interchange;
 
-use super::{declared, exists};
-use crate::{Error, names};
+use super::{declaration, declared, exists};
+use crate::{Error, directory, names};
 
-/// Writes the marker if this is the first start of a cluster whose keys were split, and returns whether the marker exists. Call it
-/// before the ledger is created.
+/// Writes the marker of the doppelganger check if this is the first start of a cluster whose keys were split, and returns whether
+/// the marker exists. Call it before the ledger is created.
 ///
 /// # Errors
 /// A declared history cannot be read, or the marker cannot be written.
@@ -32,7 +35,7 @@ pub fn begin_doppelganger_check(ledger: &Path, declaration: &Path, now: Epoch) -
     Ok(true)
 }
 
-/// Deletes the marker, if there is one.
+/// Deletes the marker of the doppelganger check, if there is one.
 ///
 /// # Errors
 /// The marker cannot be deleted.
@@ -49,6 +52,47 @@ pub fn remove_doppelganger_marker(ledger: &Path) -> Result<(), Error> {
 fn has_signed_before(history: &Interchange, now: Epoch) -> bool {
     let attestations = history.data.iter().flat_map(|validator| &validator.signed_attestations);
     attestations.map(|attestation| attestation.target_epoch).max().is_some_and(|last| last < now)
+}
+
+/// What only Phalanx leaves next to a ledger, apart from the ledger.
+const TRACES: [&str; 3] = [names::PEER_WATERMARKS, names::SELECTIONS, names::AFTER_CHARON];
+
+/// A file that shows that Phalanx has run here. A ledger that is missing then was lost, and may have held a promise.
+///
+/// # Errors
+/// The directory cannot be read.
+pub fn trace_of_phalanx(ledger: &Path, next_to_lock: &Path) -> Result<Option<PathBuf>, Error> {
+    let declared = declaration::places(ledger, next_to_lock);
+    let imported = declared.iter().map(|place| declaration::with_suffix(place, names::IMPORTED_SUFFIX));
+    let log = declaration::with_suffix(ledger, names::LEDGER_LOG_SUFFIX);
+    let beside = TRACES.iter().map(|name| ledger.with_file_name(name));
+    for place in [ledger.to_owned(), log].into_iter().chain(declared.clone()).chain(imported).chain(beside) {
+        if exists(&place)? {
+            return Ok(Some(place));
+        }
+    }
+    Ok(None)
+}
+
+/// Declares that a ledger begins after Charon. The next start creates it.
+///
+/// # Errors
+/// The files cannot be written.
+pub fn declare_after_charon(ledger: &Path, next_to_lock: &Path) -> Result<(), Error> {
+    // The marker comes first: without it, the declaration would say that the validators have never signed.
+    directory::replace_file(&ledger.with_file_name(names::AFTER_CHARON), b"", 0o644)?;
+    declaration::write(ledger, next_to_lock, &directory::empty_history()).map(drop)
+}
+
+/// Whether the ledger may still lack what Charon signed.
+pub fn may_lack_charon(ledger: &Path) -> bool {
+    ledger.with_file_name(names::AFTER_CHARON).exists()
+}
+
+/// Deletes the marker of a ledger that began after Charon. To be called once the ledger is trusted.
+pub fn remove_charon_marker(ledger: &Path) {
+    // Usually there is no marker.
+    let _ = fs::remove_file(ledger.with_file_name(names::AFTER_CHARON));
 }
 
 #[cfg(test)]

@@ -1,0 +1,75 @@
+//! Receives the messages that get no response: consensus messages and sets of partial signatures (docs/protocol/wire.md 4 and 5),
+//! and between Phalanx nodes the registrations that change fee recipients (docs/protocol/registrations.md).
+//!
+//! Charon opens a stream for each consensus message and each set; Phalanx nodes share a stream between small ones.
+
+use duty::DutyKind;
+use qbft::PeerIndex;
+use wire::charon::Codec;
+use wire::phalanx::registrations::decode;
+
+use crate::class::Class;
+use crate::decode::Decoder;
+use crate::event::Event;
+use crate::fault::PeerFault;
+use crate::frame::Received;
+
+/// Verifies a received consensus message and queues it for the node.
+pub(crate) async fn receive_consensus(
+    decoder: &Decoder,
+    from: PeerIndex,
+    Received { bytes, reserved }: Received,
+) -> Result<(), PeerFault> {
+    let class = Class::Consensus;
+    let decoded = decoder.decode(from, class, bytes, Codec::consensus_message).await?;
+    let message = decoded.map_err(|reject| PeerFault::Message { class, reject })?;
+    decoder.event_queues.send(from, class, Event::Consensus { from, message }, Some(reserved)).await;
+    Ok(())
+}
+
+/// Whether only Phalanx nodes exchange partial signatures of the duty: other programs have not settled its number or its form
+/// (docs/protocol/wire.md 3.1).
+pub(crate) const fn is_among_phalanx(kind: DutyKind) -> bool {
+    matches!(kind, DutyKind::Payload | DutyKind::BuilderRequests)
+}
+
+/// Decodes a received set of partial signatures and queues its valid entries for the node, which verifies the signatures later.
+pub(crate) async fn receive_partials(
+    decoder: &Decoder,
+    from: PeerIndex,
+    Received { bytes, reserved }: Received,
+) -> Result<(), PeerFault> {
+    let class = Class::Partials;
+    let decoded =
+        decoder.decode(from, class, bytes, move |codec, bytes| codec.partial_set(bytes, from)).await?;
+    let decoded = decoded.map_err(|reject| PeerFault::Message { class, reject })?;
+    if is_among_phalanx(decoded.set.duty.kind) && decoder.roster.runs_other_program(from) {
+        return Ok(());
+    }
+    for (entry, reject) in decoded.refused {
+        decoder.report_fault(from, PeerFault::Entry { class, entry, reject });
+    }
+    if !decoded.set.partials.is_empty() {
+        decoder
+            .event_queues
+            .send(from, class, Event::Partials { from, set: decoded.set }, Some(reserved))
+            .await;
+    }
+    Ok(())
+}
+
+/// Decodes registrations and queues them for the node, which verifies them.
+pub(crate) async fn receive_registrations(
+    decoder: &Decoder,
+    from: PeerIndex,
+    Received { bytes, reserved }: Received,
+) -> Result<(), PeerFault> {
+    let class = Class::Registrations;
+    let decoded = decoder.decode(from, class, bytes, |_, bytes| decode(bytes)).await?;
+    let registrations = decoded.map_err(|reject| PeerFault::Message { class, reject })?;
+    decoder
+        .event_queues
+        .send(from, class, Event::Registrations { from, registrations }, Some(reserved))
+        .await;
+    Ok(())
+}
