@@ -11,7 +11,7 @@ use eth::{AttestationData, PayloadAttestationData, Root, Slot};
 use qbft::Time;
 
 use crate::window::Window;
-use crate::{Content, Head};
+use crate::{BeaconNodeId, Content, Head};
 
 pub use self::block_check::{BlockCheck, BlockHeader, HeaderQuery};
 
@@ -20,10 +20,6 @@ pub(crate) const PAYLOAD_POLL_MS: i64 = 250;
 
 /// How long after payload attestations are due their data is still requested. The beacon node's clock may be behind this node's.
 const PAYLOAD_GRACE_MS: i64 = 500;
-
-/// One of this node's beacon nodes, by its position among the configured ones. The fallbacks come last.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct BeaconNodeId(pub u8);
 
 /// The head that each beacon node has announced last.
 #[derive(Debug, Default)]

@@ -17,8 +17,8 @@ use qbft::{Hash, PeerIndex};
 use slashing::{Behind, Permit, Refusal};
 
 use crate::{
-    BeaconNodeId, ClockSample, ConsensusMessage, Duty, DutyKind, PartialSet, Seat, ValidatorConfig, Value,
-    WatermarkQuery, WatermarkQueryId, WatermarkReply,
+    ClockSample, ConsensusMessage, Duty, DutyKind, PartialSet, Seat, ValidatorConfig, Value, WatermarkQuery,
+    WatermarkQueryId, WatermarkReply,
 };
 
 /// What goes into [`crate::Engine::step`].
@@ -206,6 +206,10 @@ pub enum Input {
         outcomes: Vec<Combination>,
     },
 }
+
+/// One of this node's beacon nodes, by its position among the configured ones. The fallbacks come last.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct BeaconNodeId(pub u8);
 
 /// What a beacon node has reported beside a value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

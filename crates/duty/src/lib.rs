@@ -64,15 +64,14 @@ mod value;
 mod window;
 
 pub use agreement::{ConsensusRules, MOST_NAMED_BYTES};
-pub use chain::BeaconNodeId;
 pub use clocks::ClockSample;
 pub use config::{Config, ValidatorConfig};
 pub use doppelganger::DoppelgangerEnd;
 pub use duty::{Duty, DutyKind};
 pub use engine::{Engine, Holdings, OpenDuty};
 pub use input::{
-    Answer, BlockPosition, BlockStatus, Combination, EpochDuties, FetchInfo, Head, Input, JobId,
-    PayloadMember, ProposerSlot, Question, RequestId, Submission, SyncMember,
+    Answer, BeaconNodeId, BlockPosition, BlockStatus, Combination, EpochDuties, FetchInfo, Head, Input,
+    JobId, PayloadMember, ProposerSlot, Question, RequestId, Submission, SyncMember,
 };
 pub use output::{
     Combine, DutyFault, DutyReport, Fetch, Marker, Notice, Output, Publication, Tally, To, Verify,

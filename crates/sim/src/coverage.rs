@@ -74,7 +74,7 @@ impl Case {
             Case::Value(ValueKind::Block, _) => "refusals of blocks",
             Case::Value(ValueKind::Aggregate, _) => "refusals of aggregates",
             Case::Value(ValueKind::Contribution, _) => "refusals of contributions",
-            Case::Value(ValueKind::Priorities, _) => "refusals of common preferences",
+            Case::Value(ValueKind::Priorities, _) => "refusals of common priorities",
             Case::Value(ValueKind::PayloadVote, _) => "refusals of votes on payloads",
             Case::Request(_) => "refusals of clients' requests",
             Case::Submission(_) => "refusals of clients' submissions",
