@@ -196,6 +196,40 @@ fn the_names_in_recordings_stay() {
     }
 }
 
+#[test]
+fn lines_with_a_source_a_clock_or_liveness_keep_their_names_and_meaning() {
+    let spec = spec(Preset::Minimal);
+    let (codec, key) = (Codec::new(Vec::new(), spec.clone().into()), eth::PublicKeyBytes([5; 48]));
+    let datum = duty::AttesterDatum {
+        data: Default::default(),
+        duty: eth::AttesterDuty { pubkey: key, ..Default::default() },
+    };
+    let value =
+        wire::charon::value(&spec, duty::Content::Attester([(GroupKey(key), datum)].into_iter().collect()));
+    let value = serde_json::to_string(&Bytes(value.bytes.to_vec())).expect("text");
+    let read = |line: &str| serde_json::from_str::<Line>(line).expect(line).input(Preset::Minimal, &codec);
+    for (line, meaning) in [
+        (r#"{"from":{"source":2,"input":{"head_slot":"1"}}}"#, "source: BeaconNodeId(2)"),
+        (
+            r#"{"from":{"source":1,"input":{"fetched":{"duty":["0",2],"value":VALUE,"optimistic":true}}}}"#,
+            "source: BeaconNodeId(1), payload_gwei: None, is_optimistic: true",
+        ),
+        (
+            r#"{"peer_clock":{"peer":2,"ahead_ns":9,"doubt_ns":3,"wall_ahead_ns":-4}}"#,
+            "ahead_ns: 9, wall_ahead_ns: -4, doubt_ns: 3",
+        ),
+        (r#"{"wall_time":-7}"#, "WallTime { ahead_ns: -7 }"),
+        (r#"{"liveness":{"epoch":"3","live":["KEY"]}}"#, "live: Some({"),
+        (r#"{"liveness":{"epoch":"3","live":null}}"#, "live: None"),
+    ] {
+        let line = line.replace("KEY", &key.to_string()).replace("VALUE", &value);
+        let Ok(Recorded::Input(input)) = read(&line) else { panic!("no input: {line}") };
+        assert!(format!("{input:?}").contains(meaning), "{input:?}");
+        assert_eq!(serde_json::to_string(&InputCopy::of(&input).line(&codec)).expect("text"), line);
+    }
+    assert!(read(r#"{"from":{"source":1,"input":{"from":{"source":2,"input":"tick"}}}}"#).is_err());
+}
+
 /// The first release did not know what has a default now, and told the fields of questions by their order.
 #[test]
 fn lines_of_the_first_release_say_what_they_said() {
