@@ -74,7 +74,7 @@ pub(crate) fn run(root: &Path, arguments: impl Iterator<Item = String>) -> ExitC
     match &worlds {
         None => cargo.args(["test", "--workspace", "--test", "known_bugs", "--", "--ignored"]),
         Some(worlds) => {
-            cargo.args(["run", "--release", "--package", "sim", "--example", "known_bugs", "--", worlds])
+            cargo.args(["run", "--release", "--package", "sim", "--bin", "search_known_bugs", "--", worlds])
         }
     };
     if !cargo.status().is_ok_and(|status| status.success()) {

@@ -38,7 +38,7 @@ struct Asked {
     crates: Vec<String>,
     /// Part K of N, from 1: every Nth mutant.
     part: Option<(u32, u32)>,
-    /// After that no more mutants are tested, which is no failure. The tests do not run without any before.
+    /// After that no more mutants are tested, which is no failure if some were. The tests do not run without any before.
     seconds: Option<u64>,
 }
 
@@ -67,7 +67,8 @@ pub(crate) fn run(root: &Path, arguments: impl Iterator<Item = String>) -> ExitC
         eprintln!("{REMEDY}");
     }
     // Who tests a part is told of outdated lines, but only what its mutants show makes it fail.
-    let is_sound = unexpected.is_empty() && (gone.is_empty() || asked.part.is_some());
+    let is_sound =
+        !summaries.is_empty() && unexpected.is_empty() && (gone.is_empty() || asked.part.is_some());
     if is_sound { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 

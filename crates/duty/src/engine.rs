@@ -78,7 +78,7 @@ pub struct OpenDuty {
     pub duty: Duty,
     /// The validators for which it is open.
     pub keys: BTreeSet<GroupKey>,
-    /// The block that the cluster has decided on, if this is a proposal and this node knows the decision.
+    /// The block that the cluster has decided on, if this is a proposal and this node knows the decision and has not refused it.
     pub decided_block: Option<Root>,
 }
 

@@ -8,8 +8,9 @@
 //!   dashboards ──HTTP──► Monitor                └─ outputs ──────────┴──► KeyTable (BLS, blocking threads)
 //! ```
 //!
-//! **Never here:** a decision. The engine and the slashing ledger decide what is signed, when and why. This crate connects the
-//! parts, and carries inputs and outputs between them. Nor the format of a file (`store`), what is shown to operators
+//! **Never here:** a rule about what is signed, when and why: those are the engine's and the slashing ledger's. This crate connects the
+//! parts, and carries inputs and outputs between them. It only chooses, in `chain_watch.rs`, the beacon nodes whose forks `eth` judges.
+//! Nor the format of a file (`store`), what is shown to operators
 //! (`telemetry`), or work that needs no running node (`setup`).
 //!
 //! **Read next:** `start/node.rs` for what a node consists of, then `runtime.rs`.

@@ -156,6 +156,7 @@ impl Runtime {
         }
         let chain = self.parts.chain.clone();
         let mut quiet_moment = Box::pin(chain.quiet_moment());
+        let mut searched = None;
         loop {
             let now = self.parts.clock.now();
             let wake = self.parts.clock.instant(self.parts.engine.deadline(now));
@@ -170,8 +171,11 @@ impl Runtime {
                 },
                 slot = &mut quiet_moment => {
                     quiet_moment.set(chain.quiet_moment());
-                    let open = self.parts.engine.open_duties();
-                    self.tasks.spawn(chain.clone().search_block(slot, open, self.input_sender()));
+                    // After a correction of the clock the same moment can come twice.
+                    if searched.replace(slot) != Some(slot) {
+                        let open = self.parts.engine.open_duties();
+                        self.tasks.spawn(chain.clone().search_block(slot, open, self.input_sender()));
+                    }
                 }
                 _ = clock_check.tick() => {
                     self.check_clock();

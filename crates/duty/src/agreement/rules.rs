@@ -46,8 +46,10 @@ pub(super) fn strict_rounds(config: &qbft::Config) -> u64 {
     leaders.max((leaders * PATIENCE_MS).div_ceil(config.timer.round_ms.max(1).into()))
 }
 
-/// The least time that a round must have left when a quorum has entered it, to count as its leader's turn. After a doubled round the
-/// next rounds are over before they begin, and the first one that is not has half of its time or more.
+/// The least time that a round must have left when a quorum has entered it, to count as its leader's turn.
+///
+/// Deadlines are absolute, so a doubled round uses up the time of the rounds after it. Their leaders had no turn. The first round that
+/// still has time has half a round or more, and this bound lies just below that.
 pub(super) fn least_turn_ms(config: &qbft::Config) -> i64 {
     i64::from(config.timer.round_ms) * 2 / 5
 }

@@ -1,4 +1,4 @@
-//! Single steps of the kinds, asked of a node that knows what each test tells it.
+//! Single steps of the kinds, taken by a node that knows only the duties that each test gives it.
 
 use eth::{
     Attestation, AttestationData, CommitteeIndex, Container, Epoch, Genesis, PayloadAttestationData, Preset,
@@ -74,12 +74,12 @@ impl Node {
         }
     }
 
-    /// The beacon node tells that these validators attest in slot 17.
+    /// The beacon node reports that these validators attest in slot 17.
     fn resolve(&mut self, attesters: &[u8]) {
         self.resolve_both(attesters, &[]);
     }
 
-    /// It tells, too, that these validators sit in these subcommittees.
+    /// The beacon node also reports that these validators sit in these subcommittees.
     fn resolve_both(&mut self, attesters: &[u8], members: &[(u8, &[u64])]) {
         let member = |(number, subcommittees): &(u8, &[u64])| SyncMember {
             key: key(*number),

@@ -130,7 +130,7 @@ mod tests {
             WatermarkQuery { instance: self.id, echo: self.echo, asks: false }
         }
 
-        /// The other process that it is told of.
+        /// The other process that the reply names.
         fn speaks(&mut self, duplicates: &mut DuplicateDetector, now: i64) -> Option<InstanceId> {
             duplicates.note_query(PEER, &self.query(), Time(now));
             self.echo = Some(Time(now));

@@ -34,8 +34,10 @@ impl ChainClient {
     /// Starts to watch the chain for what was published, except the items at the `refused` positions.
     pub(super) fn await_inclusion(&self, duty: Duty, what: &Publication, refused: &[u64]) {
         let validators: Vec<ValidatorIndex> = match what {
-            Publication::Attestations(votes) => votes.iter().map(|vote| vote.attester_index).collect(),
-            Publication::SyncMessages(votes) => votes.iter().map(|vote| vote.validator_index).collect(),
+            Publication::Attestations(all) => {
+                all.iter().map(|attestation| attestation.attester_index).collect()
+            }
+            Publication::SyncMessages(all) => all.iter().map(|message| message.validator_index).collect(),
             Publication::Block(block) => {
                 self.await_block(duty, block.block_root());
                 return;
@@ -137,12 +139,13 @@ impl ChainClient {
             return Ok(Some(signed.map(|(member, _)| member).collect()));
         }
         let aggregates: Vec<_> =
-            block.attestations().iter().filter(|votes| votes.slot() == duty.slot).collect();
+            block.attestations().iter().filter(|aggregate| aggregate.slot() == duty.slot).collect();
         if aggregates.is_empty() {
             return Ok(Some(Vec::new()));
         }
         let committees = client.committees(spec.epoch_of(duty.slot), duty.slot).await?;
-        let voters: Option<Vec<_>> = aggregates.iter().map(|votes| votes.voters(&committees)).collect();
+        let voters: Option<Vec<_>> =
+            aggregates.iter().map(|aggregate| aggregate.voters(&committees)).collect();
         Ok(voters.map(|voters| voters.concat()))
     }
 
@@ -207,7 +210,7 @@ mod tests {
     use super::*;
     use crate::chain::tests::chain_of;
 
-    /// Of the votes of slot 5, the chain has that of validator 13 in block 7 and that of 11 in block 9. Slot 6 is empty.
+    /// Of the attestations of slot 5, the chain has that of validator 13 in block 7 and that of 11 in block 9. Slot 6 is empty.
     async fn block(Path(slot): Path<u64>) -> Result<Json<Value>, StatusCode> {
         let (committees, votes) = match slot {
             6 => return Err(StatusCode::NOT_FOUND),
@@ -223,7 +226,7 @@ mod tests {
         } } } })))
     }
 
-    /// A node that has published the votes of validators 11 and 13. That of 12 was refused.
+    /// A node that has published the attestations of validators 11 and 13. That of 12 was refused.
     async fn published(duty: Duty) -> ChainClient {
         let genesis = json!({ "data": {
             "genesis_time": "0", "genesis_validators_root": Root([7; 32]), "genesis_fork_version": "0x00000001",

@@ -189,8 +189,8 @@ impl ChainClient {
         self.want(|wanted| wanted.set_sync_members(next_period(epoch, &self.config.spec), own.cloned()));
     }
 
-    /// Subscribes the sync committee that follows that of the epoch, if it begins soon. After a failure, the next request for
-    /// duties tries again.
+    /// Subscribes the cluster's members of the next sync committee period, if that period begins soon after the epoch. After a failure,
+    /// the next request for duties tries again.
     pub(super) async fn subscribe_next_sync_members(self, epoch: Epoch, validators: Vec<ValidatorIndex>) {
         let next = next_period(epoch, &self.config.spec);
         if next.0 - epoch.0 > SYNC_EPOCHS_AHEAD {

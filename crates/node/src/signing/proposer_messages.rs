@@ -22,7 +22,7 @@ const LONGEST_PAUSE: u64 = 4;
 /// the slot's block and attestations.
 const QUIET_PART: i64 = 60;
 
-/// Has the proposer preferences and builder authorizations of epochs signed. Clones share the tasks, which end when the last clone
+/// Signs the proposer preferences and builder authorizations of each epoch. Clones share the tasks, which end when the last clone
 /// is dropped.
 #[derive(Clone)]
 pub(crate) struct ProposerMessages {

@@ -30,21 +30,21 @@ impl Summary {
         let states = known.validators.iter().map(|validator| validator.status);
         let slashed = states.clone().filter(|status| status.is_slashed()).count();
         let active = states.filter(|status| status.is_active() && !status.is_slashed()).count();
-        let ((votes, due_votes), (blocks, due_blocks)) =
+        let ((attestations, due_attestations), (blocks, due_blocks)) =
             (tally(known, DutyKind::Attester, now), tally(known, DutyKind::Proposer, now));
         let (level, title) = match () {
             () if slashed > 0 => ("wrong", format!("{slashed} of {all} validators slashed")),
             () if !readiness.is_ready() => ("wrong", "Not ready".to_owned()),
             () if active == 0 => ("poor", "No validator is active".to_owned()),
-            () if 100 * votes < HEALTHY_PERCENT * due_votes || blocks < due_blocks => {
+            () if 100 * attestations < HEALTHY_PERCENT * due_attestations || blocks < due_blocks => {
                 ("poor", "Missing duties".to_owned())
             }
-            () if due_votes == 0 => ("poor", "Waiting for the first attestation".to_owned()),
+            () if due_attestations == 0 => ("poor", "Waiting for the first attestation".to_owned()),
             () => ("good", "Safe and earning".to_owned()),
         };
         let mut detail = format!("{active} of {all} validators are active");
-        if due_votes > 0 {
-            detail += &format!(", {votes} of {due_votes} attestations done");
+        if due_attestations > 0 {
+            detail += &format!(", {attestations} of {due_attestations} attestations done");
         }
         if readiness != Readiness::Ready {
             detail += &format!("; {explanation}");

@@ -44,7 +44,7 @@ impl Starting {
         node
     }
 
-    /// The peer tells what it has seen since then.
+    /// The peer reports what it has seen since then.
     fn hear(&mut self, peer: u8, since: Time, highest: Option<Watermark>) {
         self.trust.set_listening_since(PeerIndex(peer), Some(since));
         let seen = highest.map(|highest| (KEY, highest)).into_iter().collect();

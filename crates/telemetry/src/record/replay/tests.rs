@@ -230,7 +230,7 @@ fn lines_with_a_source_a_clock_or_liveness_keep_their_names_and_meaning() {
     assert!(read(r#"{"from":{"source":1,"input":{"from":{"source":2,"input":"tick"}}}}"#).is_err());
 }
 
-/// The first release did not know what has a default now, and told the fields of questions by their order.
+/// The first release lacked the fields that have a default now, and wrote the fields of requests in order, without names.
 #[test]
 fn lines_of_the_first_release_say_what_they_said() {
     let root = Root([4; 32]);

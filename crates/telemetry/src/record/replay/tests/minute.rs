@@ -1,4 +1,4 @@
-//! One node of four as it is told the duties of a minute. Its engine is real, its peers do what it does, and everything
+//! One node of four through the duties of a minute. Its engine is real, its peers do what it does, and everything
 //! else is made up; what cannot be packed in reality is random.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -20,7 +20,7 @@ use sim::run::run;
 const SLOTS: u64 = 32;
 
 /// The page with all bugs.
-const PAGE: &str = include_str!("../../../docs/protocol/known-bugs.md");
+const PAGE: &str = include_str!("../../../../docs/protocol/known-bugs.md");
 
 /// Worlds of a block. All bugs are searched in a block before the next one begins.
 const BLOCK: u64 = 20;
