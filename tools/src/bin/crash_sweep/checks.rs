@@ -4,7 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use duty::DutyKind;
-use eth::Slot;
+use eth::{Epoch, Slot};
+use slashing::Signable;
 
 use crate::call::Call;
 use crate::cluster::Cluster;
@@ -64,7 +65,14 @@ fn missing(cluster: &Cluster, ledger: &str, records: Result<Records, String>) ->
         Err(why) => return vec![format!("{ledger} does not open: {why}")],
     };
     let released = cluster.observer.released();
-    let missing = released.filter(|released| !records.contains(&(released.key, released.signing_root)));
+    let missing = released.filter(|released| {
+        // Of the client's answer only the root is known.
+        let what = released.what.unwrap_or(match released.kind {
+            DutyKind::Proposer => Signable::Block { slot: released.slot },
+            _ => Signable::Attestation { source: Epoch(0), target: cluster.spec.epoch_of(released.slot) },
+        });
+        !records.covers(released.key, released.signing_root, what)
+    });
     let each = missing.map(|released| {
         let (slot, kind) = (released.slot, released.kind.name());
         let how = if released.what.is_some() { "a signature" } else { "the client's answer" };

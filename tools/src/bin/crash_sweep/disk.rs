@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use cluster::GroupKey;
 use eth::Root;
 use signer::SqliteStore;
-use slashing::Ledger;
+use slashing::{Floor, Ledger, Signable};
 
 use crate::call::{Call, Target};
 use devnet::Error;
@@ -33,8 +33,26 @@ pub(crate) struct Unsynced {
     log: Ranges,
 }
 
-/// The records of a ledger.
-pub(crate) type Records = BTreeSet<(GroupKey, Root)>;
+/// What a ledger holds.
+#[derive(Debug, Default)]
+pub(crate) struct Records {
+    exact: BTreeSet<(GroupKey, Root)>,
+    floors: BTreeMap<GroupKey, Floor>,
+}
+
+impl Records {
+    /// Whether the ledger has the record of an attestation or block, or a floor that refuses every other one of its epoch or slot. A
+    /// node that starts without its peers' reports raises its floors, and later deletes the records below them.
+    pub(crate) fn covers(&self, key: GroupKey, signing_root: Root, what: Signable) -> bool {
+        let is_floored = self.floors.get(&key).is_some_and(|floor| match what {
+            Signable::Attestation { source, target } => {
+                floor.vote.is_some_and(|floor| floor.source >= source && floor.target >= target)
+            }
+            Signable::Block { slot } => floor.block >= Some(slot),
+        });
+        is_floored || self.exact.contains(&(key, signing_root))
+    }
+}
 
 impl Image {
     /// Copies the files. The victim must not run.
@@ -71,13 +89,14 @@ impl Image {
             std::fs::write(log_of(&path), log).map_err(|why| why.to_string())?;
         }
         let store = SqliteStore::open_unowned(&path).map_err(|why| why.to_string())?;
-        let history = Ledger::open(store).map_err(|why| why.to_string())?.export();
-        let mut records = Records::new();
-        for validator in history.data {
+        let ledger = Ledger::open(store).map_err(|why| why.to_string())?;
+        let mut records = Records::default();
+        for validator in ledger.export().data {
             let key = GroupKey(validator.pubkey);
+            records.floors.extend(ledger.floor(&key).map(|floor| (key, floor)));
             let votes = validator.signed_attestations.iter().filter_map(|vote| vote.signing_root);
             let blocks = validator.signed_blocks.iter().filter_map(|block| block.signing_root);
-            records.extend(votes.chain(blocks).map(|root| (key, root)));
+            records.exact.extend(votes.chain(blocks).map(|root| (key, root)));
         }
         Ok(records)
     }
@@ -164,5 +183,23 @@ mod tests {
         let torn = image.torn(&unsynced, &before).log.expect("a log");
         assert!(torn[1024..].iter().all(|byte| *byte == 0), "an even sector");
         assert_eq!(torn.len(), 1536);
+    }
+
+    #[test]
+    fn a_floor_stands_for_the_records_that_it_covers_and_for_no_others() {
+        use eth::{Epoch, PublicKeyBytes, Slot};
+        let key = GroupKey(PublicKeyBytes([1; 48]));
+        let floor = Floor {
+            vote: Some(slashing::VoteMark { source: Epoch(2), target: Epoch(3) }),
+            block: Some(Slot(9)),
+        };
+        let records = Records { exact: [(key, Root([1; 32]))].into(), floors: [(key, floor)].into() };
+        let attestation =
+            |source, target| Signable::Attestation { source: Epoch(source), target: Epoch(target) };
+        let [block, later_block] = [9, 10].map(|slot| Signable::Block { slot: Slot(slot) });
+        let covered = [attestation(2, 3), attestation(2, 4), attestation(3, 3), block, later_block]
+            .map(|what| records.covers(key, Root::ZERO, what));
+        assert_eq!(covered, [true, false, false, true, false]);
+        assert!(records.covers(key, Root([1; 32]), later_block));
     }
 }
