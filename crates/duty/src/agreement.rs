@@ -1,5 +1,7 @@
 //! The agreement on one duty: its consensus instance, its values, and what the local beacon node has reported for it.
 
+mod patience;
+mod requests;
 mod rules;
 mod values;
 
@@ -13,9 +15,12 @@ use crate::judge::{Alternative, OwnBlock};
 use crate::window::Window;
 use crate::{BlockPosition, BlockStatus, Content, Duty, Reason, Value};
 
-pub use self::rules::ConsensusRules;
+use self::patience::Patience;
+use self::requests::ValueRequests;
+pub(crate) use self::requests::{Reply, Search};
+pub use self::rules::{ConsensusRules, Protocol};
 pub use self::values::MOST_NAMED_BYTES;
-pub(crate) use self::values::{Excess, ValueStatus, ValueStore};
+pub(crate) use self::values::{Excess, ValueStatus, ValueStore, namer_in};
 
 /// The first pause before the engine repeats a request to the beacon node. The pause doubles each time.
 const FIRST_PAUSE_MS: i64 = 250;
@@ -49,6 +54,16 @@ pub(crate) struct Agreement {
     /// The ledger's reason for refusing a value to all its validators, unless the ledger has accepted another value since.
     pub(crate) refused: Option<(Reason, Refusal)>,
     pub(crate) values: ValueStore,
+    pub(crate) requests: ValueRequests,
+    pub(crate) patience: Patience,
+    /// Whether this node has put its own value to the vote in round 1.
+    pub(crate) has_own_vote: bool,
+    /// Whether this node has sent a message whose values it lacked, which old peers therefore did not get.
+    pub(crate) owes_old_peers: bool,
+    /// Whether rounds can pass faster than the timer lets them, so that their number says nothing about the time.
+    may_skip: bool,
+    /// When to judge the open values again, because the weaker rules begin in the middle of a round.
+    pub(crate) relax_at: Option<Time>,
     /// Until when a client waits for the duty.
     answer_by: Time,
 }
@@ -70,8 +85,10 @@ pub(crate) struct OwnView {
     pub(crate) compare_at: Option<Time>,
     /// Why this node refused the latest value of the local beacon node.
     pub(crate) refused: Option<Reason>,
-    /// The round in which the beacon node first returned final payload attestation data. That may take some rounds.
-    pub(crate) votes_since: Option<Round>,
+    /// The round in which the beacon node first returned final payload attestation data, and the time. That may take some rounds.
+    pub(crate) votes_since: Option<(Round, Time)>,
+    /// When the first request for a value ended, with a value or without.
+    pub(crate) answered_at: Option<Time>,
     /// Whether a request is running.
     pub(crate) fetching: bool,
     /// When to repeat the request.
@@ -80,8 +97,21 @@ pub(crate) struct OwnView {
     pause_ms: i64,
 }
 
+impl OwnView {
+    /// Whether the local beacon node has answered, but this node has nothing to propose.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.answered_at.is_some() && self.value.is_none()
+    }
+}
+
 impl Agreement {
-    pub(crate) fn new(duty: Duty, me: PeerIndex, config: Config, window: &Window) -> Agreement {
+    pub(crate) fn new(
+        duty: Duty,
+        me: PeerIndex,
+        config: Config,
+        protocol: Protocol,
+        window: &Window,
+    ) -> Agreement {
         Agreement {
             instance: Instance::new(config, me),
             config,
@@ -95,18 +125,29 @@ impl Agreement {
             own: OwnView::default(),
             refused: None,
             values: ValueStore::new(config.peers),
+            requests: ValueRequests::default(),
+            patience: Patience::default(),
+            has_own_vote: false,
+            owes_old_peers: false,
+            may_skip: protocol == Protocol::Fast,
+            relax_at: None,
             answer_by: window.answer_by(duty),
         }
     }
 
     /// The peer that leads the current round.
     pub(crate) fn leader(&self) -> PeerIndex {
-        self.config.leader(self.round)
+        self.leader_of(self.round)
+    }
+
+    pub(crate) fn leader_of(&self, round: Round) -> PeerIndex {
+        self.config.leader(round)
     }
 
     /// Makes the round the current one.
     pub(crate) fn enter(&mut self, round: Round, cause: Cause, now: Time) {
         self.round = round;
+        self.relax_at = self.strict_until().filter(|until| round > Round::FIRST && now < *until);
         if cause == Cause::Proposal {
             self.count_turn(round);
         }
@@ -154,11 +195,26 @@ impl Agreement {
     ///
     /// That takes f + 1 rounds and as many seconds, and evidence that Byzantine peers alone have not caused the delay. Either f + 1
     /// leaders have had their turn, so that an honest leader has failed already or leads now. Or an honest peer has accepted the value.
-    pub(crate) fn is_late(&self, hash: &Hash) -> bool {
+    pub(crate) fn is_late(&self, hash: &Hash, now: Time) -> bool {
         let faults = qbft::faults(self.config.peers);
-        let first = self.own.votes_since.unwrap_or(Round::FIRST);
+        let first = self.own.votes_since.map_or(Round::FIRST, |(round, _)| round);
         self.round.number() >= first.number() + rules::strict_rounds(&self.config)
+            && self.strict_until().is_none_or(|until| now >= until)
             && (self.turns.len() > faults || self.values.is_vouched_for(hash))
+    }
+
+    /// Until when the strict rules hold however many rounds are skipped: the earliest time at which the timer alone could end them.
+    fn strict_until(&self) -> Option<Time> {
+        let timer = self.config.timer;
+        let round_began = self.own.votes_since.map(|(_, since)| since.plus_ms(-i64::from(timer.round_ms)));
+        let since = round_began.map_or(timer.anchor, |began| began.max(timer.anchor));
+        self.may_skip.then(|| since.plus_ms(rules::strict_ms(&self.config)))
+    }
+
+    /// Whether this is round 1, or a round that was reached by skipping within the time of round 1.
+    pub(crate) fn is_first_round(&self, now: Time) -> bool {
+        self.round == Round::FIRST
+            || (self.patience.is_on && now < self.config.timer.deadline(Round::FIRST, false))
     }
 
     /// The block that this node would propose in place of a leader's.
@@ -184,7 +240,9 @@ impl Agreement {
     pub(crate) fn decide(&mut self, hash: Hash) {
         self.decided = Some(hash);
         self.values.keep_only(hash);
-        self.own = OwnView::default();
+        self.requests.retain(|wanted| *wanted == hash);
+        self.own =
+            OwnView { fetching: self.own.fetching, answered_at: self.own.answered_at, ..OwnView::default() };
     }
 
     /// The content of the decided value, once it has arrived.
@@ -201,6 +259,16 @@ impl Agreement {
     pub(crate) fn supply_own_value(&mut self) -> bool {
         let same = self.own.value.as_ref().filter(|own| self.values.is_missing(&own.hash));
         same.cloned().map(|own| self.values.hold(own)).is_some()
+    }
+
+    /// Notes that a request to the local beacon node has ended. A value that was expected from it is now requested from peers, if it is
+    /// still missing.
+    pub(crate) fn note_answer(&mut self, duty: Duty, now: Time) {
+        self.own.fetching = false;
+        self.own.answered_at.get_or_insert(now);
+        if duty.kind.is_leaderless_at_first() {
+            self.requests.hurry(now);
+        }
     }
 
     /// Plans to repeat the request to the beacon node, unless that is planned already or a request is running.
@@ -222,7 +290,14 @@ impl Agreement {
 
     /// When the next timer of the agreement fires.
     pub(crate) fn deadline(&self) -> Option<Time> {
-        let times = [self.instance.deadline(), self.own.ask_at, self.own.compare_at, self.follow_at];
+        let times = [
+            self.instance.deadline(),
+            self.own.ask_at,
+            self.own.compare_at,
+            self.follow_at,
+            self.patience.check_at,
+            self.relax_at,
+        ];
         times.into_iter().flatten().min().filter(|_| self.decided.is_none())
     }
 }
@@ -243,7 +318,7 @@ mod tests {
         let window = Window::new(Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu));
         let duty = Duty::new(Slot(10), DutyKind::Attester);
         let config = ConsensusRules::CHARON.instance(duty, 4, Role::Voter, &window);
-        (Agreement::new(duty, PeerIndex(0), config, &window), window.answer_by(duty))
+        (Agreement::new(duty, PeerIndex(0), config, Protocol::Charon, &window), window.answer_by(duty))
     }
 
     #[test]

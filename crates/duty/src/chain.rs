@@ -6,8 +6,9 @@
 mod block_check;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use eth::{AttestationData, PayloadAttestationData, Root, Slot};
+use eth::{AttestationData, PayloadAttestationData, Proposal, Root, Slot};
 use qbft::Time;
 
 use crate::window::Window;
@@ -28,6 +29,11 @@ pub(crate) struct Heads(BTreeMap<BeaconNodeId, Head>);
 impl Heads {
     pub(crate) fn set(&mut self, source: BeaconNodeId, head: Head) {
         self.0.insert(source, head);
+    }
+
+    /// The announcement of the block, if some beacon node has it as its head.
+    pub(crate) fn announced(&self, block: Root) -> Option<&Head> {
+        self.0.values().find(|head| head.root == block)
     }
 
     /// Whether some beacon node has this block as its head, and has verified it.
@@ -56,6 +62,15 @@ pub fn prefers_header(header: &BlockHeader) -> bool {
 /// A beacon node should return no attestation data and no block while its head is optimistic, but some beacon nodes do.
 pub fn block_to_verify(content: &Content, announced: Option<&Head>) -> Option<Root> {
     content.basis().filter(|block| !announced.is_some_and(|head| is_verified_head(head, *block)))
+}
+
+/// The block to make a value of, and the whole block for [`FetchInfo::whole_block`](crate::FetchInfo::whole_block) if that one is blinded
+/// here. `blind` comes from [`Fetch::Block`](crate::Fetch::Block).
+pub fn block_to_propose(built: Proposal, blind: bool) -> (Arc<Proposal>, Option<Arc<Proposal>>) {
+    match blind.then(|| built.blind()).flatten() {
+        Some(blinded) => (Arc::new(blinded), Some(Arc::new(built))),
+        None => (Arc::new(built), None),
+    }
 }
 
 /// Whether this node may propose the data of a payload attestation. If the payload or blobs are missing, the node waits for half of the

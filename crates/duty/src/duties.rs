@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::GroupKey;
-use qbft::{Message, Time};
+use qbft::{Hash, PeerIndex, Time};
 
 use crate::agreement::{Agreement, Excess};
 use crate::state::{DutyState, Phase};
@@ -136,8 +136,13 @@ impl Duties {
         self.quiet_until = None;
     }
 
-    /// Keeps the values that a message for this duty names, within the limits of `ValueStore::keep`.
-    pub(crate) fn keep(&mut self, duty: &Duty, message: &Message, values: Vec<Value>) -> Result<(), Excess> {
+    /// Keeps the values that peers have named for this duty, within the limits of `ValueStore::keep`.
+    pub(crate) fn keep(
+        &mut self,
+        duty: &Duty,
+        values: Vec<Value>,
+        namer: impl Fn(&Hash) -> Option<PeerIndex>,
+    ) -> Result<(), Excess> {
         let is_known =
             |agreement: &Agreement| values.iter().all(|value| agreement.values.get(&value.hash).is_some());
         // Most messages carry only values that are stored already.
@@ -149,7 +154,7 @@ impl Duties {
         for (peer, bytes) in agreements.flat_map(|agreement| agreement.values.named_bytes()) {
             *spent.entry(peer).or_default() += bytes;
         }
-        self.agreement_mut(duty).map_or(Ok(()), |agreement| agreement.values.keep(message, values, spent))
+        self.agreement_mut(duty).map_or(Ok(()), |agreement| agreement.values.keep(values, namer, spent))
     }
 }
 

@@ -114,6 +114,11 @@ impl DutyKind {
         matches!(self, DutyKind::Proposer | DutyKind::Attester)
     }
 
+    /// Whether round 1 needs no leader in the fast protocol: beacon nodes with the same view return the same value for such a duty.
+    pub const fn is_leaderless_at_first(self) -> bool {
+        matches!(self, DutyKind::Attester | DutyKind::PayloadAttestation)
+    }
+
     /// Whether partial signatures for it are gathered while the cluster runs.
     pub const fn is_signed(self) -> bool {
         !matches!(self, DutyKind::Signature | DutyKind::BuilderRegistration | DutyKind::InfoSync)

@@ -1,4 +1,4 @@
-//! The engine: routes each input to its handler, and reports and ends duties.
+//! The engine: routes each input to its handler, and ends duties.
 
 mod aggregate;
 mod agree;
@@ -7,12 +7,18 @@ mod delays;
 mod doppelganger;
 mod follow;
 mod gather;
+mod hasten;
+mod payloads;
 mod proofs;
 mod publish;
+mod report;
 mod rollback;
 mod select;
 mod serve;
+mod statuses;
 mod submit;
+mod sync_head;
+mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,7 +35,8 @@ use crate::config::{Config, share_of};
 use crate::doppelganger::DoppelgangerCheck;
 use crate::duties::Duties;
 use crate::kinds::{View, randao_reveal, steps};
-use crate::missed::{MissCause, Progress, miss_cause};
+use crate::missed::{Progress, miss_cause};
+use crate::presence::Presence;
 use crate::priority::CommonPriorities;
 use crate::rollback::RollbackCheck;
 use crate::schedule::Schedule;
@@ -38,8 +45,7 @@ use crate::selections::Selections;
 use crate::state::DutyState;
 use crate::window::Window;
 use crate::{
-    Answer, Content, Duty, DutyKind, DutyReport, Input, JobId, Notice, Output, Partial, Question, Reason,
-    RequestId, Seat, Tally,
+    Answer, Content, Duty, Input, JobId, Notice, Output, Partial, Question, Reason, RequestId, Seat,
 };
 
 /// The most jobs that the workers may have at the same time. A submission beyond that is refused.
@@ -126,6 +132,8 @@ pub struct Engine {
     /// Whether a request for a permit was withheld because this node was not allowed to sign.
     has_withheld: bool,
     connected: BTreeSet<PeerIndex>,
+    presence: Presence,
+    announced: statuses::Announced,
     /// For each peer that has reported it: whether the peer accepts several sync contributions for one validator.
     plural_readers: BTreeMap<PeerIndex, bool>,
     /// What the nodes' priorities have in common, as last agreed on.
@@ -183,6 +191,8 @@ impl Engine {
         Engine {
             rollback: rollback::begin(&config, &window, now),
             doppelganger: DoppelgangerCheck::begin(config.doppelganger_epochs, now, &window),
+            presence: Presence::new(config.peers),
+            announced: statuses::Announced::default(),
             window,
             config,
             now,
@@ -239,8 +249,13 @@ impl Engine {
                 self.block_checked(duty, block, (status, position), out)
             }
             Input::Published { duty, seats, accepted } => self.published(duty, &seats, accepted, out),
-            Input::Consensus { from, message } => self.consensus(from, message, out),
+            Input::Consensus { from, message } => {
+                self.presence.note_activity(from, self.now);
+                self.consensus(from, message, out);
+            }
+            Input::Message { from, message } => self.peer_message(from, message, out),
             Input::Partials { from, set } => {
+                self.presence.note_activity(from, self.now);
                 self.note_signing_peer(from, set.duty, out);
                 self.peer_partials(from, set, out);
             }
@@ -249,6 +264,8 @@ impl Engine {
                 self.connected.remove(&peer);
                 self.rollback.trust.lost(peer);
                 self.clocks.forget(peer);
+                self.presence.disconnect(peer, self.now);
+                self.presence_changed(out);
             }
             Input::PeerClock { peer, sample } => self.clocks.set_sample(peer, sample),
             Input::WallTime { ahead_ns } => self.wall_time(ahead_ns, out),
@@ -275,7 +292,7 @@ impl Engine {
         let earliest =
             self.schedule.next_event(&self.window, now).min(self.rollback.deadline(now, &self.window));
         let earliest = earliest.min(self.duties.deadline(&self.window));
-        self.selections.deadline().map_or(earliest, |deadline| earliest.min(deadline))
+        [self.selections.deadline(), self.announced.next_at].into_iter().flatten().fold(earliest, Time::min)
     }
 
     /// The open duties. If the caller finds one on the chain, because peers have published it, it steps with [`Input::Published`].
@@ -327,6 +344,7 @@ impl Engine {
         }
         self.advance_rollback_check(out);
         self.advance_doppelganger_check(out);
+        self.announce_if_due(out);
         if !self.duties.is_quiet(now, &self.window) {
             self.fire_timers(out);
             self.expire_requests(out);
@@ -446,6 +464,9 @@ impl Engine {
             duties: &self.duties,
             plural_readers: &self.plural_readers,
             common: self.common.as_deref(),
+            blinds_blocks: self.is_fast()
+                && !self.config.rules.needs_full_blocks
+                && self.presence.needing_full_blocks(self.now).next().is_none(),
             now: self.now,
         }
     }
@@ -468,7 +489,7 @@ impl Engine {
             let is_observer = is_too_late || rollback.own_duplicates.forbid_signing();
             let role = if is_observer { Role::Observer } else { Role::Voter };
             let instance = config.rules.instance(duty, config.peers, role, window);
-            Box::new(Agreement::new(duty, config.me, instance, window))
+            Box::new(Agreement::new(duty, config.me, instance, config.rules.protocol, window))
         })
     }
 
@@ -485,71 +506,6 @@ impl Engine {
             if state.signatures.is_published(&seat) {
                 self.done(duty, seat, out);
             }
-        }
-    }
-
-    fn report_missed(&mut self, duty: Duty, out: &mut Vec<Output>) {
-        let Some(state) = self.duties.get(&duty) else { return };
-        let heads = state.signatures.most_roots();
-        if duty.kind == DutyKind::SyncMessage && heads > 1 {
-            out.push(Output::Notice(Notice::HeadsDiffered { duty, heads }));
-        }
-        let mut missed = BTreeSet::new();
-        for (seat, _) in state.expected().filter(|(_, done)| !done) {
-            let cause = miss_cause(duty, Some(seat), Some(state), self.progress(duty, state, seat));
-            missed.insert(cause.reason);
-            out.push(self.report(duty, state, *seat, Some(cause)));
-        }
-        out.push(Output::Notice(Notice::Closed(self.tally(duty, state, missed))));
-        if let Some(state) = self.duties.get_mut(&duty) {
-            state.close();
-        }
-    }
-
-    fn tally(&self, duty: Duty, state: &DutyState, missed: BTreeSet<Reason>) -> Tally {
-        let mut tally = Tally { duty, expected: 0, done: 0, missed, partials: vec![0; self.config.peers] };
-        for (seat, done) in state.expected() {
-            tally.expected += 1;
-            tally.done += usize::from(done);
-            for share in state.signatures.shares(seat) {
-                if let Some(count) = tally.partials.get_mut(usize::from(share.number()) - 1) {
-                    *count += 1;
-                }
-            }
-        }
-        tally
-    }
-
-    fn report(&self, duty: Duty, state: &DutyState, seat: Seat, cause: Option<MissCause<'_>>) -> Output {
-        let participants = state.signatures.shares(&seat);
-        let is_late = |peer: &PeerIndex| state.late_peers(seat).any(|late| late == *peer);
-        let is_absent = |peer: &PeerIndex| !participants.contains(&share_of(*peer)) && !is_late(peer);
-        let absent = (0..self.config.peers).filter_map(|peer| u8::try_from(peer).ok().map(PeerIndex));
-        let absent = absent.filter(is_absent).collect();
-        let (missed, refusal) =
-            (cause.map(|cause| cause.reason), cause.and_then(|cause| cause.refusal).cloned());
-        Output::Notice(Notice::Over(DutyReport {
-            duty,
-            key: seat.key,
-            missed,
-            refusal,
-            participants,
-            absent,
-        }))
-    }
-
-    fn progress(&self, duty: Duty, state: &DutyState, seat: &Seat) -> Progress {
-        let participants = state.signatures.shares(seat);
-        Progress {
-            own_partial: participants.contains(&self.my_share()),
-            complete: state.signatures.complete(seat).is_some(),
-            randao_incomplete: randao_reveal(self.view(), duty.slot, &seat.key).is_none(),
-            duties_known: self.schedule.knows(&self.window, duty),
-            roots: state.signatures.roots(seat),
-            shares: participants.len(),
-            threshold: self.config.threshold,
-            prerequisite: steps(duty.kind).missing(self.view(), duty.slot, Some(seat)),
-            delays: self.delays(duty, Some(seat)),
         }
     }
 }

@@ -17,8 +17,8 @@ use qbft::{Hash, PeerIndex};
 use slashing::{Behind, Permit, Refusal};
 
 use crate::{
-    ClockSample, ConsensusMessage, Duty, DutyKind, PartialSet, Seat, ValidatorConfig, Value, WatermarkQuery,
-    WatermarkQueryId, WatermarkReply,
+    ClockSample, ConsensusMessage, Duty, DutyKind, PartialSet, PeerMessage, Seat, ValidatorConfig, Value,
+    WatermarkQuery, WatermarkQueryId, WatermarkReply,
 };
 
 /// What goes into [`crate::Engine::step`].
@@ -104,6 +104,13 @@ pub enum Input {
         from: PeerIndex,
         /// The signatures.
         set: PartialSet,
+    },
+    /// A message of the fast protocol.
+    Message {
+        /// The peer that sent it, authenticated by the connection.
+        from: PeerIndex,
+        /// The message.
+        message: PeerMessage,
     },
     /// The peer has connected.
     Connected(PeerIndex),
@@ -212,7 +219,7 @@ pub enum Input {
 pub struct BeaconNodeId(pub u8);
 
 /// What a beacon node has reported beside a value.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FetchInfo {
     /// The beacon node. If the value took several requests, this is the beacon node that responded first.
     pub source: BeaconNodeId,
@@ -221,6 +228,8 @@ pub struct FetchInfo {
     /// Whether the header of the block that [`crate::chain::block_to_verify`] names is optimistic. False if it names none, or if no
     /// beacon node knows that block.
     pub is_optimistic: bool,
+    /// The block with its payload and blobs, if [`crate::chain::block_to_propose`] has blinded it for the value.
+    pub whole_block: Option<Arc<Proposal>>,
 }
 
 /// Identifies a validator client's request, so that the response can be matched with it.
@@ -387,6 +396,13 @@ pub enum Question {
         /// The slot.
         slot: Slot,
     },
+    /// The head that sync committee members are to sign. The response waits only if the slot's block has not come when the messages are due.
+    SyncHead {
+        /// The current slot.
+        slot: Slot,
+        /// The head of the local beacon node, which that node has verified.
+        local: Root,
+    },
 }
 
 /// What a validator client can submit.
@@ -444,6 +460,8 @@ pub enum Answer {
     Payload(OwnPayload),
     /// The data of a payload attestation.
     PayloadAttestationData(PayloadAttestationData),
+    /// The head that sync committee members are to sign.
+    SyncHead(Root),
     /// By item of the submission.
     Received(Vec<Result<(), crate::Reason>>),
     /// The request is refused.

@@ -46,6 +46,8 @@ pub(crate) struct View<'a> {
     pub(crate) plural_readers: &'a BTreeMap<PeerIndex, bool>,
     /// The priorities that the nodes have in common, once the cluster has agreed on them.
     pub(crate) common: Option<&'a CommonPriorities>,
+    /// Whether all nodes that take part can agree on a block without its payload.
+    pub(crate) blinds_blocks: bool,
     pub(crate) now: Time,
 }
 

@@ -33,7 +33,8 @@
 //!
 //! `agreement.rs` holds one duty's consensus instance, with the cluster's rules in `agreement/rules.rs` and the proposed values in
 //! `agreement/values.rs`. `judge.rs` decides which values are accepted, and `chain.rs` which responses of beacon nodes count.
-//! `rollback.rs` decides whether the ledger may be trusted, `clocks.rs` whether the time may be trusted, and `doppelganger.rs`
+//! The fast protocol's messages are in `peer_message.rs`, what they say of the peers in `presence.rs`, and its rules for rounds in
+//! `engine/hasten.rs`. `rollback.rs` decides whether the ledger may be trusted, `clocks.rs` whether the time may be trusted, and `doppelganger.rs`
 //! whether another client still attests with the validators' keys.
 
 mod agreement;
@@ -44,6 +45,7 @@ mod doppelganger;
 mod duties;
 mod duty;
 mod engine;
+mod held_payload;
 mod input;
 mod judge;
 mod kinds;
@@ -51,8 +53,10 @@ mod missed;
 mod output;
 mod partial;
 mod partials;
+mod peer_message;
 mod permit;
 mod preferred;
+mod presence;
 pub mod priority;
 mod reason;
 mod refusals;
@@ -60,10 +64,11 @@ mod rollback;
 mod schedule;
 mod selections;
 mod state;
+mod sync_heads;
 mod value;
 mod window;
 
-pub use agreement::{ConsensusRules, MOST_NAMED_BYTES};
+pub use agreement::{ConsensusRules, MOST_NAMED_BYTES, Protocol};
 pub use clocks::ClockSample;
 pub use config::{Config, ValidatorConfig};
 pub use doppelganger::DoppelgangerEnd;
@@ -74,11 +79,12 @@ pub use input::{
     JobId, PayloadMember, ProposerSlot, Question, RequestId, Submission, SyncMember,
 };
 pub use output::{
-    Combine, DutyFault, DutyReport, Fetch, Marker, Notice, Output, Publication, Tally, To, Verify,
+    Combine, DutyFault, DutyReport, Fetch, Marker, Notice, Output, Publication, SkipCause, Tally, To, Verify,
     WantedContribution,
 };
 pub use partial::{Partial, PartialSet, Seat, Signed};
 pub use partials::BUILDERS_MAX;
+pub use peer_message::{ClusterProtocol, PeerMessage, PeerStatus, SyncHead};
 pub use preferred::Preferred;
 pub use qbft::Time;
 pub use reason::{Reason, Step};

@@ -86,6 +86,11 @@ fn stopped_at<'a>(
     state: Option<&'a DutyState>,
     progress: Progress,
 ) -> MissCause<'a> {
+    if progress.prerequisite == Some(Reason::LeaderDidNotPublish)
+        && (progress.complete || duty.kind == DutyKind::Payload)
+    {
+        return Reason::LeaderDidNotPublish.into();
+    }
     if progress.complete {
         return Reason::PublicationFailed.into();
     }
@@ -226,7 +231,7 @@ mod tests {
         let window = Window::new(Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu));
         let duty = Duty::new(SLOT, kind);
         let config = crate::ConsensusRules::CHARON.instance(duty, 4, Role::Voter, &window);
-        let mut agreement = Agreement::new(duty, PeerIndex(0), config, &window);
+        let mut agreement = Agreement::new(duty, PeerIndex(0), config, crate::Protocol::Charon, &window);
         agreement.started = Some(Time(0));
         change(&mut agreement);
         let mut state = DutyState::new(duty);

@@ -17,8 +17,9 @@ use slashing::{Refusal, Request, Watermark};
 
 use crate::priority::CommonPriorities;
 use crate::{
-    Answer, DoppelgangerEnd, DuplicateStatus, Duty, Head, InstanceId, JobId, PartialSet, PeerMemory, Reason,
-    RequestId, Seat, TrustReason, Value, WatermarkQuery, WatermarkQueryId, WatermarkReply,
+    Answer, ClusterProtocol, DoppelgangerEnd, DuplicateStatus, Duty, Head, InstanceId, JobId, PartialSet,
+    PeerMemory, PeerMessage, Reason, RequestId, Seat, TrustReason, Value, WatermarkQuery, WatermarkQueryId,
+    WatermarkReply,
 };
 
 /// What comes out of [`crate::Engine::step`].
@@ -66,8 +67,18 @@ pub enum Output {
         duty: Duty,
         /// The message, not yet signed.
         draft: Draft,
-        /// The values it names.
+        /// The values that it names, as far as this node has them. An old peer gets the message only if all of them are here and can be
+        /// written in Charon's encoding.
         values: Vec<Value>,
+        /// Whether a peer of the fast protocol gets the draft's own value with the message. It gets no other values.
+        sends_value: bool,
+    },
+    /// Send a message to those of the receivers that speak the fast protocol.
+    SendMessage {
+        /// The receivers.
+        to: To,
+        /// The message.
+        message: PeerMessage,
     },
     /// Send this node's partial signatures.
     SendPartials {
@@ -194,6 +205,8 @@ pub enum Fetch {
         randao_reveal: SignatureBytes,
         /// Whether a builder's block will do.
         from_builders: bool,
+        /// Whether the cluster agrees on the block without its payload; see [`crate::chain::block_to_propose`].
+        blind: bool,
     },
     /// Aggregates of the attestations for what the cluster decided.
     Aggregates {
@@ -284,6 +297,19 @@ pub enum Notice {
         /// What was waited for.
         missing: qbft::Missing,
     },
+    /// This node has asked its peers to skip a round. The round ends early only if a quorum asks.
+    SkipAsked {
+        /// The duty.
+        duty: Duty,
+        /// The round to leave.
+        round: Round,
+        /// Its leader.
+        leader: PeerIndex,
+        /// Why.
+        cause: SkipCause,
+    },
+    /// The cluster's protocol is known for the first time, or has changed.
+    Protocol(ClusterProtocol),
     /// The cluster agreed.
     Decided {
         /// The duty.
@@ -297,13 +323,13 @@ pub enum Notice {
         /// Time since this node started the instance, in nanoseconds; none when it never did.
         duration_ns: Option<i64>,
     },
-    /// The cluster has decided on a value that has not arrived at this node. The duty continues when it does.
+    /// This node needs a value that votes have named, and no peer has sent it on request. The duty continues if it still arrives.
     ValueMissing {
         /// The duty.
         duty: Duty,
         /// The value's hash.
         value: Hash,
-        /// The peers that have delivered votes for the value.
+        /// The peers that have delivered votes for the value and have not answered.
         senders: Vec<PeerIndex>,
     },
     /// A leader's value was refused.
@@ -447,6 +473,31 @@ pub enum Notice {
     PeerRunsOnce(PeerIndex),
 }
 
+/// Why a node asks to skip a round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SkipCause {
+    /// The leader is disconnected, silent, or has nothing to propose.
+    LeaderAbsent,
+    /// In a round without a leader, the nodes' values differ so that none can reach a quorum.
+    ViewsDiffer,
+    /// This node has refused the leader's value.
+    ValueRefused,
+    /// The round has taken longer than the measured round trips explain.
+    PatienceOver,
+}
+
+impl SkipCause {
+    /// The name in logs and metrics.
+    pub const fn name(self) -> &'static str {
+        match self {
+            SkipCause::LeaderAbsent => "leader_absent",
+            SkipCause::ViewsDiffer => "views_differ",
+            SkipCause::ValueRefused => "value_refused",
+            SkipCause::PatienceOver => "patience_over",
+        }
+    }
+}
+
 /// What a peer did that an honest peer does not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DutyFault {
@@ -468,6 +519,10 @@ pub enum DutyFault {
     TooManyExits,
     /// Its partial signature is wrong.
     WrongPartial,
+    /// It keeps requesting a value that it has been sent.
+    TooManyValueRequests,
+    /// It sent a payload that does not belong to the decided block, or is not what it had said of it.
+    WrongPayload,
 }
 
 impl fmt::Display for DutyFault {
@@ -482,6 +537,10 @@ impl fmt::Display for DutyFault {
             DutyFault::ConflictingPartial => f.write_str("signed two different things for one duty"),
             DutyFault::TooManyExits => f.write_str("signed too many exits of one validator"),
             DutyFault::WrongPartial => f.write_str("sent a wrong partial signature"),
+            DutyFault::TooManyValueRequests => f.write_str("kept requesting a value that it had been sent"),
+            DutyFault::WrongPayload => {
+                f.write_str("sent a payload that does not belong to the decided block")
+            }
         }
     }
 }

@@ -47,6 +47,13 @@ pub enum Signed {
     },
     /// A block.
     Block(Arc<Proposal>),
+    /// A block of which a peer has sent only the root. No signer signs this, and the block is published from the decision.
+    BlockRoot {
+        /// The block's slot. The signature covers only its fork, through the domain.
+        slot: Slot,
+        /// The block's root.
+        root: Root,
+    },
     /// A RANDAO reveal.
     Randao {
         /// The signed epoch.
@@ -131,7 +138,7 @@ impl Signed {
             Signed::SyncSelection { data, .. } => data.root(),
             Signed::Contribution(contribution) => contribution.root(),
             Signed::Exit(exit) => exit.root(),
-            Signed::Payload { root, .. } => *root,
+            Signed::BlockRoot { root, .. } | Signed::Payload { root, .. } => *root,
             Signed::PayloadAttestation { data, .. } => data.root(),
             Signed::ProposerPreferences(preferences) => preferences.root(),
             Signed::BuilderRequest(request) => request.root(),
@@ -145,6 +152,7 @@ impl Signed {
             Signed::Block(proposal) => {
                 spec.domain(DomainType::BeaconProposer, spec.epoch_of(proposal.slot()))
             }
+            Signed::BlockRoot { slot, .. } => spec.domain(DomainType::BeaconProposer, spec.epoch_of(*slot)),
             Signed::Randao { epoch } => spec.domain(DomainType::Randao, *epoch),
             Signed::CommitteeSelection { slot, .. } => {
                 spec.domain(DomainType::SelectionProof, spec.epoch_of(*slot))

@@ -279,9 +279,10 @@ impl PartialSignatures {
 
 impl Gathered {
     /// The signed message with that root. Fields that the signature does not cover may differ from share to share. Those of the first
-    /// share are taken, and the publishing node prefers the values that it knows itself.
+    /// share are taken, and the publishing node prefers the values that it knows itself. A block is preferred to its bare root.
     fn over(&self, root: Root) -> Option<Signed> {
-        self.partials.values().find(|stored| stored.root == root).map(|stored| stored.signed.clone())
+        let signed = self.partials.values().filter(|stored| stored.root == root).map(|stored| &stored.signed);
+        signed.min_by_key(|signed| matches!(signed, Signed::BlockRoot { .. })).cloned()
     }
 
     /// A root with enough shares for a group signature, and how many there are.

@@ -127,6 +127,8 @@ pub enum Reason {
     PartialsLate,
     /// No sync committee duty is signed while the local beacon node's head is not verified.
     HeadOptimistic,
+    /// The node that built the decided block has not published it, or has not sent its payload.
+    LeaderDidNotPublish,
 }
 
 /// The steps of a duty, in order. A missed duty stopped at one of these steps.
@@ -168,7 +170,7 @@ impl Step {
 
 impl Reason {
     /// Every reason, in the order of the operator's handbook.
-    pub const ALL: [Reason; 59] = [
+    pub const ALL: [Reason; 60] = [
         Reason::NotOurDuty,
         Reason::TooEarly,
         Reason::Expired,
@@ -228,6 +230,7 @@ impl Reason {
         Reason::DecidedLate,
         Reason::PartialsLate,
         Reason::HeadOptimistic,
+        Reason::LeaderDidNotPublish,
     ];
 
     /// The code, stable across versions.
@@ -289,12 +292,24 @@ impl Reason {
             | Reason::SignedOtherwise
             | Reason::TooManyExits => Step::Sign,
             Reason::PartialsMissing | Reason::HeadsDiffer => Step::Exchange,
-            Reason::PublicationFailed => Step::Publish,
+            Reason::PublicationFailed | Reason::LeaderDidNotPublish => Step::Publish,
             Reason::BlockLate => Step::Fetch,
             Reason::DecidedLate => Step::Agree,
             Reason::PartialsLate => Step::Exchange,
             Reason::HeadOptimistic => Step::Sign,
         }
+    }
+
+    /// Whether a value may have been refused for this reason only because this node is a moment behind its peers.
+    pub(crate) const fn may_mean_behind(self) -> bool {
+        matches!(
+            self,
+            Reason::CheckpointsDiffer
+                | Reason::ParentUnknown
+                | Reason::HeadUnknown
+                | Reason::PayloadDiffers
+                | Reason::LedgerUnavailable
+        )
     }
 
     /// Whether peers had time to sign a duty that was missed for this reason. If not, no peer is blamed for a missing signature.
@@ -345,6 +360,6 @@ mod tests {
         assert_eq!(codes.len(), Reason::ALL.len());
         assert!(Reason::ALL.iter().all(|reason| reason.text().ends_with('.')));
         assert!(Reason::ALL.windows(2).all(|pair| pair[0] < pair[1]), "each variant is listed, in order");
-        assert_eq!(Reason::HeadOptimistic as usize + 1, Reason::ALL.len());
+        assert_eq!(Reason::LeaderDidNotPublish as usize + 1, Reason::ALL.len());
     }
 }

@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use qbft::{PeerIndex, Round, Time};
 
 use crate::agreement::Agreement;
+use crate::held_payload::WholeBlocks;
 use crate::partials::PartialSignatures;
 use crate::permit::PermitStatus;
+use crate::sync_heads::SyncHeads;
 use crate::window::Window;
 use crate::{Content, Duty, Question, RequestId, Seat};
 
@@ -21,8 +23,13 @@ pub(crate) struct DutyState {
     pub(crate) signatures: PartialSignatures,
     /// Requests of the validator client that wait for the decision.
     pub(crate) requests: Vec<(RequestId, Question)>,
-    /// When to request the data of a payload attestation again, because the last response was not final.
+    /// When to request the data of a payload attestation again because the last response was not final, or when to try again to choose
+    /// the head of sync committee messages.
     pub(crate) poll_at: Option<Time>,
+    /// Of a proposal: the whole blocks that belong to blinded ones.
+    pub(crate) whole_blocks: WholeBlocks,
+    /// Of sync committee messages: the heads that the nodes would sign.
+    pub(crate) sync_heads: SyncHeads,
     /// The seats whose signatures this node expects to be published, and whether they were.
     expected: BTreeMap<Seat, bool>,
     /// When the duty's steps ended, to explain why the duty was missed.
@@ -89,7 +96,21 @@ impl DutyState {
     pub(crate) fn is_waiting(&self) -> bool {
         let is_unpermitted =
             matches!(self.permit(), Some(PermitStatus::Unavailable { .. } | PermitStatus::Withheld(_)));
-        self.is_agreeing() || is_unpermitted || !self.requests.is_empty() || self.poll_at.is_some()
+        self.lacks_decided_value()
+            || self.is_agreeing()
+            || is_unpermitted
+            || !self.requests.is_empty()
+            || self.poll_at.is_some()
+    }
+
+    pub(crate) fn lacks_decided_value(&self) -> bool {
+        matches!(self.phase, Phase::DecidedWithoutValue { .. })
+    }
+
+    /// When to ask the next peer for a value.
+    pub(crate) fn request_deadline(&self) -> Option<Time> {
+        let is_needed = self.is_agreeing() || self.lacks_decided_value();
+        self.agreement.as_deref().filter(|_| is_needed)?.requests.deadline()
     }
 
     /// When the duty's next timer fires.
@@ -100,7 +121,7 @@ impl DutyState {
             _ => None,
         };
         let answer = (!self.requests.is_empty()).then(|| window.answer_by(duty));
-        [phase, answer, self.poll_at].into_iter().flatten().min()
+        [phase, answer, self.poll_at, self.request_deadline()].into_iter().flatten().min()
     }
 
     /// Expects the duty of that seat; false when it was expected before.

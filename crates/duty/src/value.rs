@@ -87,8 +87,8 @@ impl Content {
             (Content::Attester(set), Signed::Attestation { data, .. }) => {
                 set.get(validator).is_some_and(|datum| datum.data == *data)
             }
-            (Content::Proposer { key, proposal }, Signed::Block(block)) => {
-                (key, proposal.block_root()) == (validator, block.block_root())
+            (Content::Proposer { key, proposal }, Signed::Block(_) | Signed::BlockRoot { .. }) => {
+                (key, proposal.block_root()) == (validator, signed.root())
             }
             (Content::Aggregator(set), Signed::Aggregate(signed)) => {
                 set.get(validator) == Some(&signed.aggregate())
@@ -153,7 +153,7 @@ pub struct ConsensusMessage {
     pub duty: crate::Duty,
     /// The message itself.
     pub message: qbft::Message,
-    /// Values whose hashes are in the message or its justification: all of them if [`crate::ConsensusRules::votes_carry_values`].
+    /// Values whose hashes are in the message or its justification: all of them if it came in Charon's encoding.
     pub values: Vec<Value>,
 }
 

@@ -18,6 +18,9 @@ pub enum DecodeError {
     /// This version of the program lacks the fork's containers.
     #[error(transparent)]
     UnsupportedFork(#[from] UnsupportedFork),
+    /// A block is said to have its proposer's own payload, which does not fit its fork or its bid.
+    #[error("the block does not fit what is said of its payload")]
+    NotOwnPayload,
     /// A value does not fit the sizes of the chain's preset.
     #[error("{what} does not fit the {preset} preset")]
     OutOfRange {

@@ -1,5 +1,6 @@
 //! A block to be signed, of any fork and preset.
 
+mod blinding;
 mod envelope;
 mod layout;
 mod payload;
@@ -10,6 +11,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub use self::blinding::EnvelopeSummary;
 use self::layout::Layout;
 pub use self::payload::{OwnPayload, PayloadSignature, SignedOwnPayload};
 use crate::fork::BlockForm;
@@ -23,12 +25,15 @@ use crate::{
 ///
 /// A block of Gloas never has its payload. It is full with the payload that its proposer built beside it, and blinded
 /// (`BeaconBlock`) if a builder has the payload.
+///
+/// A block of any fork can also be [blinded by the node that built it](Proposal::blind), which then holds the payload.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Proposal {
     form: Form,
     ssz: Arc<[u8]>,
     parts: ProposalParts,
     block_root: Root,
+    is_payload_held: bool,
 }
 
 /// A proposal and the proposer's signature, which is not verified here. From Gloas on it is the block alone: the payload
@@ -232,7 +237,7 @@ impl Proposal {
 
     /// The same without the blobs of the payload beside the block, which are not signed (Gloas). They are most of its bytes.
     pub fn without_blobs(&self) -> Proposal {
-        if self.parts.own_payload_root.is_none() {
+        if !self.has_envelope() {
             return self.clone();
         }
         Proposal::from_ssz(self.preset(), self.fork(), false, &payload::without_blobs(&self.ssz))
@@ -241,10 +246,10 @@ impl Proposal {
 
     /// The payload that the proposer has to sign too: of a full block since Gloas.
     pub fn own_payload(&self) -> Option<OwnPayload> {
-        self.parts.own_payload_root.map(|root| OwnPayload::of(self, root))
+        self.parts.own_payload_root.filter(|_| self.has_envelope()).map(|root| OwnPayload::of(self, root))
     }
 
-    /// Root of that payload's envelope, the object that is signed.
+    /// Root of that payload's envelope, the object that is signed. It is also known if another node holds the payload.
     pub fn own_payload_root(&self) -> Option<Root> {
         self.parts.own_payload_root
     }
@@ -268,17 +273,27 @@ impl Proposal {
         (*unsigned == *proposal.ssz).then_some(SignedProposal { proposal, signature })
     }
 
-    /// What the proposer's signature is published with: since Gloas the block without the payload beside it.
+    /// What the proposer's signature is published with: since Gloas the block without the payload beside it. Of a block whose payload a
+    /// node holds, it is the plain blinded block, as a validator client returns it.
     pub fn without_payload(self) -> Proposal {
-        if self.parts.own_payload_root.is_none() {
+        if self.is_payload_held {
+            return Proposal::from_ssz(self.preset(), self.fork(), true, &self.ssz)
+                .expect("it was decoded when the proposal was made");
+        }
+        if !self.has_envelope() {
             return self;
         }
         Proposal::from_ssz(self.preset(), self.fork(), true, payload::block(&self.ssz))
             .expect("a part of what was decoded when the proposal was made")
     }
 
+    /// Whether the bytes have a payload beside the block (Gloas).
+    fn has_envelope(&self) -> bool {
+        self.parts.own_payload_root.is_some() && !self.is_payload_held
+    }
+
     fn sound(form: Form, ssz: impl Into<Arc<[u8]>>, parts: ProposalParts) -> Proposal {
-        Proposal { form, ssz: ssz.into(), block_root: parts.header.root(), parts }
+        Proposal { form, ssz: ssz.into(), block_root: parts.header.root(), parts, is_payload_held: false }
     }
 
     fn layout(&self) -> Layout {

@@ -184,7 +184,7 @@ impl<'a> Node<'a> {
             nonce: [0; 16],
             trusts_ledger: true,
             doppelganger_epochs: 0,
-            rules: duty::ConsensusRules::CHARON,
+            rules: duty::ConsensusRules::FAST,
         };
         let slot_start = Time(scene.spec.slot_start_ns(SLOT));
         let engine = Engine::new(config, slot_start.plus_ms(-1));

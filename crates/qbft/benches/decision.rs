@@ -12,8 +12,13 @@ const VALUE: Hash = Hash([7; 32]);
 /// Runs a cluster of `peers` until all have decided. Returns the number of decisions.
 fn decide(peers: usize) -> usize {
     let timer = Timer { anchor: Time(0), round_ms: Timer::CHARON_ROUND_MS, extra: Extra::None };
-    let config =
-        Config { peers, leaders: qbft::LeaderOrder::Rotating { offset: 3 }, timer, role: Role::Voter };
+    let config = Config {
+        peers,
+        leaders: qbft::LeaderOrder::Rotating { offset: 3 },
+        timer,
+        role: Role::Voter,
+        shortens_repeated_turns: false,
+    };
     let mut instances: Vec<_> = (0..peers).map(|me| Instance::new(config, PeerIndex(me as u8))).collect();
     let wire: Arc<[u8]> = Arc::new([]);
     let mut inputs: VecDeque<(usize, Input)> = VecDeque::new();

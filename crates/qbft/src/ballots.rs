@@ -2,8 +2,7 @@
 
 use crate::{FaultKind, Hash, Message, Round};
 
-/// Rounds that are kept for one peer. Rounds begin a second apart, so no honest peer reaches this many before its duty
-/// expires.
+/// Rounds that are kept for one peer. Only its latest rounds can still matter, and a peer that is further ahead has left them.
 pub(crate) const MAX_ROUNDS: usize = 100;
 
 /// All messages of one kind: the first one of each peer and round.

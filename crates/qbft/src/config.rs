@@ -1,7 +1,7 @@
 //! The configuration of an instance.
 
 use crate::quorum::{faults, quorum};
-use crate::{PeerIndex, Round, Timer};
+use crate::{PeerIndex, Round, Time, Timer};
 
 /// The configuration of one instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,6 +14,9 @@ pub struct Config {
     pub timer: Timer,
     /// Whether this node votes.
     pub role: Role,
+    /// Whether a doubled round ends one round's length early if its leader would also lead the next round that has time left. Otherwise
+    /// that leader can hold the instance for ever. Nodes need not agree on this: f + 1 nodes that leave the round move the others.
+    pub shortens_repeated_turns: bool,
 }
 
 /// Who leads the rounds of an instance. Any n rounds in a row have n different leaders: callers rely on that when they conclude that
@@ -52,6 +55,18 @@ impl Config {
         PeerIndex(((offset % peers + round.number() % peers) % peers) as u8)
     }
 
+    /// When `round` ends; `doubled` once a justified PRE_PREPARE has arrived in it.
+    pub(crate) fn deadline(&self, round: Round, doubled: bool) -> Time {
+        let end = self.timer.deadline(round, doubled);
+        // All rounds up to 2r are over when a doubled round r ends, so round 2r + 1 is the next one with time.
+        let next = Round::new(round.number().saturating_mul(2).saturating_add(1)).unwrap_or(round);
+        let is_repeated = doubled && round > Round::FIRST && self.leader(next) == self.leader(round);
+        match self.shortens_repeated_turns && is_repeated {
+            true => end.plus_ms(-i64::from(self.timer.round_ms)),
+            false => end,
+        }
+    }
+
     pub(crate) fn quorum(&self) -> usize {
         quorum(self.peers)
     }
@@ -79,6 +94,7 @@ mod tests {
                 leaders: LeaderOrder::Rotating { offset: leader_offset },
                 timer,
                 role: Role::Voter,
+                shortens_repeated_turns: false,
             };
             config.leader(Round::new(round).expect("not zero")).0
         };

@@ -1,6 +1,6 @@
 //! The inputs of an instance.
 
-use crate::{Hash, Message, PeerIndex};
+use crate::{Hash, Message, PeerIndex, Round};
 
 /// An input of [`Instance::step`](crate::Instance::step).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -9,6 +9,17 @@ pub enum Input {
     Start,
     /// The value that this node proposes when it leads. A later one replaces it, since values become stale while others lead.
     Propose(Hash),
+    /// The value that this node prepares in round 1 without waiting for a proposal, as soon as a [verdict](Input::Verdict) accepts it.
+    /// It changes nothing after this node's PREPARE of round 1, or in a later round.
+    PrepareOwn(Hash),
+    /// The peer would rather be in this round. If the peer is this node, the instance asks the others with
+    /// [`Output::Skip`](crate::Output::Skip). A wish binds nobody until a quorum shares it.
+    Skip {
+        /// The peer, authenticated by its connection, or this node.
+        from: PeerIndex,
+        /// The round.
+        round: Round,
+    },
     /// A verified message of this instance. Its justification is verified, too. This node's own broadcasts also count only when they
     /// return this way, signed.
     Receive(Message),

@@ -3,6 +3,7 @@
 mod decision;
 mod normal_case;
 mod round_change;
+mod skipping;
 
 use std::collections::BTreeMap;
 
@@ -41,6 +42,10 @@ pub struct Instance {
     started: bool,
     /// inputValue: this node's own value.
     input: Option<Hash>,
+    /// The value that this node prepares in round 1 without a proposal.
+    own_vote: Option<Hash>,
+    /// By peer: the highest round that it has asked for, with a SKIP or a ROUND_CHANGE.
+    wishes: Vec<Round>,
     /// r: the current round. It only grows.
     round: Round,
     /// Whether the timer of the round is doubled.
@@ -105,6 +110,8 @@ impl Instance {
             me,
             started: false,
             input: None,
+            own_vote: None,
+            wishes: vec![Round::FIRST; config.peers],
             round: Round::FIRST,
             doubled: false,
             prepared: None,
@@ -128,6 +135,8 @@ impl Instance {
         match input {
             Input::Start => self.start(out),
             Input::Propose(value) => self.propose(value),
+            Input::PrepareOwn(value) => self.own_vote = Some(value),
+            Input::Skip { from, round } => self.receive_skip(from, round, out),
             Input::Receive(message) => self.receive(message, out),
             Input::Verdict { value, accept } => self.judge(value, accept),
             Input::Dismiss(value) => _ = self.verdicts.insert(value, Verdict::Dismissed),
@@ -147,12 +156,26 @@ impl Instance {
     /// Every step can change this time. After a step it is later than that step's `now`.
     pub fn deadline(&self) -> Option<Time> {
         (self.started && !self.decided && self.config.role == Role::Voter)
-            .then(|| self.config.timer.deadline(self.round, self.doubled && !self.is_proposal_dismissed()))
+            .then(|| self.config.deadline(self.round, self.doubled && !self.is_proposal_dismissed()))
+    }
+
+    /// The round in which this node is voting. `None` before the start, after the decision, and for an observer.
+    pub fn round(&self) -> Option<Round> {
+        self.deadline().map(|_| self.round)
+    }
+
+    /// The value that the leader has proposed in the current round.
+    pub fn proposal(&self) -> Option<Hash> {
+        self.proposal.filter(|proposal| proposal.round == self.round).map(|proposal| proposal.value)
+    }
+
+    /// The PREPAREs of the current round: each peer with its value. There are none after the decision.
+    pub fn prepares(&self) -> impl Iterator<Item = (PeerIndex, Hash)> {
+        self.prepares.of(self.round).filter_map(|vote| Some((vote.source, vote.value?)))
     }
 
     fn is_proposal_dismissed(&self) -> bool {
-        let current = self.proposal.filter(|proposal| proposal.round == self.round);
-        current.is_some_and(|proposal| self.verdicts.get(&proposal.value) == Some(&Verdict::Dismissed))
+        self.proposal().is_some_and(|value| self.verdicts.get(&value) == Some(&Verdict::Dismissed))
     }
 
     /// Algorithm 1:11, START: round 1 begins; its leader proposes by the rule `upon_leading`.
@@ -221,9 +244,12 @@ impl Instance {
         self.upon_quorum_of_commits(out)
             || self.config.role == Role::Voter
                 && (self.upon_justified_pre_prepare(out)
+                    || self.upon_accepted_own_vote(out)
                     || self.upon_accepted_proposal(out)
                     || self.upon_quorum_of_prepares(out)
                     || self.upon_round_changes_of_others(out)
+                    || self.upon_wishes_of_others(out)
+                    || self.upon_quorum_of_wishes(out)
                     || self.upon_leading(out))
     }
 

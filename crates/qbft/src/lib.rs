@@ -11,8 +11,9 @@
 //!   Start         │   ▼                             │       Broadcast ──► signed ──► Receive
 //!   Propose ────► │ rules           (algorithms     │ ────► Send
 //!   Verdict       │   normal_case    1 to 3, tried  │       Check ──► Verdict
-//!   Connected     │   round_change   until none     │       Decide
-//!   Tick ───────► │   decision       applies)       │       RoundStarted, RoundTimedOut
+//!   Connected     │   round_change   until none     │       Skip
+//!   Skip          │   skipping       applies)       │       Decide
+//!   Tick ───────► │   decision                      │       RoundStarted, RoundTimedOut
 //!                 └─────────────────────────────────┘
 //! ```
 //!
@@ -20,6 +21,9 @@
 //! messages, leaders and timers of Charon's `/charon/consensus/qbft/2.0.0`. Rules name the algorithm and line they
 //! implement, as "algorithm 2:4". Where Charon adds to the paper, only what keeps its proof is taken: a value is
 //! prepared after a [verdict](Input::Verdict), and no justification is ever waived.
+//!
+//! Two rules are Phalanx's own, and apply only if the caller uses their inputs: [a first round without a leader](Input::PrepareOwn), and
+//! [rounds that a quorum skips](Input::Skip). docs/protocol/fast-protocol.md shows why the proof still holds.
 //!
 //! Never here: a clock, a socket, a signature, the value itself, persistence, randomness, another instance.
 //!

@@ -9,6 +9,8 @@ pub enum Output {
     Broadcast(Draft),
     /// Sign this and send it to one peer. It may repeat an earlier broadcast.
     Send(PeerIndex, Draft),
+    /// Tell every peer that this node would rather be in that round. The message is not signed, and does not return to this node.
+    Skip(Round),
     /// Check whether this node would sign the value. Given once for each value. Without an answer the node never prepares it.
     Check {
         /// The value proposed.
@@ -58,6 +60,8 @@ pub enum Cause {
     Proposal,
     /// f + 1 peers had entered it or a later one.
     RoundChanges,
+    /// A quorum had asked to skip to it or to a later one.
+    Skips,
 }
 
 /// What a round that timed out lacked.

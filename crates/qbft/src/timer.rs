@@ -8,8 +8,8 @@ use crate::{Round, Time};
 /// together. Deadlines do not accumulate: a late node passes several rounds at once, and after a doubled round r all rounds up to 2r
 /// are over.
 ///
-/// All nodes of a cluster need the same timer, also Charon's. It has a weakness: a leader that lies in a round r ≡ −1 mod n doubles
-/// that round, and also leads round 2r + 1, which is next.
+/// All nodes of a cluster need the same timer, also Charon's. A leader that lies in a round r ≡ −1 mod n doubles that round, and also
+/// leads round 2r + 1, which is next; [`Config::shortens_repeated_turns`](crate::Config::shortens_repeated_turns) prevents that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timer {
     /// When the duty is due: genesis + slot + the delay of the duty in its slot.

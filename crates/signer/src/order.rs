@@ -137,7 +137,10 @@ impl SigningOrder {
 impl Message {
     /// Whether two of them can be slashed.
     pub fn is_slashable(&self) -> bool {
-        matches!(self, Message::Duty(Signed::Attestation { .. } | Signed::Block(_)))
+        matches!(
+            self,
+            Message::Duty(Signed::Attestation { .. } | Signed::Block(_) | Signed::BlockRoot { .. })
+        )
     }
 
     /// The 32 bytes that the signature is over.

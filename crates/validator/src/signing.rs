@@ -91,6 +91,7 @@ fn signable(message: &Message) -> Option<Signable> {
             Some(Signable::Attestation { source: data.source.epoch, target: data.target.epoch })
         }
         Message::Duty(Signed::Block(proposal)) => Some(Signable::Block { slot: proposal.slot() }),
+        Message::Duty(Signed::BlockRoot { slot, .. }) => Some(Signable::Block { slot: *slot }),
         _ => None,
     }
 }

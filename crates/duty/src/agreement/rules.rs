@@ -1,4 +1,4 @@
-//! The rules of consensus that all nodes of a cluster must share.
+//! The rules of consensus of a node. All nodes of a cluster must have the same leaders and the same timer.
 
 use qbft::{Extra, LeaderOrder, Role, Timer};
 
@@ -17,9 +17,19 @@ pub struct ConsensusRules {
     pub round_ms: u32,
     /// The time that is added to the rounds of a block, because blocks are large.
     pub block_extra: Extra,
-    /// Whether every message brings the values that it names. If so, a message that lacks one is dropped, so that this node never
-    /// names a value which it cannot attach. If not, the message counts, and a value may be decided before it has arrived.
-    pub votes_carry_values: bool,
+    /// The newest protocol that this node speaks.
+    pub protocol: Protocol,
+    /// Whether this node's validator client signs only full blocks. No node blinds a block while this one is connected.
+    pub needs_full_blocks: bool,
+}
+
+/// The protocols of a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Protocol {
+    /// Only Charon's, as earlier releases did: every message brings the values that it names, and rounds end by the timer.
+    Charon,
+    /// Also the fast protocol, whose rules the node uses while no connected peer is old (docs/protocol/fast-protocol.md).
+    Fast,
 }
 
 impl ConsensusRules {
@@ -28,14 +38,19 @@ impl ConsensusRules {
         leaders: LeaderOrder::Rotating { offset: 0 },
         round_ms: Timer::CHARON_ROUND_MS,
         block_extra: Extra::EveryRound(500),
-        votes_carry_values: true,
+        protocol: Protocol::Charon,
+        needs_full_blocks: false,
     };
+
+    /// The rules of a node of this release. Leaders and timer are Charon's, so that both can be in one cluster.
+    pub const FAST: ConsensusRules = ConsensusRules { protocol: Protocol::Fast, ..ConsensusRules::CHARON };
 
     /// The configuration of the duty's instance.
     pub(crate) fn instance(&self, duty: Duty, peers: usize, role: Role, window: &Window) -> qbft::Config {
         let extra = if duty.kind == DutyKind::Proposer { self.block_extra } else { Extra::None };
         let timer = Timer { anchor: window.due(duty), round_ms: self.round_ms, extra };
-        qbft::Config { peers, leaders: self.leaders.shifted(duty.leader_offset()), timer, role }
+        let leaders = self.leaders.shifted(duty.leader_offset());
+        qbft::Config { peers, leaders, timer, role, shortens_repeated_turns: self.protocol == Protocol::Fast }
     }
 }
 
@@ -44,6 +59,11 @@ impl ConsensusRules {
 pub(super) fn strict_rounds(config: &qbft::Config) -> u64 {
     let leaders = qbft::faults(config.peers) as u64 + 1;
     leaders.max((leaders * PATIENCE_MS).div_ceil(config.timer.round_ms.max(1).into()))
+}
+
+/// For how long values are judged by the strict rules if rounds can be skipped: as long as [`strict_rounds`] take by the timer.
+pub(super) fn strict_ms(config: &qbft::Config) -> i64 {
+    (strict_rounds(config) * u64::from(config.timer.round_ms)).cast_signed()
 }
 
 /// The least time that a round must have left when a quorum has entered it, to count as its leader's turn.

@@ -29,8 +29,10 @@ struct Entry {
     status: ValueStatus,
     /// The nodes that have proposed the value or voted for it.
     supporters: BTreeSet<PeerIndex>,
-    /// The peers that have delivered a message which names the value, while the value was missing.
-    senders: BTreeSet<PeerIndex>,
+    /// The peers that have delivered a message which names the value while the value was missing, the first one first.
+    senders: Vec<PeerIndex>,
+    /// The peer that first signed the hash of the missing value. It is charged for the value when that arrives.
+    namer: Option<PeerIndex>,
 }
 
 #[derive(Debug, Default)]
@@ -61,20 +63,21 @@ impl ValueStore {
         ValueStore { entries: BTreeMap::new(), named: BTreeMap::new(), peers }
     }
 
-    /// Keeps those of `values` that the message or its justification names. `spent` has the bytes that each peer has named in all
-    /// duties.
+    /// Keeps those of `values` for which `namer` returns the peer that has named them. `spent` has the bytes that each peer has named in
+    /// all duties.
     ///
     /// A value is charged to the peer that signed its hash. The sender of the message may have attached any values, and must not be
     /// able to use up an honest peer's allowance.
     pub(crate) fn keep(
         &mut self,
-        message: &Message,
         values: Vec<Value>,
+        namer: impl Fn(&Hash) -> Option<PeerIndex>,
         mut spent: BTreeMap<PeerIndex, usize>,
     ) -> Result<(), Excess> {
         for value in values {
-            let naming = names(message).find(|(_, hash)| *hash == value.hash);
-            let Some((signer, _)) = naming.filter(|_| self.get(&value.hash).is_none()) else { continue };
+            let Some(signer) = namer(&value.hash).filter(|_| self.get(&value.hash).is_none()) else {
+                continue;
+            };
             let is_new = !self.entries.contains_key(&value.hash);
             if is_new && self.has_named_too_many(signer) {
                 return Err((signer, DutyFault::TooManyValues));
@@ -102,8 +105,9 @@ impl ValueStore {
                 self.named.entry(signer).or_default().values += 1;
             }
             let entry = self.entries.entry(hash).or_default();
-            if entry.value.is_none() {
-                entry.senders.insert(sender);
+            if entry.value.is_none() && !entry.senders.contains(&sender) {
+                entry.senders.push(sender);
+                entry.namer.get_or_insert(signer);
             }
         }
         Ok(())
@@ -133,6 +137,11 @@ impl ValueStore {
     /// The peers that have delivered votes for a missing value.
     pub(crate) fn senders(&self, hash: &Hash) -> Vec<PeerIndex> {
         self.entries.get(hash).iter().flat_map(|entry| &entry.senders).copied().collect()
+    }
+
+    /// The peer that has first named a value which was missing.
+    pub(crate) fn namer(&self, hash: &Hash) -> Option<PeerIndex> {
+        self.entries.get(hash)?.namer
     }
 
     /// Notes who supports which value in the message and in its justification. True if a value that is still to be judged has
@@ -173,11 +182,19 @@ impl ValueStore {
         self.named.iter().map(|(peer, named)| (*peer, named.bytes))
     }
 
-    /// The values that a message of this node names, to be sent with it.
-    pub(crate) fn named_by(&self, draft: &qbft::Draft) -> Vec<Value> {
+    /// The values that a message of this node names: those that it has, and the hashes of those that it lacks.
+    pub(crate) fn named_by(&self, draft: &qbft::Draft) -> (Vec<Value>, Vec<Hash>) {
         let own = [draft.value, draft.prepared_value].into_iter().flatten();
         let named: BTreeSet<Hash> = own.chain(draft.justification.iter().flat_map(hashes)).collect();
-        named.iter().filter_map(|hash| self.get(hash).cloned()).collect()
+        let held = named.iter().filter_map(|hash| self.get(hash).cloned()).collect();
+        (held, named.into_iter().filter(|hash| self.get(hash).is_none()).collect())
+    }
+
+    /// Makes the value one of those to judge, unless it has been before.
+    pub(crate) fn open_for_judging(&mut self, hash: &Hash) {
+        if self.status(hash) == Some(ValueStatus::Unasked) {
+            self.set_status(hash, ValueStatus::Waiting);
+        }
     }
 
     pub(crate) fn status(&self, hash: &Hash) -> Option<ValueStatus> {
@@ -233,6 +250,11 @@ fn is_temporary(reason: Reason) -> bool {
 
 fn with_justification(message: &Message) -> impl Iterator<Item = &Message> {
     std::iter::once(message).chain(&message.justification)
+}
+
+/// The peer that has signed the hash in the message or in its justification.
+pub(crate) fn namer_in(message: &Message, hash: &Hash) -> Option<PeerIndex> {
+    names(message).find(|(_, named)| named == hash).map(|(signer, _)| signer)
 }
 
 /// Each hash in the message and its justification, with the peer that signed it.

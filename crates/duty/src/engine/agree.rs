@@ -9,12 +9,14 @@ use qbft::{Hash, PeerIndex, Role, Round};
 use slashing::{Permit, Refusal};
 
 use super::{Config, Engine};
-use crate::agreement::{Excess, ValueStatus};
+use crate::agreement::{Excess, ValueStatus, namer_in};
 use crate::judge::{self, Judgement};
 use crate::kinds::{Proposed, steps};
 use crate::permit::{self, PermitStatus};
 use crate::state::{DutyState, Phase};
-use crate::{ConsensusMessage, Content, Duty, DutyFault, DutyKind, Notice, Output, Reason, To, Value};
+use crate::{
+    ConsensusMessage, Content, Duty, DutyFault, DutyKind, Notice, Output, PeerMessage, Reason, To, Value,
+};
 
 impl Engine {
     pub(super) fn consensus(&mut self, from: PeerIndex, message: ConsensusMessage, out: &mut Vec<Output>) {
@@ -42,6 +44,7 @@ impl Engine {
         self.join(duty, out);
         self.drive(duty, qbft::Input::Receive(message), out);
         if may_judge_again {
+            self.values_completed(duty, out);
             self.judge(duty, out);
         }
     }
@@ -54,12 +57,12 @@ impl Engine {
         message: &qbft::Message,
         values: Vec<Value>,
     ) -> Result<bool, Excess> {
-        self.duties.keep(&duty, message, values)?;
-        let votes_carry_values = self.config.rules.votes_carry_values;
+        self.duties.keep(&duty, values, |hash| namer_in(message, hash))?;
+        let can_request = self.speaks_fast();
         let store = &mut self.agreement(duty).values;
-        match votes_carry_values {
-            true => Ok(store.holds_all_of(message)),
-            false => store.note_missing(from, message).map(|()| true),
+        match can_request {
+            true => store.note_missing(from, message).map(|()| true),
+            false => Ok(store.holds_all_of(message)),
         }
     }
 
@@ -74,6 +77,7 @@ impl Engine {
         if agreement.decided == Some(value.hash) {
             agreement.values.hold(value);
             self.act_on_decision(duty, round, leader, out);
+            self.values_completed(duty, out);
         }
     }
 
@@ -94,6 +98,20 @@ impl Engine {
             self.offer(duty, out);
         }
         self.plan_to_follow(duty);
+        self.hasten(duty, out);
+        self.want_proposal(duty);
+    }
+
+    /// Requests the value of the current proposal if it is missing. In round 1 a node that votes for its own value has no use for another.
+    fn want_proposal(&mut self, duty: Duty) {
+        let is_leaderless = duty.kind.is_leaderless_at_first() && self.is_fast();
+        let agreement = self.agreement(duty);
+        let is_needed = agreement.round > Round::FIRST || !(is_leaderless || agreement.has_own_vote);
+        if let Some(hash) =
+            agreement.instance.proposal().filter(|hash| is_needed && agreement.values.is_missing(hash))
+        {
+            self.want_value(duty, hash);
+        }
     }
 
     /// Proposes this node's value if it leads the round. Not earlier, because the value may still change.
@@ -114,18 +132,17 @@ impl Engine {
         let now = self.now;
         let agreement = self.agreement(duty);
         match output {
-            qbft::Output::Broadcast(draft) => {
-                let values = agreement.values.named_by(&draft);
-                out.push(Output::Send { to: To::All, duty, draft, values });
-            }
-            qbft::Output::Send(peer, draft) => {
-                let values = agreement.values.named_by(&draft);
-                out.push(Output::Send { to: To::Peer(peer), duty, draft, values });
+            qbft::Output::Broadcast(draft) => self.send_vote(duty, To::All, draft, out),
+            qbft::Output::Send(peer, draft) => self.send_vote(duty, To::Peer(peer), draft, out),
+            qbft::Output::Skip(round) => {
+                out.push(Output::SendMessage { to: To::All, message: PeerMessage::Skip { duty, round } });
             }
             qbft::Output::Check { value, round } => {
                 agreement.count_turn(round);
-                if agreement.values.status(&value) == Some(ValueStatus::Unasked) {
-                    agreement.values.set_status(&value, ValueStatus::Waiting);
+                agreement.values.open_for_judging(&value);
+                // A block that is withheld must cost no more than one that is refused.
+                if duty.kind == DutyKind::Proposer && agreement.values.is_missing(&value) {
+                    self.drive(duty, qbft::Input::Dismiss(value), out);
                 }
                 self.judge(duty, out);
             }
@@ -170,7 +187,7 @@ impl Engine {
             return Judgement::Wait(Reason::DutiesUnknown);
         };
         let (is_late, is_vouched_for) =
-            (agreement.is_late(&value.hash), agreement.values.is_vouched_for(&value.hash));
+            (agreement.is_late(&value.hash, self.now), agreement.values.is_vouched_for(&value.hash));
         let proposed = Proposed { content: &value.content, agreement, is_late, is_vouched_for };
         steps(duty.kind).judge(self.view(), duty.slot, &proposed)
     }
@@ -230,14 +247,7 @@ impl Engine {
     ) {
         let now = self.now;
         let agreement = self.agreement(duty);
-        let may_be_behind = matches!(
-            reason,
-            Reason::CheckpointsDiffer
-                | Reason::ParentUnknown
-                | Reason::HeadUnknown
-                | Reason::PayloadDiffers
-                | Reason::LedgerUnavailable
-        );
+        let may_be_behind = reason.may_mean_behind();
         if may_be_behind {
             // The local beacon node may be a block behind, so the request is repeated before the round is over.
             agreement.ask_again(now);
@@ -257,6 +267,7 @@ impl Engine {
         if duty.kind == DutyKind::Proposer {
             self.drive(duty, verdict, out);
         }
+        self.hasten(duty, out);
     }
 
     pub(super) fn consulted(
@@ -294,9 +305,8 @@ impl Engine {
         if self.agreement(duty).decision().is_some() {
             return self.act_on_decision(duty, round, leader, out);
         }
-        let senders = self.agreement(duty).values.senders(&value);
-        out.push(Output::Notice(Notice::ValueMissing { duty, value, senders }));
         self.duties.state(duty).phase = Phase::DecidedWithoutValue { round, leader };
+        self.want_value(duty, value);
     }
 
     /// Checks the decided value for the last time, requests its permit, and continues the duties that build on it.
@@ -320,6 +330,8 @@ impl Engine {
             self.common = Some(common);
         }
         if duty.kind == DutyKind::Proposer {
+            self.drop_false_payloads(duty, out);
+            self.publish_decided_block(duty, out);
             self.expect_payload(Duty::new(duty.slot, DutyKind::Payload), out);
         }
         if duty.kind == DutyKind::Attester {
@@ -393,14 +405,21 @@ impl Engine {
             return;
         }
         self.first_connected.get_or_insert(self.now);
+        self.greet(peer, out);
         self.query_watermarks(peer, out);
         let recent = self.window.slot_at(self.now).0.saturating_sub(1);
         let is_recent =
             |(duty, state): &(&Duty, &DutyState)| duty.slot.0 >= recent && state.agreement.is_some();
         let duties = self.duties.iter().filter(is_recent).map(|(duty, _)| *duty);
         for duty in duties.collect::<Vec<_>>() {
+            let now = self.now;
+            let agreement = self.agreement(duty);
+            agreement.requests.reconnect(peer, now);
+            let wish = agreement.instance.wish().map(|round| PeerMessage::Skip { duty, round });
+            out.extend(wish.map(|message| Output::SendMessage { to: To::Peer(peer), message }));
             self.drive(duty, qbft::Input::Connected(peer), out);
         }
+        self.send_payload_again(peer, out);
         self.send_own_partials_again(recent, peer, out);
     }
 }

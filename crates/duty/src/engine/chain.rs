@@ -46,6 +46,7 @@ impl Engine {
             self.agreement(duty).ask_now(now);
             self.judge(duty, out);
         }
+        self.choose_sync_head(Duty::new(self.slot_at(self.now), DutyKind::SyncMessage), out);
     }
 
     fn running_in(&self, fits: impl Fn(&Duty, &Window) -> bool) -> Vec<Duty> {
@@ -103,7 +104,7 @@ impl Engine {
         let duty = Duty::new(slot, DutyKind::InfoSync);
         if self.window.admits(duty, self.now) {
             self.begin_agreement(duty, out);
-            self.take_own_value(duty, value, None, out);
+            self.take_own_value(duty, value, FetchInfo::default(), out);
         }
     }
 
@@ -135,8 +136,12 @@ impl Engine {
     pub(super) fn fetch(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(request) = self.fetch_request(duty) else { return };
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
-        let is_voter = agreement.role == qbft::Role::Voter;
-        if agreement.started.is_some() && is_voter && agreement.decided.is_none() && !agreement.own.fetching {
+        let is_of_use = match agreement.decided {
+            None => agreement.role == qbft::Role::Voter,
+            // The local beacon node probably returns the decided value, which saves a peer from sending it.
+            Some(_) => duty.kind.is_leaderless_at_first() && agreement.decision().is_none(),
+        };
+        if agreement.started.is_some() && is_of_use && !agreement.own.fetching {
             agreement.own.fetching = true;
             agreement.own.ask_at = None;
             self.duties.state(duty).poll_at = None;
@@ -157,7 +162,7 @@ impl Engine {
         {
             return self.poll_again(duty);
         }
-        self.take_own_value(duty, value, info.payload_gwei, out);
+        self.take_own_value(duty, value, info, out);
     }
 
     /// Plans the next request for the data of a payload attestation.
@@ -172,20 +177,23 @@ impl Engine {
         for duty in self.duties.waiting(|state| state.poll_at.is_some_and(|at| at <= now)) {
             let state = self.duties.state(duty);
             state.poll_at = None;
-            if state.permit().is_none() {
+            if duty.kind == DutyKind::SyncMessage {
+                self.choose_sync_head(duty, out);
+            } else if state.permit().is_none() {
                 out.extend(self.fetch_request(duty));
             }
         }
     }
 
     /// Makes the value the one that this node proposes, unless it would refuse that value from a peer.
-    fn take_own_value(&mut self, duty: Duty, value: Value, payload_gwei: Option<u64>, out: &mut Vec<Output>) {
+    fn take_own_value(&mut self, duty: Duty, value: Value, info: FetchInfo, out: &mut Vec<Output>) {
         self.note_time(duty, |times| &mut times.fetched);
         if self.awaits_block(duty) {
             self.start_agreement(duty, out);
         }
+        let now = self.now;
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
-        agreement.own.fetching = false;
+        agreement.note_answer(duty, now);
         if agreement.decided.is_some() {
             return self.supply_decided_value(duty, value, out);
         }
@@ -195,13 +203,13 @@ impl Engine {
                 // A beacon node builds on nothing that it has not verified.
                 let parent = BlockStatus::Known { is_of_slot: false };
                 agreement.own.blocks.insert(proposal.parent_root(), Some(parent));
-                agreement.own.block = Some(OwnBlock::of(proposal, payload_gwei));
+                agreement.own.block = Some(OwnBlock::of(proposal, info.payload_gwei));
             }
             Content::Aggregator(_) | Content::SyncContribution(_) | Content::Priorities(_) => {}
             Content::PayloadAttestation(_) => {
                 // The new data replaces the earlier value even if the new data is refused.
                 agreement.own.value = None;
-                agreement.own.votes_since.get_or_insert(agreement.round);
+                agreement.own.votes_since.get_or_insert((agreement.round, now));
             }
         }
         match self.judgement(duty, &value) {
@@ -209,10 +217,15 @@ impl Engine {
             Judgement::Accept | Judgement::Wait(_) => {
                 let own = &mut self.agreement(duty).own;
                 (own.value, own.refused) = (Some(value), None);
-                self.agreement(duty).supply_own_value();
+                self.duties.state(duty).whole_blocks.own = info.whole_block;
+                if self.agreement(duty).supply_own_value() {
+                    self.values_completed(duty, out);
+                }
                 self.offer(duty, out);
             }
         }
+        self.announce_failures(out);
+        self.hasten(duty, out);
         self.judge(duty, out);
     }
 
@@ -240,8 +253,10 @@ impl Engine {
             return self.refuse_what_cannot_come(duty, out);
         }
         if let Some(agreement) = self.duties.agreement_mut(&duty) {
-            agreement.own.fetching = false;
+            agreement.note_answer(duty, self.now);
             agreement.ask_again(self.now);
+            self.announce_failures(out);
+            self.hasten(duty, out);
         }
     }
 
@@ -274,11 +289,14 @@ impl Engine {
         for duty in self.duties.waiting(is_due) {
             self.drive(duty, qbft::Input::Tick, out);
             self.follow_if_due(duty, out);
-            if self.agreement(duty).own.compare_at.take_if(|at| *at <= now).is_some() {
+            let agreement = self.agreement(duty);
+            let is_past = |timer: &mut Option<qbft::Time>| timer.take_if(|at| *at <= now).is_some();
+            if is_past(&mut agreement.own.compare_at) | is_past(&mut agreement.relax_at) {
                 self.judge(duty, out);
             }
             self.ask_again_if_due(duty, out);
         }
+        self.request_values_if_due(out);
         self.poll_if_due(out);
         self.consult_again_if_due(out);
     }

@@ -121,9 +121,20 @@ impl Engine {
                 self.rollback.note_sent(*key, highest);
             }
         }
+        let head = new
+            .first()
+            .filter(|_| duty.kind == DutyKind::SyncMessage)
+            .map(|(_, partial)| partial.signed.root());
         for (place, set) in PartialSet::of(duty, new).into_iter().enumerate() {
             let to = if place == 0 { vec![To::All] } else { self.readers_of_further_sets() };
             out.extend(to.into_iter().map(|to| Output::SendPartials { to, set: set.clone() }));
+        }
+        // Some clients sign the head of the last event without asking for it.
+        if let Some(head) = head {
+            self.claim_sync_head(duty, head, out);
+        }
+        if duty.kind == DutyKind::Proposer {
+            self.send_payload(duty, out);
         }
         self.combine(duty, out);
     }

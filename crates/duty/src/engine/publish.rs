@@ -3,7 +3,7 @@
 use super::Engine;
 use crate::kinds::steps;
 use crate::partials::Complete;
-use crate::{Duty, DutyKind, Output, Seat};
+use crate::{Duty, DutyKind, Output, Seat, Signed};
 
 impl Engine {
     /// Publishes the complete signatures, and continues the duties and requests that have waited for them.
@@ -27,8 +27,27 @@ impl Engine {
                 }
                 self.proved(duty, out);
             }
+            DutyKind::Proposer => self.send_payload(duty, out),
             DutyKind::SyncMessage => self.resume(Duty::new(duty.slot, DutyKind::SyncContribution), out),
             _ => {}
+        }
+    }
+
+    /// Publishes the block if its signature was complete before the decision, when this node had only its root.
+    pub(super) fn publish_decided_block(&mut self, duty: Duty, out: &mut Vec<Output>) {
+        let own = self
+            .duties
+            .get(&duty)
+            .and_then(|state| state.whole_blocks.own.as_ref())
+            .map(|block| block.block_root());
+        let is_unpublished =
+            |one: &Complete| matches!(one.signed, Signed::BlockRoot { root, .. } if Some(root) != own);
+        let complete = self.view().complete(duty.slot, duty.kind).filter(|(_, one)| is_unpublished(one));
+        let complete: Vec<(Seat, Complete)> = complete.map(|(seat, one)| (*seat, one.clone())).collect();
+        if !complete.is_empty() {
+            self.complete(duty, complete, out);
+        } else if self.view().complete(duty.slot, duty.kind).next().is_some() {
+            self.send_payload(duty, out);
         }
     }
 

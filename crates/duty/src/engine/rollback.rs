@@ -279,6 +279,7 @@ fn slashable(signed: &Signed) -> Option<Signable> {
             Some(Signable::Attestation { source: data.source.epoch, target: data.target.epoch })
         }
         Signed::Block(proposal) => Some(Signable::Block { slot: proposal.slot() }),
+        Signed::BlockRoot { slot, .. } => Some(Signable::Block { slot: *slot }),
         _ => None,
     }
 }

@@ -7,7 +7,7 @@ use eth::{SignatureBytes, Slot};
 
 use super::submit::verification;
 use super::{Engine, Job, MAX_JOBS, refuse};
-use crate::kinds::{self, steps};
+use crate::kinds::steps;
 use crate::permit::PermitStatus;
 use crate::selections::Asked;
 use crate::{
@@ -21,11 +21,8 @@ impl Engine {
             Question::Aggregate { slot, .. } => Duty::new(slot, DutyKind::Aggregator),
             Question::Contribution { slot, .. } => Duty::new(slot, DutyKind::SyncContribution),
             Question::PayloadAttestationData { slot } => Duty::new(slot, DutyKind::PayloadAttestation),
-            Question::Payload { slot, block } => {
-                let answer = kinds::decided_payload(self.view(), slot, block).map(Answer::Payload);
-                let answer = answer.unwrap_or_else(Answer::Refused);
-                return out.push(Output::Answer { request, answer });
-            }
+            Question::Payload { slot, block } => return self.ask_payload(request, slot, block, out),
+            Question::SyncHead { slot, local } => return self.ask_sync_head(request, slot, local, out),
             Question::Block { slot, randao_reveal } => {
                 return self.ask_block(request, slot, randao_reveal, out);
             }

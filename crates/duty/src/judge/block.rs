@@ -164,7 +164,8 @@ pub(super) fn intrinsic(
     // Before Gloas a builder's payload pays the builder, and the proposer is paid by a transaction in the payload, which no node of the
     // cluster sees. From Gloas on the builder's bid names the fee recipient, and the chain enforces the payment. Beacon nodes fall back
     // on such a bid even if the request was for a block without builders.
-    let is_told = !proposal.blinded() || fork >= Fork::Gloas;
+    // A block that a node has blinded itself is no builder's, and must pay the fee recipient like a full one.
+    let is_told = !proposal.blinded() || proposal.is_payload_held() || fork >= Fork::Gloas;
     if !is_told && !takes_builders {
         return Err(Reason::BuilderNotWanted);
     }

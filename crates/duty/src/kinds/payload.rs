@@ -19,6 +19,10 @@ impl Steps for Payload {
         decided.map(|(key, _)| Seat::from(*key)).into_iter().collect()
     }
 
+    fn missing(&self, view: View<'_>, slot: Slot, _seat: Option<&Seat>) -> Option<Reason> {
+        (decided(view, slot).is_some() && whole(view, slot).is_none()).then_some(Reason::LeaderDidNotPublish)
+    }
+
     fn is_signed(&self, view: View<'_>, slot: Slot, key: &GroupKey, signed: &Signed) -> bool {
         let Signed::Payload { slot: signed, root } = signed else { return false };
         // A peer may know the decision before this node does.
@@ -27,14 +31,14 @@ impl Steps for Payload {
         *signed == slot && is_decided
     }
 
-    /// A node that does not know the decision has no payload to publish, and leaves that to its peers.
+    /// A node that does not have the payload leaves its publication to its peers.
     fn publications(
         &self,
         view: View<'_>,
         slot: Slot,
         complete: Vec<(Seat, Complete)>,
     ) -> Vec<(Vec<Seat>, Publication)> {
-        let Some(payload) = decided(view, slot).and_then(|(_, proposal)| proposal.own_payload()) else {
+        let Some(payload) = whole(view, slot).and_then(|block| block.own_payload()) else {
             return Vec::new();
         };
         let publication = |(seat, Complete { signed, signature, .. })| match signed {
@@ -55,6 +59,11 @@ fn decided<'a>(view: View<'a>, slot: Slot) -> Option<(&'a GroupKey, &'a Arc<Prop
     }
 }
 
+/// The decided block of the slot with its payload, once that is here.
+fn whole<'a>(view: View<'a>, slot: Slot) -> Option<&'a Arc<Proposal>> {
+    view.duties.get(&Duty::new(slot, DutyKind::Proposer))?.whole_blocks.whole_of(decided(view, slot)?.1)
+}
+
 /// The decided block and its proposer, if the ledger has permitted the block. The block commits to its payload, so one permit covers both.
 fn permitted<'a>(view: View<'a>, slot: Slot) -> Result<(&'a GroupKey, &'a Arc<Proposal>), Reason> {
     let permit = view.duties.get(&Duty::new(slot, DutyKind::Proposer)).and_then(DutyState::permit);
@@ -66,13 +75,17 @@ fn permitted<'a>(view: View<'a>, slot: Slot) -> Result<(&'a GroupKey, &'a Arc<Pr
 /// The payload of that block, if this node may sign the block and its proposer built the payload itself.
 pub(crate) fn decided_payload(view: View<'_>, slot: Slot, block: Root) -> Result<OwnPayload, Reason> {
     let (_, proposal) = permitted(view, slot)?;
-    proposal.own_payload().filter(|_| proposal.block_root() == block).ok_or(Reason::NotTheDecidedValue)
+    if proposal.block_root() != block || proposal.own_payload_root().is_none() {
+        return Err(Reason::NotTheDecidedValue);
+    }
+    whole(view, slot).and_then(|block| block.own_payload()).ok_or(Reason::LeaderDidNotPublish)
 }
 
 pub(crate) fn submitted(view: View<'_>, payload: &PayloadSignature) -> Result<Submitted, Reason> {
     let PayloadSignature { slot, root, signature } = *payload;
     let (key, proposal) = permitted(view, slot)?;
-    if proposal.own_payload_root() != Some(root) {
+    // Until the payload is here, its fee recipient is only what the leader has said of it.
+    if proposal.own_payload_root() != Some(root) || whole(view, slot).is_none() {
         return Err(Reason::NotTheDecidedValue);
     }
     let signed = Signed::Payload { slot, root };

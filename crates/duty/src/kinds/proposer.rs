@@ -30,6 +30,13 @@ impl Steps for Proposer {
         view.knows(slot, DutyKind::Proposer) && view.proposer(slot).is_none()
     }
 
+    fn missing(&self, view: View<'_>, slot: Slot, _seat: Option<&Seat>) -> Option<Reason> {
+        let state = view.duties.get(&Duty::new(slot, DutyKind::Proposer))?;
+        let Content::Proposer { proposal, .. } = state.decision()? else { return None };
+        (needs_payload(proposal) && state.whole_blocks.own_of(proposal).is_none())
+            .then_some(Reason::LeaderDidNotPublish)
+    }
+
     fn fetch(&self, view: View<'_>, slot: Slot) -> Option<Fetch> {
         let key = view.proposer(slot)?.key;
         let randao_reveal = randao_reveal(view, slot, &key)?;
@@ -37,7 +44,7 @@ impl Steps for Proposer {
         let is_shared =
             |common: &CommonPriorities| !common.rules_out_builders(view.config.peers, view.config.threshold);
         let from_builders = view.config.takes_builders && view.common.is_none_or(is_shared);
-        Some(Fetch::Block { key, randao_reveal, from_builders })
+        Some(Fetch::Block { key, randao_reveal, from_builders, blind: view.blinds_blocks })
     }
 
     fn judge(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Judgement {
@@ -59,7 +66,7 @@ impl Steps for Proposer {
             min_bid_gwei: view.config.min_bid_gwei,
             alternative: proposed.agreement.alternative(view.now),
             is_lenient: proposed.is_late || proposed.is_vouched_for,
-            is_first_round: proposed.agreement.round == qbft::Round::FIRST,
+            is_first_round: proposed.agreement.is_first_round(view.now),
         };
         judge::proposer(*key, proposal, &view)
     }
@@ -79,32 +86,43 @@ impl Steps for Proposer {
     }
 
     fn is_signed(&self, _view: View<'_>, slot: Slot, _key: &GroupKey, signed: &Signed) -> bool {
-        matches!(signed, Signed::Block(proposal) if proposal.slot() == slot)
+        match signed {
+            Signed::Block(proposal) => proposal.slot() == slot,
+            Signed::BlockRoot { slot: signed, .. } => *signed == slot,
+            _ => false,
+        }
     }
 
     /// A signature covers neither blobs nor their proofs. The decided block has the right ones, so a peer's copy is published only if
-    /// this node has no matching decision.
+    /// this node has no matching decision. A block whose payload another node holds is left to that node.
     fn publications(
         &self,
         view: View<'_>,
         slot: Slot,
         complete: Vec<(Seat, Complete)>,
     ) -> Vec<(Vec<Seat>, Publication)> {
-        let agreement = view.duties.agreement(&Duty::new(slot, DutyKind::Proposer));
-        let decided = match agreement.and_then(Agreement::decision) {
+        let Some(state) = view.duties.get(&Duty::new(slot, DutyKind::Proposer)) else { return Vec::new() };
+        let decided = match state.agreement.as_deref().and_then(Agreement::decision) {
             Some(Content::Proposer { proposal, .. }) => Some(proposal),
             _ => None,
         };
-        let block = |(seat, Complete { root, signed, signature })| {
-            let Signed::Block(signed) = signed else { return None };
-            let is_signed = |decided: &&Arc<Proposal>| {
-                Signed::Block(Arc::clone(decided)).signing_root(view.spec()) == root
+        let block = |(seat, Complete { signed, signature, .. }): (Seat, Complete)| {
+            let is_signed = |block: &&Arc<Proposal>| block.block_root() == signed.root();
+            let own = state.whole_blocks.own.as_ref().filter(is_signed);
+            let proposal = match (decided.filter(is_signed), &signed) {
+                (Some(decided), _) if !needs_payload(decided) => decided,
+                (None, Signed::Block(of_peer)) => own.unwrap_or(of_peer),
+                _ => own?,
             };
-            let proposal = decided.filter(is_signed).unwrap_or(&signed);
             Some((vec![seat], Publication::Block(Box::new(Proposal::clone(proposal).sign(signature)))))
         };
         complete.into_iter().filter_map(block).collect()
     }
+}
+
+/// Whether the block can be published only with the payload that a node holds. From Gloas on a block is published without its payload.
+fn needs_payload(block: &Proposal) -> bool {
+    block.is_payload_held() && block.own_payload_root().is_none()
 }
 
 impl Steps for Randao {

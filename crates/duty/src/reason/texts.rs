@@ -281,6 +281,11 @@ impl Reason {
                 "This node's execution client has not verified the head block, and nothing of the sync committee may be \
                  signed until it has. Check that the execution client runs and is synced.",
             ),
+            Reason::LeaderDidNotPublish => (
+                "leader_did_not_publish",
+                "The cluster agreed on a block whose payload stays with the node that built it, and that node did not deliver it. \
+                 Ask the operator who led the round to check their node and its beacon nodes.",
+            ),
         }
     }
 }

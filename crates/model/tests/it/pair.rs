@@ -37,7 +37,13 @@ impl NodePair {
         let timer = Timer { anchor: ANCHOR, round_ms: Timer::CHARON_ROUND_MS, extra: Extra::None };
         // Round 1 is led by peer 0: (3 + 1) mod 4.
         let mut core = Instance::new(
-            Config { peers: 4, leaders: qbft::LeaderOrder::Rotating { offset: 3 }, timer, role },
+            Config {
+                peers: 4,
+                leaders: qbft::LeaderOrder::Rotating { offset: 3 },
+                timer,
+                role,
+                shortens_repeated_turns: true,
+            },
             PeerIndex(peer as u8),
         );
         core.step(Time(0), Input::Start, &mut Vec::new());

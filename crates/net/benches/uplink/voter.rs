@@ -43,6 +43,7 @@ impl<'a> Voter<'a> {
             leaders: qbft::LeaderOrder::Rotating { offset: duty.leader_offset() },
             timer,
             role: Role::Voter,
+            shortens_repeated_turns: false,
         };
         let instance = Instance::new(config, me);
         let values = BTreeMap::from([(own.hash, own)]);

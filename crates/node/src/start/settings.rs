@@ -223,7 +223,7 @@ pub(super) fn engine(
         validators: membership.validators(),
         takes_builders: config.builder_api,
         min_bid_gwei: config.builder_min_bid,
-        rules: duty::ConsensusRules::CHARON,
+        rules: duty::ConsensusRules::FAST,
         nonce: nonce(),
         trusts_ledger: trusts_ledger(config),
         doppelganger_epochs,

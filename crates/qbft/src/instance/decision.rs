@@ -51,6 +51,7 @@ impl Instance {
         for message in std::mem::take(&mut self.round_changes).latest_after(decided) {
             self.answer(message, out);
         }
+        self.answer_wishes_after(decided, out);
     }
 
     /// Algorithm 3:17, upon a ROUND_CHANGE after the decision: send Qcommit to its source.

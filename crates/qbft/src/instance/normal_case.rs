@@ -1,7 +1,7 @@
 //! Algorithm 2: PRE_PREPARE, PREPARE and COMMIT.
 
 use super::{Instance, Prepared, Proposal, Verdict};
-use crate::{Cause, Draft, FaultKind, Kind, Message, Output};
+use crate::{Cause, Draft, FaultKind, Kind, Message, Output, Round};
 
 impl Instance {
     /// Keeps the first justified proposal of the highest round. A different one of that round is equivocation.
@@ -41,6 +41,23 @@ impl Instance {
             Verdict::Pending
         });
         true
+    }
+
+    /// In round 1, when this node's own value is accepted: broadcast PREPARE, once.
+    ///
+    /// Peers cannot tell this from a leader that has proposed another value to each node, which the algorithm tolerates. Later rounds need
+    /// a proposal, because only its justification shows that no other value may have been decided.
+    pub(super) fn upon_accepted_own_vote(&mut self, out: &mut Vec<Output>) -> bool {
+        let round = Round::FIRST;
+        let Some(value) = self.own_vote.filter(|_| self.round == round) else {
+            return false;
+        };
+        let is_due =
+            self.verdicts.get(&value) == Some(&Verdict::Accepted) && self.sent.may_send(Kind::Prepare, round);
+        if is_due {
+            self.broadcast(Draft::of_value(Kind::Prepare, round, value, Vec::new()), out);
+        }
+        is_due
     }
 
     /// Algorithm 2:3, when the value is accepted and its round is current: broadcast PREPARE, once in a round.

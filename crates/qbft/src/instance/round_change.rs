@@ -15,6 +15,9 @@ impl Instance {
                 self.prepares.keep(prepare.clone()).unwrap_or_else(|kind| blame(prepare.source, kind, out));
             }
         }
+        if message.source != self.me {
+            self.note_wish(message.source, message.round);
+        }
         self.round_changes.keep(message)
     }
 
@@ -73,7 +76,7 @@ impl Instance {
         }
     }
 
-    fn broadcast_round_change(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn broadcast_round_change(&mut self, out: &mut Vec<Output>) {
         let round = self.round;
         if !self.sent.may_send(Kind::RoundChange, round) {
             return;

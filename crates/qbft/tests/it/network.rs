@@ -148,6 +148,7 @@ impl Network {
             leaders: qbft::LeaderOrder::Rotating { offset: leader_offset },
             timer,
             role: Role::Voter,
+            shortens_repeated_turns: false,
         };
         let mut network = Network {
             config,

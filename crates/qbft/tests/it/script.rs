@@ -24,7 +24,13 @@ pub(crate) fn round(number: u64) -> Round {
 
 pub(crate) fn config(peers: usize) -> Config {
     let timer = Timer { anchor: Time(0), round_ms: Timer::CHARON_ROUND_MS, extra: Extra::None };
-    Config { peers, leaders: qbft::LeaderOrder::Rotating { offset: OFFSET }, timer, role: Role::Voter }
+    Config {
+        peers,
+        leaders: qbft::LeaderOrder::Rotating { offset: OFFSET },
+        timer,
+        role: Role::Voter,
+        shortens_repeated_turns: false,
+    }
 }
 
 /// An instance that receives its own broadcasts signed, as its caller does.

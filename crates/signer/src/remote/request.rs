@@ -174,6 +174,8 @@ fn content<'a>(signed: &'a Signed, spec: &Spec) -> Option<(Content<'a>, DomainTy
         Signed::Attestation { data, .. } => {
             (Content::Attestation { attestation: data }, DomainType::BeaconAttester, data.target.epoch)
         }
+        // Only peers send a bare root, and a signer must see the header.
+        Signed::BlockRoot { .. } => return None,
         Signed::Block(proposal) => {
             let beacon_block = Block { version: proposal.fork(), block_header: proposal.header() };
             (Content::BlockV2 { beacon_block }, DomainType::BeaconProposer, spec.epoch_of(proposal.slot()))

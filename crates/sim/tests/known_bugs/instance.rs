@@ -19,8 +19,13 @@ pub(crate) struct Node {
 impl Node {
     pub(crate) fn started(me: u8) -> Node {
         let timer = Timer { anchor: Time(0), round_ms: Timer::CHARON_ROUND_MS, extra: Extra::None };
-        let config =
-            Config { peers: 4, leaders: qbft::LeaderOrder::Rotating { offset: 3 }, timer, role: Role::Voter };
+        let config = Config {
+            peers: 4,
+            leaders: qbft::LeaderOrder::Rotating { offset: 3 },
+            timer,
+            role: Role::Voter,
+            shortens_repeated_turns: false,
+        };
         let me = PeerIndex(me);
         let mut node = Node { me, now: Time(0), instance: Instance::new(config, me) };
         node.step(Input::Start);

@@ -1,0 +1,96 @@
+//! The payload envelope of a decided block that was blinded (Gloas): the node that built it sends it after the decision, and the others
+//! sign it once it has arrived.
+
+use std::sync::Arc;
+
+use eth::{Fork, Proposal, Root, Slot};
+use qbft::PeerIndex;
+
+use super::Engine;
+use crate::kinds;
+use crate::{
+    Answer, Content, Duty, DutyFault, DutyKind, Notice, Output, PeerMessage, Question, Reason, RequestId, To,
+};
+
+impl Engine {
+    /// Sends the envelope to all peers, once, if this node has built the decided block. The caller waits until this node's signature of the
+    /// block has left, because the envelope would delay it on the uplink.
+    pub(super) fn send_payload(&mut self, duty: Duty, out: &mut Vec<Output>) {
+        if let Some(message) = self.own_payload(duty)
+            && !std::mem::replace(&mut self.duties.state(duty).whole_blocks.is_sent, true)
+        {
+            out.push(Output::SendMessage { to: To::All, message });
+        }
+    }
+
+    /// Sends the envelope of the current slot again to a peer that has connected.
+    pub(super) fn send_payload_again(&self, peer: PeerIndex, out: &mut Vec<Output>) {
+        let duty = Duty::new(self.slot_at(self.now), DutyKind::Proposer);
+        let message = self
+            .own_payload(duty)
+            .filter(|_| self.duties.get(&duty).is_some_and(|state| state.whole_blocks.is_sent));
+        out.extend(message.map(|message| Output::SendMessage { to: To::Peer(peer), message }));
+    }
+
+    fn own_payload(&self, duty: Duty) -> Option<PeerMessage> {
+        let whole = self.duties.get(&duty)?.whole_blocks.own_of(self.decided_block(duty)?)?;
+        whole.own_payload_root().map(|_| PeerMessage::Payload(Arc::clone(whole)))
+    }
+
+    fn decided_block(&self, duty: Duty) -> Option<&Arc<Proposal>> {
+        match self.decision(duty)? {
+            Content::Proposer { proposal, .. } => Some(proposal),
+            _ => None,
+        }
+    }
+
+    fn has_decided_payload(&self, duty: Duty) -> bool {
+        let whole = self.duties.get(&duty).zip(self.decided_block(duty));
+        whole.is_some_and(|(state, decided)| state.whole_blocks.whole_of(decided).is_some())
+    }
+
+    pub(super) fn payload_arrived(&mut self, from: PeerIndex, block: Arc<Proposal>, out: &mut Vec<Output>) {
+        let duty = Duty::new(block.slot(), DutyKind::Proposer);
+        if self.view().fork(duty.slot) < Fork::Gloas || self.has_decided_payload(duty) {
+            return;
+        }
+        self.duties.state(duty).whole_blocks.of_peers.entry(from).or_insert(block);
+        self.drop_false_payloads(duty, out);
+        if self.has_decided_payload(duty) {
+            self.expect_payload(Duty::new(duty.slot, DutyKind::Payload), out);
+            self.answer_payload_requests(duty.slot, out);
+        }
+    }
+
+    /// Drops the envelopes that do not belong to the decided block, and names their senders: an honest peer sends only after the decision.
+    pub(super) fn drop_false_payloads(&mut self, duty: Duty, out: &mut Vec<Output>) {
+        let Some(decided) = self.decided_block(duty).cloned() else { return };
+        self.duties.state(duty).whole_blocks.of_peers.retain(|peer, whole| {
+            let fits = decided.is_blinded_form_of(whole);
+            if !fits {
+                out.push(Output::Notice(Notice::Fault { peer: *peer, duty, why: DutyFault::WrongPayload }));
+            }
+            fits
+        });
+    }
+
+    /// Answers the validator client's request for the envelope, or holds the request until the envelope has arrived.
+    pub(super) fn ask_payload(&mut self, request: RequestId, slot: Slot, block: Root, out: &mut Vec<Output>) {
+        let duty = Duty::new(slot, DutyKind::Payload);
+        match kinds::decided_payload(self.view(), slot, block) {
+            Err(Reason::LeaderDidNotPublish) if self.now < self.window.answer_by(duty) => {
+                self.hold(duty, request, Question::Payload { slot, block }, out);
+            }
+            payload => out.push(Output::Answer {
+                request,
+                answer: payload.map_or_else(Answer::Refused, Answer::Payload),
+            }),
+        }
+    }
+
+    fn answer_payload_requests(&mut self, slot: Slot, out: &mut Vec<Output>) {
+        for (request, question) in self.duties.release(Duty::new(slot, DutyKind::Payload)) {
+            self.ask(request, question, out);
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Reports what became of a duty.
+
+use std::collections::BTreeSet;
+
+use qbft::PeerIndex;
+
+use super::Engine;
+use crate::config::share_of;
+use crate::kinds::{randao_reveal, steps};
+use crate::missed::{MissCause, Progress, miss_cause};
+use crate::state::DutyState;
+use crate::{Duty, DutyKind, DutyReport, Notice, Output, Reason, Seat, Tally};
+
+impl Engine {
+    pub(super) fn report_missed(&mut self, duty: Duty, out: &mut Vec<Output>) {
+        let Some(state) = self.duties.get(&duty) else { return };
+        let heads = state.signatures.most_roots();
+        if duty.kind == DutyKind::SyncMessage && heads > 1 {
+            out.push(Output::Notice(Notice::HeadsDiffered { duty, heads }));
+        }
+        let mut missed = BTreeSet::new();
+        for (seat, _) in state.expected().filter(|(_, done)| !done) {
+            let cause = miss_cause(duty, Some(seat), Some(state), self.progress(duty, state, seat));
+            missed.insert(cause.reason);
+            out.push(self.report(duty, state, *seat, Some(cause)));
+        }
+        out.push(Output::Notice(Notice::Closed(self.tally(duty, state, missed))));
+        if let Some(state) = self.duties.get_mut(&duty) {
+            state.close();
+        }
+    }
+
+    fn tally(&self, duty: Duty, state: &DutyState, missed: BTreeSet<Reason>) -> Tally {
+        let mut tally = Tally { duty, expected: 0, done: 0, missed, partials: vec![0; self.config.peers] };
+        for (seat, done) in state.expected() {
+            tally.expected += 1;
+            tally.done += usize::from(done);
+            for share in state.signatures.shares(seat) {
+                if let Some(count) = tally.partials.get_mut(usize::from(share.number()) - 1) {
+                    *count += 1;
+                }
+            }
+        }
+        tally
+    }
+
+    pub(super) fn report(
+        &self,
+        duty: Duty,
+        state: &DutyState,
+        seat: Seat,
+        cause: Option<MissCause<'_>>,
+    ) -> Output {
+        let participants = state.signatures.shares(&seat);
+        let is_late = |peer: &PeerIndex| state.late_peers(seat).any(|late| late == *peer);
+        let is_absent = |peer: &PeerIndex| !participants.contains(&share_of(*peer)) && !is_late(peer);
+        let absent = (0..self.config.peers).filter_map(|peer| u8::try_from(peer).ok().map(PeerIndex));
+        let absent = absent.filter(is_absent).collect();
+        let (missed, refusal) =
+            (cause.map(|cause| cause.reason), cause.and_then(|cause| cause.refusal).cloned());
+        Output::Notice(Notice::Over(DutyReport {
+            duty,
+            key: seat.key,
+            missed,
+            refusal,
+            participants,
+            absent,
+        }))
+    }
+
+    fn progress(&self, duty: Duty, state: &DutyState, seat: &Seat) -> Progress {
+        let participants = state.signatures.shares(seat);
+        Progress {
+            own_partial: participants.contains(&self.my_share()),
+            complete: state.signatures.complete(seat).is_some(),
+            randao_incomplete: randao_reveal(self.view(), duty.slot, &seat.key).is_none(),
+            duties_known: self.schedule.knows(&self.window, duty),
+            roots: state.signatures.roots(seat),
+            shares: participants.len(),
+            threshold: self.config.threshold,
+            prerequisite: steps(duty.kind).missing(self.view(), duty.slot, Some(seat)),
+            delays: self.delays(duty, Some(seat)),
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Exchanges statuses with the peers, and routes the other messages of the fast protocol.
+
+use eth::Slot;
+use qbft::{PeerIndex, Time};
+
+use super::{Engine, rollback};
+use crate::presence::STATUS_INTERVAL_MS;
+use crate::state::DutyState;
+use crate::{ClusterProtocol, Duty, DutyKind, Notice, Output, PeerMessage, PeerStatus, Protocol, To};
+
+/// What this node has last told its peers and its operator.
+#[derive(Debug, Default)]
+pub(super) struct Announced {
+    /// When the next status is due. `None` while no peer is connected.
+    pub(super) next_at: Option<Time>,
+    failed: Vec<Duty>,
+    protocol: Option<ClusterProtocol>,
+}
+
+impl Engine {
+    pub(super) fn speaks_fast(&self) -> bool {
+        self.config.rules.protocol == Protocol::Fast
+    }
+
+    /// Whether this node may use the rules that old nodes do not know.
+    pub(super) fn is_fast(&self) -> bool {
+        self.speaks_fast() && self.presence.allows_fast(self.now)
+    }
+
+    pub(super) fn peer_message(&mut self, from: PeerIndex, message: PeerMessage, out: &mut Vec<Output>) {
+        let is_in_time = message.duty().is_none_or(|duty| self.window.admits(duty, self.now));
+        if !self.speaks_fast() || !self.is_other(from) || !is_in_time {
+            return;
+        }
+        match message {
+            PeerMessage::Status(status) => {
+                self.presence.hear(from, status, self.now);
+                self.presence_changed(out);
+            }
+            PeerMessage::Skip { duty, round } if duty.kind.has_consensus() => {
+                self.join(duty, out);
+                self.drive(duty, qbft::Input::Skip { from, round }, out);
+            }
+            PeerMessage::Skip { .. } => {}
+            PeerMessage::ValueRequest { duty, hash } => self.value_requested(from, duty, hash, out),
+            PeerMessage::Value { duty, value } => self.value_arrived(duty, value, out),
+            PeerMessage::Payload(block) => self.payload_arrived(from, block, out),
+            PeerMessage::SyncHead { slot, head } => self.sync_head_claimed(from, slot, head, out),
+        }
+    }
+
+    /// Applies what has changed among the peers to the running instances.
+    pub(super) fn presence_changed(&mut self, out: &mut Vec<Output>) {
+        for duty in self.duties.waiting(DutyState::is_agreeing) {
+            self.hasten(duty, out);
+        }
+    }
+
+    /// Gives a peer that has connected this node's status.
+    pub(super) fn greet(&mut self, peer: PeerIndex, out: &mut Vec<Output>) {
+        if self.speaks_fast() {
+            self.presence.connect(peer, self.now);
+            self.announced.next_at.get_or_insert(self.now.plus_ms(STATUS_INTERVAL_MS));
+            out.push(self.status_for(peer));
+        }
+    }
+
+    /// Sends the status of each second, and reports a change of the cluster's protocol.
+    pub(super) fn announce_if_due(&mut self, out: &mut Vec<Output>) {
+        let now = self.now;
+        if self.announced.next_at.take_if(|at| *at <= now).is_none() {
+            return;
+        }
+        self.announced.failed = self.failed_duties();
+        self.announce(out);
+        // Peers become absent by their silence, which no input reports.
+        self.presence_changed(out);
+        let mut full_block_nodes: Vec<PeerIndex> = self.presence.needing_full_blocks(now).collect();
+        full_block_nodes.extend(self.config.rules.needs_full_blocks.then_some(self.config.me));
+        full_block_nodes.sort_unstable();
+        let protocol =
+            ClusterProtocol { old_peers: self.presence.surely_old(now).collect(), full_block_nodes };
+        let is_known =
+            !self.connected.is_empty() && self.presence.old(now).count() == protocol.old_peers.len();
+        if is_known && self.announced.protocol.as_ref() != Some(&protocol) {
+            self.announced.protocol = Some(protocol.clone());
+            out.push(Output::Notice(Notice::Protocol(protocol)));
+        }
+    }
+
+    /// Tells the peers at once if a request for a value has failed, or has succeeded after a failure.
+    pub(super) fn announce_failures(&mut self, out: &mut Vec<Output>) {
+        let failed = self.failed_duties();
+        if self.speaks_fast() && failed != self.announced.failed {
+            self.announced.failed = failed;
+            self.announce(out);
+        }
+    }
+
+    fn announce(&mut self, out: &mut Vec<Output>) {
+        out.extend(self.connected.iter().map(|peer| self.status_for(*peer)));
+        self.announced.next_at = (!self.connected.is_empty()).then_some(self.now.plus_ms(STATUS_INTERVAL_MS));
+    }
+
+    fn failed_duties(&self) -> Vec<Duty> {
+        let has_failed = |state: &DutyState| {
+            state.is_agreeing()
+                && state.agreement.as_ref().is_some_and(|agreement| agreement.own.has_failed())
+        };
+        self.duties.waiting(has_failed).into_iter().rev().take(PeerStatus::MOST_FAILED).collect()
+    }
+
+    fn status_for(&self, peer: PeerIndex) -> Output {
+        let status = PeerStatus {
+            votes_from: self.votes_from(),
+            failed: self.announced.failed.clone(),
+            needs_full_blocks: self.config.rules.needs_full_blocks,
+            sent_at: self.now,
+            echo: self.presence.echo(peer, self.now),
+        };
+        Output::SendMessage { to: To::Peer(peer), message: PeerMessage::Status(status) }
+    }
+
+    /// The first slot in whose instances this node votes. A node that does not know its duties begins no instance.
+    fn votes_from(&self) -> Option<Slot> {
+        let knows_duties =
+            self.schedule.knows(&self.window, Duty::new(self.slot_at(self.now), DutyKind::Attester));
+        if !knows_duties || self.rollback.own_duplicates.forbid_signing() {
+            return None;
+        }
+        match rollback::observes_until(self.config.peers, self.began, self.first_connected, &self.window) {
+            Time(i64::MAX) => None,
+            Time(..0) => Some(Slot(0)),
+            until => Some(Slot(self.slot_at(until).0.saturating_add(1))),
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! Fetches the values that votes have only named, and gives peers the values that they request.
+
+use qbft::{Draft, Hash, Kind, PeerIndex, Round, Time};
+
+use super::Engine;
+use crate::agreement::{Agreement, Reply, Search};
+use crate::state::DutyState;
+use crate::{Duty, DutyFault, DutyKind, Notice, Output, PeerMessage, To, Value};
+
+/// The time for a peer to handle a request, or for the local beacon node to answer, on top of a round trip.
+const HANDLING_MS: i64 = 30;
+
+impl Engine {
+    /// Sends a consensus message with the values that it names, and begins to search for those that this node lacks.
+    pub(super) fn send_vote(&mut self, duty: Duty, to: To, draft: Draft, out: &mut Vec<Output>) {
+        // In a round without a leader each peer has its own value, which is mostly the same.
+        let is_known = duty.kind.is_leaderless_at_first() && draft.round == Round::FIRST && self.is_fast();
+        let sends_value = draft.kind == Kind::PrePrepare && !is_known;
+        let agreement = self.agreement(duty);
+        let (values, missing) = agreement.values.named_by(&draft);
+        agreement.owes_old_peers |= !missing.is_empty();
+        out.push(Output::Send { to, duty, draft, values, sends_value });
+        missing.into_iter().for_each(|hash| self.want_value(duty, hash));
+    }
+
+    /// Plans to request the value if it is missing. The first request waits a moment if the value is probably on its way: a block from its
+    /// leader, or equal data from the local beacon node.
+    pub(super) fn want_value(&mut self, duty: Duty, hash: Hash) {
+        let (now, soon) = (self.now, self.after_a_round_trip());
+        let agreement = self.agreement(duty);
+        let is_on_its_way = match duty.kind {
+            DutyKind::Proposer => agreement.instance.proposal() != Some(hash),
+            kind => kind.is_leaderless_at_first() && agreement.own.answered_at.is_none(),
+        };
+        if agreement.values.get(&hash).is_none() {
+            agreement.requests.want(hash, if is_on_its_way { soon } else { now });
+        }
+    }
+
+    fn after_a_round_trip(&self) -> Time {
+        Time(self.now.0.saturating_add(self.presence.round_trip_ns(self.now))).plus_ms(HANDLING_MS)
+    }
+
+    /// Asks the next peer for each value whose last request has not been answered in time.
+    pub(super) fn request_values_if_due(&mut self, out: &mut Vec<Output>) {
+        let now = self.now;
+        let is_due = |state: &DutyState| state.request_deadline().is_some_and(|at| at <= now);
+        for duty in self.duties.waiting(is_due) {
+            let Agreement { requests, values, .. } = self.agreement(duty);
+            requests.retain(|hash| values.get(hash).is_none());
+            for hash in requests.due(now) {
+                self.request_value(duty, hash, out);
+            }
+        }
+    }
+
+    fn request_value(&mut self, duty: Duty, hash: Hash, out: &mut Vec<Output>) {
+        let now = self.now;
+        // A block takes its time on the peer's uplink, and a second copy would only delay the first.
+        let again_at = match duty.kind {
+            DutyKind::Proposer => Time(now.0.saturating_add(self.presence.patience_ns(now))),
+            _ => self.after_a_round_trip(),
+        };
+        let mut candidates: Vec<PeerIndex> = self.presence.speaking(now).collect();
+        let agreement = self.agreement(duty);
+        let senders = agreement.values.senders(&hash);
+        candidates.sort_by_key(|peer| senders.iter().position(|sender| sender == peer).unwrap_or(usize::MAX));
+        match agreement.requests.search(&hash, &candidates, now, again_at) {
+            Search::Ask(peer) => {
+                out.push(Output::SendMessage {
+                    to: To::Peer(peer),
+                    message: PeerMessage::ValueRequest { duty, hash },
+                });
+            }
+            Search::Unanswered(asked) => {
+                let senders = senders.into_iter().filter(|sender| asked.contains(sender)).collect();
+                out.push(Output::Notice(Notice::ValueMissing { duty, value: hash, senders }));
+            }
+            Search::Wait => {}
+        }
+    }
+
+    pub(super) fn value_requested(&mut self, from: PeerIndex, duty: Duty, hash: Hash, out: &mut Vec<Output>) {
+        let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
+        let Some(value) = agreement.values.get(&hash).cloned() else { return };
+        match agreement.requests.reply(from, hash) {
+            Reply::Send => out.push(Output::SendMessage {
+                to: To::Peer(from),
+                message: PeerMessage::Value { duty, value },
+            }),
+            Reply::Ignore => {}
+            Reply::NameAsFlooding => {
+                out.push(Output::Notice(Notice::Fault {
+                    peer: from,
+                    duty,
+                    why: DutyFault::TooManyValueRequests,
+                }));
+            }
+        }
+    }
+
+    /// Takes a value that this node has requested. Any other is dropped, since the search for it may just have ended.
+    pub(super) fn value_arrived(&mut self, duty: Duty, value: Value, out: &mut Vec<Output>) {
+        let Some(agreement) =
+            self.duties.agreement(&duty).filter(|agreement| agreement.requests.is_wanted(&value.hash))
+        else {
+            return;
+        };
+        if agreement.decided.is_some() {
+            return self.supply_decided_value(duty, value, out);
+        }
+        let namer = agreement.values.namer(&value.hash);
+        if let Err((peer, why)) = self.duties.keep(&duty, vec![value], |_| namer) {
+            return out.push(Output::Notice(Notice::Fault { peer, duty, why }));
+        }
+        self.values_completed(duty, out);
+        self.judge(duty, out);
+    }
+
+    /// Repeats this node's messages to old peers once their values have arrived. Those peers get no message without its values.
+    pub(super) fn values_completed(&mut self, duty: Duty, out: &mut Vec<Output>) {
+        if std::mem::take(&mut self.agreement(duty).owes_old_peers) {
+            for peer in self.presence.old(self.now).collect::<Vec<_>>() {
+                self.drive(duty, qbft::Input::Connected(peer), out);
+            }
+        }
+    }
+}

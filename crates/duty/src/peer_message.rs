@@ -1,0 +1,99 @@
+//! The unsigned messages of the fast protocol (docs/protocol/fast-protocol.md). Each is bound to the connection that delivers it, and
+//! only peers that speak the protocol get them.
+
+use std::sync::Arc;
+
+use eth::{Proposal, Root, Slot};
+use qbft::{Hash, PeerIndex, Round, Time};
+
+use crate::{Duty, DutyKind, Value};
+
+/// A message between two nodes that is neither a consensus vote nor a partial signature.
+#[derive(Clone, Debug)]
+pub enum PeerMessage {
+    /// The sender's state. A node sends it every second and when it changes.
+    Status(PeerStatus),
+    /// The sender would rather be in this round. It goes on voting in its current round.
+    Skip {
+        /// The instance.
+        duty: Duty,
+        /// The round.
+        round: Round,
+    },
+    /// The sender needs the value that votes have named.
+    ValueRequest {
+        /// The instance.
+        duty: Duty,
+        /// The value's hash.
+        hash: Hash,
+    },
+    /// The response to a request for a value.
+    Value {
+        /// The instance.
+        duty: Duty,
+        /// The value.
+        value: Value,
+    },
+    /// The decided block with its payload envelope, from the node that built it (Gloas). The blobs need not be sent.
+    Payload(Arc<Proposal>),
+    /// The head that the sender's sync committee members would sign, or have signed.
+    SyncHead {
+        /// The slot of their messages.
+        slot: Slot,
+        /// The head.
+        head: SyncHead,
+    },
+}
+
+impl PeerMessage {
+    /// The duty at whose end the message becomes useless. A status has none; the next one replaces it.
+    pub fn duty(&self) -> Option<Duty> {
+        match self {
+            PeerMessage::Status(_) => None,
+            PeerMessage::Skip { duty, .. }
+            | PeerMessage::ValueRequest { duty, .. }
+            | PeerMessage::Value { duty, .. } => Some(*duty),
+            PeerMessage::Payload(block) => Some(Duty::new(block.slot(), DutyKind::Payload)),
+            PeerMessage::SyncHead { slot, .. } => Some(Duty::new(*slot, DutyKind::SyncMessage)),
+        }
+    }
+}
+
+/// What a node tells a peer of itself. A false status can cost rounds, and never safety.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PeerStatus {
+    /// The first slot in whose instances the node votes. `None` while it votes in none.
+    pub votes_from: Option<Slot>,
+    /// The latest undecided duties for which its beacon nodes gave no usable value, at most [`PeerStatus::MOST_FAILED`].
+    pub failed: Vec<Duty>,
+    /// Whether its validator client signs only full blocks, so that leaders must not blind theirs.
+    pub needs_full_blocks: bool,
+    /// When it was sent, by the sender's clock.
+    pub sent_at: Time,
+    /// `sent_at` of the receiver's latest status, plus the time for which the sender has had that status. The receiver's clock is
+    /// one round trip ahead of this when the message arrives.
+    pub echo: Option<Time>,
+}
+
+impl PeerStatus {
+    /// The most duties that a status names as failed.
+    pub const MOST_FAILED: usize = 8;
+}
+
+/// A head block for sync committee messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SyncHead {
+    /// The block.
+    pub root: Root,
+    /// The block's slot, if a beacon node has announced it.
+    pub slot: Option<Slot>,
+}
+
+/// Which protocol the cluster uses, as far as this node can tell. It is the fast one while no peer is old.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClusterProtocol {
+    /// The connected peers that speak only Charon's protocol.
+    pub old_peers: Vec<PeerIndex>,
+    /// The nodes whose validator clients sign only full blocks. This node may be among them.
+    pub full_block_nodes: Vec<PeerIndex>,
+}

@@ -1,0 +1,75 @@
+//! Which head the sync committee members of this node sign when the nodes' heads differ (docs/protocol/fast-protocol.md).
+//!
+//! A validator client signs once in a slot, so the choice has to be made before it signs. Nothing here can be slashed: a wrong choice costs
+//! the messages of one slot, as no choice would.
+
+use std::collections::BTreeMap;
+
+use eth::{Root, Slot};
+use qbft::{PeerIndex, Time};
+
+use crate::SyncHead;
+
+/// The heads that the nodes would sign in one slot.
+#[derive(Debug, Default)]
+pub(crate) struct SyncHeads {
+    /// The latest head that each node has named, this node included.
+    pub(crate) claims: BTreeMap<PeerIndex, SyncHead>,
+    /// Until when this node waits for peers that have named no head yet. It is set at the first request.
+    pub(crate) patient_until: Option<Time>,
+    /// The head that this node's validator client has been given.
+    pub(crate) chosen: Option<Root>,
+}
+
+/// What a node knows when it chooses.
+pub(crate) struct Choice<'a> {
+    /// The slot of the messages.
+    pub(crate) slot: Slot,
+    /// The head of the local beacon node when the client asked.
+    pub(crate) own: SyncHead,
+    /// How many peers may still name a head.
+    pub(crate) unheard: usize,
+    pub(crate) threshold: usize,
+    pub(crate) faults: usize,
+    /// Whether a local beacon node has verified the block. `None` if none has announced it.
+    pub(crate) is_verified: &'a dyn Fn(Root) -> Option<bool>,
+    /// Whether waiting any longer would make the messages too late.
+    pub(crate) is_last_moment: bool,
+}
+
+impl SyncHeads {
+    /// The head to sign, or `None` while it is better to wait.
+    ///
+    /// Nodes that had the slot's block have signed it at once, so the others move to the newest head. A node signs a head that it does not
+    /// have only if f + 1 nodes have verified it, and never one that its own execution client has not verified yet.
+    pub(crate) fn choose(&self, choice: &Choice<'_>) -> Option<Root> {
+        let own = choice.own.root;
+        if choice.own.slot == Some(choice.slot) || self.support(own) >= choice.threshold {
+            return Some(own);
+        }
+        if self.support(own) + choice.unheard >= choice.threshold && !choice.is_last_moment {
+            return None;
+        }
+        let may_sign = |root: &Root| {
+            *root == own || (choice.is_verified)(*root).unwrap_or(self.support(*root) > choice.faults)
+        };
+        let rank = |root: &Root| (self.slot_of(*root, choice), self.support(*root), *root);
+        let roots = || self.claims.values().map(|claim| claim.root);
+        let best = roots().filter(may_sign).max_by_key(rank).unwrap_or(own);
+        let is_settled = choice.unheard == 0 && roots().max_by_key(rank) == Some(best);
+        (self.slot_of(best, choice) == choice.slot || is_settled || choice.is_last_moment).then_some(best)
+    }
+
+    fn support(&self, root: Root) -> usize {
+        self.claims.values().filter(|claim| claim.root == root).count()
+    }
+
+    /// The slot of the block. The f highest claims are left out if there are more, so that Byzantine peers cannot make an old block new.
+    fn slot_of(&self, root: Root, choice: &Choice<'_>) -> Slot {
+        let claims = self.claims.values().filter(|claim| claim.root == root);
+        let mut slots: Vec<Slot> = claims.filter_map(|claim| claim.slot).collect();
+        slots.sort_unstable();
+        let slot = slots.get(slots.len().saturating_sub(choice.faults + 1));
+        slot.map_or(Slot(0), |slot| choice.slot.min(*slot))
+    }
+}
