@@ -27,9 +27,29 @@ pub enum Class {
 /// front, so this one stands for it inside of Phalanx.
 pub(crate) const OLD_PRIORITIES: &str = "/haron/priority/2.0.0";
 
-/// The protocols of streams with many messages.
-const SHARED: [(Class, &str); 2] =
-    [(Class::Consensus, "/phalanx/consensus/1.0.0"), (Class::Partials, "/phalanx/partials/1.0.0")];
+/// The encoding of consensus messages and partial signatures that a peer reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Dialect {
+    /// Charon's, which every peer reads.
+    Charon,
+    /// That of the fast protocol (docs/protocol/fast-wire.md).
+    Fast,
+}
+
+/// The protocols of streams with many messages, in the order in which they are offered. Only Phalanx speaks them.
+const SHARED: [(Class, Dialect, &str); 4] = [
+    (Class::Consensus, Dialect::Fast, "/phalanx/consensus/2.0.0"),
+    (Class::Consensus, Dialect::Charon, "/phalanx/consensus/1.0.0"),
+    (Class::Partials, Dialect::Fast, "/phalanx/partials/2.0.0"),
+    (Class::Partials, Dialect::Charon, "/phalanx/partials/1.0.0"),
+];
+
+impl Dialect {
+    /// The dialect of a protocol whose streams carry many messages. `None` for any other protocol.
+    pub(crate) fn of_shared(protocol: &StreamProtocol) -> Option<Dialect> {
+        SHARED.into_iter().find_map(|(_, dialect, id)| (id == protocol.as_ref()).then_some(dialect))
+    }
+}
 
 impl Class {
     /// Every class.
@@ -70,20 +90,25 @@ impl Class {
         StreamProtocol::new(self.id())
     }
 
-    /// The protocol of streams that carry many small messages of the class. Only Phalanx speaks it.
-    pub(crate) fn shared_protocol(self) -> Option<StreamProtocol> {
-        SHARED.into_iter().find_map(|(class, id)| (class == self).then(|| StreamProtocol::new(id)))
+    /// The protocols of streams that carry many small messages of the class, the newest first.
+    pub(crate) fn shared_protocols(self) -> impl Iterator<Item = StreamProtocol> {
+        SHARED.into_iter().filter(move |(class, ..)| *class == self).map(|(.., id)| StreamProtocol::new(id))
+    }
+
+    /// The protocol of a stream that carries one message in that dialect.
+    pub(crate) fn protocol_in(self, dialect: Dialect) -> StreamProtocol {
+        self.shared_protocols().next().filter(|_| dialect == Dialect::Fast).unwrap_or(self.protocol())
     }
 
     /// The protocols of a running cluster.
     pub(crate) fn protocols() -> Vec<StreamProtocol> {
-        let shared = SHARED.map(|(_, id)| StreamProtocol::new(id));
+        let shared = SHARED.map(|(.., id)| StreamProtocol::new(id));
         let own = Class::ALL.map(Class::protocol).into_iter();
         own.chain(shared).chain([StreamProtocol::new(OLD_PRIORITIES)]).collect()
     }
 
     pub(crate) fn of(protocol: &StreamProtocol) -> Option<Class> {
-        let shared = SHARED.into_iter().find_map(|(class, id)| (id == protocol.as_ref()).then_some(class));
+        let shared = SHARED.into_iter().find_map(|(class, _, id)| (id == protocol.as_ref()).then_some(class));
         match protocol.as_ref() {
             OLD_PRIORITIES => Some(Class::Priorities),
             protocol => shared.or(Class::ALL.into_iter().find(|class| class.id() == protocol)),

@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use cluster::{NodeKey, NodePublicKey};
+use cluster::{GroupKey, NodeKey, NodePublicKey};
 use eth::Spec;
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
@@ -22,6 +22,8 @@ pub struct Config {
     /// A hash of the key shares. A node with other shares belongs to another cluster, even of the same operators. Added
     /// validators do not change it, because the nodes take a new lock one after another.
     pub key_shares: [u8; 32],
+    /// The cluster's validators. Bundles of partial signatures name these by a few bytes, and any others by their whole keys.
+    pub validators: Vec<GroupKey>,
     /// The chain, whose forks and sizes decide encodings.
     pub spec: Arc<Spec>,
     /// What this node reports about itself in its peer information.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duty::{ConsensusMessage, PartialSet, WatermarkQuery, WatermarkReply};
+use duty::{ConsensusMessage, PartialSet, PeerMessage, WatermarkQuery, WatermarkReply};
 use eth::SignedValidatorRegistration;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream, SelectAll};
@@ -30,6 +30,13 @@ pub enum Event {
         from: PeerIndex,
         /// The message.
         message: ConsensusMessage,
+    },
+    /// An unsigned message of the fast protocol.
+    Message {
+        /// The peer that sent it.
+        from: PeerIndex,
+        /// The message.
+        message: PeerMessage,
     },
     /// Partial signatures of the peer's own share, not verified yet.
     Partials {

@@ -46,13 +46,13 @@ pub enum PeerFault {
 }
 
 impl PeerFault {
-    /// Whether the peer is to blame. A broken connection is no fault, and other versions may know duties that this one
-    /// does not.
+    /// Whether the peer is to blame. A broken connection is no fault, and other versions may know duties and messages that
+    /// this one does not.
     pub(crate) fn is_peer_fault(&self) -> bool {
         match self {
             PeerFault::Frame { error, .. } => !matches!(error, FrameError::Io(_)),
             PeerFault::Message { reject, .. } => {
-                !matches!(reject, Reject::UnsupportedDuty(_) | Reject::DutyType(_))
+                !matches!(reject, Reject::UnsupportedDuty(_) | Reject::DutyType(_) | Reject::FrameType(_))
             }
             _ => true,
         }

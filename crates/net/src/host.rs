@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use duty::{ConsensusMessage, PartialSet, Value, WatermarkQuery, WatermarkReply};
+use duty::{ConsensusMessage, PartialSet, PeerMessage, Value, WatermarkQuery, WatermarkReply};
 use eth::{SignedValidatorRegistration, Slot};
 use libp2p::Multiaddr;
 use prometheus_client::registry::Registry;
@@ -13,7 +13,7 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use wire::charon::{self, Codec};
+use wire::charon::Codec;
 use wire::phalanx;
 
 use crate::class::Class;
@@ -26,6 +26,7 @@ use crate::limits::Limits;
 use crate::mesh::{self, Mesh};
 use crate::metrics::{Metrics, PeerReading};
 use crate::outbox::{Outbox, QueuedMessage};
+use crate::outgoing::{Content, Outgoing};
 use crate::protocol::one_way::is_among_phalanx;
 use crate::protocol::peer_info::{LocalPeerInfo, PeerInfoClient};
 use crate::protocol::priorities::Exchange;
@@ -83,7 +84,7 @@ impl Host {
     /// When the peers, the key or the limits contradict each other, or an address cannot be listened on. A peer that
     /// cannot be reached is not an error; it is dialled until it connects.
     pub async fn start(
-        config: Config,
+        mut config: Config,
         registry: &mut Registry,
     ) -> Result<(Host, mpsc::Receiver<Event>), Error> {
         require_order(&config.host.peers)?;
@@ -100,7 +101,7 @@ impl Host {
         tasks.spawn(event_reader.forward(connected.clone(), events, shutdown.clone()));
 
         let context = TaskContext {
-            codec: codec(&config),
+            codec: codec(&mut config),
             local_info: LocalPeerInfo::new(config.lock_hash, &config.about),
             priorities: Arc::new(Exchange::new(config.host.key.clone(), config.about.builder_api)),
             limits: config.host.limits,
@@ -149,18 +150,26 @@ impl Host {
         Ok((Host(Arc::new(shared)), node))
     }
 
-    /// Sends a consensus message until it expires. `message.message` must be signed, see [`charon::sign`].
-    pub fn send_consensus(&self, to: To, message: &ConsensusMessage, expires: Instant) {
-        let frame = Frame::new(&charon::encode_consensus(message));
-        self.send(Class::Consensus, self.recipients(to), frame, expires);
+    /// Sends a consensus message until it expires. `message.message` must be signed, see [`wire::charon::sign`].
+    ///
+    /// A peer of the fast protocol gets the message's own value if `sends_value` is set, and no other. An old peer gets all values, or
+    /// nothing unless [`wire::charon::can_encode`] holds.
+    pub fn send_consensus(&self, to: To, message: &ConsensusMessage, sends_value: bool, expires: Instant) {
+        let vote = Content::Vote { message: message.clone(), sends_value };
+        self.send(Class::Consensus, self.recipients(to), vote, expires);
+    }
+
+    /// Sends a message until it expires, to those of the recipients that speak the fast protocol.
+    pub fn send_message(&self, to: To, message: &PeerMessage, expires: Instant) {
+        self.send(Class::Consensus, self.recipients(to), Content::Message(message.clone()), expires);
     }
 
     /// Sends our own partial signatures until they expire.
     pub fn send_partials(&self, to: To, set: &PartialSet, expires: Instant) {
-        let frame = Frame::new(&self.0.codec.encode_partials(set));
+        let partials = Content::Partials(set.clone(), Arc::clone(&self.0.codec));
         let reads =
             |peer: &PeerIndex| !(is_among_phalanx(set.duty.kind) && self.0.roster.runs_other_program(*peer));
-        self.send(Class::Partials, self.recipients(to).filter(reads), frame, expires);
+        self.send(Class::Partials, self.recipients(to).filter(reads), partials, expires);
     }
 
     /// Sends complete registrations until they expire, to Phalanx nodes only.
@@ -172,7 +181,8 @@ impl Host {
     ) {
         for some in registrations.chunks(phalanx::registrations::MAX_COUNT) {
             let to = self.recipients(to).filter(|peer| !self.0.roster.runs_other_program(*peer));
-            self.send(Class::Registrations, to, Frame::new(&phalanx::registrations::encode(some)), expires);
+            let frame = Frame::new(&phalanx::registrations::encode(some));
+            self.send(Class::Registrations, to, Content::Encoded(frame), expires);
         }
     }
 
@@ -253,19 +263,20 @@ impl Host {
         self.0.roster.others().filter(move |peer| to == To::All || to == To::Peer(*peer))
     }
 
-    fn send(&self, class: Class, to: impl Iterator<Item = PeerIndex>, frame: Frame, expires: Instant) {
-        let now = Instant::now();
+    fn send(&self, class: Class, to: impl Iterator<Item = PeerIndex>, content: Content, expires: Instant) {
+        let (outgoing, now) = (Outgoing::new(content), Instant::now());
         for peer in to {
             let Some(outbox) = self.0.outboxes.get(&(peer, class)) else { continue };
-            let dropped = outbox.push(QueuedMessage { frame: frame.clone(), expires }, now);
+            let dropped = outbox.push(QueuedMessage { outgoing: outgoing.clone(), expires }, now);
             self.0.metrics.count_dropped(self.0.roster.name(peer), class, dropped);
         }
     }
 }
 
-fn codec(config: &Config) -> Arc<Codec> {
+fn codec(config: &mut Config) -> Arc<Codec> {
     let keys = config.host.peers.iter().map(|peer| peer.public_key).collect();
-    Arc::new(Codec::new(keys, Arc::clone(&config.spec)))
+    let validators = std::mem::take(&mut config.validators);
+    Arc::new(Codec::new(keys, Arc::clone(&config.spec)).with_validators(validators))
 }
 
 /// What the tasks that serve peers share.

@@ -1,8 +1,8 @@
 //! The network between the nodes of a cluster, over libp2p.
 //!
 //! ```text
-//!   node ── send_consensus, send_partials ──► Outbox per (peer, class) ──► PeerSender ──┐
-//!     ▲                                        bounded, expires                         │ a stream for each message; small
+//!   node ── votes, messages, partials ──────► Outbox per (peer, class) ──► PeerSender ──┐
+//!     ▲                                        bounded, expires            encodes      │ a stream for each message; small
 //!     │                                                                                 ▼ ones to Phalanx nodes share one
 //!   Event ◄── queues per (peer, class) ◄── Decoder ◄── MessageReceiver ◄──────────── streams
 //!             bounded, read in turn         verifies     frame, deadline,               │
@@ -16,7 +16,8 @@
 //! the verification of partial signatures (`bls`), cluster files (`cluster`).
 //!
 //! **Terms.** A [`Class`] of messages is a protocol with its own queues. A *slot* is one of the streams that a peer may
-//! have open to this node. A [`PeerFault`] is what a peer did wrong; it is reported to the node, never returned as an error.
+//! have open to this node. A *dialect* is the encoding that a peer reads on its present connection: Charon's, or that of the fast protocol.
+//! A [`PeerFault`] is what a peer did wrong; it is reported to the node, never returned as an error.
 //!
 //! **Read next:** [`Host`], then `receive.rs`, `mesh.rs` and `streams.rs`.
 
@@ -44,6 +45,7 @@ mod mesh;
 mod metrics;
 mod multiplexer;
 mod outbox;
+mod outgoing;
 mod peer_name;
 mod protocol;
 mod rate_limit;

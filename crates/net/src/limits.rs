@@ -41,8 +41,8 @@ pub struct Limits {
     /// Queued messages per peer and message class. When the queue is full, the message that expires first is dropped.
     /// The limit is high because validator clients may send each selection and each exit of a large cluster separately.
     pub outbox_messages: usize,
-    /// Bytes of queued messages per peer and message class. When the queue is full, the message that expires first is
-    /// dropped.
+    /// Bytes of queued messages per peer and message class, counted with all values that they name. When the queue is full, the message
+    /// that expires first is dropped.
     pub outbox_bytes: usize,
     /// Messages sent in parallel per peer and message class.
     pub parallel_sends: usize,

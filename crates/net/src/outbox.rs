@@ -10,12 +10,12 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::frame::Frame;
+use crate::outgoing::Outgoing;
 
 /// A message with the time until which it is useful.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct QueuedMessage {
-    pub(crate) frame: Frame,
+    pub(crate) outgoing: Outgoing,
     pub(crate) expires: Instant,
 }
 
@@ -43,7 +43,7 @@ struct Limit {
 #[derive(Default)]
 struct Queue {
     /// Ordered by expiry, then by arrival.
-    messages: BTreeMap<(Instant, u64), Frame>,
+    messages: BTreeMap<(Instant, u64), Outgoing>,
     /// The number of the next message.
     next: u64,
     bytes: usize,
@@ -93,16 +93,16 @@ impl Queue {
         self.messages.len() > limit.messages || self.bytes > limit.bytes
     }
 
-    fn push(&mut self, QueuedMessage { frame, expires }: QueuedMessage) {
-        self.bytes += frame.len();
-        self.messages.insert((expires, self.next), frame);
+    fn push(&mut self, QueuedMessage { outgoing, expires }: QueuedMessage) {
+        self.bytes += outgoing.weight();
+        self.messages.insert((expires, self.next), outgoing);
         self.next += 1;
     }
 
     fn pop(&mut self) -> Option<QueuedMessage> {
-        let ((expires, _), frame) = self.messages.pop_first()?;
-        self.bytes -= frame.len();
-        Some(QueuedMessage { frame, expires })
+        let ((expires, _), outgoing) = self.messages.pop_first()?;
+        self.bytes -= outgoing.weight();
+        Some(QueuedMessage { outgoing, expires })
     }
 
     fn drop_expired(&mut self, now: Instant) -> u64 {
@@ -120,15 +120,19 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::class::Dialect;
+    use crate::frame::Frame;
+    use crate::outgoing::Content;
 
     fn message(byte: u8, expires: Instant) -> QueuedMessage {
-        QueuedMessage { frame: Frame::new(&[byte; 9]), expires }
+        QueuedMessage { outgoing: Outgoing::new(Content::Encoded(Frame::new(&[byte; 9]))), expires }
     }
 
     fn first_byte(popped: Option<QueuedMessage>) -> u8 {
         let mut written = Vec::new();
         let message = popped.expect("the queue holds a message");
-        futures::executor::block_on(message.frame.write(&mut written)).expect("a vector takes all");
+        let frame = message.outgoing.quick_frame(Dialect::Charon).expect("it is encoded already");
+        futures::executor::block_on(frame.write(&mut written)).expect("a vector takes all");
         written[1]
     }
 

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use futures::AsyncWriteExt;
 use qbft::PeerIndex;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use crate::class::Class;
+use crate::class::{Class, Dialect};
 use crate::decode::Decoder;
 use crate::fault::PeerFault;
 use crate::frame::{self, Budget, FrameError, Received};
@@ -58,9 +58,9 @@ impl MessageReceiver {
             return;
         };
         let _counted = self.decoder.metrics.stream(roster.name(from), class, "inbound");
-        let handled = match class.shared_protocol() == Some(protocol) {
-            true => self.handle_all(from, class, &mut stream).await,
-            false => self.handle(from, class, &mut stream).await,
+        let handled = match Dialect::of_shared(&protocol) {
+            Some(dialect) => self.handle_all(from, (class, dialect), &mut stream).await,
+            None => self.handle(from, class, &mut stream).await,
         };
         if let Err(fault) = handled {
             self.decoder.report_fault(from, fault);
@@ -69,29 +69,39 @@ impl MessageReceiver {
     }
 
     /// Handles the messages of a shared stream one after the other, so that a peer that sends too many is slowed down.
+    ///
+    /// A stream of the fast protocol may have one large message instead of many small ones.
     async fn handle_all(
         &self,
         from: PeerIndex,
-        class: Class,
+        (class, dialect): (Class, Dialect),
         stream: &mut libp2p::Stream,
     ) -> Result<(), PeerFault> {
         let budget = self.budgets.get(&from).ok_or(PeerFault::Overrun(class))?;
         let broken = |error| PeerFault::Frame { class, error };
+        let mut first_limit = (dialect == Dialect::Fast).then(|| class.frame_limit(&self.limits));
         while let Some(first) = frame::first_byte(stream).await.map_err(broken)? {
             let deadline = Instant::now() + self.limits.receive_deadline;
-            let reading = frame::read_after(first, stream, shared_stream::LARGEST, budget);
-            let received = self.read(from, class, deadline, reading).await?;
+            let limit = first_limit.take().unwrap_or(shared_stream::LARGEST);
+            let received =
+                self.read(from, class, deadline, frame::read_after(first, stream, limit, budget)).await?;
+            let is_large = received.bytes.len() > shared_stream::LARGEST;
             let handled = match class {
                 Class::Consensus => {
-                    timeout_at(deadline, receive_consensus(&self.decoder, from, received)).await
+                    timeout_at(deadline, receive_consensus(&self.decoder, from, dialect, received)).await
                 }
-                _ => timeout_at(deadline, receive_partials(&self.decoder, from, received)).await,
+                _ => timeout_at(deadline, receive_partials(&self.decoder, from, dialect, received)).await,
             };
             // The next message may be a good one.
             if let Err(fault) = handled.unwrap_or(Err(PeerFault::Overrun(class))) {
                 self.decoder.report_fault(from, fault);
             }
+            if is_large {
+                break;
+            }
         }
+        // Closing tells the peer that its messages were read. A failure means that the peer is gone.
+        let _ = timeout(self.limits.receive_deadline, stream.close()).await;
         Ok(())
     }
 
@@ -122,8 +132,8 @@ impl MessageReceiver {
         let decoder = &self.decoder;
         let handling = async {
             match class {
-                Class::Consensus => receive_consensus(decoder, from, received).await?,
-                Class::Partials => receive_partials(decoder, from, received).await?,
+                Class::Consensus => receive_consensus(decoder, from, Dialect::Charon, received).await?,
+                Class::Partials => receive_partials(decoder, from, Dialect::Charon, received).await?,
                 Class::Registrations => receive_registrations(decoder, from, received).await?,
                 Class::PeerInfo => peer_info::respond(&self.local_info, stream).await,
                 Class::Priorities => {

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{AsyncReadExt, AsyncWriteExt};
+use futures::{AsyncReadExt, AsyncWriteExt, FutureExt};
 use libp2p::core::upgrade::NegotiationError;
 use libp2p::{PeerId, Stream};
 use qbft::PeerIndex;
@@ -14,13 +14,13 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::class::Class;
+use crate::class::{Class, Dialect};
 use crate::event::ConnectedPeers;
 use crate::frame::Frame;
 use crate::limits::Limits;
-use crate::metrics::{Metrics, StreamGuard};
+use crate::metrics::Metrics;
 use crate::outbox::{Outbox, QueuedMessage};
-use crate::shared_stream::{Outcome, SharedStream};
+use crate::shared_stream::{Accepted, Outcome, SharedStream};
 use crate::streams::{Control, OpenError};
 use crate::ticket_lock::{LockTicket, TicketLock};
 
@@ -41,14 +41,9 @@ pub(crate) enum SendError {
 }
 
 impl SendError {
-    /// Whether to retry. An unconfirmed message has probably arrived, unless the peer has reconnected since: then the
-    /// old connection may have been dead.
-    fn is_worth_a_retry(&self, has_reconnected: bool) -> bool {
-        match self {
-            SendError::Open(OpenError::Unsupported) => false,
-            SendError::Unconfirmed => has_reconnected,
-            _ => true,
-        }
+    /// Whether to retry on the same connection. An unconfirmed message has probably arrived.
+    fn is_worth_a_retry(&self) -> bool {
+        !matches!(self, SendError::Open(OpenError::Unsupported) | SendError::Unconfirmed)
     }
 
     /// The reason in the metrics.
@@ -69,7 +64,7 @@ pub(crate) struct PeerSender {
     pub(crate) class: Class,
     pub(crate) limits: Limits,
     pub(crate) outbox: Arc<Outbox>,
-    /// Large messages are written in this order.
+    /// Large messages in Charon's dialect are written in this order.
     pub(crate) write_order: TicketLock,
     pub(crate) control: Control,
     pub(crate) connected: watch::Receiver<ConnectedPeers>,
@@ -95,108 +90,137 @@ impl PeerSender {
         let mut shared = SharedStream::default();
         loop {
             let slot = Arc::clone(&slots).acquire_owned().await.expect("the semaphore is never closed");
-            let message = self.next_message(&mut shared).await;
-            let (bytes, begun) = (message.frame.len(), Instant::now());
-            let message = match shared.write(message, self.limits.send_deadline).await {
-                Outcome::NeedsItsOwn(message) => message,
-                Outcome::Written => {
-                    self.metrics.sent(&self.name, self.class, bytes, begun.elapsed());
-                    continue;
-                }
-                Outcome::Broken(messages) => {
-                    self.send_again(messages);
-                    continue;
-                }
-            };
+            let (message, session) = self.next_message(&mut shared).await;
+            let dialect = shared.dialect();
+            let Some(message) = self.write_shared(&mut shared, message).await else { continue };
             // Take the ticket here, because the spawned tasks run in any order.
-            let ticket = self.write_order.ticket(message.frame.len());
+            let ticket = self.ticket(&message, dialect);
             let sender = self.clone();
             tasks.spawn(async move {
                 let shutdown = sender.shutdown.clone();
-                shutdown.run_until_cancelled(sender.deliver(message, ticket)).await;
+                shutdown.run_until_cancelled(sender.deliver(message, (session, dialect), ticket)).await;
                 drop(slot);
             });
         }
     }
 
-    /// The next message that has not expired, as soon as there is one and the peer is connected.
-    async fn next_message(&self, shared: &mut SharedStream) -> QueuedMessage {
+    /// The next message that has not expired and the peer's session, as soon as there is one and the peer is connected.
+    async fn next_message(&self, shared: &mut SharedStream) -> (QueuedMessage, u64) {
         let mut connected = self.connected.clone();
         loop {
             let session = self.session(&connected.borrow_and_update());
             if let Some(session) = session {
-                self.send_again(shared.renew(session, self.open_shared()).await);
+                if shared.needs_offer(session) {
+                    // An offer on a dead connection must not hold up the peer's next session.
+                    let ended = connected.wait_for(|now| self.session(now) != Some(session));
+                    tokio::select! {
+                        result = self.offer_shared() => self.send_again(shared.offered(result)),
+                        true = ended.map(|ended| ended.is_ok()) => continue,
+                    }
+                }
                 let (message, expired) = self.outbox.pop(Instant::now());
                 self.metrics.count_lost(&self.name, self.class, "expired", expired);
                 if let Some(message) = message {
-                    return message;
+                    return (message, session);
                 }
-                tokio::select! {
-                    () = self.outbox.arrived() => {}
-                    Ok(()) = connected.changed() => {}
-                }
-            } else {
-                if !self.outbox.is_empty() {
-                    // If the channel is full, a dial has been requested already.
-                    let _ = self.dial_requests.try_send(self.peer);
-                }
-                tokio::select! {
-                    () = self.outbox.arrived() => {}
-                    Ok(()) = connected.changed() => {}
-                }
+            } else if !self.outbox.is_empty() {
+                // If the channel is full, a dial has been requested already.
+                let _ = self.dial_requests.try_send(self.peer);
+            }
+            tokio::select! {
+                () = self.outbox.arrived() => {}
+                Ok(()) = connected.changed() => {}
+                () = shared.offer_is_due(), if session.is_some() => {}
             }
         }
     }
 
+    /// Writes the message to the shared stream. Returns it if it needs a stream of its own.
+    async fn write_shared(&self, shared: &mut SharedStream, message: QueuedMessage) -> Option<QueuedMessage> {
+        if !message.outgoing.exists_in(shared.dialect()) {
+            shared.withhold(message);
+            return None;
+        }
+        let Some(frame) = message.outgoing.quick_frame(shared.dialect()) else { return Some(message) };
+        let begun = Instant::now();
+        match shared.write(message, &frame, self.limits.send_deadline).await {
+            Outcome::NeedsItsOwn(message) => return Some(message),
+            Outcome::Written => self.metrics.sent(&self.name, self.class, frame.len(), begun.elapsed()),
+            Outcome::Broken(messages) => self.send_again(messages),
+        }
+        None
+    }
+
     /// Puts back messages that may not have arrived.
-    fn send_again(&self, messages: Vec<QueuedMessage>) {
-        for message in messages {
+    fn send_again(&self, messages: impl IntoIterator<Item = QueuedMessage>) {
+        for message in messages.into_iter().filter(|message| message.outgoing.is_repeated()) {
             let dropped = self.outbox.push(message, Instant::now());
             self.metrics.count_dropped(&self.name, self.class, dropped);
         }
     }
 
-    /// A stream for many messages, if the peer takes one.
-    async fn open_shared(&self) -> Option<(Stream, StreamGuard)> {
-        let shared = self.class.shared_protocol()?;
-        // With a second protocol on offer, the peer's answer to the first is awaited.
-        let opened = self.control.open(self.id, vec![shared.clone(), self.class.protocol()]).await;
-        let (_, stream) = opened.ok().filter(|(protocol, _)| *protocol == shared)?;
-        Some((stream, self.metrics.stream(&self.name, self.class, "outbound")))
+    /// Offers a stream for many messages. The peer's answer shows its dialect.
+    async fn offer_shared(&self) -> Result<Accepted, OpenError> {
+        let mut protocols: Vec<_> = self.class.shared_protocols().collect();
+        if protocols.is_empty() {
+            return Err(OpenError::Unsupported);
+        }
+        // The peer's answer is awaited for every protocol on offer but the last.
+        protocols.push(self.class.protocol());
+        let (protocol, stream) = self.control.open(self.id, protocols).await?;
+        let dialect = Dialect::of_shared(&protocol).ok_or(OpenError::Unsupported)?;
+        Ok((dialect, stream, self.metrics.stream(&self.name, self.class, "outbound")))
     }
 
-    /// Sends the message, after the tickets before its own. The ticket is released when the message is written or given
-    /// up.
-    async fn deliver(&self, message: QueuedMessage, mut ticket: Option<LockTicket>) {
-        let mut connected = self.connected.clone();
+    /// A place in the order of large messages. The fast dialect has no such order: its votes do not carry the proposal again, and a
+    /// proposal must not wait for a payload or another duty's value.
+    fn ticket(&self, message: &QueuedMessage, dialect: Dialect) -> Option<LockTicket> {
+        self.write_order.ticket(if dialect == Dialect::Charon { message.outgoing.weight() } else { 0 })
+    }
+
+    /// Sends the message on a stream of its own, after the tickets before its own. The ticket is released when the message is written or
+    /// given up. If the session ends, the message returns to the queue, because the peer may read another dialect in the next one.
+    async fn deliver(
+        &self,
+        message: QueuedMessage,
+        (session, mut dialect): (u64, Dialect),
+        mut ticket: Option<LockTicket>,
+    ) {
+        let has_ended = || self.session(&self.connected.borrow()) != Some(session);
         for attempt in 1..=ATTEMPTS {
-            let here = connected.wait_for(|connected| connected.contains_key(&self.peer));
-            let Ok(Ok(session)) =
-                timeout_at(message.expires, here).await.map(|here| here.map(|here| self.session(&here)))
-            else {
-                return self.metrics.count_lost(&self.name, self.class, "expired", 1);
-            };
+            let Some(frame) = message.outgoing.frame(dialect).await else { return };
             if let Some(ticket) = &mut ticket
                 && timeout_at(message.expires, ticket.acquire()).await.is_err()
             {
                 return self.metrics.count_lost(&self.name, self.class, "expired", 1);
             }
+            if has_ended() {
+                return self.send_again([message]);
+            }
             let begun = Instant::now();
             let deadline = message.expires.min(begun + self.limits.send_deadline);
-            let Err(error) = self.send(&message.frame, &mut ticket, deadline).await else {
-                return self.metrics.sent(&self.name, self.class, message.frame.len(), begun.elapsed());
+            let Err(error) = self.send(&frame, dialect, &mut ticket, deadline).await else {
+                return self.metrics.sent(&self.name, self.class, frame.len(), begun.elapsed());
             };
             tracing::debug!(peer = self.name, topic = self.class.name(), attempt, %error, "send failed");
-            let has_reconnected = self.session(&connected.borrow()) != session;
+            if has_ended() {
+                return self.send_again([message]);
+            }
+            // An old program can take the peer's place so quickly that no new session begins.
+            let is_old_now =
+                dialect == Dialect::Fast && matches!(error, SendError::Open(OpenError::Unsupported));
             if attempt == ATTEMPTS
                 || Instant::now() >= message.expires
-                || !error.is_worth_a_retry(has_reconnected)
+                || !(is_old_now || error.is_worth_a_retry())
             {
                 return self.metrics.count_lost(&self.name, self.class, error.reason(), 1);
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
+            match is_old_now {
+                true => dialect = Dialect::Charon,
+                false => tokio::time::sleep(RETRY_PAUSE).await,
+            }
             // An unwritten message keeps its ticket. One that was written without success needs a new one.
-            ticket = ticket.or_else(|| self.write_order.ticket(message.frame.len()));
+            ticket = ticket.or_else(|| self.ticket(&message, dialect));
         }
     }
 
@@ -207,10 +231,11 @@ impl PeerSender {
     async fn send(
         &self,
         frame: &Frame,
+        dialect: Dialect,
         ticket: &mut Option<LockTicket>,
         deadline: Instant,
     ) -> Result<(), SendError> {
-        let opening = self.control.open(self.id, vec![self.class.protocol()]);
+        let opening = self.control.open(self.id, vec![self.class.protocol_in(dialect)]);
         let (_, mut stream) = timeout_at(deadline, opening).await.map_err(|_| SendError::Timeout)??;
         let _counted = self.metrics.stream(&self.name, self.class, "outbound");
         let writing = async {

@@ -7,8 +7,11 @@ use std::time::Duration;
 use libp2p::Stream;
 use tokio::time::{Instant, timeout};
 
+use crate::class::Dialect;
+use crate::frame::Frame;
 use crate::metrics::StreamGuard;
 use crate::outbox::QueuedMessage;
+use crate::streams::OpenError;
 
 /// The largest frame on a shared stream, in bytes. Larger ones have streams of their own, so that they hold up no others.
 pub(crate) const LARGEST: usize = 16 << 10;
@@ -19,19 +22,29 @@ const KEPT: Duration = Duration::from_secs(20);
 /// The most messages that are kept.
 const KEPT_MESSAGES: usize = 4096;
 
-/// A peer that ends a stream sooner gets no other one in its session.
+/// A stream that has lasted this long is replaced at once when it breaks.
 const SHORTEST: Duration = Duration::from_secs(5);
+
+/// The pause before the next stream, if one could not be opened or has ended early. Statuses must go on before the peer misses two.
+const REOPEN_PAUSE: Duration = Duration::from_millis(500);
 
 /// The stream to one peer for one message class.
 #[derive(Default)]
 pub(crate) struct SharedStream {
-    /// The peer's session when it was last opened.
+    /// The peer's session that the other fields are about.
     session: Option<u64>,
-    /// None if the peer wants a stream for each message.
+    /// `None` until the peer has answered an offer in this session.
+    dialect: Option<Dialect>,
+    /// `None` while each message needs a stream of its own.
     open: Option<Open>,
+    /// When to offer a stream. `None` while one is open, or if the peer wants none.
+    offer_at: Option<Instant>,
     /// What was written last, oldest first. If the stream breaks, it may not have arrived.
     written: VecDeque<(Instant, QueuedMessage)>,
 }
+
+/// A stream that the peer has accepted, and its dialect.
+pub(crate) type Accepted = (Dialect, Stream, StreamGuard);
 
 struct Open {
     stream: Stream,
@@ -40,53 +53,93 @@ struct Open {
 }
 
 impl SharedStream {
-    /// Opens a stream if the peer's session is a new one. Returns what the last session may have lost.
-    pub(crate) async fn renew(
-        &mut self,
-        session: u64,
-        opening: impl Future<Output = Option<(Stream, StreamGuard)>>,
-    ) -> Vec<QueuedMessage> {
-        if self.session == Some(session) {
-            return Vec::new();
+    /// Whether to offer the peer a stream now. Another program may answer in a new session, so nothing is known of it then.
+    pub(crate) fn needs_offer(&mut self, session: u64) -> bool {
+        if self.session.replace(session) != Some(session) {
+            (self.dialect, self.open, self.offer_at) = (None, None, Some(Instant::now()));
         }
-        self.session = Some(session);
-        let open = |(stream, counted)| Open { stream, since: Instant::now(), _counted: counted };
-        self.open = opening.await.map(open);
-        self.written.drain(..).map(|(_, message)| message).collect()
+        self.offer_at.is_some_and(|at| at <= Instant::now())
     }
 
-    /// Writes a small message.
-    pub(crate) async fn write(&mut self, message: QueuedMessage, deadline: Duration) -> Outcome {
-        let Some(open) = self.open.as_mut().filter(|_| message.frame.len() <= LARGEST) else {
+    /// Waits until the next offer is due, which may be never.
+    pub(crate) fn offer_is_due(&self) -> impl Future<Output = ()> + use<> {
+        let at = self.offer_at;
+        async move {
+            match at {
+                Some(at) => tokio::time::sleep_until(at).await,
+                None => std::future::pending().await,
+            }
+        }
+    }
+
+    /// Takes the result of an offer. Returns the messages that may not have arrived before.
+    pub(crate) fn offered(&mut self, result: Result<Accepted, OpenError>) -> Vec<QueuedMessage> {
+        self.offer_at = None;
+        match result {
+            Ok((dialect, stream, counted)) => {
+                self.dialect = Some(dialect);
+                self.open = Some(Open { stream, since: Instant::now(), _counted: counted });
+            }
+            Err(OpenError::Unsupported) => self.dialect = Some(Dialect::Charon),
+            // This says nothing of the peer. If it got no statuses for the rest of the session, it would keep to the old protocol.
+            Err(_) => self.offer_at = Some(Instant::now() + REOPEN_PAUSE),
+        }
+        self.take_written()
+    }
+
+    /// The dialect in which to send now. Until the peer has answered, it is the one that every peer reads.
+    pub(crate) fn dialect(&self) -> Dialect {
+        self.dialect.unwrap_or(Dialect::Charon)
+    }
+
+    /// Drops a message that does not exist in that dialect, or keeps it for the next offer if the peer has not answered yet.
+    pub(crate) fn withhold(&mut self, message: QueuedMessage) {
+        if self.dialect.is_none() {
+            self.keep(message, Instant::now());
+        }
+    }
+
+    /// Writes the frame of a small message.
+    pub(crate) async fn write(
+        &mut self,
+        message: QueuedMessage,
+        frame: &Frame,
+        deadline: Duration,
+    ) -> Outcome {
+        let Some(open) = self.open.as_mut().filter(|_| frame.len() <= LARGEST) else {
             return Outcome::NeedsItsOwn(message);
         };
         let begun = Instant::now();
-        if matches!(timeout(deadline, message.frame.write(&mut open.stream)).await, Ok(Ok(()))) {
+        if matches!(timeout(deadline, frame.write(&mut open.stream)).await, Ok(Ok(()))) {
             self.keep(message, begun);
             return Outcome::Written;
         }
-        if open.since.elapsed() >= SHORTEST {
-            // A circuit through a relay, for instance, has made way for a direct connection.
-            self.session = None;
-        }
-        self.open = None;
-        Outcome::Broken(self.written.drain(..).map(|(_, message)| message).chain([message]).collect())
+        // After a long time, a circuit through a relay may have made way for a direct connection.
+        let pause = if open.since.elapsed() >= SHORTEST { Duration::ZERO } else { REOPEN_PAUSE };
+        (self.open, self.offer_at) = (None, Some(Instant::now() + pause));
+        Outcome::Broken(self.take_written().into_iter().chain([message]).collect())
     }
 
     fn keep(&mut self, message: QueuedMessage, now: Instant) {
-        self.written.push_back((now, message));
+        if message.outgoing.is_repeated() {
+            self.written.push_back((now, message));
+        }
         while self.written.len() > KEPT_MESSAGES
             || self.written.front().is_some_and(|(written, _)| *written + KEPT < now)
         {
             self.written.pop_front();
         }
     }
+
+    fn take_written(&mut self) -> Vec<QueuedMessage> {
+        self.written.drain(..).map(|(_, message)| message).collect()
+    }
 }
 
 /// What became of a message.
 pub(crate) enum Outcome {
     Written,
-    /// It is large, or the peer takes no shared stream.
+    /// It is large, or no shared stream is open.
     NeedsItsOwn(QueuedMessage),
     /// The stream broke. None of these may have arrived.
     Broken(Vec<QueuedMessage>),

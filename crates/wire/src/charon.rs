@@ -17,32 +17,37 @@ mod versioned;
 
 use std::sync::{Arc, Mutex};
 
-use cluster::NodePublicKey;
+use cluster::{GroupKey, NodePublicKey};
 use eth::Spec;
 
 use crate::share_map::ShareMap;
 
 pub use any::string_any;
+pub(crate) use consensus::duty_kind;
 #[cfg(feature = "fuzzing")]
 pub(crate) use consensus::envelope;
-pub use consensus::{duty_encoding, encode as encode_consensus, sign};
+pub use consensus::{can_encode, duty_encoding, encode as encode_consensus, sign};
+pub(crate) use duties::sync_committee::checked_subcommittee;
 pub use partials::DecodedPartials;
-pub(crate) use partials::{read_set, write_set};
+pub(crate) use partials::{read_set, signed_kind, write_set};
 pub use peer_info::{PeerInfo, timestamp};
 pub(crate) use peer_info::{SuiteVersion, shortened};
 pub use priorities::{MAX_PRIORITY_BYTES, encode_priorities, peer_id, sign_priorities};
 pub use proto::Timestamp;
 pub(crate) use values::{MAX_ENTRIES, group_key};
 pub use values::{encode_set, hash as hash_encoding, value};
+pub(crate) use versioned::fork_of_block;
 
 /// Encodes and decodes the messages of one cluster on one chain.
 ///
 /// It caches verified messages and decoded values, because messages return in justifications and values in every
 /// message that names them.
 pub struct Codec {
-    peers: Vec<NodePublicKey>,
-    shares: ShareMap<qbft::PeerIndex>,
-    spec: Arc<Spec>,
+    pub(crate) peers: Vec<NodePublicKey>,
+    pub(crate) shares: ShareMap<qbft::PeerIndex>,
+    pub(crate) spec: Arc<Spec>,
+    /// In ascending order, so that a key is found by its first bytes.
+    pub(crate) validators: Vec<GroupKey>,
     cache: Mutex<cache::Cache>,
 }
 
@@ -50,6 +55,14 @@ impl Codec {
     /// A codec for the cluster with these node keys, in the order of the lock.
     pub fn new(peers: Vec<NodePublicKey>, spec: Arc<Spec>) -> Codec {
         let shares = ShareMap::by_position(peers.len());
-        Codec { peers, shares, spec, cache: Mutex::default() }
+        Codec { peers, shares, spec, validators: Vec::new(), cache: Mutex::default() }
+    }
+
+    /// The codec with the cluster's validators, which bundles of partial signatures name by the first bytes of their keys.
+    pub fn with_validators(self, validators: impl IntoIterator<Item = GroupKey>) -> Codec {
+        let mut validators: Vec<GroupKey> = validators.into_iter().collect();
+        validators.sort_unstable();
+        validators.dedup();
+        Codec { validators, ..self }
     }
 }

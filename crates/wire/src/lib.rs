@@ -3,7 +3,7 @@
 //! | module | messages |
 //! |---|---|
 //! | [`charon`] | those of a running cluster that Charon reads too: consensus, partial signatures, priorities, peer information |
-//! | [`phalanx`] | those that only Phalanx nodes exchange: the rollback check, registrations |
+//! | [`phalanx`] | those that only Phalanx nodes exchange: the fast protocol, the rollback check, registrations |
 //! | [`ceremony`] | those of a key ceremony |
 //!
 //! A decoder takes untrusted bytes, and returns a [`Reject`] when they are invalid.

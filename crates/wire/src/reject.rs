@@ -61,6 +61,15 @@ pub enum Reject {
     /// The message names a hash, but does not contain its value.
     #[error("the value of hash {0:?} is missing")]
     MissingValue(Hash),
+    /// A value is not the one that its message names.
+    #[error("the value does not have the hash that was claimed for it")]
+    ValueHash,
+    /// A message of the fast protocol has a type that only a later version can know.
+    #[error("unknown type {0} of a message of the fast protocol")]
+    FrameType(u8),
+    /// A bundle names a validator by bytes with which no key of this node's lock begins, or more than one.
+    #[error("it does not name a validator of this node's cluster lock")]
+    UnknownValidator,
     /// A set without entries.
     #[error("the set is empty")]
     EmptySet,

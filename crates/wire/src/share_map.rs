@@ -50,8 +50,12 @@ impl<P: Ord + Copy> ShareMap<P> {
     /// # Errors
     /// [`BindFault::UnknownPeer`] and [`BindFault::ForeignShare`]; the sender is at fault.
     pub fn bind_sender(&self, sender: P, claimed: i64) -> Result<ShareIndex, BindFault> {
-        let own = self.0.get(&sender).ok_or(BindFault::UnknownPeer)?;
-        if i64::from(own.number()) == claimed { Ok(*own) } else { Err(BindFault::ForeignShare { claimed }) }
+        let own = self.share_of(sender)?;
+        if i64::from(own.number()) == claimed { Ok(own) } else { Err(BindFault::ForeignShare { claimed }) }
+    }
+
+    pub(crate) fn share_of(&self, sender: P) -> Result<ShareIndex, BindFault> {
+        self.0.get(&sender).copied().ok_or(BindFault::UnknownPeer)
     }
 }
 

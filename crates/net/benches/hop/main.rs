@@ -69,7 +69,7 @@ async fn there_and_back(node: &mut Node, from: u64) -> Vec<Duration> {
 
 fn answer(node: &Node, from: u8, slot: u64) {
     let expires = Instant::now() + Duration::from_secs(20);
-    node.host.send_consensus(To::Peer(PeerIndex(1 - from)), &samples::prepare(from, slot), expires);
+    node.host.send_consensus(To::Peer(PeerIndex(1 - from)), &samples::prepare(from, slot), true, expires);
 }
 
 async fn next(node: &mut Node) -> ConsensusMessage {

@@ -1,29 +1,39 @@
 //! Receives the messages that get no response: consensus messages and sets of partial signatures (docs/protocol/wire.md 4 and 5),
 //! and between Phalanx nodes the registrations that change fee recipients (docs/protocol/registrations.md).
 //!
-//! Charon opens a stream for each consensus message and each set; Phalanx nodes share a stream between small ones.
+//! Charon opens a stream for each consensus message and each set; Phalanx nodes share a stream between small ones, and
+//! may use the encodings of the fast protocol (docs/protocol/fast-wire.md).
 
 use duty::DutyKind;
 use qbft::PeerIndex;
 use wire::charon::Codec;
+use wire::phalanx::is_vote;
 use wire::phalanx::registrations::decode;
 
-use crate::class::Class;
+use crate::class::{Class, Dialect};
 use crate::decode::Decoder;
 use crate::event::Event;
 use crate::fault::PeerFault;
 use crate::frame::Received;
 
-/// Verifies a received consensus message and queues it for the node.
+/// Decodes a received consensus message, verifies it if it is signed, and queues it for the node.
 pub(crate) async fn receive_consensus(
     decoder: &Decoder,
     from: PeerIndex,
+    dialect: Dialect,
     Received { bytes, reserved }: Received,
 ) -> Result<(), PeerFault> {
     let class = Class::Consensus;
-    let decoded = decoder.decode(from, class, bytes, Codec::consensus_message).await?;
-    let message = decoded.map_err(|reject| PeerFault::Message { class, reject })?;
-    decoder.event_queues.send(from, class, Event::Consensus { from, message }, Some(reserved)).await;
+    let decode = move |codec: &Codec, bytes: &[u8]| match dialect {
+        Dialect::Charon => codec.consensus_message(bytes).map(|message| Event::Consensus { from, message }),
+        Dialect::Fast if is_vote(bytes) => {
+            codec.vote(bytes).map(|message| Event::Consensus { from, message })
+        }
+        Dialect::Fast => codec.peer_message(bytes).map(|message| Event::Message { from, message }),
+    };
+    let decoded = decoder.decode(from, class, bytes, decode).await?;
+    let event = decoded.map_err(|reject| PeerFault::Message { class, reject })?;
+    decoder.event_queues.send(from, class, event, Some(reserved)).await;
     Ok(())
 }
 
@@ -37,11 +47,15 @@ pub(crate) const fn is_among_phalanx(kind: DutyKind) -> bool {
 pub(crate) async fn receive_partials(
     decoder: &Decoder,
     from: PeerIndex,
+    dialect: Dialect,
     Received { bytes, reserved }: Received,
 ) -> Result<(), PeerFault> {
     let class = Class::Partials;
-    let decoded =
-        decoder.decode(from, class, bytes, move |codec, bytes| codec.partial_set(bytes, from)).await?;
+    let decode = move |codec: &Codec, bytes: &[u8]| match dialect {
+        Dialect::Charon => codec.received_partial_set(bytes, from),
+        Dialect::Fast => codec.bundle(bytes, from),
+    };
+    let decoded = decoder.decode(from, class, bytes, decode).await?;
     let decoded = decoded.map_err(|reject| PeerFault::Message { class, reject })?;
     if is_among_phalanx(decoded.set.duty.kind) && decoder.roster.runs_other_program(from) {
         return Ok(());

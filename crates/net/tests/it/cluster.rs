@@ -9,7 +9,7 @@ use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
 use tokio::sync::mpsc;
 
-use crate::samples::{key, spec};
+use crate::samples::{group_key, key, spec};
 
 /// The longest wait of any test.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
@@ -43,6 +43,7 @@ pub(crate) fn config(me: u8, count: u8) -> Config {
         host,
         lock_hash: [7; 32],
         key_shares: [7; 32],
+        validators: (1..=3).map(group_key).collect(),
         spec: Arc::new(spec()),
         about: NodeInfo {
             version: "0.1.0".to_owned(),

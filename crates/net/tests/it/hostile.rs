@@ -136,7 +136,7 @@ async fn a_peer_without_shared_streams_gets_one_for_each_message() {
     peer.refuse("/phalanx/consensus/1.0.0").await;
     for slot in [5, 6] {
         let message = prepare(0, slot);
-        node.host.send_consensus(To::All, &message, Instant::now() + Duration::from_secs(20));
+        node.host.send_consensus(To::All, &message, true, Instant::now() + Duration::from_secs(20));
         let mut stream = peer.accept(Class::Consensus.id()).await;
         let mut received = Vec::new();
         stream.read_to_end(&mut received).await.expect("the host ends it");
@@ -246,7 +246,7 @@ async fn another_program_of_the_same_operator_gets_no_messages() {
     let new_lock = with_host(Config { key_shares: [8; 32], ..config(1, 2) }, |host| host.listen = Vec::new());
     let _other = start(knowing(new_lock, 0, nodes[0].host.listening())).await;
     wait_until(|| made(&nodes[0]) > before.0 && open(&nodes[0]) == before.1).await;
-    nodes[0].host.send_consensus(To::All, &prepare(0, 5), Instant::now() + Duration::from_secs(20));
+    nodes[0].host.send_consensus(To::All, &prepare(0, 5), true, Instant::now() + Duration::from_secs(20));
     expect_consensus(&mut nodes[1], 5).await;
 }
 
@@ -266,7 +266,7 @@ async fn a_dead_connection_is_detected_and_replaced() {
     swallow.send_modify(|generation| *generation += 1);
     second.wait_for_disconnected(0).await;
     second.wait_for_connected(0).await;
-    second.host.send_consensus(To::All, &prepare(1, 4), Instant::now() + Duration::from_secs(20));
+    second.host.send_consensus(To::All, &prepare(1, 4), true, Instant::now() + Duration::from_secs(20));
     let mut first = first;
     expect_consensus(&mut first, 4).await;
     assert!(second.metric("p2p_ping_error_total", "") >= 1.0);
@@ -301,7 +301,7 @@ async fn swallowing_proxy(node: &Node) -> (net::Multiaddr, watch::Sender<u32>) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_peer_may_deliver_a_message_signed_by_another() {
     let mut nodes = connected(3).await;
-    nodes[1].host.send_consensus(To::All, &prepare(2, 8), Instant::now() + Duration::from_secs(20));
+    nodes[1].host.send_consensus(To::All, &prepare(2, 8), true, Instant::now() + Duration::from_secs(20));
     let (from, source) = nodes[0]
         .wait_for(|event| match event {
             Event::Consensus { from, message } => Some((from, message.message.source)),

@@ -27,7 +27,7 @@ fn soon() -> Instant {
 async fn four_hosts_exchange_consensus_messages() {
     let mut nodes = connected(4).await;
     for from in 0..4u8 {
-        nodes[usize::from(from)].host.send_consensus(To::All, &prepare(from, 100), soon());
+        nodes[usize::from(from)].host.send_consensus(To::All, &prepare(from, 100), true, soon());
     }
     for (me, node) in (0u8..).zip(&mut nodes) {
         let mut missing: BTreeSet<u8> = (0..4).filter(|from| *from != me).collect();
@@ -50,7 +50,7 @@ async fn partial_signatures_reach_the_peer_they_are_for() {
     let mut nodes = connected(3).await;
     let set = partials(0, 100);
     nodes[0].host.send_partials(To::Peer(PeerIndex(2)), &set, soon());
-    nodes[0].host.send_consensus(To::Peer(PeerIndex(1)), &prepare(0, 100), soon());
+    nodes[0].host.send_consensus(To::Peer(PeerIndex(1)), &prepare(0, 100), true, soon());
     let (from, received) = nodes[2]
         .wait_for(|event| match event {
             Event::Partials { from, set } => Some((from, set)),
@@ -76,7 +76,7 @@ async fn partial_signatures_reach_the_peer_they_are_for() {
 async fn a_burst_of_400_streams_loses_nothing() {
     let mut nodes = connected_with(2, Limits { parallel_sends: 400, ..Limits::default() }).await;
     for slot in 0..400 {
-        nodes[0].host.send_consensus(To::All, &prepare(0, slot), soon());
+        nodes[0].host.send_consensus(To::All, &prepare(0, slot), true, soon());
     }
     let mut missing: BTreeSet<u64> = (0..400).collect();
     while !missing.is_empty() {
@@ -126,7 +126,7 @@ async fn a_message_of_several_megabytes_passes() {
     let mut nodes = patient().await;
     let sent = proposal_for(16_000, 9);
     assert!(sent.values[0].bytes.len() > 5_000_000);
-    nodes[0].host.send_consensus(To::All, &sent, soon());
+    nodes[0].host.send_consensus(To::All, &sent, true, soon());
     assert_eq!(next_message(&mut nodes[1]).await.values[0].bytes, sent.values[0].bytes);
 }
 
@@ -137,7 +137,7 @@ async fn large_messages_are_written_in_the_order_in_which_they_were_sent() {
     let mut peer = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
     node.wait_for_connected(1).await;
     let sent: Vec<ConsensusMessage> = (9..17).map(|slot| proposal_for(500, slot)).collect();
-    sent.iter().for_each(|message| node.host.send_consensus(To::All, message, soon()));
+    sent.iter().for_each(|message| node.host.send_consensus(To::All, message, true, soon()));
     for message in &sent {
         let mut stream = peer.accept(Class::Consensus.id()).await;
         let mut arrived = Vec::new();
@@ -150,9 +150,9 @@ async fn large_messages_are_written_in_the_order_in_which_they_were_sent() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_messages_all_arrive() {
     let mut nodes = patient().await;
-    nodes[0].host.send_consensus(To::All, &proposal_for(16_000, 9), soon());
-    nodes[0].host.send_consensus(To::All, &proposal_for(500, 10), soon());
-    nodes[0].host.send_consensus(To::All, &proposal_for(500, 11), soon());
+    nodes[0].host.send_consensus(To::All, &proposal_for(16_000, 9), true, soon());
+    nodes[0].host.send_consensus(To::All, &proposal_for(500, 10), true, soon());
+    nodes[0].host.send_consensus(To::All, &proposal_for(500, 11), true, soon());
     let mut arrived = std::collections::BTreeSet::new();
     for _ in 0..3 {
         arrived.insert(next_message(&mut nodes[1]).await.duty.slot.0);
@@ -171,7 +171,7 @@ async fn a_restarted_peer_is_reconnected() {
     other.wait_for_disconnected(0).await;
     assert!(other.host.connected().is_empty());
     // Messages sent in the meantime wait for the peer.
-    other.host.send_consensus(To::All, &prepare(1, 7), soon());
+    other.host.send_consensus(To::All, &prepare(1, 7), true, soon());
     let mut again = start(with_host(config(0, 2), |host| host.listen = address)).await;
     other.wait_for_connected(0).await;
     let slot = again.wait_for(|event| match event {
@@ -188,7 +188,7 @@ async fn a_restarted_peer_gets_the_last_messages_again() {
     let address = first.host.listening().to_vec();
     let mut other = start(knowing(config(1, 2), 0, &address)).await;
     other.wait_for_connected(0).await;
-    other.host.send_consensus(To::All, &prepare(1, 7), soon());
+    other.host.send_consensus(To::All, &prepare(1, 7), true, soon());
     assert_eq!(next_message(&mut first).await.duty.slot.0, 7);
     first.host.shutdown().await;
     let mut again = start(with_host(config(0, 2), |host| host.listen = address)).await;

@@ -25,8 +25,8 @@ async fn lonely(limits: Limits) -> (Node, Vec<net::Multiaddr>) {
 async fn expired_messages_are_not_sent_to_a_late_peer() {
     let (node, address) = lonely(Limits::default()).await;
     let (soon, later) = (Duration::from_millis(1), Duration::from_secs(20));
-    node.host.send_consensus(To::All, &prepare(1, 1), Instant::now() + soon);
-    node.host.send_consensus(To::All, &prepare(1, 2), Instant::now() + later);
+    node.host.send_consensus(To::All, &prepare(1, 1), true, Instant::now() + soon);
+    node.host.send_consensus(To::All, &prepare(1, 2), true, Instant::now() + later);
     let gone = Instant::now() + soon;
     wait_until(|| Instant::now() > gone).await;
     let mut peer = start(with_host(config(0, 2), |host| host.listen = address)).await;
@@ -45,7 +45,7 @@ async fn a_full_queue_keeps_the_newest_and_does_not_affect_other_classes() {
     let expires = Instant::now() + Duration::from_secs(20);
     node.host.send_partials(To::Peer(PeerIndex(0)), &partials(1, 50), expires);
     for slot in 1..=5 {
-        node.host.send_consensus(To::All, &prepare(1, slot), expires);
+        node.host.send_consensus(To::All, &prepare(1, slot), true, expires);
     }
     assert_eq!(node.metric("p2p_messages_lost_total", "overflow"), 3.0);
     let mut peer = start(with_host(config(0, 2), |host| host.listen = address)).await;
@@ -128,7 +128,7 @@ async fn an_absent_peer_does_not_delay_the_others() {
     node.wait_for_connected(0).await;
     let expires = Instant::now() + Duration::from_secs(20);
     for slot in 0..50 {
-        node.host.send_consensus(To::All, &prepare(1, slot), expires);
+        node.host.send_consensus(To::All, &prepare(1, slot), true, expires);
     }
     for _ in 0..50 {
         near.wait_for(|event| matches!(event, Event::Consensus { .. }).then_some(())).await;

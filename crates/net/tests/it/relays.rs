@@ -63,7 +63,7 @@ async fn wait_for_all(nodes: &mut [Node]) {
 async fn exchange(nodes: &mut [Node], slot: u64) {
     let soon = Instant::now() + Duration::from_secs(20);
     for (from, node) in (0..).zip(nodes.iter()) {
-        node.host.send_consensus(To::All, &prepare(from, slot), soon);
+        node.host.send_consensus(To::All, &prepare(from, slot), true, soon);
     }
     let count = nodes.len();
     for node in nodes {

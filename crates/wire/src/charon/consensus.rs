@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use cluster::NodeKey;
 use cluster::hash::hash_bytes;
-use duty::{ConsensusMessage, Duty, DutyKind, Value};
+use duty::{ConsensusMessage, Content, Duty, DutyKind, Value};
 use eth::Slot;
 use prost::Message as _;
 use qbft::{Draft, Hash, Kind, Message, PeerIndex, Round, limits};
 
 use super::any::{self, PRIORITY_RESULT, UNSIGNED_DATA_SET};
 use super::cache::digest;
+use super::versioned::BAD_BLOCK_HEADER;
 use super::{Codec, proto};
 use crate::fields::{Field, Fields, put_bytes};
 use crate::reject::Reject;
@@ -29,6 +30,16 @@ pub fn sign(key: &NodeKey, me: PeerIndex, duty: Duty, draft: Draft) -> Message {
     };
     message.signature = key.sign(&hash_bytes(&message.encode_to_vec())).to_vec();
     draft.signed(me, message.encode_to_vec().into())
+}
+
+/// Whether a peer that knows only Charon's encoding would accept the message: it has all values that it names, and none of them is a
+/// block whose payload a node holds.
+pub fn can_encode(ConsensusMessage { message, values, .. }: &ConsensusMessage) -> bool {
+    missing_value(message, values).is_none() && !values.iter().any(is_held_block)
+}
+
+fn is_held_block(value: &Value) -> bool {
+    matches!(&value.content, Content::Proposer { proposal, .. } if proposal.is_payload_held())
 }
 
 /// Encodes a signed message with its justification and all values that they name.
@@ -86,17 +97,30 @@ impl Codec {
     pub fn consensus_message(&self, bytes: &[u8]) -> Result<ConsensusMessage, Reject> {
         limits::size(bytes.len())?;
         let envelope = Envelope::read(bytes, self.peers.len())?;
-        let (duty, mut message) = self.verified(envelope.message)?;
-        for justification in &envelope.justification {
-            let (other, justification) = self.verified(justification)?;
+        let (duty, message) = self.justified(envelope.message, &envelope.justification)?;
+        let sent = self.values(duty.kind, &envelope.values)?;
+        if sent.iter().any(is_held_block) {
+            return Err(BAD_BLOCK_HEADER);
+        }
+        let values = named_values(&message, sent)?;
+        Ok(ConsensusMessage { duty, message, values })
+    }
+
+    /// A signed message with its justification, if all signatures are good and all messages are for one duty.
+    pub(crate) fn justified(
+        &self,
+        signed: &[u8],
+        justification: &[&[u8]],
+    ) -> Result<(Duty, Message), Reject> {
+        let (duty, mut message) = self.verified(signed)?;
+        for entry in justification {
+            let (other, entry) = self.verified(entry)?;
             if other != duty {
                 return Err(Reject::ForeignJustification);
             }
-            message.justification.push(justification);
+            message.justification.push(entry);
         }
-        let sent = self.values(duty.kind, &envelope.values)?;
-        let values = named_values(&message, sent)?;
-        Ok(ConsensusMessage { duty, message, values })
+        Ok((duty, message))
     }
 
     /// A signed message whose signature is good.
@@ -161,7 +185,8 @@ fn kind(number: i64) -> Option<Kind> {
     kinds.into_iter().find(|kind| *kind as i64 == number)
 }
 
-fn duty_kind(number: i32) -> Result<DutyKind, Reject> {
+/// The kind of that number, if the cluster agrees on values for it.
+pub(crate) fn duty_kind(number: i32) -> Result<DutyKind, Reject> {
     let kind = DutyKind::from_number(i64::from(number)).ok_or(Reject::DutyType(number))?;
     if kind.has_consensus() { Ok(kind) } else { Err(Reject::UnsupportedDuty(kind)) }
 }
@@ -171,17 +196,24 @@ fn hash_of_field(bytes: &[u8]) -> Option<Hash> {
     bytes.try_into().ok().map(Hash).filter(|hash| hash.0 != [0; 32])
 }
 
+/// The hashes that a message and its justification name.
+fn named(message: &Message) -> impl Iterator<Item = Hash> {
+    let messages = std::iter::once(message).chain(&message.justification);
+    messages.flat_map(|message| [message.value, message.prepared_value]).flatten()
+}
+
+fn missing_value(message: &Message, values: &[Value]) -> Option<Hash> {
+    named(message).find(|hash| !values.iter().any(|value| value.hash == *hash))
+}
+
 /// The values that a message and its justification name; others are dropped.
 fn named_values(message: &Message, mut sent: Vec<Value>) -> Result<Vec<Value>, Reject> {
-    let messages = std::iter::once(message).chain(&message.justification);
-    let named: Vec<Hash> =
-        messages.flat_map(|message| [message.value, message.prepared_value]).flatten().collect();
-    if let Some(missing) = named.iter().find(|hash| !sent.iter().any(|value| value.hash == **hash)) {
-        return Err(Reject::MissingValue(*missing));
+    if let Some(missing) = missing_value(message, &sent) {
+        return Err(Reject::MissingValue(missing));
     }
     sent.sort_by_key(|value| value.hash);
     sent.dedup_by_key(|value| value.hash);
-    sent.retain(|value| named.contains(&value.hash));
+    sent.retain(|value| named(message).any(|hash| hash == value.hash));
     Ok(sent)
 }
 

@@ -10,6 +10,7 @@ use qbft::PeerIndex;
 
 use super::duties::{aggregator, attester, exit, payload, proposer, sync_committee};
 use super::values::{MAX_ENTRIES, group_key};
+use super::versioned::BAD_BLOCK_HEADER;
 use super::{Codec, proto};
 use crate::fields::{Field, Fields, map_entry, put_bytes, put_map_entry};
 use crate::reject::Reject;
@@ -25,6 +26,18 @@ pub struct DecodedPartials {
 
 /// The most invalid entries of a set that are reported. More would only repeat the same fault.
 const MAX_REFUSED: usize = 16;
+
+impl DecodedPartials {
+    pub(crate) fn new(duty: Duty) -> DecodedPartials {
+        DecodedPartials { set: PartialSet { duty, partials: BTreeMap::new() }, refused: Vec::new() }
+    }
+
+    pub(crate) fn refuse(&mut self, key: impl FnOnce() -> String, reject: Reject) {
+        if self.refused.len() < MAX_REFUSED {
+            self.refused.push((key(), reject));
+        }
+    }
+}
 
 impl Codec {
     /// Encodes this node's partial signatures. A set has one entry per validator, so a validator in several sync
@@ -42,20 +55,28 @@ impl Codec {
         write_set(&proto::Duty { slot: set.duty.slot.0, r#type: i32::from(set.duty.kind.number()) }, &entries)
     }
 
-    /// Decodes a set from the peer `from`. Each entry is checked on its own, so an invalid one does not affect the
-    /// others.
+    /// Decodes a set that the peer `from` has sent in Charon's encoding, which has no bare block roots.
+    ///
+    /// # Errors
+    /// As for [`Codec::partial_set`].
+    pub fn received_partial_set(&self, bytes: &[u8], from: PeerIndex) -> Result<DecodedPartials, Reject> {
+        let mut decoded = self.partial_set(bytes, from)?;
+        let is_root =
+            |_: &GroupKey, partial: &mut Partial| matches!(partial.signed, Signed::BlockRoot { .. });
+        let roots: Vec<GroupKey> = decoded.set.partials.extract_if(.., is_root).map(|(key, _)| key).collect();
+        roots.into_iter().for_each(|key| decoded.refuse(|| key.to_string(), BAD_BLOCK_HEADER));
+        Ok(decoded)
+    }
+
+    /// Decodes a set of the peer `from`, as [`Codec::encode_partials`] writes it. Each entry is checked on its own, so an invalid one does
+    /// not affect the others.
     ///
     /// # Errors
     /// When the set cannot be read, is empty, or is for an unknown duty.
     pub fn partial_set(&self, bytes: &[u8], from: PeerIndex) -> Result<DecodedPartials, Reject> {
         let (duty, entries) = read_set(bytes)?;
-        let kind = DutyKind::from_number(i64::from(duty.r#type)).ok_or(Reject::DutyType(duty.r#type))?;
-        if !has_partials(kind) {
-            return Err(Reject::UnsupportedDuty(kind));
-        }
-        let duty = Duty::new(Slot(duty.slot), kind);
-        let mut set = PartialSet { duty, partials: BTreeMap::new() };
-        let (mut refused, mut seen) = (Vec::new(), BTreeSet::new());
+        let duty = Duty::new(Slot(duty.slot), signed_kind(duty.r#type)?);
+        let (mut decoded, mut seen) = (DecodedPartials::new(duty), BTreeSet::new());
         for entry in entries {
             let (key, entry) = entry?;
             let partial = if seen.insert(key) {
@@ -64,12 +85,11 @@ impl Codec {
                 Err(Reject::TwiceTheKey)
             };
             match partial {
-                Ok((key, partial)) => drop(set.partials.insert(key, partial)),
-                Err(reject) if refused.len() < MAX_REFUSED => refused.push((shown(key), reject)),
-                Err(_) => {}
+                Ok((key, partial)) => drop(decoded.set.partials.insert(key, partial)),
+                Err(reject) => decoded.refuse(|| shown(key), reject),
             }
         }
-        if seen.is_empty() { Err(Reject::EmptySet) } else { Ok(DecodedPartials { set, refused }) }
+        if seen.is_empty() { Err(Reject::EmptySet) } else { Ok(decoded) }
     }
 
     fn entry(
@@ -93,6 +113,7 @@ impl Codec {
                 attester::encode_signed(&self.spec, data, *validator, *committee, signature)
             }
             Signed::Block(proposal) => proposer::encode_signed(proposal, signature),
+            Signed::BlockRoot { slot, root } => proposer::encode_root(*slot, *root, signature),
             Signed::Randao { epoch } => proposer::encode_randao(*epoch, signature),
             Signed::CommitteeSelection { slot, validator } => {
                 aggregator::encode_selection(*slot, *validator, signature)
@@ -120,7 +141,9 @@ impl Codec {
     fn decode_signed(&self, kind: DutyKind, data: &[u8]) -> Result<(Signed, SignatureBytes), Reject> {
         let preset = self.spec.preset;
         match kind {
-            DutyKind::Proposer => proposer::decode_signed(preset, data),
+            DutyKind::Proposer => {
+                proposer::decode_root(data).map_or_else(|| proposer::decode_signed(preset, data), Ok)
+            }
             DutyKind::Attester => attester::decode_signed(preset, data),
             DutyKind::Exit => exit::decode_signed(data),
             DutyKind::Randao => proposer::decode_randao(data),
@@ -140,10 +163,11 @@ impl Codec {
     }
 }
 
-/// Whether nodes exchange partial signatures for duties of this kind outside of key ceremonies. Builder registrations
+/// The kind of that number, if nodes exchange partial signatures for it outside of key ceremonies. Builder registrations
 /// are signed when the cluster is created and not exchanged any more (docs/protocol/wire.md 3.4).
-fn has_partials(kind: DutyKind) -> bool {
-    !matches!(kind, DutyKind::Signature | DutyKind::BuilderRegistration | DutyKind::InfoSync)
+pub(crate) fn signed_kind(number: i32) -> Result<DutyKind, Reject> {
+    let kind = DutyKind::from_number(i64::from(number)).ok_or(Reject::DutyType(number))?;
+    if kind.is_signed() { Ok(kind) } else { Err(Reject::UnsupportedDuty(kind)) }
 }
 
 /// A set with its entries, each of them written by [`put_map_entry`] as field 1.

@@ -5,14 +5,15 @@ use std::sync::Arc;
 
 use duty::Signed;
 use eth::{
-    BuilderRequestAuth, Container, Epoch, Preset, Proposal, ProposerPreferences, SignatureBytes,
-    SignedBuilderRequestAuth, SignedProposal, SignedProposerPreferences,
+    Address, BuilderRequestAuth, Container, EnvelopeSummary, Epoch, Fork, Preset, Proposal,
+    ProposerPreferences, Root, SignatureBytes, SignedBuilderRequestAuth, SignedProposal,
+    SignedProposerPreferences, Slot,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::charon::json;
-use crate::charon::versioned::{self, BlockHeader};
+use crate::charon::versioned::{self, BAD_BLOCK_HEADER, BlockForm, BlockHeader};
 use crate::reject::Reject;
 
 #[derive(Serialize, Deserialize)]
@@ -44,10 +45,22 @@ struct JsonBlock<'a> {
 /// A block to be signed: a header with fork and form, then SSZ; or JSON.
 ///
 /// A block of Gloas comes with the payload that its proposer built, but without blobs: the node whose beacon node built them
-/// publishes them.
+/// publishes them. If a node holds the payload too, a summary of its envelope stands before the block.
 pub(crate) fn encode_value(proposal: &Proposal) -> Vec<u8> {
-    let header = BlockHeader { fork: proposal.fork(), blinded: proposal.blinded() };
-    [&header.encode()[..], proposal.without_blobs().to_ssz()].concat()
+    if !proposal.is_payload_held() {
+        return [&plain_header(proposal)[..], proposal.without_blobs().to_ssz()].concat();
+    }
+    let mut out = BlockHeader { fork: proposal.fork(), form: BlockForm::Held }.encode();
+    if let Some(EnvelopeSummary { root, fee_recipient, is_empty }) = proposal.envelope_summary() {
+        out.extend([&root.0[..], &fee_recipient.0, &[u8::from(is_empty)]].concat());
+    }
+    out.extend_from_slice(proposal.to_ssz());
+    out
+}
+
+fn plain_header(proposal: &Proposal) -> Vec<u8> {
+    let form = if proposal.blinded() { BlockForm::Blinded } else { BlockForm::Full };
+    BlockHeader { fork: proposal.fork(), form }.encode()
 }
 
 pub(crate) fn decode_value(preset: Preset, bytes: &[u8]) -> Result<Proposal, Reject> {
@@ -56,14 +69,44 @@ pub(crate) fn decode_value(preset: Preset, bytes: &[u8]) -> Result<Proposal, Rej
         let fork = versioned::fork_of_block(version)?;
         return Ok(Proposal::from_json(preset, fork, blinded, block.get().as_bytes())?);
     }
-    let (BlockHeader { fork, blinded }, ssz) = BlockHeader::decode(bytes)?;
-    Ok(Proposal::from_ssz(preset, fork, blinded, ssz)?)
+    let (BlockHeader { fork, form }, rest) = BlockHeader::decode(bytes)?;
+    Ok(match form {
+        BlockForm::Held if fork >= Fork::Gloas => {
+            let (summary, ssz) = summary(rest).ok_or(Reject::Malformed("summary of a payload envelope"))?;
+            Proposal::from_held_ssz(preset, fork, ssz, Some(summary))?
+        }
+        BlockForm::Held => Proposal::from_held_ssz(preset, fork, rest, None)?,
+        plain => Proposal::from_ssz(preset, fork, plain == BlockForm::Blinded, rest)?,
+    })
+}
+
+/// The summary of a payload envelope, and what follows it.
+fn summary(bytes: &[u8]) -> Option<(EnvelopeSummary, &[u8])> {
+    let (root, rest) = bytes.split_first_chunk()?;
+    let (fee_recipient, rest) = rest.split_first_chunk()?;
+    let (is_empty, rest) = rest.split_first().filter(|(flag, _)| **flag <= 1)?;
+    let (root, fee_recipient) = (Root(*root), Address(*fee_recipient));
+    Some((EnvelopeSummary { root, fee_recipient, is_empty: *is_empty == 1 }, rest))
+}
+
+/// The beginning of a signature over a bare block root. Neither a block's header nor JSON begins like this.
+const ROOT_MARK: &[u8] = b"root";
+
+/// A signature over a bare block root: the mark, slot, root, signature. Only recordings have it in this encoding.
+pub(crate) fn encode_root(slot: Slot, root: Root, signature: SignatureBytes) -> Vec<u8> {
+    [ROOT_MARK, &slot.0.to_le_bytes(), &root.0, signature.as_bytes()].concat()
+}
+
+pub(crate) fn decode_root(bytes: &[u8]) -> Option<(Signed, SignatureBytes)> {
+    let (slot, rest) = bytes.strip_prefix(ROOT_MARK)?.split_first_chunk()?;
+    let (root, signature) = rest.split_first_chunk()?;
+    let signed = Signed::BlockRoot { slot: Slot(u64::from_le_bytes(*slot)), root: Root(*root) };
+    Some((signed, SignatureBytes(signature.try_into().ok()?)))
 }
 
 /// A signed block, full or blinded: a header with fork and form, then SSZ; or JSON.
 pub(crate) fn encode_signed(proposal: &Proposal, signature: SignatureBytes) -> Vec<u8> {
-    let header = BlockHeader { fork: proposal.fork(), blinded: proposal.blinded() };
-    [header.encode(), proposal.clone().sign(signature).to_ssz()].concat()
+    [plain_header(proposal), proposal.clone().sign(signature).to_ssz()].concat()
 }
 
 pub(crate) fn decode_signed(preset: Preset, bytes: &[u8]) -> Result<(Signed, SignatureBytes), Reject> {
@@ -76,8 +119,11 @@ pub(crate) fn decode_signed(preset: Preset, bytes: &[u8]) -> Result<(Signed, Sig
             block.get().as_bytes(),
         )?
     } else {
-        let (BlockHeader { fork, blinded }, ssz) = BlockHeader::decode(bytes)?;
-        SignedProposal::from_ssz(preset, fork, blinded, ssz)?
+        let (BlockHeader { fork, form }, ssz) = BlockHeader::decode(bytes)?;
+        if form == BlockForm::Held {
+            return Err(BAD_BLOCK_HEADER);
+        }
+        SignedProposal::from_ssz(preset, fork, form == BlockForm::Blinded, ssz)?
     };
     Ok((Signed::Block(Arc::new(signed.proposal().clone())), signed.signature()))
 }

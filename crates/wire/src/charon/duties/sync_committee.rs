@@ -109,7 +109,10 @@ pub(crate) fn decode_signed(preset: Preset, bytes: &[u8]) -> Result<(Signed, Sig
 }
 
 /// The index, if it exists. Unknown indices are refused because the engine keeps state for each of them.
-fn checked_subcommittee(preset: Preset, index: SubcommitteeIndex) -> Result<SubcommitteeIndex, DecodeError> {
+pub(crate) fn checked_subcommittee(
+    preset: Preset,
+    index: SubcommitteeIndex,
+) -> Result<SubcommitteeIndex, DecodeError> {
     if index.0 < SYNC_SUBCOMMITTEES {
         Ok(index)
     } else {

@@ -1,0 +1,134 @@
+//! A message on its way to peers. It is encoded only when it is sent, because a peer may read another dialect after it has reconnected,
+//! and then once for all peers that read the same dialect.
+
+use std::sync::{Arc, OnceLock};
+
+use duty::{ConsensusMessage, PartialSet, PeerMessage, Signed};
+use wire::charon::{self, Codec};
+use wire::phalanx;
+
+use crate::class::Dialect;
+use crate::frame::Frame;
+
+/// What is sent.
+pub(crate) enum Content {
+    /// A consensus message. In the fast dialect it has no values, or only its own.
+    Vote {
+        message: ConsensusMessage,
+        sends_value: bool,
+    },
+    Message(PeerMessage),
+    Partials(PartialSet, Arc<Codec>),
+    /// The same bytes for every peer.
+    Encoded(Frame),
+}
+
+/// A message with the frames that have been made of it. Clones share them.
+#[derive(Clone)]
+pub(crate) struct Outgoing(Arc<Shared>);
+
+struct Shared {
+    content: Content,
+    weight: usize,
+    in_charon: OnceLock<Frame>,
+    in_fast: OnceLock<Frame>,
+}
+
+/// A rough size in bytes of a signed consensus message or a partial signature in Charon's encoding.
+const ENTRY_BYTES: usize = 400;
+
+/// A message of at least this weight is put into Charon's encoding on a thread for blocking work.
+const HEAVY: usize = 128 << 10;
+
+impl Outgoing {
+    pub(crate) fn new(content: Content) -> Outgoing {
+        let weight = content.weight();
+        Outgoing(Arc::new(Shared { content, weight, in_charon: OnceLock::new(), in_fast: OnceLock::new() }))
+    }
+
+    /// About how many bytes the message keeps in memory, and has in its larger encoding.
+    pub(crate) fn weight(&self) -> usize {
+        self.0.weight
+    }
+
+    /// Whether the message is worth sending again. A status is not, since the next one replaces it.
+    pub(crate) fn is_repeated(&self) -> bool {
+        !matches!(self.0.content, Content::Message(PeerMessage::Status(_)))
+    }
+
+    /// Whether a peer of that dialect can read the message.
+    pub(crate) fn exists_in(&self, dialect: Dialect) -> bool {
+        dialect == Dialect::Fast
+            || match &self.0.content {
+                Content::Vote { message, .. } => charon::can_encode(message),
+                Content::Message(_) => false,
+                Content::Partials(set, _) => {
+                    !set.partials.values().any(|partial| matches!(partial.signed, Signed::BlockRoot { .. }))
+                }
+                Content::Encoded(_) => true,
+            }
+    }
+
+    /// The frame, unless encoding would take so long that it holds up other messages. The message must exist in the dialect.
+    pub(crate) fn quick_frame(&self, dialect: Dialect) -> Option<Frame> {
+        let is_slow = match (&self.0.content, dialect) {
+            // Taking out the blobs decodes and hashes the block again.
+            (Content::Message(PeerMessage::Payload(_)), _) => true,
+            (Content::Encoded(_), _) | (_, Dialect::Fast) => false,
+            (_, Dialect::Charon) => self.weight() >= HEAVY,
+        };
+        (!is_slow).then(|| self.encoded(dialect))
+    }
+
+    /// The frame, however long it takes. `None` if the message does not exist in the dialect, or the runtime is shutting down.
+    pub(crate) async fn frame(&self, dialect: Dialect) -> Option<Frame> {
+        if !self.exists_in(dialect) {
+            return None;
+        }
+        if let Some(frame) = self.quick_frame(dialect) {
+            return Some(frame);
+        }
+        let message = self.clone();
+        tokio::task::spawn_blocking(move || message.encoded(dialect)).await.ok()
+    }
+
+    fn encoded(&self, dialect: Dialect) -> Frame {
+        let frame = if dialect == Dialect::Fast { &self.0.in_fast } else { &self.0.in_charon };
+        frame.get_or_init(|| self.0.content.encode(dialect)).clone()
+    }
+}
+
+impl Content {
+    fn encode(&self, dialect: Dialect) -> Frame {
+        Frame::new(&match (self, dialect) {
+            (Content::Vote { message, .. }, Dialect::Charon) => charon::encode_consensus(message),
+            (Content::Vote { message, sends_value }, Dialect::Fast) => {
+                phalanx::encode_vote(message, *sends_value)
+            }
+            (Content::Message(message), _) => phalanx::encode_message(message),
+            (Content::Partials(set, codec), Dialect::Charon) => codec.encode_partials(set),
+            (Content::Partials(set, codec), Dialect::Fast) => codec.encode_bundle(set),
+            (Content::Encoded(frame), _) => return frame.clone(),
+        })
+    }
+
+    fn weight(&self) -> usize {
+        let of_signed = |signed: &Signed| match signed {
+            Signed::Block(block) => ENTRY_BYTES + block.to_ssz().len(),
+            _ => ENTRY_BYTES,
+        };
+        match self {
+            Content::Vote { message: ConsensusMessage { message, values, .. }, .. } => {
+                let values: usize = values.iter().map(|value| value.bytes.len()).sum();
+                values + ENTRY_BYTES * (1 + message.justification.len())
+            }
+            Content::Message(PeerMessage::Value { value, .. }) => value.bytes.len(),
+            Content::Message(PeerMessage::Payload(block)) => block.to_ssz().len(),
+            Content::Message(_) => ENTRY_BYTES,
+            Content::Partials(set, _) => {
+                set.partials.values().map(|partial| of_signed(&partial.signed)).sum()
+            }
+            Content::Encoded(frame) => frame.len(),
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! The messages of `/phalanx/consensus/2.0.0`: votes that name their values by hash, and the unsigned messages of the fast protocol
+//! (docs/protocol/fast-wire.md).
+
+use duty::{ConsensusMessage, Duty, DutyKind, PeerMessage, PeerStatus, SyncHead, Value};
+use eth::{Fork, Proposal, Root, Slot};
+use qbft::{Hash, Round, Time, limits};
+
+use super::reader::{Reader, put_duty, put_number, put_optional, put_sized};
+use crate::charon::{Codec, duty_kind, fork_of_block};
+use crate::reject::Reject;
+
+// The first byte of a message is its type.
+const VOTE: u8 = 1;
+const STATUS: u8 = 2;
+const SKIP: u8 = 3;
+const VALUE_REQUEST: u8 = 4;
+const VALUE: u8 = 5;
+const PAYLOAD: u8 = 6;
+const SYNC_HEAD: u8 = 7;
+
+// The flags of a status.
+const NEEDS_FULL_BLOCKS: u8 = 1;
+const HAS_ECHO: u8 = 2;
+
+/// The most bytes that a later version may append to a status. This version ignores them.
+const STATUS_EXTENSION: usize = 4096;
+
+/// Encodes a signed message with its justification. If `sends_value` is set, the value that the message itself names follows.
+pub fn encode_vote(vote: &ConsensusMessage, sends_value: bool) -> Vec<u8> {
+    let ConsensusMessage { message, values, .. } = vote;
+    let mut out = vec![VOTE];
+    put_sized(&message.wire, &mut out);
+    put_number(message.justification.len() as u64, &mut out);
+    message.justification.iter().for_each(|entry| put_sized(&entry.wire, &mut out));
+    if let Some(value) = values.iter().find(|value| sends_value && message.value == Some(value.hash)) {
+        out.extend_from_slice(&value.bytes);
+    }
+    out
+}
+
+/// Whether the message is one for [`Codec::vote`]. All others are for [`Codec::peer_message`].
+pub fn is_vote(bytes: &[u8]) -> bool {
+    bytes.first() == Some(&VOTE)
+}
+
+/// Encodes an unsigned message. A payload is written without its blobs.
+pub fn encode_message(message: &PeerMessage) -> Vec<u8> {
+    let mut out = Vec::with_capacity(64);
+    match message {
+        PeerMessage::Status(status) => {
+            out.push(STATUS);
+            put_status(status, &mut out);
+        }
+        PeerMessage::Skip { duty, round } => {
+            out.push(SKIP);
+            put_duty(*duty, &mut out);
+            put_number(round.number(), &mut out);
+        }
+        PeerMessage::ValueRequest { duty, hash } => {
+            out.push(VALUE_REQUEST);
+            put_duty(*duty, &mut out);
+            out.extend(hash.0);
+        }
+        PeerMessage::Value { duty, value } => {
+            out.push(VALUE);
+            put_duty(*duty, &mut out);
+            out.extend(value.hash.0);
+            out.extend_from_slice(&value.bytes);
+        }
+        PeerMessage::Payload(block) => {
+            out.push(PAYLOAD);
+            put_number(block.fork().number(), &mut out);
+            out.extend_from_slice(block.without_blobs().to_ssz());
+        }
+        PeerMessage::SyncHead { slot, head } => {
+            out.push(SYNC_HEAD);
+            put_number(slot.0, &mut out);
+            out.extend(head.root.0);
+            put_optional(head.slot.map(|slot| slot.0), &mut out);
+        }
+    }
+    out
+}
+
+fn put_status(status: &PeerStatus, out: &mut Vec<u8>) {
+    let flag = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
+    out.push(flag(status.needs_full_blocks, NEEDS_FULL_BLOCKS) | flag(status.echo.is_some(), HAS_ECHO));
+    out.extend(std::iter::once(status.sent_at).chain(status.echo).flat_map(|time| time.0.to_le_bytes()));
+    put_optional(status.votes_from.map(|slot| slot.0), out);
+    let failed = status.failed.iter().take(PeerStatus::MOST_FAILED);
+    put_number(failed.len() as u64, out);
+    failed.for_each(|duty| put_duty(*duty, out));
+}
+
+impl Codec {
+    /// Decodes and verifies a vote with its justification. It has its own value, or none.
+    ///
+    /// # Errors
+    /// The first thing that is wrong with it; the vote is to be dropped.
+    pub fn vote(&self, bytes: &[u8]) -> Result<ConsensusMessage, Reject> {
+        limits::size(bytes.len())?;
+        let mut reader = Reader::new("vote", bytes);
+        if reader.byte()? != VOTE {
+            return Err(reader.malformed());
+        }
+        let (signed, count) = (reader.sized()?, reader.count()?);
+        limits::counts(self.peers.len(), count, 0)?;
+        let justification = (0..count).map(|_| reader.sized()).collect::<Result<Vec<_>, _>>()?;
+        let (duty, message) = self.justified(signed, &justification)?;
+        let values = match reader.rest() {
+            [] => Vec::new(),
+            value => vec![self.value_of(duty, message.value.ok_or(Reject::ValueHash)?, value)?],
+        };
+        Ok(ConsensusMessage { duty, message, values })
+    }
+
+    /// Decodes an unsigned message.
+    ///
+    /// # Errors
+    /// The message is malformed or of an unknown type, or its value does not have the hash that is claimed for it.
+    pub fn peer_message(&self, bytes: &[u8]) -> Result<PeerMessage, Reject> {
+        limits::size(bytes.len())?;
+        let reader = &mut Reader::new("message of the fast protocol", bytes);
+        let message = match reader.byte()? {
+            STATUS => PeerMessage::Status(status(reader)?),
+            SKIP => PeerMessage::Skip { duty: duty(reader)?, round: round(reader)? },
+            VALUE_REQUEST => PeerMessage::ValueRequest { duty: duty(reader)?, hash: Hash(reader.array()?) },
+            VALUE => {
+                let (duty, hash) = (duty(reader)?, Hash(reader.array()?));
+                PeerMessage::Value { duty, value: self.value_of(duty, hash, reader.rest())? }
+            }
+            PAYLOAD => {
+                let fork = fork_of_block(reader.number()?)?;
+                if fork < Fork::Gloas {
+                    return Err(Reject::Malformed("payload: its fork has no envelopes"));
+                }
+                PeerMessage::Payload(Proposal::from_ssz(self.spec.preset, fork, false, reader.rest())?.into())
+            }
+            SYNC_HEAD => PeerMessage::SyncHead {
+                slot: Slot(reader.number()?),
+                head: SyncHead { root: Root(reader.array()?), slot: reader.optional()?.map(Slot) },
+            },
+            other => return Err(Reject::FrameType(other)),
+        };
+        reader.end().map(|()| message)
+    }
+
+    fn value_of(&self, duty: Duty, claimed: Hash, bytes: &[u8]) -> Result<Value, Reject> {
+        let value = self.value(duty.kind, bytes)?;
+        if value.hash == claimed { Ok(value) } else { Err(Reject::ValueHash) }
+    }
+}
+
+fn duty(reader: &mut Reader<'_>) -> Result<Duty, Reject> {
+    let kind = duty_kind(reader.byte()?.into())?;
+    Ok(Duty::new(Slot(reader.number()?), kind))
+}
+
+/// A round that a signed message can name, too.
+fn round(reader: &mut Reader<'_>) -> Result<Round, Reject> {
+    let round = reader.number()?.cast_signed();
+    u64::try_from(round).ok().and_then(Round::new).ok_or(Reject::Round { round, prepared_round: 0 })
+}
+
+/// Ignores the flags, kinds of duty and further fields of later versions. If it refused them, such a peer would count as old.
+fn status(reader: &mut Reader<'_>) -> Result<PeerStatus, Reject> {
+    let time = |reader: &mut Reader<'_>| reader.array().map(|bytes| Time(i64::from_le_bytes(bytes)));
+    let (flags, sent_at) = (reader.byte()?, time(reader)?);
+    let echo = (flags & HAS_ECHO != 0).then(|| time(reader)).transpose()?;
+    let (votes_from, count) = (reader.optional()?.map(Slot), reader.count()?);
+    if count > PeerStatus::MOST_FAILED {
+        return Err(Reject::TooManyEntries { limit: PeerStatus::MOST_FAILED });
+    }
+    let mut failed = Vec::new();
+    for _ in 0..count {
+        let (kind, slot) = (DutyKind::from_number(reader.byte()?.into()), Slot(reader.number()?));
+        failed.extend(kind.map(|kind| Duty::new(slot, kind)));
+    }
+    if reader.rest().len() > STATUS_EXTENSION {
+        return Err(reader.malformed());
+    }
+    Ok(PeerStatus { votes_from, failed, needs_full_blocks: flags & NEEDS_FULL_BLOCKS != 0, sent_at, echo })
+}
