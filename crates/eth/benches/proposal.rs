@@ -1,4 +1,4 @@
-//! A proposal of one blob and a full execution block, decoded, signed and written.
+//! A proposal of 21 blobs and a full execution block, decoded, blinded, signed and written.
 
 use std::hint::black_box;
 
@@ -25,6 +25,10 @@ fn proposal(criterion: &mut Criterion) {
         b.iter(|| Proposal::from_json(Preset::Mainnet, Fork::Fulu, false, black_box(&json)));
     });
     group.bench_function("to JSON", |b| b.iter(|| read().to_json()));
+    group.bench_function("blinded", |b| {
+        let proposal = read();
+        b.iter(|| black_box(&proposal).blind().expect("its blobs fit"));
+    });
     group.bench_function("signed, to SSZ", |b| {
         let proposal = read();
         b.iter(|| black_box(&proposal).clone().sign(signature).to_ssz());
@@ -35,11 +39,14 @@ fn proposal(criterion: &mut Criterion) {
     group.finish();
 }
 
-/// About 200 kB: one blob with its proofs, 300 transactions of 200 bytes.
+/// About 3 MB: 21 blobs with their proofs, 300 transactions of 200 bytes.
 fn contents() -> BlockContents {
     let mut contents = BlockContents::default();
-    contents.blobs.push(Default::default()).expect("room for a blob");
-    for _ in 0..128 {
+    for _ in 0..21 {
+        contents.block.body.blob_kzg_commitments.push(Default::default()).expect("room for a commitment");
+        contents.blobs.push(Default::default()).expect("room for a blob");
+    }
+    for _ in 0..21 * 128 {
         contents.kzg_proofs.push(KzgProof::ZERO).expect("room for a proof");
     }
     for _ in 0..300 {

@@ -63,6 +63,8 @@ pub struct ProposalParts {
     pub lacks_blobs: bool,
     /// Root of the payload beside the block (Gloas).
     pub own_payload_root: Option<Root>,
+    /// Root of the payload's transactions (before Gloas).
+    pub transactions_root: Option<Root>,
     /// Whether there are as many blobs and proofs as the block's commitments need.
     pub blobs_fit: bool,
     /// Whether the payload is here and has no transactions.

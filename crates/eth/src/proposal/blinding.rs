@@ -48,7 +48,10 @@ impl Proposal {
             None => {
                 let [start, end, _] = offsets(&mut &self.ssz[..]).ok()?;
                 let block = self.ssz.get(start as usize..end as usize)?;
-                let ssz = sized!(preset, containers => containers::BeaconBlock::from_ssz(block).ok()?.blind().to_ssz());
+                let transactions_root = self.parts.transactions_root?;
+                let ssz = sized!(preset, containers => {
+                    containers::BeaconBlock::from_ssz(block).ok()?.blind_with(transactions_root).to_ssz()
+                });
                 Proposal::from_held_ssz(preset, fork, &ssz, None)
             }
         };
@@ -75,11 +78,8 @@ impl Proposal {
                 parts.has_payload = true;
             }
             (false, None) => {
-                parts.is_payload_empty = sized!(preset, containers => {
-                    let header = containers::BlindedBeaconBlock::from_ssz(ssz)?.body.execution_payload_header;
-                    let empty = containers::BeaconBlock::default().body.execution_payload.header();
-                    header.transactions_root == empty.transactions_root
-                });
+                let empty = sized!(preset, containers => containers::BeaconBlock::default().body.execution_payload.transactions.root());
+                parts.is_payload_empty = parts.transactions_root == Some(empty);
             }
             _ => return Err(DecodeError::NotOwnPayload),
         }

@@ -2,6 +2,7 @@
 
 mod aggregates;
 mod attestations;
+mod blinding;
 mod contributions;
 mod domains;
 mod executable_spec;

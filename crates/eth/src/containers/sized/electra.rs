@@ -175,7 +175,12 @@ pub struct SignedBlockContents {
 impl BeaconBlock {
     /// The block without its payload's transactions and withdrawals: the same root.
     pub fn blind(&self) -> BlindedBeaconBlock {
-        let body = self.body.clone();
+        self.blind_with(self.body.execution_payload.transactions.root())
+    }
+
+    /// The same, given the root of the transactions. Hashing them is most of the work on a block, so a proposal does it once.
+    pub(crate) fn blind_with(&self, transactions_root: Root) -> BlindedBeaconBlock {
+        let body = &self.body;
         BlindedBeaconBlock {
             slot: self.slot,
             proposer_index: self.proposer_index,
@@ -185,41 +190,24 @@ impl BeaconBlock {
                 randao_reveal: body.randao_reveal,
                 eth1_data: body.eth1_data,
                 graffiti: body.graffiti,
-                proposer_slashings: body.proposer_slashings,
-                attester_slashings: body.attester_slashings,
-                attestations: body.attestations,
-                deposits: body.deposits,
-                voluntary_exits: body.voluntary_exits,
-                sync_aggregate: body.sync_aggregate,
-                execution_payload_header: body.execution_payload.header(),
-                bls_to_execution_changes: body.bls_to_execution_changes,
-                blob_kzg_commitments: body.blob_kzg_commitments,
-                execution_requests: body.execution_requests,
+                proposer_slashings: body.proposer_slashings.clone(),
+                attester_slashings: body.attester_slashings.clone(),
+                attestations: body.attestations.clone(),
+                deposits: body.deposits.clone(),
+                voluntary_exits: body.voluntary_exits.clone(),
+                sync_aggregate: body.sync_aggregate.clone(),
+                execution_payload_header: body.execution_payload.header_with(transactions_root),
+                bls_to_execution_changes: body.bls_to_execution_changes.clone(),
+                blob_kzg_commitments: body.blob_kzg_commitments.clone(),
+                execution_requests: body.execution_requests.clone(),
             },
         }
     }
 
     /// The fields that a proposal reads from this block.
     pub(crate) fn parts(&self) -> ProposalParts {
-        ProposalParts {
-            header: BeaconBlockHeader {
-                slot: self.slot,
-                proposer_index: self.proposer_index,
-                parent_root: self.parent_root,
-                state_root: self.state_root,
-                body_root: self.body.root(),
-            },
-            randao_reveal: self.body.randao_reveal,
-            graffiti: self.body.graffiti,
-            fee_recipient: self.body.execution_payload.fee_recipient,
-            blobs_fit: true,
-            is_payload_empty: self.body.execution_payload.transactions.is_empty(),
-            bid_gwei: None,
-            is_self_built: false,
-            has_payload: true,
-            lacks_blobs: false,
-            own_payload_root: None,
-        }
+        let is_payload_empty = self.body.execution_payload.transactions.is_empty();
+        ProposalParts { is_payload_empty, ..self.blind().parts() }
     }
 }
 
@@ -261,6 +249,7 @@ impl ProposalContainer for BlindedBeaconBlock {
             has_payload: true,
             lacks_blobs: false,
             own_payload_root: None,
+            transactions_root: Some(self.body.execution_payload_header.transactions_root),
         }
     }
 }

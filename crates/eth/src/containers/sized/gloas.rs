@@ -173,6 +173,7 @@ impl ProposalContainer for BeaconBlock {
             has_payload: bid.builder_index != SELF_BUILD,
             lacks_blobs: false,
             own_payload_root: None,
+            transactions_root: None,
             blobs_fit: true,
             is_payload_empty: false,
             bid_gwei: (bid.builder_index != SELF_BUILD).then_some(bid.value),

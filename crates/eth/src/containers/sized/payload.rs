@@ -113,6 +113,11 @@ pub struct ExecutionPayloadHeader {
 impl ExecutionPayload {
     /// The payload's header.
     pub fn header(&self) -> ExecutionPayloadHeader {
+        self.header_with(self.transactions.root())
+    }
+
+    /// The header, given the root of the transactions.
+    pub(crate) fn header_with(&self, transactions_root: Root) -> ExecutionPayloadHeader {
         ExecutionPayloadHeader {
             parent_hash: self.parent_hash,
             fee_recipient: self.fee_recipient,
@@ -127,7 +132,7 @@ impl ExecutionPayload {
             extra_data: self.extra_data.clone(),
             base_fee_per_gas: self.base_fee_per_gas,
             block_hash: self.block_hash,
-            transactions_root: self.transactions.root(),
+            transactions_root,
             withdrawals_root: self.withdrawals.root(),
             blob_gas_used: self.blob_gas_used,
             excess_blob_gas: self.excess_blob_gas,
