@@ -18,6 +18,8 @@ use serde_json::Value;
 pub const CONSENSUS_VERSION: &str = "eth-consensus-version";
 /// Whether a produced block is blinded: `true` or `false`.
 pub const PAYLOAD_BLINDED: &str = "eth-execution-payload-blinded";
+/// Who built the payload of a produced block: `engine` or `builder`. Only Lodestar knows this header.
+pub(crate) const PAYLOAD_SOURCE: &str = "eth-execution-payload-source";
 /// Whether a produced block of Gloas comes with its payload: `true` or `false`.
 pub(crate) const PAYLOAD_INCLUDED: &str = "eth-execution-payload-included";
 /// Whether a submitted payload comes with its blobs: `true` or `false`.

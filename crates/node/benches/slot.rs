@@ -23,7 +23,8 @@ use qbft::{Draft, Kind, PeerIndex, Round};
 use sha2::{Digest, Sha256};
 use signer::{KeyTable, ValidatorKeys};
 use slashing::{Ledger, MemoryStore};
-use wire::charon::{Codec, encode_consensus, sign, value};
+use wire::charon::{Codec, sign, value};
+use wire::phalanx::encode_vote;
 
 const NODES: u8 = 4;
 const THRESHOLD: u8 = 3;
@@ -92,7 +93,6 @@ impl Scene {
     fn new(validators: usize) -> Scene {
         let spec = Arc::new(spec());
         let peers = (0..NODES).map(|node| node_key(node).public_key()).collect();
-        let codec = Codec::new(peers, Arc::clone(&spec));
         let (mut table, mut duties) = (BTreeMap::new(), Vec::new());
         let mut signed: Vec<BTreeMap<GroupKey, Partial>> = vec![BTreeMap::new(); NODES.into()];
         for number in 0..validators {
@@ -116,6 +116,7 @@ impl Scene {
             table.insert(key, ValidatorKeys { group, shares });
             duties.push(duty);
         }
+        let codec = Codec::new(peers, Arc::clone(&spec)).with_validators(table.keys().copied());
         let datum =
             |duty: &AttesterDuty| (GroupKey(duty.pubkey), AttesterDatum { data: data(), duty: *duty });
         let value = value(&spec, Content::Attester(duties.iter().map(datum).collect()));
@@ -127,20 +128,19 @@ impl Scene {
         };
         let own = Submission::Attestations(duties.iter().map(attest).collect());
         let encoded =
-            signed.into_iter().map(|partials| codec.encode_partials(&PartialSet { duty: DUTY, partials }));
+            signed.into_iter().map(|partials| codec.encode_bundle(&PartialSet { duty: DUTY, partials }));
         let received = (0..NODES).map(PeerIndex).zip(encoded).skip(1).collect();
         Scene { spec, codec, keys: KeyTable::new(THRESHOLD, table), duties, value, own, received }
     }
 
-    /// Bytes that one node sends for one attestation: partial signatures, and consensus without timeouts.
+    /// Bytes that one node sends for one attestation: partial signatures, and consensus when all nodes have the same value.
     fn bytes(&self) -> (usize, usize) {
         let peers = usize::from(NODES) - 1;
         let (_, set) = &self.received[0];
         let message = |kind| {
             let draft = draft(kind, &self.value, vec![]);
             let message = sign(&node_key(0), PeerIndex(0), DUTY, draft);
-            encode_consensus(&ConsensusMessage { duty: DUTY, message, values: vec![self.value.clone()] })
-                .len()
+            encode_vote(&ConsensusMessage { duty: DUTY, message, values: Vec::new() }, false).len()
         };
         // One of four nodes leads.
         let consensus =
@@ -220,7 +220,7 @@ impl<'a> Node<'a> {
     fn run(&mut self) {
         self.step(Input::Submit { request: RequestId(2), submission: self.scene.own.clone() });
         for (from, bytes) in &self.scene.received {
-            let decoded = self.scene.codec.partial_set(bytes, *from).expect("it was encoded here");
+            let decoded = self.scene.codec.bundle(bytes, *from).expect("it was encoded here");
             self.step(Input::Partials { from: *from, set: decoded.set });
         }
         assert_eq!(self.published, self.scene.duties.len(), "all are complete");
@@ -251,7 +251,7 @@ impl<'a> Node<'a> {
                 Input::Combined { job, outcomes: self.scene.keys.combine(&items) }
             }
             Output::SendPartials { set, .. } => {
-                black_box(self.scene.codec.encode_partials(&set));
+                black_box(self.scene.codec.encode_bundle(&set));
                 return None;
             }
             Output::Publish { duty, seats, what } => {

@@ -32,6 +32,13 @@ pub(crate) enum EngineRequest {
     Submission(Submission, oneshot::Sender<Answer>),
 }
 
+impl EngineRequest {
+    /// Whether the request shows that a validator client is at work. Monitoring and clients without keys ask for the head too.
+    pub(crate) fn is_for_duty(&self) -> bool {
+        !matches!(self, EngineRequest::Question(Question::SyncHead { .. }, _))
+    }
+}
+
 /// The engine as the validator API sees it.
 #[derive(Clone)]
 pub(crate) struct EngineBackend {
@@ -40,7 +47,7 @@ pub(crate) struct EngineBackend {
     status: Arc<Status>,
     /// The node's own signers. A validator client's submissions for their validators are refused.
     signers: Option<Arc<Signers>>,
-    /// Knows which proposer preferences are published.
+    /// Knows the current slot, and which proposer preferences are published.
     chain: Option<ChainClient>,
 }
 
@@ -58,8 +65,9 @@ impl EngineBackend {
         EngineBackend { signers, ..self }
     }
 
-    /// Compares submitted proposer preferences with the published ones, and with the cluster's gas limit.
-    pub(crate) fn checking_preferences(self, chain: ChainClient) -> EngineBackend {
+    /// Compares submitted proposer preferences with the published ones and with the cluster's gas limit, and passes a client's
+    /// request for the head through the engine.
+    pub(crate) fn on_chain(self, chain: ChainClient) -> EngineBackend {
         EngineBackend { chain: Some(chain), ..self }
     }
 
@@ -252,6 +260,13 @@ impl Backend for EngineBackend {
         self.submit_allowed(items, |item| item.validator_index, Submission::SyncMessages).await
     }
 
+    async fn current_sync_head(&self, local: Root) -> Root {
+        match &self.chain {
+            Some(chain) => validator::Node::sync_head(self, chain.current_slot(), local).await,
+            None => local,
+        }
+    }
+
     async fn contribution(
         &self,
         slot: Slot,
@@ -333,6 +348,14 @@ impl validator::Node for EngineBackend {
             Err(error) if error.is_unverified() => Err(validator::optimistic_head()),
             answer => Ok(answer?),
         }
+    }
+
+    async fn sync_head(&self, slot: Slot, local: Root) -> Root {
+        let wanted = |answer| match answer {
+            Answer::SyncHead(head) => Some(head),
+            _ => None,
+        };
+        self.question(Question::SyncHead { slot, local }, wanted).await.unwrap_or(local)
     }
 
     async fn attestations_published(&self, slot: Slot) {
@@ -421,6 +444,30 @@ mod tests {
             reasons,
             [Ok(()), Err("signed_by_node"), Err("validator_slashed"), Err("wrong_signature")]
         );
+    }
+
+    #[tokio::test]
+    async fn a_client_gets_the_engines_head_or_else_the_local_one() {
+        let (local, chosen) = (Root([1; 32]), Root([2; 32]));
+        let chain = crate::chain::tests::chain_of(eth::Fork::Fulu, axum::Router::new()).await;
+        let (asks, mut asked) = mpsc::channel(1);
+        let backend = backend(asks).on_chain(chain.clone());
+        for (answer, expected) in
+            [(Answer::SyncHead(chosen), chosen), (Answer::Refused(Reason::TooManyRequests), local)]
+        {
+            let before = chain.current_slot();
+            let engine = async {
+                let request = asked.recv().await.expect("the engine is asked");
+                assert!(!request.is_for_duty(), "it does not show that a client signs");
+                let EngineRequest::Question(Question::SyncHead { slot, local: named }, client) = request
+                else {
+                    panic!("the engine is asked for the head")
+                };
+                assert!(named == local && (before..=chain.current_slot()).contains(&slot));
+                client.send(answer).expect("the client waits");
+            };
+            assert_eq!(tokio::join!(backend.current_sync_head(local), engine).0, expected);
+        }
     }
 
     /// The answer to a client that asks for an aggregate, if the engine refuses with this reason.

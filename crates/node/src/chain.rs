@@ -71,7 +71,7 @@ pub(crate) struct ChainState {
     head: Mutex<Option<Head>>,
     /// How many requests in a row for the current epoch's duties had no complete answer.
     incomplete_answers: AtomicU32,
-    /// The coming slots in which the cluster proposes.
+    /// The slots from the current one on in which the cluster proposes.
     pub(crate) proposals: Mutex<BTreeSet<Slot>>,
     /// The builder authorizations that have the cluster's signature, by slot and the builder's address (Gloas).
     builder_requests: Mutex<BTreeMap<(Slot, String), SignedBuilderRequestAuth>>,

@@ -49,6 +49,8 @@ pub struct Config {
     pub validator_api_address: Option<SocketAddr>,
     /// The TLS files of the validator API; `None`: plain HTTP.
     pub validator_api_tls: Option<TlsFiles>,
+    /// Whether the validator client signs only full blocks, so that no node of the cluster may blind its own.
+    pub full_blocks: bool,
     /// The address of metrics and health.
     pub monitoring_address: SocketAddr,
     /// The addresses to listen on for peers; empty: outgoing connections only.

@@ -34,6 +34,7 @@ pub(crate) fn config(place: &Path, cluster: &NewCluster, json: &[u8]) -> Config 
         doppelganger_epochs: 2,
         validator_api_address: Some(anywhere),
         validator_api_tls: None,
+        full_blocks: false,
         monitoring_address: anywhere,
         p2p_tcp_addresses: Vec::new(),
         p2p_external: Vec::new(),

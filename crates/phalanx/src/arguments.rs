@@ -374,6 +374,10 @@ pub(crate) struct Run {
     /// Do not listen for validator clients: the node signs with its keystores or a remote signer
     #[arg(long, env = "PHALANX_NO_VALIDATOR_API", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Services")]
     pub(crate) no_validator_api: bool,
+    /// For a validator client that refuses blinded blocks. It makes the whole cluster send full blocks with their blobs, which
+    /// slow uplinks deliver too late
+    #[arg(long, env = "PHALANX_FULL_BLOCKS", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Services")]
+    pub(crate) full_blocks: bool,
     /// The certificate of the validator API, PEM. With it the API accepts only TLS
     #[arg(
         long,

@@ -50,6 +50,11 @@ pub trait Node: Backend {
     /// The head of the chain, if it is verified. Otherwise the error is [`optimistic_head`].
     fn head(&self) -> impl Future<Output = Result<Root, ApiError>> + Send;
 
+    /// The head that sync committee members sign in the slot. It is `local`, the verified head, unless the cluster needs another.
+    fn sync_head(&self, _slot: Slot, local: Root) -> impl Future<Output = Root> + Send {
+        async move { local }
+    }
+
     /// Ends when the node has published attestations of the slot; at once if it cannot tell.
     fn attestations_published(&self, _slot: Slot) -> impl Future<Output = ()> + Send {
         async {}

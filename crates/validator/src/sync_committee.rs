@@ -75,11 +75,12 @@ fn members<N: Node>(client: &Client<N>, slot: Slot) -> Vec<SyncDuty> {
     duties.filter(|duty| client.has(&own, &duty.pubkey)).collect()
 }
 
-/// Signs the head. Returns it.
+/// Signs the head that the node names for the cluster. Returns it.
 async fn sign_head<N: Node>(client: &Client<N>, slot: Slot, duties: &[SyncDuty]) -> Result<Root, Failure> {
     client.until_head(slot, client.parts.spec.sync_message_due_ns(slot)).await;
-    let head = client.verified_head(slot).await?;
-    client.after_attestations(slot).await;
+    let local = client.verified_head(slot).await?;
+    // The nodes compare their heads while the attestations go first.
+    let (head, ()) = join(client.parts.node.sync_head(slot, local), client.after_attestations(slot)).await;
     let message = |duty: &SyncDuty| {
         (duty.pubkey, Signed::SyncMessage { slot, block: head, validator: duty.validator_index })
     };

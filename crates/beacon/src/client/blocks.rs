@@ -109,6 +109,8 @@ impl Client {
         let config = &self.inner.config;
         let call = Call {
             accept: SSZ_OR_JSON,
+            // Blobs hardly shrink, so compressing their megabytes would only delay the proposal.
+            headers: vec![("accept-encoding", "identity".to_owned())],
             timeout: config.block_timeout,
             // Two beacon nodes should not build in parallel unless the first one seems dead.
             hedge_delay: Some(config.timeout.min(config.block_timeout / 2)),

@@ -82,6 +82,12 @@ pub trait Backend: Clone + Send + Sync + 'static {
         items: Vec<SignedContributionAndProof>,
     ) -> impl Future<Output = Vec<Result<(), ApiError>>> + Send;
 
+    /// The head that sync committee members sign in the current slot. It is `local`, the beacon node's verified head, unless the
+    /// cluster needs another.
+    fn current_sync_head(&self, local: Root) -> impl Future<Output = Root> + Send {
+        async move { local }
+    }
+
     /// Submits sync committee messages signed with this node's shares. Returns one result per item, in the same order.
     fn submit_sync_messages(
         &self,
@@ -123,10 +129,10 @@ pub trait Backend: Clone + Send + Sync + 'static {
     /// When it is not of a validator of the cluster, or not signed by this node's share.
     fn submit_exit(&self, exit: SignedVoluntaryExit) -> impl Future<Output = Result<(), ApiError>> + Send;
 
-    /// The payload that the proposer of the decided block built itself (Gloas).
+    /// The payload that the proposer of the decided block built itself (Gloas). Waits while another node holds it.
     ///
     /// # Errors
-    /// When this block was not decided, or a builder has its payload.
+    /// When this block was not decided, a builder has its payload, or the payload does not arrive by the duty's deadline.
     fn payload(
         &self,
         _slot: Slot,

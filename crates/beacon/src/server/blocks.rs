@@ -18,7 +18,7 @@ use super::request::{Query, accepted, fork, media_type, parse, unsupported_fork,
 use super::{ApiError, App, Backend, ProposalRequest};
 use crate::api::{
     BLOCK_BODY_MAX, BLOCK_VALUE, BroadcastValidation, CONSENSUS_VERSION, LIST_BODY_MAX, MediaType,
-    PAYLOAD_BLINDED, PAYLOAD_INCLUDED, PAYLOAD_VALUE,
+    PAYLOAD_BLINDED, PAYLOAD_INCLUDED, PAYLOAD_SOURCE, PAYLOAD_VALUE,
 };
 use crate::client::json_body;
 
@@ -41,8 +41,8 @@ pub(crate) async fn produce<B: Backend>(
 }
 
 /// `GET` and `POST /eth/v4/validator/blocks/{slot}?randao_reveal&include_payload`: the same from Gloas on. A client that
-/// does not want the payload with the block asks for it afterwards. Of the body of a POST, which names builders, only what the
-/// validator signed for them matters.
+/// does not want the payload with the block asks for it afterwards, and so must every client if a node holds the payload. Of the
+/// body of a POST, which names builders, only what the validator signed for them matters.
 pub(crate) async fn produce_v4<B: Backend>(
     State(app): State<Arc<App<B>>>,
     Path(slot): Path<String>,
@@ -148,6 +148,8 @@ struct Produced<'a> {
     execution_payload_blinded: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     execution_payload_included: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    execution_payload_source: Option<&'static str>,
     execution_payload_value: &'static str,
     consensus_block_value: &'static str,
     data: &'a RawValue,
@@ -155,6 +157,8 @@ struct Produced<'a> {
 
 fn respond(proposal: &Proposal, encoding: MediaType) -> Response {
     let (blinded, has_payload_beside) = (proposal.blinded(), proposal.fork() >= Fork::Gloas);
+    // Without this Lodestar takes a blinded block for a builder's, and by default refuses to sign it.
+    let source = (proposal.is_payload_held() && !has_payload_beside).then_some("engine");
     let body = match encoding {
         MediaType::Ssz => proposal.to_ssz().to_vec().into(),
         MediaType::Json => {
@@ -163,6 +167,7 @@ fn respond(proposal: &Proposal, encoding: MediaType) -> Response {
                 version: proposal.fork().name(),
                 execution_payload_blinded: (!has_payload_beside).then_some(blinded),
                 execution_payload_included: has_payload_beside.then_some(!blinded),
+                execution_payload_source: source,
                 execution_payload_value: VALUE_WEI,
                 consensus_block_value: VALUE_WEI,
                 data: &RawValue::from_string(data).expect("a block's JSON is JSON"),
@@ -180,6 +185,9 @@ fn respond(proposal: &Proposal, encoding: MediaType) -> Response {
         (BLOCK_VALUE, VALUE_WEI),
     ] {
         response.headers_mut().insert(name, HeaderValue::from_static(value));
+    }
+    if let Some(source) = source {
+        response.headers_mut().insert(PAYLOAD_SOURCE, HeaderValue::from_static(source));
     }
     response
 }

@@ -8,8 +8,8 @@ use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use eth::{Genesis, Spec};
-use serde::Serialize;
+use eth::{Genesis, Root, Spec};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::cached::Cached;
@@ -77,8 +77,19 @@ pub(crate) async fn spec<B: Backend>(State(app): State<Arc<App<B>>>) -> Result<R
 /// `GET /eth/v1/beacon/blocks/head/root`: the block that sync committee members sign. Never cached, and a slow beacon
 /// node does not delay it, because the next one is asked as well. Prysm asks for each of its validators at once. These
 /// requests share one answer, since so many would delay the beacon node's contributions.
+///
+/// A verified head is replaced by the one that the cluster signs.
 pub(crate) async fn head_root<B: Backend>(State(app): State<Arc<App<B>>>) -> Result<Json<Value>, ApiError> {
     let path = "/eth/v1/beacon/blocks/head/root".to_owned();
-    let ask = || async { Ok(app.client.answer_json("beacon_block_root", path, None).await?) };
+    let ask = || async {
+        let mut answer = app.client.answer_json("beacon_block_root", path, None).await?;
+        if answer["execution_optimistic"] != true
+            && let Some(root) = answer.pointer_mut("/data/root")
+            && let Ok(local) = Root::deserialize(&*root)
+        {
+            *root = app.backend.current_sync_head(local).await.to_string().into();
+        }
+        Ok(answer)
+    };
     Ok(Json(app.polled_answers.head_root.get_or(ask).await?))
 }

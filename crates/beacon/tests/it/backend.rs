@@ -22,7 +22,8 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::samples::{
-    COMBINED, aggregate, blinded_proposal, contribution, proposal, proposal_of_builder, proposal_with_payload,
+    COMBINED, aggregate, blinded_proposal, contribution, held_proposal, proposal, proposal_of_builder,
+    proposal_with_payload,
 };
 
 pub(crate) const GROUP: PublicKeyBytes = PublicKeyBytes([0xaa; 48]);
@@ -32,7 +33,7 @@ pub(crate) const STRANGER: PublicKeyBytes = PublicKeyBytes([0xee; 48]);
 
 /// Answers for every slot except 404, where nothing is decided, and 999, where it never answers. Odd validators are not
 /// of the cluster: their items are refused, and they never aggregate. Records what is submitted. Blocks from slot 1000 on are
-/// of Gloas.
+/// of Gloas. A node holds the payloads of slots 555 and 1555.
 #[derive(Clone, Default)]
 pub(crate) struct TestBackend {
     pub(crate) given: Arc<Mutex<Given>>,
@@ -78,6 +79,9 @@ impl Backend for TestBackend {
 
     async fn propose(&self, request: ProposalRequest) -> Result<Proposal, ApiError> {
         self.given.lock().expect("no panic").requests.push(request);
+        if request.slot.0 % 1000 == 555 {
+            return Ok(held_proposal(request.slot));
+        }
         Ok(match (request.slot.0 >= 1000, request.slot.0.is_multiple_of(2)) {
             (false, true) => blinded_proposal(request.slot),
             (false, false) => proposal(request.slot),
@@ -134,6 +138,10 @@ impl Backend for TestBackend {
         let verdicts = items.iter().map(|item| ours(item.validator_index)).collect();
         self.given.lock().expect("no panic").sync_messages.extend(items);
         verdicts
+    }
+
+    async fn current_sync_head(&self, local: Root) -> Root {
+        Root(local.0.map(|byte| byte + 1))
     }
 
     async fn committee_selections(

@@ -51,6 +51,19 @@ async fn a_block_is_sent_as_ssz_or_as_json_if_ssz_is_refused() {
 }
 
 #[tokio::test]
+async fn a_block_is_requested_in_ssz_and_uncompressed() {
+    let node = Node::start(Router::new()).await;
+    let client = client([node.url()]);
+    client
+        .produce_block(Preset::Minimal, Slot(9), SignatureBytes::ZERO, None, 0)
+        .await
+        .expect_err("no such route");
+    let headers = &node.requests()[0].headers;
+    assert_eq!(headers["accept"], "application/octet-stream;q=1,application/json;q=0.9");
+    assert_eq!(headers.get_all("accept-encoding").iter().collect::<Vec<_>>(), ["identity"]);
+}
+
+#[tokio::test]
 async fn a_block_that_the_beacon_node_already_has_counts_as_published() {
     let signed = proposal_with_blobs(Slot(9), 3).sign(SignatureBytes([3; 96]));
     let refusal = || async { (StatusCode::INTERNAL_SERVER_ERROR, r#"{"message":"duplicate column index"}"#) };

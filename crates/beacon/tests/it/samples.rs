@@ -45,7 +45,9 @@ pub(crate) fn proposal_with_payload(slot: Slot) -> Proposal {
     let mut contents = minimal::gloas::BlockContents::default();
     contents.block.slot = slot;
     contents.blobs.push(vec![7; 131_072].try_into().expect("a blob's size")).expect("room for a blob");
+    contents.kzg_proofs = vec![KzgProof([7; 48]); 128].try_into().expect("room for its proofs");
     let bid = &mut contents.block.body.signed_execution_payload_bid.message;
+    bid.execution_requests_root = contents.execution_payload_envelope.execution_requests.root();
     (bid.builder_index, bid.blob_kzg_commitments) = (SELF_BUILD, vec![KzgCommitment([7; 48])].into());
     let payload = &mut contents.execution_payload_envelope.payload;
     payload.slot_number = slot.0;
@@ -53,6 +55,12 @@ pub(crate) fn proposal_with_payload(slot: Slot) -> Proposal {
     let envelope = &mut contents.execution_payload_envelope;
     (envelope.builder_index, envelope.beacon_block_root) = (SELF_BUILD, contents.block.root());
     Proposal::new(Fork::Gloas, &contents).expect("Gloas has such blocks")
+}
+
+/// A block whose payload a node holds: of Gloas from slot 1000 on.
+pub(crate) fn held_proposal(slot: Slot) -> Proposal {
+    let whole = if slot.0 >= 1000 { proposal_with_payload(slot) } else { proposal_with_blobs(slot, 1) };
+    whole.blind().expect("its payload and blobs are there")
 }
 
 /// A block of Gloas whose payload a builder has, minimal preset.

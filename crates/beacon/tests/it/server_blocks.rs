@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::backend::{Api, refusal};
 use crate::node::{Node, client};
-use crate::samples::{blinded_proposal, proposal, proposal_with_blobs};
+use crate::samples::{blinded_proposal, held_proposal, proposal, proposal_with_blobs};
 
 const REVEAL: SignatureBytes = SignatureBytes([5; 96]);
 
@@ -36,6 +36,7 @@ async fn a_block_is_answered_in_the_encoding_the_client_prefers() {
             assert_eq!(response.status(), 200);
             let header = |name: &str| response.headers()[name].to_str().expect("text").to_owned();
             assert_eq!(header("eth-consensus-version"), "fulu");
+            assert!(!response.headers().contains_key("eth-execution-payload-source"));
             assert_eq!(header("eth-execution-payload-blinded"), blinded);
             assert_eq!(
                 (header("eth-execution-payload-value"), header("eth-consensus-block-value")),
@@ -61,6 +62,23 @@ async fn a_block_is_answered_in_the_encoding_the_client_prefers() {
 }
 
 #[tokio::test]
+async fn a_block_whose_payload_a_node_holds_is_blinded_and_not_a_builders() {
+    let (_node, api) = api().await;
+    let held = held_proposal(Slot(555));
+    let response = produced(&api, 555, "application/octet-stream").await;
+    assert_eq!(response.headers()["eth-execution-payload-blinded"], "true");
+    assert_eq!(response.headers()["eth-execution-payload-source"], "engine");
+    assert_eq!(response.bytes().await.expect("a body"), held.to_ssz());
+    let answer: Value = produced(&api, 555, "application/json").await.json().await.expect("JSON");
+    let data: Value = serde_json::from_slice(&held.to_json()).expect("JSON");
+    assert_eq!(
+        answer,
+        json!({ "version": "fulu", "execution_payload_blinded": true, "execution_payload_source": "engine",
+        "execution_payload_value": "1", "consensus_block_value": "1", "data": data })
+    );
+}
+
+#[tokio::test]
 async fn an_unsupported_encoding_is_refused() {
     let (_node, api) = api().await;
     assert_eq!(refusal(produced(&api, 9, "text/html").await).await.0, 406);
@@ -83,6 +101,7 @@ async fn a_signed_block_arrives_the_same_in_both_encodings_and_versions() {
         (proposal(Slot(9)), "blocks"),
         (proposal_with_blobs(Slot(9), 3), "blocks"),
         (blinded_proposal(Slot(9)), "blinded_blocks"),
+        (held_proposal(Slot(9)), "blinded_blocks"),
     ] {
         let signed = proposal.sign(SignatureBytes([3; 96]));
         for version in ["v1", "v2"] {

@@ -5,7 +5,7 @@ use axum::response::IntoResponse;
 use axum::routing::get;
 use axum::{Json, Router};
 use beacon::server::{ServerConfig, Shares};
-use eth::Spec;
+use eth::{Root, Spec};
 use futures::future::join_all;
 use serde_json::{Value, json};
 
@@ -68,6 +68,16 @@ async fn the_head_root_is_never_cached_and_keeps_all_fields() {
         assert_eq!(answer["data"]["root"], "0x11");
     }
     assert_eq!(node.asked().len(), 3);
+}
+
+#[tokio::test]
+async fn only_a_verified_head_is_replaced_by_the_clusters() {
+    for (is_optimistic, expected) in [(false, 2), (true, 1)] {
+        let head = |byte| json!({ "execution_optimistic": is_optimistic, "finalized": false, "data": { "root": Root([byte; 32]) } });
+        let node = Node::start(Router::new().route(HEAD_ROOT, get(Json(head(1))))).await;
+        let api = api(&node).await;
+        assert_eq!(api.get(HEAD_ROOT).await.json::<Value>().await.expect("JSON"), head(expected));
+    }
 }
 
 #[tokio::test]

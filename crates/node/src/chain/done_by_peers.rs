@@ -3,20 +3,48 @@
 //! Peers may complete a duty without this node: their partial signatures came here too late or not at all, or the local beacon node
 //! accepted nothing. Such a duty is not missed. Before the engine reports the duty, it gets the same input as if this node had
 //! published it.
+//!
+//! For a block before Gloas this is the usual way, because only the node that holds its payload publishes it. The head event shows that
+//! block at once. If no event does, its header is requested in the last sixth of the slot; the engine reports the duty when the slot ends.
 
 use std::collections::BTreeSet;
 
 use beacon::api::block::Block;
 use cluster::GroupKey;
-use duty::{Duty, DutyKind, Input, OpenDuty, Seat};
-use eth::{Root, Slot};
+use duty::{Duty, DutyKind, Head, Input, OpenDuty, Seat};
+use eth::{Fork, Root, Slot};
 use tokio::sync::mpsc;
 
 use super::ChainClient;
 
 impl ChainClient {
+    /// The input for the engine if the head is the decided block of an open proposal. From Gloas on this node publishes it too.
+    pub(crate) fn proposal_in(&self, head: &Head, open: impl FnOnce() -> Vec<OpenDuty>) -> Option<Input> {
+        let spec = &self.config.spec;
+        if spec.fork_at(spec.epoch_of(head.slot)) >= Fork::Gloas
+            || !self.state.proposals.lock().contains(&head.slot)
+        {
+            return None;
+        }
+        let proposal = open().into_iter().find(|open| open.decided_block == Some(head.root))?;
+        Some(self.published_by_peer(proposal, head.root))
+    }
+
+    /// The input for a decided block that a beacon node has. The block is watched from now on, because it may still be orphaned.
+    fn published_by_peer(&self, OpenDuty { duty, keys, .. }: OpenDuty, block: Root) -> Input {
+        self.await_block(duty, block);
+        Input::Published { duty, seats: keys.into_iter().map(Seat::from).collect(), accepted: true }
+    }
+
     /// Searches the slot's block for the open duties, and gives the engine those that it finds.
-    pub(crate) async fn search_block(self, slot: Slot, open: Vec<OpenDuty>, inputs: mpsc::Sender<Input>) {
+    pub(crate) async fn search_block(self, slot: Slot, mut open: Vec<OpenDuty>, inputs: mpsc::Sender<Input>) {
+        // By its root a block is found even if it came too late to become the head, and at any of the beacon nodes.
+        if let Some(position) = open.iter().position(|open| open.duty == Duty::new(slot, DutyKind::Proposer))
+            && let Some(block) = open[position].decided_block
+            && let Ok(Some(_)) = self.config.client.block_header(block, |_| true).await
+        {
+            let _ = inputs.send(self.published_by_peer(open.remove(position), block)).await;
+        }
         let found = self.done_in(slot, &open).await.unwrap_or_else(|error| {
             tracing::debug!(topic = "tracker", %slot, %error, "cannot tell whether peers have done open duties");
             Vec::new()

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use beacon::client::{Client, ProducedBlock};
 use cluster::GroupKey;
-use duty::chain::{HeaderQuery, block_to_verify, prefers_attestation_data};
+use duty::chain::{HeaderQuery, block_to_propose, block_to_verify, prefers_attestation_data};
 use duty::{
     AttesterDatum, BeaconNodeId, Content, Duty, DutyKind, Fetch, FetchInfo, Head, Input, WantedContribution,
 };
@@ -21,14 +21,16 @@ impl ChainClient {
     /// Fetches a value for the duty. `head` is the latest head that was announced.
     pub(crate) async fn fetch(self, duty: Duty, what: Fetch, head: Option<Head>) -> Input {
         let (client, slot) = (self.config.client.noting_source(), duty.slot);
-        let mut payload_gwei = None;
+        let (mut payload_gwei, mut whole_block) = (None, None);
         let content = match what {
             Fetch::Attestation(duties) => self.attestation(&client, slot, duties, head).await.map(Some),
-            Fetch::Block { key, randao_reveal, from_builders } => {
+            Fetch::Block { key, randao_reveal, from_builders, blind } => {
                 self.block(&client, slot, key, randao_reveal, from_builders).await.map(|produced| {
                     payload_gwei =
                         produced.payload_value_wei.and_then(|wei| u64::try_from(wei / WEI_IN_GWEI).ok());
-                    Some(Content::Proposer { key, proposal: Arc::new(produced.proposal) })
+                    let (proposal, whole) = block_to_propose(produced.proposal, blind);
+                    whole_block = whole;
+                    Some(Content::Proposer { key, proposal })
                 })
             }
             Fetch::Aggregates { data_root, committees } => {
@@ -56,6 +58,7 @@ impl ChainClient {
             source: BeaconNodeId(client.source().unwrap_or_default()),
             payload_gwei,
             is_optimistic,
+            whole_block,
         };
         Input::Fetched { duty, value: wire::charon::value(&self.config.spec, content), info }
     }

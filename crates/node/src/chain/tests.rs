@@ -17,6 +17,7 @@ use prometheus_client::registry::Registry;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+mod blinded;
 mod gloas;
 mod upkeep;
 
@@ -266,7 +267,7 @@ async fn the_engine_learns_that_a_block_is_not_verified() {
     let what = || Fetch::Attestation(vec![eth::AttesterDuty { pubkey: KEYS[0].0, ..Default::default() }]);
     let optimistic = attesting(DUTY.slot, true).await;
     let fetched = optimistic.clone().fetch(DUTY, what(), None).await;
-    assert!(matches!(fetched, Input::Fetched { info, .. } if info.is_optimistic), "{fetched:?}");
+    assert!(matches!(&fetched, Input::Fetched { info, .. } if info.is_optimistic), "{fetched:?}");
     for (head, is_optimistic, expected) in [
         (DUTY.slot, true, BlockStatus::Optimistic),
         (DUTY.slot, false, BlockStatus::Known { is_of_slot: true }),
@@ -280,7 +281,7 @@ async fn the_engine_learns_that_a_block_is_not_verified() {
         assert_eq!(status, expected, "{head} {is_optimistic}");
         let fetched = chain.fetch(DUTY, what(), None).await;
         assert_eq!(
-            matches!(fetched, Input::Fetched { info, .. } if !info.is_optimistic),
+            matches!(&fetched, Input::Fetched { info, .. } if !info.is_optimistic),
             !is_optimistic,
             "{fetched:?}"
         );

@@ -96,7 +96,7 @@ impl ChainClient {
         let now = self.current_slot();
         let mut proposals = self.state.proposals.lock();
         proposals.extend(slots);
-        proposals.retain(|slot| *slot > now);
+        proposals.retain(|slot| *slot >= now);
     }
 
     fn proposes_soon(&self) -> bool {

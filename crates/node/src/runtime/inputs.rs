@@ -3,7 +3,7 @@
 use duty::{ClockSample, DutyKind, Input, RequestId, Submission, WatermarkQueryId};
 use telemetry::notices;
 
-use super::Runtime;
+use super::{Components, Runtime};
 use crate::backend::EngineRequest;
 use crate::fees::PeerNews;
 
@@ -31,7 +31,12 @@ impl Runtime {
             }
         }
         let from = if let Input::WatermarkReply { from, .. } = input { Some(from) } else { None };
+        let head = if let Input::Head { head, .. } = input { Some(head) } else { None };
         self.step_from(from, input);
+        let Components { chain, engine, .. } = &self.parts;
+        if let Some(published) = head.and_then(|head| chain.proposal_in(&head, || engine.open_duties())) {
+            self.on_job_result(published);
+        }
         if are_validators_known {
             for exit in std::mem::take(&mut self.stored_exits) {
                 // The answer is dropped: no client waits for it.
@@ -52,6 +57,9 @@ impl Runtime {
     }
 
     pub(super) fn on_client_request(&mut self, request: EngineRequest) {
+        if request.is_for_duty() {
+            self.parts.status.update(|state| state.client_heard_at = self.parts.clock.now());
+        }
         let id = self.new_request();
         let (input, answer) = match request {
             EngineRequest::Question(question, answer) => (Input::Ask { request: id, question }, answer),
@@ -59,7 +67,6 @@ impl Runtime {
                 (Input::Submit { request: id, submission }, answer)
             }
         };
-        self.parts.status.update(|state| state.client_heard_at = self.parts.clock.now());
         self.waiting.insert(id, answer);
         self.step(input);
     }
@@ -73,6 +80,9 @@ impl Runtime {
         match event {
             net::Event::Consensus { from, message } => {
                 self.step_from(Some(from), Input::Consensus { from, message })
+            }
+            net::Event::Message { from, message } => {
+                self.step_from(Some(from), Input::Message { from, message })
             }
             net::Event::Partials { from, set } => {
                 self.parts.chain.note_preferences(from, &set);

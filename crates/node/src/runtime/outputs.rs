@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use duty::{ConsensusMessage, Duty, DutyKind, Input, Marker, Notice, Output, PartialSet, To};
+use duty::{ConsensusMessage, Duty, DutyKind, Input, Marker, Notice, Output, PartialSet, PeerMessage, To};
 use store::ledger_setup;
 use telemetry::notices;
 use tokio::time::Instant;
@@ -12,6 +12,9 @@ use crate::restart::RestartReason;
 
 /// The pause between two log lines about one peer's faults.
 const BETWEEN_PEER_FAULTS: Duration = Duration::from_secs(1);
+
+/// How long a status may wait for its connection. Newer ones have replaced it by then.
+const STATUS_LIFETIME: Duration = Duration::from_secs(2);
 
 impl Runtime {
     pub(super) fn carry_out(&mut self, output: Output) {
@@ -36,7 +39,11 @@ impl Runtime {
                 let until = self.expiry(duty);
                 self.spawn(|parts| parts.chain.clone().publish(duty, seats, what, until));
             }
-            Output::Send { to, duty, draft, values } => self.send_consensus(to, duty, draft, values),
+            Output::Send { to, duty, draft, values, sends_value } => {
+                let message = wire::charon::sign(&self.parts.key, self.parts.me, duty, draft);
+                self.send_consensus(to, ConsensusMessage { duty, message, values }, sends_value);
+            }
+            Output::SendMessage { to, message } => self.send_message(to, &message),
             Output::SendPartials { to, set } => self.send_partials(to, &set),
             Output::Answer { request, answer } => {
                 if let Some(waiting) = self.waiting.remove(&request) {
@@ -76,14 +83,17 @@ impl Runtime {
         }
     }
 
-    fn send_consensus(&mut self, to: To, duty: Duty, draft: qbft::Draft, values: Vec<duty::Value>) {
-        let message = wire::charon::sign(&self.parts.key, self.parts.me, duty, draft);
-        let message = ConsensusMessage { duty, message, values };
-        let expires = self.expiry(duty);
-        self.parts.host.send_consensus(recipients(to), &message, expires);
+    fn send_consensus(&mut self, to: To, message: ConsensusMessage, sends_value: bool) {
+        self.parts.host.send_consensus(recipients(to), &message, sends_value, self.expiry(message.duty));
         if to == To::All {
             self.own.push_back(message);
         }
+    }
+
+    fn send_message(&self, to: To, message: &PeerMessage) {
+        let expires =
+            message.duty().map_or_else(|| Instant::now() + STATUS_LIFETIME, |duty| self.expiry(duty));
+        self.parts.host.send_message(recipients(to), message, expires);
     }
 
     fn send_partials(&self, to: To, set: &PartialSet) {
@@ -112,12 +122,14 @@ impl Runtime {
         {
             return;
         }
-        if let Notice::PrioritiesAgreed { common, .. } = notice {
-            self.log_priorities(common);
+        match notice {
+            Notice::PrioritiesAgreed { common, .. } => self.log_priorities(common),
+            Notice::Protocol(protocol) => self.parts.status.set_protocol(protocol),
+            _ => {}
         }
         let host = &self.parts.host;
         let is_connected = |peer| peer == self.parts.me || host.connected().contains(&peer);
-        notices::log(notice, |peer| host.peer_name(peer).to_owned(), is_connected);
+        notices::log(notice, &self.parts.status, |peer| host.peer_name(peer).to_owned(), is_connected);
     }
 
     /// Whether the log may name another fault of this peer now. The metrics count all of them; a peer must not fill the disk.

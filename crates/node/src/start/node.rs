@@ -125,9 +125,7 @@ impl Node {
             signs.then(|| OwnSigning::start(backend.clone(), chain.clone(), keystores, remote_signers));
         let server = Server::new(
             settings::server(&spec, tls),
-            backend
-                .for_clients(own_signing.as_ref().map(OwnSigning::signers))
-                .checking_preferences(chain.clone()),
+            backend.for_clients(own_signing.as_ref().map(OwnSigning::signers)).on_chain(chain.clone()),
             client.clone(),
             settings::shares(&membership),
             (*spec).clone(),

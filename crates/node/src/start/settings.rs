@@ -148,6 +148,7 @@ pub(super) fn network(
         lock_hash: membership.lock.lock_hash.0,
         key_shares: key_shares(&membership.lock),
         spec: Arc::clone(spec),
+        validators: membership.lock.validators.iter().map(|validator| validator.group_key).collect(),
         about: net::NodeInfo {
             version: config.version.clone(),
             git_hash: config.git_hash.clone(),
@@ -195,6 +196,7 @@ pub(super) fn recorder(
         min_bid_gwei: config.builder_min_bid,
         trusts_ledger: trusts_ledger(config),
         doppelganger_epochs,
+        rules: rules(config),
         began,
         spec: Arc::clone(spec),
         lock: Arc::clone(&membership.lock),
@@ -223,11 +225,15 @@ pub(super) fn engine(
         validators: membership.validators(),
         takes_builders: config.builder_api,
         min_bid_gwei: config.builder_min_bid,
-        rules: duty::ConsensusRules::FAST,
+        rules: rules(config),
         nonce: nonce(),
         trusts_ledger: trusts_ledger(config),
         doppelganger_epochs,
     }
+}
+
+fn rules(config: &Config) -> duty::ConsensusRules {
+    duty::ConsensusRules { needs_full_blocks: config.full_blocks, ..duty::ConsensusRules::FAST }
 }
 
 /// Whether the operator vouches for a ledger that can be complete.

@@ -159,6 +159,7 @@ pub(super) fn config(
                 client_authority: arguments.vc_tls_client_ca_file,
             },
         ),
+        full_blocks: arguments.full_blocks,
         monitoring_address: arguments.monitoring_address,
         p2p_external: external_addresses(&arguments.p2p_tcp_address, ip, host),
         p2p_tcp_addresses: arguments.p2p_tcp_address,
@@ -284,6 +285,15 @@ mod tests {
     fn a_restart_after_a_clock_jump_does_not_trust_the_ledger() {
         let given = ["--trust-ledger", "--trust-ledger=true", "--trust", "--lock-file=--trust-ledger"];
         assert_eq!(given.map(|argument| vouches(argument.as_ref())), [true, true, false, false]);
+    }
+
+    #[test]
+    fn blocks_are_blinded_unless_the_operator_asks_for_full_ones() {
+        let is_full = |flags: &[&str]| configured(flags).expect("valid flags").full_blocks;
+        assert_eq!(
+            [is_full(&[]), is_full(&["--full-blocks"]), is_full(&["--full-blocks=false"])],
+            [false, true, false]
+        );
     }
 
     #[test]

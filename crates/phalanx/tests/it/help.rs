@@ -106,6 +106,7 @@ fn the_flags_of_run_are_these() {
         "config-file",
         "validator-api-address",
         "no-validator-api",
+        "full-blocks",
         "vc-tls-cert-file",
         "vc-tls-key-file",
         "vc-tls-client-ca-file",

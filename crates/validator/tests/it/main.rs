@@ -308,6 +308,21 @@ async fn a_proposer_signs_its_payload_after_the_block() {
 }
 
 #[tokio::test]
+async fn a_proposer_signs_a_block_whose_payload_a_node_holds_and_from_gloas_on_the_payload_too() {
+    for (fork, payloads) in [(Fork::Fulu, 0), (Fork::Gloas, 1)] {
+        let world = World::at(fork, false);
+        world.node.seen().blinds = true;
+        let duty = ProposerDuty { pubkey: key(2), validator_index: ValidatorIndex(2), slot: Slot(9) };
+        world.client.duties().set_proposers(Epoch(1), vec![duty]);
+        let work = tokio::spawn(Arc::clone(&world.client).run());
+        world.clock.set(9 * SLOT_NS);
+        world.until("no block came", |node| node.seen().blocks == [ValidatorIndex(2)]).await;
+        world.until("no payload came", |node| node.seen().payloads.len() == payloads).await;
+        work.abort();
+    }
+}
+
+#[tokio::test]
 async fn payload_committee_members_vote_when_the_payload_is_due() {
     let world = World::at(Fork::Gloas, false);
     let duty = |slot: u64, validator: u8| PtcDuty {

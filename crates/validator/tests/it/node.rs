@@ -69,10 +69,18 @@ pub(crate) struct Seen {
     pub(crate) head: Root,
     pub(crate) is_optimistic: bool,
     pub(crate) head_queries: usize,
+    /// The head that the cluster's sync committee members sign in place of the local one.
+    pub(crate) cluster_head: Option<Root>,
+    /// The slots and local heads for which it was asked for that head.
+    pub(crate) local_heads: Vec<(Slot, Root)>,
+    /// The blocks for which it was asked for contributions.
+    pub(crate) contributed_blocks: Vec<Root>,
     pub(crate) reveals: Vec<Slot>,
     pub(crate) blocks: Vec<ValidatorIndex>,
     /// Whether blocks are of Gloas.
     pub(crate) is_gloas: bool,
+    /// Whether a node has blinded the block, and holds its payload.
+    pub(crate) blinds: bool,
     /// The decided payload, which is not handed out with its block.
     payload: Option<OwnPayload>,
     pub(crate) payloads: Vec<PayloadSignature>,
@@ -98,6 +106,12 @@ impl validator::Node for FakeNode {
         let mut seen = self.seen();
         seen.head_queries += 1;
         if seen.is_optimistic { Err(validator::optimistic_head()) } else { Ok(seen.head) }
+    }
+
+    async fn sync_head(&self, slot: Slot, local: Root) -> Root {
+        let mut seen = self.seen();
+        seen.local_heads.push((slot, local));
+        seen.cluster_head.unwrap_or(local)
     }
 
     async fn attestations_published(&self, _: Slot) {
@@ -133,14 +147,24 @@ impl Backend for FakeNode {
             let mut contents = gloas::BlockContents::default();
             (contents.block.slot, contents.block.proposer_index) = (request.slot, ValidatorIndex(2));
             contents.block.body.signed_execution_payload_bid.message.builder_index = SELF_BUILD;
+            let envelope = &mut contents.execution_payload_envelope;
+            contents.block.body.signed_execution_payload_bid.message.execution_requests_root =
+                envelope.execution_requests.root();
+            (envelope.builder_index, envelope.beacon_block_root) = (SELF_BUILD, contents.block.root());
+            envelope.payload.slot_number = request.slot.0;
             let proposal = Proposal::new(Fork::Gloas, &contents).expect("Gloas' container");
             seen.payload = proposal.own_payload();
-            return Ok(proposal.without_payload());
+            return Ok(if seen.blinds {
+                proposal.blind().expect("it is sound")
+            } else {
+                proposal.without_payload()
+            });
         }
         let mut contents = fulu::BlockContents::default();
         (contents.block.slot, contents.block.proposer_index) = (request.slot, ValidatorIndex(2));
         contents.block.body.randao_reveal = request.randao_reveal;
-        Ok(Proposal::from_ssz(Preset::Minimal, Fork::Fulu, false, &contents.to_ssz()).expect("a block"))
+        let proposal = Proposal::new(Fork::Fulu, &contents).expect("Fulu's container");
+        Ok(if seen.blinds { proposal.blind().expect("it is sound") } else { proposal })
     }
 
     async fn submit_block(&self, block: SignedProposal) -> Result<(), ApiError> {
@@ -162,6 +186,7 @@ impl Backend for FakeNode {
         subcommittee: SubcommitteeIndex,
         block: Root,
     ) -> Result<SyncCommitteeContribution, ApiError> {
+        self.seen().contributed_blocks.push(block);
         let signature = eth::SignatureBytes::ZERO;
         let contribution =
             SyncCommitteeContribution::new(Preset::Minimal, slot, block, subcommittee, &[0], signature);

@@ -1,4 +1,4 @@
-//! The sync committee while the head is not verified.
+//! Which head the sync committee signs, above all while it is not verified.
 
 use super::*;
 
@@ -58,6 +58,7 @@ async fn nothing_is_signed_in_a_slot_whose_head_stays_optimistic() {
         world.clock.set(10 * SLOT_NS);
         work.await.expect("it ends with the slot");
         world.assert_nothing_signed();
+        assert_eq!(world.node.seen().local_heads, [], "peers are told no optimistic head");
     }
 }
 
@@ -125,4 +126,18 @@ async fn no_contribution_is_signed_after_a_late_block_has_made_the_head_optimist
         work.await.expect("it ends with the slot");
         assert_eq!(world.node.seen().contributions, usize::from(!is_optimistic));
     }
+}
+
+#[tokio::test]
+async fn members_sign_and_contribute_for_the_head_that_the_node_names() {
+    let (world, chosen) = (member(false), Root([8; 32]));
+    world.node.seen().cluster_head = Some(chosen);
+    world.announce(false);
+    let work = world.serve();
+    assert_eq!(world.signed_block().await, chosen);
+    world.clock.set(10 * SLOT_NS - 1);
+    work.await.expect("it ends with the slot");
+    let seen = world.node.seen();
+    assert_eq!(seen.local_heads, [(SLOT, BLOCK)]);
+    assert_eq!((&seen.contributed_blocks[..], seen.contributions), (&[chosen][..], 1));
 }

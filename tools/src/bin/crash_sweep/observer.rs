@@ -8,7 +8,7 @@ use std::sync::Arc;
 use cluster::GroupKey;
 use devnet::Error;
 use devnet::vc::{Kind, UnsignedDataLog};
-use duty::{DutyKind, Signed};
+use duty::{ConsensusMessage, DutyKind, Signed};
 use eth::{DomainType, Epoch, Root, Slot, Spec, signing_root};
 use qbft::PeerIndex;
 use serde::Deserialize;
@@ -178,7 +178,9 @@ impl PeerObserver {
         {
             self.take_in_partials(line.at, &bytes(&partials["set"]));
         } else if let Some(message) = line.input.get("consensus") {
-            self.take_in_message(&bytes(message));
+            self.take_in_message(self.codec.consensus_message(&bytes(message)).ok());
+        } else if let Some(vote) = line.input.get("vote") {
+            self.take_in_message(self.codec.vote(&bytes(&vote["vote"])).ok());
         }
     }
 
@@ -194,6 +196,7 @@ impl PeerObserver {
                     Signable::Attestation { source: data.source.epoch, target: data.target.epoch }
                 }
                 Signed::Block(proposal) => Signable::Block { slot: proposal.slot() },
+                Signed::BlockRoot { slot, .. } => Signable::Block { slot: *slot },
                 _ => continue,
             };
             let signing_root = partial.signed.signing_root(&self.spec);
@@ -202,9 +205,8 @@ impl PeerObserver {
         }
     }
 
-    fn take_in_message(&mut self, message: &[u8]) {
-        let Ok(decoded) = self.codec.consensus_message(message) else { return };
-        let (duty, message) = (decoded.duty, decoded.message);
+    fn take_in_message(&mut self, decoded: Option<ConsensusMessage>) {
+        let Some(ConsensusMessage { duty, message, .. }) = decoded else { return };
         if let (true, Some(value)) = (message.source == self.victim, message.value) {
             let what = format!("{:?}", message.kind);
             let place = (duty.slot, duty.kind, message.round.number(), what);
@@ -271,5 +273,75 @@ fn vote(released: &Released, spec: &Spec) -> (Option<Epoch>, Epoch) {
     match released.what {
         Some(Signable::Attestation { source, target }) => (Some(source), target),
         _ => (None, spec.epoch_of(released.slot)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cluster::NodeKey;
+    use duty::{Duty, Partial, PartialSet};
+    use eth::{Fork, Genesis, Preset, PublicKeyBytes, SignatureBytes, Version};
+    use serde_json::json;
+
+    use super::*;
+
+    const DUTY: Duty = Duty::new(Slot(9), DutyKind::Proposer);
+    const VICTIM: PeerIndex = PeerIndex(3);
+
+    fn node_key(node: u8) -> NodeKey {
+        NodeKey::from_bytes(&[node + 1; 32]).expect("a small number")
+    }
+
+    fn observer() -> PeerObserver {
+        let genesis = Genesis {
+            genesis_time: 0,
+            genesis_validators_root: Root::ZERO,
+            genesis_fork_version: Version([0; 4]),
+        };
+        let spec = Arc::new(Spec::local(Preset::Minimal, genesis, 6_000, Fork::Fulu));
+        let codec = Codec::new((0..4).map(|node| node_key(node).public_key()).collect(), Arc::clone(&spec));
+        PeerObserver::new(codec, spec, VICTIM, Vec::new(), Arc::default())
+    }
+
+    #[test]
+    fn signatures_that_name_only_the_roots_of_two_blocks_contradict_each_other() {
+        let mut observer = observer();
+        for (byte, contradictions) in [(1, 0), (2, 1)] {
+            let signed = Signed::BlockRoot { slot: DUTY.slot, root: Root([byte; 32]) };
+            let share = bls::ShareIndex::new(1).expect("not zero");
+            let partial = Partial { share, signed, signature: SignatureBytes([byte; 96]) };
+            let set =
+                PartialSet { duty: DUTY, partials: [(GroupKey(PublicKeyBytes([7; 48])), partial)].into() };
+            let set = const_hex::encode_prefixed(observer.codec.encode_partials(&set));
+            observer
+                .take_in(0, &Line { at: 5, input: json!({ "partials": { "from": VICTIM.0, "set": set } }) });
+            assert_eq!((observer.seen(), observer.contradictions().len()), (byte.into(), contradictions));
+        }
+        assert!(observer.released().all(|one| one.what == Some(Signable::Block { slot: DUTY.slot })));
+    }
+
+    #[test]
+    fn votes_without_values_for_two_hashes_in_one_round_contradict_each_other() {
+        let mut observer = observer();
+        for (byte, contradictions) in [(1, 0), (2, 1)] {
+            let draft = qbft::Draft {
+                kind: qbft::Kind::Prepare,
+                round: qbft::Round::FIRST,
+                value: Some(qbft::Hash([byte; 32])),
+                prepared_round: 0,
+                prepared_value: None,
+                justification: Vec::new(),
+            };
+            let message = wire::charon::sign(&node_key(VICTIM.0), VICTIM, DUTY, draft);
+            let vote = wire::phalanx::encode_vote(
+                &ConsensusMessage { duty: DUTY, message, values: Vec::new() },
+                false,
+            );
+            observer.take_in(
+                0,
+                &Line { at: 5, input: json!({ "vote": { "vote": const_hex::encode_prefixed(vote) } }) },
+            );
+            assert_eq!(observer.contradictions().len(), contradictions);
+        }
     }
 }

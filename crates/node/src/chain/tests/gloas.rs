@@ -61,7 +61,12 @@ async fn a_block_is_proposed_with_its_payload_and_sent_without_its_blobs() {
         _ => StatusCode::NOT_FOUND.into_response(),
     })
     .await;
-    let what = Fetch::Block { key: KEYS[0], randao_reveal: SignatureBytes::ZERO, from_builders: false };
+    let what = Fetch::Block {
+        key: KEYS[0],
+        randao_reveal: SignatureBytes::ZERO,
+        from_builders: false,
+        blind: false,
+    };
     let proposing = Duty { slot: Slot(5), kind: DutyKind::Proposer };
     let Input::Fetched { value, .. } = chain.fetch(proposing, what, None).await else { panic!("a block") };
     let duty::Content::Proposer { proposal, .. } = &value.content else { panic!("{value:?}") };

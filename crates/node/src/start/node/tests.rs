@@ -65,3 +65,18 @@ async fn the_end_of_any_part_stops_the_node_with_an_error() {
         assert_lost(end_after(async |node, _| node.services[service].abort()).await, "monitoring");
     }
 }
+
+#[test]
+fn the_engine_learns_that_the_client_needs_full_blocks() {
+    let (place, cluster) = (tempfile::tempdir().expect("a directory"), cluster());
+    let mut config = config(place.path(), &cluster, &cluster.lock.to_json());
+    let membership = Membership::load(&config.membership()).expect("the files are sound");
+    for full_blocks in [false, true] {
+        config.full_blocks = full_blocks;
+        let engine = settings::engine(&config, &membership, &crate::chain::tests::local_spec(Fork::Fulu), 0);
+        assert_eq!(
+            (engine.rules.needs_full_blocks, engine.rules.protocol),
+            (full_blocks, duty::Protocol::Fast)
+        );
+    }
+}
