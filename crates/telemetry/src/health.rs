@@ -89,7 +89,8 @@ const CHECKS: [Check; 14] = [
     (
         "warning",
         "high_consensus_rounds",
-        "The cluster needed more than one round to agree on its latest block or attestation. It happens when a node restarts.",
+        "The cluster lost time because it needed more than one round to agree on its latest block or attestation. It happens when a \
+         node restarts.",
         |window| window.now.rounds >= 2,
     ),
     (

@@ -39,6 +39,13 @@ pub(crate) struct Known {
     pub(crate) connected: BTreeSet<PeerIndex>,
 }
 
+impl Known {
+    /// The leader of the round in which the cluster agreed on the slot's block.
+    pub(crate) fn leader_of_block(&self, slot: Slot) -> Option<PeerIndex> {
+        self.duties.get(&Duty::new(slot, DutyKind::Proposer))?.leader
+    }
+}
+
 /// The steps of a duty, each at its time in milliseconds from the start of the slot.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct Steps {
@@ -51,13 +58,16 @@ pub(crate) struct Steps {
     /// The round in which it agreed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) round: Option<u64>,
+    /// The leader of that round, if the duty is a block.
+    #[serde(skip)]
+    pub(crate) leader: Option<PeerIndex>,
     /// This node signed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) signed: Option<i64>,
     /// Enough nodes signed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) complete: Option<i64>,
-    /// A beacon node accepted it.
+    /// A beacon node accepted it, or showed that peers have published it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) published: Option<i64>,
     /// How many signatures it needs: one for each validator, or for each of its subcommittees.
@@ -154,9 +164,10 @@ impl History {
     pub fn noticed(&self, notice: &Notice, me: PeerIndex, now: Time, spec: &Spec) {
         match notice {
             Notice::Expected { duty, .. } => self.step(*duty, now, spec, |steps, _| steps.expected += 1),
-            Notice::Decided { duty, round, .. } => self.step(*duty, now, spec, |steps, at| {
+            Notice::Decided { duty, round, leader, .. } => self.step(*duty, now, spec, |steps, at| {
                 steps.decided.get_or_insert(at);
                 steps.round = Some(round.number());
+                steps.leader = (duty.kind == DutyKind::Proposer).then_some(*leader);
             }),
             Notice::PartialsStored { duty, share, .. } => self.step(*duty, now, spec, |steps, at| {
                 let peer = share.number() - 1;
@@ -350,5 +361,34 @@ mod tests {
         let later = Duty::new(Slot(70 + 3 * 32), DutyKind::Attester);
         notice(Notice::Expected { duty: later, key }, time(later.slot.0, 0));
         assert_eq!(history.known().duties.keys().collect::<Vec<_>>(), [&later]);
+    }
+
+    #[test]
+    fn a_block_that_another_node_publishes_is_open_until_it_is_seen_and_then_done() {
+        let genesis = Genesis {
+            genesis_time: 0,
+            genesis_validators_root: Root::ZERO,
+            genesis_fork_version: Version([1, 0, 0, 0]),
+        };
+        let (spec, history) = (Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Fulu), History::default());
+        let (slot, key) = (Slot(5), GroupKey(PublicKeyBytes([7; 48])));
+        let (duty, time) =
+            (Duty::new(slot, DutyKind::Proposer), |ms| Time(spec.slot_start_ns(slot)).plus_ms(ms));
+        let (value, round, leader) = (qbft::Hash([1; 32]), qbft::Round::FIRST, PeerIndex(2));
+        for notice in [
+            Notice::Expected { duty, key },
+            Notice::Decided { duty, value, round, leader, duration_ns: None },
+        ] {
+            history.noticed(&notice, PeerIndex(0), time(500), &spec);
+        }
+        assert_eq!(history.known().duties[&duty].outcome(slot, slot), Outcome::Open);
+        history.happened(
+            &Input::Published { duty, seats: vec![key.into()], accepted: true },
+            time(900),
+            &spec,
+        );
+        let steps = history.known().duties[&duty].clone();
+        assert_eq!((steps.published, steps.outcome(slot, slot)), (Some(900), Outcome::Done));
+        assert_eq!(history.known().leader_of_block(slot), Some(leader));
     }
 }

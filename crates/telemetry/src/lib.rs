@@ -27,6 +27,7 @@ pub mod metrics;
 pub mod monitor;
 pub mod notices;
 pub mod panics;
+pub mod protocol;
 pub mod record;
 pub mod status;
 pub mod usage;

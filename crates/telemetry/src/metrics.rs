@@ -1,6 +1,7 @@
 //! The node's metrics, under the names that dashboards use.
 
 mod blocks;
+mod consensus;
 mod readings;
 mod rollback;
 mod tracker;
@@ -21,14 +22,11 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 
 pub use self::blocks::BlockMetrics;
+use self::consensus::ConsensusMetrics;
 pub(crate) use self::readings::Readings;
 use self::rollback::RollbackMetrics;
 use self::tracker::Tracker;
 pub use self::upstream::UpstreamMetrics;
-
-/// There is only one consensus protocol and one kind of timer.
-const PROTOCOL: &str = "/charon/consensus/qbft/2.0.0";
-const TIMER: &str = "eager_dlinear";
 
 /// Bucket boundaries for delays within a slot, and for short operations.
 const SLOT_SECONDS: [f64; 14] = [0.05, 0.1, 0.25, 0.5, 1.0, 1.5, 2.0, 3.0, 4.0, 4.5, 5.0, 6.0, 8.0, 12.0];
@@ -40,19 +38,6 @@ type FloatGauge = Gauge<f64, AtomicU64>;
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct OfDuty {
     duty: &'static str,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct OfProtocol {
-    protocol: &'static str,
-    duty: &'static str,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct OfTimer {
-    protocol: &'static str,
-    duty: &'static str,
-    timer: &'static str,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -81,13 +66,6 @@ struct OfKey {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct OfSigner {
     signer: String,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct OfValueRefused {
-    duty: &'static str,
-    reason: &'static str,
-    leader: String,
 }
 
 /// Constant labels that identify the node.
@@ -123,12 +101,6 @@ pub struct Metrics {
     readyz: Gauge,
     clock_drift: FloatGauge,
     duties: Family<OfDuty, Counter>,
-    decided_rounds: Family<OfTimer, Gauge>,
-    decided_leader: Family<OfProtocol, Gauge>,
-    consensus_seconds: Family<OfTimer, Histogram>,
-    consensus_timeouts: Family<OfTimer, Counter>,
-    round_timeouts: Family<OfDuty, Counter>,
-    values_refused: Family<OfValueRefused, Counter>,
     faults: Family<OfPeer, Counter>,
     heads_differed: Family<OfDuty, Counter>,
     unacknowledged_fees: Gauge,
@@ -143,6 +115,7 @@ pub struct Metrics {
     aggregated: Family<OfDuty, Histogram>,
     broadcasts: Family<OfDuty, Counter>,
     broadcast_delay: Family<OfDuty, Histogram>,
+    consensus: ConsensusMetrics,
     tracker: Tracker,
     rollback: RollbackMetrics,
     priorities: PriorityMetrics,
@@ -190,12 +163,6 @@ impl Metrics {
             readyz: Gauge::default(),
             clock_drift: FloatGauge::default(),
             duties: Family::default(),
-            decided_rounds: Family::default(),
-            decided_leader: Family::default(),
-            consensus_seconds: Family::new_with_constructor(short_histogram),
-            consensus_timeouts: Family::default(),
-            round_timeouts: Family::default(),
-            values_refused: Family::default(),
             faults: Family::default(),
             heads_differed: Family::default(),
             unacknowledged_fees: Gauge::default(),
@@ -210,6 +177,7 @@ impl Metrics {
             aggregated: Family::new_with_constructor(short_histogram),
             broadcasts: Family::default(),
             broadcast_delay: Family::new_with_constructor(slot_histogram),
+            consensus: ConsensusMetrics::register(registry, identity.peers.clone()),
             tracker: Tracker::new(identity.peers.clone()),
             rollback: RollbackMetrics::default(),
             priorities: PriorityMetrics::default(),
@@ -237,16 +205,6 @@ impl Metrics {
 
     fn register_duties(&self, registry: &mut Registry) {
         registry.register("core_scheduler_duty", "Duties started, for each validator", self.duties.clone());
-        let rounds = "Rounds the latest decision took";
-        registry.register("core_consensus_decided_rounds", rounds, self.decided_rounds.clone());
-        let leader = "Leader of the latest decision";
-        registry.register("core_consensus_decided_leader_index", leader, self.decided_leader.clone());
-        let seconds = "From the start of an instance to its decision";
-        registry.register("core_consensus_duration_seconds", seconds, self.consensus_seconds.clone());
-        let undecided = "Duties that ended before the cluster had agreed";
-        registry.register("core_consensus_timeout", undecided, self.consensus_timeouts.clone());
-        registry.register("phalanx_rounds_timed_out", "Rounds that timed out", self.round_timeouts.clone());
-        registry.register("phalanx_values_refused", "Leaders' values refused", self.values_refused.clone());
         registry.register("phalanx_peer_faults", "Faults of peers", self.faults.clone());
         let heads = "Slots in which validator clients signed different head blocks";
         registry.register("phalanx_sync_heads_differed", heads, self.heads_differed.clone());
@@ -349,28 +307,16 @@ impl Metrics {
     /// Counts what the engine noticed.
     pub fn count(&self, notice: &Notice, now: Time, spec: &Spec) {
         match notice {
-            Notice::RoundTimeout { duty, .. } => {
-                self.round_timeouts.get_or_create(&of(*duty)).inc();
-            }
-            Notice::Undecided(duty) => {
-                self.consensus_timeouts.get_or_create(&timer(*duty)).inc();
-            }
-            Notice::Decided { duty, round, leader, duration_ns, .. } => {
-                self.decided_rounds.get_or_create(&timer(*duty)).set(round.number() as i64);
-                self.decided_leader.get_or_create(&protocol(*duty)).set(i64::from(leader.0));
-                if let Some(duration_ns) = duration_ns {
-                    self.consensus_seconds.get_or_create(&timer(*duty)).observe(*duration_ns as f64 / 1e9);
-                }
-            }
-            Notice::ValueRefused { duty, leader, reason, .. } => {
-                let leader = leader.to_string();
-                let label = OfValueRefused { duty: duty.kind.name(), reason: reason.code(), leader };
-                self.values_refused.get_or_create(&label).inc();
-            }
+            Notice::RoundTimeout { .. }
+            | Notice::SkipAsked { .. }
+            | Notice::Undecided(_)
+            | Notice::Decided { .. }
+            | Notice::ValueRefused { .. }
+            | Notice::ValueMissing { .. }
+            | Notice::Protocol(_) => self.consensus.count(notice, now, spec),
             // Not a refusal: the beacon node may verify the block within the round.
             Notice::BlockOptimistic { .. }
             | Notice::OwnValueOptimistic { .. }
-            | Notice::ValueMissing { .. }
             | Notice::DoppelgangerFound { .. }
             | Notice::DoppelgangerCheckEnded(_) => {}
             Notice::SigningRefused { duty, refusal, .. } => {
@@ -422,14 +368,6 @@ impl Metrics {
 
 fn of(duty: Duty) -> OfDuty {
     OfDuty { duty: duty.kind.name() }
-}
-
-fn protocol(duty: Duty) -> OfProtocol {
-    OfProtocol { protocol: PROTOCOL, duty: duty.kind.name() }
-}
-
-fn timer(duty: Duty) -> OfTimer {
-    OfTimer { protocol: PROTOCOL, duty: duty.kind.name(), timer: TIMER }
 }
 
 fn register_identity(registry: &mut Registry, identity: &Identity, started_unix_s: u64) {

@@ -2,45 +2,69 @@
 
 mod rollback;
 
-use duty::{DoppelgangerEnd, Duty, DutyKind, DutyReport, Notice, Reason};
+use duty::{DoppelgangerEnd, Duty, DutyKind, DutyReport, Notice, Reason, SkipCause};
 use eth::Epoch;
-use qbft::PeerIndex;
+use qbft::{PeerIndex, Round};
 use slashing::{Handover, Refusal};
 
+use crate::protocol::{self, leader_of};
 use crate::status::Status;
 
-/// Rounds whose timeout is logged as information. Later ones are only logged for debugging.
+/// Rounds whose timeout or skipping is logged as information. Later ones are only logged for debugging.
 const TOLD_ROUNDS: u64 = 4;
 
 /// Logs a notice. If the leader of a round is not connected, the timeout is expected and not logged as information.
 pub fn log(
     notice: &Notice,
+    status: &Status,
     peer_name: impl Fn(PeerIndex) -> String,
     is_connected: impl Fn(PeerIndex) -> bool,
 ) {
+    let true_leader = |duty: &Duty, round: &Round, leader: &PeerIndex| {
+        leader_of(*duty, *round, *leader, status.protocol().as_ref().is_some_and(protocol::is_fast))
+    };
+    // Without a quorum each duty continues for an epoch with a round each second: the first rounds are enough.
+    let is_news = |round: &Round, leader: Option<PeerIndex>| {
+        round.number() <= TOLD_ROUNDS && leader.is_none_or(&is_connected)
+    };
     match notice {
         Notice::Started(duty) => tracing::debug!(topic = "sched", %duty, "duty started"),
         Notice::RoundTimeout { duty, round, leader, missing } => {
-            let is_news = round.number() <= TOLD_ROUNDS && is_connected(*leader);
-            let leader = peer_name(*leader);
-            // Without a quorum each duty continues for an epoch with a round each second: the first timeouts are
-            // enough.
+            let leader = true_leader(duty, round, leader);
+            let (is_news, leader) = (is_news(round, leader), leader.map(peer_name));
             if is_news {
                 tracing::info!(topic = "qbft", %duty, %round, leader, ?missing, "round timed out");
             } else {
                 tracing::debug!(topic = "qbft", %duty, %round, leader, ?missing, "round timed out");
             }
         }
+        Notice::SkipAsked { duty, round, leader, cause } => {
+            // A dead peer or a late block causes these in slot after slot, and they cost a round trip at most.
+            let is_routine = matches!(cause, SkipCause::LeaderAbsent | SkipCause::ViewsDiffer);
+            let leader = leader_of(*duty, *round, *leader, true);
+            let (is_news, leader, cause) = (is_news(round, leader), leader.map(peer_name), cause.name());
+            if is_news && !is_routine {
+                tracing::info!(topic = "qbft", %duty, %round, leader, cause, "asked the peers to skip a round");
+            } else {
+                tracing::debug!(topic = "qbft", %duty, %round, leader, cause, "asked the peers to skip a round");
+            }
+        }
+        Notice::Protocol(used) => {
+            let text = Some(protocol::remedies(used, peer_name).join(" ")).filter(|text| !text.is_empty());
+            tracing::info!(topic = "qbft", text, "the cluster uses {}", protocol::title(used));
+        }
         Notice::Decided { duty, round, leader, duration_ns, .. } => {
-            let (leader, duration_ms) =
-                (peer_name(*leader), duration_ns.map(|duration| duration / 1_000_000));
+            let leader = true_leader(duty, round, leader).map(peer_name);
+            let duration_ms = duration_ns.map(|duration| duration / 1_000_000);
             tracing::debug!(topic = "qbft", %duty, %round, leader, duration_ms, "decided");
         }
         Notice::ValueRefused { duty, round, leader, reason, refusal } => {
-            let leader = peer_name(*leader);
+            let leader = true_leader(duty, round, leader).map(peer_name);
+            let what =
+                if leader.is_some() { "a leader's value" } else { "a value in a round without a leader" };
             let (reason, text) = (reason.code(), reason.text());
             let (code, refusal) = of_ledger(refusal.as_ref());
-            tracing::warn!(topic = "qbft", %duty, %round, leader, reason, code, refusal, text, "refused a leader's value");
+            tracing::warn!(topic = "qbft", %duty, %round, leader, reason, code, refusal, text, "refused {what}");
         }
         Notice::BlockOptimistic { duty, block } => {
             let (reason, text) = (Reason::BlockOptimistic.code(), Reason::BlockOptimistic.text());
@@ -52,7 +76,11 @@ pub fn log(
         }
         Notice::ValueMissing { duty, senders, .. } => {
             let peers: Vec<String> = senders.iter().map(|peer| peer_name(*peer)).collect();
-            tracing::warn!(topic = "qbft", %duty, ?peers, "the cluster has decided on a value that has not arrived here");
+            if peers.is_empty() {
+                tracing::warn!(topic = "qbft", %duty, "a value is needed, and no peer that voted for it can be asked");
+            } else {
+                tracing::warn!(topic = "qbft", %duty, ?peers, "peers voted for a value and did not send it on request");
+            }
         }
         Notice::DoppelgangerFound { epoch, validators, epochs } => {
             let validator = validators.first().map(ToString::to_string);
@@ -101,7 +129,10 @@ pub fn log(
         Notice::Over(report) => {
             let blamed = report.absent.iter().filter(|_| report.missed.is_none_or(Reason::peers_could_sign));
             let absent: Vec<String> = blamed.map(|peer| peer_name(*peer)).collect();
-            over(report, &absent);
+            let has_failed = report.missed == Some(Reason::LeaderDidNotPublish);
+            let leader =
+                has_failed.then(|| status.history.known().leader_of_block(report.duty.slot)).flatten();
+            over(report, &absent, leader.map(peer_name));
         }
         Notice::LedgerTrusted(_)
         | Notice::LedgerBehind { .. }
@@ -117,7 +148,8 @@ fn of_ledger(refusal: Option<&Refusal>) -> (Option<&'static str>, Option<String>
     (refusal.map(Refusal::code), refusal.map(Refusal::to_string))
 }
 
-fn over(report: &DutyReport, absent: &[String]) {
+/// `leader` is set if the duty was missed by the leader's fault.
+fn over(report: &DutyReport, absent: &[String], leader: Option<String>) {
     let DutyReport { duty, key, missed, refusal, participants, .. } = report;
     let shares: Vec<u8> = participants.iter().map(|share| share.number()).collect();
     match missed {
@@ -142,7 +174,7 @@ fn over(report: &DutyReport, absent: &[String]) {
                 _ => {
                     let (code, refusal) = of_ledger(refusal.as_ref());
                     tracing::warn!(
-                        topic = "tracker", %duty, %key, step, reason, code, refusal, text, ?absent, "duty missed"
+                        topic = "tracker", %duty, %key, step, reason, code, refusal, text, leader, ?absent, "duty missed"
                     )
                 }
             }
@@ -194,7 +226,7 @@ pub fn report_handover(promised: Option<Handover>, epoch: Epoch, status: &Status
 
 #[cfg(test)]
 mod tests {
-    use duty::Time;
+    use duty::{ClusterProtocol, Time};
     use eth::{Fork, Genesis, Preset, Root, Spec, Version};
     use slashing::{Ledger, MemoryStore};
     use store::clock::EpochClock;
@@ -226,5 +258,52 @@ mod tests {
             report_handover(ledger.promised_handover().await.expect("it is open"), Epoch(4), &status);
             assert_eq!(status.readiness(epoch_4, &spec), readiness, "{command:?}");
         }
+    }
+
+    /// The lines that the notices cause from the level of information on, in a cluster of that protocol whose nodes are all connected.
+    fn logged(protocol: &ClusterProtocol, notices: &[Notice]) -> Vec<String> {
+        let (status, file) = (Status::new(0, Time(0)), tempfile::NamedTempFile::new().expect("a file"));
+        status.set_protocol(protocol);
+        let lines = tracing_subscriber::fmt().without_time().with_target(false).with_ansi(false);
+        tracing::subscriber::with_default(lines.with_writer(file.reopen().expect("a file")).finish(), || {
+            notices
+                .iter()
+                .for_each(|notice| log(notice, &status, |peer| format!("node-{}", peer.0), |_| true));
+        });
+        let text = std::fs::read_to_string(file.path()).expect("text");
+        text.lines().map(|line| line.trim().replace('"', "")).collect()
+    }
+
+    #[test]
+    fn the_log_names_who_is_at_fault_and_leaves_out_routine_skips() {
+        let [block, vote] =
+            [DutyKind::Proposer, DutyKind::Attester].map(|kind| Duty::new(eth::Slot(5), kind));
+        let (round, leader) = (Round::FIRST, PeerIndex(2));
+        let skip = |duty, cause| Notice::SkipAsked { duty, round, leader, cause };
+        let timeout = Notice::RoundTimeout { duty: vote, round, leader, missing: qbft::Missing::Prepares };
+        let notices = [
+            skip(block, SkipCause::LeaderAbsent),
+            skip(vote, SkipCause::ViewsDiffer),
+            skip(block, SkipCause::PatienceOver),
+            timeout.clone(),
+            Notice::ValueMissing { duty: block, value: qbft::Hash([1; 32]), senders: vec![leader] },
+        ];
+        assert_eq!(
+            logged(&ClusterProtocol::default(), &notices),
+            [
+                "INFO asked the peers to skip a round topic=qbft duty=5/proposer round=1 leader=node-2 cause=patience_over",
+                "INFO round timed out topic=qbft duty=5/attester round=1 missing=Prepares",
+                "WARN peers voted for a value and did not send it on request topic=qbft duty=5/proposer peers=[node-2]",
+            ]
+        );
+        let mixed = ClusterProtocol { old_peers: vec![PeerIndex(3)], full_block_nodes: Vec::new() };
+        assert_eq!(
+            logged(&mixed, &[Notice::Protocol(mixed.clone()), timeout]),
+            [
+                "INFO the cluster uses Charon's protocol topic=qbft text=Charon or an earlier Phalanx runs at: node-3. Ask for an \
+                 upgrade there; the cluster then changes to the fast protocol by itself.",
+                "INFO round timed out topic=qbft duty=5/attester round=1 leader=node-2 missing=Prepares",
+            ]
+        );
     }
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use cluster::GroupKey;
-use duty::{Reason, StartCheck, Time};
+use duty::{ClusterProtocol, Reason, StartCheck, Time};
 use eth::{Epoch, Slot, Spec, ValidatorIndex};
 use parking_lot::Mutex;
 use signer::{Signer, Signers, VALIDATOR_CLIENT};
@@ -176,6 +176,8 @@ pub struct Status {
     pub attested: watch::Sender<Slot>,
     /// The validators that are slashed on the chain.
     slashed: Mutex<BTreeSet<ValidatorIndex>>,
+    /// The cluster's protocol, once it is known.
+    protocol: Mutex<Option<ClusterProtocol>>,
 }
 
 /// How many validators an explanation names for each signer.
@@ -205,6 +207,7 @@ impl Status {
             signers: OnceLock::new(),
             attested: watch::Sender::default(),
             slashed: Mutex::default(),
+            protocol: Mutex::default(),
         }
     }
 
@@ -216,6 +219,15 @@ impl Status {
     /// Sets the node's own signers. Later calls have no effect.
     pub fn set_signers(&self, signers: Arc<Signers>) {
         let _ = self.signers.set(signers);
+    }
+
+    /// Replaces the cluster's protocol.
+    pub fn set_protocol(&self, protocol: &ClusterProtocol) {
+        *self.protocol.lock() = Some(protocol.clone());
+    }
+
+    pub(crate) fn protocol(&self) -> Option<ClusterProtocol> {
+        self.protocol.lock().clone()
     }
 
     /// Replaces the validators that are slashed on the chain.

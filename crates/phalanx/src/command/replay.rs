@@ -3,9 +3,11 @@
 use std::process::ExitCode;
 
 use anyhow::bail;
-use duty::{Duty, DutyKind, DutyReport, Notice, Output, To};
+use duty::{Duty, DutyKind, DutyReport, Notice, Output, PeerMessage, To};
 use eth::Slot;
-use telemetry::record::replay::{ReplayError, Step, files, replay};
+use qbft::{PeerIndex, Round};
+use telemetry::protocol;
+use telemetry::record::replay::{ReplayError, Step, files, replay, shown_message};
 
 use crate::arguments::Replay;
 use crate::terminal;
@@ -65,6 +67,9 @@ fn show(step: &Step<'_>, filter: &Filter) -> anyhow::Result<()> {
     if step.lost > 0 {
         terminal::say(&format!("! {} inputs were not recorded here", step.lost))?;
     }
+    if step.is_routine {
+        return Ok(());
+    }
     let mut lines = Vec::new();
     for output in step.outputs {
         if let Output::Notice(Notice::Over(report)) = output {
@@ -72,7 +77,7 @@ fn show(step: &Step<'_>, filter: &Filter) -> anyhow::Result<()> {
                 lines.push(missed_duty(report));
             }
         } else if !filter.missed
-            && let Some(line) = line(output)
+            && let Some(line) = line(output, step.is_fast)
         {
             lines.push(line);
         }
@@ -109,8 +114,7 @@ fn time(step: &Step<'_>) -> String {
 fn missed_duty(report: &DutyReport) -> String {
     let DutyReport { duty, key, missed, refusal, absent, .. } = report;
     let Some(reason) = missed else { return format!("{duty} of {key} is done") };
-    let absent: Vec<String> = absent.iter().map(|peer| peer.0.to_string()).collect();
-    let absent = if absent.is_empty() { "nobody".to_owned() } else { format!("peers {}", absent.join(", ")) };
+    let absent = peers(absent);
     format!(
         "MISSED {duty} of {key}\n  stopped at: {}\n  reason: {}{}\n  no partial signature of: {absent}\n  {}",
         reason.step().name(),
@@ -120,13 +124,18 @@ fn missed_duty(report: &DutyReport) -> String {
     )
 }
 
+fn peers(peers: &[PeerIndex]) -> String {
+    let numbers: Vec<String> = peers.iter().map(|peer| peer.0.to_string()).collect();
+    if numbers.is_empty() { "nobody".to_owned() } else { format!("peers {}", numbers.join(", ")) }
+}
+
 /// What the ledger said, to put behind a reason.
 fn said_by_ledger(refusal: Option<&slashing::Refusal>) -> String {
     refusal.map(|refusal| format!(" ({}: {refusal})", refusal.code())).unwrap_or_default()
 }
 
 /// Describes an output of the engine in one line. None for outputs that explain no duty.
-fn line(output: &Output) -> Option<String> {
+fn line(output: &Output, is_fast: bool) -> Option<String> {
     Some(match output {
         Output::Resolve(epoch) => format!("ask for the duties of epoch {epoch}"),
         Output::Register(epoch) => format!("register with builders for epoch {epoch}"),
@@ -139,6 +148,8 @@ fn line(output: &Output) -> Option<String> {
         Output::Send { to, duty, draft, .. } => {
             format!("{duty}: send {:?} of round {} to {}", draft.kind, draft.round, recipient(*to))
         }
+        Output::SendMessage { message: PeerMessage::Status(_), .. } => return None,
+        Output::SendMessage { to, message } => shown_message(message, &format!("to {}", recipient(*to))),
         Output::SendPartials { to, set } => {
             format!("{}: send {} partial signatures to {}", set.duty, set.partials.len(), recipient(*to))
         }
@@ -167,7 +178,7 @@ fn line(output: &Output) -> Option<String> {
         Output::FastForward(floors) => {
             format!("move the ledger above what peers have seen of {} validators", floors.len())
         }
-        Output::Notice(notice) => return describe(notice),
+        Output::Notice(notice) => return describe(notice, is_fast),
         Output::CheckLiveness(epoch) => format!("ask which validators have attested in epoch {epoch}"),
         Output::ExchangePriorities { slot, .. } => format!("exchange priorities for slot {slot}"),
         Output::MeasureClocks => "measure the peers' clocks".to_owned(),
@@ -183,18 +194,37 @@ fn recipient(to: To) -> String {
     }
 }
 
-fn describe(notice: &Notice) -> Option<String> {
+fn describe(notice: &Notice, is_fast: bool) -> Option<String> {
+    let led = |duty: &Duty, round: &Round, leader: &PeerIndex, is_fast| {
+        let leader = protocol::leader_of(*duty, *round, *leader, is_fast);
+        leader.map_or("without a leader".to_owned(), |leader| format!("of leader {}", leader.0))
+    };
     Some(match notice {
         Notice::Started(duty) => format!("{duty}: begins"),
         Notice::RoundTimeout { duty, round, leader, missing } => {
-            format!("{duty}: round {round} of leader {} timed out; missing: {missing:?}", leader.0)
+            format!(
+                "{duty}: round {round} {} timed out; missing: {missing:?}",
+                led(duty, round, leader, is_fast)
+            )
+        }
+        Notice::SkipAsked { duty, round, leader, cause } => {
+            format!(
+                "{duty}: round {round} {} should be skipped: {}",
+                led(duty, round, leader, true),
+                cause.name()
+            )
+        }
+        Notice::Protocol(used) => {
+            let remedies = protocol::remedies(used, |peer| format!("peer {}", peer.0));
+            let remedies: String = remedies.iter().map(|remedy| format!(" {remedy}")).collect();
+            format!("the cluster uses {}.{remedies}", protocol::title(used))
         }
         Notice::Decided { duty, round, leader, .. } => {
-            format!("{duty}: decided in round {round} of leader {}", leader.0)
+            format!("{duty}: decided in round {round} {}", led(duty, round, leader, is_fast))
         }
-        Notice::ValueRefused { duty, leader, reason, refusal, .. } => {
+        Notice::ValueRefused { duty, round, leader, reason, refusal } => {
             let ledger = said_by_ledger(refusal.as_ref());
-            format!("{duty}: value of leader {} refused: {reason}{ledger}", leader.0)
+            format!("{duty}: value {} refused: {reason}{ledger}", led(duty, round, leader, is_fast))
         }
         Notice::BlockOptimistic { duty, block } => {
             format!("{duty}: the value waits, block {block} is not verified")
@@ -202,7 +232,9 @@ fn describe(notice: &Notice) -> Option<String> {
         Notice::OwnValueOptimistic { duty, block } => {
             format!("{duty}: the beacon node's value is dropped, block {block} is not verified")
         }
-        Notice::ValueMissing { duty, .. } => format!("{duty}: the decided value has not arrived"),
+        Notice::ValueMissing { duty, senders, .. } => {
+            format!("{duty}: a value has not arrived; asked in vain: {}", peers(senders))
+        }
         Notice::DoppelgangerFound { epoch, validators, .. } => {
             format!("another client has attested for {} validators in epoch {epoch}", validators.len())
         }
@@ -254,5 +286,40 @@ mod tests {
         for other in ["112/proposer: begins", "12/attester: begins", "12/proposers", "slot 12"] {
             assert!(!concerns(other, duty), "{other}");
         }
+    }
+
+    #[test]
+    fn the_fast_protocol_is_explained_and_its_statuses_are_left_out() {
+        let (duty, round, leader) = (Duty::new(Slot(12), DutyKind::Attester), Round::FIRST, PeerIndex(2));
+        let (value, send) = (qbft::Hash([1; 32]), |message| Output::SendMessage { to: To::All, message });
+        let decided = Notice::Decided { duty, value, round, leader, duration_ns: None };
+        assert_eq!(describe(&decided, false).expect("a line"), "12/attester: decided in round 1 of leader 2");
+        let status = duty::PeerStatus {
+            votes_from: None,
+            failed: Vec::new(),
+            needs_full_blocks: false,
+            sent_at: duty::Time(0),
+            echo: None,
+        };
+        let outputs = [
+            send(PeerMessage::Status(status)),
+            Output::Notice(Notice::Protocol(duty::ClusterProtocol::default())),
+            Output::Notice(Notice::SkipAsked { duty, round, leader, cause: duty::SkipCause::ViewsDiffer }),
+            send(PeerMessage::Skip { duty, round: round.next() }),
+            Output::Notice(decided),
+            send(PeerMessage::ValueRequest { duty, hash: value }),
+            Output::Notice(Notice::ValueMissing { duty, value, senders: vec![leader] }),
+        ];
+        assert_eq!(
+            outputs.iter().filter_map(|output| line(output, true)).collect::<Vec<_>>(),
+            [
+                "the cluster uses the fast protocol.",
+                "12/attester: round 1 without a leader should be skipped: views_differ",
+                "12/attester: request to skip to round 2 to all",
+                "12/attester: decided in round 1 without a leader",
+                "12/attester: request for value 01010101 to all",
+                "12/attester: a value has not arrived; asked in vain: peers 2",
+            ]
+        );
     }
 }

@@ -31,7 +31,7 @@ pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
     Ok(if status["ready"]["is_ready"] == true { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// The sections of the dashboard, in its order.
+/// What the dashboard shows, in its order.
 fn page(status: &Value) -> String {
     let (name, slot, ready) =
         (text(&status["node"]["name"]), text(&status["slot"]), text(&status["ready"]["text"]));
@@ -43,9 +43,10 @@ fn page(status: &Value) -> String {
             .map(|verdict| format!("{}: {}", text(&verdict["title"]), text(&verdict["detail"]))),
     );
     let duties = list(&status["duties"]);
-    let sections: [(&str, Vec<String>); 4] = [
+    let sections: [(&str, Vec<String>); 5] = [
         ("Last epochs", KINDS.iter().filter_map(|kind| tally(duties, kind)).collect()),
         ("Operators", list(&status["peers"]).iter().map(operator).collect()),
+        ("Protocol", list(&status["protocol"]["lines"]).iter().map(text).collect()),
         ("Next", list(&status["next"]["lines"]).iter().map(text).collect()),
         ("Missed duties", duties.iter().flat_map(missed).take(MAX_MISSED).collect()),
     ];
@@ -84,7 +85,8 @@ fn operator(peer: &Value) -> String {
 fn missed(duty: &Value) -> impl Iterator<Item = String> {
     let reasons = duty["reasons"].as_object().into_iter().flatten();
     let reasons = reasons.map(|(code, remedy)| format!("{}: {}", terminal::one_line(code), text(remedy)));
-    let what = format!("{} of slot {}", text(&duty["kind"]), text(&duty["slot"]));
+    let leader = duty.get("failed_leader").map(|name| format!(", led by {}", text(name))).unwrap_or_default();
+    let what = format!("{} of slot {}{leader}", text(&duty["kind"]), text(&duty["slot"]));
     reasons.chain(duty.get("left_out_remedy").map(text)).map(move |why| format!("missed: {what}: {why}"))
 }
 
@@ -98,4 +100,32 @@ fn list(value: &Value) -> &[Value] {
 
 fn text(value: &Value) -> String {
     terminal::one_line(value.as_str().unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_protocol_is_shown_as_text_if_the_node_reports_one() {
+        let mut status =
+            json!({ "node": { "name": "a" }, "epoch": 1, "slot": "40", "ready": { "text": "ok" } });
+        assert_eq!(page(&status), "a, epoch 1, slot 40: ok");
+        status["protocol"] = json!({ "lines": ["The cluster uses Charon's protocol.", "It runs at: b\n"] });
+        assert_eq!(
+            page(&status),
+            "a, epoch 1, slot 40: ok\n\nProtocol\n  The cluster uses Charon's protocol.\n  It runs at: b\\n"
+        );
+    }
+
+    #[test]
+    fn a_leader_that_did_not_publish_is_named() {
+        let duty = json!({ "kind": "proposer", "slot": "40", "failed_leader": "b", "reasons": { "code": "Remedy." } });
+        assert_eq!(
+            missed(&duty).collect::<Vec<_>>(),
+            ["missed: proposer of slot 40, led by b: code: Remedy."]
+        );
+    }
 }

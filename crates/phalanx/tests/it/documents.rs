@@ -51,6 +51,7 @@ fn the_table_lists_exactly_the_metrics_of_the_source() {
         "telemetry/src/health.rs",
         "telemetry/src/metrics.rs",
         "telemetry/src/metrics/blocks.rs",
+        "telemetry/src/metrics/consensus.rs",
         "telemetry/src/usage.rs",
         "telemetry/src/metrics/tracker.rs",
         "telemetry/src/metrics/rollback.rs",

@@ -55,6 +55,7 @@ function showVerdict({ level, title, detail }) {
 
 function reasonsOf(duty) {
   const reasons = Object.entries(duty.reasons || {}).map(([code, text]) => `${text} (${code})`);
+  if (duty.failed_leader) reasons.push(`The round was led by ${duty.failed_leader}.`);
   if (duty.left_out_remedy) reasons.push(duty.left_out_remedy);
   const isMissed = duty.outcome === "missed" || duty.outcome === "part";
   return isMissed && reasons.length === 0 ? ["Not published in time. The reason follows when the duty expires."] : reasons;
@@ -160,6 +161,10 @@ function showPeers(status) {
   }));
 }
 
+function showProtocol(status) {
+  fill("protocol", (status.protocol?.lines ?? []).map((line) => element("p", line)));
+}
+
 function showNext(status) {
   fill("next", status.next.lines.map((line) => element("li", line)));
 }
@@ -184,7 +189,7 @@ function show(status) {
   fill("about", [`Phalanx ${status.node.version}, ${status.node.network}, epoch ${status.epoch}, slot ${status.slot}`]);
   document.body.className = "";
   showVerdict(status.verdict);
-  [showGrid, showCharts, showPeers, showNext, showMissed, showValidators].forEach((part) => part(status));
+  [showGrid, showCharts, showPeers, showProtocol, showNext, showMissed, showValidators].forEach((part) => part(status));
 }
 
 function showStale(title, detail) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use duty::{Duty, Time};
+use duty::{ClusterProtocol, Duty, Reason, Time};
 use eth::{Slot, Spec, ValidatorIndex};
 use qbft::PeerIndex;
 use serde::Serialize;
@@ -12,6 +12,7 @@ use super::outlook::Outlook;
 use super::verdict::Summary;
 use crate::history::{Known, Outcome, Steps};
 use crate::metrics::Identity;
+use crate::protocol;
 use crate::status::{PeerReport, Readiness, Status};
 
 /// The part of a slot by which a signature may come after the others without being late: a second on mainnet.
@@ -32,6 +33,9 @@ pub(super) struct Snapshot<'a> {
     genesis_time: u64,
     validators: Vec<ValidatorState>,
     peers: Vec<Peer<'a>>,
+    /// Missing until a peer has connected and shown what it speaks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    protocol: Option<Protocol>,
     next: Outlook,
     /// Of the charts' lines, in their order.
     colours: &'static [(u8, u8, u8)],
@@ -82,6 +86,30 @@ struct Peer<'a> {
 }
 
 #[derive(Serialize)]
+struct Protocol {
+    /// fast or charon.
+    name: &'static str,
+    old_peers: Vec<String>,
+    full_block_nodes: Vec<String>,
+    /// The same in sentences, with what to do.
+    lines: Vec<String>,
+}
+
+impl Protocol {
+    fn of(used: &ClusterProtocol, identity: &Identity) -> Protocol {
+        let name = |node| name_of(identity, node);
+        let mut lines = vec![format!("The cluster uses {}.", protocol::title(used))];
+        lines.extend(protocol::remedies(used, name));
+        Protocol {
+            name: if protocol::is_fast(used) { "fast" } else { "charon" },
+            old_peers: used.old_peers.iter().copied().map(name).collect(),
+            full_block_nodes: used.full_block_nodes.iter().copied().map(name).collect(),
+            lines,
+        }
+    }
+}
+
+#[derive(Serialize)]
 struct DutyState {
     slot: Slot,
     kind: &'static str,
@@ -94,6 +122,9 @@ struct DutyState {
     /// Remedies by reason code.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     reasons: BTreeMap<&'static str, &'static str>,
+    /// The name of the leader, if the duty was missed because it did not publish.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failed_leader: Option<String>,
 }
 
 impl<'a> Snapshot<'a> {
@@ -114,6 +145,7 @@ impl<'a> Snapshot<'a> {
             let own = peer.is_me.then_some(PeerReport { lock_hash: identity.lock_hash, is_able });
             peer.report = own.or_else(|| status.peers.get(PeerIndex(index)));
         }
+        let duty_state = |(duty, steps): (&Duty, &Steps)| duty_state(*duty, steps, slot, &known, identity);
         Snapshot {
             node: Node {
                 name: &identity.peer_name,
@@ -130,9 +162,10 @@ impl<'a> Snapshot<'a> {
             genesis_time: spec.genesis.genesis_time,
             validators: validators(&known),
             peers,
+            protocol: status.protocol().map(|used| Protocol::of(&used, identity)),
             colours: &COLOURS,
             next: Outlook::of(&known, slot, spec),
-            duties: known.duties.iter().rev().map(|(duty, steps)| duty_state(*duty, steps, slot)).collect(),
+            duties: known.duties.iter().rev().map(duty_state).collect(),
         }
     }
 }
@@ -168,8 +201,14 @@ fn peers<'a>(identity: &'a Identity, me: usize, known: &Known, slot: Slot, slot_
     (0..=u8::MAX).zip(&identity.peers).map(peer).collect()
 }
 
-fn duty_state(duty: Duty, steps: &Steps, now: Slot) -> DutyState {
-    let reasons = duty::Reason::ALL.iter().filter(|reason| steps.missed.contains(reason.code()));
+fn name_of(identity: &Identity, node: PeerIndex) -> String {
+    identity.peers.get(usize::from(node.0)).cloned().unwrap_or_default()
+}
+
+fn duty_state(duty: Duty, steps: &Steps, now: Slot, known: &Known, identity: &Identity) -> DutyState {
+    let has_leader_failed = steps.missed.contains(Reason::LeaderDidNotPublish.code());
+    let failed_leader = known.leader_of_block(duty.slot).filter(|_| has_leader_failed);
+    let reasons = Reason::ALL.iter().filter(|reason| steps.missed.contains(reason.code()));
     DutyState {
         slot: duty.slot,
         kind: duty.kind.name(),
@@ -177,6 +216,7 @@ fn duty_state(duty: Duty, steps: &Steps, now: Slot) -> DutyState {
         left_out_remedy: (steps.inclusion.left_out > 0).then_some(LEFT_OUT),
         steps: steps.clone(),
         reasons: reasons.map(|reason| (reason.code(), reason.text_for(duty.kind))).collect(),
+        failed_leader: failed_leader.map(|leader| name_of(identity, leader)),
     }
 }
 
@@ -197,5 +237,46 @@ mod tests {
         let troubles: Vec<_> =
             peers(&identity, 0, &known, Slot(8), 12_000).iter().map(|peer| peer.trouble).collect();
         assert_eq!(troubles, [None, None, Some("late"), Some("misses duties"), Some("not connected")]);
+    }
+
+    #[test]
+    fn the_protocol_names_who_holds_the_cluster_back_and_the_remedy() {
+        let identity = Identity { peers: ["a", "b", "<c>"].map(String::from).into(), ..Identity::default() };
+        let shown = |used| serde_json::to_value(Protocol::of(&used, &identity)).expect("JSON");
+        let lines = ["The cluster uses the fast protocol."];
+        assert_eq!(
+            shown(ClusterProtocol::default()),
+            serde_json::json!({ "name": "fast", "old_peers": [], "full_block_nodes": [], "lines": lines })
+        );
+        let lines = [
+            "The cluster uses Charon's protocol.",
+            "Charon or an earlier Phalanx runs at: b, <c>. Ask for an upgrade there; the cluster then changes to the fast protocol by \
+             itself.",
+            "Full blocks are required by: a. Blocks with many blobs may be late. Remove --full-blocks there once the validator client \
+             signs blinded blocks.",
+        ];
+        assert_eq!(
+            shown(ClusterProtocol {
+                old_peers: vec![PeerIndex(1), PeerIndex(2)],
+                full_block_nodes: vec![PeerIndex(0)]
+            }),
+            serde_json::json!({ "name": "charon", "old_peers": ["b", "<c>"], "full_block_nodes": ["a"], "lines": lines })
+        );
+    }
+
+    #[test]
+    fn a_leader_is_named_only_if_it_did_not_publish() {
+        let identity = Identity { peers: ["a", "b"].map(String::from).into(), ..Identity::default() };
+        let [block, payload] =
+            [duty::DutyKind::Proposer, duty::DutyKind::Payload].map(|kind| Duty::new(Slot(7), kind));
+        let led = Steps { leader: Some(PeerIndex(1)), ..Steps::default() };
+        let known = Known { duties: [(block, led)].into(), ..Known::default() };
+        for (reason, leader) in [(Reason::LeaderDidNotPublish, Some("b")), (Reason::PartialsMissing, None)] {
+            let steps = Steps { missed: [reason.code()].into(), ..Steps::default() };
+            assert_eq!(
+                duty_state(payload, &steps, Slot(9), &known, &identity).failed_leader.as_deref(),
+                leader
+            );
+        }
     }
 }

@@ -6,7 +6,7 @@ use beacon::Client;
 use duty::DutyKind;
 use net::{Host, PeerReading};
 
-use super::{Metrics, OfDuty, OfTimer, PROTOCOL, TIMER};
+use super::{Metrics, OfDuty};
 use crate::status::Readiness;
 
 /// The state of the node at one moment. Counts and sums are totals since the start.
@@ -22,7 +22,7 @@ pub(crate) struct Readings {
     pub(crate) uses_fallback: bool,
     pub(crate) has_pending_validators: bool,
     pub(crate) registration_errors: u64,
-    /// The rounds of the latest decision on a block or on an attestation, whichever took more.
+    /// The rounds of the latest decision on a block or on an attestation, whichever took more. Rounds that cost no time do not count.
     pub(crate) rounds: i64,
     /// Whether the beacon node built the latest fetched block itself.
     pub(crate) is_block_local: bool,
@@ -42,10 +42,7 @@ impl Metrics {
         client: &Client,
         wants_builders: bool,
     ) -> Readings {
-        let rounds = |kind: DutyKind| {
-            let label = OfTimer { protocol: PROTOCOL, duty: kind.name(), timer: TIMER };
-            self.decided_rounds.get(&label).map_or(0, |rounds| rounds.get())
-        };
+        let rounds = |kind| self.consensus.costly_rounds(kind);
         let sync = OfDuty { duty: DutyKind::SyncMessage.name() };
         Readings {
             quorum: qbft::quorum(host.nodes()),

@@ -3,13 +3,14 @@
 use bls::ShareIndex;
 use cluster::GroupKey;
 use duty::{
-    ConsensusMessage, Duty, DutyKind, FetchInfo, Input, PartialSet, Question, RequestId, Signed, Submission,
-    Value,
+    ConsensusMessage, Duty, DutyKind, FetchInfo, Input, PartialSet, PeerMessage, Question, RequestId, Signed,
+    Submission, Value,
 };
 use eth::SignatureBytes;
 use qbft::PeerIndex;
 use slashing::Watermark;
-use wire::charon::{Codec, encode_consensus};
+use wire::charon::{Codec, can_encode, encode_consensus};
+use wire::phalanx::{encode_message, encode_vote};
 
 use super::line::duty_name;
 use super::schema::{Bytes, Line};
@@ -44,7 +45,12 @@ pub(super) fn size_of_copy(input: &Input) -> usize {
             });
             items(set.partials.len()) + sizes.sum::<usize>()
         }
-        Input::Fetched { value, .. } | Input::Priorities { value, .. } => value.bytes.len(),
+        Input::Fetched { value, info, .. } => {
+            value.bytes.len() + info.whole_block.as_ref().map_or(0, |block| block.to_ssz().len())
+        }
+        Input::Priorities { value, .. }
+        | Input::Message { message: PeerMessage::Value { value, .. }, .. } => value.bytes.len(),
+        Input::Message { message: PeerMessage::Payload(block), .. } => block.to_ssz().len(),
         Input::Liveness { live, .. } => live.as_ref().map_or(0, |live| live.len() * size_of::<GroupKey>()),
         Input::Resolved(duties) => duties.validators.len() * ITEM_BYTES / 2,
         Input::WatermarkReply { reply, .. } => {
@@ -80,6 +86,10 @@ pub(crate) enum InputCopy {
         from: PeerIndex,
         message: ConsensusMessage,
     },
+    Message {
+        from: PeerIndex,
+        message: PeerMessage,
+    },
     Partials {
         from: PeerIndex,
         set: PartialSet,
@@ -105,6 +115,7 @@ impl InputCopy {
             Input::Consensus { from, message } => {
                 InputCopy::Consensus { from: *from, message: message.clone() }
             }
+            Input::Message { from, message } => InputCopy::Message { from: *from, message: message.clone() },
             Input::Priorities { slot, value } => InputCopy::Fetched {
                 duty: Duty::new(*slot, DutyKind::InfoSync),
                 value: value.clone(),
@@ -112,7 +123,7 @@ impl InputCopy {
             },
             Input::Partials { from, set } => InputCopy::Partials { from: *from, set: set.clone() },
             Input::Fetched { duty, value, info } => {
-                InputCopy::Fetched { duty: *duty, value: value.clone(), info: *info }
+                InputCopy::Fetched { duty: *duty, value: value.clone(), info: info.clone() }
             }
             Input::Ask { request, question } => {
                 InputCopy::Ask { request: *request, question: question.clone() }
@@ -129,13 +140,23 @@ impl InputCopy {
         match self {
             InputCopy::Line(line) => *line,
             InputCopy::Consensus { from, message } => {
-                let line = Line::Consensus(Bytes(encode_consensus(&message)));
+                let line = match can_encode(&message) {
+                    true => Line::Consensus(Bytes(encode_consensus(&message))),
+                    false => Line::Vote {
+                        vote: Bytes(encode_vote(&message, false)),
+                        values: message.values.iter().map(|value| Bytes(value.bytes.to_vec())).collect(),
+                    },
+                };
                 if from == message.message.source {
                     line
                 } else {
                     Line::From { source: from.0, input: Box::new(line) }
                 }
             }
+            InputCopy::Message { from, message } => match (&message, Bytes(encode_message(&message))) {
+                (PeerMessage::Status(_), status) => Line::Status(from.0, status),
+                (_, message) => Line::Message { from: from.0, message },
+            },
             InputCopy::Partials { from, mut set } => {
                 let mut marks = Vec::with_capacity(MARK * set.partials.len());
                 for partial in set.partials.values_mut() {
@@ -145,12 +166,14 @@ impl InputCopy {
                 let set = Bytes(codec.encode_partials(&set));
                 Line::Partials { from: from.0, set, marks: Some(Bytes(marks)) }
             }
-            InputCopy::Fetched { duty, value, info: FetchInfo { source, payload_gwei, is_optimistic } } => {
+            InputCopy::Fetched { duty, value, info } => {
+                let FetchInfo { source, payload_gwei, is_optimistic, whole_block } = info;
                 Line::Fetched {
                     duty: duty_name(duty),
                     value: Bytes(value.bytes.to_vec()),
                     payload_gwei,
                     optimistic: is_optimistic,
+                    whole_block: whole_block.map(|block| Bytes(block.to_ssz().to_vec())),
                 }
                 .of_beacon_node(source)
             }

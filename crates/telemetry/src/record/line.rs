@@ -1,16 +1,17 @@
 //! From inputs to their lines, and back.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bls::ShareIndex;
 use cluster::GroupKey;
 use duty::{
-    BeaconNodeId, BlockPosition, BlockStatus, ClockSample, Combination, Duty, DutyKind, EpochDuties,
+    BeaconNodeId, BlockPosition, BlockStatus, ClockSample, Combination, Content, Duty, DutyKind, EpochDuties,
     FetchInfo, Input, JobId, PayloadMember, ProposerSlot, RequestId, Seat, Submission, SyncMember,
-    ValidatorConfig, WatermarkQueryId,
+    ValidatorConfig, Value, WatermarkQueryId,
 };
 use eth::{
-    DecodeError, Epoch, Fork, PayloadSignature, Preset, PublicKeyBytes, Root, SignatureBytes,
+    DecodeError, Epoch, Fork, PayloadSignature, Preset, Proposal, PublicKeyBytes, Root, SignatureBytes,
     SignedAggregateAndProof, SignedContributionAndProof, SignedProposal,
 };
 use qbft::{Hash, PeerIndex};
@@ -115,6 +116,7 @@ impl Line {
             }),
             Input::Tick
             | Input::Consensus { .. }
+            | Input::Message { .. }
             | Input::Priorities { .. }
             | Input::Partials { .. }
             | Input::Fetched { .. }
@@ -141,15 +143,16 @@ impl Line {
             Line::Resolved(duties) => Input::Resolved((*duties).into()),
             Line::ResolveFailed(epoch) => Input::ResolveFailed(epoch),
             Line::Head(head) => Input::Head { source, head },
-            Line::Fetched { duty: name, value, payload_gwei, optimistic } => {
+            Line::Fetched { duty: name, value, payload_gwei, optimistic, whole_block } => {
                 let duty = duty(name)?;
                 let value = codec.value(duty.kind, &value.0).map_err(text)?;
+                let whole_block = whole_block.map(|ssz| whole_block_of(&value, &ssz)).transpose()?;
                 match duty.kind {
                     DutyKind::InfoSync => Input::Priorities { slot: duty.slot, value },
                     _ => Input::Fetched {
                         duty,
                         value,
-                        info: FetchInfo { source, payload_gwei, is_optimistic: optimistic },
+                        info: FetchInfo { source, payload_gwei, is_optimistic: optimistic, whole_block },
                     },
                 }
             }
@@ -195,6 +198,16 @@ impl Line {
                 let message = codec.consensus_message(&bytes.0).map_err(text)?;
                 Input::Consensus { from: named.map_or(message.message.source, PeerIndex), message }
             }
+            Line::Vote { vote, values } => {
+                let mut message = codec.vote(&vote.0).map_err(text)?;
+                let values = values.iter().map(|value| codec.value(message.duty.kind, &value.0));
+                message.values = values.collect::<Result<_, _>>().map_err(text)?;
+                Input::Consensus { from: named.map_or(message.message.source, PeerIndex), message }
+            }
+            Line::Status(from, message) | Line::Message { from, message } => Input::Message {
+                from: PeerIndex(from),
+                message: codec.peer_message(&message.0).map_err(text)?,
+            },
             Line::Partials { from, set, marks: None } => {
                 let from = PeerIndex(from);
                 Input::Partials { from, set: codec.partial_set(&set.0, from).map_err(text)?.set }
@@ -261,6 +274,14 @@ pub(super) enum Recorded {
     Input(Input),
     /// The ledger granted the duty to these validators.
     Permit(Duty, Vec<GroupKey>),
+}
+
+/// Decodes the block that a value has in blinded form.
+fn whole_block_of(value: &Value, ssz: &Bytes) -> Result<Arc<Proposal>, String> {
+    let Content::Proposer { proposal, .. } = &value.content else {
+        return Err("it has a block beside a value that is none".to_owned());
+    };
+    Proposal::from_ssz(proposal.preset(), proposal.fork(), false, &ssz.0).map(Arc::new).map_err(text)
 }
 
 /// Only a refusal's code is recorded. The engine distinguishes storage failures and expired key shares from all other refusals.

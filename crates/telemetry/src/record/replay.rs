@@ -6,7 +6,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cluster::{GroupKey, Lock, NodePublicKey};
-use duty::{BlockStatus, Config, Duty, Engine, Input, JobId, Output, Time, ValidatorConfig};
+use duty::{
+    BlockStatus, Config, ConsensusRules, Duty, Engine, Input, JobId, Notice, Output, PeerMessage, PeerStatus,
+    Time, ValidatorConfig,
+};
 use eth::{Address, PublicKeyBytes, Root, Spec};
 use qbft::PeerIndex;
 use slashing::{Ledger, MemoryStore, Permit, Refusal, Request};
@@ -18,6 +21,7 @@ use super::line::Recorded;
 use super::lines::Lines;
 use super::schema::{Bytes, Cluster, Entry, Header};
 use super::writer::recordings;
+use crate::protocol::is_fast;
 
 /// Why a recording cannot be replayed.
 #[derive(Debug, thiserror::Error)]
@@ -60,6 +64,10 @@ pub struct Step<'a> {
     pub lost: u64,
     /// What came out.
     pub outputs: &'a [Output],
+    /// Whether the step only belongs to the exchange of statuses: one has come that says nothing new, or it was time to send them.
+    pub is_routine: bool,
+    /// Whether the cluster is known to use the fast protocol.
+    pub is_fast: bool,
     /// The chain.
     pub spec: &'a Spec,
 }
@@ -154,6 +162,9 @@ struct Actor {
     spec: Arc<Spec>,
     /// What the ledger was asked for.
     requests: BTreeMap<Duty, Request>,
+    /// The latest status of each connected peer, as it is shown.
+    statuses: BTreeMap<PeerIndex, String>,
+    is_fast: bool,
 }
 
 impl Actor {
@@ -172,13 +183,24 @@ impl Actor {
             nonce: [0; 16],
             trusts_ledger: header.trusts_ledger,
             doppelganger_epochs: header.doppelganger_epochs,
-            rules: duty::ConsensusRules::CHARON,
+            rules: ConsensusRules {
+                protocol: header.protocol,
+                needs_full_blocks: header.needs_full_blocks,
+                ..ConsensusRules::CHARON
+            },
         };
         if config.threshold < qbft::minimum_threshold(config.peers) {
             return Err("its lock has a threshold below the quorum".to_owned());
         }
         let engine = Engine::new(config, Time(header.began_ns)).numbering_jobs_from(JobId(header.next_job));
-        Ok(Actor { engine, codec: Codec::new(peers, Arc::clone(&spec)), spec, requests: BTreeMap::new() })
+        Ok(Actor {
+            engine,
+            codec: Codec::new(peers, Arc::clone(&spec)),
+            spec,
+            requests: BTreeMap::new(),
+            statuses: BTreeMap::new(),
+            is_fast: false,
+        })
     }
 
     fn step(&mut self, entry: Entry, show: &mut impl FnMut(&Step<'_>)) -> Result<(), String> {
@@ -191,15 +213,43 @@ impl Actor {
             }
         };
         let shown = shown(&input);
+        let (is_repeated, is_tick) = (self.repeats_status(&input, &shown), matches!(input, Input::Tick));
         let mut outputs = Vec::new();
         self.engine.step(at, input, &mut outputs);
         for output in &outputs {
-            if let Output::Permit { duty, request } = output {
-                self.requests.insert(*duty, request.clone());
+            match output {
+                Output::Permit { duty, request } => drop(self.requests.insert(*duty, request.clone())),
+                Output::Notice(Notice::Protocol(protocol)) => self.is_fast = is_fast(protocol),
+                _ => {}
             }
         }
-        show(&Step { at, input: shown, lost, outputs: &outputs, spec: &self.spec });
+        let is_status =
+            |output: &Output| matches!(output, Output::SendMessage { message: PeerMessage::Status(_), .. });
+        let is_routine = (is_repeated || is_tick && !outputs.is_empty()) && outputs.iter().all(is_status);
+        show(&Step {
+            at,
+            input: shown,
+            lost,
+            outputs: &outputs,
+            is_routine,
+            is_fast: self.is_fast,
+            spec: &self.spec,
+        });
         Ok(())
+    }
+
+    /// Whether the input is a status that says the same as the last one on that connection.
+    fn repeats_status(&mut self, input: &Input, shown: &str) -> bool {
+        match input {
+            Input::Message { from, message: PeerMessage::Status(_) } => {
+                self.statuses.insert(*from, shown.to_owned()).is_some_and(|last| last == shown)
+            }
+            Input::Disconnected(peer) => {
+                self.statuses.remove(peer);
+                false
+            }
+            _ => false,
+        }
     }
 }
 
@@ -273,6 +323,7 @@ fn shown(input: &Input) -> String {
                 message.kind, message.source.0, message.round
             )
         }
+        Input::Message { from, message } => shown_message(message, &format!("from peer {}", from.0)),
         Input::Partials { from, set } => {
             format!("{}: {} partial signatures of peer {}", set.duty, set.partials.len(), from.0)
         }
@@ -338,6 +389,25 @@ fn shown(input: &Input) -> String {
             format!("job {}: {complete} of {} signatures are complete", job.0, outcomes.len())
         }
     }
+}
+
+/// A message of the fast protocol in one line. `route` says where it comes from or goes to.
+pub fn shown_message(message: &PeerMessage, route: &str) -> String {
+    let what = match message {
+        PeerMessage::Status(PeerStatus { votes_from, failed, needs_full_blocks, .. }) => {
+            let votes =
+                votes_from.map_or("does not vote".to_owned(), |slot| format!("votes from slot {slot} on"));
+            let failed: String = failed.iter().map(|duty| format!("; has no value for {duty}")).collect();
+            let full = if *needs_full_blocks { "; requires full blocks" } else { "" };
+            format!("status {route}: {votes}{failed}{full}")
+        }
+        PeerMessage::Skip { round, .. } => format!("request to skip to round {round} {route}"),
+        PeerMessage::ValueRequest { hash, .. } => format!("request for value {} {route}", short(hash)),
+        PeerMessage::Value { value, .. } => format!("value {} {route}", short(&value.hash)),
+        PeerMessage::Payload(block) => format!("payload of block {} {route}", block.block_root()),
+        PeerMessage::SyncHead { head, .. } => format!("head {} {route}", head.root),
+    };
+    message.duty().map(|duty| format!("{duty}: ")).unwrap_or_default() + &what
 }
 
 fn short(hash: &qbft::Hash) -> String {

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use duty::{Head, Question};
+use duty::{Head, Protocol, Question};
 use eth::{
     Address, AggregatorQuery, AttesterDuty, BeaconCommitteeSelection, CommitteeIndex, Epoch, Genesis,
     PayloadAttestationMessage, PublicKeyBytes, Root, SignatureBytes, SignedBuilderRequestAuth,
@@ -32,6 +32,11 @@ pub(super) struct Header {
     /// The epochs of a doppelganger check that had not ended when the file began.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) doppelganger_epochs: u64,
+    /// The newest protocol that the engine speaks. Recordings of releases before the fast protocol lack this field and the next.
+    #[serde(default = "charon", skip_serializing_if = "is_charon", with = "ProtocolNames")]
+    pub(super) protocol: Protocol,
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub(super) needs_full_blocks: bool,
     /// When the engine started, nanoseconds since genesis.
     pub(super) began_ns: i64,
     /// The number of the first job after this line.
@@ -43,6 +48,23 @@ pub(super) struct Header {
     /// In place of `cluster` in format 2: the whole lock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) lock: Option<Box<RawValue>>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Protocol")]
+enum ProtocolNames {
+    #[serde(rename = "charon")]
+    Charon,
+    #[serde(rename = "fast")]
+    Fast,
+}
+
+fn charon() -> Protocol {
+    Protocol::Charon
+}
+
+fn is_charon(protocol: &Protocol) -> bool {
+    *protocol == Protocol::Charon
 }
 
 /// What an engine has to know of its cluster.
@@ -96,6 +118,9 @@ pub(crate) enum Line {
         payload_gwei: Option<u64>,
         #[serde(default, skip_serializing_if = "is_false")]
         optimistic: bool,
+        /// The block with its payload and blobs, if the value has it blinded.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        whole_block: Option<Bytes>,
     },
     /// An input from another beacon node than the first, or a consensus message that another peer than its signer delivered.
     From {
@@ -130,7 +155,21 @@ pub(crate) enum Line {
         seats: Vec<(PublicKeyBytes, SubcommitteeIndex)>,
         accepted: bool,
     },
+    /// A consensus message in Charon's encoding, which has all values that it names.
     Consensus(Bytes),
+    /// Any other consensus message: in the encoding of the fast protocol, and beside it the values that came with it.
+    Vote {
+        vote: Bytes,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        values: Vec<Bytes>,
+    },
+    /// A peer and its status. Each peer sends one every second, so the line has no names.
+    Status(u8, Bytes),
+    /// Any other message of the fast protocol.
+    Message {
+        from: u8,
+        message: Bytes,
+    },
     Partials {
         from: u8,
         set: Bytes,
@@ -295,6 +334,13 @@ enum QuestionNames {
     PayloadAttestationData {
         #[serde(rename = "slot")]
         slot: Slot,
+    },
+    #[serde(rename = "sync_head")]
+    SyncHead {
+        #[serde(rename = "slot")]
+        slot: Slot,
+        #[serde(rename = "local")]
+        local: Root,
     },
 }
 

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use cluster::GroupKey;
-use duty::{Input, Time, ValidatorConfig};
+use duty::{ConsensusRules, Input, Time, ValidatorConfig};
 use eth::Spec;
 use qbft::PeerIndex;
 use store::names;
@@ -65,6 +65,8 @@ pub struct RecorderConfig {
     pub trusts_ledger: bool,
     /// The epochs of the engine's doppelganger check, or zero.
     pub doppelganger_epochs: u64,
+    /// The engine's rules. Only the protocol and the need for full blocks are recorded, since no operator can change the others.
+    pub rules: ConsensusRules,
     /// When the engine started.
     pub began: Time,
     /// The chain's configuration.
@@ -293,6 +295,8 @@ impl Writer {
             min_bid_gwei: *min_bid_gwei,
             trusts_ledger: *trusts_ledger || next_job != 0,
             doppelganger_epochs: self.config.doppelganger_epochs,
+            protocol: self.config.rules.protocol,
+            needs_full_blocks: self.config.rules.needs_full_blocks,
             // A later file is of an engine that has lived for a while: it votes in what begins after.
             began_ns: if next_job == 0 { began.0 } else { at.0 },
             next_job,
@@ -337,7 +341,12 @@ impl Writer {
                 }
             }
             Line::Connected(peer) => drop(self.context.insert(format!("peer {peer}"), line)),
-            Line::Disconnected(peer) => drop(self.context.remove(&format!("peer {peer}"))),
+            // Without it the replay would take the peer for an old one until its next status.
+            Line::Status(peer, _) => drop(self.context.insert(format!("status {peer}"), line)),
+            Line::Disconnected(peer) => {
+                self.context.remove(&format!("peer {peer}"));
+                self.context.remove(&format!("status {peer}"));
+            }
             Line::FeeRecipients(_) => drop(self.context.insert("fees".to_owned(), line)),
             Line::PeerTold { peer, .. } => drop(self.context.insert(format!("told {peer}"), line)),
             _ => {}

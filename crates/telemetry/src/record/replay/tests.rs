@@ -1,5 +1,6 @@
 //! Recordings made by the recorder itself, and those of released programs, replayed.
 
+mod fast_protocol;
 mod minute;
 
 use duty::{Question, RequestId};
@@ -47,6 +48,7 @@ fn recorder_config(place: &Path, lock: Lock) -> RecorderConfig {
         min_bid_gwei: 0,
         trusts_ledger: true,
         doppelganger_epochs: 0,
+        rules: ConsensusRules::CHARON,
         began: Time(0),
         spec: spec(Preset::Minimal).into(),
         validators: store::cluster_files::validators(&lock),
@@ -269,6 +271,11 @@ fn what_a_node_did_happens_again() {
     assert!(minute.published.len() >= 4, "{:?}", minute.published);
     let again: Vec<String> = steps(&file).into_iter().map(|(_, outputs)| outputs).collect();
     assert!(minute.seen == Some(again));
+    assert_eq!(minute.published[&duty::DutyKind::Proposer], 1);
+    let text = unpacked(&file);
+    for name in ["status", "vote", "message", "whole_block", "sync_head"] {
+        assert!(text.contains(&format!("\"{name}\":")), "{name}");
+    }
 }
 
 /// The bytes of a minute that has as much as any: the selection proofs and duties of a whole epoch, a block, and the file's

@@ -1,5 +1,5 @@
-//! One node of four through the duties of a minute. Its engine is real, its peers do what it does, and everything
-//! else is made up; what cannot be packed in reality is random.
+//! One node of four through the duties of a minute, in the fast protocol. Its engine is real, its peers do what it does, and
+//! everything else is made up; what cannot be packed in reality is random.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -8,8 +8,9 @@ use std::sync::Arc;
 use bls::ShareIndex;
 use cluster::{GroupKey, NodeKey};
 use duty::{
-    Answer, AttesterDatum, Combination, ConsensusMessage, Content, Duty, DutyKind, EpochDuties, Fetch, Head,
-    Input, Output, ProposerSlot, Question, RequestId, Submission, SyncMember, Time, To, Value,
+    Answer, AttesterDatum, Combination, ConsensusMessage, Content, Duty, DutyKind, EpochDuties, Fetch,
+    FetchInfo, Head, Input, Output, PeerMessage, PeerStatus, ProposerSlot, Question, RequestId, Signed,
+    Submission, SyncMember, Time, To, Value,
 };
 use eth::containers::mainnet::fulu::BlockContents;
 use eth::{
@@ -104,13 +105,13 @@ impl Minute {
             nonce: [0; 16],
             trusts_ledger: true,
             doppelganger_epochs: 0,
-            rules: duty::ConsensusRules::CHARON,
+            rules: duty::ConsensusRules::FAST,
         };
         let mut ledger = Ledger::open(MemoryStore::new(Root([7; 32]))).expect("an empty store");
         ledger.register(validators.iter().copied()).expect("an empty store takes keys");
         let mut recording = recorder_config(place, lock);
         recording.spec = Arc::clone(&spec);
-        recording.began = began;
+        (recording.began, recording.rules) = (began, config.rules);
         recording.peers = (0..NODES).map(|node| node_key(node).public_key()).collect();
         let mut minute = Minute {
             validators,
@@ -206,7 +207,7 @@ impl Minute {
         match output {
             Output::Resolve(epoch) => self.later(30, Input::Resolved(self.duties(epoch))),
             Output::Fetch { duty, what, .. } => {
-                let value = self.value(duty, what);
+                let (value, info) = self.value(duty, what);
                 let leader =
                     u8::try_from((duty.leader_offset() + 1) % u64::from(NODES)).expect("a few nodes");
                 if PeerIndex(leader) != ME {
@@ -218,9 +219,10 @@ impl Minute {
                         prepared_value: None,
                         justification: Vec::new(),
                     };
-                    self.says(leader, 40, duty, &draft, std::slice::from_ref(&value));
+                    let sent = (!duty.kind.is_leaderless_at_first()).then(|| value.clone());
+                    self.says(leader, 40, duty, &draft, sent.as_slice());
                 }
-                self.later(20, Input::Fetched { duty, value, info: Default::default() });
+                self.later(20, Input::Fetched { duty, value, info });
             }
             Output::CheckBlock { duty, block } => {
                 let status = duty::BlockStatus::Known { is_of_slot: block == block_root(duty.slot) };
@@ -239,11 +241,19 @@ impl Minute {
                 *self.published.entry(duty.kind).or_default() += seats.len();
                 self.later(9, Input::Published { duty, seats, accepted: true });
             }
-            Output::Send { to: To::All, duty, draft, values } => {
-                let others = draft.kind != Kind::PrePrepare;
-                for node in (0..NODES).filter(|node| PeerIndex(*node) == ME || others) {
-                    let after_ms = if PeerIndex(node) == ME { 0 } else { 10 + i64::from(node) };
-                    self.says(node, after_ms, duty, &draft, &values);
+            Output::Send { to: To::All, duty, draft, values, .. } => {
+                self.says(ME.0, 0, duty, &draft, &values);
+                for node in (0..NODES).filter(|node| *node != ME.0 && draft.kind != Kind::PrePrepare) {
+                    self.says(node, 10 + i64::from(node), duty, &draft, &[]);
+                }
+            }
+            Output::SendMessage { to: To::Peer(from), message: PeerMessage::Status(own) } => {
+                let status = PeerStatus { echo: Some(own.sent_at), failed: Vec::new(), ..own };
+                self.later(10, Input::Message { from, message: PeerMessage::Status(status) });
+            }
+            Output::SendMessage { to: To::All, message: message @ PeerMessage::SyncHead { .. } } => {
+                for from in (0..NODES).map(PeerIndex).filter(|node| *node != ME) {
+                    self.later(10, Input::Message { from, message: message.clone() });
                 }
             }
             Output::SendPartials { to: To::All, set } => {
@@ -252,6 +262,10 @@ impl Minute {
                     for partial in set.partials.values_mut() {
                         partial.share = ShareIndex::new(node + 1).expect("not 0");
                         partial.signature = self.signature();
+                        if let Signed::Block(block) = &partial.signed {
+                            partial.signed =
+                                Signed::BlockRoot { slot: block.slot(), root: block.block_root() };
+                        }
                     }
                     self.later(10 + i64::from(node), Input::Partials { from: PeerIndex(node), set });
                 }
@@ -330,8 +344,8 @@ impl Minute {
         }
     }
 
-    fn value(&mut self, duty: Duty, what: Fetch) -> Value {
-        let data = data(duty.slot);
+    fn value(&mut self, duty: Duty, what: Fetch) -> (Value, FetchInfo) {
+        let (data, mut info) = (data(duty.slot), FetchInfo::default());
         let content = match what {
             Fetch::Attestation(duties) => Content::Attester(
                 duties
@@ -339,7 +353,7 @@ impl Minute {
                     .map(|duty| (GroupKey(duty.pubkey), AttesterDatum { data, duty }))
                     .collect(),
             ),
-            Fetch::Block { key, randao_reveal, .. } => {
+            Fetch::Block { key, randao_reveal, blind, .. } => {
                 let mut contents = BlockContents::default();
                 let block = &mut contents.block;
                 (block.slot, block.proposer_index) = (duty.slot, index(3));
@@ -352,7 +366,9 @@ impl Minute {
                 block.body.execution_payload.transactions =
                     vec![transactions].try_into().expect("not too many");
                 let proposal = Proposal::new(Fork::Fulu, &contents).expect("Fulu has these containers");
-                Content::Proposer { key, proposal: proposal.into() }
+                let (proposal, whole_block) = duty::chain::block_to_propose(proposal, blind);
+                info.whole_block = whole_block;
+                Content::Proposer { key, proposal }
             }
             Fetch::Aggregates { committees, .. } => {
                 let of_committee = |(committee, keys): (CommitteeIndex, Vec<GroupKey>)| {
@@ -389,7 +405,7 @@ impl Minute {
             }
             Fetch::PayloadAttestation(_) => unreachable!("the chain is of Fulu"),
         };
-        value(&self.spec, content)
+        (value(&self.spec, content), info)
     }
 
     fn ask(&mut self, slot: Slot, question: Question) {
@@ -434,6 +450,7 @@ impl Minute {
             }
             Task::Attest => self.ask(slot, Question::AttestationData { slot, committee: CommitteeIndex(0) }),
             Task::SyncMessages if self.sync_members > 0 => {
+                self.ask(slot, Question::SyncHead { slot, local: block_root(slot) });
                 let members = self.members();
                 let message = |member: SyncMember| SyncCommitteeMessage {
                     slot,
@@ -523,6 +540,7 @@ impl Minute {
                 let contributions = selected.map(sign).collect();
                 self.hand_in(Submission::Contributions(contributions));
             }
+            Answer::SyncHead(head) => assert_eq!(head, block_root(slot)),
             Answer::Aggregators(_) | Answer::Received(_) => {}
             Answer::Payload(_) | Answer::PayloadAttestationData(_) => unreachable!("the chain is of Fulu"),
             Answer::Refused(reason) => panic!("refused in slot {slot}: {reason}"),

@@ -1,0 +1,41 @@
+//! The cluster's protocol in words, and what it means for the leader of a round.
+
+use duty::{ClusterProtocol, Duty};
+use qbft::{PeerIndex, Round};
+
+/// Whether the cluster uses the fast protocol.
+pub(crate) fn is_fast(protocol: &ClusterProtocol) -> bool {
+    protocol.old_peers.is_empty()
+}
+
+/// The protocol's name within a sentence.
+pub fn title(protocol: &ClusterProtocol) -> &'static str {
+    if is_fast(protocol) { "the fast protocol" } else { "Charon's protocol" }
+}
+
+/// Who keeps the cluster on Charon's protocol or on full blocks, and what to do about it.
+pub fn remedies(protocol: &ClusterProtocol, name: impl Fn(PeerIndex) -> String) -> Vec<String> {
+    let names = |nodes: &[PeerIndex]| {
+        (!nodes.is_empty()).then(|| nodes.iter().map(|node| name(*node)).collect::<Vec<_>>().join(", "))
+    };
+    let old = names(&protocol.old_peers).map(|names| {
+        format!(
+            "Charon or an earlier Phalanx runs at: {names}. Ask for an upgrade there; the cluster then changes to the fast protocol by \
+             itself."
+        )
+    });
+    let full = names(&protocol.full_block_nodes).map(|names| {
+        format!(
+            "Full blocks are required by: {names}. Blocks with many blobs may be late. Remove --full-blocks there once the validator \
+             client signs blinded blocks."
+        )
+    });
+    old.into_iter().chain(full).collect()
+}
+
+/// The leader that a notice names, unless the round has none. In such a round each node votes for its own value, so the node whose turn it
+/// would be deserves neither credit nor blame.
+pub fn leader_of(duty: Duty, round: Round, leader: PeerIndex, is_fast: bool) -> Option<PeerIndex> {
+    let is_leaderless = is_fast && round == Round::FIRST && duty.kind.is_leaderless_at_first();
+    (!is_leaderless).then_some(leader)
+}
