@@ -173,7 +173,7 @@ impl Cluster {
             Output::Fetch { duty, .. } => {
                 Input::Fetched { duty, value: self.value.clone(), info: duty::FetchInfo::default() }
             }
-            Output::Send { to: To::All, duty, draft, values } => {
+            Output::Send { to: To::All, duty, draft, values, .. } => {
                 let from = PeerIndex(node as u8);
                 let message = draft.signed(from, Arc::from([]));
                 let message = ConsensusMessage { duty, message, values };

@@ -56,8 +56,8 @@ pub(crate) struct Agreement {
     pub(crate) values: ValueStore,
     pub(crate) requests: ValueRequests,
     pub(crate) patience: Patience,
-    /// Whether this node has put its own value to the vote in round 1.
-    pub(crate) has_own_vote: bool,
+    /// The own value that this node has put to the vote in round 1.
+    pub(crate) own_vote: Option<Hash>,
     /// Whether this node has sent a message whose values it lacked, which old peers therefore did not get.
     pub(crate) owes_old_peers: bool,
     /// Whether rounds can pass faster than the timer lets them, so that their number says nothing about the time.
@@ -127,7 +127,7 @@ impl Agreement {
             values: ValueStore::new(config.peers),
             requests: ValueRequests::default(),
             patience: Patience::default(),
-            has_own_vote: false,
+            own_vote: None,
             owes_old_peers: false,
             may_skip: protocol == Protocol::Fast,
             relax_at: None,
@@ -240,7 +240,7 @@ impl Agreement {
     pub(crate) fn decide(&mut self, hash: Hash) {
         self.decided = Some(hash);
         self.values.keep_only(hash);
-        self.requests.retain(|wanted| *wanted == hash);
+        self.requests.keep_only(hash);
         self.own =
             OwnView { fetching: self.own.fetching, answered_at: self.own.answered_at, ..OwnView::default() };
     }

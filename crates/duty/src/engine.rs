@@ -464,9 +464,7 @@ impl Engine {
             duties: &self.duties,
             plural_readers: &self.plural_readers,
             common: self.common.as_deref(),
-            blinds_blocks: self.is_fast()
-                && !self.config.rules.needs_full_blocks
-                && self.presence.needing_full_blocks(self.now).next().is_none(),
+            presence: &self.presence,
             now: self.now,
         }
     }

@@ -27,6 +27,7 @@ use crate::config::Config;
 use crate::duties::Duties;
 use crate::judge::Judgement;
 use crate::partials::Complete;
+use crate::presence::Presence;
 use crate::priority::CommonPriorities;
 use crate::schedule::Schedule;
 use crate::window::Window;
@@ -46,8 +47,7 @@ pub(crate) struct View<'a> {
     pub(crate) plural_readers: &'a BTreeMap<PeerIndex, bool>,
     /// The priorities that the nodes have in common, once the cluster has agreed on them.
     pub(crate) common: Option<&'a CommonPriorities>,
-    /// Whether all nodes that take part can agree on a block without its payload.
-    pub(crate) blinds_blocks: bool,
+    pub(crate) presence: &'a Presence,
     pub(crate) now: Time,
 }
 

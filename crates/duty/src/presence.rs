@@ -1,6 +1,6 @@
 //! What this node knows of its peers from their statuses: who speaks the fast protocol, who can lead, and how far away they are.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use qbft::{PeerIndex, Time};
 
@@ -78,7 +78,8 @@ impl Presence {
         }
     }
 
-    pub(crate) fn hear(&mut self, peer: PeerIndex, mut status: PeerStatus, now: Time) {
+    /// Keeps a peer's status. True if that may change in which instances the peer is present.
+    pub(crate) fn hear(&mut self, peer: PeerIndex, mut status: PeerStatus, now: Time) -> bool {
         let peer = self.peers.entry(peer).or_default();
         if let Some(round_trip_ns) =
             status.echo.map(|echo| now.0.saturating_sub(echo.0)).filter(|ns| *ns >= 0)
@@ -87,7 +88,11 @@ impl Presence {
             peer.round_trips_ns.truncate(SAMPLES);
         }
         status.failed.truncate(PeerStatus::MOST_FAILED);
+        let is_same =
+            |known: &PeerStatus| known.votes_from == status.votes_from && known.failed == status.failed;
+        let is_news = !peer.status(now).is_some_and(is_same);
         peer.status = Some((now, status));
+        is_news
     }
 
     /// Notes that the peer has sent a vote or a signature. If it does so while it sends no statuses, it is old: its last status came from
@@ -115,6 +120,19 @@ impl Presence {
     /// The peers whose statuses arrive.
     pub(crate) fn speaking(&self, now: Time) -> impl Iterator<Item = PeerIndex> {
         self.those(move |peer| peer.status(now).is_some())
+    }
+
+    /// The peers to ask for a value, in order: those that have delivered votes for it, those whose statuses arrive, and those whose first
+    /// status may be on its way. A vote can overtake that status.
+    pub(crate) fn to_ask(&self, senders: &[PeerIndex], now: Time) -> Vec<PeerIndex> {
+        let rank = |(index, peer): (&PeerIndex, &Peer)| {
+            let (place, is_silent) =
+                (senders.iter().position(|sender| sender == index), peer.status(now).is_none());
+            let may_answer = peer.connected_at.is_some() && (place.is_some() || !peer.is_surely_old(now));
+            (may_answer || !is_silent).then_some((place.unwrap_or(usize::MAX), is_silent, *index))
+        };
+        let ranked: BTreeSet<_> = self.peers.iter().filter_map(rank).collect();
+        ranked.into_iter().map(|(_, _, index)| index).collect()
     }
 
     /// The connected peers that are not known to speak the fast protocol.
@@ -157,5 +175,108 @@ impl Presence {
 
     fn those(&self, is_meant: impl Fn(&Peer) -> bool) -> impl Iterator<Item = PeerIndex> {
         self.peers.iter().filter(move |(_, peer)| is_meant(peer)).map(|(index, _)| *index)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use eth::Slot;
+
+    use super::*;
+    use crate::DutyKind;
+
+    const DUTY: Duty = Duty::new(Slot(5), DutyKind::Attester);
+    const PEER: PeerIndex = PeerIndex(3);
+
+    fn at(ms: i64) -> Time {
+        Time(0).plus_ms(ms)
+    }
+
+    fn ready() -> PeerStatus {
+        PeerStatus {
+            votes_from: Some(Slot(5)),
+            failed: Vec::new(),
+            needs_full_blocks: false,
+            sent_at: Time(0),
+            echo: None,
+        }
+    }
+
+    /// Three connected peers, of which the first so many have sent a status.
+    fn hearing(peers: u8) -> Presence {
+        let mut presence = Presence::new(4);
+        (1..4).for_each(|peer| presence.connect(PeerIndex(peer), at(0)));
+        (1..=peers).for_each(|peer| _ = presence.hear(PeerIndex(peer), ready(), at(0)));
+        presence
+    }
+
+    #[test]
+    fn the_fast_rules_need_a_quorum_and_no_connected_old_peer() {
+        assert!(hearing(3).allows_fast(at(0)));
+        let mut presence = hearing(2);
+        assert!(!presence.allows_fast(at(0)));
+        presence.disconnect(PEER, at(0));
+        assert!(presence.allows_fast(at(0)));
+        presence.disconnect(PeerIndex(2), at(0));
+        assert!(!presence.allows_fast(at(0)));
+    }
+
+    #[test]
+    fn a_peer_is_absent_while_it_is_silent_observes_or_has_no_value() {
+        assert_eq!([2_499, 2_500].map(|ms| hearing(3).is_present(PEER, DUTY, at(ms))), [true, false]);
+        let unready = [
+            PeerStatus { votes_from: None, ..ready() },
+            PeerStatus { votes_from: Some(Slot(6)), ..ready() },
+            PeerStatus { failed: vec![DUTY], ..ready() },
+        ];
+        for status in unready {
+            let mut presence = hearing(3);
+            assert!(presence.hear(PEER, status.clone(), at(1)), "{status:?} is news");
+            assert!(!presence.is_present(PEER, DUTY, at(1)), "{status:?}");
+            assert!(!presence.hear(PEER, status, at(2)), "it is known");
+        }
+    }
+
+    #[test]
+    fn a_fast_peer_that_connects_again_has_time_for_its_first_status() {
+        let mut presence = hearing(3);
+        presence.disconnect(PEER, at(0));
+        presence.connect(PEER, at(1_000));
+        assert_eq!([3_499, 3_500].map(|ms| presence.old(at(ms)).count()), [0, 1]);
+    }
+
+    #[test]
+    fn a_peer_that_votes_without_statuses_is_old() {
+        let mut presence = hearing(3);
+        presence.note_activity(PEER, at(2_499));
+        assert_eq!(presence.old(at(2_500)).count(), 0);
+        presence.note_activity(PEER, at(2_500));
+        assert_eq!(presence.old(at(2_500)).collect::<Vec<_>>(), [PEER]);
+    }
+
+    #[test]
+    fn patience_follows_the_nearest_quorum_and_is_at_most_a_second() {
+        let patience_ms = |round_trips: [i64; 3]| {
+            let mut presence = hearing(3);
+            for (peer, ms) in (1..).zip(round_trips) {
+                presence.hear(PeerIndex(peer), PeerStatus { echo: Some(at(-ms)), ..ready() }, at(0));
+            }
+            presence.patience_ns(at(0)) / 1_000_000
+        };
+        assert_eq!([[10, 50, 200], [9_000; 3], [-5; 3]].map(patience_ms), [250, 1_000, 1_000]);
+    }
+
+    #[test]
+    fn an_echo_leaves_out_the_time_for_which_the_status_was_held() {
+        let mut presence = hearing(0);
+        presence.hear(PEER, PeerStatus { sent_at: at(70_000), ..ready() }, at(100));
+        assert_eq!(presence.echo(PEER, at(600)), Some(at(70_500)));
+    }
+
+    #[test]
+    fn senders_are_asked_first_even_before_their_first_status() {
+        let asked = |senders: &[PeerIndex], ms| hearing(1).to_ask(senders, at(ms));
+        assert_eq!(asked(&[PeerIndex(0), PEER], 0), [3, 1, 2].map(PeerIndex));
+        assert_eq!(asked(&[], 2_500), [PeerIndex(1)], "the others are old");
     }
 }

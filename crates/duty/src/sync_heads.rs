@@ -73,3 +73,68 @@ impl SyncHeads {
         slot.map_or(Slot(0), |slot| choice.slot.min(*slot))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OLD: SyncHead = SyncHead { root: Root([9; 32]), slot: Some(Slot(7)) };
+    const NEW: SyncHead = SyncHead { root: Root([1; 32]), slot: Some(Slot(8)) };
+
+    /// The choice of a node of four in slot 8. Its own claim is the first, and its beacon node knows no other block.
+    fn choice(claims: &[SyncHead], change: impl FnOnce(&mut Choice<'_>)) -> Option<Root> {
+        let heads = SyncHeads {
+            claims: (0..).map(PeerIndex).zip(claims.iter().copied()).collect(),
+            ..SyncHeads::default()
+        };
+        let mut choice = Choice {
+            slot: Slot(8),
+            own: claims[0],
+            unheard: 4 - claims.len(),
+            threshold: 3,
+            faults: 1,
+            is_verified: &|_| None,
+            is_last_moment: false,
+        };
+        change(&mut choice);
+        heads.choose(&choice)
+    }
+
+    #[test]
+    fn the_block_of_the_slot_is_signed_at_once() {
+        assert_eq!(choice(&[NEW], |_| ()), Some(NEW.root));
+    }
+
+    #[test]
+    fn an_older_head_is_signed_once_a_threshold_has_it() {
+        assert_eq!(choice(&[OLD, OLD, NEW], |_| ()), None);
+        assert_eq!(choice(&[OLD, OLD, NEW, OLD], |_| ()), Some(OLD.root));
+    }
+
+    #[test]
+    fn a_node_moves_to_a_block_that_f_plus_one_peers_have() {
+        assert_eq!(choice(&[OLD, NEW, NEW], |_| ()), Some(NEW.root));
+    }
+
+    #[test]
+    fn a_block_of_one_peer_is_signed_only_once_it_is_verified_here() {
+        let claims = [OLD, OLD, NEW];
+        assert_eq!(choice(&claims, |choice| choice.unheard = 0), None);
+        assert_eq!(choice(&claims, |choice| choice.is_last_moment = true), Some(OLD.root));
+        let verified = |choice: &mut Choice<'_>| (choice.unheard, choice.is_verified) = (0, &|_| Some(true));
+        assert_eq!(choice(&claims, verified), Some(NEW.root));
+    }
+
+    #[test]
+    fn a_block_that_is_optimistic_here_is_never_signed() {
+        let optimistic =
+            |choice: &mut Choice<'_>| (choice.is_last_moment, choice.is_verified) = (true, &|_| Some(false));
+        assert_eq!(choice(&[OLD, NEW, NEW, NEW], optimistic), Some(OLD.root));
+    }
+
+    #[test]
+    fn one_false_claim_does_not_make_an_old_block_new() {
+        let false_claim = SyncHead { slot: Some(Slot(u64::MAX)), ..OLD };
+        assert_eq!(choice(&[OLD, false_claim, NEW, NEW], |_| ()), Some(NEW.root));
+    }
+}

@@ -5,17 +5,24 @@
 
 mod duplicate;
 mod equivocator;
+mod false_payload;
+mod false_status;
 mod false_watermarks;
 mod flooder;
 mod justification_forger;
 mod mutating_relayer;
+mod old_impostor;
+mod only_leader;
 mod recorder;
 mod replayer;
+mod request_flooder;
 mod running;
 mod selective;
 mod silent;
+mod skipper;
 mod slow_leader;
 mod thief;
+mod withholder;
 mod wrong_share;
 
 use duty::Time;
@@ -52,10 +59,24 @@ pub enum Liar {
     Duplicate,
     /// Sends invalid partial signatures.
     WrongShare,
+    /// Says that its payload pays the cluster, and sends another.
+    FalsePayload,
+    /// Reports a false readiness, false round trips and false heads.
+    FalseStatus,
+    /// Poses as an old node to some peers, and is silent except as leader.
+    OldImpostor,
+    /// Is silent except as leader.
+    OnlyLeader,
+    /// Requests values without end.
+    RequestFlooder,
+    /// Asks some peers to skip rounds, and floods them with skips.
+    Skipper,
+    /// Names values and withholds them.
+    Withholder,
 }
 
 impl Liar {
-    /// All of them.
+    /// Those that lie in every protocol.
     pub const ALL: [Liar; 12] = [
         Liar::Equivocator,
         Liar::FalseWatermarks,
@@ -69,6 +90,17 @@ impl Liar {
         Liar::Thief,
         Liar::Duplicate,
         Liar::WrongShare,
+    ];
+
+    /// Those that are made for the fast protocol.
+    pub const FAST: [Liar; 7] = [
+        Liar::FalsePayload,
+        Liar::FalseStatus,
+        Liar::OldImpostor,
+        Liar::OnlyLeader,
+        Liar::RequestFlooder,
+        Liar::Skipper,
+        Liar::Withholder,
     ];
 
     /// Its name in reports.
@@ -86,6 +118,13 @@ impl Liar {
             Liar::Thief => "thief",
             Liar::Duplicate => "duplicate",
             Liar::WrongShare => "wrong share",
+            Liar::FalsePayload => "false payload",
+            Liar::FalseStatus => "false status",
+            Liar::OldImpostor => "old impostor",
+            Liar::OnlyLeader => "only leader",
+            Liar::RequestFlooder => "request flooder",
+            Liar::Skipper => "skipper",
+            Liar::Withholder => "withholder",
         }
     }
 
@@ -103,6 +142,13 @@ impl Liar {
             Liar::Thief => Box::new(thief::Thief),
             Liar::Duplicate => Box::new(duplicate::Duplicate),
             Liar::WrongShare => Box::new(wrong_share::WrongShare),
+            Liar::FalsePayload => Box::new(false_payload::FalsePayload::default()),
+            Liar::FalseStatus => Box::new(false_status::FalseStatus),
+            Liar::OldImpostor => Box::new(old_impostor::OldImpostor),
+            Liar::OnlyLeader => Box::new(only_leader::OnlyLeader),
+            Liar::RequestFlooder => Box::new(request_flooder::RequestFlooder),
+            Liar::Skipper => Box::new(skipper::Skipper),
+            Liar::Withholder => Box::new(withholder::Withholder),
         }
     }
 }
@@ -121,6 +167,11 @@ pub trait Program: std::fmt::Debug {
         _out: &mut Vec<Delivery>,
     ) {
     }
+
+    /// Whether it offers that process only Charon's protocol.
+    fn poses_as_old(&self, _to: usize) -> bool {
+        false
+    }
 }
 
 /// What a program can use.
@@ -129,6 +180,8 @@ pub struct Context<'a> {
     pub me: usize,
     /// Processes of other operators.
     pub peers: &'a [usize],
+    /// Whether its engine speaks the fast protocol.
+    pub speaks_fast: bool,
     /// The current time.
     pub now: Time,
     /// The chain.

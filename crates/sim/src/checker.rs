@@ -93,6 +93,11 @@ impl Checker {
         self.combination.published_seats(duty).collect()
     }
 
+    /// Every duty and seat that an honest node has published.
+    pub(crate) fn all_published(&self) -> impl Iterator<Item = (Duty, Seat)> {
+        self.combination.all_published()
+    }
+
     /// How many different blocks and votes the node has signed.
     pub fn releases(&self, node: usize) -> usize {
         self.released.all_of_node(node).count()

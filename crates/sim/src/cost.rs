@@ -32,6 +32,14 @@ impl Conditions {
     }
 }
 
+/// Whether all nodes spoke the fast protocol, and the conditions.
+type Worlds = (bool, Conditions);
+
+/// The name of such worlds in the table.
+fn name_of((is_fast, conditions): Worlds) -> String {
+    format!("{}{}", if is_fast { "fast_" } else { "" }, conditions.name())
+}
+
 /// What is measured of a duty: the result first, then the steps that lead to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Measure {
@@ -132,11 +140,11 @@ impl Average {
 
 /// What duties cost in many worlds.
 #[derive(Clone, Debug, Default)]
-pub struct Costs(BTreeMap<(Conditions, DutyKind), BTreeMap<Measure, Average>>);
+pub struct Costs(BTreeMap<(Worlds, DutyKind), BTreeMap<Measure, Average>>);
 
 impl Costs {
     /// The costs of one world.
-    pub(crate) fn of_world(conditions: Conditions, meter: &Meter) -> Costs {
+    pub(crate) fn of_world(conditions: Worlds, meter: &Meter) -> Costs {
         let mut costs = Costs::default();
         for (kind, measure, times, total) in meter.sums() {
             costs.0.entry((conditions, kind)).or_default().insert(measure, Average::of_world(times, total));
@@ -156,11 +164,11 @@ impl Costs {
 
     /// The averages, as `cost/usual.txt` has them.
     pub fn table(&self) -> String {
-        let mut text = format!("{:<10}{:<18}{:>6}", "worlds", "duty", "number");
+        let mut text = format!("{:<14}{:<18}{:>6}", "worlds", "duty", "number");
         Measure::ALL.iter().for_each(|measure| _ = write!(text, "{:>10}", measure.name()));
         for ((conditions, kind), averages) in &self.0 {
             let worlds = averages.values().map(|average| average.worlds).max().unwrap_or_default();
-            _ = write!(text, "\n{:<10}{:<18}{worlds:>6}", conditions.name(), kind.name());
+            _ = write!(text, "\n{:<14}{:<18}{worlds:>6}", name_of(*conditions), kind.name());
             for measure in Measure::ALL {
                 _ = match averages.get(&measure) {
                     Some(average) => write!(text, "{:>10.3}", average.value()),

@@ -29,6 +29,8 @@ pub enum Fault {
     Suspended(i64),
     /// A dead node restarts.
     Start,
+    /// The node restarts with the release of the other protocol: an upgrade or a downgrade.
+    OtherRelease,
     /// The node loses all its connections.
     Isolated,
     /// The network is partitioned in two; a bit for each node says on which side it is.
@@ -45,6 +47,15 @@ pub enum Fault {
     BeaconUp,
     /// The beacon node takes so many milliseconds to answer.
     BeaconSlow(i64),
+    /// The beacon node takes so many milliseconds more to build a block.
+    BuildsSlowly(i64),
+    /// The beacon nodes get each block one after the other, beginning with this node's.
+    LateBlocks {
+        /// When in the slot the first one does.
+        first_ms: i64,
+        /// How much later the last one does.
+        spread_ms: i64,
+    },
     /// The beacon node follows another chain.
     OtherFork,
     /// The beacon node sees another head.
@@ -120,6 +131,9 @@ impl Fault {
             Fault::CrashBetween(_) => "crash between outputs",
             Fault::Suspended(_) => "suspended",
             Fault::Start => "start",
+            Fault::OtherRelease => "other release",
+            Fault::BuildsSlowly(_) => "builds slowly",
+            Fault::LateBlocks { .. } => "late blocks",
             Fault::Isolated => "isolated",
             Fault::Split(_) => "split",
             Fault::OneWayLoss => "one-way loss",
@@ -208,6 +222,13 @@ impl World {
             | Fault::Restore => {
                 return false;
             }
+            Fault::OtherRelease => self.change_release(node),
+            Fault::LateBlocks { first_ms, spread_ms } => {
+                for place in 0..nodes {
+                    let block_ms = first_ms + spread_ms * place as i64 / (nodes as i64 - 1).max(1);
+                    self.nodes[(node + place) % nodes].beacon.block_ms = Some(block_ms);
+                }
+            }
             Fault::Backup => {
                 let memory = self.nodes[node].rollback_check.memory.clone();
                 self.nodes[node].copy = Some((self.backup(node), memory));
@@ -264,6 +285,7 @@ impl World {
             Fault::BeaconDown => it.beacon.is_up = false,
             Fault::BeaconUp => self.repair_beacon(node),
             Fault::BeaconSlow(delay_ms) => it.beacon.delay_ms = delay_ms,
+            Fault::BuildsSlowly(build_ms) => it.beacon.build_ms = build_ms,
             Fault::OtherFork => it.beacon.fork ^= 1,
             Fault::OtherHead => it.beacon.head = (it.beacon.head + 1) % 3,
             Fault::OtherDuties => it.beacon.shuffling = Some(self.chain.shuffling() + 1),

@@ -32,6 +32,7 @@ pub mod coverage;
 pub mod faults;
 pub mod known_bugs;
 pub mod log;
+pub mod paired;
 pub mod plan;
 pub mod run;
 pub mod trouble;

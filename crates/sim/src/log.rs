@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use duty::{BlockStatus, Duty, Input, Output, Time};
+use duty::{BlockStatus, Duty, Input, Output, PeerMessage, Time};
 use qbft::Message;
 
 /// The log of a world.
@@ -106,6 +106,7 @@ fn of_input(input: &Input) -> (&'static str, Option<Duty>, u64) {
         Input::Published { duty, accepted, .. } => ("was published", Some(*duty), u64::from(*accepted)),
         Input::Consensus { message, .. } => ("consensus", Some(message.duty), of_message(&message.message)),
         Input::Partials { from, set } => ("partials", Some(set.duty), u64::from(from.0)),
+        Input::Message { from, message } => (name_of_message(message), message.duty(), u64::from(from.0)),
         Input::Connected(peer) => ("connected", None, u64::from(peer.0)),
         Input::Disconnected(peer) => ("disconnected", None, u64::from(peer.0)),
         Input::HeadSlot { slot, .. } => ("head slot", None, slot.0),
@@ -155,6 +156,7 @@ fn of_output(output: &Output) -> (&'static str, Option<Duty>, u64) {
             ("send", Some(*duty), value ^ draft.round.number() << 4 ^ draft.kind as u64)
         }
         Output::SendPartials { set, .. } => ("send partials", Some(set.duty), set.partials.len() as u64),
+        Output::SendMessage { message, .. } => (name_of_message(message), message.duty(), 0),
         Output::Answer { request, .. } => ("answer", None, request.0),
         Output::Consult { duty, value, .. } => ("consult", Some(*duty), first(&value.0)),
         Output::Permit { duty, request } => ("permit", Some(*duty), request.items.len() as u64),
@@ -176,6 +178,28 @@ fn of_output(output: &Output) -> (&'static str, Option<Duty>, u64) {
     }
 }
 
+fn name_of_message(message: &PeerMessage) -> &'static str {
+    match message {
+        PeerMessage::Status(_) => "status",
+        PeerMessage::Skip { .. } => "skip",
+        PeerMessage::ValueRequest { .. } => "value request",
+        PeerMessage::Value { .. } => "value",
+        PeerMessage::Payload(_) => "payload",
+        PeerMessage::SyncHead { .. } => "sync head",
+    }
+}
+
+fn shown_message(message: &PeerMessage) -> String {
+    match message {
+        PeerMessage::Skip { round, .. } => format!(" for round {round}"),
+        PeerMessage::ValueRequest { hash, .. } => format!(" {}", shown_value(Some(hash))),
+        PeerMessage::SyncHead { head, .. } => {
+            format!(" {:08x} of slot {:?}", first(&head.root.0[..4]), head.slot)
+        }
+        PeerMessage::Status(_) | PeerMessage::Value { .. } | PeerMessage::Payload(_) => String::new(),
+    }
+}
+
 fn of_message(message: &Message) -> u64 {
     let value = message.value.map_or(0, |value| first(&value.0));
     value ^ message.round.number() << 16 ^ u64::from(message.source.0) << 8 ^ message.kind as u64
@@ -192,6 +216,7 @@ fn shown_input(input: &Input) -> String {
             format!(" {kind:?} of {source} in round {round} {}", shown_value(value.as_ref()))
         }
         Input::Partials { from, set } => format!(" of {} validators from {from}", set.partials.len()),
+        Input::Message { from, message } => format!("{} from {from}", shown_message(message)),
         Input::Fetched { value, .. } => format!(" {}", shown_value(Some(&value.hash))),
         Input::Connected(peer) | Input::Disconnected(peer) => format!(" {peer}"),
         Input::Consulted { refused, .. } => format!(", {} refused", refused.len()),
@@ -216,6 +241,7 @@ fn shown_output(output: &Output) -> String {
             )
         }
         Output::SendPartials { to, set } => format!(" of {} validators to {to:?}", set.partials.len()),
+        Output::SendMessage { to, message } => format!("{} to {to:?}", shown_message(message)),
         Output::Answer { answer, .. } => format!(" {}", name_of(&format!("{answer:?}"))),
         Output::Notice(notice) => format!(" {notice:?}"),
         _ => String::new(),

@@ -3,6 +3,7 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command line tool prints")]
 
 mod ceremonies;
+mod pairs;
 mod report;
 mod search;
 mod sweep;
@@ -56,6 +57,9 @@ struct Arguments {
     /// Run key ceremonies instead of clusters.
     #[arg(long, conflicts_with_all = ["only", "twice", "real_bls", "slots", "steer"])]
     ceremonies: bool,
+    /// Run each world under the old rules and the new, and compare the duties that complete.
+    #[arg(long, conflicts_with_all = ["only", "twice", "real_bls", "slots", "steer", "minutes", "ceremonies"])]
+    paired: bool,
     /// Worlds to run at the same time [default: one for each processor].
     #[arg(long, hide_default_value = true, default_value_t = std::thread::available_parallelism().map_or(1, usize::from))]
     threads: usize,
@@ -79,8 +83,19 @@ impl std::str::FromStr for Numbers {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    silence_panics();
+    if !arguments.paired {
+        silence_panics();
+    }
     let found = match (arguments.seeds, arguments.minutes) {
+        (seeds, _) if arguments.paired => {
+            if arguments.trace {
+                pairs::trace(arguments.seed);
+            }
+            pairs::sweep(
+                arguments.seed..arguments.seed.saturating_add(seeds.unwrap_or(1)),
+                arguments.threads.max(1),
+            )
+        }
         (None, None) if arguments.ceremonies => ceremonies::one(arguments.seed, arguments.trace),
         (seeds, minutes) if arguments.ceremonies => ceremonies::sweep(&ceremonies::Range {
             first: arguments.seed,

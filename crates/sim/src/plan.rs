@@ -1,5 +1,7 @@
 //! Plans: the settings and faults of a world, drawn from its seed.
 
+mod releases;
+
 use duty::Time;
 use eth::{Address, Epoch, Preset};
 
@@ -117,6 +119,13 @@ const REMEDIES: &[Draw] = &[|_| Fault::Start, |_| Fault::Heal, |_| Fault::Beacon
 impl Plan {
     /// The plan of a seed for a world of so many slots. The last [`QUIET_SLOTS`] are without faults.
     pub fn new(seed: u64, slots: u64) -> Plan {
+        let mut plan = Plan::of_old_nodes(seed, slots);
+        plan.draw_releases(variant(seed, 0));
+        plan
+    }
+
+    /// The same plan before the releases of its nodes are drawn: all nodes are old, and no fault is aimed at the fast protocol.
+    pub fn of_old_nodes(seed: u64, slots: u64) -> Plan {
         let base = variant(seed, 0);
         let mut random = Random::new(base ^ 0x0f00_f417);
         let mut settings = Settings { seed, ..settings(base, &mut random) };

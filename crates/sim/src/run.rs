@@ -116,7 +116,7 @@ fn run_to_end(world: &mut World, plan: &Plan, outcome: &mut Outcome) -> Result<(
     }
     check_recovery(world, votes)?;
     if let Some(conditions) = conditions(world, &dead) {
-        outcome.costs = Costs::of_world(conditions, &world.meter);
+        outcome.costs = Costs::of_world((world.is_fast(), conditions), &world.meter);
     }
     Ok(())
 }

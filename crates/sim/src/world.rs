@@ -11,6 +11,7 @@
 
 pub mod aggregator;
 pub mod beacon;
+mod blocks;
 pub mod chain;
 pub mod client;
 pub mod clock;
@@ -22,6 +23,7 @@ mod fees;
 pub mod gloas;
 mod headers;
 pub mod lies;
+mod links;
 pub mod network;
 mod observed;
 mod outputs;
@@ -37,8 +39,8 @@ mod wall_time;
 use std::collections::{BTreeMap, VecDeque};
 
 use duty::{
-    Config, ConsensusMessage, Duty, Engine, Input, Notice, Output, PartialSet, PeerMemory, PeerWatermarks,
-    Publication, Reason, RequestId, Seat, Time, To, WatermarkQueryId,
+    Config, ConsensusMessage, ConsensusRules, Duty, Engine, Input, Notice, Output, PartialSet, PeerMemory,
+    PeerWatermarks, Publication, Reason, RequestId, Seat, Time, To, WatermarkQueryId,
 };
 use eth::{Address, Epoch, Fork, Genesis, Preset, Root, SignedProposal, Slot, Spec, Version};
 use qbft::{Kind, PeerIndex};
@@ -46,6 +48,7 @@ use slashing::{Ledger, MemoryStore};
 
 use self::aggregator::Memory;
 use self::beacon::Beacon;
+use self::blocks::Blocks;
 use self::chain::Chain;
 use self::client::{Asked, Client};
 use self::clock::Clock;
@@ -98,6 +101,7 @@ pub struct World {
     network: Network,
     /// None if messages take no time to send.
     uplinks: Option<Uplinks>,
+    blocks: Blocks,
     queue: Queue,
     /// Empty between steps. Kept to reuse its memory.
     outputs: Vec<Output>,
@@ -115,6 +119,8 @@ pub struct World {
 pub struct Node {
     /// The operator whose key it has. A duplicate has the same.
     pub peer: usize,
+    /// The rules of its release. They change only while it is down.
+    pub rules: ConsensusRules,
     /// None while the node is down.
     pub engine: Option<Engine>,
     /// The clock of the node and its validator client.
@@ -171,6 +177,8 @@ pub struct Node {
     pub resolves: Vec<(Time, Epoch)>,
     /// The consensus messages that it sent.
     pub votes: Vec<(Duty, Kind)>,
+    /// The other messages of the fast protocol that it sent, without its statuses.
+    pub messages: Vec<(To, duty::PeerMessage)>,
     /// The partial signatures that it sent.
     pub sent_partials: Vec<(To, PartialSet)>,
     /// The blocks that it published.
@@ -192,6 +200,10 @@ pub struct Node {
 enum Event {
     /// A slot begins.
     Slot(Slot),
+    /// A beacon node that sees blocks late gets the block of the slot.
+    BlockArrives(usize, Slot),
+    /// The nodes look on the chain for a block that they have not published themselves.
+    SearchBlock(Slot),
     /// The timer of an engine fires.
     Wake(usize),
     /// A node compares wall time with its clock.
@@ -230,7 +242,7 @@ impl World {
             false => Cryptography::Simulated,
         };
         let mut world = World {
-            random: Random::new(settings.seed),
+            random: Random::new(settings.seed ^ settings.paired.unwrap_or_default() << 48),
             chain: Chain::new(spec.clone(), &settings, cryptography.clone()),
             checks: Checker::new(settings.nodes, cryptography.clone()),
             cryptography,
@@ -241,9 +253,10 @@ impl World {
             fee_changes: Vec::new(),
             reached: WorldCoverage::default(),
             network: Network::default(),
-            uplinks: settings.uplink_mbit.map(|rate| Uplinks::new(rate, &spec)),
+            uplinks: settings.uplink_mbit.map(|rate| Uplinks::new(rate, &spec, settings.validators)),
             now: Time(-500_000_000),
             nodes: Vec::new(),
+            blocks: Blocks::default(),
             queue: Queue::default(),
             outputs: Vec::new(),
             requests: 0,
@@ -253,7 +266,7 @@ impl World {
             settings,
         };
         for peer in 0..world.settings.nodes {
-            world.nodes.push(Node::new(peer, &world.spec, world.settings.validators));
+            world.nodes.push(Node::new(peer, &world.spec, &world.settings));
         }
         world.schedule(Time(0), Event::Slot(Slot(0)));
         for node in 0..world.settings.nodes {
@@ -317,6 +330,7 @@ impl World {
         it.suspended_until = Time(i64::MIN);
         self.checks.crashed(node);
         self.lose_power(node);
+        self.note_failure(node);
         let peer = self.peer(node);
         // Where a second process has the same key, the peer is still connected.
         let is_left = |(at, it): (usize, &Node)| at != node && it.engine.is_some() && self.peer(at) == peer;
@@ -337,7 +351,7 @@ impl World {
             me: self.peer(node),
             peers: self.settings.nodes,
             threshold: qbft::quorum(self.settings.nodes),
-            rules: self.settings.rules,
+            rules: self.nodes[node].rules,
             validators: keys(self.settings.validators).map(|key| (key, validator.clone())).collect(),
             takes_builders: self.settings.takes_builders,
             min_bid_gwei: self.settings.min_bid_gwei,
@@ -404,6 +418,8 @@ impl World {
     fn handle(&mut self, event: Event) {
         match event {
             Event::Slot(slot) => self.slot_begins(slot),
+            Event::BlockArrives(node, slot) => self.block_arrives(node, slot),
+            Event::SearchBlock(slot) => self.search_block(slot),
             Event::Wake(node) if self.nodes[node].wake == Some(self.now) => self.step(node, Input::Tick),
             Event::Wake(_) => {}
             Event::CompareWallTime(node) => self.compare_wall_time(node),
@@ -439,13 +455,10 @@ impl World {
             if self.nodes[node].beacon.is_up {
                 self.input_in(node, 300, head_slot(slot.0.saturating_sub(1)));
             }
-            if let Some(head_ms) = self.settings.head_ms.filter(|_| self.nodes[node].beacon.is_up) {
-                let head = self.chain_of(node).head(slot, &self.nodes[node].beacon);
-                let after_ms = head_ms + self.random.between(0, 200);
-                self.input_in(node, after_ms, head_event(head));
-            }
+            self.plan_block(node, slot);
             self.client_begins_slot(node, slot);
         }
+        self.plan_to_search_block(slot);
         let next = Slot(slot.0 + 1);
         self.schedule(Time(self.spec.slot_start_ns(next)), Event::Slot(next));
     }
@@ -459,6 +472,7 @@ impl World {
         let mut input = Some(input);
         let mut outputs = std::mem::take(&mut self.outputs);
         while let Some(next) = input.take() {
+            self.blocks.note_envelopes(&next);
             let it = &mut self.nodes[node];
             let Some(engine) = it.engine.as_mut() else { return };
             self.log.input(self.now, node, &next);
@@ -522,9 +536,10 @@ impl Node {
         std::iter::once(&self.beacon).chain(&self.fallback).collect()
     }
 
-    fn new(peer: usize, spec: &Spec, validators: u8) -> Node {
+    fn new(peer: usize, spec: &Spec, settings: &Settings) -> Node {
         Node {
             peer,
+            rules: settings.rules_of(peer),
             engine: None,
             clock: Clock::default(),
             wall_ahead_ns: 0,
@@ -553,12 +568,13 @@ impl Node {
             fetches: Vec::new(),
             resolves: Vec::new(),
             votes: Vec::new(),
+            messages: Vec::new(),
             sent_partials: Vec::new(),
             blocks: Vec::new(),
             fee_changes: Vec::new(),
             suspended_until: Time(i64::MIN),
             stepped_at: Time(0),
-            ledger: Some(disk::empty(spec, validators)),
+            ledger: Some(disk::empty(spec, settings.validators)),
             asked: BTreeMap::new(),
             own: VecDeque::new(),
             restarts: 0,

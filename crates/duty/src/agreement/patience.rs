@@ -37,3 +37,30 @@ impl Patience {
         self.exhausted = self.exhausted.saturating_add(1);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn patience_doubles_after_f_plus_one_rounds_up_to_a_limit() {
+        let mut patience = Patience::default();
+        let mut next = || {
+            let length = patience.length_ns(1, 2);
+            patience.run_out();
+            length
+        };
+        assert_eq!([(); 7].map(|()| next()), [1, 1, 1, 2, 2, 2, 4]);
+        assert_eq!((0..1_000).map(|_| next()).max(), Some(1_024));
+    }
+
+    #[test]
+    fn a_new_round_and_a_proposal_each_renew_patience() {
+        let (mut patience, first, value) = (Patience::default(), Round::FIRST, Some(Hash([1; 32])));
+        let states = [(first, None), (first, None), (first, value), (first, value), (first.next(), None)];
+        let since = (0..)
+            .zip(states)
+            .map(|(now, (round, value))| patience.unchanged_since(round, value, Time(now)).0);
+        assert_eq!(since.collect::<Vec<_>>(), [0, 0, 2, 2, 4]);
+    }
+}

@@ -10,8 +10,9 @@ const PASSES: u8 = 3;
 /// The pause after all peers have been asked in vain.
 const BETWEEN_PASSES_MS: i64 = 1_000;
 
-/// With this request for one value a peer is named as flooding. An honest peer's requests may arrive twice after a reconnection.
-const TOO_MANY: u8 = 4 * PASSES;
+/// With this request for one value a peer is named as flooding. An honest peer searches once before the decision and once after it, and
+/// its requests may arrive twice after a reconnection.
+const TOO_MANY: u8 = 8 * PASSES;
 
 /// The requests of one instance. Both maps are bounded by the values that the instance's votes may name.
 #[derive(Debug, Default)]
@@ -64,6 +65,12 @@ impl ValueRequests {
         self.wanted.retain(|hash, _| keep(hash));
     }
 
+    /// Ends the search for all values but the decided one. If peers were asked for that one in vain, its search may begin anew, since f + 1
+    /// honest nodes have it now.
+    pub(crate) fn keep_only(&mut self, decided: Hash) {
+        self.wanted.retain(|hash, wanted| *hash == decided && wanted.passes == 0);
+    }
+
     /// Moves the first requests to now, because waiting has not brought the values.
     pub(crate) fn hurry(&mut self, now: Time) {
         for wanted in self.wanted.values_mut().filter(|wanted| wanted.asked.is_empty() && wanted.passes == 0)
@@ -94,7 +101,8 @@ impl ValueRequests {
         }
         wanted.passes = wanted.passes.saturating_add(1);
         wanted.ask_at = (wanted.passes < PASSES).then_some(now.plus_ms(BETWEEN_PASSES_MS));
-        let asked = std::mem::take(&mut wanted.asked);
+        // The last pass stays open, so that only a peer which connects again is asked once more.
+        let asked = wanted.ask_at.map(|_| std::mem::take(&mut wanted.asked)).unwrap_or_default();
         if wanted.passes == 1 { Search::Unanswered(asked) } else { Search::Wait }
     }
 
@@ -120,5 +128,76 @@ impl ValueRequests {
 
     pub(crate) fn deadline(&self) -> Option<Time> {
         self.wanted.values().filter_map(|wanted| wanted.ask_at).min()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const VALUE: Hash = Hash([1; 32]);
+    const PEERS: [PeerIndex; 2] = [PeerIndex(2), PeerIndex(1)];
+
+    /// Searches whenever that is due. Returns whom this node asks, and after how many milliseconds.
+    fn search_to_the_end(requests: &mut ValueRequests) -> Vec<(i64, u8)> {
+        let mut asked = Vec::new();
+        while let Some(now) = requests.deadline() {
+            assert_eq!((requests.due(Time(now.0 - 1)), requests.due(now)), (vec![], vec![VALUE]));
+            if let Search::Ask(peer) = requests.search(&VALUE, &PEERS, now, now.plus_ms(100)) {
+                asked.push((now.0 / 1_000_000, peer.0));
+            }
+        }
+        asked
+    }
+
+    fn wanting() -> ValueRequests {
+        let mut requests = ValueRequests::default();
+        requests.want(VALUE, Time(0));
+        requests
+    }
+
+    #[test]
+    fn each_peer_is_asked_three_times_and_one_after_the_other() {
+        let expected = [(0, 2), (100, 1), (1_200, 2), (1_300, 1), (2_400, 2), (2_500, 1)];
+        assert_eq!(search_to_the_end(&mut wanting()), expected);
+    }
+
+    #[test]
+    fn only_the_first_pass_reports_who_has_not_answered() {
+        let mut requests = wanting();
+        let mut search = || requests.search(&VALUE, &PEERS[..1], Time(0), Time(0));
+        let ask = || Search::Ask(PEERS[0]);
+        assert_eq!(
+            [(); 4].map(|()| search()),
+            [ask(), Search::Unanswered(vec![PEERS[0]]), ask(), Search::Wait]
+        );
+    }
+
+    #[test]
+    fn after_the_last_pass_only_a_peer_that_connects_again_is_asked() {
+        let mut requests = wanting();
+        search_to_the_end(&mut requests);
+        requests.reconnect(PeerIndex(1), Time(0).plus_ms(9_000));
+        assert_eq!(search_to_the_end(&mut requests), [(9_000, 1)]);
+    }
+
+    #[test]
+    fn a_decision_renews_a_search_that_was_in_vain() {
+        let mut requests = wanting();
+        search_to_the_end(&mut requests);
+        requests.keep_only(VALUE);
+        requests.want(VALUE, Time(0));
+        assert_eq!(search_to_the_end(&mut requests).len(), 6);
+    }
+
+    #[test]
+    fn a_peer_gets_a_value_three_times_on_a_connection_and_is_named_once() {
+        let mut requests = ValueRequests::default();
+        let replies: Vec<Reply> = (0..1_000).map(|_| requests.reply(PEERS[0], VALUE)).collect();
+        let count = |reply: Reply| replies.iter().filter(|one| **one == reply).count();
+        assert_eq!((count(Reply::Send), count(Reply::NameAsFlooding)), (3, 1));
+        assert_eq!(requests.reply(PEERS[1], VALUE), Reply::Send);
+        requests.reconnect(PEERS[0], Time(0));
+        assert_eq!(requests.reply(PEERS[0], VALUE), Reply::Send);
     }
 }

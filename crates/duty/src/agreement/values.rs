@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use qbft::{Hash, Message, PeerIndex};
+use qbft::{Hash, Kind, Message, PeerIndex};
 
-use crate::{DutyFault, Reason, Value};
+use crate::{Content, DutyFault, Reason, Value};
 
 /// Bytes of values that one peer may have named in duties that are not decided: two messages of the largest size. An honest
 /// peer needs more only if its blocks take many megabytes and no duty is decided.
@@ -127,6 +127,17 @@ impl ValueStore {
     /// Whether this node has every value that the message and its justification name.
     pub(crate) fn holds_all_of(&self, message: &Message) -> bool {
         names(message).all(|(_, hash)| self.get(&hash).is_some())
+    }
+
+    /// Whether the message or its justification has a hash in a field that its kind does not use, and old peers cannot be given that value.
+    /// They get no message without all its values, so such a vote would keep every justification that contains it from them.
+    pub(crate) fn has_stray_name(&self, message: &Message) -> bool {
+        let is_for_old_peers = |value: &Value| !matches!(&value.content, Content::Proposer { proposal, .. } if proposal.is_payload_held());
+        let stray = with_justification(message).flat_map(|vote| match vote.kind {
+            Kind::RoundChange => [vote.value, vote.prepared_value.filter(|_| vote.prepared_round == 0)],
+            _ => [None, vote.prepared_value],
+        });
+        stray.flatten().any(|hash| hash != Hash::ZERO && !self.get(&hash).is_some_and(is_for_old_peers))
     }
 
     /// Whether votes have named the value, but the value itself has not arrived.

@@ -32,7 +32,7 @@ impl Engine {
             may_judge_again = values.iter().any(|value| store.is_missing(&value.hash));
             match self.keep_values(duty, from, &message, values) {
                 Ok(true) => {}
-                // The wire refuses a message that lacks values, so no peer is blamed here.
+                // The peer that has delivered the message may have left the values out, so its signer is not blamed.
                 Ok(false) => return,
                 Err((peer, why)) => return out.push(Output::Notice(Notice::Fault { peer, duty, why })),
             }
@@ -61,6 +61,7 @@ impl Engine {
         let can_request = self.speaks_fast();
         let store = &mut self.agreement(duty).values;
         match can_request {
+            true if store.has_stray_name(message) => Ok(false),
             true => store.note_missing(from, message).map(|()| true),
             false => Ok(store.holds_all_of(message)),
         }
@@ -106,7 +107,7 @@ impl Engine {
     fn want_proposal(&mut self, duty: Duty) {
         let is_leaderless = duty.kind.is_leaderless_at_first() && self.is_fast();
         let agreement = self.agreement(duty);
-        let is_needed = agreement.round > Round::FIRST || !(is_leaderless || agreement.has_own_vote);
+        let is_needed = agreement.round > Round::FIRST || !(is_leaderless || agreement.own_vote.is_some());
         if let Some(hash) =
             agreement.instance.proposal().filter(|hash| is_needed && agreement.values.is_missing(hash))
         {
@@ -245,7 +246,7 @@ impl Engine {
         (reason, refusal): (Reason, Option<Refusal>),
         out: &mut Vec<Output>,
     ) {
-        let now = self.now;
+        let (now, me) = (self.now, self.config.me);
         let agreement = self.agreement(duty);
         let may_be_behind = reason.may_mean_behind();
         if may_be_behind {
@@ -261,7 +262,8 @@ impl Engine {
         if agreement.values.status(&value) != Some(ValueStatus::Refused(reason)) {
             agreement.values.set_status(&value, ValueStatus::Refused(reason));
             let round = agreement.round;
-            let leader = agreement.leader();
+            let is_own = agreement.own_vote == Some(value) && agreement.instance.proposal() != Some(value);
+            let leader = if is_own { me } else { agreement.leader() };
             out.push(Output::Notice(Notice::ValueRefused { duty, round, leader, reason, refusal }));
         }
         if duty.kind == DutyKind::Proposer {
@@ -408,16 +410,16 @@ impl Engine {
         self.greet(peer, out);
         self.query_watermarks(peer, out);
         let recent = self.window.slot_at(self.now).0.saturating_sub(1);
-        let is_recent =
-            |(duty, state): &(&Duty, &DutyState)| duty.slot.0 >= recent && state.agreement.is_some();
-        let duties = self.duties.iter().filter(is_recent).map(|(duty, _)| *duty);
+        let duties = self.duties.iter().filter(|(_, state)| state.agreement.is_some()).map(|(duty, _)| *duty);
         for duty in duties.collect::<Vec<_>>() {
             let now = self.now;
             let agreement = self.agreement(duty);
             agreement.requests.reconnect(peer, now);
             let wish = agreement.instance.wish().map(|round| PeerMessage::Skip { duty, round });
             out.extend(wish.map(|message| Output::SendMessage { to: To::Peer(peer), message }));
-            self.drive(duty, qbft::Input::Connected(peer), out);
+            if duty.slot.0 >= recent {
+                self.drive(duty, qbft::Input::Connected(peer), out);
+            }
         }
         self.send_payload_again(peer, out);
         self.send_own_partials_again(recent, peer, out);

@@ -14,6 +14,9 @@ const BUILD_BUDGET_MS: i64 = 500;
 /// The same if the cluster takes blocks of builders, for whose bids beacon nodes wait up to a second.
 const BUILD_BUDGET_WITH_BUILDERS_MS: i64 = 1_100;
 
+/// The time that a byte takes on the uplink of a home, at 25 Mbit/s.
+const BYTE_NS: i64 = 320;
+
 impl Engine {
     /// Applies both rules to the duty's instance. It is called whenever the instance, this node's value or the peers have changed.
     pub(super) fn hasten(&mut self, duty: Duty, out: &mut Vec<Output>) {
@@ -37,12 +40,15 @@ impl Engine {
     /// Has this node's own value judged like a proposal, and prepared in round 1 once it is accepted.
     fn prepare_own_value(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let agreement = self.agreement(duty);
-        if !duty.kind.is_leaderless_at_first() || agreement.round != Round::FIRST || agreement.has_own_vote {
+        if !duty.kind.is_leaderless_at_first()
+            || agreement.round != Round::FIRST
+            || agreement.own_vote.is_some()
+        {
             return;
         }
         let Some(value) = agreement.own.value.clone() else { return };
         let hash = value.hash;
-        agreement.has_own_vote = true;
+        agreement.own_vote = Some(hash);
         agreement.values.hold(value);
         agreement.values.open_for_judging(&hash);
         self.drive(duty, qbft::Input::PrepareOwn(hash), out);
@@ -80,10 +86,13 @@ impl Engine {
     }
 
     /// When this node's patience with the current round ends. It does not begin before the local beacon node has answered, since the
-    /// leader's beacon node is probably no faster.
+    /// leader's beacon node is probably no faster. It includes the time to send each peer a value as large as this node's, which round trips
+    /// do not show: a full block would otherwise be skipped while it travels, and so would the next leader's.
     fn patience_ends(&mut self, duty: Duty) -> Option<Time> {
         let (now, due, faults) = (self.now, self.window.due(duty), qbft::faults(self.config.peers));
-        let first_ns = self.presence.patience_ns(now);
+        let own = self.agreement(duty).own.value.as_ref().map_or(0, |value| value.bytes.len());
+        let sent = i64::try_from(own * (self.config.peers - 1)).unwrap_or(i64::MAX);
+        let first_ns = self.presence.patience_ns(now).saturating_add(sent.saturating_mul(BYTE_NS));
         let budget_ms = match duty.kind {
             DutyKind::Proposer if self.config.takes_builders => BUILD_BUDGET_WITH_BUILDERS_MS,
             DutyKind::Proposer => BUILD_BUDGET_MS,
@@ -99,8 +108,10 @@ impl Engine {
 
     /// The next round that has another leader who is present.
     fn next_present_round(&self, duty: Duty, agreement: &Agreement) -> Option<Round> {
-        let later = std::iter::successors(Some(agreement.round.next()), |round| Some(round.next()));
+        let later =
+            std::iter::successors(Some(agreement.round), |round| Round::new(round.number().checked_add(1)?));
         later
+            .skip(1)
             .take(self.config.peers - 1)
             .find(|round| self.is_present(agreement.leader_of(*round), duty, agreement))
     }

@@ -44,7 +44,7 @@ impl Engine {
         }
     }
 
-    fn has_decided_payload(&self, duty: Duty) -> bool {
+    pub(super) fn has_decided_payload(&self, duty: Duty) -> bool {
         let whole = self.duties.get(&duty).zip(self.decided_block(duty));
         whole.is_some_and(|(state, decided)| state.whole_blocks.whole_of(decided).is_some())
     }

@@ -57,6 +57,8 @@ impl Engine {
         if seats.is_empty() {
             return;
         }
+        self.duties.state(duty).lacks_envelope =
+            !self.has_decided_payload(Duty::new(duty.slot, DutyKind::Proposer));
         self.expect(duty, seats, out);
         let complete: Vec<(Seat, Complete)> =
             self.view().complete(duty.slot, duty.kind).map(|(seat, one)| (*seat, one.clone())).collect();

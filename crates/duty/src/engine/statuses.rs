@@ -34,8 +34,9 @@ impl Engine {
         }
         match message {
             PeerMessage::Status(status) => {
-                self.presence.hear(from, status, self.now);
-                self.presence_changed(out);
+                if self.presence.hear(from, status, self.now) {
+                    self.presence_changed(out);
+                }
             }
             PeerMessage::Skip { duty, round } if duty.kind.has_consensus() => {
                 self.join(duty, out);

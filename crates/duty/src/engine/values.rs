@@ -61,11 +61,9 @@ impl Engine {
             DutyKind::Proposer => Time(now.0.saturating_add(self.presence.patience_ns(now))),
             _ => self.after_a_round_trip(),
         };
-        let mut candidates: Vec<PeerIndex> = self.presence.speaking(now).collect();
-        let agreement = self.agreement(duty);
-        let senders = agreement.values.senders(&hash);
-        candidates.sort_by_key(|peer| senders.iter().position(|sender| sender == peer).unwrap_or(usize::MAX));
-        match agreement.requests.search(&hash, &candidates, now, again_at) {
+        let senders = self.agreement(duty).values.senders(&hash);
+        let candidates = self.presence.to_ask(&senders, now);
+        match self.agreement(duty).requests.search(&hash, &candidates, now, again_at) {
             Search::Ask(peer) => {
                 out.push(Output::SendMessage {
                     to: To::Peer(peer),

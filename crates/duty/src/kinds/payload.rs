@@ -20,7 +20,10 @@ impl Steps for Payload {
     }
 
     fn missing(&self, view: View<'_>, slot: Slot, _seat: Option<&Seat>) -> Option<Reason> {
-        (decided(view, slot).is_some() && whole(view, slot).is_none()).then_some(Reason::LeaderDidNotPublish)
+        view.duties
+            .get(&Duty::new(slot, DutyKind::Payload))?
+            .lacks_envelope
+            .then_some(Reason::LeaderDidNotPublish)
     }
 
     fn is_signed(&self, view: View<'_>, slot: Slot, key: &GroupKey, signed: &Signed) -> bool {

@@ -12,8 +12,8 @@ use crate::judge::{self, Judgement, ProposerView};
 use crate::partials::Complete;
 use crate::priority::CommonPriorities;
 use crate::{
-    Answer, BlockPosition, BlockStatus, Content, Duty, DutyKind, Fetch, Publication, Question, Reason, Seat,
-    Signed,
+    Answer, BlockPosition, BlockStatus, Content, Duty, DutyKind, Fetch, Protocol, Publication, Question,
+    Reason, Seat, Signed,
 };
 
 pub(super) struct Proposer;
@@ -44,7 +44,11 @@ impl Steps for Proposer {
         let is_shared =
             |common: &CommonPriorities| !common.rules_out_builders(view.config.peers, view.config.threshold);
         let from_builders = view.config.takes_builders && view.common.is_none_or(is_shared);
-        Some(Fetch::Block { key, randao_reveal, from_builders, blind: view.blinds_blocks })
+        let blind = view.config.rules.protocol == Protocol::Fast
+            && !view.config.rules.needs_full_blocks
+            && view.presence.allows_fast(view.now)
+            && view.presence.needing_full_blocks(view.now).next().is_none();
+        Some(Fetch::Block { key, randao_reveal, from_builders, blind })
     }
 
     fn judge(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Judgement {

@@ -19,6 +19,7 @@ struct Node {
     duties: Duties,
     plural_readers: BTreeMap<PeerIndex, bool>,
     common: Option<CommonPriorities>,
+    presence: Presence,
 }
 
 impl Node {
@@ -55,6 +56,7 @@ impl Node {
             duties: Duties::default(),
             plural_readers: BTreeMap::new(),
             common: None,
+            presence: Presence::new(4),
         }
     }
 
@@ -70,6 +72,7 @@ impl Node {
             duties: &self.duties,
             plural_readers: &self.plural_readers,
             common: self.common.as_ref(),
+            presence: &self.presence,
             now: self.now(),
         }
     }

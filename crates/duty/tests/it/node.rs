@@ -99,7 +99,7 @@ impl Node {
             let wake = self.engine.deadline(self.now);
             assert!(wake > self.now, "at {:?} the engine wants to be woken at {wake:?}", self.now);
             for output in &outputs {
-                if let Output::Send { to: To::All, duty, draft, values } = output {
+                if let Output::Send { to: To::All, duty, draft, values, .. } = output {
                     let message = draft.clone().signed(ME, Arc::from([]));
                     let message = ConsensusMessage { duty: *duty, message, values: values.clone() };
                     inputs.push_back(sim::world::from_signer(message));

@@ -1,12 +1,10 @@
 //! Other rules of consensus than Charon's: votes without their values, shorter rounds, another order of leaders.
 
-use duty::{ConsensusRules, Duty, DutyFault, Notice, Output, Reason, Value};
+use duty::{ConsensusRules, Duty, DutyFault, Input, Notice, Output, Reason, Value};
 use qbft::{Hash, Kind, LeaderOrder, PeerIndex};
 use sim::world::{Settings, World, attesting, leader};
 
 use crate::node::{Node, Outputs, said, settings};
-
-const HASHES_ONLY: ConsensusRules = ConsensusRules { votes_carry_values: false, ..ConsensusRules::CHARON };
 
 /// Its first round is led by peer 1.
 const SLOT: u64 = 10;
@@ -26,11 +24,12 @@ fn committed(node: &mut Node, duty: Duty, hash: Hash) -> Outputs {
 
 #[test]
 fn a_decision_waits_for_its_value_and_names_the_peers_that_voted_for_it() {
-    let (mut node, duty, value) = when_due(HASHES_ONLY);
-    let decided = committed(&mut node, duty, value.hash);
+    let (mut node, duty, value) = when_due(ConsensusRules::FAST);
     let senders = [1, 2, 3].map(PeerIndex).to_vec();
-    assert!(decided.has(&Notice::ValueMissing { duty, value: value.hash, senders }), "{decided:?}");
-    assert!(decided.permits().is_empty());
+    senders.iter().for_each(|peer| _ = node.step(Input::Connected(*peer)));
+    assert!(committed(&mut node, duty, value.hash).permits().is_empty());
+    let searched = node.wake_through(node.time(SLOT, 6_000));
+    assert!(searched.has(&Notice::ValueMissing { duty, value: value.hash, senders }), "{searched:?}");
     let other = node.vote(SLOT, 1);
     assert!(
         node.proposed(duty, 1, &other).permits().is_empty()
@@ -42,17 +41,17 @@ fn a_decision_waits_for_its_value_and_names_the_peers_that_voted_for_it() {
 
 #[test]
 fn the_value_of_the_local_beacon_node_serves_if_it_has_the_decided_hash() {
-    let (mut node, duty, value) = when_due(HASHES_ONLY);
+    let (mut node, duty, value) = when_due(ConsensusRules::FAST);
     committed(&mut node, duty, value.hash);
     assert_eq!(node.fetched(duty, &value).permits().len(), 1, "after the decision");
-    let (mut node, duty, value) = when_due(HASHES_ONLY);
+    let (mut node, duty, value) = when_due(ConsensusRules::FAST);
     node.fetched(duty, &value);
     assert_eq!(committed(&mut node, duty, value.hash).permits().len(), 1, "before the decision");
 }
 
 #[test]
 fn a_duty_whose_value_never_arrives_is_missed() {
-    let (mut node, duty, value) = when_due(HASHES_ONLY);
+    let (mut node, duty, value) = when_due(ConsensusRules::FAST);
     committed(&mut node, duty, value.hash);
     let over = node.wake_through(node.time(SLOT + 10, 0));
     assert_eq!(over.reported(duty).into_values().collect::<Vec<_>>(), [Some(Reason::Undecided); 2]);
@@ -60,7 +59,7 @@ fn a_duty_whose_value_never_arrives_is_missed() {
 
 #[test]
 fn a_proposal_is_judged_only_when_its_value_has_arrived() {
-    let (mut node, duty, value) = when_due(HASHES_ONLY);
+    let (mut node, duty, value) = when_due(ConsensusRules::FAST);
     let proposed = node.hear(duty, said(Kind::PrePrepare, 1, 1, Some(value.hash)), &[]);
     assert!(proposed.consulted().is_empty() && proposed.said(duty).is_empty(), "{proposed:?}");
     let fetched = node.fetched(duty, &value);
@@ -75,7 +74,7 @@ fn by_charons_rules_a_vote_without_its_value_does_not_count() {
 
 #[test]
 fn a_peer_cannot_name_missing_values_without_end() {
-    let (mut node, duty, _) = when_due(HASHES_ONLY);
+    let (mut node, duty, _) = when_due(ConsensusRules::FAST);
     let fault = Notice::Fault { peer: PeerIndex(2), duty, why: DutyFault::TooManyValues };
     let mut is_refused = |round: u8| {
         node.hear(duty, said(Kind::Prepare, 2, round.into(), Some(Hash([round; 32]))), &[]).has(&fault)
@@ -129,7 +128,11 @@ fn shorter_rounds_do_not_weaken_the_rules_for_values_sooner() {
 
 #[test]
 fn a_cluster_does_its_duties_by_other_rules_with_a_node_dead() {
-    let rules = ConsensusRules { round_ms: 300, leaders: LeaderOrder::Rotating { offset: 1 }, ..HASHES_ONLY };
+    let rules = ConsensusRules {
+        round_ms: 300,
+        leaders: LeaderOrder::Rotating { offset: 1 },
+        ..ConsensusRules::FAST
+    };
     let mut world = World::new(Settings { rules, ..Settings::default() });
     world.crash(3);
     world.run_until_slot(18);

@@ -159,6 +159,7 @@ impl Sample {
             }
             Signed::PayloadAttestation { .. } => Some(Question::PayloadAttestationData { slot }),
             Signed::Randao { .. }
+            | Signed::BlockRoot { .. }
             | Signed::CommitteeSelection { .. }
             | Signed::SyncMessage { .. }
             | Signed::SyncSelection { .. }
@@ -176,7 +177,7 @@ fn agreed_value(node: &Node, duty: Duty, beacon: &Beacon) -> Option<Value> {
         DutyKind::Proposer => {
             let key = chain.proposer(slot).expect("one of ours proposes in every slot").key;
             let reveal = Signed::Randao { epoch: node.spec.epoch_of(slot) }.signing_root(&node.spec);
-            Fetch::Block { key, randao_reveal: group_sign(&key, reveal), from_builders: false }
+            Fetch::Block { key, randao_reveal: group_sign(&key, reveal), from_builders: false, blind: false }
         }
         DutyKind::Aggregator => {
             let votes = agreed_value(node, Duty::new(slot, DutyKind::Attester), beacon)?;

@@ -268,6 +268,7 @@ impl Scene {
             Signed::ProposerPreferences(message) => {
                 Submission::ProposerPreferences(vec![SignedProposerPreferences { message, signature }])
             }
+            Signed::BlockRoot { .. } => panic!("no client signs a bare root"),
             Signed::BuilderRequest(message) => {
                 Submission::BuilderRequests(vec![SignedBuilderRequestAuth { message, signature }])
             }

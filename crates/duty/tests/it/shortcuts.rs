@@ -107,6 +107,7 @@ fn nearly(node: &Node, signed: &Signed) -> Vec<Signed> {
             ];
             others.map(Signed::ProposerPreferences).into()
         }
+        Signed::BlockRoot { .. } => panic!("no client signs a bare root"),
         Signed::BuilderRequest(mut request) => {
             request.data = b"one.exampld".to_vec().try_into().expect("a short name");
             vec![Signed::BuilderRequest(request)]

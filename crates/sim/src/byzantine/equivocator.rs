@@ -47,7 +47,12 @@ impl Equivocator {
             invalid.into_iter().find(|value| value.hash != named)
         };
         let known = self.recorder.other_value(duty, named).cloned();
-        let other = if message.message.kind == Kind::PrePrepare { invented() } else { known };
+        let other = match message.message.kind {
+            Kind::PrePrepare => invented(),
+            // Votes of others bring it no values.
+            _ if context.speaks_fast => known.or_else(invented),
+            _ => known,
+        };
         if let Some(other) = other {
             message.message.value = Some(other.hash);
             message.values.push(other);

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use duty::{ConsensusMessage, Value};
+use duty::{ConsensusMessage, PeerMessage, Value};
 use eth::Slot;
 use qbft::{Hash, Round};
 
@@ -33,6 +33,11 @@ impl Program for Flooder {
                 }
                 // Each query is answered once.
                 Packet::WatermarkQuery { .. } | Packet::WatermarkReply(_) => continue,
+                Packet::Message(PeerMessage::Skip { duty, .. } | PeerMessage::ValueRequest { duty, .. }) => {
+                    duty.slot = Slot(duty.slot.0.wrapping_add(far));
+                }
+                Packet::Message(PeerMessage::SyncHead { slot, .. }) => *slot = Slot(slot.0.wrapping_add(far)),
+                Packet::Message(_) => continue,
                 Packet::Partials(set) => set.duty.slot = Slot(set.duty.slot.0.wrapping_add(far)),
             }
             out.push(Delivery { to, after_ms: copy as i64, packet });

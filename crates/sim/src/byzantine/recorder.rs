@@ -33,7 +33,7 @@ impl Recorder {
                     self.said.pop_first();
                 }
             }
-            Packet::WatermarkQuery { .. } | Packet::WatermarkReply(_) => {}
+            Packet::Message(_) | Packet::WatermarkQuery { .. } | Packet::WatermarkReply(_) => {}
             Packet::Partials(set) => {
                 self.partials.push(set.clone());
                 if self.partials.len() > MESSAGES {

@@ -1,5 +1,7 @@
 //! Repeats messages of others later, of this duty and of old ones.
 
+use duty::PeerMessage;
+
 use super::recorder::Recorder;
 use super::{Context, Delivery, Program};
 use crate::world::network::Packet;
@@ -12,7 +14,11 @@ pub(super) struct Replayer {
 
 impl Program for Replayer {
     fn send(&mut self, context: &mut Context<'_>, to: usize, packet: Packet, out: &mut Vec<Delivery>) {
+        let is_status = matches!(packet, Packet::Message(PeerMessage::Status(_)));
         out.push(Delivery { to, after_ms: 0, packet });
+        if is_status {
+            return;
+        }
         let after_ms = context.random.between(0, 15_000);
         if let Some(message) = self.recorder.any(context.random) {
             out.push(Delivery { to, after_ms, packet: Packet::Consensus(message.clone()) });

@@ -1,5 +1,7 @@
 //! Runs the programs of liars in a world.
 
+use qbft::Kind;
+
 use super::{Context, Delivery, Liar, Program};
 use crate::world::World;
 use crate::world::network::Packet;
@@ -38,10 +40,11 @@ impl World {
         act: impl FnOnce(&mut dyn Program, &mut Context<'_>, &mut Vec<Delivery>),
     ) {
         let Some(mut program) = self.nodes[node].program.take() else { return };
-        let peers = self.peers_of(node);
+        let (peers, speaks_fast) = (self.peers_of(node), self.speaks_fast(node));
         let mut context = Context {
             me: node,
             peers: &peers,
+            speaks_fast,
             now: self.now,
             chain: &self.chain,
             spec: &self.spec,
@@ -52,13 +55,15 @@ impl World {
         self.nodes[node].program = Some(program);
         let me = self.peer(node);
         for Delivery { to, after_ms, packet } in out {
-            let may = match &packet {
-                Packet::Consensus(message) => self.is_authentic(me, message),
-                Packet::Partials(_) | Packet::WatermarkQuery { .. } | Packet::WatermarkReply(_) => true,
+            // In the fast protocol any vote may bring its value. A liar's proposals do, and in every other slot all its votes.
+            let sends_value = match &packet {
+                Packet::Consensus(vote) if !self.is_authentic(me, vote) => continue,
+                Packet::Consensus(vote) => {
+                    vote.message.kind == Kind::PrePrepare || vote.duty.slot.0.is_multiple_of(2)
+                }
+                _ => false,
             };
-            if may {
-                self.post(node, to, after_ms, packet);
-            }
+            self.post((node, to), after_ms, packet, sends_value);
         }
     }
 }

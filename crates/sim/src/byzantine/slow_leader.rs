@@ -15,9 +15,10 @@ impl Program for SlowLeader {
             Packet::Consensus(message) if message.message.kind == Kind::PrePrepare => {
                 context.random.between(600, 1_600)
             }
-            Packet::Consensus(_) | Packet::WatermarkQuery { .. } | Packet::WatermarkReply(_) => {
-                context.random.between(0, 1_000)
-            }
+            Packet::Consensus(_)
+            | Packet::Message(_)
+            | Packet::WatermarkQuery { .. }
+            | Packet::WatermarkReply(_) => context.random.between(0, 1_000),
             Packet::Partials(_) => context.random.between(0, 4_000),
         };
         out.push(Delivery { to, after_ms, packet });

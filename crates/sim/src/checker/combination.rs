@@ -128,6 +128,10 @@ impl Combination {
         self.published.get(&(duty, seat)).is_some_and(|(_, nodes)| nodes.contains(&node))
     }
 
+    pub(crate) fn all_published(&self) -> impl Iterator<Item = (Duty, Seat)> {
+        self.published.keys().copied()
+    }
+
     /// The seats for which the duty was published.
     pub(crate) fn published_seats(&self, duty: Duty) -> impl Iterator<Item = Seat> {
         self.published.keys().filter(move |(of, _)| *of == duty).map(|(_, seat)| *seat)

@@ -27,6 +27,7 @@ pub enum Invariant {
     CompletedByAThreshold,
     GroupSignaturesVerify,
     PublishedOnce,
+    OnlyLiarsAreNamed,
     MemoryIsBounded,
     NoBusyLoop,
     RequestsAreAnsweredOnce,
@@ -86,6 +87,7 @@ impl Invariant {
             }
             Invariant::GroupSignaturesVerify => "a group signature verifies with the validator's key",
             Invariant::PublishedOnce => "a node publishes one signature for each seat of a duty",
+            Invariant::OnlyLiarsAreNamed => "no honest node is named for its requests or its payloads",
             Invariant::MemoryIsBounded => {
                 "what a node holds is limited by duties alive, peers and validators"
             }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use duty::{Duty, DutyKind, Notice, Output, Time, To};
+use duty::{Duty, DutyKind, Notice, Output, PeerMessage, Time, To};
 use eth::Spec;
 
 use super::invariant::{Invariant, Verdict, ensure};
@@ -53,6 +53,9 @@ impl Lifetimes {
             Output::Notice(Notice::Over(report)) => self.reported(node, report.duty),
             // Duties are dropped once a slot, and rounds go on until then.
             Output::Send { duty, .. } => is_in_time(*duty, spec.slot_duration_ns()),
+            Output::SendMessage { message: PeerMessage::Skip { duty, .. }, .. } => {
+                is_in_time(*duty, spec.slot_duration_ns())
+            }
             Output::SendPartials { to: To::All, set } => is_in_time(set.duty, 0),
             _ => Ok(()),
         }

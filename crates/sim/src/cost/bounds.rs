@@ -2,7 +2,7 @@
 
 use duty::DutyKind;
 
-use super::{Conditions, Costs, Measure};
+use super::{Costs, Measure, Worlds, name_of};
 
 /// The table that a run of many worlds printed.
 const USUAL: &str = include_str!("usual.txt");
@@ -16,9 +16,9 @@ const STANDARD_ERRORS: f64 = 4.0;
 /// Worlds that an average needs before it is judged. The error of fewer says little.
 const ENOUGH_WORLDS: u64 = 30;
 
-fn usual(conditions: Conditions, kind: DutyKind, measure: Measure) -> Option<f64> {
+fn usual(conditions: Worlds, kind: DutyKind, measure: Measure) -> Option<f64> {
     let mut rows = USUAL.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
-    let row = rows.find(|row| row.starts_with(&[conditions.name(), kind.name()]))?;
+    let row = rows.find(|row| row.starts_with(&[name_of(conditions).as_str(), kind.name()]))?;
     row.get(3 + measure as usize)?.parse().ok()
 }
 
@@ -29,12 +29,14 @@ impl Costs {
         for ((conditions, kind), averages) in &self.0 {
             for (measure, average) in averages.iter().filter(|(_, average)| average.worlds >= ENOUGH_WORLDS) {
                 let Some(usual) = usual(*conditions, *kind, *measure) else { continue };
-                let (found, most) =
-                    (average.value(), usual * (1.0 + TOLERANCE) + STANDARD_ERRORS * average.standard_error());
+                let (found, most) = (
+                    average.value(),
+                    usual + usual.abs() * TOLERANCE + STANDARD_ERRORS * average.standard_error(),
+                );
                 if found > most {
                     excesses.push(format!(
                         "{} worlds, duty {kind}: {} is {found:.3} on average, and {most:.3} is allowed",
-                        conditions.name(),
+                        name_of(*conditions),
                         measure.name()
                     ));
                 }
@@ -48,7 +50,7 @@ impl Costs {
 mod tests {
     use std::collections::BTreeMap;
 
-    use super::super::Average;
+    use super::super::{Average, Conditions};
     use super::*;
 
     /// Costs of so many equal worlds, in which attestations are decided in round 1.2 on average.
@@ -56,7 +58,7 @@ mod tests {
         let mut average = Average::default();
         (0..worlds).for_each(|_| average.add(&Average::of_world(10, 12)));
         Costs(BTreeMap::from([(
-            (Conditions::Healthy, DutyKind::Attester),
+            ((false, Conditions::Healthy), DutyKind::Attester),
             BTreeMap::from([(Measure::Round, average)]),
         )]))
     }
@@ -82,7 +84,12 @@ mod tests {
         assert_eq!(USUAL.lines().next(), table.lines().next());
         for conditions in [Conditions::Healthy, Conditions::Troubled, Conditions::Weakened] {
             for kind in [DutyKind::Proposer, DutyKind::Attester] {
-                assert!(usual(conditions, kind, Measure::Agreement).is_some_and(|usual| usual > 100.0));
+                assert!(
+                    usual((false, conditions), kind, Measure::Agreement).is_some_and(|usual| usual > 100.0)
+                );
+                assert!(
+                    usual((true, conditions), kind, Measure::Decision).is_some_and(|usual| usual > 100.0)
+                );
             }
         }
     }

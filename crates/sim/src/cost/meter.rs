@@ -60,8 +60,8 @@ impl Meter {
         *sum = (sum.0 + times, sum.1 + total);
     }
 
-    /// A node sends partial signatures.
-    pub(crate) fn sent_partials(&mut self, duty: Duty) {
+    /// A node sends partial signatures, or another message that is no vote.
+    pub(crate) fn sent_other(&mut self, duty: Duty) {
         if self.measures(duty) {
             self.add(duty, Measure::Messages, 0, 1);
         }
@@ -151,7 +151,7 @@ mod tests {
         meter.sent(3, To::All, DUTY, &draft(Kind::PrePrepare, 3), at(2_430));
         meter.sent(1, To::Peer(PeerIndex(3)), DUTY, &draft(Kind::Decided, 1), at(2_450));
         meter.decided(3, DUTY, Round::FIRST, at(2_500));
-        meter.sent_partials(Duty { kind: DutyKind::Randao, ..DUTY });
+        meter.sent_other(Duty { kind: DutyKind::Randao, ..DUTY });
         meter.published(1, DUTY, at(400));
         meter.published(1, DUTY, at(9_000));
         let expected = [

@@ -47,9 +47,6 @@ pub fn expected(case: Case) -> Expected {
         Case::Objection(refusal) => of_refusal(refusal)[0],
         Case::Refusal(refusal) => of_refusal(refusal)[1],
         Case::Input(InputKind::PeerReadsNoPlurals | InputKind::WatermarksUnsupported) => OTHER_CLIENTS,
-        Case::Notice(NoticeKind::ValueMissing) => {
-            Expected::Unreached("by Charon's rules every vote carries its value")
-        }
         Case::Notice(NoticeKind::DecidedWithoutStart) => {
             Expected::Unreached("no node decides a duty before it has begun it")
         }
@@ -126,6 +123,7 @@ const fn of_reason(reason: Reason) -> [Expected; 7] {
         }
         Reason::HeadOffTarget => [FEW, NOT, NOT, NOT, NOT, NOT, NOT],
         Reason::PayloadMissing => [NOT, FEW, NOT, NOT, LIARS, LIARS, LIARS],
+        Reason::LeaderDidNotPublish => [NOT, NOT, NOT, NOT, YES, NOT, YES],
         Reason::NoBlock => [NOT, NOT, NOT, NOT, YES, NOT, NOT],
         Reason::BlockLate => [NOT, NOT, NOT, NOT, FEW, NOT, FEW],
         Reason::DecidedLate | Reason::PartialsLate | Reason::HeadOptimistic => {

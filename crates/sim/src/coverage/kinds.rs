@@ -2,8 +2,8 @@
 
 use duty::{
     Answer, BeaconNodeId, BlockStatus, DoppelgangerEnd, DuplicateStatus, DutyFault, DutyKind, DutyReport,
-    Fetch, FetchInfo, Head, Input, Marker, Notice, Output, Publication, Question, Submission, To,
-    TrustReason, WatermarkReply,
+    Fetch, FetchInfo, Head, Input, Marker, Notice, Output, PeerMessage, Publication, Question, SkipCause,
+    Submission, To, TrustReason, WatermarkReply,
 };
 use qbft::{Kind, Missing};
 use slashing::Refusal;
@@ -54,6 +54,7 @@ kinds! {
         Input::Published { accepted: false, .. } => NotPublished,
         Input::Consensus { .. } => Consensus,
         Input::Partials { .. } => Partials,
+        Input::Message { .. } => Message,
         Input::Connected(_) => Connected,
         Input::Disconnected(_) => Disconnected,
         Input::PeerInfo { reads_plural_contributions: true, .. } => PeerReadsPlurals,
@@ -68,6 +69,7 @@ kinds! {
         Input::Ask { question: Question::Aggregators(_), .. } => AsksWhoAggregates,
         Input::Ask { question: Question::Payload { .. }, .. } => AsksForPayload,
         Input::Ask { question: Question::PayloadAttestationData { .. }, .. } => AsksForPayloadVote,
+        Input::Ask { question: Question::SyncHead { .. }, .. } => AsksForSyncHead,
         Input::Submit { submission: Submission::Attestations(_), .. } => SubmitsAttestations,
         Input::Submit { submission: Submission::Block(_), .. } => SubmitsBlock,
         Input::Submit { submission: Submission::Aggregates(_), .. } => SubmitsAggregates,
@@ -97,7 +99,8 @@ kinds! {
     OutputKind of Output {
         Output::Resolve(_) => Resolve,
         Output::Fetch { what: Fetch::Attestation(_), .. } => FetchAttestation,
-        Output::Fetch { what: Fetch::Block { .. }, .. } => FetchBlock,
+        Output::Fetch { what: Fetch::Block { blind: false, .. }, .. } => FetchBlock,
+        Output::Fetch { what: Fetch::Block { blind: true, .. }, .. } => FetchBlockToBlind,
         Output::Fetch { what: Fetch::Aggregates { .. }, .. } => FetchAggregates,
         Output::Fetch { what: Fetch::Contributions(_), .. } => FetchContributions,
         Output::Fetch { what: Fetch::PayloadAttestation(_), .. } => FetchPayloadVote,
@@ -122,6 +125,12 @@ kinds! {
         Output::Publish { what: Publication::ProposerPreferences(_), .. } => PublishPreferences,
         Output::Publish { what: Publication::BuilderRequests(_), .. } => PublishBuilderRequests,
         Output::Send { .. } => Send,
+        Output::SendMessage { message: PeerMessage::Status(_), .. } => SendStatus,
+        Output::SendMessage { message: PeerMessage::Skip { .. }, .. } => SendSkip,
+        Output::SendMessage { message: PeerMessage::ValueRequest { .. }, .. } => SendValueRequest,
+        Output::SendMessage { message: PeerMessage::Value { .. }, .. } => SendValue,
+        Output::SendMessage { message: PeerMessage::Payload(_), .. } => SendPayload,
+        Output::SendMessage { message: PeerMessage::SyncHead { .. }, .. } => SendSyncHead,
         Output::SendPartials { to: To::All, .. } => SendPartials,
         Output::SendPartials { to: To::Peer(_), .. } => SendPartialsAgain,
         Output::WatermarkQuery { .. } => SendWatermarkQuery,
@@ -137,6 +146,7 @@ kinds! {
         Output::Answer { answer: Answer::Aggregators(_), .. } => AnswerAggregators,
         Output::Answer { answer: Answer::Payload(_), .. } => AnswerPayload,
         Output::Answer { answer: Answer::PayloadAttestationData(_), .. } => AnswerPayloadVote,
+        Output::Answer { answer: Answer::SyncHead(_), .. } => AnswerSyncHead,
         Output::Answer { answer: Answer::Received(_), .. } => AnswerReceived,
         Output::Answer { answer: Answer::Refused(_), .. } => AnswerRefused,
         Output::Consult { .. } => Consult,
@@ -155,6 +165,11 @@ kinds! {
         Notice::RoundTimeout { missing: Missing::Verdict, .. } => RoundLackedVerdict,
         Notice::RoundTimeout { missing: Missing::Prepares, .. } => RoundLackedPrepares,
         Notice::RoundTimeout { missing: Missing::Commits, .. } => RoundLackedCommits,
+        Notice::SkipAsked { cause: SkipCause::LeaderAbsent, .. } => SkipsLeaderAbsent,
+        Notice::SkipAsked { cause: SkipCause::ViewsDiffer, .. } => SkipsViewsDiffer,
+        Notice::SkipAsked { cause: SkipCause::ValueRefused, .. } => SkipsValueRefused,
+        Notice::SkipAsked { cause: SkipCause::PatienceOver, .. } => SkipsPatienceOver,
+        Notice::Protocol(_) => Protocol,
         Notice::Decided { duration_ns: Some(_), .. } => Decided,
         Notice::Decided { duration_ns: None, .. } => DecidedWithoutStart,
         Notice::ValueMissing { .. } => ValueMissing,
@@ -243,6 +258,8 @@ kinds! {
         DutyFault::ConflictingPartial => ConflictingPartial,
         DutyFault::TooManyExits => TooManyExits,
         DutyFault::WrongPartial => WrongPartial,
+        DutyFault::TooManyValueRequests => TooManyValueRequests,
+        DutyFault::WrongPayload => WrongPayload,
     }
 }
 

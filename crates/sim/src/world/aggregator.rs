@@ -55,7 +55,15 @@ impl World {
         }
         if !self.chain.signing_members(slot).is_empty() {
             plan(self, slot_start, (5, 100), Asked::SyncSelections(slot));
-            plan(self, slot_start, (2_000, 4_000), Asked::SyncMessages(slot));
+            // A client signs when the block has come, or else when the messages are due.
+            let due_ms = self.spec.sync_message_due_ns(slot) / 1_000_000;
+            let signs_ms = self.nodes[node].beacon.block_ms.map(|block_ms| block_ms.min(due_ms));
+            plan(
+                self,
+                slot_start,
+                signs_ms.map_or((2_000, 4_000), |ms| (ms + 1, ms + 10)),
+                Asked::SyncMessages(slot),
+            );
         }
         let next = Slot(slot.0 + 1);
         if self.nodes[node].client == Client::SignsAhead && !self.chain.signing_members(next).is_empty() {
@@ -183,14 +191,22 @@ impl World {
         self.checks.proven(duty, seat, signed.signing_root(&self.spec), proof);
     }
 
-    /// The client signs the head of its beacon node, if that answers.
-    pub(super) fn client_signs_the_head(&mut self, node: usize, slot: Slot) {
+    /// The client gets the head, if the beacon node answers. A node of the fast protocol chooses it, unless the client follows events.
+    pub(super) fn client_asks_for_the_head(&mut self, node: usize, slot: Slot) {
         let beacon = &self.nodes[node].beacon;
         if !beacon.is_up {
             return;
         }
-        let branch = if self.nodes[node].client == Client::SignsSomethingElse { 77 } else { beacon.head };
-        let block = block_root(slot, branch);
+        let local = block_root(beacon.head_slot(slot), beacon.head);
+        match self.speaks_fast(node) && !self.settings.event_driven_nodes.contains(&self.nodes[node].peer) {
+            true => self.put(node, Asked::SyncMessages(slot), Question::SyncHead { slot, local }),
+            false => self.client_signs_the_head(node, slot, local),
+        }
+    }
+
+    pub(super) fn client_signs_the_head(&mut self, node: usize, slot: Slot, head: Root) {
+        let block =
+            if self.nodes[node].client == Client::SignsSomethingElse { block_root(slot, 77) } else { head };
         self.nodes[node].memory.heads.insert(slot, block);
         let messages = self.sync_messages(node, slot, block);
         self.hand_in_later(node, Asked::SyncMessages(slot), Submission::SyncMessages(messages));

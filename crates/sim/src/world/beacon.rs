@@ -71,9 +71,12 @@ impl Chain {
     /// The attestation data with that root, on any branch.
     fn attested(&self, slot: Slot, data_root: Root) -> Option<AttestationData> {
         let views = (0..3).flat_map(|head| (0..2).map(move |fork| (head, fork)));
+        let views =
+            [None, Some(slot)].into_iter().flat_map(|lacks| views.clone().map(move |view| (view, lacks)));
         let kinds: &[SeenBlock] = if self.is_gloas(slot) { &SeenBlock::ALL } else { &[SeenBlock::Full] };
-        let mut seen = views.flat_map(|(head, fork)| {
-            let view = move |seen: &SeenBlock| Beacon { head, fork, seen: *seen, ..Beacon::default() };
+        let mut seen = views.flat_map(|((head, fork), lacks_block)| {
+            let view =
+                move |seen: &SeenBlock| Beacon { head, fork, lacks_block, seen: *seen, ..Beacon::default() };
             kinds.iter().map(move |seen| self.attestation_data(slot, &view(seen)))
         });
         seen.find(|data| data.root() == data_root)
@@ -118,7 +121,10 @@ pub fn value(content: Content) -> Value {
             };
             set.iter().flat_map(entry).collect()
         }
-        Content::Proposer { key, proposal } => [&key.0.0, proposal.to_ssz()].concat(),
+        Content::Proposer { key, proposal } => {
+            let held = proposal.is_payload_held().then(|| format!("{:?}", proposal.envelope_summary()));
+            [&key.0.0, proposal.to_ssz(), held.unwrap_or_default().as_bytes()].concat()
+        }
         Content::Aggregator(set) => {
             set.iter().flat_map(|(key, aggregate)| [key.0.0.to_vec(), aggregate.to_ssz()].concat()).collect()
         }

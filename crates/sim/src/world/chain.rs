@@ -17,6 +17,9 @@ use super::fake::{hash, key};
 
 pub use super::beacon::FEE_RECIPIENT;
 
+/// The fee recipient of the payloads that builders have.
+pub(super) const BUILDER: Address = Address([6; 20]);
+
 /// The simulated chain.
 #[derive(Clone, Debug)]
 pub struct Chain {
@@ -29,6 +32,8 @@ pub struct Chain {
     sync_period: u64,
     /// The shuffling from an epoch on. A reorganisation changes it.
     shufflings: BTreeMap<Epoch, u64>,
+    /// The graffiti of the blocks that are built on it.
+    pub(super) graffiti: [u8; 32],
     /// Exited validators. They stay in the sync committee.
     pub exited: BTreeSet<u8>,
     /// The last epoch that is justified, if justification has stopped.
@@ -49,6 +54,7 @@ impl Chain {
             sync_members,
             sync_period,
             shufflings: BTreeMap::new(),
+            graffiti: [0; 32],
             exited: BTreeSet::new(),
             last_justified: None,
         }
@@ -193,9 +199,15 @@ impl Chain {
     /// The attestation data of the beacon node.
     pub fn attestation_data(&self, slot: Slot, beacon: &Beacon) -> AttestationData {
         let target = self.spec.epoch_of(slot);
-        let checkpoint = |epoch: Epoch| Checkpoint {
-            epoch,
-            root: Root(hash(&[b"checkpoint", &epoch.0.to_le_bytes(), &[beacon.fork]])),
+        // Without the block of an epoch's first slot, the block before is the checkpoint.
+        let checkpoint = |epoch: Epoch| match beacon.head_slot(slot) {
+            head if head < self.spec.first_slot(epoch) => {
+                Checkpoint { epoch, root: block_root(head, beacon.head) }
+            }
+            _ => Checkpoint {
+                epoch,
+                root: Root(hash(&[b"checkpoint", &epoch.0.to_le_bytes(), &[beacon.fork]])),
+            },
         };
         let (head, index) = self.voted_head(slot, beacon);
         AttestationData {
@@ -212,7 +224,7 @@ impl Chain {
     /// A builder's block for the slot's proposer. It pays a third party.
     pub fn blinded_block(&self, slot: Slot, randao_reveal: SignatureBytes, parent: Root) -> Proposal {
         if self.is_gloas(slot) {
-            return self.block_of_builder(slot, randao_reveal, parent, (Address([6; 20]), 0));
+            return self.block_of_builder(slot, randao_reveal, parent, (BUILDER, 0));
         }
         let mut block = BlindedBeaconBlock {
             slot,
@@ -221,7 +233,7 @@ impl Chain {
             ..BlindedBeaconBlock::default()
         };
         block.body.randao_reveal = randao_reveal;
-        block.body.execution_payload_header.fee_recipient = Address([6; 20]);
+        block.body.execution_payload_header.fee_recipient = BUILDER;
         Proposal::new(Fork::Fulu, &block).expect("Fulu has these containers")
     }
 
@@ -249,7 +261,7 @@ impl Chain {
             }
             Builds::Bid(gwei) => self.block_of_builder(slot, randao_reveal, parent, (fees, gwei)),
             Builds::Payload(_) | Builds::Blobs(_) | Builds::EmptyPayload => {
-                self.block_with_payload(slot, randao_reveal, parent, (fees, is_empty))
+                self.block_with_payload(slot, randao_reveal, parent, (fees, fees), builds)
             }
         }
     }
@@ -268,6 +280,7 @@ impl Chain {
             self.proposer(slot).map(|proposer| proposer.validator).unwrap_or_default();
         contents.block.parent_root = parent;
         contents.block.body.randao_reveal = randao_reveal;
+        contents.block.body.graffiti.0 = self.graffiti;
         contents.block.body.execution_payload.fee_recipient = fees;
         if !is_empty {
             let transaction = TRANSACTION.to_vec().try_into().expect("it is short");

@@ -62,7 +62,7 @@ pub enum Asked {
     Aggregate(Slot, CommitteeIndex),
     /// The contribution of a subcommittee.
     Contribution(Slot, SubcommitteeIndex),
-    /// Sync committee messages. They need no request.
+    /// The head for sync committee messages.
     SyncMessages(Slot),
     /// An exit. It needs no request.
     Exit(Epoch),
@@ -79,6 +79,10 @@ pub enum Asked {
 impl World {
     /// Schedules the client's requests of a slot.
     pub(super) fn client_begins_slot(&mut self, node: usize, slot: Slot) {
+        self.plan_alike((node, slot, 1), |world| world.client_plans_slot(node, slot));
+    }
+
+    fn client_plans_slot(&mut self, node: usize, slot: Slot) {
         let client = self.nodes[node].client;
         let times = match client {
             Client::Absent => 0,
@@ -125,7 +129,7 @@ impl World {
                 let Some(block) = self.nodes[node].memory.heads.get(&slot).copied() else { return };
                 Question::Contribution { slot, subcommittee, block }
             }
-            Asked::SyncMessages(slot) => return self.client_signs_the_head(node, slot),
+            Asked::SyncMessages(slot) => return self.client_asks_for_the_head(node, slot),
             Asked::Exit(epoch) => return self.client_exits(node, 0, epoch),
             Asked::Payload(slot) => {
                 let Some(question) = self.payload_question(node, slot) else { return };
@@ -183,6 +187,11 @@ impl World {
             Answer::Contribution(contribution) => self.client_contributes(node, what, &contribution),
             Answer::Aggregators(verdicts) => self.nodes[node].verdicts.push((what, verdicts)),
             Answer::Payload(payload) => self.client_signs_payload(node, &payload),
+            Answer::SyncHead(head) => {
+                if let Asked::SyncMessages(slot) = what {
+                    self.client_signs_the_head(node, slot, head);
+                }
+            }
             Answer::PayloadAttestationData(data) => self.client_votes_on_payload(node, data),
         }
     }
@@ -214,8 +223,10 @@ impl World {
     }
 
     fn client_proposes(&mut self, node: usize, proposal: &Proposal) {
+        self.note_decided_block(proposal);
         let Some(proposer) = self.chain.proposer(proposal.slot()) else { return };
-        if !self.client_has_key(node, proposer.slot, proposer.validator) {
+        let is_refused = self.nodes[node].rules.needs_full_blocks && proposal.is_payload_held();
+        if is_refused || !self.client_has_key(node, proposer.slot, proposer.validator) {
             return;
         }
         let proposal = match self.nodes[node].client {

@@ -10,7 +10,7 @@ use eth::{
     SignedBuilderRequestAuth, SignedProposerPreferences, Slot,
 };
 
-use super::beacon::{Beacon, SeenBlock};
+use super::beacon::{Beacon, Builds, SeenBlock};
 use super::chain::{Chain, TRANSACTION, block_root};
 use super::client::{Asked, Client};
 use super::{Event, World};
@@ -44,6 +44,7 @@ impl Chain {
     pub(super) fn voted_head(&self, slot: Slot, beacon: &Beacon) -> (Root, u64) {
         let before = || block_root(Slot(slot.0.saturating_sub(1)), beacon.head);
         match beacon.seen {
+            _ if beacon.head_slot(slot) < slot => (before(), self.is_gloas(slot).into()),
             _ if !self.is_gloas(slot) => (block_root(slot, beacon.head), 0),
             SeenBlock::Full | SeenBlock::Empty => (block_root(slot, beacon.head), 0),
             SeenBlock::TooEarly => (block_root(slot, beacon.head), 1),
@@ -55,7 +56,7 @@ impl Chain {
     /// What a beacon node votes on the payload of a slot; none without a block.
     pub(super) fn payload_vote(&self, slot: Slot, beacon: &Beacon) -> Option<PayloadAttestationData> {
         let is_there = beacon.seen != SeenBlock::Empty;
-        (!beacon.seen.is_missing()).then(|| PayloadAttestationData {
+        (!beacon.seen.is_missing() && beacon.head_slot(slot) == slot).then(|| PayloadAttestationData {
             beacon_block_root: block_root(slot, beacon.head),
             slot,
             payload_present: is_there,
@@ -63,21 +64,29 @@ impl Chain {
         })
     }
 
-    /// A block of the slot's proposer, with its payload beside it.
-    pub(super) fn block_with_payload(
+    /// A block of the slot's proposer, with its payload beside it. The block shows one fee recipient, and the payload pays the other.
+    pub(crate) fn block_with_payload(
         &self,
         slot: Slot,
         randao_reveal: SignatureBytes,
         parent: Root,
-        (fees, is_empty): (Address, bool),
+        (shown, fees): (Address, Address),
+        builds: Builds,
     ) -> Proposal {
-        let block = self.bare_block(slot, randao_reveal, parent, (SELF_BUILD, fees));
+        let block = self.bare_block(slot, randao_reveal, parent, (SELF_BUILD, shown));
         let mut contents = BlockContents { block, ..BlockContents::default() };
+        if let Builds::Blobs(count) = builds {
+            let (count, bid) =
+                (usize::from(count), &mut contents.block.body.signed_execution_payload_bid.message);
+            bid.blob_kzg_commitments = vec![Default::default(); count].into();
+            contents.kzg_proofs = vec![Default::default(); 128 * count].try_into().expect("a few blobs");
+            contents.blobs = vec![Default::default(); count].try_into().expect("a few blobs");
+        }
         let envelope = &mut contents.execution_payload_envelope;
         envelope.builder_index = SELF_BUILD;
         (envelope.beacon_block_root, envelope.parent_beacon_block_root) = (contents.block.root(), parent);
         (envelope.payload.slot_number, envelope.payload.fee_recipient) = (slot.0, fees);
-        if !is_empty {
+        if builds != Builds::EmptyPayload {
             envelope.payload.transactions =
                 vec![TRANSACTION.to_vec().try_into().expect("it is short")].into();
         }
@@ -107,6 +116,7 @@ impl Chain {
         let mut block = BeaconBlock { slot, parent_root: parent, ..BeaconBlock::default() };
         block.proposer_index = self.proposer(slot).map(|proposer| proposer.validator).unwrap_or_default();
         block.body.randao_reveal = randao_reveal;
+        block.body.graffiti.0 = self.graffiti;
         let bid = &mut block.body.signed_execution_payload_bid.message;
         (bid.builder_index, bid.fee_recipient, bid.slot) = (builder, fees, slot);
         bid.execution_requests_root = ExecutionRequests::default().root();

@@ -54,6 +54,9 @@ impl Chain {
             HeaderQuery::Slot(slot) => (slot, beacon.head),
             HeaderQuery::Head => (Slot(now.0.saturating_sub(1 + beacon.skips)), beacon.head),
         };
+        if beacon.lacks_block == Some(slot) {
+            return None;
+        }
         // All branches but the orphaned one descend from the epoch's checkpoint, which has a root of its own in this chain.
         let is_checkpoint =
             branch != chain::ORPHANED && slot <= self.spec.first_slot(self.spec.epoch_of(now));

@@ -114,6 +114,19 @@ impl Lie {
 
     /// The invalid values instead of the correct one. None if this lie does not apply to the kind of value.
     pub(crate) fn instead_of(self, chain: &Chain, duty: Duty, right: &Value) -> Option<Vec<Value>> {
+        let is_blinded =
+            matches!(&right.content, Content::Proposer { proposal, .. } if proposal.is_payload_held());
+        let in_same_form = |invalid: Value| match &invalid.content {
+            Content::Proposer { key, proposal } if is_blinded => match proposal.blind() {
+                Some(blinded) => value(Content::Proposer { key: *key, proposal: Arc::new(blinded) }),
+                None => invalid,
+            },
+            _ => invalid,
+        };
+        Some(self.invalid_values(chain, duty, right)?.into_iter().map(in_same_form).collect())
+    }
+
+    fn invalid_values(self, chain: &Chain, duty: Duty, right: &Value) -> Option<Vec<Value>> {
         match &right.content {
             Content::Attester(set) => self.attestations(chain, duty, set),
             Content::Aggregator(set) => self.aggregates(chain, duty, set),

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use duty::{
-    ConsensusMessage, Duty, Input, PartialSet, Time, WatermarkQuery, WatermarkQueryId, WatermarkReply,
+    ConsensusMessage, Duty, Input, PartialSet, PeerMessage, Time, To, WatermarkQuery, WatermarkQueryId,
+    WatermarkReply,
 };
 use qbft::{Hash, Kind, Message, PeerIndex, Round};
 
@@ -32,6 +33,8 @@ pub enum Packet {
     Consensus(ConsensusMessage),
     /// Partial signatures.
     Partials(PartialSet),
+    /// An unsigned message of the fast protocol.
+    Message(PeerMessage),
     /// A query of the rollback check.
     WatermarkQuery {
         /// The node that asks.
@@ -146,30 +149,38 @@ impl World {
         }
     }
 
-    pub(super) fn broadcast(&mut self, from: usize, packet: Packet) {
-        let peers = self.peers_of(from);
-        let Some((last, others)) = peers.split_last() else { return };
-        others.iter().for_each(|to| self.deliver(from, *to, packet.clone()));
-        self.deliver(from, *last, packet);
+    /// Sends a packet to every node of these operators. `sends_value` says whether a vote brings its value in the fast protocol.
+    pub(super) fn send_packet(&mut self, from: usize, to: To, packet: Packet, sends_value: bool) {
+        let nodes = match to {
+            To::All => self.peers_of(from),
+            To::Peer(peer) => self.nodes_of(peer),
+        };
+        let Some((last, others)) = nodes.split_last() else { return };
+        others.iter().for_each(|to| self.hand_over(from, *to, packet.clone(), sends_value));
+        self.hand_over(from, *last, packet, sends_value);
     }
 
-    /// Delivers a packet to every node of the operator.
-    pub(super) fn deliver_to_peer(&mut self, from: usize, to: PeerIndex, packet: Packet) {
-        for other in self.nodes_of(to) {
-            self.deliver(from, other, packet.clone());
-        }
-    }
-
-    /// Sends a packet. A liar's program may change it first.
+    /// Sends a packet to one process.
     pub(super) fn deliver(&mut self, from: usize, to: usize, packet: Packet) {
+        self.hand_over(from, to, packet, true);
+    }
+
+    /// A liar's program may change a packet before it leaves.
+    fn hand_over(&mut self, from: usize, to: usize, packet: Packet, sends_value: bool) {
         if self.nodes[from].program.is_some() {
             return self.liar_sends(from, to, packet);
         }
-        self.post(from, to, 0, packet);
+        self.post((from, to), 0, packet, sends_value);
     }
 
     /// Gives a packet to the network.
-    pub(crate) fn post(&mut self, from: usize, to: usize, after_ms: i64, packet: Packet) {
+    pub(crate) fn post(
+        &mut self,
+        (from, to): (usize, usize),
+        after_ms: i64,
+        packet: Packet,
+        sends_value: bool,
+    ) {
         let is_lost = self.network.cut.contains(&(from, to)) || self.network.silent.contains(&(from, to));
         if is_lost || !self.is_running(to) {
             return;
@@ -177,11 +188,14 @@ impl World {
         if self.is_broken(from, to) {
             return;
         }
+        let Some(packet) = self.on_wire(from, to, packet, sends_value) else { return };
         let pair = (from.min(to), from.max(to));
         if self.random.per_mille(self.settings.lost) {
             return self.break_connection(pair);
         }
-        let left_at = self.uplinks.as_mut().map_or(self.now, |uplinks| uplinks.send(from, self.now, &packet));
+        let is_fast = self.is_fast_link(from, to);
+        let left_at =
+            self.uplinks.as_mut().map_or(self.now, |uplinks| uplinks.send(from, self.now, &packet, is_fast));
         let after_ms = after_ms + (left_at.0 - self.now.0) / 1_000_000;
         if self.random.per_mille(self.settings.duplicated) {
             self.arrive_later(from, to, after_ms, packet.clone());
@@ -195,8 +209,7 @@ impl World {
     }
 
     fn arrive_later(&mut self, from: usize, to: usize, after_ms: i64, packet: Packet) {
-        let (least, greatest) = self.settings.delay_ms;
-        let after_ms = after_ms + self.random.between(least, greatest);
+        let after_ms = after_ms + self.delay_ms(from, to);
         if self.nodes[to].program.is_some() {
             let packet = Box::new(packet.clone());
             self.schedule(self.now.plus_ms(after_ms), Event::LiarReceives { node: to, from, packet });
@@ -204,6 +217,7 @@ impl World {
         let input = match packet {
             Packet::Consensus(message) => Input::Consensus { from: self.peer(from), message },
             Packet::Partials(set) => Input::Partials { from: self.peer(from), set },
+            Packet::Message(message) => Input::Message { from: self.peer(from), message },
             Packet::WatermarkQuery { asker, id, query } => {
                 self.askers.insert(id, asker);
                 Input::WatermarkQuery { from: self.peer(from), id, query }

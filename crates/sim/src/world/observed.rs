@@ -71,7 +71,15 @@ impl World {
     }
 
     fn check_completed(&self, node: usize, duty: Duty, seat: Seat) -> Verdict {
-        let is_done = self.checks.has_published(node, duty, seat);
+        // Only the node that holds the payload can publish the block. The others must learn that it has.
+        let is_reported = |notice: &Notice| matches!(notice, Notice::Over(report) if report.duty == duty && report.missed.is_none());
+        let is_left_to_builder = duty.kind == DutyKind::Proposer
+            && !self.chain.is_gloas(duty.slot)
+            && self.builder_of(duty.slot).is_some_and(|builder| builder != node);
+        let is_done = match is_left_to_builder {
+            true => self.when(node, is_reported).is_some() || self.has_lost_its_builder(duty),
+            false => self.checks.has_published(node, duty, seat) || self.has_lost_its_builder(duty),
+        };
         ensure(is_done, Invariant::EveryNodeCompletesEveryVote, || {
             format!("node {node} has not published {duty} of {seat:?}")
         })
@@ -93,13 +101,23 @@ impl World {
     }
 
     /// Whether the validator voted in another slot of the epoch, while nodes knew other duties. It cannot vote again.
-    fn has_voted_elsewhere(&self, duty: Duty, seat: Seat) -> bool {
+    pub(crate) fn has_voted_elsewhere(&self, duty: Duty, seat: Seat) -> bool {
         let epoch = self.spec.epoch_of(duty.slot);
         duty.kind == DutyKind::Attester && self.checks.has_voted_otherwise(duty, seat, epoch)
     }
 
+    /// Whether the duty needs a payload whose only holder has crashed in the slot.
+    fn has_lost_its_builder(&self, duty: Duty) -> bool {
+        let needs_payload =
+            if self.chain.is_gloas(duty.slot) { DutyKind::Payload } else { DutyKind::Proposer };
+        duty.kind == needs_payload
+            && self.builder_of(duty.slot).is_some_and(|builder| self.has_crashed_in(builder, duty.slot))
+    }
+
     fn check_published(&self, duty: Duty, seat: Seat) -> Verdict {
-        let is_done = self.checks.is_published(duty, seat) || self.has_voted_elsewhere(duty, seat);
+        let is_done = self.checks.is_published(duty, seat)
+            || self.has_voted_elsewhere(duty, seat)
+            || self.has_lost_its_builder(duty);
         ensure(is_done, Invariant::EveryDutyIsPublished, || {
             let reports = self.nodes.iter().flat_map(|node| &node.notices);
             let whys = reports.filter_map(|(_, notice)| match notice {
@@ -126,12 +144,28 @@ impl World {
                 ensure(round.is_some(), Invariant::EveryNodeDecides, || {
                     format!("node {node} has not decided {duty}")
                 })?;
-                ensure(most.is_none() || round <= most, Invariant::DecidedByTheFirstAbleLeader, || {
+                let is_in_time =
+                    most.is_none_or(|most| round <= Some(most) || self.is_skipped_in_time(node, duty, most));
+                ensure(is_in_time, Invariant::DecidedByTheFirstAbleLeader, || {
                     format!("node {node} decided {duty} in round {round:?}, not by round {most:?}")
                 })?;
             }
         }
         Ok(())
+    }
+
+    /// Whether a node that skips rounds has decided before the timer alone would have ended that round. The number of its round says
+    /// nothing of the time. With everyday trouble the round may take the doubled time, as it may under the old rules.
+    fn is_skipped_in_time(&self, node: usize, duty: Duty, round: u64) -> bool {
+        let (due_ns, extra_ms) = match duty.kind {
+            DutyKind::Proposer => (0, 500),
+            _ => (self.spec.attestation_due_ns(duty.slot), 0),
+        };
+        let length_ms = (1_000 * round as i64 + extra_ms) * if self.trouble.is_some() { 2 } else { 1 };
+        let end = Time(self.at(duty.slot.0, length_ms).0 + due_ns);
+        let decided =
+            self.when(node, |notice| matches!(notice, Notice::Decided { duty: of, .. } if *of == duty));
+        self.is_fast() && decided.is_some_and(|at| at <= end)
     }
 
     /// The latest round that may decide the duty. None if that depends on more than the leaders.

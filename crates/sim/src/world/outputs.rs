@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use duty::chain::{HeaderQuery, block_to_verify, prefers_attestation_data};
 use duty::{
-    ConsensusMessage, Content, Duty, DutyKind, Fetch, FetchInfo, Head, Input, Marker, Notice, Output,
-    PartialSet, Publication, Seat, Signed, To, Value,
+    ConsensusMessage, Content, Duty, DutyFault, DutyKind, Fetch, FetchInfo, Head, Input, Marker, Notice,
+    Output, PartialSet, PeerMessage, Publication, Seat, To, Value,
 };
-use eth::{AttestationData, Epoch, Fork, SignedProposal};
-use qbft::{Draft, Hash, Kind};
+use eth::{AttestationData, Epoch, SignedProposal};
+use qbft::{Draft, Hash};
 use slashing::{Refusal, Request};
 
 use super::disk::is_durable;
@@ -46,7 +46,10 @@ impl World {
                 }
                 self.publish(node, duty, seats, what);
             }
-            Output::Send { to, duty, draft, values } => self.send(node, to, duty, draft, values),
+            Output::Send { to, duty, draft, values, sends_value } => {
+                self.send(node, to, duty, draft, (values, sends_value))
+            }
+            Output::SendMessage { to, message } => self.send_message(node, to, message),
             Output::SendPartials { to, set } => self.send_partials(node, to, set),
             Output::Answer { request, answer } => self.answered(node, request, answer),
             Output::Consult { duty, value, request } => self.consult(node, duty, value, &request),
@@ -84,6 +87,18 @@ impl World {
                 if let Notice::Decided { duty, round, .. } = &notice {
                     let at = self.moment(*duty);
                     self.meter.decided(node, *duty, *round, at);
+                }
+                if let Notice::Fault {
+                    peer,
+                    duty,
+                    why: why @ (DutyFault::TooManyValueRequests | DutyFault::WrongPayload),
+                } = &notice
+                {
+                    let is_right =
+                        self.checks.liars.contains(&usize::from(peer.0)) || self.checks.has_too_many_liars();
+                    self.checks.ensure(is_right, Invariant::OnlyLiarsAreNamed, || {
+                        format!("node {node} says of {duty} that node {peer} {why}")
+                    });
                 }
                 let is_judged = matches!(notice, Notice::Decided { .. } | Notice::Over(_));
                 if is_judged || self.settings.is_observed {
@@ -129,19 +144,21 @@ impl World {
         };
         let header = block_to_verify(&value.content, head)
             .and_then(|block| self.chain.header(HeaderQuery::Root(block), duty.slot, &beacons));
-        let info = FetchInfo {
-            source,
-            payload_gwei: beacons[0].builds.reported_gwei().filter(|_| duty.kind == DutyKind::Proposer),
-            is_optimistic: header.is_some_and(|(_, header)| header.is_optimistic),
-        };
+        let builder = Some(beacons[0]).filter(|_| duty.kind == DutyKind::Proposer);
+        let payload_gwei = builder.and_then(|beacon| beacon.builds.reported_gwei());
+        let busy_ms = beacons[0].delay_ms + builder.map_or(0, |beacon| beacon.build_ms);
+        let is_optimistic = header.is_some_and(|(_, header)| header.is_optimistic);
+        let (value, whole_block) = self.blind_if_asked(node, duty, what, value);
+        let info = FetchInfo { source, payload_gwei, is_optimistic, whole_block };
         if let Some(data) = attestation_data(&value).filter(|_| self.is_honest(node)) {
             self.checks.reported(&data);
         }
-        self.input_from_beacon(node, Input::Fetched { duty, value, info });
+        let after_ms = busy_ms + self.random.between(0, 20);
+        self.input_in(node, after_ms, Input::Fetched { duty, value, info });
     }
 
     pub(super) fn publish(&mut self, node: usize, duty: Duty, seats: Vec<Seat>, what: Publication) {
-        if self.nodes[node].beacon.is_up {
+        if self.nodes[node].beacon.is_up && self.chain_takes(duty, &what) {
             if let Publication::Block(block) = &what
                 && self.settings.is_observed
             {
@@ -163,7 +180,14 @@ impl World {
         self.input_from_beacon(node, Input::Published { duty, seats, accepted: false });
     }
 
-    fn send(&mut self, node: usize, to: To, duty: Duty, draft: Draft, mut values: Vec<Value>) {
+    fn send(
+        &mut self,
+        node: usize,
+        to: To,
+        duty: Duty,
+        draft: Draft,
+        (values, sends_value): (Vec<Value>, bool),
+    ) {
         if let (To::All, Some(lie)) = (to, self.nodes[node].lie)
             && let Some(invalid) = lie.false_proposals(&self.chain, duty, &draft, &values)
         {
@@ -177,17 +201,19 @@ impl World {
         }
         let at = self.moment(duty);
         self.meter.sent(node, to, duty, &draft, at);
-        if !self.settings.rules.votes_carry_values && matches!(draft.kind, Kind::Prepare | Kind::Commit) {
-            values.clear();
-        }
         let message = self.signed(node, duty, draft, values);
-        match to {
-            To::Peer(peer) => self.deliver_to_peer(node, peer, Packet::Consensus(message)),
-            To::All => {
-                self.nodes[node].own.push_back(message.clone());
-                self.broadcast(node, Packet::Consensus(message));
-            }
+        if to == To::All {
+            self.nodes[node].own.push_back(message.clone());
         }
+        self.send_packet(node, to, Packet::Consensus(message), sends_value);
+    }
+
+    fn send_message(&mut self, node: usize, to: To, message: PeerMessage) {
+        message.duty().into_iter().for_each(|duty| self.meter.sent_other(duty));
+        if self.settings.is_observed && !matches!(message, PeerMessage::Status(_)) {
+            self.nodes[node].messages.push((to, message.clone()));
+        }
+        self.send_packet(node, to, Packet::Message(message), false);
     }
 
     /// Sends the invalid values to the peers by turns.
@@ -222,11 +248,8 @@ impl World {
         if self.settings.is_observed {
             self.nodes[node].sent_partials.push((to, set.clone()));
         }
-        self.meter.sent_partials(set.duty);
-        match to {
-            To::All => self.broadcast(node, Packet::Partials(set)),
-            To::Peer(peer) => self.deliver_to_peer(node, peer, Packet::Partials(set)),
-        }
+        self.meter.sent_other(set.duty);
+        self.send_packet(node, to, Packet::Partials(set), false);
     }
 
     /// The current time relative to a duty, to measure its cost.
@@ -245,23 +268,6 @@ impl World {
             now: (self.now.0 - self.spec.slot_start_ns(duty.slot)) / 1_000_000,
             could_begin: head_ms.map_or(due, |head_ms| head_ms.min(due)),
             due,
-        }
-    }
-
-    fn check_fees(&mut self, node: usize, set: &PartialSet) {
-        let signed = set.partials.values().map(|partial| &partial.signed);
-        let blocks =
-            signed.filter_map(|signed| if let Signed::Block(block) = signed { Some(block) } else { None });
-        for block in blocks {
-            let pays_us = self.is_recipient(node, block.fee_recipient(), block.slot());
-            let is_ours = match block.blinded() {
-                // A block of Gloas says where a builder pays.
-                _ if block.fork() >= Fork::Gloas => pays_us,
-                true => self.settings.takes_builders,
-                false => pays_us,
-            };
-            self.checks
-                .ensure(is_ours, Invariant::FeesGoToTheCluster, || format!("node {node} signed {block:?}"));
         }
     }
 

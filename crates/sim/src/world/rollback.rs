@@ -158,7 +158,8 @@ impl World {
 
     /// Adds a duplicate of the operator's node with that disk. It does not run yet.
     pub fn add_duplicate(&mut self, peer: usize, store: MemoryStore) -> usize {
-        let mut duplicate = Node::new(peer, &self.spec, self.settings.validators);
+        let mut duplicate = Node::new(peer, &self.spec, &self.settings);
+        duplicate.rules = self.nodes[peer].rules;
         duplicate.ledger = Some(Ledger::open(store).expect("a copy can be read"));
         self.nodes.push(duplicate);
         self.nodes.len() - 1

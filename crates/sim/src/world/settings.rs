@@ -1,6 +1,6 @@
 //! The settings of a world.
 
-use duty::ConsensusRules;
+use duty::{ConsensusRules, Protocol};
 
 use super::doppelganger::SplitKeys;
 
@@ -11,8 +11,17 @@ pub struct Settings {
     pub seed: u64,
     /// Number of operators.
     pub nodes: usize,
-    /// The rules of consensus. Unless votes carry values, PREPAREs and COMMITs are sent without them.
+    /// The rules of consensus with which the nodes begin.
     pub rules: ConsensusRules,
+    /// The nodes that begin as old ones instead, and speak only Charon's protocol.
+    pub old_nodes: Vec<usize>,
+    /// The nodes whose validator clients sign only full blocks.
+    pub full_block_nodes: Vec<usize>,
+    /// The nodes whose validator clients sign the head of the last event, without asking their node for it.
+    pub event_driven_nodes: Vec<usize>,
+    /// Makes the world comparable with one under other rules: each link has a fixed delay, and heads and requests of clients come at the same
+    /// times. The number selects the stream of the remaining random choices.
+    pub paired: Option<u64>,
     /// Number of validators.
     pub validators: u8,
     /// One of them proposes every so many slots; 0 for never.
@@ -53,12 +62,24 @@ pub struct Settings {
     pub split_keys: Option<SplitKeys>,
 }
 
+impl Settings {
+    /// The rules with which an operator's node begins.
+    pub(super) fn rules_of(&self, peer: usize) -> ConsensusRules {
+        let protocol = if self.old_nodes.contains(&peer) { Protocol::Charon } else { self.rules.protocol };
+        ConsensusRules { protocol, needs_full_blocks: self.full_block_nodes.contains(&peer), ..self.rules }
+    }
+}
+
 impl Default for Settings {
     fn default() -> Settings {
         Settings {
             seed: 1,
             nodes: 4,
             rules: ConsensusRules::CHARON,
+            old_nodes: Vec::new(),
+            full_block_nodes: Vec::new(),
+            event_driven_nodes: Vec::new(),
+            paired: None,
             validators: 8,
             propose_every: 4,
             committee_length: 64,

@@ -1,5 +1,6 @@
 //! A cluster tolerates each kind of liar.
 
+use duty::ConsensusRules;
 use sim::byzantine::Liar;
 use sim::checker::Invariant;
 use sim::plan::QUIET_SLOTS;
@@ -18,15 +19,17 @@ fn world_with(liar: Liar, settings: Settings) -> World {
 
 #[test]
 fn a_cluster_tolerates_each_liar() {
-    for liar in Liar::ALL {
-        let mut world = world_with(liar, Settings { propose_every: 2, ..Settings::default() });
+    let of_old_nodes = Liar::ALL.map(|liar| (liar, ConsensusRules::CHARON));
+    let of_new_nodes = Liar::ALL.into_iter().chain(Liar::FAST).map(|liar| (liar, ConsensusRules::FAST));
+    for (liar, rules) in of_old_nodes.into_iter().chain(of_new_nodes) {
+        let mut world = world_with(liar, Settings { rules, propose_every: 2, ..Settings::default() });
         world.run_until_slot(12);
         // A liar can delay a block until it is too late, but votes have an epoch.
         let missed = (3..8).filter(|slot| {
             let duty = duty::Duty::new(eth::Slot(*slot), duty::DutyKind::Attester);
             world.checks.published_seats(duty).len() < world.chain.attesters(eth::Slot(*slot)).len()
         });
-        assert_eq!(missed.collect::<Vec<u64>>(), Vec::<u64>::new(), "{liar:?}");
+        assert_eq!(missed.collect::<Vec<u64>>(), Vec::<u64>::new(), "{liar:?}, {:?}", rules.protocol);
     }
 }
 

@@ -4,5 +4,6 @@ mod ceremonies;
 mod determinism;
 mod lasting_faults;
 mod liars;
+mod pairs;
 mod uplinks;
 mod worlds;

@@ -1,11 +1,12 @@
 //! Messages have the sizes of their real encodings, and a slow uplink delays them.
 
+use duty::ConsensusRules;
 use sim::world::beacon::Builds;
 use sim::world::{Settings, World, proposing};
 
 /// The bytes that all nodes send in a slot with a block of so many blobs, and whether the block is published.
-fn propose(blobs: u8, uplink_mbit: u64) -> (u64, bool) {
-    let mut world = World::new(Settings { uplink_mbit: Some(uplink_mbit), ..Settings::default() });
+fn propose(rules: ConsensusRules, blobs: u8, uplink_mbit: u64) -> (u64, bool) {
+    let mut world = World::new(Settings { rules, uplink_mbit: Some(uplink_mbit), ..Settings::default() });
     world.nodes.iter_mut().for_each(|node| node.beacon.builds = Builds::Blobs(blobs));
     let sent = |world: &World| (0..4).map(|node| world.bytes_sent(node)).sum::<u64>();
     world.run_until_slot(4);
@@ -18,13 +19,22 @@ fn propose(blobs: u8, uplink_mbit: u64) -> (u64, bool) {
 #[test]
 fn a_blob_travels_39_times_in_a_cluster_of_four() {
     let blob_with_proofs = 131_072 + 129 * 48;
-    let ((with, _), (without, _)) = (propose(1, 1_000), propose(0, 1_000));
+    let ((with, _), (without, _)) =
+        (propose(ConsensusRules::CHARON, 1, 1_000), propose(ConsensusRules::CHARON, 0, 1_000));
     assert_eq!((with - without + blob_with_proofs / 2) / blob_with_proofs, 39);
 }
 
 #[test]
 fn a_full_block_is_lost_on_a_slow_uplink() {
-    let published =
-        [(3, 25), (14, 25), (14, 1_000)].map(|(blobs, uplink_mbit)| propose(blobs, uplink_mbit).1);
+    let published = [(3, 25), (14, 25), (14, 1_000)]
+        .map(|(blobs, uplink_mbit)| propose(ConsensusRules::CHARON, blobs, uplink_mbit).1);
     assert_eq!(published, [true, false, true]);
+}
+
+#[test]
+fn only_the_commitment_of_a_blob_travels_in_the_fast_protocol() {
+    let ((with, is_published), (without, _)) =
+        (propose(ConsensusRules::FAST, 21, 25), propose(ConsensusRules::FAST, 0, 25));
+    assert!(is_published);
+    assert!(with.abs_diff(without + 3 * 21 * 48) < 1_000, "{with} bytes with blobs, {without} without");
 }

@@ -24,7 +24,7 @@ fn all_invariants_hold_in_random_worlds() {
 #[test]
 fn nodes_that_liars_excluded_count_as_faulty() {
     for seed in [20_267_600, 20_268_745, 20_270_696, 20_313_485, 20_317_783] {
-        let outcome = run(&Plan::new(seed, 32), false);
+        let outcome = run(&Plan::of_old_nodes(seed, 32), false);
         assert!(outcome.violation.is_none(), "seed {seed}: {:?}", outcome.violation);
     }
 }

@@ -1,6 +1,6 @@
 //! The state of a beacon node, and its faults.
 
-use eth::{Address, AttestationData};
+use eth::{Address, AttestationData, Slot};
 
 /// The cluster's fee recipient.
 pub const FEE_RECIPIENT: Address = Address([0xfe; 20]);
@@ -12,6 +12,12 @@ pub struct Beacon {
     pub is_up: bool,
     /// How long it takes to answer.
     pub delay_ms: i64,
+    /// How much longer it takes to build a block.
+    pub build_ms: i64,
+    /// When in each slot it gets the slot's block. None if it has the block from the slot's start.
+    pub block_ms: Option<i64>,
+    /// The slot whose block it does not have yet.
+    pub lacks_block: Option<Slot>,
     /// The branch of its head. Honest beacon nodes may differ.
     pub head: u8,
     /// The fork of its checkpoints.
@@ -52,7 +58,7 @@ pub const PAYLOAD_GWEI: u64 = 40_000_000;
 pub enum Builds {
     /// An own payload with transactions. It may report what that pays, in Gwei.
     Payload(Option<u64>),
-    /// An own payload with transactions and, before Gloas, so many blobs.
+    /// An own payload with transactions and so many blobs.
     Blobs(u8),
     /// An own payload without transactions.
     EmptyPayload,
@@ -108,11 +114,21 @@ impl InvalidData {
     }
 }
 
+impl Beacon {
+    /// The slot of its head in this slot.
+    pub(in crate::world) fn head_slot(&self, slot: Slot) -> Slot {
+        Slot(slot.0.saturating_sub((self.lacks_block == Some(slot)).into()))
+    }
+}
+
 impl Default for Beacon {
     fn default() -> Beacon {
         Beacon {
             is_up: true,
             delay_ms: 20,
+            build_ms: 0,
+            block_ms: None,
+            lacks_block: None,
             head: 0,
             fork: 0,
             shuffling: None,

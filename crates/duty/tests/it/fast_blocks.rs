@@ -1,0 +1,117 @@
+//! Blinded blocks: who publishes them, whom they pay, and what happens if their payloads do not come.
+
+use duty::chain::block_to_propose;
+use duty::{Content, Duty, DutyKind, FetchInfo, Input, Notice, Output, Publication, Reason, Signed, Value};
+use eth::{Address, Epoch, Fork, Slot};
+use qbft::Kind;
+use sim::world::beacon::value;
+use sim::world::chain::{FEE_RECIPIENT, block_root};
+use sim::world::fake::group_sign;
+use sim::world::lies::Lie;
+use sim::world::{Settings, World, leader, of_kind, proposing};
+
+use crate::homes::{fast_node, homes, running};
+use crate::node::{Node, Outputs, said};
+
+const DUTY: Duty = Duty::new(Slot(12), DutyKind::Proposer);
+
+/// A node whose beacon node has built a block, the blinded value of that block, and what peers sign of it.
+fn built() -> (Node, Value, Signed) {
+    let mut node = fast_node(Fork::Fulu, (12, 0));
+    let key = node.chain.proposer(DUTY.slot).expect("one proposes in every fourth slot").key;
+    let randao = Signed::Randao { epoch: Epoch(1) };
+    node.completed(of_kind(12, DutyKind::Randao), key, &randao);
+    let reveal = group_sign(&key, randao.signing_root(&node.spec));
+    let (proposal, whole_block) =
+        block_to_propose(node.chain.block(DUTY.slot, reveal, block_root(Slot(11), 0), FEE_RECIPIENT), true);
+    let signed = Signed::BlockRoot { slot: DUTY.slot, root: proposal.block_root() };
+    let blinded = value(Content::Proposer { key, proposal });
+    node.step(Input::Fetched {
+        duty: DUTY,
+        value: blinded.clone(),
+        info: FetchInfo { whole_block, ..FetchInfo::default() },
+    });
+    (node, blinded, signed)
+}
+
+/// For each block that is published, whether it is whole.
+fn published(outputs: &Outputs) -> Vec<bool> {
+    let block = |output: &Output| match output {
+        Output::Publish { what: Publication::Block(block), .. } => Some(!block.blinded()),
+        _ => None,
+    };
+    outputs.0.iter().filter_map(block).collect()
+}
+
+#[test]
+fn the_builder_publishes_its_whole_block_once_whoever_has_proposed_it() {
+    for is_decided_first in [true, false] {
+        let (mut node, blinded, signed) = built();
+        let key = node.chain.proposer(DUTY.slot).expect("it is ours").key;
+        let mut all = Outputs(Vec::new());
+        for decides in [is_decided_first, !is_decided_first] {
+            all.0.extend(
+                if decides { node.decided(DUTY, &blinded) } else { node.completed(DUTY, key, &signed) }.0,
+            );
+        }
+        assert_eq!(published(&all), [true], "decided first: {is_decided_first}");
+    }
+}
+
+#[test]
+fn signatures_of_a_bare_root_show_the_decision() {
+    let (mut node, blinded, signed) = built();
+    let key = node.chain.proposer(DUTY.slot).expect("it is ours").key;
+    node.hear(DUTY, said(Kind::Prepare, 1, 1, Some(blinded.hash)), &[]);
+    (1..3).for_each(|peer| _ = node.signed(peer, DUTY, key, signed.clone()));
+    assert_eq!(node.wake_through(node.time(12, 300)).permits().len(), 1);
+}
+
+/// What each running node has reported of the duty.
+fn reports(world: &World, duty: Duty) -> Vec<Option<Reason>> {
+    let running = world.nodes.iter().filter(|node| node.engine.is_some());
+    let report = |(_, notice): &(_, Notice)| match notice {
+        Notice::Over(report) if report.duty == duty => Some(report.missed),
+        _ => None,
+    };
+    running.flat_map(|node| node.notices.iter().filter_map(report)).collect()
+}
+
+#[test]
+fn only_the_builder_publishes_and_no_node_reports_a_missed_block() {
+    let mut world = running(homes(4), 0);
+    world.run_until_slot(4);
+    let publishers =
+        (0..4).filter(|node| world.nodes[*node].blocks.iter().any(|block| block.slot() == Slot(2)));
+    assert_eq!(publishers.collect::<Vec<_>>(), [leader(proposing(2), 1, 4)]);
+    assert_eq!(reports(&world, proposing(2)), [None; 4]);
+}
+
+#[test]
+fn a_builder_that_fails_after_its_proposal_is_given_as_the_reason() {
+    for (gloas_from, kind) in [(None, DutyKind::Proposer), (Some(0), DutyKind::Payload)] {
+        let (mut world, builder) =
+            (running(Settings { gloas_from, ..homes(4) }, 0), leader(proposing(2), 1, 4));
+        while !world.nodes[builder].votes.contains(&(proposing(2), Kind::PrePrepare)) {
+            world.run_until(world.now.plus_ms(10));
+        }
+        world.crash(builder);
+        world.run_until_slot(5);
+        assert_eq!(reports(&world, of_kind(2, kind)), [Some(Reason::LeaderDidNotPublish); 3], "{kind:?}");
+    }
+}
+
+#[test]
+fn a_blinded_block_with_another_fee_recipient_is_refused_also_where_builders_are_taken() {
+    for (takes_builders, gloas_from) in [(false, None), (true, None), (true, Some(0))] {
+        let (mut world, duty) =
+            (running(Settings { takes_builders, gloas_from, ..homes(4) }, 0), proposing(2));
+        let [first, second, third] = [1, 2, 3].map(|round| leader(duty, round, 4));
+        world.nodes[first].lie = Some(Lie::WrongFeeRecipient);
+        world.nodes[second].beacon.fee_recipient = Address([0xbb; 20]);
+        world.run_until_slot(3);
+        assert_eq!(world.refused(third, duty), [Reason::WrongFeeRecipient], "of the liar alone");
+        assert!(!world.nodes[second].votes.contains(&(duty, Kind::PrePrepare)));
+        assert_eq!((world.builder_of(duty.slot), world.is_on_chain(duty)), (Some(third), true));
+    }
+}

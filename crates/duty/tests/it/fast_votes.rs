@@ -1,0 +1,140 @@
+//! The first round without a leader, skipped rounds, and votes without their values.
+
+use duty::{Content, Duty, Input, Notice, PeerMessage, Reason, SkipCause, To, Value};
+use eth::Fork;
+use qbft::{Hash, Kind, PeerIndex, Round};
+use sim::world::beacon::{Beacon, value};
+use sim::world::{attesting, head_event};
+use slashing::Refusal;
+
+use crate::homes::{fast_node, homes, messages, running, tell};
+use crate::node::{ME, Node, Outputs, said};
+
+/// Its first round is led by peer 1.
+const SLOT: u64 = 10;
+
+/// A node that has prepared its own attestation data when that was due.
+fn prepared() -> (Node, Duty, Value) {
+    let (mut node, duty) = (fast_node(Fork::Fulu, (SLOT, 4_000)), attesting(SLOT));
+    let own = node.vote(SLOT, 0);
+    let fetched = node.fetched(duty, &own);
+    assert_eq!(node.carry_out(&fetched).said(duty), [(Kind::Prepare, Some(own.hash))]);
+    (node, duty, own)
+}
+
+fn skips(outputs: &Outputs) -> Vec<(To, u64)> {
+    let skip = |(to, message): (To, &PeerMessage)| match message {
+        PeerMessage::Skip { round, .. } => Some((to, round.number())),
+        _ => None,
+    };
+    messages(outputs).into_iter().filter_map(skip).collect()
+}
+
+#[test]
+fn nothing_is_permitted_before_the_decision() {
+    let (mut node, duty, own) = prepared();
+    let mut hear = |kind, peer| node.hear(duty, said(kind, peer, 1, Some(own.hash)), &[]).permits().len();
+    let votes = [(Kind::Prepare, 2), (Kind::Prepare, 3), (Kind::Commit, 2), (Kind::Commit, 3)];
+    assert_eq!(votes.map(|(kind, peer)| hear(kind, peer)), [0, 0, 0, 1]);
+}
+
+#[test]
+fn a_head_that_changes_in_the_first_round_causes_no_second_prepare() {
+    let (mut node, duty, _) = prepared();
+    let (newer, beacon) = (node.vote(SLOT, 1), Beacon { head: 1, ..Beacon::default() });
+    let mut all = node.step(head_event(node.chain.head(duty.slot, &beacon)));
+    all.0.extend(node.fetched(duty, &newer).0);
+    all.0.extend(node.proposed(duty, 1, &newer).0);
+    assert_eq!(all.consulted().len(), 1, "the leader's value is acceptable");
+    assert_eq!((all.said(duty), node.carry_out(&all).said(duty)), (vec![], vec![]));
+}
+
+#[test]
+fn prepares_whose_values_are_missing_show_that_no_quorum_is_possible() {
+    let (mut node, duty, _) = prepared();
+    let mut hear = |peer, byte| node.hear(duty, said(Kind::Prepare, peer, 1, Some(Hash([byte; 32]))), &[]);
+    assert_eq!(skips(&hear(1, 1)), []);
+    let split = hear(2, 2);
+    assert_eq!(skips(&split), [(To::All, 2)]);
+    assert!(split.has(&Notice::SkipAsked {
+        duty,
+        round: Round::FIRST,
+        leader: PeerIndex(1),
+        cause: SkipCause::ViewsDiffer
+    }));
+}
+
+#[test]
+fn a_node_that_asks_to_skip_goes_on_voting_and_repeats_that_on_a_new_connection() {
+    let (mut node, duty, own) = prepared();
+    assert_eq!(skips(&node.wake_through(node.time(SLOT, 4_340))), []);
+    assert_eq!(skips(&node.wake_through(node.time(SLOT, 4_350))), [(To::All, 2)]);
+    node.step(Input::Disconnected(PeerIndex(3)));
+    let connected = node.step(Input::Connected(PeerIndex(3)));
+    assert!(
+        matches!(messages(&connected)[0], (To::Peer(PeerIndex(3)), PeerMessage::Status(_))),
+        "{connected:?}"
+    );
+    assert_eq!(skips(&connected), [(To::Peer(PeerIndex(3)), 2)]);
+    node.hear(duty, said(Kind::Prepare, 1, 1, Some(own.hash)), &[]);
+    let quorum = node.hear(duty, said(Kind::Prepare, 2, 1, Some(own.hash)), &[]);
+    assert_eq!(quorum.said(duty), [(Kind::Commit, Some(own.hash))]);
+}
+
+#[test]
+fn one_peer_cannot_start_a_skip_and_two_can() {
+    let (mut node, duty, _) = prepared();
+    let skip = |round| PeerMessage::Skip { duty, round: Round::new(round).expect("not zero") };
+    assert!((2..100).chain([u64::MAX]).all(|round| tell(&mut node, 1, skip(round)).0.is_empty()));
+    let second = tell(&mut node, 2, skip(2));
+    assert_eq!((skips(&second), second.said(duty)), (vec![(To::All, 2)], vec![(Kind::RoundChange, None)]));
+}
+
+#[test]
+fn skipped_rounds_do_not_weaken_the_rules_for_values_before_two_seconds() {
+    let (mut node, duty, own) = prepared();
+    let Content::Attester(set) = &own.content else { panic!("attestations") };
+    let omitting =
+        value(Content::Attester(set.iter().take(1).map(|(key, datum)| (*key, datum.clone())).collect()));
+    // An honest peer has accepted the value.
+    node.hear(duty, said(Kind::Prepare, 2, 5, Some(omitting.hash)), &[]);
+    assert!(node.proposed(duty, 5, &omitting).consulted().is_empty());
+    node.wake_until(node.time(SLOT + 1, 0), |output| matches!(output, duty::Output::Consult { .. }));
+    assert_eq!(node.now, node.time(SLOT, 3_999 + 2_000), "attestations are due after 33.33 % of the slot");
+}
+
+#[test]
+fn the_leader_is_not_blamed_for_an_own_value_that_the_ledger_refuses() {
+    let (mut node, duty) = (fast_node(Fork::Fulu, (SLOT, 4_000)), attesting(SLOT));
+    let fetched = node.fetched(duty, &node.vote(SLOT, 0));
+    let (reason, refusal) = (Reason::LedgerUnavailable, Some(Refusal::LedgerClosed));
+    let refused = node.refuse(&fetched, &Refusal::LedgerClosed);
+    assert!(
+        refused.has(&Notice::ValueRefused { duty, round: Round::FIRST, leader: ME, reason, refusal }),
+        "{refused:?}"
+    );
+}
+
+#[test]
+fn a_decided_value_is_requested_from_one_voter_after_the_other() {
+    let (mut node, duty, _) = prepared();
+    let other = node.vote(SLOT, 1);
+    let asked = |outputs: &Outputs| -> Vec<To> {
+        let requests = messages(outputs)
+            .into_iter()
+            .filter(|(_, message)| matches!(message, PeerMessage::ValueRequest { .. }));
+        requests.map(|(to, _)| to).collect()
+    };
+    let commits = [3, 2, 1].map(|peer| node.hear(duty, said(Kind::Commit, peer, 1, Some(other.hash)), &[]));
+    assert_eq!(commits.each_ref().map(asked), [vec![], vec![], vec![To::Peer(PeerIndex(3))]]);
+    assert_eq!(asked(&node.wake_through(node.time(SLOT, 4_120))), [To::Peer(PeerIndex(2))]);
+    assert_eq!(tell(&mut node, 2, PeerMessage::Value { duty, value: other }).permits().len(), 1);
+}
+
+#[test]
+fn equal_views_decide_in_the_first_round_whichever_beacon_node_has_answered() {
+    let mut world = running(homes(4), 1);
+    (world.nodes[0].beacon.is_up, world.nodes[0].fallback) = (false, Some(Beacon::default()));
+    world.run_until_slot(3);
+    assert_eq!(world.decided_in(0, attesting(2)), Some(1));
+}

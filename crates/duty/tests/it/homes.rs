@@ -1,0 +1,77 @@
+//! Nodes of the fast protocol for tests: a cluster in several homes, and one engine whose peers are all ready.
+
+use duty::{ConsensusRules, Duty, Input, Notice, Output, PeerMessage, PeerStatus, Time, To};
+use eth::{Fork, Slot};
+use qbft::PeerIndex;
+use sim::world::{Settings, World};
+
+use crate::node::{Node, Outputs, settings, spec};
+
+/// The round trip between two homes.
+pub(crate) const ROUND_TRIP_MS: i64 = 80;
+
+/// A cluster with that round trip and uplinks of 25 Mbit/s. It proposes in every slot.
+pub(crate) fn homes(nodes: usize) -> Settings {
+    Settings {
+        nodes,
+        rules: ConsensusRules::FAST,
+        delay_ms: (ROUND_TRIP_MS / 2, ROUND_TRIP_MS / 2),
+        uplink_mbit: Some(25),
+        propose_every: 1,
+        sync_members: 0,
+        ..Settings::default()
+    }
+}
+
+/// A world in the middle of slot 1, when all round trips are measured. Its last so many nodes have just died.
+pub(crate) fn running(settings: Settings, dead: usize) -> World {
+    let mut world = World::new(settings);
+    world.run_until(world.at(1, 9_000));
+    (world.settings.nodes - dead..world.settings.nodes).for_each(|node| world.crash(node));
+    world
+}
+
+/// How many milliseconds into its slot the node has completed the duty's signature.
+pub(crate) fn completed_ms(world: &World, node: usize, duty: Duty) -> i64 {
+    let at = world.when(node, |notice| matches!(notice, Notice::Aggregated { duty: of, .. } if *of == duty));
+    ms_into(world, duty, at.unwrap_or_else(|| panic!("node {node} has not completed {duty}")))
+}
+
+pub(crate) fn ms_into(world: &World, duty: Duty, at: Time) -> i64 {
+    (at.0 - world.at(duty.slot.0, 0).0) / 1_000_000
+}
+
+/// An engine at that moment, which has just heard from its three peers.
+pub(crate) fn fast_node(fork: Fork, (slot, ms): (u64, i64)) -> Node {
+    let mut node = Node::started(&settings(), (slot - 1, 6_000), |config| {
+        (config.rules, config.spec) = (ConsensusRules::FAST, spec(fork));
+    });
+    (0..3).for_each(|epoch| _ = node.resolve(epoch));
+    node.at(slot, ms);
+    for peer in 1..4 {
+        node.step(Input::Connected(PeerIndex(peer)));
+        let echo = Some(node.now.plus_ms(-ROUND_TRIP_MS));
+        let status = PeerStatus {
+            votes_from: Some(Slot(0)),
+            failed: Vec::new(),
+            needs_full_blocks: false,
+            sent_at: node.now,
+            echo,
+        };
+        tell(&mut node, peer, PeerMessage::Status(status));
+    }
+    node
+}
+
+pub(crate) fn tell(node: &mut Node, peer: u8, message: PeerMessage) -> Outputs {
+    node.step(Input::Message { from: PeerIndex(peer), message })
+}
+
+/// The unsigned messages among the outputs.
+pub(crate) fn messages(outputs: &Outputs) -> Vec<(To, &PeerMessage)> {
+    let sent = outputs.0.iter().filter_map(|output| match output {
+        Output::SendMessage { to, message } => Some((*to, message)),
+        _ => None,
+    });
+    sent.collect()
+}

@@ -1,0 +1,38 @@
+//! Tells each peer something else of itself: that it is ready or not, that it is next door or far away, and that it has another head.
+
+use duty::{Duty, DutyKind, PeerMessage, PeerStatus, SyncHead, Time};
+use eth::{Root, Slot};
+
+use super::{Context, Delivery, Program};
+use crate::world::network::Packet;
+
+/// Falsifies its statuses and heads.
+#[derive(Debug)]
+pub(super) struct FalseStatus;
+
+impl Program for FalseStatus {
+    fn send(&mut self, context: &mut Context<'_>, to: usize, mut packet: Packet, out: &mut Vec<Delivery>) {
+        match &mut packet {
+            Packet::Message(PeerMessage::Status(status)) => falsify(context, status),
+            Packet::Message(PeerMessage::SyncHead { head, .. }) => {
+                let root = [head.root, Root([to as u8; 32])][context.random.below(2)];
+                *head = SyncHead {
+                    root,
+                    slot: [None, Some(Slot(0)), Some(Slot(u64::MAX))][context.random.below(3)],
+                };
+            }
+            _ => {}
+        }
+        out.push(Delivery { to, after_ms: 0, packet });
+    }
+}
+
+fn falsify(context: &mut Context<'_>, status: &mut PeerStatus) {
+    let slot = context.spec.slot_at_ns(context.now.0);
+    let times = [Time(i64::MIN), Time(0), context.now.plus_ms(5), Time(i64::MAX)];
+    status.echo = Some(times[context.random.below(4)]);
+    status.sent_at = times[context.random.below(4)];
+    status.votes_from = [None, Some(Slot(0)), Some(Slot(u64::MAX))][context.random.below(3)];
+    let kinds = [DutyKind::Attester, DutyKind::Proposer, DutyKind::Aggregator];
+    status.failed = kinds[context.random.below(4)..].iter().map(|kind| Duty::new(slot, *kind)).collect();
+}

@@ -1,0 +1,230 @@
+//! Paired worlds: one plan under the old rules and under the new. What completes under the old must complete under the new, but for the
+//! exceptions that docs/protocol/fast-protocol.md names.
+//!
+//! The two worlds send other messages at other times, so chance is kept out of the comparison in three ways. Faults begin and end between
+//! slots, and no message is lost at random. Heads, requests of clients and the delays of links are the same in both. And a duty counts as
+//! lost only if the remaining random choices do not matter: the old rules complete it with each of several streams, the new with none.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use duty::{ConsensusRules, Duty, DutyKind, Reason, Seat, Time};
+use qbft::Kind;
+
+use crate::byzantine::Liar;
+use crate::checker::Violation;
+use crate::faults::Fault;
+use crate::plan::{Plan, Planned, QUIET_SLOTS};
+use crate::world::fake::Random;
+use crate::world::{World, attesting, proposing};
+
+/// The slots with faults, whose duties are compared.
+const SLOTS: u64 = 12;
+
+/// The slots after them, in which attestations and aggregates may still complete.
+const LAST_SLOTS: u64 = 9;
+
+/// The random streams with which a difference must repeat.
+const STREAMS: u64 = 4;
+
+/// How a duty of a validator differs between the two worlds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Difference {
+    /// It completes under both rules.
+    None,
+    /// It completes only under the new rules.
+    Gained,
+    /// Whether it completes depends on the random stream.
+    Chance,
+    /// A quorum has prepared a value whose checkpoints f + 1 nodes refuse.
+    CheckpointsRefused,
+    /// The node that holds the payload of the block cannot publish it.
+    BuilderFailed,
+    /// A liar has led a round of the block.
+    LiarLed,
+    /// It completes only under the old rules, and no exception applies.
+    Lost,
+}
+
+/// The result of a pair of worlds.
+#[derive(Debug, Default)]
+pub struct Comparison {
+    /// How many duties differ in each way.
+    pub counts: BTreeMap<Difference, u64>,
+    /// The duties that are lost.
+    pub lost: BTreeSet<Duty>,
+}
+
+/// The plan of a seed under the new rules: 4 to 13 nodes, of which one to f lie all the time. The seed selects the kind of liar.
+pub fn plan(seed: u64) -> Plan {
+    let mut plan = Plan::new(seed, SLOTS + QUIET_SLOTS);
+    let mut random = Random::new(seed ^ 0x0a17_ed00);
+    let settings = &mut plan.settings;
+    (settings.nodes, settings.rules) = (settings.nodes.max(4), ConsensusRules::FAST);
+    (settings.most_liars, settings.is_observed, settings.split_keys) =
+        (qbft::faults(settings.nodes), true, None);
+    (settings.uplink_mbit, settings.propose_every) = (None, settings.propose_every.clamp(1, 2));
+    settings.gloas_from = settings.gloas_from.map(|_| 1);
+    let liars: Vec<Liar> = Liar::ALL.into_iter().chain(Liar::FAST).collect();
+    let liar = liars.get(seed as usize % (liars.len() + 1)).map(|liar| Fault::Corrupt(*liar));
+    let corruptions = (0..=random.below(settings.most_liars)).filter_map(|_| {
+        Some(Planned { number: 0, at: Time(0), node: random.below(settings.nodes), fault: liar? })
+    });
+    let mut faults: Vec<Planned> = corruptions.collect();
+    // One fault in a slot leaves duties to complete. More would leave nothing to compare.
+    let mut by_slot = BTreeMap::new();
+    for planned in &plan.faults {
+        let fault = match planned.fault {
+            Fault::CrashBetween(_) => Fault::Crash,
+            Fault::Network { delay_ms, .. } => Fault::Network { delay_ms, duplicated: 0, lost: 0 },
+            other => other,
+        };
+        let slot = planned.at.0 / 12_000_000_000 + 1;
+        by_slot.insert(slot, Planned { at: Time(0).plus_ms(slot * 12_000 - 500), fault, ..*planned });
+    }
+    faults.extend(
+        by_slot.into_values().filter(|planned| planned.at < Time(0).plus_ms(SLOTS as i64 * 12_000 - 500)),
+    );
+    faults.iter_mut().enumerate().for_each(|(number, planned)| planned.number = number);
+    plan.faults = faults;
+    plan
+}
+
+/// A world that has run to its end, and the nodes that could not publish in each slot.
+pub struct Finished {
+    /// The world.
+    pub world: World,
+    unable: BTreeSet<(u64, usize)>,
+}
+
+/// Runs the plan under these rules, with one of the random streams. Under the old rules a change of the release is a plain restart.
+///
+/// # Errors
+/// [`Violation`]: the broken invariant.
+pub fn run(plan: &Plan, rules: ConsensusRules, stream: u64, keep_lines: bool) -> Result<Finished, Violation> {
+    let mut settings = plan.settings.clone();
+    (settings.rules, settings.paired) = (rules, Some(stream));
+    let (mut world, mut unable) = (World::new(settings), BTreeSet::new());
+    if keep_lines {
+        world.log.keep_lines();
+    }
+    let mut faults = plan.faults.iter().peekable();
+    for slot in 0..SLOTS {
+        while let Some(Planned { at, node, fault, .. }) =
+            faults.next_if(|planned| planned.at <= world.at(slot, 0))
+        {
+            world.try_run_until(*at)?;
+            world.log.remark(world.now, &format!("node {node}: {fault:?}"));
+            match fault {
+                Fault::OtherRelease if rules == ConsensusRules::CHARON => {
+                    _ = world.inject_fault(Fault::Crash, *node) && world.inject_fault(Fault::Start, *node);
+                }
+                _ => _ = world.inject_fault(*fault, *node),
+            }
+        }
+        for ms in [0, 5_000] {
+            world.try_run_until(world.at(slot, ms))?;
+            unable.extend(
+                (0..world.nodes.len()).filter(|node| !world.can_publish(*node)).map(|node| (slot, node)),
+            );
+        }
+    }
+    world.try_run_until(world.at(SLOTS, -500))?;
+    world.end_faults(&[]);
+    world.try_run_until(world.at(SLOTS + LAST_SLOTS, 0))?;
+    Ok(Finished { world, unable })
+}
+
+/// Runs the plan under both rules, and compares what completes.
+///
+/// # Errors
+/// [`Violation`]: an invariant that breaks in one of the worlds.
+pub fn compare(plan: &Plan) -> Result<Comparison, Violation> {
+    let pair = |stream| {
+        Ok((
+            run(plan, ConsensusRules::CHARON, stream, false)?,
+            run(plan, ConsensusRules::FAST, stream, false)?,
+        ))
+    };
+    let (old, new) = pair(0)?;
+    let mut differences: BTreeMap<(Duty, Seat), Difference> = BTreeMap::new();
+    differences.extend(
+        new.published()
+            .filter(|(duty, seat)| !old.has_done(*duty, *seat))
+            .map(|one| (one, Difference::Gained)),
+    );
+    differences.extend(old.published().map(|(duty, seat)| ((duty, seat), new.explain(duty, seat))));
+    for stream in 1..STREAMS {
+        if !differences.values().any(|difference| *difference == Difference::Lost) {
+            break;
+        }
+        let (old, new) = pair(stream)?;
+        for ((duty, seat), difference) in differences.iter_mut().filter(|(_, one)| **one == Difference::Lost)
+        {
+            if !old.has_done(*duty, *seat) || new.has_done(*duty, *seat) {
+                *difference = Difference::Chance;
+            }
+        }
+    }
+    let mut comparison = Comparison::default();
+    for ((duty, _), difference) in differences {
+        *comparison.counts.entry(difference).or_default() += 1;
+        comparison.lost.extend((difference == Difference::Lost).then_some(duty));
+    }
+    Ok(comparison)
+}
+
+impl Finished {
+    fn published(&self) -> impl Iterator<Item = (Duty, Seat)> {
+        self.world.checks.all_published().filter(|(duty, _)| duty.slot.0 < SLOTS)
+    }
+
+    /// A validator attests once in an epoch, in whichever slot.
+    fn has_done(&self, duty: Duty, seat: Seat) -> bool {
+        let world = &self.world;
+        world.checks.is_published(duty, seat)
+            || world.is_on_chain(duty)
+            || world.has_voted_elsewhere(duty, seat)
+    }
+
+    /// What has become of a duty that the old rules have completed. A duty shares the exception of the one that it builds on.
+    fn explain(&self, duty: Duty, seat: Seat) -> Difference {
+        let slot = duty.slot.0;
+        match duty.kind {
+            _ if self.has_done(duty, seat) => Difference::None,
+            DutyKind::Attester | DutyKind::Aggregator
+                if self.is_locked_on_refused_checkpoints(attesting(slot)) =>
+            {
+                Difference::CheckpointsRefused
+            }
+            DutyKind::Proposer | DutyKind::Payload => match self.world.builder_of(duty.slot) {
+                Some(builder) if self.is_liar(builder) => Difference::LiarLed,
+                Some(builder) if self.unable.contains(&(slot, builder)) => Difference::BuilderFailed,
+                None if self.world.is_payload_held(duty.slot) || self.has_liar_proposed(proposing(slot)) => {
+                    Difference::LiarLed
+                }
+                _ => Difference::Lost,
+            },
+            _ => Difference::Lost,
+        }
+    }
+
+    fn is_liar(&self, node: usize) -> bool {
+        self.world.checks.liars.contains(&self.world.nodes[node].peer)
+    }
+
+    fn has_liar_proposed(&self, duty: Duty) -> bool {
+        let mut liars = (0..self.world.nodes.len()).filter(|node| self.is_liar(*node));
+        liars.any(|liar| self.world.nodes[liar].votes.contains(&(duty, Kind::PrePrepare)))
+    }
+
+    /// Whether a node has prepared a value, and too few nodes accept its checkpoints. Liars need not vote for it again.
+    fn is_locked_on_refused_checkpoints(&self, duty: Duty) -> bool {
+        let world = &self.world;
+        let refuses = |node: &usize| world.refused(*node, duty).contains(&Reason::CheckpointsDiffer);
+        let nodes = || 0..world.settings.nodes;
+        world.nodes.iter().any(|node| node.votes.contains(&(duty, Kind::Commit)))
+            && nodes().any(|node| refuses(&node))
+            && nodes().filter(|node| refuses(node) || self.is_liar(*node)).count()
+                > qbft::faults(world.settings.nodes)
+    }
+}

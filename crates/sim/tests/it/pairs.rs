@@ -1,0 +1,40 @@
+//! A few paired worlds. `cargo sim -- --paired --seeds N` runs many.
+
+use duty::Time;
+use sim::faults::Fault;
+use sim::paired::{self, Difference};
+use sim::plan::{Plan, Planned};
+use sim::world::lies::Lie;
+
+#[test]
+fn what_completes_under_the_old_rules_completes_under_the_new() {
+    for seed in 12..19 {
+        let comparison = paired::compare(&paired::plan(seed))
+            .unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+        assert!(
+            comparison.lost.is_empty() && comparison.counts.contains_key(&Difference::None),
+            "seed {seed}: {comparison:?}"
+        );
+    }
+}
+
+/// The differences in a cluster of four with one fault from the start.
+fn differences(fault: Fault) -> Vec<Difference> {
+    let mut plan = paired::plan(0);
+    let settings = sim::world::Settings { propose_every: 1, ..Default::default() };
+    plan = Plan { settings, faults: vec![Planned { number: 0, at: Time(0), node: 1, fault }], ..plan };
+    paired::compare(&plan).expect("all invariants hold").counts.into_keys().collect()
+}
+
+#[test]
+fn a_leader_that_keeps_its_payload_is_found_as_an_exception() {
+    assert_eq!(differences(Fault::Lie(Lie::TwoHeads)).last(), Some(&Difference::LiarLed));
+}
+
+#[test]
+fn sync_committee_messages_of_late_blocks_are_found_as_gains() {
+    assert_eq!(
+        differences(Fault::LateBlocks { first_ms: 3_500, spread_ms: 1_200 }),
+        [Difference::None, Difference::Gained]
+    );
+}
