@@ -53,10 +53,9 @@ impl Lagrange {
     pub(crate) fn interpolate<C: Curve>(&self, points: &[C::Affine]) -> C::Projective {
         match self {
             Lagrange::Small { weights, denominator: 1 } => sum::<C>(weights, points),
-            Lagrange::Small { weights, denominator } => C::multiply(
-                &sum::<C>(weights, points),
-                &Scalar::from_u64(denominator.unsigned_abs()).invert(),
-            ),
+            Lagrange::Small { weights, denominator } => {
+                C::divide(&sum::<C>(weights, points), denominator.unsigned_abs())
+            }
             Lagrange::Wide { weights } => wide_sum::<C>(weights, points),
         }
     }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use blst::{blst_p2, blst_p2_affine};
+use blst::{blst_p2, blst_p2_affine, blst_scalar};
 
 use crate::native::multiples::Multiples;
 use crate::native::points::{self, Curve, G2};
@@ -10,7 +10,7 @@ use crate::signature::DOMAIN_SEPARATION_TAG;
 use crate::{SecretKey, Signature};
 
 /// Keys from which on a table of the message's multiples pays.
-const MANY: usize = 32;
+const MANY: usize = 20;
 
 /// A message hashed to a point of G2 (RFC 9380), which is half the work of signing it: for one message and many keys,
 /// or for a signer that verifies its own signature.
@@ -30,13 +30,13 @@ impl HashedMessage {
         G2::to_affine(&points).into_iter().map(HashedMessage).collect()
     }
 
-    /// The signatures of many keys, in their order; each costs two thirds of what it does alone.
+    /// The signatures of many keys, in their order; each of a hundred costs a fifth of what it does alone.
     pub fn sign_with_all<'a>(&self, keys: impl ExactSizeIterator<Item = &'a SecretKey>) -> Vec<Signature> {
         if keys.len() < MANY {
             return sign_each(keys.map(|key| (key, self)));
         }
-        let multiples = Multiples::<G2>::new(&self.0);
-        to_signatures(&keys.map(|key| multiples.times((&key.0).into())).collect::<Vec<_>>())
+        let secrets: Vec<&blst_scalar> = keys.map(|key| (&key.0).into()).collect();
+        to_signatures(&Multiples::<G2>::new(&self.0).times_each(&secrets))
     }
 }
 

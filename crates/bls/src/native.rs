@@ -1,8 +1,9 @@
-//! The arithmetic blst offers only through its C interface: scalars here, points in [`points`].
+//! The arithmetic blst offers only through its C interface: scalars here, points in [`points`], their coordinates in [`field`].
 //!
 //! The one place of this crate with `unsafe`. Every function takes and returns plain values, so no caller can
 //! hand a bad pointer down; what blst asks of its arguments is said at each block.
 
+mod field;
 pub(crate) mod multiples;
 pub(crate) mod points;
 pub(crate) mod public_multiples;

@@ -5,11 +5,12 @@
 
 use std::sync::LazyLock;
 
-use blst::{blst_p1, blst_scalar};
-use subtle::ConstantTimeEq;
+use blst::{blst_fp2, blst_p1, blst_p2, blst_p2_affine, blst_scalar};
+use subtle::{Choice, ConstantTimeEq};
 use zeroize::Zeroizing;
 
-use super::points::{Curve, G1, generator};
+use super::field;
+use super::points::{Curve, G1, G2, generator};
 
 /// Bits of a digit.
 const WIDTH: usize = 5;
@@ -27,7 +28,7 @@ pub(crate) fn of_generator(secret: &blst_scalar) -> blst_p1 {
 pub(crate) struct Multiples<C: Curve>(Vec<C::Affine>);
 
 impl<C: Curve> Multiples<C> {
-    /// Costs as much as twenty multiplications.
+    /// Costs as much as a dozen multiplications.
     pub(crate) fn new(point: &C::Affine) -> Multiples<C> {
         let mut multiples = Vec::with_capacity(PLACES * LARGEST);
         let mut unit = *point;
@@ -51,6 +52,63 @@ impl<C: Curve> Multiples<C> {
             C::add(&sum, &choose::<C>(multiples, *digit))
         })
     }
+}
+
+impl Multiples<G2> {
+    /// The point times each secret, in two thirds of the time of [`times`](Multiples::times) for each. Takes the same time for all secrets.
+    ///
+    /// The sums stay affine, and the additions of one place share their inversion. The formula needs two points that are neither equal nor
+    /// opposite, and they never are: the digits below place i add up to less than 32ⁱ in amount, a digit that is not zero to at least that,
+    /// and both together to less than the group's order. Only the last place could exceed it, so it is added with the complete formula.
+    pub(crate) fn times_each(&self, secrets: &[&blst_scalar]) -> Vec<blst_p2> {
+        let digits = Zeroizing::new(secrets.iter().map(|secret| digits(&secret.b)).collect::<Vec<_>>());
+        let term = |place: usize, digit| choose::<G2>(&self.0[place * LARGEST..][..LARGEST], digit);
+        let mut sums = vec![blst_p2_affine::default(); secrets.len()];
+        let (mut terms, mut inverses) = (sums.clone(), vec![blst_fp2::default(); secrets.len()]);
+        // While all digits so far are zero, a sum is the identity.
+        let mut lower_digits = Zeroizing::new(vec![0_i8; secrets.len()]);
+        for place in 0..PLACES - 1 {
+            for (at, digits) in digits.iter().enumerate() {
+                terms[at] = term(place, digits[place]);
+                // No point of the subgroup has x = 0, as the identity has here. So only two identities would have no inverse.
+                let mut other = sums[at];
+                G2::assign_if(lower_digits[at].ct_eq(&0) & digits[place].ct_eq(&0), &mut other, &self.0[0]);
+                inverses[at] = field::subtract(&terms[at].x, &other.x);
+            }
+            field::invert_all(&mut inverses);
+            for (at, digits) in digits.iter().enumerate() {
+                let are_identities = [lower_digits[at].ct_eq(&0), digits[place].ct_eq(&0)];
+                sums[at] = add_affine([&sums[at], &terms[at]], &inverses[at], are_identities);
+                lower_digits[at] |= digits[place];
+            }
+        }
+        let finish = |(sum, digits): (_, &[i8; PLACES])| {
+            G2::add(&G2::add(&blst_p2::default(), sum), &term(PLACES - 1, digits[PLACES - 1]))
+        };
+        let products = sums.iter().zip(digits.iter()).map(finish).collect();
+        field::erase(
+            sums.iter_mut()
+                .chain(&mut terms)
+                .flat_map(|point| [&mut point.x, &mut point.y])
+                .chain(&mut inverses),
+        );
+        products
+    }
+}
+
+/// The sum of two points with different x, given one over the second x minus the first. Either may be the identity.
+fn add_affine(
+    [left, right]: [&blst_p2_affine; 2],
+    inverse: &blst_fp2,
+    are_identities: [Choice; 2],
+) -> blst_p2_affine {
+    let slope = field::multiply(&field::subtract(&right.y, &left.y), inverse);
+    let x = field::subtract(&field::subtract(&field::square(&slope), &left.x), &right.x);
+    let y = field::subtract(&field::multiply(&slope, &field::subtract(&left.x, &x)), &left.y);
+    let mut sum = blst_p2_affine { x, y };
+    G2::assign_if(are_identities[0], &mut sum, right);
+    G2::assign_if(are_identities[1], &mut sum, left);
+    sum
 }
 
 /// The digits of a little-endian number, the lowest first.
@@ -82,7 +140,6 @@ fn choose<C: Curve>(multiples: &[C::Affine], digit: i8) -> C::Affine {
 mod tests {
     use super::*;
     use crate::HashedMessage;
-    use crate::native::points::G2;
     use crate::native::{Scalar, reduce_little_endian};
 
     /// Zero, the ends of a digit's range, carries through all places, and the largest secret.
@@ -109,6 +166,24 @@ mod tests {
     fn a_sum_of_multiples_is_the_product() {
         agrees::<G1>(&generator());
         agrees::<G2>(&HashedMessage::new(b"message").0);
+    }
+
+    #[test]
+    fn many_secrets_at_once_give_what_each_gives_alone() {
+        let multiples = Multiples::<G2>::new(&HashedMessage::new(b"message").0);
+        // Powers of two have zeros in all places below or above one, and the ends of the group's order have the largest sums.
+        let powers =
+            std::iter::successors(Some(Scalar::from_u64(1)), |power| Some(power.add(power))).take(260);
+        let around = powers.flat_map(|power| {
+            [Scalar::from_u64(0).subtract(&power), power.subtract(&Scalar::from_u64(1)), power]
+        });
+        let secrets: Vec<blst_scalar> =
+            secrets().into_iter().chain(around).map(|secret| secret.to_blst()).collect();
+        let secrets: Vec<&blst_scalar> = secrets.iter().collect();
+        for count in [0, 1, 2, secrets.len()] {
+            let alone: Vec<blst_p2> = secrets[..count].iter().map(|secret| multiples.times(secret)).collect();
+            assert_eq!(multiples.times_each(&secrets[..count]), alone);
+        }
     }
 
     #[test]

@@ -1,17 +1,22 @@
 //! Points of the two groups: what adding many of them with small factors needs, and hashing to a point.
 
+use std::sync::LazyLock;
+
 use blst::{
-    MultiPoint, blst_fp, blst_fp_cneg, blst_fp2_cneg, blst_hash_to_g2, blst_p1, blst_p1_add_or_double_affine,
-    blst_p1_affine, blst_p1_affine_generator, blst_p1_double, blst_p1_in_g1, blst_p1_is_inf, blst_p1_mult,
-    blst_p2, blst_p2_add_or_double, blst_p2_add_or_double_affine, blst_p2_affine, blst_p2_double,
-    blst_p2_in_g2, blst_p2_is_inf, blst_p2_mult, p1_affines, p2_affines,
+    MultiPoint, blst_fp, blst_fp_cneg, blst_fp2, blst_fp2_cneg, blst_hash_to_g2, blst_p1,
+    blst_p1_add_or_double_affine, blst_p1_affine, blst_p1_affine_generator, blst_p1_double, blst_p1_in_g1,
+    blst_p1_is_inf, blst_p1_mult, blst_p2, blst_p2_add_or_double, blst_p2_add_or_double_affine,
+    blst_p2_affine, blst_p2_double, blst_p2_in_g2, blst_p2_is_inf, blst_p2_mult, p1_affines, p2_affines,
 };
 use subtle::{Choice, ConditionallySelectable};
 
-use super::Scalar;
+use super::{Scalar, field};
 
 /// Bits of a scalar modulo r.
 pub(crate) const SCALAR_BITS: usize = 255;
+
+/// The amount of the parameter that the curve is made from. The order of its subgroup is `z⁴ − z² + 1`.
+pub(super) const Z: u64 = 0xd201_0000_0001_0000;
 
 /// A group of the curve. The default projective point is the identity.
 pub(crate) trait Curve {
@@ -39,6 +44,11 @@ pub(crate) trait Curve {
 
     fn negate(point: &Self::Affine) -> Self::Affine {
         Self::negate_if(true, point)
+    }
+
+    /// Right for points of the subgroup; for others it gives some point of the curve.
+    fn divide(point: &Self::Projective, divisor: u64) -> Self::Projective {
+        Self::multiply(point, &Scalar::from_u64(divisor).invert())
     }
 }
 
@@ -163,6 +173,35 @@ impl Curve for G2 {
         // SAFETY: reads one point.
         unsafe { blst_p2_in_g2(point) }
     }
+
+    fn divide(point: &blst_p2, divisor: u64) -> blst_p2 {
+        if divisor == 3 { third(point) } else { G2::multiply(point, &Scalar::from_u64(divisor).invert()) }
+    }
+}
+
+/// A third of a point of the subgroup, for half the time of a multiplication. It is the only division in a cluster of four.
+///
+/// The curve's parameter is x = −z, and ψ multiplies by it. The group's order is (x − 1)·(x³ + x²) + 1, so one over z + 1 is x³ + x².
+/// And z + 1 is a multiple of 3.
+fn third(point: &blst_p2) -> blst_p2 {
+    const FACTOR: u64 = (Z + 1) / 3;
+    let mut multiple = blst_p2::default();
+    // SAFETY: reads one point and eight bytes of scalar, of which 63 bits count; writes one point.
+    unsafe { blst_p2_mult(&mut multiple, point, FACTOR.to_le_bytes().as_ptr(), FACTOR.ilog2() as usize + 1) };
+    psi(&psi(&sum(&psi(&multiple), &multiple)))
+}
+
+/// The endomorphism ψ (Galbraith and Scott, 2008): the conjugates of the coordinates, each times a constant.
+fn psi(point: &blst_p2) -> blst_p2 {
+    static CONSTANTS: LazyLock<[blst_fp2; 2]> = LazyLock::new(|| {
+        let any = hash_to_g2(b"any point", b"psi");
+        let points = G2::to_affine(&[any, G2::multiply(&any, &Scalar::from_u64(Z))]);
+        let (point, image) = (points[0], G2::negate(&points[1]));
+        [(image.x, point.x), (image.y, point.y)]
+            .map(|(to, from)| field::multiply(&to, &field::invert(&field::conjugate(&from))))
+    });
+    let [x, y, z] = [&point.x, &point.y, &point.z].map(field::conjugate);
+    blst_p2 { x: field::multiply(&x, &CONSTANTS[0]), y: field::multiply(&y, &CONSTANTS[1]), z }
 }
 
 fn assign_fp_if(choice: Choice, to: &mut blst_fp, value: &blst_fp) {
@@ -200,4 +239,19 @@ pub(crate) fn hash_to_g2(message: &[u8], tag: &[u8]) -> blst_p2 {
         );
     }
     point
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_quotient_times_its_divisor_is_the_point() {
+        let points = (0..20).map(|number| hash_to_g2(&[number], b"test")).chain([blst_p2::default()]);
+        for point in points {
+            for divisor in [1, 2, 3, 9] {
+                assert_eq!(G2::multiply(&G2::divide(&point, divisor), &Scalar::from_u64(divisor)), point);
+            }
+        }
+    }
 }

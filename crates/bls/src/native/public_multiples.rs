@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use blst::{blst_fp, blst_fp_inverse, blst_fp_mul, blst_p1, blst_p1_affine, blst_scalar};
 
 use super::Scalar;
-use super::points::{Curve, G1, generator};
+use super::points::{Curve, G1, Z, generator};
 
 /// Bits of a factor, and a carry.
 const PLACES: usize = 129;
@@ -45,9 +45,6 @@ pub(crate) struct LongSum {
     pub(crate) factor: Scalar,
     pub(crate) of_generator: Scalar,
 }
-
-/// The amount of the parameter that the curve is made from. The order of its subgroup is `z⁴ − z² + 1`.
-const Z: u64 = 0xd201_0000_0001_0000;
 
 impl LongSum {
     /// The values of many sums; that of the identity is the default.
