@@ -1,9 +1,12 @@
 //! The cluster's public keys, which verify and combine signatures for the engine and for commands.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
-use bls::{Claim, GroupPublicKey, Item, PartialSignature, PublicKey, ShareIndex, SharePublicKey};
+use bls::{
+    Claim, GroupPublicKey, HashedMessage, Item, PartialSignature, PublicKey, ShareIndex, SharePublicKey,
+    Signature,
+};
 use cluster::{GroupKey, Lock, ShareKey};
 use duty::{Combination, Combine, Verify};
 use eth::{Root, SignatureBytes};
@@ -13,14 +16,18 @@ use parking_lot::Mutex;
 /// any other.
 const MOST_OWN: usize = 16_384;
 
+/// The most signatures that are kept decoded, in 2 MiB. One that peers have made needless is never taken out. A signature that is
+/// forgotten is just decoded again.
+const MOST_DECODED: usize = 4_096;
+
 /// The public keys of the cluster, parsed once.
 #[derive(Debug)]
 pub struct KeyTable {
     threshold: u8,
     validators: BTreeMap<GroupKey, StoredKeys>,
-    /// For each validator, the share's signature that was verified last, decoded. It is combined next, and decoding
-    /// is most of the work.
-    verified: Mutex<BTreeMap<GroupKey, Decoded>>,
+    /// This node's partial signatures that were made or verified here. They are combined next, and decoding is much of that work. An entry
+    /// says what its bytes stand for and vouches for nothing.
+    decoded: Mutex<BTreeMap<SignatureBytes, Decoded>>,
     /// What this process has just signed, with key shares that were compared with the lock.
     own: Mutex<BTreeSet<OwnSignature>>,
 }
@@ -36,8 +43,13 @@ struct StoredKeys {
     decoded: OnceLock<Option<ValidatorKeys>>,
 }
 
-/// A signature as received, and decoded.
-type Decoded = (SignatureBytes, PartialSignature);
+/// What is known of a signature's bytes.
+#[derive(Debug)]
+pub(crate) struct Decoded {
+    pub(crate) signature: Signature,
+    /// The root that was signed and its point, if the signature was made here. Hashing takes as long as signing.
+    pub(crate) message: Option<Arc<(Root, HashedMessage)>>,
+}
 
 /// The public keys of one validator.
 #[derive(Debug)]
@@ -58,7 +70,7 @@ impl KeyTable {
     pub fn new(threshold: u8, validators: BTreeMap<GroupKey, ValidatorKeys>) -> KeyTable {
         let known = |keys| StoredKeys { shares: Vec::new(), decoded: OnceLock::from(Some(keys)) };
         let validators = validators.into_iter().map(|(group, keys)| (group, known(keys))).collect();
-        KeyTable { threshold, validators, verified: Mutex::default(), own: Mutex::default() }
+        KeyTable { threshold, validators, decoded: Mutex::default(), own: Mutex::default() }
     }
 
     /// A table for a lock that an earlier start verified, byte for byte.
@@ -72,7 +84,7 @@ impl KeyTable {
         KeyTable {
             threshold,
             validators: validators.collect(),
-            verified: Mutex::default(),
+            decoded: Mutex::default(),
             own: Mutex::default(),
         }
     }
@@ -107,6 +119,17 @@ impl KeyTable {
         }
     }
 
+    /// Keeps decoded signatures until they are combined.
+    pub(crate) fn keep(&self, signatures: impl IntoIterator<Item = (SignatureBytes, Decoded)>) {
+        let mut decoded = self.decoded.lock();
+        for (bytes, signature) in signatures {
+            if decoded.len() >= MOST_DECODED {
+                decoded.clear();
+            }
+            decoded.insert(bytes, signature);
+        }
+    }
+
     /// Verifies signatures. Returns for each item whether it is valid.
     pub fn verify(&self, items: &[Verify]) -> Vec<bool> {
         let are_own: Vec<bool> = {
@@ -127,12 +150,9 @@ impl KeyTable {
         let claims: Vec<Option<Claim<'_>>> = items.iter().map(|item| self.claim(item)).collect();
         let known: Vec<Claim<'_>> = claims.iter().flatten().copied().collect();
         let mut verdicts = bls::verify_batch(&known, batch_seed()).into_iter();
-        let mut verified = self.verified.lock();
         let is_good = |(item, claim): (&&Verify, &Option<Claim<'_>>)| {
             let Some(signature) = claim.and_then(|_| verdicts.next()?) else { return false };
-            if let Some(share) = item.share {
-                verified.insert(item.key, (item.signature, PartialSignature::new(share, signature)));
-            }
+            self.keep(item.share.map(|_| (item.signature, Decoded { signature, message: None })));
             true
         };
         items.iter().zip(&claims).map(is_good).collect()
@@ -150,13 +170,7 @@ impl KeyTable {
 
     /// Combines partial signatures and verifies the results. Names the shares whose signatures are wrong.
     pub fn combine(&self, items: &[Combine]) -> Vec<Combination> {
-        // Copied, so that other threads need not wait while these are decoded.
-        let verified: Vec<Option<Decoded>> = {
-            let verified = self.verified.lock();
-            items.iter().map(|item| verified.get(&item.key).copied()).collect()
-        };
-        let parse = |(item, verified)| self.parse_partials(item, verified);
-        let parsed: Vec<Parsed<'_>> = items.iter().zip(verified).map(parse).collect();
+        let parsed: Vec<Parsed<'_>> = items.iter().map(|item| self.parse_partials(item)).collect();
         let known: Vec<Item<'_>> = items
             .iter()
             .zip(&parsed)
@@ -166,7 +180,7 @@ impl KeyTable {
                     key: &keys.group,
                     shares: &keys.shares,
                     root: item.signing_root.0,
-                    hashed: None,
+                    hashed: parsed.message.as_deref().map(|(_, hashed)| hashed),
                     partials: &parsed.partials,
                 })
             })
@@ -184,18 +198,21 @@ impl KeyTable {
         parsed.iter().map(finish).collect()
     }
 
-    fn parse_partials(&self, item: &Combine, known: Option<Decoded>) -> Parsed<'_> {
+    fn parse_partials(&self, item: &Combine) -> Parsed<'_> {
         let keys = self.keys(&item.key);
-        let (mut partials, mut malformed) = (Vec::new(), Vec::new());
-        for (share, signature) in &item.partials {
-            let is_it = |(bytes, partial): &Decoded| bytes == signature && partial.share() == *share;
-            let decode = || PartialSignature::from_bytes(*share, signature.as_bytes());
-            match known.filter(is_it).map_or_else(decode, |(_, partial)| Ok(partial)) {
+        let (mut partials, mut malformed, mut message) = (Vec::new(), Vec::new(), None);
+        for (share, bytes) in &item.partials {
+            let known = self.decoded.lock().remove(bytes);
+            let partial = known.as_ref().map(|known| PartialSignature::new(*share, known.signature));
+            // The result is verified for the item's root, whatever this signature was made for.
+            message = message
+                .or(known.and_then(|known| known.message).filter(|message| message.0 == item.signing_root));
+            match partial.map_or_else(|| PartialSignature::from_bytes(*share, bytes.as_bytes()), Ok) {
                 Ok(partial) => partials.push(partial),
                 Err(_) => malformed.push(*share),
             }
         }
-        Parsed { keys, partials, malformed }
+        Parsed { keys, partials, malformed, message }
     }
 }
 
@@ -209,6 +226,8 @@ struct Parsed<'a> {
     keys: Option<&'a ValidatorKeys>,
     partials: Vec<PartialSignature>,
     malformed: Vec<ShareIndex>,
+    /// The item's root and its point, if that is at hand.
+    message: Option<Arc<(Root, HashedMessage)>>,
 }
 
 /// Fresh randomness for one batch. If a sender could predict the coefficients, it could make wrong signatures cancel

@@ -4,14 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use bls::{HashedMessage, SecretKey};
+use bls::{HashedMessage, SecretKey, ShareIndex};
 use cluster::{GroupKey, ShareKey};
-use eth::{PublicKeyBytes, SignatureBytes};
+use eth::{PublicKeyBytes, Root, SignatureBytes};
 use futures::future::BoxFuture;
 use parking_lot::RwLock;
 
-use crate::order::OrderedMessage;
-use crate::{Error, Signer, SignerError, SigningOrder};
+use crate::key_table::Decoded;
+use crate::{Error, KeyTable, Signer, SignerError, SigningOrder};
+
+/// The result for each message of an order.
+type Signatures = Vec<Result<SignatureBytes, SignerError>>;
 
 /// The key shares of one node, by the validator they belong to. They may be added while others sign already.
 pub struct Keyring {
@@ -128,19 +131,52 @@ impl Keyring {
         self.validators.by_share.values().filter(|key| secrets.get(key).is_none()).copied().collect()
     }
 
-    /// Signs on this thread. Messages that follow each other and are the same are hashed once.
-    fn sign_here(&self, order: &SigningOrder) -> Vec<Result<SignatureBytes, SignerError>> {
-        let secrets = self.secrets.read();
-        let mut results = Vec::with_capacity(order.messages().len());
-        for same in order.messages().chunk_by(|one, other| one.signing_root == other.signing_root) {
-            let keys: Vec<&SecretKey> = same.iter().filter_map(|message| secrets.get(&message.key)).collect();
-            let signatures =
-                HashedMessage::new(same[0].signing_root.as_bytes()).sign_with_all(keys.into_iter());
-            let mut signatures = signatures.iter().map(|signature| SignatureBytes(signature.to_bytes()));
-            results.extend(same.iter().map(|OrderedMessage { key, .. }| {
-                let signature = secrets.get(key).and_then(|_| signatures.next());
-                signature.ok_or(SignerError::NoShare { key: *key })
-            }));
+    /// Signs as the [`Signer`] does, and has the table [`trust`](KeyTable::trust) the signatures. The table then neither decodes them nor
+    /// hashes their messages again. `share` is the number of this keyring's shares.
+    pub async fn sign_trusted(
+        self: Arc<Self>,
+        order: SigningOrder,
+        keys: Arc<KeyTable>,
+        share: ShareIndex,
+    ) -> Signatures {
+        let sign = move || {
+            self.sign_here(&order, |key, root, bytes, decoded| {
+                keys.trust([(key, share, root, bytes)]);
+                keys.keep([(bytes, decoded)]);
+            })
+        };
+        tokio::task::spawn_blocking(sign).await.expect("signing does not panic")
+    }
+
+    /// Signs on this thread, and passes each signature to `made`. Equal messages are signed together wherever they stand in the order,
+    /// which takes a small part of the time: the selection proofs of a whole sync committee have only four different roots.
+    fn sign_here(
+        &self,
+        order: &SigningOrder,
+        made: impl Fn(GroupKey, Root, SignatureBytes, Decoded),
+    ) -> Signatures {
+        let (secrets, messages) = (self.secrets.read(), order.messages());
+        let mut results: Signatures =
+            messages.iter().map(|message| Err(SignerError::NoShare { key: message.key })).collect();
+        let mut by_root: BTreeMap<Root, Vec<(usize, &SecretKey)>> = BTreeMap::new();
+        for (place, message) in messages.iter().enumerate() {
+            if let Some(secret) = secrets.get(&message.key) {
+                by_root.entry(message.signing_root).or_default().push((place, secret));
+            }
+        }
+        for (root, signers) in by_root {
+            let message = Arc::new((root, HashedMessage::new(root.as_bytes())));
+            let signatures = message.1.sign_with_all(signers.iter().map(|(_, secret)| *secret));
+            for ((place, _), signature) in signers.into_iter().zip(signatures) {
+                let bytes = SignatureBytes(signature.to_bytes());
+                made(
+                    messages[place].key,
+                    root,
+                    bytes,
+                    Decoded { signature, message: Some(Arc::clone(&message)) },
+                );
+                results[place] = Ok(bytes);
+            }
         }
         results
     }
@@ -155,10 +191,10 @@ impl Signer for Arc<Keyring> {
         self.secrets.read().positions.keys().copied().collect()
     }
 
-    fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Vec<Result<SignatureBytes, SignerError>>> {
+    fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Signatures> {
         let keyring = Arc::clone(self);
         Box::pin(async move {
-            let signed = tokio::task::spawn_blocking(move || keyring.sign_here(&order));
+            let signed = tokio::task::spawn_blocking(move || keyring.sign_here(&order, |_, _, _, _| {}));
             signed.await.expect("signing does not panic")
         })
     }

@@ -30,16 +30,7 @@ impl Signer for TrustedKeyring {
     }
 
     fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Vec<Result<SignatureBytes, SignerError>>> {
-        let ordered: Vec<_> =
-            order.messages().iter().map(|message| (message.key, message.signing_root)).collect();
-        Box::pin(async move {
-            let signatures = self.keyring.sign(order).await;
-            let made = ordered.into_iter().zip(&signatures);
-            self.keys.trust(
-                made.filter_map(|((key, root), made)| Some((key, self.share, root, *made.as_ref().ok()?))),
-            );
-            signatures
-        })
+        Box::pin(Arc::clone(&self.keyring).sign_trusted(order, Arc::clone(&self.keys), self.share))
     }
 }
 

@@ -1,12 +1,15 @@
 //! The BLS worker: which signatures are valid, and which shares are at fault.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bls::{GroupPublicKey, SecretKey, ShareIndex, SharePublicKey};
-use cluster::GroupKey;
+use cluster::{GroupKey, ShareKey};
 use duty::{Combine, Verify};
 use eth::{PublicKeyBytes, Root, SignatureBytes};
-use signer::{KeyTable, ValidatorKeys};
+use signer::{KeyTable, Keyring, SigningOrder, ValidatorKeys};
+
+use crate::keyring::{reveal, soon, spec};
 
 const ROOT: Root = Root([5; 32]);
 const STRANGER: GroupKey = GroupKey(PublicKeyBytes([9; 48]));
@@ -159,4 +162,25 @@ fn a_signature_made_here_is_not_verified_and_vouches_for_no_other() {
         .table
         .trust((0..16_384).map(|number| (STRANGER, cluster.shares[0].0, root(number), made.signature)));
     assert_eq!(cluster.table.verify(&[made]), [false]);
+}
+
+/// The table keeps the point of the message that was signed here. All three shares sign that message, so only the root tells them apart.
+#[tokio::test]
+async fn signatures_of_a_message_signed_here_combine_for_its_root_and_for_no_other() {
+    let Cluster { key, secret, shares, table } = cluster();
+    let (table, (own, own_secret)) = (Arc::new(table), shares[0].clone());
+    let keyring =
+        Arc::new(Keyring::new(&[(key, ShareKey(PublicKeyBytes(own_secret.public_key().to_bytes())))]));
+    keyring.add(own_secret).expect("its share");
+    let root = reveal(1).signing_root(&spec());
+    for signing_root in [root, ROOT] {
+        let order = SigningOrder::unslashable([(key, reveal(1))], &spec(), soon()).expect("harmless");
+        let made = Arc::clone(&keyring).sign_trusted(order, Arc::clone(&table), own).await;
+        // Shares 1, 2 and 4 need a division.
+        let peers = [1, 3].map(|peer| (shares[peer].0, sign(&shares[peer].1, root)));
+        let partials = vec![(own, *made[0].as_ref().expect("signed")), peers[0], peers[1]];
+        let outcome = table.combine(&[Combine { key, signing_root, partials }]).remove(0);
+        let expected = if signing_root == root { (Some(sign(&secret, root)), 0) } else { (None, 3) };
+        assert_eq!((outcome.signature, outcome.culprits.len()), expected);
+    }
 }

@@ -31,7 +31,7 @@ fn lock(validators: u8) -> Vec<(GroupKey, ShareKey)> {
     (1..=validators).map(pair).collect()
 }
 
-fn spec() -> Spec {
+pub(crate) fn spec() -> Spec {
     let genesis = Genesis {
         genesis_time: 0,
         genesis_validators_root: NETWORK,
@@ -40,7 +40,7 @@ fn spec() -> Spec {
     Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu)
 }
 
-fn soon() -> Instant {
+pub(crate) fn soon() -> Instant {
     Instant::now() + Duration::from_secs(60)
 }
 
@@ -50,7 +50,7 @@ fn vote(target: u64) -> Message {
     Message::Duty(Signed::Attestation { data, validator: None, committee: CommitteeIndex(0) })
 }
 
-fn reveal(epoch: u64) -> Message {
+pub(crate) fn reveal(epoch: u64) -> Message {
     Message::Duty(Signed::Randao { epoch: Epoch(epoch) })
 }
 
@@ -89,6 +89,28 @@ async fn a_permit_is_signed_by_the_shares_it_names() {
         assert!(is_by(signature.as_ref().expect("the share is there"), share, root));
     }
     assert_eq!(signed[2], Err(SignerError::NoShare { key: lock[2].0 }));
+}
+
+/// Enough of each message that a table of its multiples is used.
+#[tokio::test]
+async fn equal_messages_that_do_not_follow_each_other_keep_their_places() {
+    let lock = lock(40);
+    let keyring = Arc::new(Keyring::new(&lock));
+    (2..=40).for_each(|number| _ = keyring.add(secret(number)).expect("of this lock"));
+    let wanted = || (1..=40).flat_map(|number: u8| [(number, 7), (number, 3)]);
+    let key = |number: u8| lock[usize::from(number) - 1].0;
+    let order = SigningOrder::unslashable(
+        wanted().map(|(number, epoch)| (key(number), reveal(epoch))),
+        &spec(),
+        soon(),
+    );
+    let expected = wanted().map(|(number, epoch)| match number {
+        1 => Err(SignerError::NoShare { key: key(1) }),
+        _ => {
+            Ok(SignatureBytes(secret(number).sign(reveal(epoch).signing_root(&spec()).as_bytes()).to_bytes()))
+        }
+    });
+    assert_eq!(keyring.sign(order.expect("harmless")).await, expected.collect::<Vec<_>>());
 }
 
 #[test]
