@@ -80,11 +80,8 @@ impl Outgoing {
         (!is_slow).then(|| self.encoded(dialect))
     }
 
-    /// The frame, however long it takes. `None` if the message does not exist in the dialect, or the runtime is shutting down.
+    /// The frame, however long it takes. The message must exist in the dialect. `None` if the runtime is shutting down.
     pub(crate) async fn frame(&self, dialect: Dialect) -> Option<Frame> {
-        if !self.exists_in(dialect) {
-            return None;
-        }
         if let Some(frame) = self.quick_frame(dialect) {
             return Some(frame);
         }

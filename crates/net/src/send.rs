@@ -42,8 +42,13 @@ pub(crate) enum SendError {
 
 impl SendError {
     /// Whether to retry on the same connection. An unconfirmed message has probably arrived.
-    fn is_worth_a_retry(&self) -> bool {
-        !matches!(self, SendError::Open(OpenError::Unsupported) | SendError::Unconfirmed)
+    fn is_worth_a_retry(&self, dialect: Dialect) -> bool {
+        match self {
+            // The stream was reset, or an old program has taken the peer's place so quickly that no new session began.
+            SendError::Open(OpenError::Unsupported) => dialect == Dialect::Fast,
+            SendError::Unconfirmed => false,
+            _ => true,
+        }
     }
 
     /// The reason in the metrics.
@@ -159,17 +164,18 @@ impl PeerSender {
         }
     }
 
-    /// Offers a stream for many messages. The peer's answer shows its dialect.
-    async fn offer_shared(&self) -> Result<Accepted, OpenError> {
+    /// Offers a stream for many messages. The peer's answer shows its dialect. `None` if it wants a stream for each message.
+    async fn offer_shared(&self) -> Result<Option<Accepted>, OpenError> {
         let mut protocols: Vec<_> = self.class.shared_protocols().collect();
         if protocols.is_empty() {
-            return Err(OpenError::Unsupported);
+            return Ok(None);
         }
-        // The peer's answer is awaited for every protocol on offer but the last.
+        // The last protocol on offer counts as taken once the peer has refused the others. So an old peer causes no error here, and even
+        // `Unsupported` means only that the stream ended during the negotiation.
         protocols.push(self.class.protocol());
         let (protocol, stream) = self.control.open(self.id, protocols).await?;
-        let dialect = Dialect::of_shared(&protocol).ok_or(OpenError::Unsupported)?;
-        Ok((dialect, stream, self.metrics.stream(&self.name, self.class, "outbound")))
+        let counted = || self.metrics.stream(&self.name, self.class, "outbound");
+        Ok(Dialect::of_shared(&protocol).map(|dialect| (dialect, stream, counted())))
     }
 
     /// A place in the order of large messages. The fast dialect has no such order: its votes do not carry the proposal again, and a
@@ -206,19 +212,15 @@ impl PeerSender {
             if has_ended() {
                 return self.send_again([message]);
             }
-            // An old program can take the peer's place so quickly that no new session begins.
-            let is_old_now =
-                dialect == Dialect::Fast && matches!(error, SendError::Open(OpenError::Unsupported));
-            if attempt == ATTEMPTS
-                || Instant::now() >= message.expires
-                || !(is_old_now || error.is_worth_a_retry())
-            {
+            if attempt == ATTEMPTS || Instant::now() >= message.expires || !error.is_worth_a_retry(dialect) {
                 return self.metrics.count_lost(&self.name, self.class, error.reason(), 1);
             }
-            match is_old_now {
-                true => dialect = Dialect::Charon,
-                false => tokio::time::sleep(RETRY_PAUSE).await,
+            if matches!(error, SendError::Open(OpenError::Unsupported))
+                && message.outgoing.exists_in(Dialect::Charon)
+            {
+                dialect = Dialect::Charon;
             }
+            tokio::time::sleep(RETRY_PAUSE).await;
             // An unwritten message keeps its ticket. One that was written without success needs a new one.
             ticket = ticket.or_else(|| self.ticket(&message, dialect));
         }

@@ -73,14 +73,14 @@ impl SharedStream {
     }
 
     /// Takes the result of an offer. Returns the messages that may not have arrived before.
-    pub(crate) fn offered(&mut self, result: Result<Accepted, OpenError>) -> Vec<QueuedMessage> {
+    pub(crate) fn offered(&mut self, result: Result<Option<Accepted>, OpenError>) -> Vec<QueuedMessage> {
         self.offer_at = None;
         match result {
-            Ok((dialect, stream, counted)) => {
+            Ok(Some((dialect, stream, counted))) => {
                 self.dialect = Some(dialect);
                 self.open = Some(Open { stream, since: Instant::now(), _counted: counted });
             }
-            Err(OpenError::Unsupported) => self.dialect = Some(Dialect::Charon),
+            Ok(None) => self.dialect = Some(Dialect::Charon),
             // This says nothing of the peer. If it got no statuses for the rest of the session, it would keep to the old protocol.
             Err(_) => self.offer_at = Some(Instant::now() + REOPEN_PAUSE),
         }
