@@ -35,7 +35,8 @@ pub(crate) fn codec() -> &'static Codec {
 }
 
 fn new_codec() -> Codec {
-    Codec::new((0..NODES).map(|node| node_key(node).public_key()).collect(), Arc::new(spec()))
+    let peers = (0..NODES).map(|node| node_key(node).public_key()).collect();
+    Codec::new(peers, Arc::new(spec())).with_validators([1, 2].map(group_key))
 }
 
 /// Choices that the bytes determine. When there are no more bytes, all choices are 0.

@@ -19,6 +19,7 @@ mod chain;
 mod client;
 mod cluster_files;
 mod engine;
+mod fast_wire;
 mod key_files;
 mod memory;
 mod net_bytes;
@@ -53,6 +54,9 @@ pub const TARGETS: &[Target] = &[
     Target { name: "consensus_signed", run: net_bytes::signed, seeds: net_bytes::signed_seeds },
     Target { name: "value", run: net_bytes::value, seeds: net_bytes::value_seeds },
     Target { name: "partials", run: net_bytes::partials, seeds: net_bytes::partials_seeds },
+    Target { name: "vote", run: fast_wire::vote, seeds: fast_wire::vote_seeds },
+    Target { name: "peer_message", run: fast_wire::peer_message, seeds: fast_wire::peer_message_seeds },
+    Target { name: "bundle", run: fast_wire::bundle, seeds: fast_wire::bundle_seeds },
     Target { name: "ceremony", run: net_bytes::ceremony, seeds: net_bytes::ceremony_seeds },
     Target { name: "witness", run: net_bytes::watermarks, seeds: net_bytes::watermark_seeds },
     Target { name: "server", run: server::request, seeds: server::seeds },

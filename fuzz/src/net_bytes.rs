@@ -2,9 +2,9 @@
 
 use duty::priority::{PeerPriorities, Topic};
 use duty::{
-    Duty, DutyKind, InstanceId, Time, VoteMark, Watermark, WatermarkQuery, WatermarkReply, Watermarks,
+    Duty, DutyKind, InstanceId, Signed, Time, VoteMark, Watermark, WatermarkQuery, WatermarkReply, Watermarks,
 };
-use eth::{Epoch, Slot};
+use eth::{Epoch, Root, Slot};
 use qbft::PeerIndex;
 use wire::ceremony::Channel;
 use wire::fuzzing::{self, RawMessage};
@@ -14,7 +14,7 @@ use crate::chain::{Choices, NODES, codec, group_key, node_key, spec};
 use crate::samples::{partials as partial_set, round_change, signed as signed_kinds, values};
 
 /// The slot of the seeds.
-const SLOT: u64 = 9;
+pub(crate) const SLOT: u64 = 9;
 
 /// The length of a message, and the message.
 pub(crate) fn frame(bytes: &[u8]) {
@@ -67,6 +67,7 @@ pub(crate) fn registrations_seeds() -> Vec<Vec<u8>> {
 /// A consensus message as it arrives.
 pub(crate) fn consensus(bytes: &[u8]) {
     let Ok(message) = codec().consensus_message(bytes) else { return };
+    assert!(charon::can_encode(&message));
     let again = charon::encode_consensus(&message);
     let again = codec().consensus_message(&again).expect("what was read is written and read again");
     assert_eq!(again.message, message.message);
@@ -156,7 +157,8 @@ pub(crate) fn partials_seeds() -> Vec<Vec<u8>> {
         let set = partial_set(3, SLOT, kind, signed, 1);
         [vec![3], codec().encode_partials(&set)].concat()
     };
-    signed_kinds(SLOT).into_iter().map(encoded).collect()
+    let root = (DutyKind::Proposer, Signed::BlockRoot { slot: Slot(SLOT), root: Root([1; 32]) });
+    signed_kinds(SLOT).into_iter().chain([root]).map(encoded).collect()
 }
 
 /// The number of a channel, and what arrives on it in a key ceremony.

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use bls::ShareIndex;
 use duty::{AttesterDatum, ConsensusMessage, Content, Duty, DutyKind, Partial, PartialSet, Signed, Value};
-use eth::containers::minimal;
+use eth::containers::{gloas, minimal};
 use eth::{
-    AggregateAndProof, Attestation, AttestationData, AttesterDuty, Checkpoint, CommitteeIndex,
-    ContributionAndProof, Epoch, Fork, PayloadAttestationData, Preset, Proposal, ProposerPreferences,
-    PublicKeyBytes, Root, SignatureBytes, Slot, SubcommitteeIndex, SyncAggregatorSelectionData,
-    SyncCommitteeContribution, ValidatorIndex, VoluntaryExit,
+    Address, AggregateAndProof, Attestation, AttestationData, AttesterDuty, Checkpoint, CommitteeIndex,
+    Container, ContributionAndProof, EnvelopeSummary, Epoch, Fork, PayloadAttestationData, Preset, Proposal,
+    ProposerPreferences, PublicKeyBytes, Root, SignatureBytes, Slot, SubcommitteeIndex,
+    SyncAggregatorSelectionData, SyncCommitteeContribution, ValidatorIndex, VoluntaryExit,
 };
 use qbft::{Draft, Kind, PeerIndex, Round};
 use wire::charon;
@@ -53,7 +53,7 @@ pub(crate) fn proposal(slot: u64, blinded: bool) -> Proposal {
 }
 
 /// A block of Gloas with the payload that its proposer built.
-fn with_payload(slot: u64) -> Proposal {
+pub(crate) fn with_payload(slot: u64) -> Proposal {
     let mut contents = minimal::gloas::BlockContents::default();
     contents.block.slot = Slot(slot);
     contents.execution_payload_envelope.payload.slot_number = slot;
@@ -103,8 +103,27 @@ pub(crate) fn contents(slot: u64) -> Vec<(DutyKind, Content)> {
     ]
 }
 
+/// Blocks whose payload a node holds, before Gloas and from then on.
+fn held_blocks(slot: u64) -> [Proposal; 2] {
+    let mut block = minimal::gloas::BeaconBlock { slot: Slot(slot), ..Default::default() };
+    block.body.signed_execution_payload_bid.message.builder_index = gloas::SELF_BUILD;
+    let summary = EnvelopeSummary { root: Root([1; 32]), fee_recipient: Address([2; 20]), is_empty: false };
+    [
+        proposal(slot, false).blind().expect("it has its payload"),
+        Proposal::from_held_ssz(PRESET, Fork::Gloas, &block.to_ssz(), Some(summary))
+            .expect("it is self-built"),
+    ]
+}
+
+/// The values of [`contents`], followed by those that only the fast protocol has.
 pub(crate) fn values(slot: u64) -> Vec<(DutyKind, Value)> {
-    contents(slot).into_iter().map(|(kind, content)| (kind, charon::value(&spec(), content))).collect()
+    let held =
+        |block| (DutyKind::Proposer, Content::Proposer { key: group_key(1), proposal: Arc::new(block) });
+    contents(slot)
+        .into_iter()
+        .chain(held_blocks(slot).map(held))
+        .map(|(kind, content)| (kind, charon::value(&spec(), content)))
+        .collect()
 }
 
 /// A ROUND_CHANGE, the largest kind of message, with PREPAREs of three peers.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures::{AsyncReadExt, AsyncWriteExt};
+use futures::AsyncWriteExt;
 use net::{Class, Config, Event, Limits, To};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
@@ -28,7 +28,7 @@ fn watchful() -> Limits {
 }
 
 /// A host, and peer 1 of its cluster as a raw connection.
-async fn host_and_raw_peer(limits: Limits) -> (Node, RawPeer) {
+pub(crate) async fn host_and_raw_peer(limits: Limits) -> (Node, RawPeer) {
     let mut node = start(with_host(config(0, 2), |host| host.limits = limits)).await;
     let peer = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
     node.wait_for_connected(1).await;
@@ -128,20 +128,6 @@ async fn a_shared_stream_outlives_bad_messages_but_not_a_large_one() {
     stream.write_all(&consensus_bytes(7)).await.expect("the connection is open");
     stream.flush().await.expect("the connection is open");
     expect_consensus(&mut node, 7).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_peer_without_shared_streams_gets_one_for_each_message() {
-    let (node, mut peer) = host_and_raw_peer(Limits::default()).await;
-    peer.refuse("/phalanx/consensus/1.0.0").await;
-    for slot in [5, 6] {
-        let message = prepare(0, slot);
-        node.host.send_consensus(To::All, &message, true, Instant::now() + Duration::from_secs(20));
-        let mut stream = peer.accept(Class::Consensus.id()).await;
-        let mut received = Vec::new();
-        stream.read_to_end(&mut received).await.expect("the host ends it");
-        assert_eq!(received, frame(&wire::charon::encode_consensus(&message)));
-    }
 }
 
 /// A peer that fills its slots with idle streams does not harm others, and its own messages pass after the deadline.

@@ -93,7 +93,7 @@ async fn a_burst_of_400_streams_loses_nothing() {
 }
 
 /// A proposal of peer 0 for so many attesters, 330 bytes each.
-fn proposal_for(attesters: u16, slot: u64) -> ConsensusMessage {
+pub(crate) fn proposal_for(attesters: u16, slot: u64) -> ConsensusMessage {
     let data = (0..attesters).map(|number| {
         let [high, low] = number.to_be_bytes();
         let mut key = [high; 48];
@@ -106,7 +106,7 @@ fn proposal_for(attesters: u16, slot: u64) -> ConsensusMessage {
 }
 
 /// The next consensus message.
-async fn next_message(node: &mut Node) -> ConsensusMessage {
+pub(crate) async fn next_message(node: &mut Node) -> ConsensusMessage {
     let message = node.wait_for(|event| match event {
         Event::Consensus { message, .. } => Some(message),
         Event::Fault { fault, .. } => panic!("{fault}"),
@@ -136,6 +136,7 @@ async fn large_messages_are_written_in_the_order_in_which_they_were_sent() {
     let mut node = start(config(0, 2)).await;
     let mut peer = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
     node.wait_for_connected(1).await;
+    let _refused = peer.speak("consensus", None).await;
     let sent: Vec<ConsensusMessage> = (9..17).map(|slot| proposal_for(500, slot)).collect();
     sent.iter().for_each(|message| node.host.send_consensus(To::All, message, true, soon()));
     for message in &sent {

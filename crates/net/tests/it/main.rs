@@ -4,6 +4,7 @@
 
 mod ceremony;
 mod cluster;
+mod dialects;
 mod hostile;
 mod hosts;
 mod other_programs;

@@ -1,9 +1,12 @@
-//! Charon's encodings: the bytes, and what is refused.
+//! Charon's encodings and those of the fast protocol: the bytes, and what is refused.
 
 mod aggregates;
+mod bundles;
 mod caches;
 mod consensus;
 mod contributions;
+mod fast_messages;
+mod held_blocks;
 mod partials;
 mod priorities;
 mod samples;

@@ -6,13 +6,15 @@ use std::sync::Arc;
 use ::cluster::{GroupKey, NodeKey, NodePublicKey};
 use bls::ShareIndex;
 use duty::priority::{PeerPriorities, SignedPriorities, Topic};
-use duty::{AttesterDatum, ConsensusMessage, Content, Duty, DutyKind, Partial, PartialSet, Signed, Value};
+use duty::{
+    AttesterDatum, ConsensusMessage, Content, Duty, DutyKind, Partial, PartialSet, PeerStatus, Signed, Value,
+};
 use eth::{
     Attestation, AttestationData, AttesterDuty, Checkpoint, CommitteeIndex, Epoch, Fork, Genesis, Preset,
     Proposal, PublicKeyBytes, Root, SignatureBytes, Slot, Spec, SubcommitteeIndex, SyncCommitteeContribution,
     ValidatorIndex, Version,
 };
-use qbft::{Draft, Kind, PeerIndex, Round};
+use qbft::{Draft, Kind, PeerIndex, Round, Time};
 use wire::charon;
 
 pub(crate) fn key(index: u8) -> NodeKey {
@@ -111,6 +113,17 @@ pub(crate) fn prepare(from: u8, slot: u64) -> ConsensusMessage {
     let draft = draft(Kind::Prepare, Some(&value));
     let message = charon::sign(&key(from), PeerIndex(from), attester(slot), draft);
     ConsensusMessage { duty: attester(slot), message, values: vec![value] }
+}
+
+/// The status of a node in good health, late in mainnet's life.
+pub(crate) fn status() -> PeerStatus {
+    PeerStatus {
+        votes_from: Some(Slot(1 << 24)),
+        failed: Vec::new(),
+        needs_full_blocks: false,
+        sent_at: Time(0x0102_0304_0506_0708),
+        echo: Some(Time(-2)),
+    }
 }
 
 pub(crate) fn share(number: u8) -> ShareIndex {
