@@ -6,8 +6,8 @@
 //!                 │  validation: of signatures        │
 //!                 │  server: the endpoints            │
 //!                 └──▲────────▲────────▲────────▲─────┘
-//!                    │        │        │        │            HTTP on loopback
-//!                 node 0 ── node 1 ── node 2 ── node 3       child processes: `phalanx run`
+//!                    │        │        │        │            HTTP on loopback, a beacon node for each
+//!                 node 0 ── node 1 ── node 2 ── node 3       child processes: `phalanx run`, on simulated lines if asked
 //!                    ▲        ▲        ▲        ▲            HTTP on loopback
 //!                   vc 0     vc 1     vc 2     vc 3          validator clients that hold key shares only
 //! ```

@@ -6,12 +6,15 @@
 //!              nodes ── clients ──► each slot: kills and restarts, a line of progress, a tally ──► report
 //! ```
 
+mod access;
 mod ceremony;
 mod decisions;
+mod distance;
 mod embedded;
 pub mod files;
 mod foreign;
 mod latency;
+mod lines;
 pub mod nodes;
 mod observed_chain;
 mod options;
@@ -30,8 +33,10 @@ mod selected;
 mod signed_by;
 mod signing;
 mod tally;
+mod timing;
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -40,6 +45,7 @@ use eth::{Slot, Spec};
 use futures::future::join_all;
 use tokio_util::sync::CancellationToken;
 
+pub use distance::{BadBlocks, Distance, SlowNode};
 pub use foreign::{Foreign, PLACEHOLDERS};
 pub use latency::Latencies;
 pub use options::Options;
@@ -49,16 +55,19 @@ pub use report::Report;
 pub use signed_by::SignedBy;
 pub use tally::{Blocks, Duties, Missed, Tally};
 
-use mockchain::{ChainConfig, Clock};
+use mockchain::{BeaconNode, ChainConfig, Clock};
 
+use self::access::Access;
 use self::embedded::Embedded;
 use self::files::Files;
+use self::lines::Lines;
 use self::nodes::Nodes;
 use self::observed_chain::ObservedChain;
 use self::overload::{Delay, Overload, Setting, WaitMeter};
 use self::relay::Relay;
 use self::replacement::Replacement;
 use self::signing::Signing;
+use self::timing::Timing;
 use crate::Error;
 use crate::vc::UnsignedDataLog;
 
@@ -95,6 +104,12 @@ struct Run {
     first: Slot,
     chain: ObservedChain,
     nodes: Nodes,
+    access: Access,
+    timing: Timing,
+    /// The beacon nodes of the running nodes, in the slots that do not count yet.
+    running: BTreeMap<Slot, Vec<BeaconNode>>,
+    /// An address that a program has connected to around the lines.
+    bypassed: Option<SocketAddr>,
     signing: Signing,
     unsigned_data: Arc<UnsignedDataLog>,
     stalls: Vec<(Slot, Duration)>,
@@ -134,7 +149,11 @@ impl Run {
             false => None,
         };
         let relay_url = options.relay.clone().or(relay.as_ref().map(Relay::url));
-        let mut nodes = Nodes::prepare(options, &files, chain.url(), relay_url)?;
+        let mut access = Access::new(&options.distance, chain.beacon_nodes(options.nodes), relay_url);
+        if let Some(relay) = &relay {
+            access.lead_to_relay(relay.address, &relay.identity)?;
+        }
+        let mut nodes = Nodes::prepare_with(options, &files, &access)?;
         let (unsigned_data, spec) = (Arc::new(UnsignedDataLog::default()), chain.spec());
         files.describe_chain(options, &spec)?;
         let signing = Signing::start(options, &files, &mut nodes, &spec, &unsigned_data).await?;
@@ -153,6 +172,10 @@ impl Run {
             first,
             chain,
             nodes,
+            access,
+            timing: Timing::default(),
+            running: BTreeMap::new(),
+            bypassed: None,
             signing,
             unsigned_data,
             stalls: Vec::new(),
@@ -185,6 +208,9 @@ impl Run {
         self.signing.stop().await;
         self.nodes.kill_all().await;
         problems.extend_from_slice(self.nodes.problems());
+        problems.extend(self.bypassed.map(|address| {
+            format!("a program connected to {address} around the lines, so the times and bytes of this run do not hold")
+        }));
         if options.replace.is_some() && self.former.is_empty() && finished.is_some() {
             problems.push(
                 "no operator was replaced: the new key shares had not begun by the last slot".to_owned(),
@@ -197,6 +223,7 @@ impl Run {
         };
         let report = Report {
             overload: Overload::find(setting, &self.delays, &tally.missed_by_slot),
+            timing: options.distance.is_given().then_some(self.timing),
             interrupted: finished.is_none(),
             nodes: options.nodes,
             validators: options.validators,
@@ -228,20 +255,26 @@ impl Run {
     ) -> Result<(), Error> {
         let lag = self.chain.lag();
         self.nodes.begin_usage();
+        let mut sent_before = Vec::new();
         for number in 1..=options.slots + lag {
             let slot = Slot(self.first.0 + number - 1);
             self.clock.until(self.spec.slot_start_ns(slot)).await;
             if number == 1 {
                 // The waiting during the nodes' start belongs to no slot.
                 self.wait_meter.read(&self.nodes.process_ids());
+                sent_before = self.sent();
             }
             self.kill_and_restart(options, Slot(number), progress).await?;
+            let running =
+                self.nodes.monitors().into_iter().map(|(node, _)| options.distance.beacon_node(node));
+            self.running.insert(slot, running.collect());
             self.replace(options, slot, Slot(number), progress).await?;
             self.exit(options, Slot(number), progress).await;
             let end_ns = self.spec.slot_start_ns(Slot(slot.0 + 1));
             // The nodes are idle then. At the end of the slot this work would delay the next block and its votes.
             self.clock.until(end_ns - self.spec.slot_duration_ns() / 6).await;
             self.chain.prepare(slot).await;
+            self.bypassed = self.bypassed.or_else(|| self.access.lines.as_ref()?.bypassed());
             let has_slept = self.clock.now_ns() < end_ns;
             self.clock.until(end_ns).await;
             self.measure_delay(slot, end_ns, has_slept, progress);
@@ -249,13 +282,23 @@ impl Run {
             self.chain.observe(slot).await;
             if number <= options.slots {
                 progress(Progress::Slot(self.line(slot)));
+                let sent = self.sent().into_iter().zip(&sent_before);
+                self.timing.sent_per_slot = sent.map(|(sent, before)| (sent - before) / number).collect();
             }
             if number > lag {
                 let over = Slot(slot.0 - lag);
                 tally.add(over, &self.chain.record(over), &self.spec);
+                if let Some(running) = self.running.remove(&over).filter(|_| options.distance.is_given()) {
+                    self.timing.add(&self.spec, over, &self.chain.moments(over), &running, self.files.quorum);
+                }
             }
         }
         Ok(())
+    }
+
+    /// The bytes that each node has sent on its lines.
+    fn sent(&self) -> Vec<u64> {
+        self.access.lines.as_ref().map(Lines::sent).unwrap_or_default()
     }
 
     /// Measures how much the machine delayed a slot. If the devnet itself wakes up late, the whole machine is slow. If it has
@@ -294,6 +337,10 @@ impl Run {
             self.nodes.kill(*node).await;
             progress(Progress::Killed { node: *node });
         }
+        for (node, _) in options.switches.iter().filter(|(_, at)| *at == number) {
+            self.nodes.switch(*node).await?;
+            progress(Progress::Switched { node: *node, program: self.nodes.program(*node) });
+        }
         for (node, _) in options.restarts.iter().filter(|(_, at)| *at == number) {
             self.nodes.restart(*node)?;
             progress(Progress::Restarted { node: *node });
@@ -323,7 +370,7 @@ impl Run {
                 progress(Progress::TakenOver);
             }
             Some(held @ Replacement::Ceremony(_)) => {
-                let next = held.proceed(options, self.chain.url(), &self.spec, &self.unsigned_data).await?;
+                let next = held.proceed(options, &self.access, &self.spec, &self.unsigned_data).await?;
                 if let Replacement::Waiting(next) = &next {
                     progress(Progress::Waiting { first: next.first });
                 }

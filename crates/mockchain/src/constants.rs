@@ -18,6 +18,8 @@ pub(crate) const BID_GWEI: u64 = 1;
 pub(crate) const CLOCK_DISPARITY_NS: i64 = 500_000_000;
 /// Blobs in a block at most; more than any fork planned so far allows.
 pub(crate) const BLOBS_AT_MOST: usize = 32;
+/// KiB of transactions in a payload at most: with every blob, the block still fits into a request in JSON.
+pub(crate) const PAYLOAD_KIB_AT_MOST: usize = 2048;
 /// How far the time in a registration with builders may be ahead of the clock, seconds.
 pub(crate) const REGISTRATION_AHEAD_SECONDS: u64 = 10;
 /// `MIN_VALIDATOR_WITHDRAWABILITY_DELAY`, in every preset.

@@ -14,7 +14,7 @@ use eth::{
 use sha2::{Digest, Sha256};
 
 pub(crate) use blobs::belong_together;
-pub(crate) use payload::{BUILDER, PayloadPlan};
+pub(crate) use payload::{BUILDER, Filling, PayloadPlan};
 
 /// The contents of a new block.
 #[derive(Clone, Debug)]
@@ -34,6 +34,7 @@ pub(crate) struct Plan {
     /// Payload attestations for the slot before, since Gloas; at most [`PAYLOAD_VOTES`].
     pub(crate) payload_votes: Vec<PayloadVotes>,
     pub(crate) payload: Payload,
+    pub(crate) filling: Filling,
     /// Whether the payload is a builder's, with transactions that only it knows.
     pub(crate) by_builder: bool,
     /// The domain of a builder's signature in the slot, since Gloas.

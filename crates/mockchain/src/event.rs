@@ -143,6 +143,17 @@ impl Event {
         }
     }
 
+    /// The block without which a beacon node cannot announce the event.
+    pub(crate) fn block(&self) -> Option<Root> {
+        match self {
+            Event::Head { block, .. } | Event::Block { block, .. } | Event::Payload { block, .. } => {
+                Some(*block)
+            }
+            Event::Reorg(reorg) => Some(reorg.new_head),
+            _ => None,
+        }
+    }
+
     /// The server-sent events for it: topic and data.
     pub(crate) fn sse_events(&self) -> Vec<(&'static str, Value)> {
         let mut sse_events = vec![(self.topic(), self.to_json())];

@@ -9,7 +9,8 @@
 //! The chain is at Fulu from genesis on. It has no beacon states: no deposits and no rewards, and the "state root" of a block is a
 //! hash over the blocks before it. Everything that duties depend on is as on a real chain: committees, aggregators, the sync
 //! committee, proposers, parents, checkpoints, justification, exits and slashing rules. A [`Scenario`] adds a builder, blobs, a
-//! reorg, or a network that includes only aggregated attestations.
+//! reorg, or a network that includes only aggregated attestations. A chain may have several [`BeaconNode`]s, which share its messages
+//! but build blocks of their own.
 //!
 //! **Never here:** code that a production cluster needs; nodes and validator clients (`devnet`).
 //!
@@ -20,6 +21,7 @@
 // This crate may read the clock; the files of `contents/sized` are compiled once for each preset.
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, clippy::duplicate_mod)]
 
+mod beacon_node;
 mod clock;
 mod config;
 mod constants;
@@ -50,6 +52,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use url::Url;
 
+pub use beacon_node::{BeaconNode, BuildFault};
 pub use clock::Clock;
 pub use config::ChainConfig;
 pub use error::Error;
@@ -124,13 +127,26 @@ impl Chain {
             one_block: Semaphore::new(1),
             ended: CancellationToken::new(),
         });
-        let server = tokio::spawn(server::serve(listener, Arc::clone(&shared)));
+        let server = tokio::spawn(server::serve(listener, Arc::clone(&shared), BeaconNode::default()));
         Ok(Chain { shared, address, server })
+    }
+
+    /// Serves the chain as one more beacon node, on a free port, until the chain ends. Returns where its Beacon API is.
+    ///
+    /// # Errors
+    /// [`Error::Listen`] when no port is free.
+    pub async fn add_beacon_node(&self, node: BeaconNode) -> Result<Url, Error> {
+        let address = SocketAddr::new(self.address.ip(), 0);
+        let listen_error = |why| Error::Listen { address, why };
+        let listener = TcpListener::bind(address).await.map_err(listen_error)?;
+        let address = listener.local_addr().map_err(listen_error)?;
+        tokio::spawn(server::serve(listener, Arc::clone(&self.shared), node));
+        Ok(url(address))
     }
 
     /// Where the Beacon API is.
     pub fn url(&self) -> Url {
-        Url::parse(&format!("http://{}/", self.address)).expect("an address makes a URL")
+        url(self.address)
     }
 
     /// The chain's configuration.
@@ -220,6 +236,10 @@ impl Chain {
         // The server ends after its streams. Its result has no information.
         let _ = (&mut self.server).await;
     }
+}
+
+fn url(address: SocketAddr) -> Url {
+    Url::parse(&format!("http://{address}/")).expect("an address makes a URL")
 }
 
 impl Drop for Chain {

@@ -5,7 +5,7 @@ mod received;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use eth::{CommitteeIndex, Epoch, Slot, SubcommitteeIndex, ValidatorIndex};
+use eth::{CommitteeIndex, Epoch, Root, Slot, SubcommitteeIndex, ValidatorIndex};
 
 pub use outcome::{
     AggregateOutcome, AttesterOutcome, ContributionOutcome, PayloadOutcome, PayloadVoterOutcome, SlotOutcome,
@@ -26,6 +26,8 @@ const REJECTIONS_KEPT: usize = 64;
 pub struct MessageLog {
     pub(crate) attestations: BTreeMap<(Slot, ValidatorIndex), Attested>,
     pub(crate) proposals: BTreeMap<Slot, Proposed>,
+    /// When a block was ready, after its slot's start, by the number of the beacon node that built it.
+    pub(crate) builds: BTreeMap<(Slot, Root, u8), i64>,
     pub(crate) aggregates: BTreeMap<(Slot, CommitteeIndex, ValidatorIndex), Aggregated>,
     pub(crate) sync_messages: BTreeMap<(Slot, ValidatorIndex), SyncSigned>,
     pub(crate) contributions: BTreeMap<(Slot, SubcommitteeIndex, ValidatorIndex), Contributed>,
@@ -131,6 +133,21 @@ impl MessageLog {
         self.builder_requests.iter().filter(move |(of, _)| *of == slot).map(|(_, data)| data.as_slice())
     }
 
+    pub(crate) fn has_built(&self, node: u8, slot: Slot, block: Root) -> bool {
+        self.builds.contains_key(&(slot, block, node))
+    }
+
+    /// The number of the beacon node that built a block.
+    pub(crate) fn built_by(&self, slot: Slot, block: Root) -> Option<u8> {
+        self.builds.range((slot, block, 0)..=(slot, block, u8::MAX)).next().map(|((.., node), _)| *node)
+    }
+
+    /// When the first block of a slot was ready at any beacon node.
+    pub(crate) fn first_build_ns(&self, slot: Slot) -> Option<i64> {
+        let of_slot = self.builds.range((slot, Root::ZERO, 0)..).take_while(|((of, ..), _)| *of == slot);
+        of_slot.map(|(_, ready_ns)| *ready_ns).min()
+    }
+
     /// Whether the chain received any message of a validator in the slots.
     pub(crate) fn is_live(&self, validator: ValidatorIndex, mut slots: std::ops::Range<u64>) -> bool {
         slots.any(|slot| {
@@ -154,6 +171,7 @@ impl MessageLog {
         let first = ValidatorIndex(0);
         self.attestations = self.attestations.split_off(&(slot, first));
         self.proposals = self.proposals.split_off(&slot);
+        self.builds = self.builds.split_off(&(slot, Root::ZERO, 0));
         self.aggregates = self.aggregates.split_off(&(slot, CommitteeIndex(0), first));
         self.sync_messages = self.sync_messages.split_off(&(slot, first));
         self.contributions = self.contributions.split_off(&(slot, SubcommitteeIndex(0), first));

@@ -84,6 +84,9 @@ pub enum Rejection {
     /// The builder did not make this blinded block.
     #[error("no builder here knows the payload of block {0}")]
     UnknownPayload(Root),
+    /// A payload came without its blobs to a beacon node that did not build it.
+    #[error("this beacon node did not build block {0} and has no blobs for its payload")]
+    NotBuiltHere(Root),
     /// The message contradicts an earlier one, which is slashable.
     #[error("slashable: validator {validator} signed another {what}")]
     Slashable {

@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use eth::{Epoch, Fork, Slot, ValidatorIndex};
 
-use super::constants::BLOBS_AT_MOST;
+use super::constants::{BLOBS_AT_MOST, PAYLOAD_KIB_AT_MOST};
 use crate::Error;
 
 /// Extra conditions on an embedded chain. The default has none.
@@ -17,6 +17,8 @@ pub struct Scenario {
     pub builder: bool,
     /// Blobs in each block, at most 32. Commitments and proofs are made up but have the right size.
     pub blobs: usize,
+    /// KiB of transactions in each payload, at most 2048.
+    pub payload_kib: usize,
     /// `MAX_SEED_LOOKAHEAD`: an exit in a block of epoch `e` takes effect in epoch `e + 1 + this`. At least 1, since
     /// the duties of the next epoch are already fixed.
     pub exit_lookahead_epochs: u64,
@@ -59,6 +61,7 @@ impl Default for Scenario {
             only_aggregates: false,
             builder: false,
             blobs: 0,
+            payload_kib: 0,
             exit_lookahead_epochs: 4,
             reorg: None,
             last_justified: None,
@@ -97,6 +100,12 @@ impl Scenario {
         }
         if self.blobs > BLOBS_AT_MOST {
             return refuse(format!("{} blobs; a block takes {BLOBS_AT_MOST} at most", self.blobs));
+        }
+        if self.payload_kib > PAYLOAD_KIB_AT_MOST {
+            let kib = self.payload_kib;
+            return refuse(format!(
+                "{kib} KiB of transactions; a payload takes {PAYLOAD_KIB_AT_MOST} at most"
+            ));
         }
         if self.exit_lookahead_epochs == 0 {
             return refuse("an exit takes effect an epoch later at the earliest".to_owned());

@@ -15,6 +15,7 @@ mod sync;
 mod validators;
 mod votes;
 
+use std::ops::Deref;
 use std::sync::Arc;
 
 use axum::Router;
@@ -25,16 +26,31 @@ use axum::serve::ListenerExt;
 use tokio::net::TcpListener;
 
 use self::reply::Refusal;
-use super::Shared;
 use super::constants::BODY_BYTES;
+use super::{BeaconNode, Shared};
+
+/// The chain as one of its beacon nodes serves it.
+#[derive(Clone)]
+pub(super) struct Served {
+    shared: Arc<Shared>,
+    node: BeaconNode,
+}
+
+impl Deref for Served {
+    type Target = Arc<Shared>;
+
+    fn deref(&self) -> &Arc<Shared> {
+        &self.shared
+    }
+}
 
 /// The chain, as a parameter of handlers.
-pub(super) type Api = axum::extract::State<Arc<Shared>>;
+pub(super) type Api = axum::extract::State<Served>;
 
 /// Serves until the chain ends.
-pub(super) async fn serve(listener: TcpListener, shared: Arc<Shared>) {
+pub(super) async fn serve(listener: TcpListener, shared: Arc<Shared>, node: BeaconNode) {
     let ended = shared.ended.clone();
-    let router = router(shared);
+    let router = router(Served { shared, node });
     // Events follow each other closely, and each must leave at once.
     let listener = listener.tap_io(|stream| drop(stream.set_nodelay(true)));
     let served = axum::serve(listener, router).with_graceful_shutdown(ended.clone().cancelled_owned());
@@ -46,7 +62,7 @@ pub(super) async fn serve(listener: TcpListener, shared: Arc<Shared>) {
     }
 }
 
-fn router(shared: Arc<Shared>) -> Router {
+fn router(served: Served) -> Router {
     Router::new()
         .merge(node_routes())
         .merge(state_routes())
@@ -55,10 +71,10 @@ fn router(shared: Arc<Shared>) -> Router {
         .merge(announcement_routes())
         .fallback(unknown)
         .layer(DefaultBodyLimit::max(BODY_BYTES))
-        .with_state(shared)
+        .with_state(served)
 }
 
-fn node_routes() -> Router<Arc<Shared>> {
+fn node_routes() -> Router<Served> {
     Router::new()
         .route("/eth/v1/node/version", get(node::version))
         .route("/eth/v1/node/syncing", get(node::syncing))
@@ -73,7 +89,7 @@ fn node_routes() -> Router<Arc<Shared>> {
         .route("/eth/v1/events", get(events::events))
 }
 
-fn state_routes() -> Router<Arc<Shared>> {
+fn state_routes() -> Router<Served> {
     Router::new()
         .route("/eth/v1/beacon/states/{id}/root", get(states::root))
         .route("/eth/v1/beacon/states/{id}/fork", get(states::fork))
@@ -87,7 +103,7 @@ fn state_routes() -> Router<Arc<Shared>> {
         .route("/eth/v1/beacon/states/{id}/validators/{validator}", get(validators::validator))
 }
 
-fn block_routes() -> Router<Arc<Shared>> {
+fn block_routes() -> Router<Served> {
     Router::new()
         .route("/eth/v1/beacon/headers", get(blocks::headers))
         .route("/eth/v1/beacon/headers/{id}", get(blocks::header))
@@ -107,7 +123,7 @@ fn block_routes() -> Router<Arc<Shared>> {
         .route("/eth/v1/beacon/execution_payload_envelopes/{id}", get(payloads::published))
 }
 
-fn duty_routes() -> Router<Arc<Shared>> {
+fn duty_routes() -> Router<Served> {
     Router::new()
         .route("/eth/v1/validator/duties/attester/{epoch}", post(duties::attester))
         .route("/eth/v1/validator/duties/proposer/{epoch}", get(duties::proposer))
@@ -126,7 +142,7 @@ fn duty_routes() -> Router<Arc<Shared>> {
         .route("/eth/v1/validator/contribution_and_proofs", post(sync::publish_contributions))
 }
 
-fn announcement_routes() -> Router<Arc<Shared>> {
+fn announcement_routes() -> Router<Served> {
     Router::new()
         .route("/eth/v1/validator/prepare_beacon_proposer", post(announcements::prepare))
         .route("/eth/v1/validator/register_validator", post(announcements::register))

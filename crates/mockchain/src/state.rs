@@ -14,6 +14,7 @@ mod payloads;
 mod preferences;
 mod production;
 mod registrations;
+mod sight;
 mod sync;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -29,7 +30,7 @@ use eth::{
 pub(crate) use aggregates::ReceivedAggregate;
 pub(crate) use blocks::Arrival;
 pub(crate) use message::{Claim, ValidatorMessage};
-pub(crate) use payloads::ReceivedPayload;
+pub(crate) use payloads::{BlobSource, ReceivedPayload};
 pub(crate) use production::BlockRequest;
 pub(crate) use sync::Contribution;
 
@@ -44,7 +45,7 @@ use super::pool::{AggregatePool, PayloadPool, Pool, SyncPool};
 use super::rejection::Rejection;
 use super::scenario::Scenario;
 use super::schedule::{Committees, Schedule};
-use super::tree::Tree;
+use super::tree::{Block, Tree};
 use crate::Error;
 
 /// Blocks, duties and messages of the chain.
@@ -172,13 +173,18 @@ impl ChainState {
         self.spec.epoch_of(self.slot_at(now_ns))
     }
 
-    /// The attestation data of a slot as of now.
-    pub(crate) fn attestation_data(&self, now_ns: i64, slot: Slot) -> Result<AttestationData, Rejection> {
+    /// The attestation data of a slot at a beacon node with this head.
+    pub(crate) fn attestation_data(
+        &self,
+        now_ns: i64,
+        slot: Slot,
+        head: &Block,
+    ) -> Result<AttestationData, Rejection> {
         self.check_begun(now_ns, slot)?;
         if self.spec.epoch_of(slot).0 + 1 < self.epoch_at(now_ns).0 {
             return Err(Rejection::TooLate(slot));
         }
-        let head = self.tree.ancestor(&self.tree.head().root, slot).ok_or(Rejection::TooLate(slot))?;
+        let head = self.tree.ancestor(&head.root, slot).ok_or(Rejection::TooLate(slot))?;
         let vote = self.vote_for(head.root, slot).ok_or(Rejection::TooLate(slot))?;
         Ok(AttestationData { index: self.payload_index(head, slot), ..vote })
     }

@@ -123,6 +123,11 @@ impl Tree {
         self.blocks.get(root)
     }
 
+    /// All blocks, from the highest slot down.
+    pub(crate) fn latest_first(&self) -> impl Iterator<Item = &Block> {
+        self.by_slot.keys().rev().filter_map(|(_, root)| self.block(root))
+    }
+
     /// Adds a block whose parent is known. Returns whether it is the new head.
     pub(crate) fn insert(&mut self, block: Block) -> bool {
         let root = block.root;

@@ -8,6 +8,7 @@ use eth::{Fork, Proposal, SignedProposal};
 
 use self::signatures::verify;
 use super::Shared;
+use super::beacon_node::BuildFault;
 use super::contents;
 use super::history::Seen;
 use super::rejection::Rejection;
@@ -67,6 +68,9 @@ pub(crate) async fn blinded_block(shared: &Arc<Shared>, signed: SignedProposal) 
 
 /// Produces a block after it has verified the RANDAO reveal: a full block, or a builder's blinded one.
 pub(crate) async fn produce(shared: &Arc<Shared>, request: BlockRequest) -> Result<Proposal, Rejection> {
+    if request.node.fault == Some(BuildFault::Silent) {
+        shared.ended.cancelled().await;
+    }
     let asked_ns = shared.now_ns();
     let (proposer, claim) = shared.state().randao_claim(asked_ns, &request)?;
     if verify(shared, vec![Some(claim)]).await.iter().any(Option::is_none) {
@@ -79,21 +83,24 @@ pub(crate) async fn produce(shared: &Arc<Shared>, request: BlockRequest) -> Resu
     }
     let (plan, preset) = {
         let state = shared.state();
-        (state.plan(&request)?, state.spec().preset)
+        (state.plan(asked_ns, &request)?, state.spec().preset)
     };
     let proposal = contents::assemble(preset, &plan);
-    if plan.fork >= Fork::Gloas {
-        if !plan.by_builder {
-            shared.state().keep_built(proposal.clone());
+    let root = proposal.block_root();
+    // The chain keeps what will not come back with the signature: a builder's payload before Gloas, the beacon node's own since.
+    let (answer, kept) = match (plan.fork >= Fork::Gloas, plan.by_builder) {
+        (true, false) => (proposal.clone(), Some(proposal)),
+        (false, true) => {
+            (contents::blind(&proposal).map_err(|_| Rejection::WrongContent("encoding"))?, Some(proposal))
         }
-        return Ok(proposal);
+        _ => (proposal, None),
+    };
+    let (now_ns, due_ns) = (shared.now_ns(), asked_ns + request.node.build_ns());
+    shared.state().note_built(&request, root, now_ns.max(due_ns), kept);
+    if now_ns < due_ns {
+        shared.clock.until(due_ns).await;
     }
-    if !plan.by_builder {
-        return Ok(proposal);
-    }
-    let blinded = contents::blind(&proposal).map_err(|_| Rejection::WrongContent("encoding"))?;
-    shared.state().keep_built(proposal);
-    Ok(blinded)
+    Ok(answer)
 }
 
 async fn validate_block(

@@ -14,7 +14,8 @@ use url::Url;
 
 use super::files::{FEE_RECIPIENT, Files};
 use super::record::{BlockRecord, Due, Fraction, Record};
-use super::{Options, selected};
+use super::timing::Moments;
+use super::{Foreign, Options, selected};
 use crate::Error;
 
 /// Slots until the duties of a slot count: an aggregate may miss one block, but not two.
@@ -23,10 +24,14 @@ pub(super) const LAG: u64 = 2;
 const HEADSTART_SECONDS: u64 = 8;
 /// The same for nodes that first have to find each other through a relay, and for nodes of other programs.
 const LONG_HEADSTART_SECONDS: u64 = 30;
+/// Round trips that nodes need at their start to connect and to ask each other about their ledgers, with a reserve.
+const HEADSTART_ROUND_TRIPS: u64 = 30;
 
 /// The chain, with expected duties that the chain itself does not know.
 pub(super) struct Embedded {
     chain: Chain,
+    /// The beacon node of each node.
+    pub(super) beacon_nodes: Vec<Url>,
     spec: Spec,
     keys: Vec<GroupKey>,
     secrets: Arc<Vec<SecretKey>>,
@@ -54,8 +59,10 @@ impl Embedded {
     pub(super) async fn start(options: &Options, files: &Files, making: Duration) -> Result<Embedded, Error> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let keys = files.group_keys().to_vec();
-        let is_plain = options.foreign.is_empty() && !options.relay_only;
+        let is_plain = options.foreign.iter().all(Foreign::is_phalanx) && !options.relay_only;
         let headstart = if is_plain { HEADSTART_SECONDS } else { LONG_HEADSTART_SECONDS };
+        let headstart =
+            headstart + HEADSTART_ROUND_TRIPS * u64::from(options.distance.longest_round_trip_ms()) / 1000;
         let config = ChainConfig {
             preset: options.preset,
             slot_ms: options.slot_ms,
@@ -67,6 +74,7 @@ impl Embedded {
                 only_aggregates: true,
                 builder: options.builder,
                 blobs: options.blobs,
+                payload_kib: options.payload_kib,
                 reorg: options.reorg.map(|at| Reorg { at, depth: 1 }),
                 last_justified: options.last_justified,
                 one_subcommittee_from: options.one_subcommittee_from,
@@ -77,11 +85,16 @@ impl Embedded {
         };
         let spec = config.spec();
         let chain = Chain::start(config).await?;
+        let mut beacon_nodes = Vec::new();
+        for node in 0..usize::from(options.nodes) {
+            beacon_nodes.push(chain.add_beacon_node(options.distance.beacon_node(node)).await?);
+        }
         let left_behind = options.reorg.map(|at| Slot(at.0 - 1));
         let (exits, contributors) = (BTreeMap::new(), BTreeMap::new());
         let secrets = files.secrets();
         Ok(Embedded {
             chain,
+            beacon_nodes,
             spec,
             keys,
             secrets,
@@ -152,6 +165,18 @@ impl Embedded {
             sync_bits: self.sync_bits(slot, &outcome),
             right_heads: self.is_kept(slot).then(|| Fraction { part: right, whole: votes.count() as u64 }),
             is_timed: true,
+        }
+    }
+
+    pub(super) fn moments(&self, slot: Slot) -> Moments {
+        let SlotOutcome { built_ns, proposal, attesters, .. } = self.chain.slot(slot);
+        Moments {
+            built_ns,
+            block_ns: proposal.map(|proposal| (proposal.arrived_ns, proposal.imported_ns)),
+            attestations_ns: attesters
+                .iter()
+                .filter_map(|attester| Some(attester.attested?.arrived_ns))
+                .collect(),
         }
     }
 

@@ -26,6 +26,8 @@ const WITHDRAWAL: Address = Address([0xDD; 20]);
 pub struct Files {
     directory: PathBuf,
     group_keys: Vec<GroupKey>,
+    /// The threshold, which in a devnet is the quorum.
+    pub(super) quorum: usize,
     /// The validators' whole keys. Only a devnet has them.
     secrets: Arc<Vec<SecretKey>>,
     shares: Mutex<Vec<Vec<SecretKey>>>,
@@ -131,6 +133,7 @@ fn write(
     Ok(Files {
         directory,
         group_keys,
+        quorum: cluster.lock.definition.threshold as usize,
         secrets: Arc::new(keys),
         shares: Mutex::new(shares),
         _temporary: temporary,
@@ -151,7 +154,8 @@ pub(super) fn gather(directory: PathBuf, temporary: Option<TempDir>, lock: &Lock
     };
     let secrets = Arc::new((0..lock.validators.len()).map(whole).collect());
     let group_keys = lock.validators.iter().map(|validator| validator.group_key).collect();
-    Ok(Files { directory, group_keys, secrets, shares: Mutex::new(shares), _temporary: temporary })
+    let quorum = lock.definition.threshold as usize;
+    Ok(Files { directory, group_keys, quorum, secrets, shares: Mutex::new(shares), _temporary: temporary })
 }
 
 fn load_shares(node: &Path) -> Result<Vec<SecretKey>, Error> {

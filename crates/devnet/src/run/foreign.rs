@@ -15,6 +15,9 @@ pub struct Foreign {
 pub const PLACEHOLDERS: [&str; 8] =
     ["node", "dir", "beacon-node", "validator-api", "monitoring", "p2p", "peers", "relay"];
 
+/// An argument that stands for all arguments that this program would get. It is for other builds of this program.
+const RUN: &str = "{run}";
+
 /// What stands for the placeholders of one node, in the order of [`PLACEHOLDERS`].
 pub(super) type Values = [String; PLACEHOLDERS.len()];
 
@@ -25,13 +28,19 @@ impl Foreign {
         self.command.iter().any(|part| part.contains(&written))
     }
 
-    /// The program and its arguments for one node.
-    pub(super) fn filled(&self, values: &Values) -> (String, Vec<String>) {
+    /// Whether it is a build of this program that gets the same arguments.
+    pub(super) fn is_phalanx(&self) -> bool {
+        self.command.iter().any(|part| part == RUN)
+    }
+
+    /// The program and its arguments for one node. `run` has the arguments of this program.
+    pub(super) fn filled(&self, values: &Values, run: &[String]) -> (String, Vec<String>) {
         let fill = |part: &String| {
             let named = PLACEHOLDERS.iter().zip(values);
             named.fold(part.clone(), |text, (name, value)| text.replace(&format!("{{{name}}}"), value))
         };
-        let mut parts = self.command.iter().map(fill);
+        let mut parts =
+            self.command.iter().flat_map(|part| if part == RUN { run.to_vec() } else { vec![fill(part)] });
         (parts.next().unwrap_or_default(), parts.collect())
     }
 }
@@ -46,12 +55,16 @@ impl FromStr for Foreign {
         let (nodes, command) = text.split_once('=').ok_or_else(form)?;
         let nodes = nodes.split(',').map(|node| node.trim().parse()).collect::<Result<Vec<usize>, _>>();
         let command: Vec<String> = command.split_whitespace().map(str::to_owned).collect();
-        if command.is_empty() {
+        if command.first().is_none_or(|program| program == RUN) {
             return Err(form());
         }
-        if let Some(unknown) = command.iter().find_map(|part| unknown_placeholder(part)) {
+        if let Some(unknown) =
+            command.iter().filter(|part| *part != RUN).find_map(|part| unknown_placeholder(part))
+        {
             let known = PLACEHOLDERS.map(|name| format!("{{{name}}}")).join(", ");
-            return Err(format!("nothing stands for {{{unknown}}} in a command; known are {known}"));
+            return Err(format!(
+                "nothing stands for {{{unknown}}} in a command; known are {known}, and {RUN} as a whole argument"
+            ));
         }
         Ok(Foreign { nodes: nodes.map_err(|_| form())?, command })
     }
@@ -78,15 +91,19 @@ mod tests {
         assert!(foreign.uses("dir") && !foreign.uses("relay"));
         let mut values = Values::default();
         (values[0], values[1], values[3]) = ("2".into(), "/a b".into(), "127.0.0.1:1".into());
-        let (program, arguments) = foreign.filled(&values);
+        let (program, arguments) = foreign.filled(&values, &[]);
         assert_eq!(program, "/bin/other");
         assert_eq!(arguments, ["run", "--lock=/a b/lock", "--api", "127.0.0.1:1", "22"]);
+        let older: Foreign = "0=older {run} --nickname=old{node}".parse().expect("right");
+        assert!(older.is_phalanx() && !foreign.is_phalanx());
+        let run = ["run", "--lock-file", "/a b/{node}"].map(str::to_owned);
+        assert_eq!(older.filled(&values, &run).1, ["run", "--lock-file", "/a b/{node}", "--nickname=old2"]);
     }
 
     #[test]
     fn a_command_that_cannot_run_is_refused_with_the_reason() {
         let refused = |text: &str| text.parse::<Foreign>().expect_err("refused");
-        for wrong in ["", "2", "2=", "2= ", "x=program", "=program", "2,=program"] {
+        for wrong in ["", "2", "2=", "2= ", "x=program", "=program", "2,=program", "2={run}"] {
             assert!(refused(wrong).contains("NODES=COMMAND"), "{wrong}");
         }
         let why = refused("2=program {lock}");

@@ -22,6 +22,11 @@ impl Latencies {
         self.count += 1;
     }
 
+    /// The median and the 99th percentile, milliseconds.
+    pub(super) fn median_and_p99_ms(&self) -> Option<(u64, u64)> {
+        self.percentile_ms(50).zip(self.percentile_ms(99))
+    }
+
     /// A percentile of the durations, milliseconds.
     pub fn percentile_ms(&self, percent: u64) -> Option<u64> {
         if self.count == 0 {

@@ -10,6 +10,8 @@ use telemetry::usage::Usage;
 use tokio::process::{Child, Command};
 use url::Url;
 
+use super::access::Access;
+use super::distance::Distance;
 use super::files::Files;
 use super::foreign::Values;
 use super::{Options, Progress, ports};
@@ -40,9 +42,9 @@ impl Drop for Nodes {
 }
 
 struct Node {
-    program: PathBuf,
-    is_foreign: bool,
-    arguments: Vec<String>,
+    launch: Launch,
+    /// The program that it changes to in a switch.
+    other: Option<Launch>,
     environment: Vec<(String, String)>,
     directory: PathBuf,
     validator_api: SocketAddr,
@@ -51,6 +53,14 @@ struct Node {
     child: Option<Child>,
     /// The processor time that does not count.
     before: Duration,
+}
+
+/// A program with its arguments.
+struct Launch {
+    program: PathBuf,
+    /// Whether it is no build of this program.
+    is_foreign: bool,
+    arguments: Vec<String>,
 }
 
 /// The pause between two checks whether a killed process has ended.
@@ -71,36 +81,47 @@ impl Nodes {
         beacon_node: Url,
         relay: Option<Url>,
     ) -> Result<Nodes, Error> {
+        let beacon_nodes = vec![beacon_node; usize::from(options.nodes)];
+        Nodes::prepare_with(options, files, &Access::new(&Distance::default(), beacon_nodes, relay))
+    }
+
+    /// As [`Nodes::prepare`], with a beacon node for each node, and perhaps over lines.
+    pub(super) fn prepare_with(options: &Options, files: &Files, access: &Access) -> Result<Nodes, Error> {
         let count = usize::from(options.nodes);
         let addresses = ports::free(3 * count)?;
         let (peers, served) = addresses.split_at(count);
         let (apis, monitors) = served.split_at(count);
-        let all_peers: Vec<String> =
-            peers.iter().enumerate().map(|(node, address)| format!("{node}={address}")).collect();
         let node = |index: usize| {
             let directory = files.node(index);
             let surroundings = Surroundings {
                 options,
                 index,
                 directory: &directory,
-                beacon_node: &beacon_node,
-                relay: relay.as_ref(),
+                beacon_node: &access.beacon_nodes[index],
+                relay: access.relays.get(index),
                 validator_api: apis[index],
                 monitoring: monitors[index],
                 peer: peers[index],
-                all_peers: &all_peers,
+                others: if options.relay_only { String::new() } else { access.peers(index, peers)? },
             };
-            let (program, arguments) = match options.foreign(index) {
+            let own = Launch {
+                program: options.node_program.clone(),
+                is_foreign: false,
+                arguments: surroundings.arguments()?,
+            };
+            let (launch, other) = match options.foreign(index) {
                 Some(foreign) => {
-                    let (program, arguments) = foreign.filled(&surroundings.values());
-                    (program.into(), arguments)
+                    let (program, arguments) = foreign.filled(&surroundings.values(), &own.arguments);
+                    (
+                        Launch { program: program.into(), is_foreign: !foreign.is_phalanx(), arguments },
+                        Some(own),
+                    )
                 }
-                None => (options.node_program.clone(), surroundings.arguments()?),
+                None => (own, None),
             };
             Ok(Node {
-                program,
-                is_foreign: options.foreign(index).is_some(),
-                arguments,
+                launch,
+                other,
                 environment: Vec::new(),
                 directory,
                 validator_api: apis[index],
@@ -148,14 +169,14 @@ impl Nodes {
         running.map(|(index, node)| (index, url(node.monitoring))).collect()
     }
 
-    /// Whether another program runs a node.
+    /// Whether a node runs a program that is no build of this one.
     pub(super) fn is_foreign(&self, node: usize) -> bool {
-        self.nodes[node].is_foreign
+        self.nodes[node].launch.is_foreign
     }
 
     /// The name of the program that runs a node.
     pub(super) fn program(&self, node: usize) -> String {
-        let program = &self.nodes[node].program;
+        let program = &self.nodes[node].launch.program;
         program.file_name().unwrap_or(program.as_os_str()).to_string_lossy().into_owned()
     }
 
@@ -201,12 +222,24 @@ impl Nodes {
         self.nodes[node].start()
     }
 
+    /// Changes a node to its other program. If it runs, it is killed and started again at once.
+    pub(super) async fn switch(&mut self, node: usize) -> Result<(), Error> {
+        let was_running = self.nodes[node].child.is_some();
+        self.kill(node).await;
+        if let Node { launch, other: Some(other), .. } = &mut self.nodes[node] {
+            std::mem::swap(launch, other);
+        }
+        if was_running { self.restart(node) } else { Ok(()) }
+    }
+
     /// Sets a flag of a node from its next start on.
     pub fn set_flag(&mut self, node: usize, flag: &str, value: &str) {
-        let arguments = &mut self.nodes[node].arguments;
-        match arguments.iter().position(|argument| argument == flag) {
-            Some(at) => arguments[at + 1] = value.to_owned(),
-            None => arguments.extend([flag.to_owned(), value.to_owned()]),
+        let Node { launch, other, .. } = &mut self.nodes[node];
+        for Launch { arguments, .. } in std::iter::once(launch).chain(other) {
+            match arguments.iter().position(|argument| argument == flag) {
+                Some(at) => arguments[at + 1] = value.to_owned(),
+                None => arguments.extend([flag.to_owned(), value.to_owned()]),
+            }
         }
     }
 
@@ -271,12 +304,13 @@ impl Node {
         }
         let log = open_log(&self.log())?;
         let errors = log.try_clone().map_err(|why| Error::File { path: self.log(), why })?;
-        let mut command = Command::new(&self.program);
-        command.args(&self.arguments).stdin(Stdio::null()).stdout(log).stderr(errors);
+        let Launch { program, arguments, .. } = &self.launch;
+        let mut command = Command::new(program);
+        command.args(arguments).stdin(Stdio::null()).stdout(log).stderr(errors);
         isolate(&mut command);
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
         let spawned = command.spawn();
-        self.child = Some(spawned.map_err(|why| Error::Spawn { program: self.program.clone(), why })?);
+        self.child = Some(spawned.map_err(|why| Error::Spawn { program: program.clone(), why })?);
         self.before = Duration::ZERO;
         Ok(())
     }
@@ -308,11 +342,12 @@ struct Surroundings<'a> {
     index: usize,
     directory: &'a Path,
     beacon_node: &'a Url,
-    relay: Option<&'a Url>,
+    relay: Option<&'a String>,
     validator_api: SocketAddr,
     monitoring: SocketAddr,
     peer: SocketAddr,
-    all_peers: &'a [String],
+    /// The addresses of all peers, in the form of `--p2p-peers`.
+    others: String,
 }
 
 impl Surroundings<'_> {
@@ -331,12 +366,12 @@ impl Surroundings<'_> {
         let mut flags = Vec::from(flags);
         if !self.options.relay_only {
             flags.push(("--p2p-tcp-address", self.peer.to_string()));
-            flags.push(("--p2p-peers", self.others()));
+            flags.push(("--p2p-peers", self.others.clone()));
         }
         if let Some(relay) = self.relay {
-            flags.push(("--p2p-relays", relay.to_string()));
+            flags.push(("--p2p-relays", relay.clone()));
         }
-        if let Some(keystores) = self.options.signed_by.keystores(self.index, self.directory)? {
+        if let Some(keystores) = self.options.signed_at(self.index).keystores(self.index, self.directory)? {
             flags.push(("--validator-keys-dir", keystores.display().to_string()));
         }
         let flags = flags.into_iter().flat_map(|(flag, value)| [flag.to_owned(), value]);
@@ -357,15 +392,9 @@ impl Surroundings<'_> {
             self.validator_api.to_string(),
             self.monitoring.to_string(),
             self.peer.to_string(),
-            self.others(),
-            self.relay.map(Url::to_string).unwrap_or_default(),
+            self.others.clone(),
+            self.relay.cloned().unwrap_or_default(),
         ]
-    }
-
-    /// The addresses of all peers, in the form of `--p2p-peers`.
-    fn others(&self) -> String {
-        let others = self.all_peers.iter().enumerate().filter(|(index, _)| *index != self.index);
-        others.map(|(_, peer)| peer.as_str()).collect::<Vec<_>>().join(",")
     }
 }
 

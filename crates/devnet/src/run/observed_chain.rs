@@ -8,6 +8,7 @@ use url::Url;
 use super::embedded::{ChainChecks, Embedded};
 use super::record::Record;
 use super::remote::Remote;
+use super::timing::Moments;
 
 /// The embedded chain, or a real one behind a beacon node.
 pub(super) enum ObservedChain {
@@ -20,6 +21,14 @@ impl ObservedChain {
         match self {
             ObservedChain::Embedded(chain) => chain.url(),
             ObservedChain::Remote(remote) => remote.url(),
+        }
+    }
+
+    /// The beacon node of each node. On a real chain they share one.
+    pub(super) fn beacon_nodes(&self, nodes: u8) -> Vec<Url> {
+        match self {
+            ObservedChain::Embedded(chain) => chain.beacon_nodes.clone(),
+            ObservedChain::Remote(remote) => vec![remote.url(); usize::from(nodes)],
         }
     }
 
@@ -81,6 +90,14 @@ impl ObservedChain {
         match self {
             ObservedChain::Embedded(chain) => chain.record(slot),
             ObservedChain::Remote(remote) => remote.record(slot),
+        }
+    }
+
+    /// When the messages of a completed slot arrived. A real chain does not show that.
+    pub(super) fn moments(&self, slot: Slot) -> Moments {
+        match self {
+            ObservedChain::Embedded(chain) => chain.moments(slot),
+            ObservedChain::Remote(_) => Moments::default(),
         }
     }
 

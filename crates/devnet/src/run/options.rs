@@ -7,9 +7,13 @@ use eth::{Preset, Slot, ValidatorIndex};
 use mockchain::LaterFork;
 use url::Url;
 
+use super::distance::Distance;
 use super::foreign::Foreign;
 use super::signed_by::SignedBy;
 use crate::Error;
+
+/// The slots of real chains, in milliseconds.
+const REAL_SLOT_MS: u64 = 12_000;
 
 /// The options of a run.
 #[derive(Clone, Debug)]
@@ -28,8 +32,10 @@ pub struct Options {
     pub slots_per_epoch: Option<u64>,
     /// The fork of the embedded chain after genesis.
     pub fork: Option<LaterFork>,
-    /// Other programs that run some of the nodes. Each of these nodes has a validator client.
+    /// Other programs that run nodes. These nodes have validator clients, unless the program is a build of this one.
     pub foreign: Vec<Foreign>,
+    /// Lines between the nodes, and beacon nodes that take time or fail.
+    pub distance: Distance,
     /// Whether the nodes know no addresses of peers and meet through a relay.
     pub relay_only: bool,
     /// The relay to use instead of an own one.
@@ -42,10 +48,14 @@ pub struct Options {
     pub builder: bool,
     /// Blobs of each block of the embedded chain.
     pub blobs: usize,
+    /// KiB of transactions in each block of the embedded chain.
+    pub payload_kib: usize,
     /// Nodes, from 0, to be killed at the start of a slot, from 1.
     pub kills: Vec<(usize, Slot)>,
     /// Nodes to be started again at the start of a slot.
     pub restarts: Vec<(usize, Slot)>,
+    /// Nodes that change from their other program to this one at the start of a slot, or back.
+    pub switches: Vec<(usize, Slot)>,
     /// A slot of the embedded chain whose block causes a reorg that drops the block before. In the first slot of an
     /// epoch it changes the duties of the next epoch.
     pub reorg: Option<Slot>,
@@ -81,14 +91,17 @@ impl Options {
             slots_per_epoch: None,
             fork: None,
             foreign: Vec::new(),
+            distance: Distance::default(),
             relay_only: false,
             relay: None,
             ceremony: false,
             signed_by: SignedBy::default(),
             builder: false,
             blobs: 0,
+            payload_kib: 0,
             kills: Vec::new(),
             restarts: Vec::new(),
+            switches: Vec::new(),
             reorg: None,
             last_justified: None,
             one_subcommittee_from: None,
@@ -104,6 +117,8 @@ impl Options {
     /// A good duration of a slot for these options, milliseconds.
     pub fn good_slot_ms(&self) -> u64 {
         match self.most_dead() {
+            // Lines do not get faster with shorter slots, so only real slots show whether blocks are in time.
+            _ if self.distance.is_given() => REAL_SLOT_MS,
             0 => {
                 if self.fork.is_none() {
                     2000
@@ -115,11 +130,17 @@ impl Options {
         }
     }
 
-    /// The most nodes that are dead at the same time.
+    /// The most nodes that are dead at the same time. A node that changes its program is dead for a moment.
     pub fn most_dead(&self) -> usize {
         let dead_at =
             |slot: Slot| (0..usize::from(self.nodes)).filter(|node| self.is_dead(*node, slot)).count();
-        self.kills.iter().map(|(_, slot)| dead_at(*slot)).max().unwrap_or(0)
+        let switching = |slot: Slot| self.switches.iter().filter(|(_, at)| *at == slot).count();
+        self.kills
+            .iter()
+            .chain(&self.switches)
+            .map(|(_, slot)| dead_at(*slot) + switching(*slot))
+            .max()
+            .unwrap_or(0)
     }
 
     /// Refuses impossible or useless options.
@@ -138,6 +159,7 @@ impl Options {
         }
         self.check_foreign()?;
         self.check_kills()?;
+        self.check_distance()?;
         self.check_exits()?;
         self.check_reorg()?;
         self.check_fork()?;
@@ -169,6 +191,11 @@ impl Options {
         self.foreign.iter().find(|foreign| foreign.nodes.contains(&node))
     }
 
+    /// What signs at a node.
+    pub(super) fn signed_at(&self, node: usize) -> SignedBy {
+        if self.foreign(node).is_none_or(Foreign::is_phalanx) { self.signed_by } else { SignedBy::Client }
+    }
+
     /// Whether the devnet starts a relay.
     pub(super) fn needs_relay(&self) -> bool {
         self.relay.is_none() && (self.relay_only || self.foreign.iter().any(|foreign| foreign.uses("relay")))
@@ -188,8 +215,10 @@ impl Options {
                 return refuse("behind a relay only, nodes have no {p2p} and no {peers}".to_owned());
             }
         }
-        if seen.len() == usize::from(self.nodes) {
-            return refuse("other programs are to run all nodes; one must be left to this one".to_owned());
+        if let Some((node, _)) = self.switches.iter().find(|(node, _)| !seen.contains(node)) {
+            return refuse(format!(
+                "node {node} is to switch programs, but --foreign names no other program for it"
+            ));
         }
         if self.replace.is_some() && (self.relay_only || self.relay.is_some() || !self.foreign.is_empty()) {
             return refuse(
@@ -197,6 +226,24 @@ impl Options {
             );
         }
         Ok(())
+    }
+
+    fn check_distance(&self) -> Result<(), Error> {
+        let refuse = |why: &str| Err(Error::Options(why.to_owned()));
+        let distance = &self.distance;
+        distance.named_nodes().try_for_each(|node| self.check_node(node))?;
+        if self.beacon_node.is_some() && distance.changes_beacon_nodes() {
+            return refuse("only the beacon nodes of the embedded chain take time or fail on request");
+        }
+        if distance.has_lines() && self.relay.is_some() {
+            return refuse("lines lead only to the devnet's own relay: leave --relay out");
+        }
+        if distance.has_lines() && self.needs_relay() && !self.relay_only {
+            return refuse(
+                "nodes that meet through {relay} would connect directly, around the lines: add --relay-only",
+            );
+        }
+        if distance.is_given() { distance.check(self.slot_ms) } else { Ok(()) }
     }
 
     fn check_node(&self, node: usize) -> Result<(), Error> {
@@ -207,7 +254,7 @@ impl Options {
     }
 
     fn check_kills(&self) -> Result<(), Error> {
-        let all = self.kills.iter().chain(&self.restarts);
+        let all = self.kills.iter().chain(&self.restarts).chain(&self.switches);
         for (node, slot) in all {
             self.check_node(*node)?;
             self.check_slot(*slot)?;
@@ -273,12 +320,12 @@ impl Options {
     /// Each leader that is down costs a round of one second, or 1.5 seconds for a proposal: round timers do not depend on
     /// the slot duration. The block must arrive in the first third of the slot, in Gloas the first quarter, or the sync
     /// committee sees different heads. Aggregates and contributions have as much time after the attestations, and only the
-    /// next block can include them.
+    /// next block can include them. A run at a distance measures whether its slots are long enough.
     fn shortest_slot_ms(&self) -> u64 {
         let parts = if self.fork.is_none() { 3 } else { 4 };
         match self.most_dead() as u64 {
-            0 => 500,
-            dead => parts * (1000 * dead + 800),
+            dead @ 1.. if !self.distance.is_given() => parts * (1000 * dead + 800),
+            _ => 500,
         }
     }
 
@@ -336,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn other_programs_leave_a_node_to_this_one() {
+    fn other_programs_may_run_any_nodes_that_exist() {
         let with = |foreign: &[&str]| {
             let foreign = foreign.iter().map(|text| text.parse().expect("a command")).collect();
             Options { foreign, ..options() }
@@ -347,7 +394,16 @@ mod tests {
         let refused = |options: Options| options.check().expect_err("refused").to_string();
         assert!(refused(with(&["4=other"])).contains("no node 4"));
         assert!(refused(with(&["2=other", "2=older"])).contains("node 2"));
-        assert!(refused(with(&["0,1,2,3=other"])).contains("all nodes"));
+        with(&["0,1,2,3=other"]).check().expect("all nodes are of another program");
+        let switch =
+            |node| Options { switches: vec![(node, Slot(2))], slot_ms: 6000, ..with(&["2=older {run}"]) };
+        switch(2).check().expect("node 2 has two programs");
+        assert!(refused(switch(1)).contains("no other program"));
+        let own = Options { signed_by: SignedBy::Own, ..with(&["1=older {run}", "2=other"]) };
+        assert_eq!(
+            [0, 1, 2].map(|node| own.signed_at(node)),
+            [SignedBy::Own, SignedBy::Own, SignedBy::Client]
+        );
         let behind = Options { relay_only: true, ..with(&["2=other {p2p}"]) };
         assert!(refused(behind).contains("no {p2p}"));
         let replaced = Options { replace: Some(Slot(2)), slots: 200, ..with(&["2=other"]) };

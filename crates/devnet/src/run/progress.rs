@@ -48,6 +48,13 @@ pub enum Progress {
         /// The node or validator.
         node: usize,
     },
+    /// A node changed its program.
+    Switched {
+        /// The node.
+        node: usize,
+        /// The name of its program from now on.
+        program: String,
+    },
     /// The ceremony that replaces the last operator has begun.
     Replacing,
     /// The new cluster is running and waits for its first epoch.
@@ -132,6 +139,7 @@ impl fmt::Display for Progress {
             Progress::Waiting { first } => write!(f, "the new shares are there and begin with epoch {first}"),
             Progress::TakenOver => write!(f, "the new shares sign from now on; the old nodes are stopped"),
             Progress::Restarted { node } => write!(f, "started node {node} again"),
+            Progress::Switched { node, program } => write!(f, "switched node {node} to {program}"),
             Progress::Exiting { validator, taken } => {
                 write!(f, "validator {validator} exits; {taken} nodes took its signature")
             }

@@ -1,5 +1,6 @@
 //! The relay of a cluster whose nodes do not all know each other's addresses.
 
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
@@ -18,6 +19,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// A running `phalanx relay`. Killed when dropped.
 pub(super) struct Relay {
     url: Url,
+    /// Where it listens for nodes.
+    pub(super) address: SocketAddr,
+    /// Its peer id.
+    pub(super) identity: String,
     _process: Child,
 }
 
@@ -43,18 +48,25 @@ impl Relay {
         let spawned = command.spawn();
         let process = spawned.map_err(|why| Error::Spawn { program: options.node_program.clone(), why })?;
         let url = nodes::url(addresses[1]);
-        let relay = Relay { url: url.clone(), _process: process };
         let http = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(2)).build();
         let http = http.expect("a client without certificates of its own");
+        let identity = async || {
+            let listed = http.get(url.clone()).send().await.ok()?.bytes().await.ok()?;
+            let listed: Vec<String> = serde_json::from_slice(&listed).ok()?;
+            Some(listed.first()?.rsplit_once("/p2p/")?.1.to_owned())
+        };
         let answered = async {
-            while http.get(url.clone()).send().await.is_err() {
-                tokio::time::sleep(POLL_INTERVAL).await;
+            loop {
+                match identity().await {
+                    Some(identity) => return identity,
+                    None => tokio::time::sleep(POLL_INTERVAL).await,
+                }
             }
         };
         let log = directory.join("relay.log");
         let silent = |_| Error::NotReady(format!("the relay does not answer, see {}", log.display()));
-        tokio::time::timeout(TIMEOUT, answered).await.map_err(silent)?;
-        Ok(relay)
+        let identity = tokio::time::timeout(TIMEOUT, answered).await.map_err(silent)?;
+        Ok(Relay { url, address: addresses[0], identity, _process: process })
     }
 
     /// Where nodes ask for the relay's addresses.

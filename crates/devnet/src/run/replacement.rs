@@ -15,8 +15,8 @@ use futures::future::try_join_all;
 use store::{cluster_files, directory, ledger_setup, names};
 use tokio::process::Command;
 use tokio::task::JoinHandle;
-use url::Url;
 
+use super::access::Access;
 use super::files::{self, Files};
 use super::nodes::Nodes;
 use super::signing::Signing;
@@ -58,7 +58,7 @@ impl Replacement {
     pub(super) async fn proceed(
         self,
         options: &Options,
-        beacon_node: Url,
+        access: &Access,
         spec: &Spec,
         unsigned_data: &Arc<UnsignedDataLog>,
     ) -> Result<Replacement, Error> {
@@ -71,7 +71,7 @@ impl Replacement {
         let files = tokio::task::spawn_blocking(move || files::gather(place, None, &lock));
         let files = files.await.expect("reading files does not panic")?;
         files.describe_chain(options, spec)?;
-        let mut nodes = Nodes::prepare(options, &files, beacon_node, None)?;
+        let mut nodes = Nodes::prepare_with(options, &files, access)?;
         let signing = Signing::start(options, &files, &mut nodes, spec, unsigned_data).await?;
         nodes.start_all()?;
         Ok(Replacement::Waiting(Box::new(NextCluster { nodes, signing, files, first })))

@@ -1,5 +1,7 @@
 //! The report of a run.
 
+mod json;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
@@ -14,6 +16,7 @@ use super::overload::Overload;
 use super::programs::ProgramRecord;
 use super::record::Fraction;
 use super::tally::{Duties, Tally};
+use super::timing::Timing;
 use crate::vc::Kind;
 
 /// The report of a run. `Display` prints a table.
@@ -50,6 +53,8 @@ pub struct Report {
     /// The directory of the files, if they were kept.
     pub directory: Option<PathBuf>,
     pub(super) overload: Option<Overload>,
+    /// Only of a run at a distance.
+    pub(super) timing: Option<Timing>,
     pub(super) checks: Option<ChainChecks>,
     /// By name.
     pub(super) programs: BTreeMap<String, ProgramRecord>,
@@ -74,13 +79,14 @@ const ROWS: [(DutyKind, &str); 11] = [
 ];
 
 impl Report {
-    /// Whether there were no missed duties and no problems.
+    /// Whether there were no missed duties, no late blocks and no problems.
     pub fn is_clean(&self) -> bool {
         let Tally { slots, duties, sync_bits, .. } = &self.tally;
         *slots > 0
             && duties.values().all(Duties::is_whole)
             && sync_bits.is_whole()
             && self.are_blocks_right()
+            && self.timing.as_ref().is_none_or(|timing| timing.late.is_empty())
             && self.slashable() == 0
             && self.rejected() == 0
             && self.disagreements.is_empty()
@@ -169,6 +175,7 @@ impl Report {
                 tally.sync_bits
             )?;
         }
+        self.timing.iter().try_for_each(|timing| write!(f, "{timing}"))?;
         self.programs.iter().try_for_each(|(name, program)| program_lines(f, name, program))
     }
 
@@ -198,6 +205,7 @@ impl Report {
         if unnamed > 0 {
             problem_lines.push(format!("and {unnamed} more missed duties"));
         }
+        problem_lines.extend(self.timing.iter().flat_map(Timing::problems));
         let gap = |(slot, bits): &(Slot, Fraction)| {
             format!("slot {slot}: {bits} sync committee signatures included")
         };

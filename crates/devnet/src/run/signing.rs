@@ -7,7 +7,6 @@ use tokio::net::TcpListener;
 
 use super::files::{self, Files};
 use super::nodes::Nodes;
-use super::signed_by::SignedBy;
 use super::{Options, ports};
 use crate::Error;
 use crate::remote_signer::SigningServer;
@@ -33,8 +32,7 @@ impl Signing {
     ) -> Result<Signing, Error> {
         let mut signing = Signing { clients: Vec::new(), signers: Vec::new() };
         for (node, shares) in files.take_shares().into_iter().enumerate() {
-            let signed_by = options.foreign(node).map_or(options.signed_by, |_| SignedBy::Client);
-            let [client, own, remote] = signed_by.divide(node, shares);
+            let [client, own, remote] = options.signed_at(node).divide(node, shares);
             let others = own.into_iter().chain(remote.iter().cloned()).collect();
             if !remote.is_empty() {
                 let address = ports::free(1)?[0];

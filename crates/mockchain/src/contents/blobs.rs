@@ -44,19 +44,24 @@ pub(crate) fn belong_together(
 
 /// Field elements below the modulus: the highest byte of each is zero.
 fn blob(slot: Slot, number: usize) -> Vec<u8> {
-    let mut state = slot.0.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ (number as u64 + 1);
-    let mut blob = Vec::with_capacity(BLOB_BYTES);
-    while blob.len() < BLOB_BYTES {
-        // Xorshift: fast, and good enough for bytes that only have to be different.
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        blob.extend_from_slice(&state.to_be_bytes());
-    }
+    let mut blob = noise(slot.0.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ (number as u64 + 1), BLOB_BYTES);
     for element in blob.chunks_mut(32) {
         element[0] = 0;
     }
     blob
+}
+
+/// Bytes that are hard to compress. The length is a multiple of eight, and the seed is not zero.
+pub(super) fn noise(seed: u64, length: usize) -> Vec<u8> {
+    let (mut state, mut bytes) = (seed, Vec::with_capacity(length));
+    while bytes.len() < length {
+        // Xorshift: fast, and good enough for bytes that only have to be different.
+        state ^= state << 13;
+        state ^= state >> 7;
+        state ^= state << 17;
+        bytes.extend_from_slice(&state.to_be_bytes());
+    }
+    bytes
 }
 
 fn commitment(blob: &[u8]) -> KzgCommitment {

@@ -1,5 +1,5 @@
 //! Payloads of Gloas, which are apart from their blocks. There is one valid payload on each parent, apart from its fee
-//! recipient, so that all can be compared with what they should be.
+//! recipient and who built it, so that all can be compared with what they should be.
 
 use eth::collection::{ProgressiveBytes, ProgressiveList};
 use eth::containers::gloas::{
@@ -9,6 +9,7 @@ use eth::containers::gloas::{
 use eth::{Container, Domain, Hash32, KzgCommitment, Root, SignatureBytes, Slot, signing_root};
 
 use super::Payload;
+use super::blobs::noise;
 use crate::constants::{BASE_FEE_PER_GAS_WEI, BID_GWEI, GAS_LIMIT};
 use crate::interop_key;
 
@@ -17,7 +18,33 @@ pub(crate) const BUILDER: u64 = 0;
 /// Its interop key, which no validator has.
 const BUILDER_KEY: u64 = u32::MAX as u64;
 /// The transaction in a builder's payload. It is never executed.
-pub(super) const TRANSACTION: &[u8] = b"a transaction that only its builder knows";
+const TRANSACTION: &[u8] = b"a transaction that only its builder knows";
+
+/// What fills a payload of any fork.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Filling {
+    /// The number of the beacon node that built it. Real beacon nodes never build the same payload.
+    pub(crate) node: u8,
+    /// The size of its transactions.
+    pub(crate) kib: usize,
+}
+
+impl Filling {
+    pub(super) fn extra_data(self) -> Vec<u8> {
+        if self.node == 0 { Vec::new() } else { vec![self.node] }
+    }
+
+    /// Transactions of 1 KiB each, and the builder's own.
+    pub(super) fn transactions(
+        self,
+        payload: &Payload,
+        by_builder: bool,
+    ) -> impl Iterator<Item = Vec<u8>> + use<> {
+        let seed = (payload.block_number << 8 | u64::from(self.node)) << 16;
+        let public = (1..=self.kib as u64).map(move |number| noise(seed | number, 1024));
+        public.chain(by_builder.then(|| TRANSACTION.to_vec()))
+    }
+}
 
 /// The inputs from which the payload of a block is built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,6 +53,7 @@ pub(crate) struct PayloadPlan {
     /// The parent of its block.
     pub(crate) parent_root: Root,
     pub(crate) payload: Payload,
+    pub(crate) filling: Filling,
     pub(crate) by_builder: bool,
 }
 
@@ -72,10 +100,9 @@ impl PayloadPlan {
     }
 
     fn payload(&self) -> ExecutionPayload {
-        let transactions: Vec<ProgressiveBytes> = match self.by_builder {
-            true => vec![TRANSACTION.to_vec().try_into().expect("it is short")],
-            false => Vec::new(),
-        };
+        let transactions = self.filling.transactions(&self.payload, self.by_builder);
+        let transactions: Vec<ProgressiveBytes> =
+            transactions.map(|bytes| bytes.try_into().expect("it is short")).collect();
         let mut payload = ExecutionPayload {
             parent_hash: self.payload.parent_hash,
             fee_recipient: self.payload.fee_recipient,
@@ -83,6 +110,7 @@ impl PayloadPlan {
             block_number: self.payload.block_number,
             gas_limit: GAS_LIMIT,
             timestamp: self.payload.timestamp,
+            extra_data: self.filling.extra_data().try_into().expect("it is short"),
             base_fee_per_gas: BASE_FEE_PER_GAS_WEI.into(),
             transactions: ProgressiveList::from(transactions),
             slot_number: self.slot.0,

@@ -13,6 +13,8 @@ pub struct SlotOutcome {
     pub attesters: Vec<AttesterOutcome>,
     /// The block, if it arrived.
     pub proposal: Option<Proposed>,
+    /// When the first beacon node had built a block, nanoseconds after the slot's start.
+    pub built_ns: Option<i64>,
     /// The head that a correct attestation names: the last block up to the slot on the branch of the head.
     pub right_head: Option<Root>,
     /// The aggregator duties.

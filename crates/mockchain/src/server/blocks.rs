@@ -2,29 +2,35 @@
 
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
-use eth::Slot;
 use serde_json::{Value, json};
 
-use super::Api;
 use super::reply::{Refusal, consensus_version, json_body, state_data};
+use super::{Api, Served};
+use crate::beacon_node::{BuildFault, UNKNOWN_PARENT};
+use crate::state::ChainState;
 use crate::tree::{Block, Tree};
 
 pub(super) async fn root(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
     let state = chain.state();
-    let block = find(state.tree(), state.spec().slots_per_epoch, &id)?;
+    let block = find(&chain, &state, &id)?;
     Ok(state_data(json!({ "root": block.root })))
 }
 
 pub(super) async fn header(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
     let state = chain.state();
-    let tree = state.tree();
-    Ok(state_data(header_of(tree, find(tree, state.spec().slots_per_epoch, &id)?)))
+    // The beacon node believes in the block that it builds on, so that only others can refuse its blocks.
+    if chain.node.fault == Some(BuildFault::UnknownParent) && id.parse().ok() == Some(UNKNOWN_PARENT) {
+        let mut header = header_of(state.tree(), find(&chain, &state, "head")?);
+        header["root"] = json!(UNKNOWN_PARENT);
+        return Ok(state_data(header));
+    }
+    Ok(state_data(header_of(state.tree(), find(&chain, &state, &id)?)))
 }
 
 /// Only the latest blocks have a body, and the genesis block has none.
 pub(super) async fn block(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
     let state = chain.state();
-    let block = find(state.tree(), state.spec().slots_per_epoch, &id)?;
+    let block = find(&chain, &state, &id)?;
     let gone = || Refusal::not_found(format!("the body of block {id} is not kept"));
     let body = state.body(&block.root).ok_or_else(gone)?;
     let contents: Value =
@@ -43,15 +49,14 @@ pub(super) async fn block(State(chain): Api, Path(id): Path<String>) -> Result<R
 /// The head's header; filters are not supported.
 pub(super) async fn headers(State(chain): Api) -> Response {
     let state = chain.state();
-    state_data([header_of(state.tree(), state.tree().head())])
+    state_data([header_of(state.tree(), state.head_at(&chain.node, chain.now_ns()))])
 }
 
 /// The block that an identifier of the Beacon API names; where it names a slot, one on the branch of the head.
-pub(super) fn find<'a>(tree: &'a Tree, slots_per_epoch: u64, id: &str) -> Result<&'a Block, Refusal> {
-    let head = tree.head();
-    let checkpoint = |checkpoint: eth::Checkpoint| {
-        tree.ancestor(&head.root, Slot(checkpoint.epoch.0.saturating_mul(slots_per_epoch)))
-    };
+pub(super) fn find<'a>(chain: &Served, state: &'a ChainState, id: &str) -> Result<&'a Block, Refusal> {
+    let (tree, head) = (state.tree(), state.head_at(&chain.node, chain.now_ns()));
+    let checkpoint =
+        |checkpoint: eth::Checkpoint| tree.ancestor(&head.root, state.spec().first_slot(checkpoint.epoch));
     let block = match id {
         "head" => Some(head),
         "genesis" => tree.block(&tree.genesis()),
@@ -63,10 +68,12 @@ pub(super) fn find<'a>(tree: &'a Tree, slots_per_epoch: u64, id: &str) -> Result
         }
         slot => {
             let slot = slot.parse().map_err(|_| Refusal::bad_request(format!("{id} names no block")))?;
-            tree.canonical(slot)
+            tree.ancestor(&head.root, slot).filter(|block| block.header.slot == slot)
         }
     };
-    block.ok_or_else(|| Refusal::not_found(format!("no block {id}")))
+    block
+        .filter(|block| block.header.slot <= head.header.slot)
+        .ok_or_else(|| Refusal::not_found(format!("no block {id}")))
 }
 
 fn header_of(tree: &Tree, block: &Block) -> Value {

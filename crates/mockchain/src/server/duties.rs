@@ -24,7 +24,8 @@ pub(super) async fn attester(
 pub(super) async fn proposer(State(chain): Api, Path(epoch): Path<Epoch>) -> Result<Response, Refusal> {
     let state = chain.state();
     let duties = state.proposer_duties(chain.now_ns(), epoch)?;
-    Ok(answer(state.proposer_dependent_root(epoch), duties))
+    let head = state.head_at(&chain.node, chain.now_ns());
+    Ok(answer(state.proposer_dependent_root(&head.root, epoch), duties))
 }
 
 pub(super) async fn proposer_v2(State(chain): Api, Path(epoch): Path<Epoch>) -> Result<Response, Refusal> {

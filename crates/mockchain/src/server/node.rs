@@ -14,7 +14,7 @@ pub(super) async fn version() -> Response {
 
 pub(super) async fn syncing(State(chain): Api) -> Response {
     let state = chain.state();
-    let head = state.tree().head().header.slot;
+    let head = state.head_at(&chain.node, chain.now_ns()).header.slot;
     let distance = state.slot_at(chain.now_ns()).0.saturating_sub(head.0);
     data(json!({
         "head_slot": head,

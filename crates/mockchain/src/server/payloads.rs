@@ -14,7 +14,7 @@ use super::Api;
 use super::blocks::find;
 use super::body::{check_version, read_list, validate_each};
 use super::reply::{Refusal, consensus_version, is_ssz, json_body, read_json, ssz, text, wants_ssz};
-use crate::state::ReceivedPayload;
+use crate::state::{BlobSource, ReceivedPayload};
 use crate::validation;
 
 /// Whether a published payload has its blobs with it.
@@ -27,7 +27,7 @@ pub(super) async fn produced(
     Path((slot, block)): Path<(Slot, Root)>,
 ) -> Result<Response, Refusal> {
     let state = chain.state();
-    let envelope = state.produced_payload(slot, &block);
+    let envelope = state.produced_payload(chain.node.number, slot, &block);
     let envelope = envelope.ok_or_else(|| Refusal::not_found(format!("no payload for block {block}")))?;
     let fork = state.fork_of(slot);
     let answer = if wants_ssz(&headers) { ssz(envelope.to_ssz()) } else { versioned(fork, envelope) };
@@ -41,7 +41,7 @@ pub(super) async fn published(
     Path(id): Path<String>,
 ) -> Result<Response, Refusal> {
     let state = chain.state();
-    let block = find(state.tree(), state.spec().slots_per_epoch, &id)?;
+    let block = find(&chain, &state, &id)?;
     let missing = || Refusal::not_found(format!("no payload apart from block {id}"));
     let signed = state.payload(&block.root).ok_or_else(missing)?;
     let fork = state.fork_of(block.header.slot);
@@ -68,12 +68,16 @@ pub(super) async fn publish(
         Some("true") => {
             let contents: SignedExecutionPayloadEnvelopeContents = read(&headers, &body)?;
             let blobs = (contents.kzg_proofs, contents.blobs);
-            ReceivedPayload::new(contents.signed_execution_payload_envelope, Some(blobs))
+            ReceivedPayload::new(contents.signed_execution_payload_envelope, BlobSource::Included(blobs))
         }
-        Some("false") => ReceivedPayload::new(read::<SignedExecutionPayloadEnvelope>(&headers, &body)?, None),
+        Some("false") => ReceivedPayload::new(
+            read::<SignedExecutionPayloadEnvelope>(&headers, &body)?,
+            BlobSource::BeaconNode(chain.node.number),
+        ),
         _ => return Err(Refusal::bad_request("Eth-Blob-Data-Included is missing")),
     };
     check_version(&chain, &headers, [payload.slot()])?;
+    payload.check_copy(&chain.state())?;
     for result in validation::messages(&chain, vec![payload]).await {
         result?;
     }
@@ -92,7 +96,9 @@ pub(super) async fn attestation_data(
     Query(query): Query<SlotQuery>,
 ) -> Result<Response, Refusal> {
     let state = chain.state();
-    let Some(vote) = state.payload_attestation_data(chain.now_ns(), query.slot)? else {
+    let vote = state.payload_attestation_data(chain.now_ns(), query.slot)?;
+    let Some(vote) = vote.filter(|_| state.head_at(&chain.node, chain.now_ns()).header.slot >= query.slot)
+    else {
         return Ok(StatusCode::NO_CONTENT.into_response());
     };
     let fork = state.fork_of(query.slot);

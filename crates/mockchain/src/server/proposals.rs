@@ -1,7 +1,5 @@
 //! Requests to produce and to publish blocks.
 
-use std::sync::Arc;
-
 use axum::body::Bytes;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, HeaderName, StatusCode};
@@ -12,9 +10,9 @@ use eth::{
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::Api;
 use super::body::version;
 use super::reply::{Refusal, consensus_version, is_ssz, read_json, ssz, wants_ssz};
+use super::{Api, Served};
 use crate::constants::BLOCK_VALUE_WEI;
 use crate::state::BlockRequest;
 use crate::{Shared, contents, validation};
@@ -41,7 +39,7 @@ pub(super) async fn produce(
 ) -> Result<Response, Refusal> {
     check_generation(&chain, slot, false)?;
     let BlockQuery { randao_reveal, graffiti, builder_boost_factor } = query;
-    let request = BlockRequest { slot, randao_reveal, graffiti, builder_boost_factor };
+    let request = BlockRequest { node: chain.node, slot, randao_reveal, graffiti, builder_boost_factor };
     let proposal = validation::produce(&chain, request).await?;
     let body = if wants_ssz(&headers) { ssz(proposal.to_ssz().to_vec()) } else { to_json(&proposal)? };
     let value = BLOCK_VALUE_WEI.to_string();
@@ -99,14 +97,14 @@ pub(super) async fn produce_v4_with_builders(
 
 /// A block whose payload is apart from it.
 async fn produce_apart(
-    chain: &Arc<Shared>,
+    chain: &Served,
     headers: &HeaderMap,
     slot: Slot,
     query: BlockQueryV4,
 ) -> Result<Response, Refusal> {
     check_generation(chain, slot, true)?;
     let BlockQueryV4 { randao_reveal, graffiti, include_payload, builder_boost_factor } = query;
-    let request = BlockRequest { slot, randao_reveal, graffiti, builder_boost_factor };
+    let request = BlockRequest { node: chain.node, slot, randao_reveal, graffiti, builder_boost_factor };
     let mut proposal = validation::produce(chain, request).await?;
     if !include_payload {
         proposal = contents::blind(&proposal).map_err(|why| Refusal::bad_request(why.to_string()))?;

@@ -6,22 +6,22 @@ use eth::{DomainType, Epoch, Slot};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::Api;
 use super::blocks::find;
 use super::reply::{Refusal, state_data};
+use super::{Api, Served};
 use crate::schedule::SyncCommittee;
 use crate::state::ChainState;
 use crate::tree::{Block, Tree};
 
 pub(super) async fn root(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
     let state = chain.state();
-    let block = find_state(&state, &id)?;
+    let block = find_state(&chain, &state, &id)?;
     Ok(state_data(json!({ "root": block.header.state_root })))
 }
 
 pub(super) async fn fork(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
     let state = chain.state();
-    let epoch = state.spec().epoch_of(find_state(&state, &id)?.header.slot);
+    let epoch = state.spec().epoch_of(find_state(&chain, &state, &id)?.header.slot);
     Ok(state_data(state.spec().fork_versions(DomainType::BeaconAttester, epoch)))
 }
 
@@ -30,7 +30,7 @@ pub(super) async fn finality_checkpoints(
     Path(id): Path<String>,
 ) -> Result<Response, Refusal> {
     let state = chain.state();
-    let finality = find_state(&state, &id)?.finality;
+    let finality = find_state(&chain, &state, &id)?.finality;
     Ok(state_data(json!({
         "previous_justified": finality.previous_justified,
         "current_justified": finality.current_justified,
@@ -50,7 +50,7 @@ pub(super) async fn committees(
     Query(query): Query<CommitteesQuery>,
 ) -> Result<Response, Refusal> {
     let state = chain.state();
-    find_state(&state, &id)?;
+    find_state(&chain, &state, &id)?;
     let now_ns = chain.now_ns();
     let epoch = query.epoch.unwrap_or_else(|| state.epoch_at(now_ns));
     state.check_duty_epoch(now_ns, epoch)?;
@@ -72,7 +72,7 @@ pub(super) async fn sync_committees(
     Query(query): Query<CommitteesQuery>,
 ) -> Result<Response, Refusal> {
     let state = chain.state();
-    find_state(&state, &id)?;
+    find_state(&chain, &state, &id)?;
     let now_ns = chain.now_ns();
     let epoch = query.epoch.unwrap_or_else(|| state.epoch_at(now_ns));
     state.sync_duties(now_ns, epoch, &[])?;
@@ -82,10 +82,9 @@ pub(super) async fn sync_committees(
 }
 
 /// The block of a state, found by a block identifier or a state root.
-pub(super) fn find_state<'a>(state: &'a ChainState, id: &str) -> Result<&'a Block, Refusal> {
-    let tree = state.tree();
-    match find(tree, state.spec().slots_per_epoch, id) {
-        Err(refusal) => by_state_root(tree, id).ok_or(refusal),
+pub(super) fn find_state<'a>(chain: &Served, state: &'a ChainState, id: &str) -> Result<&'a Block, Refusal> {
+    match find(chain, state, id) {
+        Err(refusal) => by_state_root(state.tree(), id).ok_or(refusal),
         found => found,
     }
 }

@@ -25,7 +25,7 @@ pub(super) async fn validators(
         pairs.flat_map(|(_, values)| values.split(',').map(str::to_owned).collect::<Vec<_>>()).collect()
     };
     let state = chain.state();
-    find_state(&state, &id)?;
+    find_state(&chain, &state, &id)?;
     list(&state, chain.now_ns(), &values("id"), &values("status"))
 }
 
@@ -44,7 +44,7 @@ pub(super) async fn validators_by_body(
 ) -> Result<Response, Refusal> {
     let filter: ValidatorsBody = read_json(&body)?;
     let state = chain.state();
-    find_state(&state, &id)?;
+    find_state(&chain, &state, &id)?;
     list(&state, chain.now_ns(), &filter.ids.unwrap_or_default(), &filter.statuses.unwrap_or_default())
 }
 
@@ -53,7 +53,7 @@ pub(super) async fn validator(
     Path((id, validator)): Path<(String, String)>,
 ) -> Result<Response, Refusal> {
     let state = chain.state();
-    find_state(&state, &id)?;
+    find_state(&chain, &state, &id)?;
     let epoch = state.epoch_at(chain.now_ns());
     let found = find_validator(&state, &validator)?.and_then(|index| describe(&state, epoch, index));
     found.map(state_data).ok_or_else(|| Refusal::not_found(format!("no validator {validator}")))

@@ -25,7 +25,8 @@ pub(super) async fn attestation_data(
     headers: HeaderMap,
     Query(query): Query<AttestationQuery>,
 ) -> Result<Response, Refusal> {
-    let vote = chain.state().attestation_data(chain.now_ns(), query.slot)?;
+    let (state, now_ns) = (chain.state(), chain.now_ns());
+    let vote = state.attestation_data(now_ns, query.slot, state.head_at(&chain.node, now_ns))?;
     if wants_ssz(&headers) { Ok(ssz(vote.to_ssz())) } else { Ok(data(vote)) }
 }
 

@@ -149,7 +149,7 @@ impl ChainState {
             return Err(Rejection::WrongRandao(found));
         }
         let parent = self.check_parent(signed)?;
-        let payload = self.check_payload(slot, content, checks, parent)?;
+        let payload = self.check_payload(slot, signed.block_root(), content, checks, parent)?;
         let finality = self.finality_after(parent, slot)?;
         let votes = self.check_aggregates(slot, content, checks, parent, &finality)?;
         self.check_exits(slot, content, checks, parent)?;

@@ -97,8 +97,8 @@ impl ChainState {
 
     /// Since Fulu, proposer duties have the same dependent root as attester duties (EIP-7917). The first version of the
     /// endpoint still returns the last block before the epoch.
-    pub(crate) fn proposer_dependent_root(&self, epoch: Epoch) -> Root {
-        self.tree.dependent_root(Some(epoch))
+    pub(crate) fn proposer_dependent_root(&self, head: &Root, epoch: Epoch) -> Root {
+        self.tree.dependent_root_on(head, Some(epoch))
     }
 
     /// Which of the validators were active in an epoch that has begun.

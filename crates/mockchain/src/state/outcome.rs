@@ -30,6 +30,7 @@ impl ChainState {
                 .map(|each| self.attester_outcome(slot, each))
                 .collect(),
             proposal: self.messages.proposal(slot).copied(),
+            built_ns: self.messages.first_build_ns(slot),
             right_head: self.tree.ancestor(&self.tree.head().root, slot).map(|block| block.root),
             aggregates: indices
                 .flat_map(|committee| {

@@ -21,22 +21,45 @@ use super::message::{Claim, Taken, ValidatorMessage, holding};
 /// A received payload.
 pub(crate) struct ReceivedPayload {
     signed: SignedExecutionPayloadEnvelope,
-    /// None if the chain is to take those that it produced the block with.
-    blobs: Option<(CellProofs, Blobs)>,
+    blobs: BlobSource,
     fingerprint: Root,
 }
 
+/// Where the blobs of a received payload are.
+pub(crate) enum BlobSource {
+    /// They came with it.
+    Included((CellProofs, Blobs)),
+    /// The beacon node with this number got the payload, and has to have the blobs from building the block.
+    BeaconNode(u8),
+}
+
 impl ReceivedPayload {
-    pub(crate) fn new(
-        signed: SignedExecutionPayloadEnvelope,
-        blobs: Option<(CellProofs, Blobs)>,
-    ) -> ReceivedPayload {
+    pub(crate) fn new(signed: SignedExecutionPayloadEnvelope, blobs: BlobSource) -> ReceivedPayload {
         let fingerprint = fingerprint(&signed.to_ssz());
         ReceivedPayload { signed, blobs, fingerprint }
     }
 
     pub(crate) fn slot(&self) -> Slot {
         Slot(self.signed.message.payload.slot_number)
+    }
+
+    /// Refuses a copy of a known payload that comes without blobs to a beacon node that did not build it. That is no fault of the
+    /// sender, who tries this when its beacon node has not seen the payload yet.
+    pub(crate) fn check_copy(&self, state: &ChainState) -> Result<(), Rejection> {
+        if state.known.contains(self.slot(), &self.fingerprint) {
+            self.check_blobs_are_there(state)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn check_blobs_are_there(&self, state: &ChainState) -> Result<(), Rejection> {
+        match self.blobs {
+            BlobSource::BeaconNode(node) if !state.messages.has_built(node, self.slot(), self.block()) => {
+                Err(Rejection::NotBuiltHere(self.block()))
+            }
+            _ => Ok(()),
+        }
     }
 
     fn block(&self) -> Root {
@@ -53,6 +76,7 @@ impl ValidatorMessage for ReceivedPayload {
         if state.known.contains(self.slot(), &self.fingerprint) {
             return Ok(Vec::new());
         }
+        self.check_blobs_are_there(state)?;
         let block = state.check_promised(self)?;
         let keys = vec![state.key(block.header.proposer_index)?];
         let root = signing_root(self.signed.message.root(), state.builder_domain(block.header.slot));
@@ -84,8 +108,8 @@ impl ChainState {
             return Err(Rejection::WrongPayload(what));
         }
         let belong = match &received.blobs {
-            Some((proofs, blobs)) => belong_together(&promised.commitments, proofs, blobs),
-            None => self.built.contains_key(&root),
+            BlobSource::Included((proofs, blobs)) => belong_together(&promised.commitments, proofs, blobs),
+            BlobSource::BeaconNode(_) => self.built.contains_key(&root),
         };
         if belong { Ok(block) } else { Err(Rejection::WrongPayload("blobs")) }
     }
@@ -138,9 +162,14 @@ impl ChainState {
         self.payloads.iter().find(|signed| signed.message.beacon_block_root == *block)
     }
 
-    /// The payload that a block was produced with, as long as it is the latest of its slot.
-    pub(crate) fn produced_payload(&self, slot: Slot, block: &Root) -> Option<ExecutionPayloadEnvelope> {
-        let proposal = self.built.get(block).filter(|proposal| proposal.slot() == slot)?;
+    /// The payload that a beacon node produced a block with, as long as it is the latest of its slot.
+    pub(crate) fn produced_payload(
+        &self,
+        node: u8,
+        slot: Slot,
+        block: &Root,
+    ) -> Option<ExecutionPayloadEnvelope> {
+        let proposal = self.built.get(block).filter(|_| self.messages.has_built(node, slot, *block))?;
         let contents = proposal.own_payload()?.sign(SignatureBytes::ZERO).to_ssz();
         let contents = SignedExecutionPayloadEnvelopeContents::from_ssz(&contents).ok()?;
         Some(contents.signed_execution_payload_envelope.message)

@@ -3,12 +3,13 @@
 mod packing;
 
 use eth::{
-    Address, DomainType, Fork, Graffiti, Proposal, SignatureBytes, SignedProposal, Slot, ValidatorIndex,
-    epoch_root, signing_root,
+    Address, DomainType, Fork, Graffiti, Proposal, Root, SignatureBytes, SignedProposal, Slot,
+    ValidatorIndex, epoch_root, signing_root,
 };
 
+use super::super::beacon_node::{BeaconNode, BuildFault, UNKNOWN_PARENT, WRONG_FEE_RECIPIENT};
 use super::super::constants::UNPREPARED_FEE_RECIPIENT;
-use super::super::contents::{PayloadVotes, Plan};
+use super::super::contents::{Filling, PayloadVotes, Plan};
 use super::super::rejection::Rejection;
 use super::super::tree::Block;
 use super::ChainState;
@@ -17,6 +18,8 @@ use super::message::Claim;
 /// The parameters of a client's request for a block.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BlockRequest {
+    /// The beacon node that is asked.
+    pub(crate) node: BeaconNode,
     pub(crate) slot: Slot,
     pub(crate) randao_reveal: SignatureBytes,
     pub(crate) graffiti: Graffiti,
@@ -42,19 +45,24 @@ impl ChainState {
         Ok((proposer, Claim { keys: vec![self.key(proposer)?], root, signature: request.randao_reveal }))
     }
 
-    /// The contents of a block on the head, with all pending messages. The RANDAO reveal must be valid.
-    pub(crate) fn plan(&self, request: &BlockRequest) -> Result<Plan, Rejection> {
-        let BlockRequest { slot, randao_reveal, graffiti, .. } = *request;
-        let parent = self.parent_for(slot).ok_or(Rejection::TooLate(slot))?;
+    /// The contents of a block on the beacon node's head, with all pending messages. The RANDAO reveal must be valid.
+    pub(crate) fn plan(&self, now_ns: i64, request: &BlockRequest) -> Result<Plan, Rejection> {
+        let BlockRequest { node, slot, randao_reveal, graffiti, .. } = *request;
+        let parent = self.parent_for(self.head_at(&node, now_ns), slot).ok_or(Rejection::TooLate(slot))?;
         let proposer_index = self.schedule.proposer(slot);
         let built_for = self.built_for(proposer_index, request);
         let prepared = || self.fee_recipient(proposer_index, slot).unwrap_or(UNPREPARED_FEE_RECIPIENT);
         let built_on = self.latest_execution(parent, slot);
+        let (parent_root, fee_recipient) = match (node.fault, built_for.unwrap_or_else(prepared)) {
+            (Some(BuildFault::UnknownParent), fee_recipient) => (UNKNOWN_PARENT, fee_recipient),
+            (Some(BuildFault::WrongFeeRecipient), _) => (parent.root, WRONG_FEE_RECIPIENT),
+            (_, fee_recipient) => (parent.root, fee_recipient),
+        };
         Ok(Plan {
             fork: self.fork_of(slot),
             slot,
             proposer_index,
-            parent_root: parent.root,
+            parent_root,
             parent_state_root: parent.header.state_root,
             randao_reveal,
             graffiti,
@@ -62,19 +70,35 @@ impl ChainState {
             exits: self.waiting_exits(&parent.root),
             sync: self.waiting_sync(slot, parent),
             payload_votes: self.waiting_payload_votes(slot, parent),
-            payload: self.payload_on(built_on, parent, slot, built_for.unwrap_or_else(prepared)),
+            payload: self.payload_on(built_on, parent, slot, fee_recipient),
+            filling: self.filling(node.number, built_for.is_some()),
             by_builder: built_for.is_some(),
             builder_domain: self.builder_domain(slot),
             blobs: self.scenario.blobs,
         })
     }
 
-    /// Keeps a block until it comes back signed: of builders until its epoch is over, and since Gloas those of the latest
-    /// slot, whose payloads may be asked for.
-    pub(crate) fn keep_built(&mut self, proposal: Proposal) {
-        let slot = proposal.slot();
-        self.built.retain(|_, known| known.fork() < Fork::Gloas || known.slot() >= slot);
-        self.built.insert(proposal.block_root(), proposal);
+    /// What a beacon node puts into a payload. The builder's payload is the same at all of them.
+    pub(super) fn filling(&self, node: u8, by_builder: bool) -> Filling {
+        Filling { node: if by_builder { 0 } else { node }, kib: self.scenario.payload_kib }
+    }
+
+    /// Notes that a beacon node has built a block. `kept` stays until the block comes back signed: of builders until its epoch is over,
+    /// and since Gloas those of the latest slot, whose payloads may be asked for.
+    pub(crate) fn note_built(
+        &mut self,
+        request: &BlockRequest,
+        root: Root,
+        ready_ns: i64,
+        kept: Option<Proposal>,
+    ) {
+        let slot = request.slot;
+        let ready_ns = ready_ns - self.spec.slot_start_ns(slot);
+        self.messages.builds.entry((slot, root, request.node.number)).or_insert(ready_ns);
+        if let Some(proposal) = kept {
+            self.built.retain(|_, known| known.fork() < Fork::Gloas || known.slot() >= slot);
+            self.built.insert(root, proposal);
+        }
     }
 
     /// The full block of a signed blinded one.
@@ -104,8 +128,7 @@ impl ChainState {
     }
 
     /// The head, or an earlier block for the scenario's reorg.
-    fn parent_for(&self, slot: Slot) -> Option<&Block> {
-        let head = self.tree.head();
+    fn parent_for(&self, head: &Block, slot: Slot) -> Option<&Block> {
         let due = self.scenario.reorg.filter(|reorg| reorg.at <= slot && head.header.slot < reorg.at);
         let last = match due {
             Some(reorg) => reorg.at.0 - 1 - reorg.depth,

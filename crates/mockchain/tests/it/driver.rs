@@ -11,6 +11,7 @@ use eth::{
 };
 use mockchain::{Chain, ChainConfig, Clock, Scenario, interop_key};
 use serde_json::Value;
+use url::Url;
 
 pub(crate) use self::payloads::WANTED;
 
@@ -26,6 +27,8 @@ pub(crate) struct Driver {
     pub(crate) spec: Spec,
     pub(crate) http: reqwest::Client,
     pub(crate) validators: u64,
+    /// The beacon node that gets the requests.
+    pub(crate) asked: Url,
 }
 
 /// A status and a JSON body.
@@ -42,7 +45,7 @@ impl Driver {
         let config = ChainConfig { scenario, ..ChainConfig::interop(preset, 6000, GENESIS_TIME, validators) };
         let chain = Chain::start_by(clock.clone(), config).await.expect("loopback has a free port");
         let http = reqwest::Client::builder().no_proxy().build().expect("a client without options");
-        Driver { spec: chain.spec(), chain, clock, http, validators }
+        Driver { spec: chain.spec(), asked: chain.url(), chain, clock, http, validators }
     }
 
     pub(crate) async fn minimal() -> Driver {
@@ -60,7 +63,7 @@ impl Driver {
     }
 
     pub(crate) fn url(&self, path: &str) -> String {
-        self.chain.url().join(path).expect("a path joins").to_string()
+        self.asked.join(path).expect("a path joins").to_string()
     }
 
     pub(crate) async fn get(&self, path: &str) -> Answer {

@@ -5,6 +5,7 @@
 
 mod aggregates;
 mod attestations;
+mod beacon_nodes;
 mod blocks;
 mod builder;
 mod contributions;

@@ -102,6 +102,7 @@ async fn impossible_scenarios_are_refused() {
         (reorg(64, 9), "a reorg of 9 slots"),
         (reorg(3, 3), "drop genesis"),
         (Scenario { blobs: 33, ..Scenario::default() }, "33 blobs"),
+        (Scenario { payload_kib: 2049, ..Scenario::default() }, "2049 KiB"),
         (Scenario { exit_lookahead_epochs: 0, ..Scenario::default() }, "an epoch later"),
     ] {
         let config = ChainConfig { scenario, ..ChainConfig::interop(Preset::Minimal, 6000, 0, 4) };

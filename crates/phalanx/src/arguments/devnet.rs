@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use devnet::run::Foreign;
+use devnet::run::{BadBlocks, Foreign, SlowNode};
 use mockchain::LaterFork;
 use url::Url;
 
@@ -30,8 +30,8 @@ pub(crate) struct Devnet {
     pub(crate) builder: bool,
     /// Let another program run some nodes, such as another client or an older build: NODES=COMMAND, nodes from 0. May be
     /// repeated. These stand for the node's own values: {node}, {dir} (its files), {beacon-node}, {validator-api},
-    /// {monitoring}, {p2p} (to listen on for peers), {peers} (as in --p2p-peers) and {relay} (a URL). Spaces separate the
-    /// arguments
+    /// {monitoring}, {p2p} (to listen on for peers), {peers} (as in --p2p-peers) and {relay} (as in --p2p-relays). For a build
+    /// of Phalanx, {run} stands for all arguments that this program would get. Spaces separate the arguments
     #[arg(long, value_name = "NODES=COMMAND", help_heading = "Cluster")]
     pub(crate) foreign: Vec<Foreign>,
     /// Tell the nodes no addresses of peers: they meet through a relay
@@ -44,6 +44,9 @@ pub(crate) struct Devnet {
     /// end].
     #[arg(long, help_heading = "Cluster")]
     pub(crate) dir: Option<PathBuf>,
+    /// Print the report as JSON, and the progress on standard error
+    #[arg(long)]
+    pub(crate) json: bool,
 
     /// The number of slots to run [default: 34].
     #[arg(long, help_heading = "Course")]
@@ -54,6 +57,10 @@ pub(crate) struct Devnet {
     /// Restart a killed node at a slot: NODE@SLOT. May be repeated.
     #[arg(long, value_name = "NODE@SLOT", value_parser = node_at_slot, help_heading = "Course")]
     pub(crate) restart: Vec<(usize, u64)>,
+    /// Kill a node of --foreign at a slot and start it with this program, or the next time with the other again: NODE@SLOT. May be
+    /// repeated.
+    #[arg(long, value_name = "NODE@SLOT", value_parser = node_at_slot, help_heading = "Course")]
+    pub(crate) switch: Vec<(usize, u64)>,
     /// Replace the last operator by a new one, from this slot on. The new key shares begin about ten epochs later, so
     /// the run must be longer than that
     #[arg(long, value_name = "SLOT", conflicts_with = "beacon_node", help_heading = "Course")]
@@ -74,6 +81,32 @@ pub(crate) struct Devnet {
     #[arg(long, value_name = "VALIDATOR", conflicts_with = "beacon_node", help_heading = "Course")]
     pub(crate) one_subcommittee_from: Option<u64>,
 
+    /// The round trip between two nodes
+    #[arg(long, value_name = "MS", help_heading = "Distance")]
+    pub(crate) round_trip_ms: Option<u32>,
+    /// Each node's uplink in Mbit/s, which all its connections to peers share
+    #[arg(long, value_name = "MBIT", help_heading = "Distance")]
+    pub(crate) uplink_mbit: Option<u32>,
+    /// Give one node a longer round trip to the others and an uplink of its own, as in 3=200,5
+    #[arg(long, value_name = "NODE=MS,MBIT", help_heading = "Distance")]
+    pub(crate) slow_node: Option<SlowNode>,
+    /// Let each node's beacon node see each block later by a random time of up to this
+    #[arg(long, value_name = "MS", conflicts_with = "beacon_node", help_heading = "Distance")]
+    pub(crate) head_spread_ms: Option<u32>,
+    /// The seed of those times [default: 0].
+    #[arg(long, requires = "head_spread_ms", help_heading = "Distance")]
+    pub(crate) seed: Option<u64>,
+    /// Let no beacon node see a block earlier in its slot than this, as if a slow proposer had made it. The spread is added
+    #[arg(long, value_name = "MS", conflicts_with = "beacon_node", help_heading = "Distance")]
+    pub(crate) block_at_ms: Option<u32>,
+    /// The time that beacon nodes take to build a block
+    #[arg(long, value_name = "MS", conflicts_with = "beacon_node", help_heading = "Distance")]
+    pub(crate) build_ms: Option<u32>,
+    /// Let a node's beacon node fail at building. FAULT is silent (it never answers), fee-recipient (it builds for another address) or
+    /// parent (it builds on a block that no other knows). May be repeated
+    #[arg(long, value_name = "NODE=FAULT", conflicts_with = "beacon_node", help_heading = "Distance")]
+    pub(crate) bad_blocks: Vec<BadBlocks>,
+
     /// The preset of the embedded chain: an epoch has 8 slots, or 32.
     #[arg(long, value_enum, default_value_t = PresetName::Minimal, help_heading = "Chain")]
     pub(crate) preset: PresetName,
@@ -84,12 +117,15 @@ pub(crate) struct Devnet {
     #[arg(long, value_name = "FORK@EPOCH", conflicts_with = "beacon_node", help_heading = "Chain")]
     pub(crate) fork: Option<LaterFork>,
     /// The duration of its slots in milliseconds [default: 2000; 3000 with a fork; more with killed nodes,
-    /// since each round with a killed leader takes time].
+    /// since each round with a killed leader takes time; 12000 at a distance].
     #[arg(long, help_heading = "Chain")]
     pub(crate) slot_ms: Option<u64>,
     /// The number of blobs in each block.
     #[arg(long, default_value_t = 0, help_heading = "Chain")]
     pub(crate) blobs: usize,
+    /// The KiB of transactions in each block.
+    #[arg(long, value_name = "KIB", default_value_t = 0, help_heading = "Chain")]
+    pub(crate) payload_kib: usize,
     /// Use this beacon node instead of the embedded chain. Its validators must have the interop keys, and no other
     /// client may run them.
     #[arg(long, value_name = "URL", help_heading = "Chain")]

@@ -1,9 +1,10 @@
 //! `phalanx devnet`.
 
+use std::io::Write;
 use std::process::ExitCode;
 
 use anyhow::Context;
-use devnet::run::{Options, Progress, Report, SignedBy};
+use devnet::run::{Distance, Options, Progress, Report, SignedBy};
 use eth::{Epoch, Preset, Slot, ValidatorIndex};
 use tokio_util::sync::CancellationToken;
 
@@ -15,20 +16,26 @@ use crate::terminal;
 /// Runs a cluster and prints a report. The exit code is 0 only without missed duties and problems.
 pub(crate) fn run(arguments: Devnet) -> anyhow::Result<ExitCode> {
     super::run::start_log(&terminal_log(&arguments.log))?;
+    let is_json = arguments.json;
     let options = options(arguments)?;
     let runtime = runtime()?;
     let report = runtime.block_on(async {
         let shutdown = CancellationToken::new();
         tokio::spawn(StopSignals::listen()?.cancel(shutdown.clone()));
-        devnet::run::run(options, shutdown, print_progress).await.map_err(anyhow::Error::from)
+        devnet::run::run(options, shutdown, |progress| print_progress(&progress, is_json))
+            .await
+            .map_err(anyhow::Error::from)
     })?;
-    terminal::say(&format!("\n{report}"))?;
+    terminal::say(&if is_json { format!("{:#}", report.to_json()) } else { format!("\n{report}") })?;
     Ok(code(&report))
 }
 
 /// Prints a line of progress. A closed terminal does not stop the run, since its exit code still counts.
-fn print_progress(progress: Progress) {
-    let _ = terminal::say(&progress.to_string());
+fn print_progress(progress: &Progress, is_json: bool) {
+    match is_json {
+        true => drop(writeln!(std::io::stderr(), "{progress}")),
+        false => drop(terminal::say(&progress.to_string())),
+    }
 }
 
 /// Logs only errors between the lines of progress, unless a level is given.
@@ -65,6 +72,18 @@ fn options(arguments: Devnet) -> anyhow::Result<Options> {
     };
     options.builder = arguments.builder;
     options.blobs = arguments.blobs;
+    options.payload_kib = arguments.payload_kib;
+    options.distance = Distance {
+        round_trip_ms: arguments.round_trip_ms,
+        uplink_mbit: arguments.uplink_mbit,
+        slow_node: arguments.slow_node,
+        head_spread_ms: arguments.head_spread_ms,
+        seed: arguments.seed.unwrap_or(0),
+        block_at_ms: arguments.block_at_ms,
+        build_ms: arguments.build_ms,
+        bad_blocks: arguments.bad_blocks,
+    };
+    options.switches = at_slots(arguments.switch);
     options.kills = at_slots(arguments.kill);
     options.restarts = at_slots(arguments.restart);
     options.reorg = arguments.reorg.map(Slot);

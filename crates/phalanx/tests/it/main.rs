@@ -16,6 +16,7 @@ mod create_cluster;
 mod create_dkg;
 mod dashboard;
 mod deposits;
+mod devnet_flags;
 mod documents;
 mod encodings;
 mod enr;

@@ -52,6 +52,7 @@ fn report(record: &Record) -> Report {
         stalls: Vec::new(),
         directory: None,
         overload: None,
+        timing: None,
         checks: Some(ChainChecks { counts: Counts::default(), rejections: Vec::new() }),
         programs: BTreeMap::from([("phalanx".to_owned(), program)]),
     }
@@ -144,4 +145,66 @@ fn an_overload_replaces_the_duties_that_it_explains_and_hides_nothing_else() {
     );
     assert!(report.to_string().contains("\nslashable          1\n"));
     assert!(!report.is_clean());
+}
+
+fn at_a_distance(late: Vec<(Slot, i64)>) -> Report {
+    let mut timing = Timing { late, sent_per_slot: vec![900, 800, 700, 0], ..Timing::default() };
+    for ms in [130, 140] {
+        timing.attestations.add_ns(ms * 1_000_000);
+        timing.blocks.add_ns((ms + 50) * 1_000_000);
+    }
+    Report { timing: Some(timing), ..report(&record()) }
+}
+
+#[test]
+fn a_run_at_a_distance_shows_its_times_and_bytes_and_is_not_clean_with_a_late_block() {
+    assert!(at_a_distance(Vec::new()).is_clean());
+    let text = at_a_distance(vec![(Slot(3), 250)]).to_string();
+    let lines = "\n\
+        after the head     attestations p50 130 ms, p99 140 ms, from when a quorum of running nodes had it\n\
+        after the build    blocks p50 180 ms, p99 190 ms, from when the first beacon node had built one\n\
+        late blocks        1 had less than a twelfth of a slot to spread before attestations were due\n\
+        lines              900, 800, 700, 0 bytes sent in a slot, by node\n";
+    assert!(text.contains(lines), "{text}");
+    assert!(
+        text.ends_with("\n! slot 3: the block was 250 ms too late to get the slot's attestations\nNOT CLEAN"),
+        "{text}"
+    );
+}
+
+#[test]
+fn the_json_has_the_figures_of_the_table() {
+    let row = |included: Option<u64>, ms: Option<u64>| {
+        let end_to_end = ms.map(|ms| serde_json::json!({ "p50_ms": ms, "p99_ms": ms }));
+        serde_json::json!({ "expected": 1, "done": 1, "missed": 0, "late": 0, "included": included, "end_to_end": end_to_end })
+    };
+    let expected = serde_json::json!({
+        "clean": false,
+        "interrupted": false,
+        "nodes": 4,
+        "validators": 4,
+        "slots": 1,
+        "slot_ms": 2000,
+        "duties": {
+            "proposals": row(Some(1), Some(50)),
+            "attestations": row(Some(1), Some(50)),
+            "aggregates": row(None, Some(50)),
+            "sync_messages": row(None, Some(50)),
+            "exits": row(Some(1), None),
+        },
+        "distance": {
+            "attestations_after_head": { "p50_ms": 130, "p99_ms": 140 },
+            "blocks_after_build": { "p50_ms": 180, "p99_ms": 190 },
+            "late_blocks": 1,
+            "sent_bytes_per_slot": [900, 800, 700, 0],
+        },
+        "used_by_a_node": {
+            "phalanx": { "nodes": 4, "processor_ms": 1250, "memory_bytes": 30 << 20, "sent_bytes": 5 << 19 },
+        },
+        "refused": 0,
+        "slashable": 0,
+        "problems": ["slot 3: the block was 250 ms too late to get the slot's attestations"],
+    });
+    assert_eq!(at_a_distance(vec![(Slot(3), 250)]).to_json(), expected);
+    assert!(report(&record()).to_json()["distance"].is_null());
 }

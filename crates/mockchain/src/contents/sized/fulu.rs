@@ -3,9 +3,8 @@
 use eth::{BeaconBlockHeader, CommitteeIndex, Container, DecodeError, Fork, Hash32, Proposal, Root};
 
 use super::super::blobs::{self, Bundle};
-use super::super::payload::TRANSACTION;
 use super::super::{
-    Aggregate, Content, Payload, PayloadContent, Plan, SyncSignature, WholePayload, state_root_after,
+    Aggregate, Content, Filling, Payload, PayloadContent, Plan, SyncSignature, WholePayload, state_root_after,
 };
 use super::sized::attestation::Attestation;
 use super::sized::fulu::{BeaconBlock, BeaconBlockBody, BlockContents};
@@ -86,7 +85,7 @@ fn body(plan: &Plan) -> BeaconBlockBody {
         attestations: attestations.try_into().expect("a plan holds no more aggregates than a block"),
         voluntary_exits: plan.exits.clone().try_into().expect("a plan holds no more exits than a block"),
         sync_aggregate: sync_aggregate(&plan.sync),
-        execution_payload: payload(&plan.payload, plan.by_builder),
+        execution_payload: payload(&plan.payload, plan.filling, plan.by_builder),
         ..Default::default()
     }
 }
@@ -100,9 +99,9 @@ pub(super) fn sync_aggregate(sync: &SyncSignature) -> SyncAggregate {
     made
 }
 
-fn payload(plan: &Payload, by_builder: bool) -> ExecutionPayload {
-    let transactions = if by_builder { vec![TRANSACTION.to_vec()] } else { Vec::new() };
-    let transactions = transactions.into_iter().map(|bytes| bytes.try_into().expect("it is short"));
+fn payload(plan: &Payload, filling: Filling, by_builder: bool) -> ExecutionPayload {
+    let transactions =
+        filling.transactions(plan, by_builder).map(|bytes| bytes.try_into().expect("it is short"));
     let mut payload = ExecutionPayload {
         parent_hash: plan.parent_hash,
         fee_recipient: plan.fee_recipient,
@@ -110,8 +109,9 @@ fn payload(plan: &Payload, by_builder: bool) -> ExecutionPayload {
         block_number: plan.block_number,
         gas_limit: GAS_LIMIT,
         timestamp: plan.timestamp,
+        extra_data: filling.extra_data().try_into().expect("it is short"),
         base_fee_per_gas: BASE_FEE_PER_GAS_WEI.into(),
-        transactions: transactions.collect::<Vec<_>>().try_into().expect("there is one at most"),
+        transactions: transactions.collect::<Vec<_>>().try_into().expect("fewer than a payload takes"),
         ..Default::default()
     };
     payload.block_hash = block_hash(&payload);

@@ -16,6 +16,7 @@ pub(in crate::contents) fn assemble(plan: &Plan) -> Proposal {
         slot: plan.slot,
         parent_root: plan.parent_root,
         payload: plan.payload,
+        filling: plan.filling,
         by_builder: plan.by_builder,
     };
     let attestations: Vec<Attestation> =

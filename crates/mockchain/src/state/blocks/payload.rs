@@ -1,7 +1,7 @@
 //! Validates a block's payload, or since Gloas the bid for one and the payload attestations for the slot before.
 
 use eth::containers::gloas::SignedExecutionPayloadBid;
-use eth::{Address, Container, DomainType, Fork, Slot, signing_root};
+use eth::{Address, Container, DomainType, Fork, Root, Slot, signing_root};
 
 use super::super::super::contents::{BUILDER, Content, Payload, PayloadContent, PayloadPlan, PayloadVotes};
 use super::super::super::rejection::Rejection;
@@ -22,6 +22,7 @@ impl ChainState {
     pub(super) fn check_payload(
         &self,
         slot: Slot,
+        root: Root,
         content: &Content,
         checks: &BlockChecks,
         parent: &Block,
@@ -31,7 +32,7 @@ impl ChainState {
             PayloadContent::Whole(whole) => whole,
             PayloadContent::Promised { bid, votes } => {
                 let seats = self.check_payload_votes(slot, votes, checks, parent)?;
-                return Ok(PayloadPart { seats, ..self.check_bid(slot, bid, parent)? });
+                return Ok(PayloadPart { seats, ..self.check_bid(slot, root, bid, parent)? });
             }
         };
         match () {
@@ -74,6 +75,7 @@ impl ChainState {
     fn check_bid(
         &self,
         slot: Slot,
+        root: Root,
         bid: &SignedExecutionPayloadBid,
         parent: &Block,
     ) -> Result<PayloadPart, Rejection> {
@@ -82,11 +84,13 @@ impl ChainState {
         let built_on =
             full.into_iter().chain(empty).find(|block| block.hash == bid.message.parent_block_hash);
         let built_on = built_on.ok_or(Rejection::WrongContent("payload's parent"))?;
+        let by_builder = self.scenario.builder && bid.message.builder_index == BUILDER;
         let payload = PayloadPlan {
             slot,
             parent_root: parent.root,
             payload: self.payload_on(built_on, parent, slot, bid.message.fee_recipient),
-            by_builder: self.scenario.builder && bid.message.builder_index == BUILDER,
+            filling: self.filling(self.messages.built_by(slot, root).unwrap_or(0), by_builder),
+            by_builder,
         };
         let commitments = bid.message.blob_kzg_commitments.to_vec();
         if commitments.len() > self.scenario.blobs.max(1) {

@@ -1,0 +1,199 @@
+//! The distance between the nodes, and between their beacon nodes and the chain.
+
+use std::str::FromStr;
+use std::time::Duration;
+
+use mockchain::{BeaconNode, BuildFault};
+
+use crate::Error;
+
+/// The longest round trip. Nodes give up connections that take much longer to set up.
+const ROUND_TRIP_MS_AT_MOST: u32 = 2000;
+const UPLINK_MBIT_AT_MOST: u32 = 10_000;
+
+/// What sets nodes in different homes apart from nodes on one machine. The default has nothing of it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Distance {
+    /// The round trip between two nodes.
+    pub round_trip_ms: Option<u32>,
+    /// Each node's uplink in Mbit/s, which all its connections to peers share.
+    pub uplink_mbit: Option<u32>,
+    /// A node with a worse line.
+    pub slow_node: Option<SlowNode>,
+    /// Each beacon node sees each block later by a random time of up to this.
+    pub head_spread_ms: Option<u32>,
+    /// The seed of those times.
+    pub seed: u64,
+    /// No beacon node sees a block earlier in its slot than this.
+    pub block_at_ms: Option<u32>,
+    /// The time that a beacon node takes to build a block.
+    pub build_ms: Option<u32>,
+    /// Nodes whose beacon nodes fail at building.
+    pub bad_blocks: Vec<BadBlocks>,
+}
+
+/// A node with a line of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SlowNode {
+    /// The node, from 0.
+    pub node: usize,
+    /// Its round trip to each other node.
+    pub round_trip_ms: u32,
+    /// Its uplink in Mbit/s.
+    pub uplink_mbit: u32,
+}
+
+/// A node whose beacon node fails at building.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BadBlocks {
+    /// The node, from 0.
+    pub node: usize,
+    /// How it fails.
+    pub fault: BuildFault,
+}
+
+impl Distance {
+    /// Whether any of it is asked for.
+    pub(super) fn is_given(&self) -> bool {
+        *self != Distance::default()
+    }
+
+    /// Whether the nodes are connected by simulated lines.
+    pub(super) fn has_lines(&self) -> bool {
+        self.round_trip_ms.is_some() || self.uplink_mbit.is_some() || self.slow_node.is_some()
+    }
+
+    /// Whether it asks for something that only the embedded chain can do.
+    pub(super) fn changes_beacon_nodes(&self) -> bool {
+        self.head_spread_ms.or(self.block_at_ms).or(self.build_ms).is_some() || !self.bad_blocks.is_empty()
+    }
+
+    /// The nodes that it names.
+    pub(super) fn named_nodes(&self) -> impl Iterator<Item = usize> {
+        self.slow_node.iter().map(|slow| slow.node).chain(self.bad_blocks.iter().map(|bad| bad.node))
+    }
+
+    /// The longest round trip between two nodes.
+    pub(super) fn longest_round_trip_ms(&self) -> u32 {
+        self.slow_node.map(|slow| slow.round_trip_ms).max(self.round_trip_ms).unwrap_or(0)
+    }
+
+    /// A node's share of the way to a peer: a message takes the sender's share and the receiver's.
+    pub(super) fn delay(&self, node: usize) -> Duration {
+        let usual = Duration::from_millis(self.round_trip_ms.unwrap_or(0).into()) / 4;
+        match self.slow_node.filter(|slow| slow.node == node) {
+            Some(slow) => (Duration::from_millis(slow.round_trip_ms.into()) / 2).saturating_sub(usual),
+            None => usual,
+        }
+    }
+
+    /// A node's uplink in Mbit/s; none if it has no limit.
+    pub(super) fn uplink(&self, node: usize) -> Option<u32> {
+        self.slow_node.filter(|slow| slow.node == node).map(|slow| slow.uplink_mbit).or(self.uplink_mbit)
+    }
+
+    /// The beacon node of a node.
+    pub(super) fn beacon_node(&self, node: usize) -> BeaconNode {
+        BeaconNode {
+            number: u8::try_from(node + 1).expect("a devnet has at most 13 nodes"),
+            block_at_ms: self.block_at_ms.unwrap_or(0),
+            head_spread_ms: self.head_spread_ms.unwrap_or(0),
+            seed: self.seed,
+            build_ms: self.build_ms.unwrap_or(0),
+            fault: self.bad_blocks.iter().find(|bad| bad.node == node).map(|bad| bad.fault),
+        }
+    }
+
+    /// Refuses values that make no line, or no chain with slots of that duration.
+    pub(super) fn check(&self, slot_ms: u64) -> Result<(), Error> {
+        let refuse = |why: String| Err(Error::Options(why));
+        let longest = self.longest_round_trip_ms();
+        if longest > ROUND_TRIP_MS_AT_MOST {
+            return refuse(format!(
+                "a round trip of {longest} ms; a line takes 0 to {ROUND_TRIP_MS_AT_MOST}"
+            ));
+        }
+        let mut uplinks = self.uplink_mbit.into_iter().chain(self.slow_node.map(|slow| slow.uplink_mbit));
+        if let Some(mbit) = uplinks.find(|mbit| !(1..=UPLINK_MBIT_AT_MOST).contains(mbit)) {
+            return refuse(format!("an uplink of {mbit} Mbit/s; a line takes 1 to {UPLINK_MBIT_AT_MOST}"));
+        }
+        if self.slow_node.is_some_and(|slow| slow.round_trip_ms < longest) {
+            return refuse(format!(
+                "--slow-node has a shorter round trip than the {longest} ms of --round-trip-ms"
+            ));
+        }
+        let BeaconNode { block_at_ms, head_spread_ms, build_ms, .. } = self.beacon_node(0);
+        let seen_ms = u64::from(block_at_ms.max(build_ms)) + u64::from(head_spread_ms);
+        if seen_ms >= slot_ms {
+            return refuse(format!(
+                "beacon nodes would see a block {seen_ms} ms into a slot of {slot_ms} ms: lower --block-at-ms, --build-ms or \
+                 --head-spread-ms"
+            ));
+        }
+        let is_second = |bad: &&BadBlocks| self.beacon_node(bad.node).fault != Some(bad.fault);
+        match self.bad_blocks.iter().find(is_second) {
+            Some(bad) => refuse(format!("--bad-blocks gives node {} two faults", bad.node)),
+            None => Ok(()),
+        }
+    }
+}
+
+/// `NODE=MS,MBIT`.
+impl FromStr for SlowNode {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<SlowNode, String> {
+        let read = || {
+            let (node, line) = text.split_once('=')?;
+            let (ms, mbit) = line.split_once(',')?;
+            Some(SlowNode {
+                node: node.parse().ok()?,
+                round_trip_ms: ms.parse().ok()?,
+                uplink_mbit: mbit.parse().ok()?,
+            })
+        };
+        read().ok_or_else(|| {
+            format!("{text:?} is not of the form NODE=MS,MBIT in whole numbers, such as 3=200,5")
+        })
+    }
+}
+
+/// `NODE=FAULT`.
+impl FromStr for BadBlocks {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<BadBlocks, String> {
+        let form = || format!("{text:?} is not of the form NODE=FAULT, such as 1=silent");
+        let (node, fault) = text.split_once('=').ok_or_else(form)?;
+        Ok(BadBlocks { node: node.parse().map_err(|_| form())?, fault: fault.parse()? })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_shares_of_two_nodes_add_up_to_half_their_round_trip() {
+        let slow_node = "3=200,5".parse().ok();
+        let distance =
+            Distance { round_trip_ms: Some(80), uplink_mbit: Some(25), slow_node, ..Distance::default() };
+        let one_way = |from, to| (distance.delay(from) + distance.delay(to)).as_millis();
+        assert_eq!([one_way(0, 1), one_way(0, 3), one_way(3, 2)], [40, 100, 100]);
+        assert_eq!([distance.uplink(0), distance.uplink(3)], [Some(25), Some(5)]);
+        let alone = Distance { slow_node, ..Distance::default() };
+        assert_eq!(
+            (alone.delay(0), alone.delay(3).as_millis(), alone.uplink(0)),
+            (Duration::ZERO, 100, None)
+        );
+    }
+
+    #[test]
+    fn each_node_has_its_own_beacon_node_and_only_the_named_one_fails() {
+        let bad_blocks = vec!["1=parent".parse().expect("a fault")];
+        let distance = Distance { bad_blocks, ..Distance::default() };
+        let of = |node| (distance.beacon_node(node).number, distance.beacon_node(node).fault);
+        assert_eq!([of(0), of(1)], [(1, None), (2, Some(BuildFault::UnknownParent))]);
+        assert!(distance.is_given() && !distance.has_lines());
+    }
+}

@@ -1,0 +1,231 @@
+//! Simulated lines: TCP proxies that delay what a node sends, and hold it to the node's uplink. Loss, slow start and the headers of
+//! packets are not simulated.
+//!
+//! ```text
+//!   node ─► socket buffer ─► reading thread ─► uplink, shared ─► delay ─► writing thread ─► peer or relay
+//! ```
+//!
+//! The bytes are carried by threads that sleep. The timers of the runtime have only milliseconds, and its workers are busy with blocks.
+
+mod uplink;
+
+use std::io::{self, Read, Write};
+use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpStream};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, mpsc};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tokio::net::{TcpListener, TcpSocket};
+use tokio::task::JoinSet;
+
+use self::uplink::Uplink;
+use super::distance::Distance;
+use crate::Error;
+
+/// The receive buffer of a proxy's socket. With the system's own size, megabytes would seem to be sent at once.
+const SOCKET_BYTES: u32 = 128 << 10;
+/// The turns that are on their way in one direction of a connection at most: more than the longest delay holds.
+const TURNS_ON_THE_WAY: usize = 1024;
+/// Proxies connect from this address of loopback. A node that tries the address from which peers see it then finds nobody there.
+const SOURCE: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
+/// The pause after a failure to accept, such as for lack of file descriptors.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// The lines of all nodes. They take no more connections once this is dropped, and a connection ends with one of its programs.
+pub(super) struct Lines {
+    ends: Vec<Arc<End>>,
+    /// The addresses that only lines may connect to.
+    targets: Mutex<Vec<SocketAddr>>,
+    proxies: Mutex<JoinSet<()>>,
+}
+
+/// One end of all lines of a node.
+struct End {
+    /// Its share of the delay.
+    delay: Duration,
+    uplink: Mutex<Uplink>,
+    sent: AtomicU64,
+}
+
+impl End {
+    fn new(delay: Duration, mbit: Option<u32>) -> Arc<End> {
+        Arc::new(End {
+            delay,
+            uplink: Mutex::new(Uplink::new(mbit, Instant::now())),
+            sent: AtomicU64::new(0),
+        })
+    }
+}
+
+impl Lines {
+    pub(super) fn new(distance: &Distance, nodes: usize) -> Lines {
+        let ends = (0..nodes).map(|node| End::new(distance.delay(node), distance.uplink(node))).collect();
+        Lines { ends, targets: Mutex::default(), proxies: Mutex::default() }
+    }
+
+    /// Opens a line from a node to `target`, where a peer listens, or without one a relay halfway between the nodes. Returns the
+    /// address for the node to dial.
+    pub(super) fn open(
+        &self,
+        node: usize,
+        peer: Option<usize>,
+        target: SocketAddr,
+    ) -> Result<SocketAddr, Error> {
+        let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+        let listen = || {
+            let socket = socket()?;
+            socket.bind(any)?;
+            Ok((socket.local_addr()?, socket.listen(16)?))
+        };
+        let (address, listener) = listen().map_err(|why| Error::Listen { address: any, why })?;
+        let far = peer.map_or_else(|| End::new(Duration::ZERO, None), |peer| Arc::clone(&self.ends[peer]));
+        self.targets.lock().push(target);
+        self.proxies.lock().spawn(serve(listener, target, [Arc::clone(&self.ends[node]), far]));
+        Ok(address)
+    }
+
+    /// The bytes that each node has sent so far.
+    pub(super) fn sent(&self) -> Vec<u64> {
+        self.ends.iter().map(|end| end.sent.load(Ordering::Relaxed)).collect()
+    }
+
+    /// An address behind the lines to which a program has connected directly. Only Linux tells.
+    pub(super) fn bypassed(&self) -> Option<SocketAddr> {
+        bypassed(&std::fs::read_to_string("/proc/net/tcp").ok()?, &self.targets.lock())
+    }
+}
+
+/// Each row of the system's table has a number, the local and the remote address, and the state, which is 01 for a connection.
+fn bypassed(table: &str, targets: &[SocketAddr]) -> Option<SocketAddr> {
+    let address = |text: &str| {
+        let (ip, port) = text.split_once(':')?;
+        let ip = u32::from_str_radix(ip, 16).ok()?.to_ne_bytes();
+        Some(SocketAddr::from((ip, u16::from_str_radix(port, 16).ok()?)))
+    };
+    table.lines().find_map(|row| {
+        let mut fields = row.split_whitespace().skip(1);
+        let (local, remote, state) = (address(fields.next()?)?, address(fields.next()?)?, fields.next()?);
+        (state == "01" && remote.ip() != SOURCE && targets.contains(&local)).then_some(local)
+    })
+}
+
+fn socket() -> io::Result<TcpSocket> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_recv_buffer_size(SOCKET_BYTES)?;
+    Ok(socket)
+}
+
+async fn serve(listener: TcpListener, target: SocketAddr, ends: [Arc<End>; 2]) {
+    loop {
+        match listener.accept().await {
+            // If nobody listens at the target, the dialler sees its connection closed, and tries again.
+            Ok((dialler, _)) => drop(join(dialler, target, &ends).await),
+            Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
+        }
+    }
+}
+
+async fn join(
+    dialler: tokio::net::TcpStream,
+    target: SocketAddr,
+    [near, far]: &[Arc<End>; 2],
+) -> io::Result<()> {
+    let socket = socket()?;
+    // Some systems have only one address on loopback.
+    let _ = socket.bind((SOURCE, 0).into());
+    let blocking = |stream: tokio::net::TcpStream| -> io::Result<Arc<TcpStream>> {
+        let stream = stream.into_std()?;
+        stream.set_nonblocking(false)?;
+        stream.set_nodelay(true)?;
+        Ok(Arc::new(stream))
+    };
+    let (dialler, dialled) = (blocking(dialler)?, blocking(socket.connect(target).await?)?);
+    let delay = near.delay + far.delay;
+    carry(Arc::clone(&dialler), Arc::clone(&dialled), Arc::clone(near), delay)?;
+    carry(dialled, dialler, Arc::clone(far), delay)
+}
+
+/// Carries one direction of a connection until it ends.
+fn carry(from: Arc<TcpStream>, to: Arc<TcpStream>, sender: Arc<End>, delay: Duration) -> io::Result<()> {
+    let (sent, on_the_way) = mpsc::sync_channel::<(Instant, Vec<u8>)>(TURNS_ON_THE_WAY);
+    let thread = || std::thread::Builder::new().name("line".to_owned());
+    thread().spawn(move || {
+        for (arrival, bytes) in on_the_way {
+            sleep_until(arrival);
+            if (&*to).write_all(&bytes).is_err() {
+                break;
+            }
+        }
+        // An error means that the connection has already ended.
+        let _ = to.shutdown(Shutdown::Write);
+    })?;
+    thread().spawn(move || {
+        let mut buffer = vec![0; sender.uplink.lock().turn_bytes()];
+        while let Ok(length @ 1..) = (&*from).read(&mut buffer) {
+            let turn = sender.uplink.lock().send(Instant::now(), length);
+            sender.sent.fetch_add(length as u64, Ordering::Relaxed);
+            if sent.send((turn.left + delay, buffer[..length].to_vec())).is_err() {
+                return;
+            }
+            sleep_until(turn.next);
+        }
+        // The end of the connection has the same way as its bytes.
+        sleep_until(Instant::now() + delay);
+    })?;
+    Ok(())
+}
+
+fn sleep_until(time: Instant) {
+    std::thread::sleep(time.saturating_duration_since(Instant::now()));
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::*;
+
+    /// Two nodes, of which the second listens, and the address at which the first reaches it.
+    async fn line() -> (Lines, TcpListener, SocketAddr) {
+        let lines = Lines::new(
+            &Distance { round_trip_ms: Some(4), uplink_mbit: Some(100), ..Distance::default() },
+            2,
+        );
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let address = lines.open(0, Some(1), listener.local_addr().expect("bound")).expect("a free port");
+        (lines, listener, address)
+    }
+
+    #[tokio::test]
+    async fn a_line_carries_all_bytes_and_the_end_in_both_directions_and_counts_them_for_their_senders() {
+        let (lines, listener, address) = line().await;
+        let block: Vec<u8> = (0..500_000_u32).map(|at| (at % 251) as u8).collect();
+        let exchange = async |mut stream: tokio::net::TcpStream, bytes: &[u8]| {
+            stream.write_all(bytes).await.expect("it is open");
+            stream.shutdown().await.expect("it is open");
+            let mut received = Vec::new();
+            stream.read_to_end(&mut received).await.expect("it ends");
+            received
+        };
+        let dialler = tokio::net::TcpStream::connect(address).await.expect("the line listens");
+        let (dialled, _) = listener.accept().await.expect("the line connects");
+        let (answer, received) = tokio::join!(exchange(dialler, &block), exchange(dialled, b"vote"));
+        assert!(received == block && answer == b"vote");
+        assert_eq!(lines.sent(), [500_000, 4]);
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn only_a_connection_beside_the_line_is_a_bypass() {
+        let (lines, listener, address) = line().await;
+        let target = listener.local_addr().expect("bound");
+        let _dialler = tokio::net::TcpStream::connect(address).await.expect("the line listens");
+        let _dialled = listener.accept().await.expect("the line connects");
+        assert_eq!(lines.bypassed(), None);
+        let _direct = tokio::net::TcpStream::connect(target).await.expect("the node listens");
+        let _taken = listener.accept().await.expect("a connection");
+        // The table is no snapshot: a row can be skipped while other programs open and close sockets.
+        assert_eq!((0..10).find_map(|_| lines.bypassed()), Some(target));
+    }
+}

@@ -1,0 +1,137 @@
+//! What a run at a distance measures: the cluster's own share of the time of attestations and blocks, late blocks, and bytes.
+
+use std::fmt;
+
+use eth::{Slot, Spec};
+use mockchain::BeaconNode;
+
+use super::latency::Latencies;
+
+/// A block needs this part of a slot to spread to the attesters: a second of twelve.
+const SPREADING_PART: i64 = 12;
+/// Late blocks that the report names.
+const LATE_NAMED: usize = 16;
+
+/// The measurements of all completed slots. `Display` prints lines of the report.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Timing {
+    /// From the moment when a quorum of running nodes had the head, or attestations were due, to their arrival.
+    pub(super) attestations: Latencies,
+    /// From the moment when the first beacon node had built a block, to the arrival of the signed one.
+    pub(super) blocks: Latencies,
+    /// The slots whose blocks arrived too late to spread before attestations were due, and by how many milliseconds.
+    pub(super) late: Vec<(Slot, i64)>,
+    /// The bytes that each node sent on its lines in an average slot; empty without lines.
+    pub(super) sent_per_slot: Vec<u64>,
+}
+
+/// The moments of a slot, nanoseconds after its start.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Moments {
+    pub(super) built_ns: Option<i64>,
+    /// When the block arrived, and when the chain had verified it.
+    pub(super) block_ns: Option<(i64, i64)>,
+    pub(super) attestations_ns: Vec<i64>,
+}
+
+impl Timing {
+    /// Adds a slot. `running` has the beacon nodes of the nodes that ran in it.
+    pub(super) fn add(
+        &mut self,
+        spec: &Spec,
+        slot: Slot,
+        moments: &Moments,
+        running: &[BeaconNode],
+        quorum: usize,
+    ) {
+        let due_ns = spec.attestation_due_ns(slot);
+        let mut head_ns = due_ns;
+        if let Some((arrived_ns, imported_ns)) = moments.block_ns {
+            let mut seen: Vec<i64> = running.iter().map(|node| node.seen_ns(slot, imported_ns)).collect();
+            seen.sort_unstable();
+            head_ns = seen.get(quorum - 1).map_or(due_ns, |seen_ns| due_ns.min(*seen_ns));
+            if let Some(built_ns) = moments.built_ns {
+                self.blocks.add_ns(arrived_ns - built_ns);
+            }
+            let over_ns = arrived_ns - (due_ns - spec.slot_duration_ns() / SPREADING_PART);
+            if over_ns > 0 {
+                self.late.push((slot, over_ns / 1_000_000));
+            }
+        }
+        moments.attestations_ns.iter().for_each(|arrived_ns| self.attestations.add_ns(arrived_ns - head_ns));
+    }
+
+    /// The first late blocks, one line each.
+    pub(super) fn problems(&self) -> impl Iterator<Item = String> {
+        let line = |(slot, ms): &(Slot, i64)| {
+            format!("slot {slot}: the block was {ms} ms too late to get the slot's attestations")
+        };
+        self.late.iter().take(LATE_NAMED).map(line)
+    }
+}
+
+impl fmt::Display for Timing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // A real chain does not show when messages arrive.
+        if let Some((p50, p99)) = self.attestations.median_and_p99_ms() {
+            writeln!(
+                f,
+                "after the head     attestations p50 {p50} ms, p99 {p99} ms, from when a quorum of running nodes had it"
+            )?;
+        }
+        if let Some((p50, p99)) = self.blocks.median_and_p99_ms() {
+            writeln!(
+                f,
+                "after the build    blocks p50 {p50} ms, p99 {p99} ms, from when the first beacon node had built one"
+            )?;
+            let late = self.late.len();
+            writeln!(
+                f,
+                "late blocks        {late} had less than a twelfth of a slot to spread before attestations were due"
+            )?;
+        }
+        if !self.sent_per_slot.is_empty() {
+            let sent: Vec<String> = self.sent_per_slot.iter().map(u64::to_string).collect();
+            writeln!(f, "lines              {} bytes sent in a slot, by node", sent.join(", "))?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use mockchain::{ChainConfig, Scenario};
+
+    use super::*;
+
+    const MS: i64 = 1_000_000;
+
+    /// A slot of 12 s whose block is built after 300 ms, and whose attestation arrives after 4.2 s. Gloas begins with slot 8.
+    fn timing(slot: u64, block_ms: Option<i64>, heads_ms: &[u32]) -> Timing {
+        let scenario = Scenario { fork: "gloas@1".parse().ok(), ..Scenario::default() };
+        let spec =
+            ChainConfig { scenario, ..ChainConfig::interop(eth::Preset::Minimal, 12_000, 0, 1) }.spec();
+        let block_ns = block_ms.map(|ms| (ms * MS, (ms + 10) * MS));
+        let moments = Moments { built_ns: Some(300 * MS), block_ns, attestations_ns: vec![4200 * MS] };
+        let node = |ms: &u32| BeaconNode { block_at_ms: *ms, ..BeaconNode::default() };
+        let mut timing = Timing::default();
+        timing.add(&spec, Slot(slot), &moments, &heads_ms.iter().map(node).collect::<Vec<_>>(), 3);
+        timing
+    }
+
+    #[test]
+    fn attestations_count_from_the_head_of_a_quorum_or_from_when_they_are_due() {
+        let took = |block_ms, heads_ms: &[u32]| timing(1, block_ms, heads_ms).attestations.percentile_ms(50);
+        assert_eq!(took(Some(500), &[900, 0, 3000, 700]), Some(3300));
+        assert_eq!(took(Some(500), &[900, 0, 3000]), Some(1200), "one node is dead");
+        assert_eq!(took(Some(500), &[0; 4]), Some(3690), "no head before the block is verified");
+        assert_eq!([took(Some(500), &[5000; 4]), took(None, &[0; 4])], [Some(200); 2]);
+    }
+
+    #[test]
+    fn a_block_counts_from_its_build_and_is_late_without_a_second_to_spread() {
+        assert_eq!(timing(1, Some(500), &[0; 4]).blocks.percentile_ms(50), Some(200));
+        let is_late = |(slot, ms)| !timing(slot, Some(ms), &[0; 4]).late.is_empty();
+        assert_eq!([(1, 2990), (1, 3010), (8, 1990), (8, 2010)].map(is_late), [false, true, false, true]);
+    }
+}

@@ -1,0 +1,102 @@
+//! What differs between the beacon nodes of one chain: when they see a block, and how they build one.
+
+use std::str::FromStr;
+
+use eth::{Address, Root, Slot};
+use sha2::{Digest, Sha256};
+
+const NS_IN_MS: i64 = 1_000_000;
+/// The block that a beacon node with [`BuildFault::UnknownParent`] builds on.
+pub(crate) const UNKNOWN_PARENT: Root = Root([0xBA; 32]);
+/// The address that a beacon node with [`BuildFault::WrongFeeRecipient`] builds for.
+pub(crate) const WRONG_FEE_RECIPIENT: Address = Address([0xBA; 20]);
+
+/// A beacon node of the chain. The default is the one at [`Chain::url`](crate::Chain::url), which sees and builds at once.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct BeaconNode {
+    /// Beacon nodes with different numbers build different payloads, and only the one that built a payload has it.
+    pub number: u8,
+    /// It sees no block earlier than this many milliseconds into the block's slot, as if a distant proposer had made it.
+    pub block_at_ms: u32,
+    /// It sees each block later by a random time of up to this many milliseconds.
+    pub head_spread_ms: u32,
+    /// The seed of those times.
+    pub seed: u64,
+    /// Milliseconds from a request for a block to the answer.
+    pub build_ms: u32,
+    /// What is wrong with its blocks.
+    pub fault: Option<BuildFault>,
+}
+
+/// A fault that shows only when a beacon node is asked for a block.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BuildFault {
+    /// It never answers.
+    Silent,
+    /// The block pays another address.
+    WrongFeeRecipient,
+    /// The block builds on one that no other beacon node knows.
+    UnknownParent,
+}
+
+impl BeaconNode {
+    /// When it has the block of a slot that the chain imported at `imported_ns`. Both are nanoseconds after the slot's start.
+    pub fn seen_ns(&self, slot: Slot, imported_ns: i64) -> i64 {
+        let hash = Sha256::new()
+            .chain_update(self.seed.to_le_bytes())
+            .chain_update(slot.0.to_le_bytes())
+            .chain_update([self.number])
+            .finalize();
+        let random = u32::from_le_bytes([hash[0], hash[1], hash[2], hash[3]]);
+        let lag_ms = i64::from(random) % (i64::from(self.head_spread_ms) + 1);
+        imported_ns.max(i64::from(self.block_at_ms) * NS_IN_MS) + lag_ms * NS_IN_MS
+    }
+
+    /// Whether it has every block as soon as the chain has.
+    pub(crate) fn sees_at_once(&self) -> bool {
+        self.block_at_ms == 0 && self.head_spread_ms == 0
+    }
+
+    pub(crate) fn build_ns(&self) -> i64 {
+        i64::from(self.build_ms) * NS_IN_MS
+    }
+}
+
+impl FromStr for BuildFault {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<BuildFault, String> {
+        match text {
+            "silent" => Ok(BuildFault::Silent),
+            "fee-recipient" => Ok(BuildFault::WrongFeeRecipient),
+            "parent" => Ok(BuildFault::UnknownParent),
+            _ => Err(format!(
+                "{text:?} is no fault of a beacon node; known are silent, fee-recipient and parent"
+            )),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_moments_of_a_block_lie_within_the_spread_and_follow_from_the_seed() {
+        let moments = |number, seed| -> Vec<i64> {
+            let node =
+                BeaconNode { number, seed, block_at_ms: 3000, head_spread_ms: 200, ..BeaconNode::default() };
+            (1..=50).map(|slot| node.seen_ns(Slot(slot), 400 * NS_IN_MS) / NS_IN_MS).collect()
+        };
+        assert!(moments(1, 7).iter().all(|ms| (3000..=3200).contains(ms)));
+        assert!(moments(1, 7).iter().any(|ms| *ms < 3100) && moments(1, 7).iter().any(|ms| *ms > 3100));
+        assert_ne!(moments(1, 7), moments(2, 7));
+        assert_ne!(moments(1, 7), moments(1, 8));
+        let early = BeaconNode { block_at_ms: 100, ..BeaconNode::default() };
+        assert_eq!(
+            early.seen_ns(Slot(1), 400 * NS_IN_MS),
+            400 * NS_IN_MS,
+            "no block is seen before it exists"
+        );
+    }
+}
