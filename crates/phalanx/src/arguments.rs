@@ -200,6 +200,9 @@ pub(crate) struct Check {
     /// The node's directory, as for `phalanx up`. It has no effect with --lock-file or --private-key-file
     #[arg(long, env = "PHALANX_DATA_DIR", default_value = ".charon")]
     pub(crate) data_dir: PathBuf,
+    /// This machine's uplink in Mbit/s, as a speed test shows it, to estimate whether blocks will be in time
+    #[arg(long, value_name = "MBIT", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) uplink_mbit: Option<u32>,
     #[command(flatten)]
     pub(crate) run: Run,
 }

@@ -1,5 +1,6 @@
 //! Examines everything that a node needs, before it starts or while it runs.
 
+mod blocks;
 mod builders;
 mod disk;
 mod ledger;
@@ -56,6 +57,8 @@ pub struct Config {
     pub builder_urls: Vec<Url>,
     /// What this node calls all nodes, in the lock's order; empty: names that follow from their keys.
     pub peer_names: Vec<String>,
+    /// This machine's uplink in Mbit/s. Nodes have no protocol to measure it.
+    pub uplink_mbit: Option<u32>,
 }
 
 /// What was found out about one thing.
@@ -102,7 +105,7 @@ impl Finding {
     }
 }
 
-/// Examines the machine, the beacon nodes and builders, the node's files, what signs, and the peers.
+/// Examines the machine, the beacon nodes and builders, the node's files, what signs, the peers, and whether blocks will be in time.
 pub async fn check(config: &Config) -> Vec<Finding> {
     let membership = match Membership::load(&config.files) {
         Ok(membership) => membership,
@@ -122,7 +125,10 @@ pub async fn check(config: &Config) -> Vec<Finding> {
     findings.extend(builders::check(config, node).await);
     findings.extend(signers::check(config, &membership, spec.as_ref()).await);
     findings.push(network::port(config, node));
-    findings.extend(network::peers(config, &membership, node).await);
+    let (peers, round_trip) = network::peers(config, &membership, node).await;
+    findings.extend(peers);
+    let lines = blocks::Lines { nodes: operators, round_trip, uplink_mbit: config.uplink_mbit };
+    findings.push(blocks::check(lines, spec.as_ref(), node));
     findings
 }
 

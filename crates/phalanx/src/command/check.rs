@@ -29,6 +29,7 @@ pub(crate) fn check(mut arguments: Check) -> anyhow::Result<ExitCode> {
         builder_api: config.builder_api,
         builder_urls: config.builder_urls,
         peer_names: config.peer_names,
+        uplink_mbit: arguments.uplink_mbit,
     };
     let findings = match has_yet_to_join {
         true => runtime()?.block_on(setup::check::check_before_joining(&config)),

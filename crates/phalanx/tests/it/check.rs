@@ -63,6 +63,8 @@ fn each_part_of_a_node_is_examined_by_itself() {
         "poor",
         "--builder-urls",
     );
+    report.says("blocks", "good", "give --uplink-mbit");
+    Report::of_node(place.path(), &[&peers, "--uplink-mbit=25"]).says("blocks", "good", "at 25 Mbit/s");
     assert!(report.about("peer 0").is_none() && place.path().join("signing-history.json").exists());
 
     let report = Report::of_node(place.path(), &["--beacon-node", &nowhere]);

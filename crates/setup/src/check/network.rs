@@ -47,39 +47,40 @@ pub(super) fn port(config: &Config, node: Option<&RunningNode>) -> Finding {
     }
 }
 
-/// The round trip to each of the other nodes: as the running node measures it, or to the peer's port.
+/// The round trip to each of the other nodes: as the running node measures it, or to the peer's port. Also returns the longest.
 pub(super) async fn peers(
     config: &Config,
     membership: &Membership,
     node: Option<&RunningNode>,
-) -> Vec<Finding> {
+) -> (Vec<Finding>, Option<Duration>) {
     let operators = match membership.lock.operators() {
         Ok(operators) => operators,
-        Err(error) => return vec![Finding::new("peers", Verdict::Wrong, error.to_string())],
+        Err(error) => return (vec![Finding::new("peers", Verdict::Wrong, error.to_string())], None),
     };
     let known = match peers::configured((0..).map(PeerIndex).zip(&operators), &config.p2p_peers) {
         Ok(known) => known,
-        Err(error) => return vec![Finding::new("peers", Verdict::Wrong, error.to_string())],
+        Err(error) => return (vec![Finding::new("peers", Verdict::Wrong, error.to_string())], None),
     };
     let others = known
         .into_iter()
         .zip(peers::names(&operators, &config.peer_names))
         .filter(|(peer, _)| peer.index != membership.me);
     let examined = others.map(async |(peer, name)| {
-        let (verdict, text) = match node.and_then(|node| node.round_trip(&name)) {
+        let (verdict, text, round_trip) = match node.and_then(|node| node.round_trip(&name)) {
             Some(took) => judge("connected", took),
             None => dial(&peer, node.is_some()).await,
         };
-        Finding::new(format!("peer {} ({name})", peer.index.0), verdict, text)
+        (Finding::new(format!("peer {} ({name})", peer.index.0), verdict, text), round_trip)
     });
-    join_all(examined).await
+    let (findings, round_trips): (Vec<_>, Vec<_>) = join_all(examined).await.into_iter().unzip();
+    (findings, round_trips.into_iter().flatten().max())
 }
 
-async fn dial(peer: &net::PeerConfig, node_runs: bool) -> (Verdict, String) {
+async fn dial(peer: &net::PeerConfig, node_runs: bool) -> (Verdict, String, Option<Duration>) {
     let addresses: Vec<String> = peer.addresses.iter().filter_map(socket).collect();
     if addresses.is_empty() {
         let text = "no address is known: name one with --p2p-peers, or let the peer connect to this node";
-        return (Verdict::Poor, text.to_owned());
+        return (Verdict::Poor, text.to_owned(), None);
     }
     for address in &addresses {
         let began = Instant::now();
@@ -88,6 +89,7 @@ async fn dial(peer: &net::PeerConfig, node_runs: bool) -> (Verdict, String) {
                 true => (
                     Verdict::Poor,
                     format!("{address} answers, but the node is not connected to it: see the node's log"),
+                    None,
                 ),
                 false => judge(&format!("{address} answers"), began.elapsed()),
             };
@@ -97,14 +99,18 @@ async fn dial(peer: &net::PeerConfig, node_runs: bool) -> (Verdict, String) {
         "{} does not answer: the peer is off, or a firewall is between. A peer that connects to this node needs no open port",
         addresses.join(", ")
     );
-    (Verdict::Poor, text)
+    (Verdict::Poor, text, None)
 }
 
-fn judge(how: &str, round_trip: Duration) -> (Verdict, String) {
+fn judge(how: &str, round_trip: Duration) -> (Verdict, String, Option<Duration>) {
     let text = format!("{how}, round trip {} ms", round_trip.as_millis());
     match round_trip > SLOW {
-        true => (Verdict::Poor, format!("{text}: look for a full uplink at either end, or a distant relay")),
-        false => (Verdict::Good, text),
+        true => (
+            Verdict::Poor,
+            format!("{text}: look for a full uplink at either end, or a distant relay"),
+            Some(round_trip),
+        ),
+        false => (Verdict::Good, text, Some(round_trip)),
     }
 }
 

@@ -52,6 +52,28 @@ impl RunningNode {
         Duration::try_from_secs_f64(seconds).ok().filter(|_| answers)
     }
 
+    /// The nodes that keep the cluster on Charon's protocol. An earlier release does not have these metrics, and is one itself.
+    pub(super) fn old_nodes(&self) -> Vec<&str> {
+        match self.series("phalanx_fast_protocol").next() {
+            Some(_) => self.peers_with("phalanx_peer_old_protocol"),
+            None => vec!["this node"],
+        }
+    }
+
+    /// The nodes whose validator clients sign only full blocks.
+    pub(super) fn full_block_nodes(&self) -> Vec<&str> {
+        self.peers_with("phalanx_peer_needs_full_blocks")
+    }
+
+    /// The peers for which a gauge is set.
+    fn peers_with(&self, gauge: &str) -> Vec<&str> {
+        let labels = self
+            .series(gauge)
+            .filter(|(_, value)| *value > 0.0)
+            .flat_map(|(labels, _)| labels.split(['{', ',', '}']));
+        labels.filter_map(|label| label.strip_prefix("peer=\"")?.strip_suffix('"')).collect()
+    }
+
     fn has(&self, gauge: &str, wanted: i64) -> bool {
         self.series(gauge).any(|(_, value)| value as i64 == wanted)
     }
@@ -62,5 +84,21 @@ impl RunningNode {
             let (labels, value) = line.strip_prefix(name)?.rsplit_once(' ')?;
             (labels.is_empty() || labels.starts_with('{')).then_some((labels, value.parse().ok()?))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_metrics_name_who_keeps_the_cluster_from_the_fast_protocol() {
+        let page = "phalanx_fast_protocol{cluster_peer=\"ann\"} 0\n\
+            phalanx_peer_old_protocol{cluster_peer=\"ann\",peer=\"bob\"} 0\n\
+            phalanx_peer_old_protocol{cluster_peer=\"ann\",peer=\"eve\"} 1\n\
+            phalanx_peer_needs_full_blocks{peer=\"bob\",cluster_peer=\"ann\"} 1\n";
+        let node = RunningNode(page.to_owned());
+        assert_eq!((node.old_nodes(), node.full_block_nodes()), (vec!["eve"], vec!["bob"]));
+        assert_eq!(RunningNode(String::new()).old_nodes(), ["this node"]);
     }
 }
