@@ -10,7 +10,7 @@ pub enum Input {
     /// The value that this node proposes when it leads. A later one replaces it, since values become stale while others lead.
     Propose(Hash),
     /// The value that this node prepares in round 1 without waiting for a proposal, as soon as a [verdict](Input::Verdict) accepts it.
-    /// It changes nothing after this node's PREPARE of round 1, or in a later round.
+    /// The instance does not request that verdict. The value changes nothing after this node's PREPARE of round 1, or in a later round.
     PrepareOwn(Hash),
     /// The peer would rather be in this round. If the peer is this node, the instance asks the others with
     /// [`Output::Skip`](crate::Output::Skip). A wish binds nobody until a quorum shares it.

@@ -28,6 +28,7 @@ use crate::{
 ///    [`Input::Receive`] at once. Respond to [`Output::Check`] with [`Input::Verdict`] or [`Input::Dismiss`].
 /// 5. After every step, read [`deadline`](Instance::deadline) again, and pass [`Input::Tick`] at that time.
 /// 6. Keep the instance after its decision, so that it can give the proof to peers that are behind. Drop it when the duty expires.
+/// 7. If it passes [`Input::Skip`], repeat this node's [`wish`](Instance::wish) to a peer that connects. The instance repeats only votes.
 ///
 /// # What the instance promises
 ///

@@ -24,7 +24,7 @@ pub enum Output {
         value: Hash,
         /// The round whose COMMITs decided it.
         round: Round,
-        /// The peer that proposed it in that round.
+        /// The leader of that round. It has proposed the value, unless nodes [prepared their own](crate::Input::PrepareOwn) in round 1.
         leader: PeerIndex,
     },
     /// A peer broke a rule. Its message was dropped.

@@ -42,16 +42,8 @@ impl Instance {
         assert!(!self.decided, "an instance decides once");
         self.decided = true;
         out.push(Output::Decide { value, round, leader: self.config.leader(round) });
-        self.answer_the_waiting(round, out);
+        self.answer_wishes_after(round, out);
         self.forget_all_but_the_proof();
-    }
-
-    /// Answers peers that left the decided round before this node decided.
-    fn answer_the_waiting(&mut self, decided: Round, out: &mut Vec<Output>) {
-        for message in std::mem::take(&mut self.round_changes).latest_after(decided) {
-            self.answer(message, out);
-        }
-        self.answer_wishes_after(decided, out);
     }
 
     /// Algorithm 3:17, upon a ROUND_CHANGE after the decision: send Qcommit to its source.
@@ -82,6 +74,7 @@ impl Instance {
     fn forget_all_but_the_proof(&mut self) {
         self.prepares = Ballots::default();
         self.commits = Ballots::default();
+        self.round_changes = Ballots::default();
         self.verdicts.clear();
         self.prepared = None;
         self.proposal = None;

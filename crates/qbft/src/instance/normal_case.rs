@@ -75,7 +75,7 @@ impl Instance {
 
     /// Algorithm 2:4–7, upon a quorum of PREPAREs of the current round and one value: pr, pv ← these; broadcast COMMIT.
     ///
-    /// This needs no proposal. The quorum shows that honest peers received and accepted one.
+    /// This needs no proposal. The quorum shows that honest peers accepted the value.
     pub(super) fn upon_quorum_of_prepares(&mut self, out: &mut Vec<Output>) -> bool {
         let round = self.round;
         if self.prepared.as_ref().is_some_and(|prepared| prepared.round == round) {

@@ -96,6 +96,13 @@ impl Instance {
         if self.prepared.as_ref().is_some_and(|prepared| prepared.round == self.round) {
             return Missing::Commits;
         }
+        // A node that has prepared its own value did not wait for the leader, which is therefore not to blame.
+        if self.own_vote.is_some()
+            && self.round == Round::FIRST
+            && !self.sent.may_send(Kind::Prepare, self.round)
+        {
+            return Missing::Prepares;
+        }
         match self.proposal.filter(|proposal| proposal.round == self.round) {
             None => Missing::Proposal,
             Some(proposal) if self.verdicts.get(&proposal.value) != Some(&Verdict::Accepted) => {

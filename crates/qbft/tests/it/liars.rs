@@ -20,6 +20,8 @@ pub(crate) enum Lie {
     Forgery,
     /// Repeats messages of others without their justifications, or with other ones.
     Replay,
+    /// Takes part, and asks some peers to skip to some rounds.
+    Skipping,
     /// All of these at random.
     Everything,
 }
@@ -58,6 +60,21 @@ impl Liar {
             self.distort(lie, message, random, &mut lies);
         }
         lies
+    }
+
+    /// The SKIPs that it sends after a step, with their receivers. They name the next rounds, or one that no timer ever reaches.
+    pub(crate) fn skips(&mut self, random: &mut Random) -> Vec<(PeerIndex, Round)> {
+        if !matches!(self.lie, Lie::Skipping | Lie::Everything) || self.answers_left == 0 || random.chance(80)
+        {
+            return Vec::new();
+        }
+        self.answers_left -= 1;
+        let current = self.inner.round().map_or(1, Round::number);
+        let wish = |to| {
+            let number = if random.chance(10) { u64::MAX } else { current + random.below(4) };
+            Some((to, Round::new(number)?)).filter(|_| random.chance(50))
+        };
+        self.others().filter_map(wish).collect()
     }
 
     fn mood(&self, random: &mut Random) -> Lie {

@@ -1,7 +1,9 @@
 //! Tests of single rules by scripts, of whole clusters in a simulated network, and of numbers by shared vectors.
 
 mod decision;
+mod fast_properties;
 mod justification;
+mod leaderless;
 mod liars;
 mod limits;
 mod memory;
@@ -11,7 +13,9 @@ mod observer;
 mod prepared_values;
 mod properties;
 mod quorum;
+mod repeated_turns;
 mod repetition;
 mod round_change;
 mod script;
+mod skipping;
 mod vectors;

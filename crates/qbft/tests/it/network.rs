@@ -58,6 +58,25 @@ impl NetworkFaults {
     };
 }
 
+/// Who uses the rules of the fast protocol, and how the peers' values differ.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Rules {
+    /// The peers below this position prepare their own values and shorten repeated turns. Only they send and get SKIPs.
+    pub(crate) fast_peers: u8,
+    /// After how long they ask to skip a round while the network is stable. Until then it is between a half and three halves of this.
+    pub(crate) patience_ms: Option<u64>,
+    /// How many different values the peers have.
+    pub(crate) views: u8,
+}
+
+impl Rules {
+    pub(crate) const OLD: Rules = Rules { fast_peers: 0, patience_ms: None, views: u8::MAX };
+
+    fn is_fast(self, peer: PeerIndex) -> bool {
+        peer.0 < self.fast_peers
+    }
+}
+
 /// The behaviour of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Behaviour {
@@ -109,6 +128,7 @@ pub(crate) struct Network {
     /// All inputs of honest peers, to replay them.
     pub(crate) record: Option<Vec<(PeerIndex, Time, Input)>>,
     network_faults: NetworkFaults,
+    rules: Rules,
     behaviours: Vec<Behaviour>,
     bodies: Vec<Body>,
     events: std::collections::BinaryHeap<Reverse<Scheduled>>,
@@ -142,6 +162,16 @@ impl Network {
         leader_offset: u64,
         network_faults: NetworkFaults,
     ) -> Network {
+        Network::with_rules(seed, behaviours, leader_offset, network_faults, Rules::OLD)
+    }
+
+    pub(crate) fn with_rules(
+        seed: u64,
+        behaviours: &[Behaviour],
+        leader_offset: u64,
+        network_faults: NetworkFaults,
+        rules: Rules,
+    ) -> Network {
         let timer = Timer { anchor: Time(0), round_ms: Timer::CHARON_ROUND_MS, extra: Extra::None };
         let config = Config {
             peers: behaviours.len(),
@@ -158,6 +188,7 @@ impl Network {
             round_when_stable: 0,
             record: None,
             network_faults,
+            rules,
             behaviours: behaviours.to_vec(),
             bodies: Vec::new(),
             events: std::collections::BinaryHeap::new(),
@@ -202,7 +233,7 @@ impl Network {
     pub(crate) fn instance(&self, peer: PeerIndex) -> Instance {
         let is_observer = self.behaviour(peer) == Behaviour::Observer;
         let role = if is_observer { Role::Observer } else { Role::Voter };
-        Instance::new(Config { role, ..self.config }, peer)
+        Instance::new(Config { role, shortens_repeated_turns: self.rules.is_fast(peer), ..self.config }, peer)
     }
 
     fn behaviour(&self, peer: PeerIndex) -> Behaviour {
@@ -226,7 +257,13 @@ impl Network {
                 _ => (0, 0),
             };
             self.schedule(Time(0).plus_ms(start_ms), peer, Event::Input(Input::Start));
-            self.schedule(Time(0).plus_ms(value_ms), peer, Event::Input(Input::Propose(value_of(peer.0))));
+            let value = value_of(peer.0 % self.rules.views);
+            self.schedule(Time(0).plus_ms(value_ms), peer, Event::Input(Input::Propose(value)));
+            if self.rules.is_fast(peer) {
+                for input in [Input::PrepareOwn(value), Input::Verdict { value, accept: true }] {
+                    self.schedule(Time(0).plus_ms(value_ms), peer, Event::Input(input));
+                }
+            }
         }
         // When the network heals, connections come back.
         let has_storm = self.network_faults.stable_at_ms > 0;
@@ -288,13 +325,21 @@ impl Network {
                 if let Some(record) = &mut self.record {
                     record.push((peer, now, input.clone()));
                 }
+                let repeated = if let Input::Connected(to) = input {
+                    instance.wish().map(|round| (to, round))
+                } else {
+                    None
+                };
                 let mut out = Vec::new();
                 instance.step(now, input, &mut out);
                 out.into_iter().for_each(|output| self.carry_out(peer, output));
+                repeated.into_iter().for_each(|(to, round)| self.post_skip(peer, to, round));
             }
             (Body::Liar(liar), Event::Input(input)) => {
                 let lies = liar.step(now, input, &mut self.random);
+                let skips = if self.rules.fast_peers > 0 { liar.skips(&mut self.random) } else { Vec::new() };
                 lies.into_iter().for_each(|(to, message)| self.post(to, message));
+                skips.into_iter().for_each(|(to, round)| self.post_skip(peer, to, round));
             }
         }
     }
@@ -310,6 +355,10 @@ impl Network {
                 let message = self.sign_for(peer, draft);
                 self.post(to, message);
             }
+            Output::Skip(round) => {
+                assert!(self.rules.is_fast(peer), "ROUND_CHANGEs alone cause no SKIP");
+                self.peers().filter(|to| *to != peer).for_each(|to| self.post_skip(peer, to, round));
+            }
             Output::Check { value, .. } => {
                 let verdict = Input::Verdict { value, accept: !is_poison(value) };
                 let delay_ms = self.random.below(if self.now < self.stable_at() { 900 } else { 20 });
@@ -319,6 +368,7 @@ impl Network {
             Output::RoundStarted { round, .. } => {
                 let before = self.rounds.insert(peer, round);
                 assert!(before.is_none_or(|before| before < round), "rounds only grow");
+                self.plan_skip(peer, round);
             }
             Output::Fault(fault) => {
                 assert!(
@@ -328,6 +378,23 @@ impl Network {
             }
             Output::RoundTimedOut { .. } => {}
         }
+    }
+
+    /// Lets the peer's patience with the round run out later. Until the network is stable, it may take the next leader for absent too.
+    fn plan_skip(&mut self, peer: PeerIndex, round: Round) {
+        let Some(mut patience_ms) = self.rules.patience_ms.filter(|_| self.rules.is_fast(peer)) else {
+            return;
+        };
+        let mut round = round.next();
+        if self.now < self.stable_at() {
+            patience_ms = patience_ms / 2 + self.random.below(patience_ms);
+            round = if self.random.chance(20) { round.next() } else { round };
+        }
+        self.schedule(
+            self.now.plus_ms(patience_ms as i64),
+            peer,
+            Event::Input(Input::Skip { from: peer, round }),
+        );
     }
 
     fn liars(&self) -> usize {
@@ -369,6 +436,16 @@ impl Network {
                 || self.spoken.contains(&words(entry));
             assert!(is_genuine, "a forged signature: {entry:?}");
         }
+        self.transmit(to, &Input::Receive(message));
+    }
+
+    fn post_skip(&mut self, from: PeerIndex, to: PeerIndex, round: Round) {
+        if self.rules.is_fast(to) {
+            self.transmit(to, &Input::Skip { from, round });
+        }
+    }
+
+    fn transmit(&mut self, to: PeerIndex, input: &Input) {
         let stable = self.now >= self.stable_at();
         if !stable && self.random.chance(self.network_faults.loss_percent) {
             return;
@@ -378,8 +455,7 @@ impl Network {
             let delay_ms = self.random.below(
                 1 + if stable { self.network_faults.stable_delay_ms } else { self.network_faults.delay_ms },
             );
-            let event = Event::Input(Input::Receive(message.clone()));
-            self.schedule(self.now.plus_ms(delay_ms as i64), to, event);
+            self.schedule(self.now.plus_ms(delay_ms as i64), to, Event::Input(input.clone()));
         }
     }
 

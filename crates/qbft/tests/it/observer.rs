@@ -37,3 +37,16 @@ fn an_observer_sends_the_decision_to_others() {
     assert_eq!(sent(&node.receive(round_change(2, 2))), [(PeerIndex(2), Kind::Decided, 1)]);
     assert_eq!(sent(&node.step(Input::Connected(PeerIndex(1)))), [(PeerIndex(1), Kind::Decided, 1)]);
 }
+
+#[test]
+fn an_observer_neither_prepares_its_own_value_nor_skips() {
+    let mut node = observer();
+    node.accept(A);
+    assert_eq!(node.step(Input::PrepareOwn(A)), []);
+    for peer in 0..4 {
+        assert_eq!(node.skip(peer, 2), []);
+    }
+    assert_eq!((node.instance.round(), node.instance.wish()), (None, None));
+    let answered = [1, 2, 3].map(|peer| (PeerIndex(peer), Kind::Decided, 1));
+    assert_eq!(sent(&node.receive_all(commits(&[1, 2, 3], 1, A))), answered, "it tells those who asked");
+}

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use qbft::{PeerIndex, Time, faults};
 
 use crate::liars::Lie;
-use crate::network::{Behaviour, Network, NetworkFaults, Random, some_faulty, value_of};
+use crate::network::{Behaviour, Network, NetworkFaults, Random, Rules, some_faulty, value_of};
 
 #[test]
 fn a_fair_network_decides_the_leaders_value_in_the_first_round() {
@@ -105,14 +105,14 @@ proptest! {
     /// Agreement, validity and one message in a round, with liars and network faults.
     #[test]
     fn liars_never_break_agreement(seed: u64, peers in 4usize..=10, leader_offset in 0u64..100) {
-        stormy_network(seed, peers, leader_offset, &[ALL_BUT_EQUIVOCATION, EQUIVOCATION].concat())
+        stormy_network(seed, peers, leader_offset, &[ALL_BUT_EQUIVOCATION, EQUIVOCATION].concat(), Rules::OLD)
             .run_until_decided(30_000);
     }
 
     /// Also termination, if lying leaders do not split the others.
     #[test]
     fn liars_and_storms_cost_time_only(seed: u64, peers in 4usize..=10, leader_offset in 0u64..100) {
-        let mut network = stormy_network(seed, peers, leader_offset, ALL_BUT_EQUIVOCATION);
+        let mut network = stormy_network(seed, peers, leader_offset, ALL_BUT_EQUIVOCATION, Rules::OLD);
         let decided = network.run_until_decided(300_000);
         prop_assert!(decided, "{:?}", network.rounds);
     }
@@ -120,7 +120,8 @@ proptest! {
     /// Also termination, if one leader splits the others.
     ///
     /// Doubled rounds follow each other as r, 2r + 1, …, so the leader of a round r ≡ −1 mod n leads again after it. It can delay the
-    /// cluster until the duty expires, and so can some pairs of liars. This is a weakness of Charon's timer.
+    /// cluster until the duty expires, and so can some pairs of liars. This is a weakness of Charon's timer, which the nodes here
+    /// keep.
     #[test]
     fn an_equivocating_leader_costs_time_only(
         seed: u64, peers in 4usize..=10, leader_offset in 0u64..100, liar in 0u64..9
@@ -137,22 +138,28 @@ proptest! {
     }
 }
 
-const EQUIVOCATION: &[Lie] = &[Lie::Equivocation, Lie::Everything];
+pub(crate) const EQUIVOCATION: &[Lie] = &[Lie::Equivocation, Lie::Everything];
 
-const ALL_BUT_EQUIVOCATION: &[Lie] =
+pub(crate) const ALL_BUT_EQUIVOCATION: &[Lie] =
     &[Lie::Silence, Lie::NoProposal, Lie::VoteForAll, Lie::Forgery, Lie::Replay];
 
-fn stormy_network(seed: u64, peers: usize, leader_offset: u64, lies: &[Lie]) -> Network {
+pub(crate) fn stormy_network(
+    seed: u64,
+    peers: usize,
+    leader_offset: u64,
+    lies: &[Lie],
+    rules: Rules,
+) -> Network {
     let random = &mut Random::new(seed);
     let network_faults = random_faults(random);
     let faulty = some_faulty(peers, random);
     let lie = |random: &mut Random| Behaviour::Liar(lies[random.below(lies.len() as u64) as usize]);
     let behaviours = some_peers(peers, &faulty, network_faults, lie, random);
-    Network::new(seed, &behaviours, leader_offset, network_faults)
+    Network::with_rules(seed, &behaviours, leader_offset, network_faults, rules)
 }
 
 /// Random network faults, from a few lost messages to a network that loses all.
-fn random_faults(random: &mut Random) -> NetworkFaults {
+pub(crate) fn random_faults(random: &mut Random) -> NetworkFaults {
     NetworkFaults {
         stable_at_ms: 1_000 + random.below(8_000) as i64,
         loss_percent: random.below(40),
@@ -163,7 +170,7 @@ fn random_faults(random: &mut Random) -> NetworkFaults {
 }
 
 /// Some faulty peers. Some honest ones are late, or have no value until the network is stable.
-fn some_peers(
+pub(crate) fn some_peers(
     peers: usize,
     faulty: &BTreeSet<u8>,
     network_faults: NetworkFaults,

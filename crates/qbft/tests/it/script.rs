@@ -37,7 +37,7 @@ pub(crate) fn config(peers: usize) -> Config {
 pub(crate) struct Node {
     pub(crate) me: PeerIndex,
     pub(crate) now: Time,
-    instance: Instance,
+    pub(crate) instance: Instance,
 }
 
 impl Node {
@@ -93,6 +93,11 @@ impl Node {
 
     pub(crate) fn reject(&mut self, value: Hash) -> Vec<Output> {
         self.step(Input::Verdict { value, accept: false })
+    }
+
+    /// The SKIP of a peer, or this node's own wish.
+    pub(crate) fn skip(&mut self, from: u8, round_number: u64) -> Vec<Output> {
+        self.step(Input::Skip { from: PeerIndex(from), round: round(round_number) })
     }
 
     pub(crate) fn at_ms(&mut self, milliseconds: i64) -> Vec<Output> {
