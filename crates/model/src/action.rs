@@ -8,11 +8,11 @@ use crate::Value;
 pub enum Action {
     /// Sends PRE_PREPARE in the round it leads.
     Propose { node: usize, value: Value },
-    /// Accepts a proposal of its round or a later one: sends PREPARE.
+    /// Accepts a proposal of its round or a later one, or its own value in a first round without a leader: sends PREPARE.
     Prepare { node: usize, round: usize, value: Value },
     /// Saw a quorum of PREPAREs in its round, or in a later one whose proposal it saw: sends COMMIT.
     Commit { node: usize, round: usize, value: Value },
-    /// Enters a later round by its timer, or as others did: sends ROUND_CHANGE.
+    /// Enters a later round by its timer, by a quorum of SKIPs, or as others did: sends ROUND_CHANGE.
     GiveUp { node: usize, round: usize },
     /// Saw a quorum of COMMITs.
     Decide { node: usize, value: Value },

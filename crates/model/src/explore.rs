@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use crate::completion::Completions;
 use crate::order::{allows, may_close, reached};
 use crate::quorums::has_commits;
 use crate::rules::{actions, apply};
@@ -35,6 +36,15 @@ pub struct Counterexample {
 
 /// Explores everything within `scope`, until a property is broken.
 pub fn explore(scope: &Scope) -> Report {
+    search(scope, &Property::ALL)
+}
+
+/// A shortest path to a state that breaks `property`, even if others are broken earlier.
+pub fn refute(scope: &Scope, property: Property) -> Option<Vec<Action>> {
+    search(scope, &[property]).counterexample.map(|found| found.path)
+}
+
+fn search(scope: &Scope, properties: &[Property]) -> Report {
     let mut search = Search::new(scope);
     let mut next = 0;
     let mut layer_end = 1;
@@ -43,7 +53,7 @@ pub fn explore(scope: &Scope) -> Report {
             search.report.depth += 1;
             layer_end = search.report.states.len();
         }
-        if search.expand(scope, next) {
+        if search.expand(scope, properties, next) {
             break;
         }
         next += 1;
@@ -75,6 +85,7 @@ impl Report {
 struct Search {
     report: Report,
     numbers: HashMap<State, u32>,
+    completions: Completions,
 }
 
 impl Search {
@@ -88,11 +99,11 @@ impl Search {
             parents: vec![(0, Action::Close)],
             scope: *scope,
         };
-        Search { report, numbers: HashMap::from([(State::FIRST, 0)]) }
+        Search { report, numbers: HashMap::from([(State::FIRST, 0)]), completions: Completions::default() }
     }
 
     /// Takes every step from one state; true when a property is broken.
-    fn expand(&mut self, scope: &Scope, number: usize) -> bool {
+    fn expand(&mut self, scope: &Scope, properties: &[Property], number: usize) -> bool {
         let state = self.report.states[number];
         let closing = may_close(scope, &state).then_some(Action::Close);
         let followers = actions(scope, &state).into_iter().filter(|action| allows(scope, &state, *action));
@@ -106,7 +117,8 @@ impl Search {
             self.report.states.push(after);
             self.report.parents.push((number as u32, action));
             self.note_decision(scope, &after, action);
-            if let Some(property) = Property::ALL.into_iter().find(|each| !each.holds(scope, &after)) {
+            let is_broken = |property: &Property| !property.holds(scope, &after, &mut self.completions);
+            if let Some(property) = properties.iter().copied().find(is_broken) {
                 let path = self.report.path(fresh);
                 self.report.counterexample = Some(Counterexample { property, path });
                 return true;

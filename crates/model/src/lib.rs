@@ -7,6 +7,8 @@
 //!   explore.rs    every state, breadth first ──► Report, or the shortest path to a broken property
 //!      │
 //!   order.rs      the same states in far fewer steps: rounds in order, without the past
+//!      │
+//!   completion.rs whether the honest nodes can still complete a signature without the liar
 //!
 //!   process.rs    one node, message by message; the real core must do the same (tests/it/replay.rs)
 //!
@@ -15,7 +17,8 @@
 //!
 //! Three of the four nodes are honest. The fourth can send each peer anything that it can sign. A slot has two possible values,
 //! and a key whose partial signatures combine at a threshold. Honest nodes may crash and restart. The model follows the paper
-//! and the wire protocol, not the code that it is compared with.
+//! and the wire protocol, not the code that it is compared with. Any of the honest nodes may use the fast protocol, whose round 1 needs
+//! no leader.
 //!
 //! Never here: a crate of the product (they are only test dependencies), and nothing of the product depends on this.
 //!
@@ -26,6 +29,7 @@
 #![allow(clippy::disallowed_types, reason = "the explorer looks states up and never iterates over the table")]
 
 mod action;
+mod completion;
 mod explore;
 mod mistake;
 mod order;
@@ -38,7 +42,7 @@ mod start;
 mod state;
 
 pub use action::Action;
-pub use explore::{Counterexample, Report, explore};
+pub use explore::{Counterexample, Report, explore, refute};
 pub use mistake::Mistake;
 pub use order::forget;
 pub use process::{Body, Event, Message, Process, Vote};

@@ -1,50 +1,71 @@
-//! Prints the results of the explorations: `cargo run --release -p model`.
+//! Prints the results of the explorations, and fails if a property is broken: `cargo run --release -p model`.
+//!
+//! `--extended` adds the large explorations. Any other argument selects those whose names contain it.
 #![allow(
     clippy::print_stdout,
     clippy::disallowed_types,
     reason = "a command line tool, with a clock of its own"
 )]
 
+use std::process::ExitCode;
 use std::time::Instant;
 
-use model::{Agreement, Order, ROUNDS, Scope, explore};
+use model::{Agreement, HONEST, Order, Scope, explore};
 
-fn main() {
+fn main() -> ExitCode {
     println!(
-        "{:48} {:>10} {:>11} {:>5} {:>7}  decided in rounds",
+        "{:60} {:>10} {:>11} {:>5} {:>7}  decided in rounds",
         "exploration", "states", "steps", "depth", "seconds"
     );
-    for liar_leads in 1..=ROUNDS + 1 {
-        run(&format!("by rounds, liar leads {liar_leads}"), Scope::whole(liar_leads));
-    }
+    let is_extended = std::env::args().any(|argument| argument == "--extended");
     let broken = Scope { agreement: Agreement::Broken, order: Order::Any, ..Scope::whole(1) };
-    run("signing without agreement", broken);
-    for liar_leads in 1..=3 {
-        let two = Scope { rounds: 2, order: Order::Any, signing: false, ..Scope::whole(liar_leads) };
-        run(&format!("any order, two rounds, liar leads {liar_leads}"), two);
-    }
-    if std::env::args().any(|argument| argument == "--extended") {
-        for liar_leads in 1..=ROUNDS + 1 {
-            let three = Scope { order: Order::Any, signing: false, ..Scope::whole(liar_leads) };
-            run(&format!("any order, three rounds, liar leads {liar_leads}"), three);
+    let mut holds = run("signing without agreement", broken);
+    for fast in Scope::mixes() {
+        let whole = Scope { fast, ..Scope::whole(1) };
+        holds &= run_for_each_liar("by rounds, signing", whole);
+        // No node is forced to take a step, so a cluster of fast nodes can do all that a mixed one can.
+        if fast == [false; HONEST] || fast == [true; HONEST] {
+            let any = Scope { order: Order::Any, signing: false, ..whole };
+            holds &= run_for_each_liar("any order, two rounds", Scope { rounds: 2, ..any });
+            if is_extended {
+                holds &= run_for_each_liar("any order, three rounds", any);
+            }
+            if is_extended && fast == [false; HONEST] {
+                holds &= run_for_each_liar(
+                    "any order, two rounds, signing",
+                    Scope { rounds: 2, signing: true, ..any },
+                );
+            }
         }
-        for liar_leads in 1..=3 {
-            let two = Scope { rounds: 2, order: Order::Any, ..Scope::whole(liar_leads) };
-            run(&format!("any order, two rounds, signing, liar leads {liar_leads}"), two);
-        }
     }
+    if holds { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn run(name: &str, scope: Scope) {
+/// Lets the liar lead each round in turn, and then none. True if all properties hold.
+fn run_for_each_liar(name: &str, scope: Scope) -> bool {
+    let fast: Vec<usize> = (0..HONEST).filter(|node| scope.fast[*node]).collect();
+    let mut holds = true;
+    for liar_leads in 1..=scope.rounds + 1 {
+        holds &=
+            run(&format!("{name}, fast {fast:?}, liar leads {liar_leads}"), Scope { liar_leads, ..scope });
+    }
+    holds
+}
+
+fn run(name: &str, scope: Scope) -> bool {
+    if !std::env::args().skip(1).all(|argument| argument == "--extended" || name.contains(&argument)) {
+        return true;
+    }
     let begin = Instant::now();
     let report = explore(&scope);
     let seconds = begin.elapsed().as_secs_f64();
     let states = report.states.len();
     println!(
-        "{name:48} {states:>10} {:>11} {:>5} {seconds:>7.1}  {:?}",
+        "{name:60} {states:>10} {:>11} {:>5} {seconds:>7.1}  {:?}",
         report.steps, report.depth, report.decided_in
     );
-    if let Some(counterexample) = report.counterexample {
+    if let Some(counterexample) = &report.counterexample {
         println!("  broken: {counterexample:#?}");
     }
+    report.counterexample.is_none()
 }

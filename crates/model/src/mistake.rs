@@ -3,8 +3,14 @@
 /// A rule that honest nodes break.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mistake {
-    /// A second PREPARE in a round, for another proposal of a leader that contradicts itself.
+    /// A second PREPARE in a round, for another proposal of a leader that contradicts itself, or after the node's own value has changed.
     TwoPrepares,
+    /// A node of the fast protocol prepares its own value in round 2 too, without a proposal.
+    LeaderlessSecondRound,
+    /// A partial signature is recorded and leaves with the COMMIT.
+    PartialWithCommit,
+    /// A node of the fast protocol records and signs the value that it prepares in round 1.
+    PartialOfOwnView,
     /// A proposal of a later round is accepted without its justification.
     UnjustifiedProposal,
     /// A proposal may take any prepared value that is proven, not only the highest.

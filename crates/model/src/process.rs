@@ -50,6 +50,10 @@ pub enum Body {
 pub enum Event {
     /// It has a value of its own to propose.
     Input(Value),
+    /// It has a value of its own to prepare in round 1.
+    OwnView(Value),
+    /// That node, which may be this one, would rather be in that round.
+    Skip(usize, u64),
     /// Its verdict on a value.
     Verdict(Value, bool),
     /// A message arrived.
@@ -63,7 +67,12 @@ pub enum Event {
 pub struct Process {
     me: usize,
     observer: bool,
+    /// Whether it has the timer of the fast protocol.
+    is_fast: bool,
     input: Option<Value>,
+    own_view: Option<Value>,
+    /// The highest round of each node's SKIPs, and of the ROUND_CHANGEs of the others.
+    wishes: [u64; NODES],
     verdicts: BTreeMap<Value, bool>,
     round: u64,
     /// Whether a justified proposal doubled the timer of the round.
@@ -80,11 +89,14 @@ pub struct Process {
 
 impl Process {
     /// The node of that position, which leads round `me` + 1 and every fourth from there.
-    pub fn new(me: usize, observer: bool) -> Process {
+    pub fn new(me: usize, observer: bool, is_fast: bool) -> Process {
         Process {
             me,
             observer,
+            is_fast,
             input: None,
+            own_view: None,
+            wishes: [1; NODES],
             verdicts: BTreeMap::new(),
             round: 1,
             doubled: false,
@@ -99,6 +111,11 @@ impl Process {
     /// The round it is in.
     pub fn round(&self) -> u64 {
         self.round
+    }
+
+    /// The round of its last SKIP; 1 if it has sent none.
+    pub fn wish(&self) -> u64 {
+        self.wishes[self.me]
     }
 
     /// What it prepared last, and in which round.
@@ -116,6 +133,8 @@ impl Process {
         let mut sent = Vec::new();
         match event {
             Event::Input(value) => self.input = Some(*value),
+            Event::OwnView(value) => self.own_view = Some(*value),
+            Event::Skip(source, round) => self.note_wish(*source, *round),
             Event::Verdict(value, good) => _ = self.verdicts.insert(*value, *good),
             Event::Receive(message) => self.receive(message),
             Event::Timeout => self.time_out(&mut sent),
@@ -128,11 +147,14 @@ impl Process {
         if self.decided.is_some() || !is_justified(message) {
             return;
         }
-        let Vote { round, body, .. } = message.vote;
+        let Vote { source, round, body } = message.vote;
         match body {
             Body::Decided(value) => _ = self.learned.get_or_insert((round, value)),
             Body::RoundChange(_) => message.proof.iter().for_each(|vote| self.note(*vote)),
             Body::PrePrepare(_) | Body::Prepare(_) | Body::Commit(_) => {}
+        }
+        if matches!(body, Body::RoundChange(_)) && source != self.me {
+            self.note_wish(source, round);
         }
         self.note(message.vote);
         if self.learned.is_none() {
@@ -145,17 +167,30 @@ impl Process {
         self.received.entry((kind(vote.body), vote.source, vote.round)).or_insert(vote.body);
     }
 
+    /// Only a voter has wishes of its own, and only those for later rounds matter.
+    fn note_wish(&mut self, source: usize, round: u64) {
+        if !self.observer && self.decided.is_none() && round > self.round {
+            self.wishes[source] = round.max(self.wishes[source]);
+        }
+    }
+
     fn settle(&mut self, sent: &mut Vec<Vote>) {
         while self.decided.is_none() && self.apply_a_rule(sent) {}
     }
 
-    /// Algorithms 2 and 3, in their order.
+    /// Algorithms 2 and 3, in their order, and the two rules of the fast protocol.
     fn apply_a_rule(&mut self, sent: &mut Vec<Vote>) -> bool {
         if let Some(decision) = self.learned {
             self.decided = Some(decision);
             return true;
         }
-        !self.observer && (self.accept(sent) || self.prepare(sent) || self.follow(sent) || self.lead(sent))
+        !self.observer
+            && (self.accept(sent)
+                || self.accept_own(sent)
+                || self.prepare(sent)
+                || self.follow(sent)
+                || self.skip(sent)
+                || self.lead(sent))
     }
 
     /// Upon a justified proposal of this round or a later one.
@@ -177,6 +212,12 @@ impl Process {
             return true;
         }
         self.verdicts.get(&value) == Some(&true) && self.send(Body::Prepare(value), sent)
+    }
+
+    /// Upon a good value of our own in round 1.
+    fn accept_own(&mut self, sent: &mut Vec<Vote>) -> bool {
+        let good = self.own_view.filter(|value| self.round == 1 && self.verdicts.get(value) == Some(&true));
+        good.is_some_and(|value| self.send(Body::Prepare(value), sent))
     }
 
     /// Upon a quorum of PREPAREs of this round and one value.
@@ -202,6 +243,22 @@ impl Process {
             return false;
         };
         let round = *smallest;
+        self.enter(round);
+        self.send(Body::RoundChange(self.prepared), sent);
+        true
+    }
+
+    /// Upon f + 1 wishes for a later round or beyond: wish that round too. Upon a quorum: enter it.
+    fn skip(&mut self, sent: &mut Vec<Vote>) -> bool {
+        let highest_of = |mut wishes: [u64; NODES], nodes: usize| {
+            wishes.sort_unstable();
+            wishes[NODES - nodes]
+        };
+        self.note_wish(self.me, highest_of(self.wishes, FAULTS + 1));
+        let round = highest_of(self.wishes, QUORUM);
+        if round <= self.round {
+            return false;
+        }
         self.enter(round);
         self.send(Body::RoundChange(self.prepared), sent);
         true
@@ -239,8 +296,10 @@ impl Process {
         }
     }
 
+    /// In the fast protocol a doubled round after the first leaves a second to the next leader if its own would lead again.
     fn end(&self) -> u64 {
-        if self.doubled { 2 * self.round } else { self.round }
+        let leads_again = self.round > 1 && leader(2 * self.round + 1) == leader(self.round);
+        if self.doubled { 2 * self.round - u64::from(self.is_fast && leads_again) } else { self.round }
     }
 
     fn enter(&mut self, round: u64) {

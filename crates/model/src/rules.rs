@@ -28,6 +28,9 @@ pub fn apply(scope: &Scope, state: &State, action: Action) -> State {
             after.nodes[node].has_proposed = true;
         }
         Action::Prepare { node, round, value } => {
+            if scope.makes(Mistake::PartialOfOwnView) && scope.fast[node] && round == 1 {
+                sign_at_once(&mut after.nodes[node], value);
+            }
             let node = &mut after.nodes[node];
             node.prepares[round - 1].add(value);
             (node.round, node.last_prepare) = (round as u8, round as u8);
@@ -36,6 +39,9 @@ pub fn apply(scope: &Scope, state: &State, action: Action) -> State {
             let node = &mut after.nodes[node];
             node.commits[round - 1].add(value);
             (node.round, node.prepared) = (round as u8, Prepared::new(round, value));
+            if scope.makes(Mistake::PartialWithCommit) {
+                sign_at_once(node, value);
+            }
         }
         Action::GiveUp { node, round } => {
             let node = &mut after.nodes[node];
@@ -55,6 +61,14 @@ pub fn apply(scope: &Scope, state: &State, action: Action) -> State {
         Action::Close => after = close(scope, state),
     }
     after
+}
+
+/// Records and signs `value` without a decision, if the ledger permits it.
+fn sign_at_once(node: &mut Node, value: Value) {
+    if node.recorded.allows(value) {
+        node.recorded.add(value);
+        node.partials.add(value);
+    }
 }
 
 /// The node after a restart: its messages and its disk stay, its memory is lost.
@@ -81,7 +95,8 @@ fn voting(scope: &Scope, state: &State, node: usize, found: &mut Vec<Action>) {
             found.push(Action::Propose { node, value });
         }
         for round in current..=scope.rounds {
-            if may_prepare(scope, me, round, value) && is_proposed(scope, state, round, value) {
+            let is_own = round == current && needs_no_proposal(scope, node, round);
+            if may_prepare(scope, me, round, value) && (is_own || is_proposed(scope, state, round, value)) {
                 found.push(Action::Prepare { node, round, value });
             }
             if me.prepared.round() < round && has_prepares(scope, state, round, value) {
@@ -115,6 +130,11 @@ fn signing(scope: &Scope, state: &State, node: usize, found: &mut Vec<Action>) {
     }
 }
 
+/// Whether the node may prepare its own value in `round`. That can be either value, since beacon nodes may differ.
+fn needs_no_proposal(scope: &Scope, node: usize, round: usize) -> bool {
+    scope.fast[node] && (round == 1 || round == 2 && scope.makes(Mistake::LeaderlessSecondRound))
+}
+
 /// One PREPARE in a round, and none in a round that it left.
 fn may_prepare(scope: &Scope, me: &Node, round: usize, value: Value) -> bool {
     let last = usize::from(me.last_prepare);
@@ -132,12 +152,11 @@ pub(crate) fn is_proposed(scope: &Scope, state: &State, round: usize, value: Val
 /// JustifyPrePrepare: round 1, or a quorum of ROUND_CHANGEs of which none is prepared (J1), or whose highest prepared
 /// value is proven by a quorum of PREPAREs and is this one (J2). The liar's ROUND_CHANGE says what is needed of it.
 fn may_be_proposed(scope: &Scope, state: &State, round: usize, value: Value) -> bool {
-    let with_the_liar = |honest: usize| honest + 1 >= scope.quorum();
     round == 1
-        || with_the_liar(state.count(|node| node.changes[round - 1].has_nothing()))
+        || scope.is_quorum(state.count(|node| node.changes[round - 1].has_nothing()))
         || (1..round).any(|proven| {
             has_prepares(scope, state, proven, value)
-                && with_the_liar(state.count(|node| {
+                && scope.is_quorum(state.count(|node| {
                     let reports = node.changes[round - 1];
                     reports.has_up_to(proven) || scope.makes(Mistake::NotTheHighest) && reports.has_any()
                 }))

@@ -9,6 +9,11 @@ pub struct Scope {
     pub rounds: usize,
     /// The round that the liar leads, from 1; above [`ROUNDS`] when it leads none of them.
     pub liar_leads: usize,
+    /// The honest nodes that use the fast protocol: in round 1 they may prepare a value that nobody has proposed.
+    pub fast: [bool; HONEST],
+    /// If set, the liar sends nothing, and this honest node leads the last round. The check of [`Completion`](crate::Property::Completion)
+    /// sets it for the round that it adds.
+    pub alone_under: Option<usize>,
     /// Where decisions come from.
     pub agreement: Agreement,
     /// Whether decided values are signed, and nodes restart.
@@ -38,11 +43,13 @@ pub enum Order {
 }
 
 impl Scope {
-    /// QBFT and signing without mistakes, in every round and in the short order.
+    /// QBFT with a leader in each round, and signing, without mistakes and in the short order.
     pub fn whole(liar_leads: usize) -> Scope {
         Scope {
             rounds: ROUNDS,
             liar_leads,
+            fast: [false; HONEST],
+            alone_under: None,
             agreement: Agreement::Qbft,
             signing: true,
             order: Order::ByRound,
@@ -50,9 +57,22 @@ impl Scope {
         }
     }
 
+    /// The same if all honest nodes use the fast protocol.
+    pub fn whole_fast(liar_leads: usize) -> Scope {
+        Scope { fast: [true; HONEST], ..Scope::whole(liar_leads) }
+    }
+
+    /// Every choice of the honest nodes that use the fast protocol, from none to all.
+    pub fn mixes() -> impl Iterator<Item = [bool; HONEST]> {
+        (0..1 << HONEST).map(|bits| std::array::from_fn(|node| bits >> node & 1 == 1))
+    }
+
     /// The honest node that leads `round`, if it is one: the leader turns, and honest nodes are numbered in the order
     /// in which they lead.
     pub fn honest_leader(&self, round: usize) -> Option<usize> {
+        if self.alone_under.is_some() && round == self.rounds {
+            return self.alone_under;
+        }
         let node = if round < self.liar_leads { round - 1 } else { round.wrapping_sub(2) };
         (round != self.liar_leads && node < HONEST).then_some(node)
     }
@@ -61,13 +81,17 @@ impl Scope {
         self.mistake == Some(mistake)
     }
 
-    /// Messages of distinct nodes that are a quorum.
-    pub(crate) fn quorum(&self) -> usize {
-        if self.makes(Mistake::SmallQuorum) { 2 } else { 3 }
+    /// Whether the messages of so many honest nodes are a quorum, together with the liar's.
+    pub(crate) fn is_quorum(&self, honest: usize) -> bool {
+        self.with_the_liar(honest) >= if self.makes(Mistake::SmallQuorum) { 2 } else { 3 }
     }
 
-    /// Partial signatures of distinct nodes that make a group signature.
-    pub(crate) fn threshold(&self) -> usize {
-        if self.makes(Mistake::SmallThreshold) { 2 } else { 3 }
+    /// Whether the partial signatures of so many honest nodes make a group signature, together with the liar's.
+    pub(crate) fn is_threshold(&self, honest: usize) -> bool {
+        self.with_the_liar(honest) >= if self.makes(Mistake::SmallThreshold) { 2 } else { 3 }
+    }
+
+    fn with_the_liar(&self, honest: usize) -> usize {
+        honest + usize::from(self.alone_under.is_none())
     }
 }

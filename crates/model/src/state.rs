@@ -2,6 +2,9 @@
 
 use crate::{HONEST, ROUNDS};
 
+/// The rounds for which a node can have messages: the explored ones, and the one that the check of completion adds.
+const PLACES: usize = ROUNDS + 1;
+
 /// The possible values of the slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Value {
@@ -70,6 +73,11 @@ impl Prepared {
     pub fn round(self) -> usize {
         usize::from(self.0.div_ceil(2))
     }
+
+    /// The value, unless it is nothing.
+    pub fn value(self) -> Option<Value> {
+        Some(Value::ALL[usize::from(self.0.checked_sub(1)? % 2)])
+    }
 }
 
 /// The prepared values in the ROUND_CHANGEs of one node for one round. An honest node sends one.
@@ -102,9 +110,9 @@ impl Reports {
 pub struct Node {
     // Its messages by round. They only grow.
     pub(crate) proposed: Values,
-    pub(crate) prepares: [Values; ROUNDS],
-    pub(crate) commits: [Values; ROUNDS],
-    pub(crate) changes: [Reports; ROUNDS],
+    pub(crate) prepares: [Values; PLACES],
+    pub(crate) commits: [Values; PLACES],
+    pub(crate) changes: [Reports; PLACES],
     pub(crate) partials: Values,
     // Its memory, which is lost in a crash.
     pub(crate) observer: bool,
@@ -123,9 +131,9 @@ pub struct Node {
 impl Node {
     pub(crate) const NEW: Node = Node {
         proposed: Values::NONE,
-        prepares: [Values::NONE; ROUNDS],
-        commits: [Values::NONE; ROUNDS],
-        changes: [Reports(0); ROUNDS],
+        prepares: [Values::NONE; PLACES],
+        commits: [Values::NONE; PLACES],
+        changes: [Reports(0); PLACES],
         partials: Values::NONE,
         observer: false,
         round: 1,

@@ -2,7 +2,7 @@
 
 use eth::{PublicKeyBytes, Root, Slot};
 use model::{Body, Event, Message, Process, Value, Vote};
-use qbft::{Config, Extra, Hash, Input, Instance, Kind, Output, PeerIndex, Role, Round, Time, Timer};
+use qbft::{Cause, Config, Extra, Hash, Input, Instance, Kind, Output, PeerIndex, Role, Round, Time, Timer};
 use slashing::{DutyId, Item, Ledger, MemoryStore, Request, Signable};
 
 /// Rounds begin long after every message, so that they end only when the test says so.
@@ -11,29 +11,40 @@ const SLOT: Slot = Slot(1);
 
 /// A node of the core, its ledger, and the node of the model.
 pub(crate) struct NodePair {
-    peer: usize,
+    pub(crate) peer: usize,
+    /// Whether it uses the fast protocol. Otherwise it has the timer of the wire, and gets neither SKIPs nor a value of its own to prepare.
+    is_fast: bool,
     core: Instance,
     model: Process,
     ledger: Ledger<MemoryStore>,
     round: u64,
+    /// The round of its last SKIP; 1 if it has sent none.
+    pub(crate) wish: u64,
+    /// Whether a quorum of wishes has taken it to a round.
+    pub(crate) has_skipped: bool,
     prepared: Option<(u64, Value)>,
     pub(crate) decided: Option<(u64, Value)>,
 }
 
 impl NodePair {
-    pub(crate) fn new(peer: usize) -> NodePair {
+    pub(crate) fn new(peer: usize, is_fast: bool) -> NodePair {
         let mut ledger = Ledger::open(MemoryStore::new(Root([7; 32]))).expect("a fresh store loads");
         ledger.register([key()]).expect("a memory store commits");
-        NodePair::begin(peer, ledger, Role::Voter)
+        NodePair::begin(peer, is_fast, ledger, Role::Voter)
     }
 
     /// The same node after a crash, with only its disk.
     pub(crate) fn restarted(self) -> NodePair {
         let store = self.ledger.into_store().crash(false);
-        NodePair::begin(self.peer, Ledger::open(store).expect("a synced store loads"), Role::Observer)
+        NodePair::begin(
+            self.peer,
+            self.is_fast,
+            Ledger::open(store).expect("a synced store loads"),
+            Role::Observer,
+        )
     }
 
-    fn begin(peer: usize, ledger: Ledger<MemoryStore>, role: Role) -> NodePair {
+    fn begin(peer: usize, is_fast: bool, ledger: Ledger<MemoryStore>, role: Role) -> NodePair {
         let timer = Timer { anchor: ANCHOR, round_ms: Timer::CHARON_ROUND_MS, extra: Extra::None };
         // Round 1 is led by peer 0: (3 + 1) mod 4.
         let mut core = Instance::new(
@@ -42,13 +53,24 @@ impl NodePair {
                 leaders: qbft::LeaderOrder::Rotating { offset: 3 },
                 timer,
                 role,
-                shortens_repeated_turns: true,
+                shortens_repeated_turns: is_fast,
             },
             PeerIndex(peer as u8),
         );
         core.step(Time(0), Input::Start, &mut Vec::new());
-        let model = Process::new(peer, role == Role::Observer);
-        NodePair { peer, core, model, ledger, round: 1, prepared: None, decided: None }
+        let model = Process::new(peer, role == Role::Observer, is_fast);
+        NodePair {
+            peer,
+            is_fast,
+            core,
+            model,
+            ledger,
+            round: 1,
+            wish: 1,
+            has_skipped: false,
+            prepared: None,
+            decided: None,
+        }
     }
 
     pub(crate) fn round(&self) -> u64 {
@@ -67,6 +89,16 @@ impl NodePair {
 
     pub(crate) fn propose(&mut self, value: Value) -> Vec<qbft::Message> {
         self.step(Input::Propose(hash(value)), &Event::Input(value), Time(0))
+    }
+
+    pub(crate) fn prepare_own(&mut self, value: Value) -> Vec<qbft::Message> {
+        self.step_if_fast(Input::PrepareOwn(hash(value)), &Event::OwnView(value))
+    }
+
+    /// Receives the SKIP of a peer, or has that wish itself.
+    pub(crate) fn skip(&mut self, from: usize, number: u64) -> Vec<qbft::Message> {
+        let input = Input::Skip { from: PeerIndex(from as u8), round: round(number) };
+        self.step_if_fast(input, &Event::Skip(from, number))
     }
 
     pub(crate) fn judge(&mut self, value: Value, accept: bool) -> Vec<qbft::Message> {
@@ -91,6 +123,10 @@ impl NodePair {
         permit.granted().len() == 1
     }
 
+    fn step_if_fast(&mut self, input: Input, event: &Event) -> Vec<qbft::Message> {
+        if self.is_fast { self.step(input, event, Time(0)) } else { Vec::new() }
+    }
+
     /// Gives both the same input, then their own messages. Their messages and states must be equal.
     fn step(&mut self, input: Input, event: &Event, now: Time) -> Vec<qbft::Message> {
         let mut said = Vec::new();
@@ -110,8 +146,8 @@ impl NodePair {
         let said: Vec<qbft::Message> = out.into_iter().filter_map(|output| self.note(output)).collect();
         let votes: Vec<Vote> = said.iter().map(of_vote).collect();
         assert_eq!(votes, self.model.step(event), "node {} upon {event:?}", self.peer);
-        let core = (self.round, self.prepared, self.decided);
-        let model = (self.model.round(), self.model.prepared(), self.model.decided());
+        let core = (self.round, self.wish, self.prepared, self.decided);
+        let model = (self.model.round(), self.model.wish(), self.model.prepared(), self.model.decided());
         assert_eq!(core, model, "node {} upon {event:?}", self.peer);
         said
     }
@@ -129,8 +165,14 @@ impl NodePair {
                 self.decided = Some((round.number(), value_of(value)));
                 None
             }
-            Output::RoundStarted { round, .. } => {
+            Output::Skip(round) => {
+                assert!(self.is_fast, "ROUND_CHANGEs alone cause no SKIP");
+                self.wish = round.number();
+                None
+            }
+            Output::RoundStarted { round, cause, .. } => {
                 self.round = round.number();
+                self.has_skipped |= cause == Cause::Skips;
                 None
             }
             Output::Send(..) | Output::Check { .. } | Output::Fault(_) | Output::RoundTimedOut { .. } => None,

@@ -10,9 +10,19 @@ use crate::replay::Cluster;
 
 #[test]
 fn the_core_decides_like_the_shortest_paths_where_its_timer_allows_them() {
+    assert_eq!(follow_all(Scope::whole), [114, 2_662, 18_934], "as in docs/protocol/model.md");
+}
+
+#[test]
+fn the_core_decides_like_the_shortest_paths_with_own_values_and_skips() {
+    assert_eq!(follow_all(Scope::whole_fast), [420, 3_480, 23_200], "as in docs/protocol/model.md");
+}
+
+/// How many paths to a decision in each round the core can follow.
+fn follow_all(whole: fn(usize) -> Scope) -> [usize; ROUNDS] {
     let (mut paths, mut followed) = ([0; ROUNDS], [0; ROUNDS]);
     for liar_leads in 1..=ROUNDS + 1 {
-        let scope = Scope { signing: false, ..Scope::whole(liar_leads) };
+        let scope = Scope { signing: false, ..whole(liar_leads) };
         let report = explore(&scope);
         for (number, in_round, value) in decisions(&report) {
             let decision = walk(&scope, liar_leads - 1, &report.path(number), in_round, value);
@@ -22,7 +32,7 @@ fn the_core_decides_like_the_shortest_paths_where_its_timer_allows_them() {
         }
     }
     println!("shortest paths to a decision, by round: {paths:?}, of which the core followed {followed:?}");
-    assert_eq!(followed, [114, 2_662, 18_934], "as in docs/protocol/model.md");
+    followed
 }
 
 /// The states that a COMMIT made decidable, with its round and value.
@@ -37,7 +47,7 @@ fn decisions(report: &Report) -> Vec<(usize, usize, Value)> {
 
 /// Follows the path step by step, then delivers the COMMITs to all nodes.
 fn walk(scope: &Scope, liar: usize, path: &[Action], in_round: usize, value: Value) -> Option<Value> {
-    let mut walker = Walker { scope, cluster: Cluster::new(liar) };
+    let mut walker = Walker { scope, cluster: Cluster::new(liar, scope.fast) };
     let mut steps = path.iter().peekable();
     let mut leaving = Vec::new();
     while let Some(step) = steps.next() {
@@ -74,17 +84,28 @@ impl Walker<'_> {
         self.cluster.sent.iter().filter(same).cloned().collect()
     }
 
-    /// Nodes with a plain timer leave first. The others follow, since a doubled timer passes several rounds at once.
+    /// Nodes of the fast protocol skip. Otherwise those with a plain timer leave first, and the others follow, since a doubled timer passes
+    /// several rounds at once.
     fn leave(&mut self, mut nodes: Vec<(usize, usize)>) {
         nodes.sort_by_key(|(node, _)| !self.cluster.pair(*node).is_plain());
         for (node, number) in nodes {
             let others = self.sent(Kind::RoundChange, number);
-            if let Some(other) = others.first() {
+            if self.scope.fast[node] {
+                self.skip(node, number as u64);
+            } else if let Some(other) = others.first() {
                 self.receive(node, other);
                 self.receive(node, &change_with(self.cluster.liar, number as u64, None, &self.cluster.sent));
             } else {
                 self.cluster.step(node, |pair| pair.time_out());
             }
+        }
+    }
+
+    /// Another honest node and the liar ask to skip. The wish binds that node to nothing, so the path is still open to it.
+    fn skip(&mut self, node: usize, number: u64) {
+        let other = (node + 1) % 3;
+        for from in [self.cluster.pair(other).peer, self.cluster.liar] {
+            self.cluster.step(node, |pair| pair.skip(from, number));
         }
     }
 
@@ -98,8 +119,14 @@ impl Walker<'_> {
     }
 
     fn prepare(&mut self, node: usize, number: usize, value: Value) {
+        let is_own = number == 1 && self.scope.fast[node];
+        if is_own {
+            self.cluster.step(node, |pair| pair.prepare_own(value));
+        }
         self.cluster.step(node, |pair| pair.judge(value, true));
-        self.show_proposal(node, number, value);
+        if !is_own {
+            self.show_proposal(node, number, value);
+        }
     }
 
     fn commit(&mut self, node: usize, number: usize, value: Value) {

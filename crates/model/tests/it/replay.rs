@@ -1,6 +1,6 @@
 //! A cluster with a liar, whose honest nodes are pairs of core and model. Each of their messages must be a step of the explored model.
 
-use model::{Action, ROUNDS, Scope, State, Value, actions, apply};
+use model::{Action, HONEST, ROUNDS, Scope, State, Value, actions, apply};
 use qbft::{Kind, Message};
 
 use crate::pair::{NodePair, value_of};
@@ -16,10 +16,14 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// The liar leads the round after `liar`.
-    pub(crate) fn new(liar: usize) -> Cluster {
-        let pairs = (0..4).filter(|peer| *peer != liar).map(NodePair::new).collect();
-        let scope = Scope { order: model::Order::Any, ..Scope::whole(liar + 1) };
+    /// The liar leads the round after `liar`. `fast` has the honest nodes that use the fast protocol.
+    pub(crate) fn new(liar: usize, fast: [bool; HONEST]) -> Cluster {
+        let pairs = (0..4)
+            .filter(|peer| *peer != liar)
+            .zip(fast)
+            .map(|(peer, is_fast)| NodePair::new(peer, is_fast))
+            .collect();
+        let scope = Scope { fast, order: model::Order::Any, ..Scope::whole(liar + 1) };
         Cluster { liar, scope, pairs, sent: Vec::new(), state: State::FIRST, restarted: [false; 3] }
     }
 
