@@ -1,6 +1,7 @@
 //! Partial signatures of one duty, gathered until a threshold of shares has signed the same root.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bls::ShareIndex;
 use cluster::GroupKey;
@@ -21,6 +22,8 @@ pub(crate) struct PartialSignatures {
     /// Whether a share's signature may be replaced. This is true only for proposer preferences, because a reorganisation changes the
     /// block on which they depend.
     may_change: bool,
+    /// Whether a seat with a complete signature keeps no partial ones.
+    is_over: bool,
 }
 
 /// For how many validators a share can sign the RANDAO reveal or the proposer preferences of one slot. Nodes sign these before the
@@ -30,14 +33,15 @@ const PROPOSERS: usize = 4;
 /// The most builders from which a proposer can request a payload.
 pub const BUILDERS_MAX: usize = 8;
 
+/// The signatures of one seat. A node has some seven of these for each validator, so they are laid out to be small.
 #[derive(Debug, Default)]
 struct Gathered {
-    /// Boxed: a map reserves room for more entries than it has.
-    partials: BTreeMap<ShareIndex, Box<Stored>>,
+    /// In the order of their shares, without room for more.
+    partials: Vec<Stored>,
     /// Shares whose signature turned out to be wrong.
-    culprits: BTreeSet<ShareIndex>,
+    culprits: Box<[ShareIndex]>,
     /// The signing root that is being combined, and the number of partial signatures used.
-    combining: Option<(Root, usize)>,
+    combining: Option<Box<(Root, usize)>>,
     /// The number of partial signatures in the last attempt to combine that found no culprit. Another attempt needs more, because the
     /// same signatures would fail again.
     fruitless: usize,
@@ -48,9 +52,9 @@ struct Gathered {
 
 #[derive(Debug)]
 struct Stored {
-    /// The signing root.
-    root: Root,
-    signed: Signed,
+    share: ShareIndex,
+    /// The signing root and the message, shared by the shares that have signed the same. None if they are the complete signature's.
+    message: Option<Arc<(Root, Signed)>>,
     signature: SignatureBytes,
 }
 
@@ -96,7 +100,7 @@ impl PartialSignatures {
             _ => usize::MAX,
         };
         let may_change = duty.kind == DutyKind::ProposerPreferences;
-        PartialSignatures { seats: BTreeMap::new(), most_seats, may_change }
+        PartialSignatures { seats: BTreeMap::new(), most_seats, may_change, is_over: false }
     }
 
     /// Stores a partial signature over the signing root.
@@ -109,15 +113,17 @@ impl PartialSignatures {
         if gathered.culprits.contains(&partial.share) {
             return Added::Conflicting;
         }
-        match gathered.partials.get(&partial.share) {
-            Some(stored) if stored.root == root && stored.signature == partial.signature => Added::Known,
+        if self.is_over && gathered.complete.is_some() {
+            return Added::Known;
+        }
+        match gathered.of(partial.share) {
+            Some(stored) if stored == (root, partial.signature) => Added::Known,
             Some(_) if !self.may_change => Added::Conflicting,
             known => {
                 if known.is_some() {
                     gathered.fruitless = 0;
                 }
-                let stored = Stored { root, signed: partial.signed, signature: partial.signature };
-                gathered.partials.insert(partial.share, Box::new(stored));
+                gathered.store(root, partial);
                 Added::New
             }
         }
@@ -127,9 +133,8 @@ impl PartialSignatures {
         if self.most_seats == usize::MAX {
             return false;
         }
-        let has_signed = |gathered: &Gathered| {
-            gathered.partials.contains_key(&share) || gathered.culprits.contains(&share)
-        };
+        let has_signed =
+            |gathered: &Gathered| gathered.of(share).is_some() || gathered.culprits.contains(&share);
         let others = self.seats.iter().filter(|(seat, gathered)| *seat != to_sign && has_signed(gathered));
         others.count() >= self.most_seats
     }
@@ -146,12 +151,24 @@ impl PartialSignatures {
             if is_complete || count <= gathered.fruitless {
                 continue;
             }
-            gathered.combining = Some((root, count));
-            let over_root = gathered.partials.iter().filter(|(_, stored)| stored.root == root);
-            let partials = over_root.map(|(share, stored)| (*share, stored.signature)).collect();
+            gathered.combining = Some(Box::new((root, count)));
+            let over_root = gathered.partials.iter().filter(|stored| gathered.message(stored).0 == root);
+            let partials = over_root.map(|stored| (stored.share, stored.signature)).collect();
             ready.push((*seat, Combine { key: seat.key, signing_root: root, partials }));
         }
         ready
+    }
+
+    /// Drops the partial signatures of the seats that have a complete one, and takes no more for them. For a duty that has been reported,
+    /// and whose signatures are not sent again.
+    pub(crate) fn keep_only_complete(&mut self) {
+        if std::mem::replace(&mut self.is_over, true) {
+            return;
+        }
+        let complete = self.seats.values_mut().filter(|gathered| gathered.complete.is_some());
+        complete.for_each(|gathered| gathered.partials = Vec::new());
+        // A map that is built at once has full nodes; one that has grown has half as many entries in each.
+        self.seats = std::mem::take(&mut self.seats).into_iter().collect();
     }
 
     /// The beacon node took the complete signature of that seat.
@@ -175,25 +192,25 @@ impl PartialSignatures {
     /// Processes the result of combining. Returns the complete signature if there is one.
     pub(crate) fn combined(&mut self, seat: Seat, combination: Combination) -> Option<Complete> {
         let gathered = self.seats.get_mut(&seat)?;
-        let (root, count) = gathered.combining.take()?;
+        let (root, count) = *gathered.combining.take()?;
         let Combination { signature, culprits } = combination;
         // The signed message is looked up before the culprits' signatures are removed, because no other signature may be left.
         let signed = gathered.over(root);
         gathered.fruitless = if culprits.is_empty() { count } else { 0 };
-        for culprit in culprits {
-            gathered.partials.remove(&culprit);
-            gathered.culprits.insert(culprit);
-        }
+        gathered.partials.retain(|stored| !culprits.contains(&stored.share));
+        gathered.culprits = [&gathered.culprits[..], &culprits].concat().into();
         let complete = Complete { root, signed: gathered.over(root).or(signed)?, signature: signature? };
-        gathered.complete = Some(Box::new(complete.clone()));
+        gathered.set_complete(&complete);
         Some(complete)
     }
 
     /// Stores a verified complete signature. Returns false, and changes nothing, if the seat already has one.
     pub(crate) fn learn(&mut self, seat: Seat, complete: &Complete) -> bool {
-        let known = &mut self.seats.entry(seat).or_default().complete;
-        let is_new = known.is_none();
-        known.get_or_insert_with(|| Box::new(complete.clone()));
+        let gathered = self.seats.entry(seat).or_default();
+        let is_new = gathered.complete.is_none();
+        if is_new {
+            gathered.set_complete(complete);
+        }
         is_new
     }
 
@@ -209,8 +226,8 @@ impl PartialSignatures {
 
     /// How many different roots the shares have signed for the seat.
     pub(crate) fn roots(&self, seat: &Seat) -> usize {
-        let partials = self.seats.get(seat).into_iter().flat_map(|gathered| gathered.partials.values());
-        partials.map(|stored| stored.root).collect::<BTreeSet<Root>>().len()
+        let messages = self.seats.get(seat).into_iter().flat_map(Gathered::messages);
+        messages.map(|(root, _)| root).collect::<BTreeSet<Root>>().len()
     }
 
     /// The largest number of different roots that the shares have signed for any one seat.
@@ -220,7 +237,12 @@ impl PartialSignatures {
 
     /// The shares that have signed for the seat.
     pub(crate) fn shares(&self, seat: &Seat) -> Vec<ShareIndex> {
-        self.seats.get(seat).map(|gathered| gathered.partials.keys().copied().collect()).unwrap_or_default()
+        self.seats
+            .get(seat)
+            .into_iter()
+            .flat_map(|gathered| &gathered.partials)
+            .map(|stored| stored.share)
+            .collect()
     }
 
     /// How the share's signature over the root compares with the stored one.
@@ -231,12 +253,11 @@ impl PartialSignatures {
         root: Root,
         signature: &SignatureBytes,
     ) -> SignatureStatus {
-        let stored = self.seats.get(seat).and_then(|gathered| gathered.partials.get(&share));
-        match stored {
+        match self.seats.get(seat).and_then(|gathered| gathered.of(share)) {
             None => SignatureStatus::New,
-            Some(stored) if stored.root == root && stored.signature == *signature => SignatureStatus::Known,
+            Some(stored) if stored == (root, *signature) => SignatureStatus::Known,
             // Another signature over the same root is no conflict: if it is wrong, verification will reject it.
-            Some(stored) if stored.root == root => SignatureStatus::New,
+            Some((signed, _)) if signed == root => SignatureStatus::New,
             Some(_) if self.may_change => SignatureStatus::New,
             Some(_) => SignatureStatus::Otherwise,
         }
@@ -255,8 +276,11 @@ impl PartialSignatures {
     /// The signatures of one share, to send them again.
     pub(crate) fn of_share(&self, share: ShareIndex) -> Vec<(GroupKey, Partial)> {
         let own = self.seats.iter().filter_map(|(seat, gathered)| {
-            let stored = gathered.partials.get(&share)?;
-            Some((seat.key, Partial { share, signed: stored.signed.clone(), signature: stored.signature }))
+            let stored = gathered.partials.iter().find(|stored| stored.share == share)?;
+            Some((
+                seat.key,
+                Partial { share, signed: gathered.message(stored).1.clone(), signature: stored.signature },
+            ))
         });
         own.collect()
     }
@@ -272,27 +296,87 @@ impl PartialSignatures {
 
     /// The validators for which the share has signed.
     pub(crate) fn signed_by(&self, share: ShareIndex) -> impl Iterator<Item = GroupKey> {
-        let signed = self.seats.iter().filter(move |(_, gathered)| gathered.partials.contains_key(&share));
+        let signed = self.seats.iter().filter(move |(_, gathered)| gathered.of(share).is_some());
         signed.map(|(seat, _)| seat.key)
     }
 }
 
 impl Gathered {
+    /// The signing root and the message of one of the partial signatures.
+    fn message<'a>(&'a self, stored: &'a Stored) -> (Root, &'a Signed) {
+        let own = stored.message.as_deref().map(|(root, signed)| (*root, signed));
+        let complete = self.complete.as_deref().map(|complete| (complete.root, &complete.signed));
+        own.or(complete).expect("a message is left out only beside a complete signature")
+    }
+
+    fn messages(&self) -> impl Iterator<Item = (Root, &Signed)> {
+        self.partials.iter().map(|stored| self.message(stored))
+    }
+
+    /// The root that the share has signed, and its signature.
+    fn of(&self, share: ShareIndex) -> Option<(Root, SignatureBytes)> {
+        let stored = self.partials.iter().find(|stored| stored.share == share)?;
+        Some((self.message(stored).0, stored.signature))
+    }
+
+    /// Stores a signature in place of any other of its share.
+    fn store(&mut self, root: Root, Partial { share, signed, signature }: Partial) {
+        let alike = self.partials.iter().find(|stored| are_alike(self.message(stored), (root, &signed)));
+        let message = alike.map_or_else(|| Some(Arc::new((root, signed))), |stored| stored.message.clone());
+        self.partials.retain(|stored| stored.share != share);
+        self.partials.reserve_exact(1);
+        let place = self.partials.partition_point(|stored| stored.share < share);
+        self.partials.insert(place, Stored { share, message, signature });
+    }
+
+    fn set_complete(&mut self, complete: &Complete) {
+        let former = self
+            .complete
+            .replace(Box::new(complete.clone()))
+            .map(|former| Arc::new((former.root, former.signed)));
+        for stored in &mut self.partials {
+            let message = stored.message.take().or_else(|| former.clone());
+            stored.message = message
+                .filter(|message| !are_alike((message.0, &message.1), (complete.root, &complete.signed)));
+        }
+    }
+
     /// The signed message with that root. Fields that the signature does not cover may differ from share to share. Those of the first
     /// share are taken, and the publishing node prefers the values that it knows itself. A block is preferred to its bare root.
     fn over(&self, root: Root) -> Option<Signed> {
-        let signed = self.partials.values().filter(|stored| stored.root == root).map(|stored| &stored.signed);
+        let signed = self.messages().filter(|message| message.0 == root).map(|(_, signed)| signed);
         signed.min_by_key(|signed| matches!(signed, Signed::BlockRoot { .. })).cloned()
     }
 
     /// A root with enough shares for a group signature, and how many there are.
     fn root_with(&self, threshold: usize) -> Option<(Root, usize)> {
         let mut counts: BTreeMap<Root, usize> = BTreeMap::new();
-        for stored in self.partials.values() {
-            *counts.entry(stored.root).or_default() += 1;
+        for (root, _) in self.messages() {
+            *counts.entry(root).or_default() += 1;
         }
         counts.into_iter().find(|(_, count)| *count >= threshold)
     }
+}
+
+/// Whether two messages with their signing roots are the same, also in the fields that a signature does not cover. Only the kinds that all
+/// validators have are compared: the others are too few to matter.
+fn are_alike((root, signed): (Root, &Signed), (other_root, other): (Root, &Signed)) -> bool {
+    use Signed::{Attestation, CommitteeSelection, SyncMessage, SyncSelection};
+    root == other_root
+        && match (signed, other) {
+            (
+                Attestation { validator, committee, .. },
+                Attestation { validator: second, committee: of_second, .. },
+            ) => (validator, committee) == (second, of_second),
+            (SyncMessage { slot, validator, .. }, SyncMessage { slot: of_second, validator: second, .. }) => {
+                (slot, validator) == (of_second, second)
+            }
+            (CommitteeSelection { validator, .. }, CommitteeSelection { validator: second, .. })
+            | (SyncSelection { validator, .. }, SyncSelection { validator: second, .. }) => {
+                validator == second
+            }
+            _ => false,
+        }
 }
 
 impl PartialSet {
@@ -321,148 +405,4 @@ impl PartialSet {
 }
 
 #[cfg(test)]
-mod tests {
-    use eth::{Epoch, PublicKeyBytes, Slot};
-
-    use super::*;
-
-    const ROOT: Root = Root([1; 32]);
-    const OTHER: Root = Root([2; 32]);
-
-    fn key(number: u8) -> GroupKey {
-        GroupKey(PublicKeyBytes([number; 48]))
-    }
-
-    fn share(number: u8) -> ShareIndex {
-        ShareIndex::new(number).expect("not zero")
-    }
-
-    fn partial(number: u8) -> Partial {
-        let signed = Signed::Randao { epoch: Epoch(0) };
-        Partial { share: share(number), signed, signature: SignatureBytes([number; 96]) }
-    }
-
-    fn signatures(kind: DutyKind) -> PartialSignatures {
-        PartialSignatures::new(Duty::new(Slot(1), kind))
-    }
-
-    /// An older Charon keeps one selection of a validator, and refuses a whole set for a second one.
-    #[test]
-    fn a_set_for_further_subcommittees_has_only_their_members() {
-        let selection = |validator: u8, subcommittee: u64| {
-            let data = eth::SyncAggregatorSelectionData {
-                slot: Slot(1),
-                subcommittee_index: SubcommitteeIndex(subcommittee),
-            };
-            let signed = Signed::SyncSelection { data, validator: eth::ValidatorIndex(validator.into()) };
-            (key(validator), Partial { signed, ..partial(1) })
-        };
-        let signed =
-            vec![selection(1, 0), selection(1, 2), selection(2, 1), selection(3, 0), selection(3, 3)];
-        let sets = PartialSet::of(Duty::new(Slot(1), DutyKind::PrepareSyncContribution), signed);
-        let places = |set: &PartialSet| {
-            let seat = |(key, partial): (&GroupKey, &Partial)| {
-                (key.0.0[0], partial.signed.seat(*key).subcommittee.0)
-            };
-            set.partials.iter().map(seat).collect::<Vec<_>>()
-        };
-        let places: Vec<_> = sets.iter().map(places).collect();
-        assert_eq!(places, [vec![(1, 2), (2, 1), (3, 3)], vec![(1, 0), (3, 0)]]);
-    }
-
-    #[test]
-    fn one_root_with_a_threshold_is_combined_once() {
-        let mut signatures = signatures(DutyKind::Attester);
-        assert_eq!(signatures.add(key(1), ROOT, partial(1)), Added::New);
-        assert_eq!(signatures.add(key(1), ROOT, partial(1)), Added::Known);
-        assert_eq!(signatures.add(key(1), OTHER, partial(1)), Added::Conflicting);
-        assert_eq!(signatures.add(key(1), OTHER, partial(2)), Added::New);
-        assert_eq!(signatures.add(key(1), ROOT, partial(3)), Added::New);
-        assert!(signatures.ready(3).is_empty(), "three shares, but over two roots");
-        assert_eq!(signatures.add(key(1), ROOT, partial(4)), Added::New);
-        let [(_, combine)] = &signatures.ready(3)[..] else { panic!("one is ready") };
-        assert_eq!(combine.signing_root, ROOT);
-        assert_eq!(combine.partials.iter().map(|(share, _)| share.number()).collect::<Vec<_>>(), [1, 3, 4]);
-        assert!(signatures.ready(3).is_empty(), "it is being combined");
-        let signature = Some(SignatureBytes([9; 96]));
-        let complete = signatures.combined(key(1).into(), Combination { signature, culprits: vec![] });
-        assert_eq!(complete.map(|complete| complete.root), Some(ROOT));
-        assert!(signatures.complete(&key(1).into()).is_some() && signatures.ready(3).is_empty());
-    }
-
-    /// A client may hand in a wrong signature and then the right one, which must be verified.
-    #[test]
-    fn only_the_very_same_signature_of_a_share_is_known() {
-        let mut signatures = signatures(DutyKind::Attester);
-        assert!(signatures.is_empty());
-        signatures.add(key(1), ROOT, partial(1));
-        assert!(!signatures.is_empty());
-        let status = |validator, number, root, signature| {
-            let signature = SignatureBytes([signature; 96]);
-            signatures.signature_status(&key(validator).into(), share(number), root, &signature)
-        };
-        assert_eq!(status(1, 1, ROOT, 1), SignatureStatus::Known);
-        assert_eq!(status(1, 1, ROOT, 2), SignatureStatus::New);
-        assert_eq!(status(1, 1, OTHER, 1), SignatureStatus::Otherwise);
-        assert_eq!(status(1, 1, OTHER, 2), SignatureStatus::Otherwise);
-        assert_eq!(status(1, 2, ROOT, 1), SignatureStatus::New);
-        assert_eq!(status(2, 1, ROOT, 1), SignatureStatus::New);
-    }
-
-    #[test]
-    fn what_was_given_up_is_combined_again() {
-        let mut signatures = signatures(DutyKind::Attester);
-        (1..=3).for_each(|number| _ = signatures.add(key(1), ROOT, partial(number)));
-        assert_eq!(signatures.ready(3).len(), 1);
-        signatures.give_up_combining(&key(1).into());
-        assert_eq!(signatures.ready(3).len(), 1);
-    }
-
-    #[test]
-    fn culprits_stay_out_and_others_take_their_place() {
-        let mut signatures = signatures(DutyKind::Attester);
-        (1..=3).for_each(|number| _ = signatures.add(key(1), ROOT, partial(number)));
-        assert_eq!(signatures.ready(3).len(), 1);
-        // The fourth arrives while the three are combined, one of them wrong.
-        signatures.add(key(1), ROOT, partial(4));
-        assert!(
-            signatures
-                .combined(key(1).into(), Combination { signature: None, culprits: vec![share(2)] })
-                .is_none()
-        );
-        assert_eq!(signatures.add(key(1), ROOT, partial(2)), Added::Conflicting, "one chance");
-        let [(_, combine)] = &signatures.ready(3)[..] else { panic!("three good ones are left") };
-        assert_eq!(combine.partials.iter().map(|(share, _)| share.number()).collect::<Vec<_>>(), [1, 3, 4]);
-    }
-
-    #[test]
-    fn what_gave_nothing_without_a_culprit_is_not_tried_again() {
-        let mut signatures = signatures(DutyKind::Attester);
-        (1..=3).for_each(|number| _ = signatures.add(key(1), ROOT, partial(number)));
-        assert_eq!(signatures.ready(3).len(), 1);
-        assert!(
-            signatures.combined(key(1).into(), Combination { signature: None, culprits: vec![] }).is_none()
-        );
-        assert!(signatures.ready(3).is_empty(), "the same again would give nothing again");
-        signatures.add(key(1), ROOT, partial(4));
-        assert_eq!(signatures.ready(3).len(), 1, "one more may change that");
-    }
-
-    #[test]
-    fn a_share_signs_for_few_validators_where_one_has_the_duty() {
-        for (kind, most) in [(DutyKind::Proposer, 1), (DutyKind::Randao, 4), (DutyKind::Attester, 200)] {
-            let mut signatures = signatures(kind);
-            for number in 1..=most {
-                assert_eq!(signatures.add(key(number), ROOT, partial(1)), Added::New, "{kind}");
-            }
-            assert_eq!(signatures.add(key(1), ROOT, partial(1)), Added::Known, "{kind}");
-            let one_more = if kind == DutyKind::Attester { Added::New } else { Added::OtherValidator };
-            assert_eq!(signatures.add(key(most + 1), ROOT, partial(1)), one_more, "{kind}");
-            assert_eq!(
-                signatures.add(key(most + 1), ROOT, partial(2)),
-                Added::New,
-                "{kind}: shares may disagree"
-            );
-        }
-    }
-}
+mod tests;

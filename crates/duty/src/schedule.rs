@@ -174,12 +174,18 @@ impl Schedule {
 
     /// Sets the duties of an epoch.
     pub(crate) fn resolve(&mut self, window: &Window, now: Time, duties: EpochDuties) {
-        let mut attesters: BTreeMap<Slot, BTreeMap<GroupKey, AttesterDuty>> = BTreeMap::new();
-        let mut keys = BTreeMap::new();
+        // Maps that are built at once have full nodes, and take about half the memory of those that have grown.
+        let mut by_slot: BTreeMap<Slot, Vec<(GroupKey, AttesterDuty)>> = BTreeMap::new();
+        let keys = duties
+            .attesters
+            .iter()
+            .map(|duty| ((duty.slot, duty.validator_index), GroupKey(duty.pubkey)))
+            .collect();
         for duty in duties.attesters {
-            keys.insert((duty.slot, duty.validator_index), GroupKey(duty.pubkey));
-            attesters.entry(duty.slot).or_default().insert(GroupKey(duty.pubkey), duty);
+            by_slot.entry(duty.slot).or_default().push((GroupKey(duty.pubkey), duty));
         }
+        let attesters =
+            by_slot.into_iter().map(|(slot, duties)| (slot, duties.into_iter().collect())).collect();
         let member = |member: SyncMember| (member.key, member);
         let mut payload_committee = PayloadCommittees::new();
         for PayloadMember { slot, key, validator } in duties.payload_committee {

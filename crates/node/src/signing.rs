@@ -118,7 +118,12 @@ impl OwnSigning {
             };
             duties.set_payload_committee(epoch, resolved.payload_committee.iter().map(duty).collect());
         }
-        self.proposer_messages.request(resolved.clone());
+        // It keeps them for two epochs, and the long lists are of no use to it.
+        self.proposer_messages.request(EpochDuties {
+            attesters: Vec::new(),
+            validators: Default::default(),
+            ..resolved.clone()
+        });
         if !resolved.unknown.contains(&DutyKind::SyncMessage) {
             let members: Vec<SyncDuty> =
                 resolved.sync_members.iter().map(|member| self.sync_duty(member)).collect();

@@ -238,6 +238,8 @@ pub(crate) fn reachable(number: u64) -> Result<(), Refusal> {
 
 fn insert<T: Ord>(sorted: &mut Vec<T>, element: T) {
     if let Err(place) = sorted.binary_search(&element) {
+        // Doubling would leave half of each validator's records unused for good.
+        sorted.reserve_exact(1);
         sorted.insert(place, element);
     }
 }

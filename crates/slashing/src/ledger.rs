@@ -86,6 +86,8 @@ impl<S: Store> Ledger<S> {
         for (key, record) in contents.records {
             histories.entry(key).or_default().record(record);
         }
+        // A map that is built at once has full nodes, and takes about half the memory of one that has grown.
+        let histories: BTreeMap<GroupKey, History> = histories.into_iter().collect();
         let genesis_validators_root = contents.genesis_validators_root;
         let inherited =
             Inherited(histories.iter().map(|(key, history)| (*key, history.watermark())).collect());

@@ -9,12 +9,16 @@ use eth::{
     SyncAggregatorSelectionData, SyncCommitteeSelection, SyncDuty, ValidatorIndex,
     is_sync_committee_aggregator,
 };
+use futures::future::join_all;
 use parking_lot::Mutex;
 
 use crate::{Client, Failure, Node};
 
 /// Slots whose contributors are kept.
 const KEPT: usize = 4;
+
+/// The most selection proofs of attesters in one request. The node needs some 2 kB for each while it takes them in.
+const PROOFS_AT_ONCE: usize = 1_024;
 
 /// A sync committee member that contributes for a subcommittee.
 #[derive(Clone, Copy, Debug)]
@@ -58,23 +62,42 @@ impl<N: Node> Client<N> {
         let own = self.parts.signer.validators();
         let mut duties: Vec<AttesterDuty> =
             attesters.duties.into_iter().filter(|duty| self.has(&own, &duty.pubkey)).collect();
-        // All attesters of a slot sign the same, which is cheaper if they follow each other.
+        // The earliest duties need their proofs first.
         duties.sort_by_key(|duty| duty.slot);
+        let turn = tokio::sync::Mutex::new(());
+        let parts = duties.chunks(PROOFS_AT_ONCE).map(|part| self.select_part(epoch, part, &turn));
+        let mut parts = join_all(parts.collect::<Vec<_>>()).await;
+        if parts.iter().all(Result::is_err) {
+            parts.pop().transpose()?;
+        }
+        let selections: Vec<_> = parts.into_iter().flatten().flatten().collect();
+        let are_all = selections.len() == duties.len();
+        self.duties.set_selections(epoch, attesters.dependent_root, selections);
+        Ok(are_all)
+    }
+
+    /// The complete proofs of some attesters. Parts take turns to sign, and wait for the peers side by side.
+    async fn select_part(
+        &self,
+        epoch: Epoch,
+        duties: &[AttesterDuty],
+        turn: &tokio::sync::Mutex<()>,
+    ) -> Result<Vec<BeaconCommitteeSelection>, Failure> {
         let message = |duty: &AttesterDuty| {
             (duty.pubkey, Signed::CommitteeSelection { slot: duty.slot, validator: duty.validator_index })
         };
+        let signing = turn.lock().await;
         let signed = self.sign(self.parts.spec.first_slot(epoch), duties.iter().map(message)).await;
+        drop(signing);
         let selection = |(position, selection_proof): (usize, SignatureBytes)| {
             let AttesterDuty { validator_index, slot, .. } = duties[position];
             BeaconCommitteeSelection { validator_index, slot, selection_proof }
         };
-        let mut selections: Vec<_> = signed.into_iter().map(selection).collect();
-        if !selections.is_empty() {
-            selections = self.parts.node.committee_selections(selections).await?;
+        let selections: Vec<_> = signed.into_iter().map(selection).collect();
+        if selections.is_empty() {
+            return Ok(selections);
         }
-        let are_all = selections.len() == duties.len();
-        self.duties.set_selections(epoch, attesters.dependent_root, selections);
-        Ok(are_all)
+        Ok(self.parts.node.committee_selections(selections).await?)
     }
 
     /// Finds out which sync committee members contribute in a later slot, if the node can complete all their proofs so early:

@@ -19,12 +19,9 @@ pub struct Shares {
 
 impl FromIterator<(GroupKey, ShareKey)> for Shares {
     fn from_iter<I: IntoIterator<Item = (GroupKey, ShareKey)>>(pairs: I) -> Self {
-        let mut all = Shares::default();
-        for (group, share) in pairs {
-            all.groups.insert(share, group);
-            all.shares.insert(group, share);
-        }
-        all
+        let shares: BTreeMap<GroupKey, ShareKey> = pairs.into_iter().collect();
+        let groups = shares.iter().map(|(group, share)| (*share, *group)).collect();
+        Shares { groups, shares, others: BTreeMap::new() }
     }
 }
 

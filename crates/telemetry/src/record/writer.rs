@@ -144,8 +144,8 @@ pub(super) struct Writer {
     /// After a failure nothing is tried before then.
     pause_until: Time,
     /// What every new file begins with, so that it can be replayed by itself: the latest duties of each epoch, who is
-    /// connected, and what peers reported about themselves.
-    context: BTreeMap<String, String>,
+    /// connected, and what peers reported about themselves. The lines are compressed, since the duties of a large cluster take megabytes.
+    context: BTreeMap<String, Box<[u8]>>,
 }
 
 struct Open {
@@ -247,8 +247,7 @@ impl Writer {
         if let Some(file) = &mut self.file {
             file.write(&line, at, self.config.spec.slot_duration_ns())?;
         }
-        self.remember(&entry.input, line);
-        Ok(())
+        self.remember(&entry.input, &line)
     }
 
     pub(super) fn flush(&mut self) -> io::Result<()> {
@@ -314,7 +313,7 @@ impl Writer {
         };
         writeln!(output, "{}", serde_json::to_string(&header)?)?;
         for line in self.context.values() {
-            output.write_all(line.as_bytes())?;
+            zstd::stream::copy_decode(&line[..], &mut output)?;
         }
         let mut file = Open { output, began: at, bytes: 0, large_line_at: None };
         file.flush()?;
@@ -327,12 +326,13 @@ impl Writer {
         files.drain(..surplus).try_for_each(fs::remove_file)
     }
 
-    fn remember(&mut self, input: &Line, line: String) {
+    fn remember(&mut self, input: &Line, line: &str) -> io::Result<()> {
+        let packed = || zstd::bulk::compress(line.as_bytes(), LEVEL).map(Vec::into_boxed_slice);
         match input {
             Line::Resolved(duties) => {
                 let name = format!("duties {:020}", duties.epoch().0);
                 if duties.are_whole() || !self.context.contains_key(&name) {
-                    self.context.insert(name, line);
+                    self.context.insert(name, packed()?);
                 }
                 let epochs = self.context.keys().filter(|key| key.starts_with("duties")).count();
                 if epochs > 3 {
@@ -340,17 +340,18 @@ impl Writer {
                     oldest.map(|oldest| self.context.remove(&oldest));
                 }
             }
-            Line::Connected(peer) => drop(self.context.insert(format!("peer {peer}"), line)),
+            Line::Connected(peer) => drop(self.context.insert(format!("peer {peer}"), packed()?)),
             // Without it the replay would take the peer for an old one until its next status.
-            Line::Status(peer, _) => drop(self.context.insert(format!("status {peer}"), line)),
+            Line::Status(peer, _) => drop(self.context.insert(format!("status {peer}"), packed()?)),
             Line::Disconnected(peer) => {
                 self.context.remove(&format!("peer {peer}"));
                 self.context.remove(&format!("status {peer}"));
             }
-            Line::FeeRecipients(_) => drop(self.context.insert("fees".to_owned(), line)),
-            Line::PeerTold { peer, .. } => drop(self.context.insert(format!("told {peer}"), line)),
+            Line::FeeRecipients(_) => drop(self.context.insert("fees".to_owned(), packed()?)),
+            Line::PeerTold { peer, .. } => drop(self.context.insert(format!("told {peer}"), packed()?)),
             _ => {}
         }
+        Ok(())
     }
 }
 

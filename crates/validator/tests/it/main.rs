@@ -214,6 +214,20 @@ async fn the_next_slots_selection_proofs_wait_for_the_block_and_the_votes() {
     work.abort();
 }
 
+/// Indices tell the attesters apart, so that one key can stand for more of them than a request holds.
+#[tokio::test]
+async fn the_selection_proofs_of_many_attesters_are_all_requested() {
+    let world = World::new(false);
+    world.attest_in(9);
+    let mut attesters = world.client.duties().attesters(Epoch(1)).expect("known");
+    let first = *attesters.duties.iter().find(|duty| duty.pubkey == key(0)).expect("on duty");
+    let duty = |index| AttesterDuty { validator_index: ValidatorIndex(index), ..first };
+    attesters.duties = (0..1_100).map(duty).collect();
+    world.client.duties().set_attesters(Epoch(1), attesters);
+    assert!(world.client.select_attesters(Epoch(1)).await.expect("the node answers"));
+    assert!((0..1_100).all(|index| world.client.duties().selection(Epoch(1), &duty(index)).is_some()));
+}
+
 #[tokio::test]
 async fn complete_selection_proofs_belong_to_their_duties() {
     let world = World::new(false);
