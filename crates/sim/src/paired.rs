@@ -4,10 +4,12 @@
 //! The two worlds send other messages at other times, so chance is kept out of the comparison in three ways. Faults begin and end between
 //! slots, and no message is lost at random. Heads, requests of clients and the delays of links are the same in both. And a duty counts as
 //! lost only if the remaining random choices do not matter: the old rules complete it with each of several streams, the new with none.
+//!
+//! A liar does other things under other rules. A duty that the old rules complete only with the help of liars was theirs to deny.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duty::{ConsensusRules, Duty, DutyKind, Reason, Seat, Time};
+use duty::{ConsensusRules, Duty, DutyKind, Notice, Reason, Seat, Time};
 use qbft::Kind;
 
 use crate::byzantine::Liar;
@@ -23,6 +25,9 @@ const SLOTS: u64 = 12;
 /// The slots after them, in which attestations and aggregates may still complete.
 const LAST_SLOTS: u64 = 9;
 
+/// How long before a slot its faults begin.
+const BEFORE_SLOT_MS: i64 = 500;
+
 /// The random streams with which a difference must repeat.
 const STREAMS: u64 = 4;
 
@@ -33,13 +38,15 @@ pub enum Difference {
     None,
     /// It completes only under the new rules.
     Gained,
-    /// Whether it completes depends on the random stream.
+    /// Whether it completes depends on the random stream, or the new rules decide it before a fault ends.
     Chance,
+    /// The old rules do not complete it either if the liars are silent.
+    LiarsHelped,
     /// A quorum has prepared a value whose checkpoints f + 1 nodes refuse.
     CheckpointsRefused,
     /// The node that holds the payload of the block cannot publish it.
     BuilderFailed,
-    /// A liar has led a round of the block.
+    /// A liar has led a round of a duty that has only seconds.
     LiarLed,
     /// It completes only under the old rules, and no exception applies.
     Lost,
@@ -79,10 +86,13 @@ pub fn plan(seed: u64) -> Plan {
             other => other,
         };
         let slot = planned.at.0 / 12_000_000_000 + 1;
-        by_slot.insert(slot, Planned { at: Time(0).plus_ms(slot * 12_000 - 500), fault, ..*planned });
+        by_slot
+            .insert(slot, Planned { at: Time(0).plus_ms(slot * 12_000 - BEFORE_SLOT_MS), fault, ..*planned });
     }
     faults.extend(
-        by_slot.into_values().filter(|planned| planned.at < Time(0).plus_ms(SLOTS as i64 * 12_000 - 500)),
+        by_slot
+            .into_values()
+            .filter(|planned| planned.at < Time(0).plus_ms(SLOTS as i64 * 12_000 - BEFORE_SLOT_MS)),
     );
     faults.iter_mut().enumerate().for_each(|(number, planned)| planned.number = number);
     plan.faults = faults;
@@ -128,7 +138,7 @@ pub fn run(plan: &Plan, rules: ConsensusRules, stream: u64, keep_lines: bool) ->
             );
         }
     }
-    world.try_run_until(world.at(SLOTS, -500))?;
+    world.try_run_until(world.at(SLOTS, -BEFORE_SLOT_MS))?;
     world.end_faults(&[]);
     world.try_run_until(world.at(SLOTS + LAST_SLOTS, 0))?;
     Ok(Finished { world, unable })
@@ -152,7 +162,15 @@ pub fn compare(plan: &Plan) -> Result<Comparison, Violation> {
             .filter(|(duty, seat)| !old.has_done(*duty, *seat))
             .map(|one| (one, Difference::Gained)),
     );
-    differences.extend(old.published().map(|(duty, seat)| ((duty, seat), new.explain(duty, seat))));
+    differences.extend(old.published().map(|(duty, seat)| ((duty, seat), new.explain(&old, duty, seat))));
+    if differences.values().any(|difference| *difference == Difference::Lost) {
+        let unaided = run(&with_silent_liars(plan), ConsensusRules::CHARON, 0, false)?;
+        for ((duty, seat), difference) in &mut differences {
+            if *difference == Difference::Lost && !unaided.has_done(*duty, *seat) {
+                *difference = Difference::LiarsHelped;
+            }
+        }
+    }
     for stream in 1..STREAMS {
         if !differences.values().any(|difference| *difference == Difference::Lost) {
             break;
@@ -160,7 +178,7 @@ pub fn compare(plan: &Plan) -> Result<Comparison, Violation> {
         let (old, new) = pair(stream)?;
         for ((duty, seat), difference) in differences.iter_mut().filter(|(_, one)| **one == Difference::Lost)
         {
-            if !old.has_done(*duty, *seat) || new.has_done(*duty, *seat) {
+            if !old.has_done(*duty, *seat) || new.explain(&old, *duty, *seat) != Difference::Lost {
                 *difference = Difference::Chance;
             }
         }
@@ -173,24 +191,44 @@ pub fn compare(plan: &Plan) -> Result<Comparison, Violation> {
     Ok(comparison)
 }
 
+fn with_silent_liars(plan: &Plan) -> Plan {
+    let mut plan = plan.clone();
+    let lies =
+        plan.faults.iter_mut().filter(|planned| matches!(planned.fault, Fault::Corrupt(_) | Fault::Lie(_)));
+    lies.for_each(|planned| planned.fault = Fault::Corrupt(Liar::Silent));
+    plan
+}
+
 impl Finished {
     fn published(&self) -> impl Iterator<Item = (Duty, Seat)> {
-        self.world.checks.all_published().filter(|(duty, _)| duty.slot.0 < SLOTS)
+        // An envelope is of no use without its block.
+        let is_of_use =
+            |duty: Duty| duty.kind != DutyKind::Payload || self.world.is_on_chain(proposing(duty.slot.0));
+        self.world.checks.all_published().filter(move |(duty, _)| duty.slot.0 < SLOTS && is_of_use(*duty))
     }
 
     /// A validator attests once in an epoch, in whichever slot.
     fn has_done(&self, duty: Duty, seat: Seat) -> bool {
         let world = &self.world;
-        world.checks.is_published(duty, seat)
-            || world.is_on_chain(duty)
-            || world.has_voted_elsewhere(duty, seat)
+        world.checks.is_published(duty, seat) || world.has_voted_elsewhere(duty, seat)
+    }
+
+    /// How often the faults could change before the first honest node decided the duty.
+    fn changes_before_decision(&self, duty: Duty) -> Option<i64> {
+        let is_decision = |notice: &Notice| matches!(notice, Notice::Decided { duty: of, .. } if *of == duty);
+        let honest = (0..self.world.nodes.len()).filter(|node| !self.is_liar(*node));
+        let first = honest.filter_map(|node| self.world.when(node, is_decision)).min()?;
+        Some(first.plus_ms(BEFORE_SLOT_MS).0 / self.world.spec.slot_duration_ns())
     }
 
     /// What has become of a duty that the old rules have completed. A duty shares the exception of the one that it builds on.
-    fn explain(&self, duty: Duty, seat: Seat) -> Difference {
+    fn explain(&self, old: &Finished, duty: Duty, seat: Seat) -> Difference {
         let slot = duty.slot.0;
+        let changes = self.changes_before_decision(duty).zip(old.changes_before_decision(duty));
         match duty.kind {
-            _ if self.has_done(duty, seat) => Difference::None,
+            _ if self.has_done(duty, seat) || self.world.is_on_chain(duty) => Difference::None,
+            // A client signs once. An earlier decision has it sign under other faults.
+            _ if changes.is_some_and(|(new, old)| new < old) => Difference::Chance,
             DutyKind::Attester | DutyKind::Aggregator
                 if self.is_locked_on_refused_checkpoints(attesting(slot)) =>
             {
@@ -204,6 +242,12 @@ impl Finished {
                 }
                 _ => Difference::Lost,
             },
+            // These have seconds too, and skipped rounds bring other leaders to their turn.
+            DutyKind::SyncContribution | DutyKind::PayloadAttestation
+                if self.changes_before_decision(duty).is_none() && self.has_liar_proposed(duty) =>
+            {
+                Difference::LiarLed
+            }
             _ => Difference::Lost,
         }
     }

@@ -57,9 +57,10 @@ fn table(counts: &BTreeMap<Difference, u64>) -> String {
         (Difference::None, "complete under both rules"),
         (Difference::Gained, "complete only under the new rules"),
         (Difference::Chance, "depend on chance"),
+        (Difference::LiarsHelped, "complete under the old rules only with the help of liars"),
         (Difference::CheckpointsRefused, "wait for a prepared value whose checkpoints are refused"),
         (Difference::BuilderFailed, "need a payload whose node has failed"),
-        (Difference::LiarLed, "belong to a block whose round a liar has led"),
+        (Difference::LiarLed, "had only seconds, and a liar has led one of their rounds"),
         (Difference::Lost, "are lost without such a reason"),
     ];
     let row = |(difference, text)| format!("{:>8} duties {text}", counts.get(&difference).unwrap_or(&0));
@@ -81,6 +82,6 @@ mod tests {
                 "       7 duties complete only under the new rules"
             ]
         );
-        assert_eq!(lines[6..], ["       0 duties are lost without such a reason"]);
+        assert_eq!(lines[7..], ["       0 duties are lost without such a reason"]);
     }
 }

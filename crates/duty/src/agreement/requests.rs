@@ -71,6 +71,12 @@ impl ValueRequests {
         self.wanted.retain(|hash, wanted| *hash == decided && wanted.passes == 0);
     }
 
+    /// The values that are in their first pass, each with the peers whose time to answer is over.
+    pub(crate) fn overdue(&self) -> impl Iterator<Item = (Hash, &[PeerIndex])> {
+        let first = self.wanted.iter().filter(|(_, wanted)| wanted.passes == 0);
+        first.filter_map(|(hash, wanted)| Some((*hash, wanted.asked.split_last()?.1)))
+    }
+
     /// Moves the first requests to now, because waiting has not brought the values.
     pub(crate) fn hurry(&mut self, now: Time) {
         for wanted in self.wanted.values_mut().filter(|wanted| wanted.asked.is_empty() && wanted.passes == 0)

@@ -149,6 +149,10 @@ impl Engine {
             }
             qbft::Output::RoundStarted { round, cause, .. } => {
                 agreement.enter(round, cause, now);
+                // This node's own view may be the one that is out of date, although it has refused nothing.
+                if cause == qbft::Cause::Skips && duty.kind.is_leaderless_at_first() {
+                    agreement.ask_again(now);
+                }
                 self.judge(duty, out);
             }
             // These instances start late: when peers have reported their priorities, or when it is certain that a payload has not come.
@@ -300,6 +304,7 @@ impl Engine {
 
     fn decided(&mut self, duty: Duty, value: Hash, round: Round, leader: PeerIndex, out: &mut Vec<Output>) {
         self.note_time(duty, |times| &mut times.decided);
+        self.report_withheld_values(duty, value, out);
         let agreement = self.agreement(duty);
         agreement.decide(value);
         let duration_ns = agreement.started.map(|started| self.now.0 - started.0);
@@ -410,7 +415,11 @@ impl Engine {
         self.greet(peer, out);
         self.query_watermarks(peer, out);
         let recent = self.window.slot_at(self.now).0.saturating_sub(1);
-        let duties = self.duties.iter().filter(|(_, state)| state.agreement.is_some()).map(|(duty, _)| *duty);
+        // After a long pause, duties that are over have not been dropped yet.
+        let is_alive = |(duty, state): &(&Duty, &DutyState)| {
+            state.agreement.is_some() && self.window.began(self.now) < self.window.deadline(**duty)
+        };
+        let duties = self.duties.iter().filter(is_alive).map(|(duty, _)| *duty);
         for duty in duties.collect::<Vec<_>>() {
             let now = self.now;
             let agreement = self.agreement(duty);

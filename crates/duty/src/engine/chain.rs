@@ -1,6 +1,6 @@
 //! Begins duties, and handles what the beacon node reports: duties, heads, values to propose, and checked blocks.
 
-use eth::{Root, Slot};
+use eth::{AttestationData, Root, Slot};
 
 use super::Engine;
 use crate::chain::{self, PAYLOAD_POLL_MS};
@@ -43,7 +43,14 @@ impl Engine {
         // With a new head, the beacon node may now know a missing block or return other data.
         for duty in self.running_in(|duty, _| duty.slot.0 <= head.slot.0.saturating_add(1)) {
             let now = self.now;
-            self.agreement(duty).ask_now(now);
+            let agreement = self.agreement(duty);
+            // A skipped round is over before this node would have found out by a refusal that its data is out of date.
+            let is_outdated =
+                |own: AttestationData| own.slot == head.slot && own.beacon_block_root != head.root;
+            if agreement.patience.is_on && agreement.own.attestation.is_some_and(is_outdated) {
+                agreement.ask_again(now);
+            }
+            agreement.ask_now(now);
             self.judge(duty, out);
         }
         self.choose_sync_head(Duty::new(self.slot_at(self.now), DutyKind::SyncMessage), out);

@@ -78,6 +78,21 @@ impl Engine {
         }
     }
 
+    /// Names the peers that have withheld a value whose search ends with the decision for another. Skipped rounds often pass before all peers
+    /// have been asked.
+    pub(super) fn report_withheld_values(&mut self, duty: Duty, decided: Hash, out: &mut Vec<Output>) {
+        let Agreement { requests, values, .. } = self.agreement(duty);
+        for (value, asked) in
+            requests.overdue().filter(|(hash, _)| *hash != decided && values.is_missing(hash))
+        {
+            let senders: Vec<PeerIndex> =
+                values.senders(&value).into_iter().filter(|sender| asked.contains(sender)).collect();
+            if !senders.is_empty() {
+                out.push(Output::Notice(Notice::ValueMissing { duty, value, senders }));
+            }
+        }
+    }
+
     pub(super) fn value_requested(&mut self, from: PeerIndex, duty: Duty, hash: Hash, out: &mut Vec<Output>) {
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
         let Some(value) = agreement.values.get(&hash).cloned() else { return };

@@ -88,11 +88,11 @@ fn only_the_builder_publishes_and_no_node_reports_a_missed_block() {
 }
 
 #[test]
-fn a_builder_that_fails_after_its_proposal_is_given_as_the_reason() {
+fn a_builder_that_fails_after_its_commit_is_given_as_the_reason() {
     for (gloas_from, kind) in [(None, DutyKind::Proposer), (Some(0), DutyKind::Payload)] {
         let (mut world, builder) =
             (running(Settings { gloas_from, ..homes(4) }, 0), leader(proposing(2), 1, 4));
-        while !world.nodes[builder].votes.contains(&(proposing(2), Kind::PrePrepare)) {
+        while !world.nodes[builder].votes.contains(&(proposing(2), Kind::Commit)) {
             world.run_until(world.now.plus_ms(10));
         }
         world.crash(builder);

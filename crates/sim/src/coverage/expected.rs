@@ -137,6 +137,7 @@ const fn is_seen_in_own_values(reason: Reason) -> bool {
     matches!(
         reason,
         Reason::WrongSlot
+            | Reason::WrongKindOfValue
             | Reason::WrongEpoch
             | Reason::WrongCommittee
             | Reason::WrongProposer

@@ -155,13 +155,16 @@ impl World {
     }
 
     /// Whether a node that skips rounds has decided before the timer alone would have ended that round. The number of its round says
-    /// nothing of the time. With everyday trouble the round may take the doubled time, as it may under the old rules.
+    /// nothing of the time. With everyday trouble the round may take the doubled time, as it may under the old rules. A slow
+    /// node's vote may then just miss a round that is being skipped, and the next one takes five delays.
     fn is_skipped_in_time(&self, node: usize, duty: Duty, round: u64) -> bool {
         let (due_ns, extra_ms) = match duty.kind {
             DutyKind::Proposer => (0, 500),
             _ => (self.spec.attestation_due_ns(duty.slot), 0),
         };
-        let length_ms = (1_000 * round as i64 + extra_ms) * if self.trouble.is_some() { 2 } else { 1 };
+        let plain_ms = 1_000 * round as i64 + extra_ms;
+        let length_ms =
+            if self.trouble.is_some() { 2 * plain_ms + 5 * self.settings.delay_ms.1 } else { plain_ms };
         let end = Time(self.at(duty.slot.0, length_ms).0 + due_ns);
         let decided =
             self.when(node, |notice| matches!(notice, Notice::Decided { duty: of, .. } if *of == duty));

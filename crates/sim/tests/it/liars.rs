@@ -50,7 +50,7 @@ fn an_honest_node_keeps_its_own_invariants_among_liars() {
 fn a_broken_invariant_is_found_without_needless_faults() {
     // A cluster does not tolerate two dead nodes of four. No other fault is needed for the failure.
     let mut plan = planned(7, QUIET_SLOTS + 4);
-    plan.dead = vec![0, 1];
+    (plan.dead, plan.settings.most_liars) = (vec![0, 1], 0);
     let broken = run(&plan, false).violation.expect("two of four are dead");
     assert_eq!(broken.invariant, Invariant::EveryDutyIsPublished);
     let least = minimise(&plan, broken.invariant, |_| ());

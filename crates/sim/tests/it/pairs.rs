@@ -1,10 +1,11 @@
 //! A few paired worlds. `cargo sim -- --paired --seeds N` runs many.
 
 use duty::Time;
+use sim::byzantine::Liar;
 use sim::faults::Fault;
 use sim::paired::{self, Difference};
 use sim::plan::{Plan, Planned};
-use sim::world::lies::Lie;
+use sim::world::Settings;
 
 #[test]
 fn what_completes_under_the_old_rules_completes_under_the_new() {
@@ -21,14 +22,14 @@ fn what_completes_under_the_old_rules_completes_under_the_new() {
 /// The differences in a cluster of four with one fault from the start.
 fn differences(fault: Fault) -> Vec<Difference> {
     let mut plan = paired::plan(0);
-    let settings = sim::world::Settings { propose_every: 1, ..Default::default() };
+    let settings = Settings { propose_every: 1, gloas_from: Some(1), ..Settings::default() };
     plan = Plan { settings, faults: vec![Planned { number: 0, at: Time(0), node: 1, fault }], ..plan };
     paired::compare(&plan).expect("all invariants hold").counts.into_keys().collect()
 }
 
 #[test]
-fn a_leader_that_keeps_its_payload_is_found_as_an_exception() {
-    assert_eq!(differences(Fault::Lie(Lie::TwoHeads)).last(), Some(&Difference::LiarLed));
+fn a_leader_that_lies_about_its_payload_is_found_as_an_exception() {
+    assert_eq!(differences(Fault::Corrupt(Liar::FalsePayload)).last(), Some(&Difference::LiarLed));
 }
 
 #[test]
