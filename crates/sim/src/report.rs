@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn a_world_without_failure_takes_one_line() {
-        let plan = Plan::new(7, 22);
+        let plan = Plan::of_old_nodes(7, 22);
         let outcome = Outcome { hash: 0xab, events: 12, ..Outcome::default() };
         let expected = concat!(
             "seed 7: 4 nodes, 2 validators, 22 slots, faults end in slot 6, then dead: [3]; ",
