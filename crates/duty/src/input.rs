@@ -396,7 +396,8 @@ pub enum Question {
         /// The slot.
         slot: Slot,
     },
-    /// The head that sync committee members are to sign. The response waits only if the slot's block has not come when the messages are due.
+    /// The head that sync committee members are to sign. The response waits only if the slot's block has not come when the messages are
+    /// due.
     SyncHead {
         /// The current slot.
         slot: Slot,

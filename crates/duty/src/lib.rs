@@ -34,8 +34,8 @@
 //! `agreement.rs` holds one duty's consensus instance, with the cluster's rules in `agreement/rules.rs` and the proposed values in
 //! `agreement/values.rs`. `judge.rs` decides which values are accepted, and `chain.rs` which responses of beacon nodes count.
 //! The fast protocol's messages are in `peer_message.rs`, what they say of the peers in `presence.rs`, and its rules for rounds in
-//! `engine/hasten.rs`. `rollback.rs` decides whether the ledger may be trusted, `clocks.rs` whether the time may be trusted, and `doppelganger.rs`
-//! whether another client still attests with the validators' keys.
+//! `engine/hasten.rs`. `rollback.rs` decides whether the ledger may be trusted, `clocks.rs` whether the time may be trusted, and
+//! `doppelganger.rs` whether another client still attests with the validators' keys.
 
 mod agreement;
 pub mod chain;

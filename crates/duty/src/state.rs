@@ -28,7 +28,8 @@ pub(crate) struct DutyState {
     pub(crate) poll_at: Option<Time>,
     /// Of a proposal: the whole blocks that belong to blinded ones.
     pub(crate) whole_blocks: WholeBlocks,
-    /// Of a payload: whether its block is decided, and the envelope has not arrived. The state of the block ends before this duty is reported.
+    /// Of a payload: whether its block is decided, and the envelope has not arrived. The state of the block ends before this duty is
+    /// reported.
     pub(crate) lacks_envelope: bool,
     /// Of sync committee messages: the heads that the nodes would sign.
     pub(crate) sync_heads: SyncHeads,

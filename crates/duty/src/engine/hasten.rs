@@ -86,8 +86,8 @@ impl Engine {
     }
 
     /// When this node's patience with the current round ends. It does not begin before the local beacon node has answered, since the
-    /// leader's beacon node is probably no faster. It includes the time to send each peer a value as large as this node's, which round trips
-    /// do not show: a full block would otherwise be skipped while it travels, and so would the next leader's.
+    /// leader's beacon node is probably no faster. It includes the time to send each peer a value as large as this node's, which round
+    /// trips do not show: a full block would otherwise be skipped while it travels, and so would the next leader's.
     fn patience_ends(&mut self, duty: Duty) -> Option<Time> {
         let (now, due, faults) = (self.now, self.window.due(duty), qbft::faults(self.config.peers));
         let own = self.agreement(duty).own.value.as_ref().map_or(0, |value| value.bytes.len());

@@ -78,8 +78,8 @@ impl Engine {
         }
     }
 
-    /// Names the peers that have withheld a value whose search ends with the decision for another. Skipped rounds often pass before all peers
-    /// have been asked.
+    /// Names the peers that have withheld a value whose search ends with the decision for another. Skipped rounds often pass before all
+    /// peers have been asked.
     pub(super) fn report_withheld_values(&mut self, duty: Duty, decided: Hash, out: &mut Vec<Output>) {
         let Agreement { requests, values, .. } = self.agreement(duty);
         for (value, asked) in

@@ -62,7 +62,10 @@ fn a_leader_that_withholds_its_block_is_named_and_loses_its_round() {
     assert_eq!(world.builder_of(duty.slot), Some(leader(duty, 2, 4)));
     assert!(completed_ms(&world, 1, duty) <= 1_000, "{} ms", completed_ms(&world, 1, duty));
     assert_eq!(SLOTS.map(|slot| world.decided_in(1, attesting(slot))).collect::<Vec<_>>(), [Some(1); 4]);
-    let is_named = |notice: &Notice| matches!(notice, Notice::ValueMissing { duty: of, senders, .. } if *of == duty && *senders == [index(LIAR)]);
+    let is_named = |notice: &Notice| match notice {
+        Notice::ValueMissing { duty: of, senders, .. } => *of == duty && *senders == [index(LIAR)],
+        _ => false,
+    };
     assert!((1..4).all(|node| world.when(node, is_named).is_some()));
 }
 

@@ -1,5 +1,5 @@
-//! From Gloas on it proposes blocks whose payload pays itself, with a summary that names the cluster's address, and then sends that payload.
-//! Where others lead, it sends a payload of another block.
+//! From Gloas on it proposes blocks whose payload pays itself, with a summary that names the cluster's address, and then sends that
+//! payload. Where others lead, it sends a payload of another block.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! Says that it is ready, and then sends nothing but its proposals, each to half of the peers. That makes its rounds as long as they can be.
+//! Says that it is ready, and then sends nothing but its proposals, each to half of the peers. That makes its rounds as long as they can
+//! be.
 
 use duty::PeerMessage;
 use qbft::Kind;

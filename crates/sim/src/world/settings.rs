@@ -19,8 +19,8 @@ pub struct Settings {
     pub full_block_nodes: Vec<usize>,
     /// The nodes whose validator clients sign the head of the last event, without asking their node for it.
     pub event_driven_nodes: Vec<usize>,
-    /// Makes the world comparable with one under other rules: each link has a fixed delay, and heads and requests of clients come at the same
-    /// times. The number selects the stream of the remaining random choices.
+    /// Makes the world comparable with one under other rules: each link has a fixed delay, and heads and requests of clients come at the
+    /// same times. The number selects the stream of the remaining random choices.
     pub paired: Option<u64>,
     /// Number of validators.
     pub validators: u8,
