@@ -22,8 +22,6 @@ prepare_client() {
 # Since Gloas clients have to name the cluster's address.
 pays=0x00000000000000000000000000000000000000dd
 [ -z "$fork" ] || pays=${pays%dd}aa
-# Prysm signs a payload only if it comes with its block.
-node_flags() { [ -z "$fork" ] || echo --full-blocks; }
 start_client() {
   HOME=$dir/vc-$1 start "vc-$1" "${prysm[@]}" --accept-terms-of-use --chain-config-file "$dir/config.yaml" \
     --datadir "$dir/vc-$1/data" --wallet-dir "$dir/vc-$1/wallet" --wallet-password-file "$dir/wallet-password" \

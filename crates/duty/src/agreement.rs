@@ -20,7 +20,7 @@ use self::requests::ValueRequests;
 pub(crate) use self::requests::{Reply, Search};
 pub use self::rules::{ConsensusRules, Protocol};
 pub use self::values::MOST_NAMED_BYTES;
-pub(crate) use self::values::{Excess, ValueStatus, ValueStore, namer_in};
+pub(crate) use self::values::{Excess, ValueStatus, ValueStore, namer_in, signer_names_stray_value};
 
 /// The first pause before the engine repeats a request to the beacon node. The pause doubles each time.
 const FIRST_PAUSE_MS: i64 = 250;
@@ -207,8 +207,8 @@ impl Agreement {
     fn strict_until(&self) -> Option<Time> {
         let timer = self.config.timer;
         let round_began = self.own.votes_since.map(|(_, since)| since.plus_ms(-i64::from(timer.round_ms)));
-        let since = round_began.map_or(timer.anchor, |began| began.max(timer.anchor));
-        self.may_skip.then(|| since.plus_ms(rules::strict_ms(&self.config)))
+        let delay_ns = round_began.map_or(0, |began| began.0.saturating_sub(timer.anchor.0).max(0));
+        self.may_skip.then(|| Time(rules::strict_until(&self.config).0.saturating_add(delay_ns)))
     }
 
     /// Whether this is round 1, or a round that was reached by skipping within the time of round 1.

@@ -5,7 +5,7 @@
 
 mod block_check;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use eth::{AttestationData, PayloadAttestationData, Proposal, Root, Slot};
@@ -22,23 +22,42 @@ pub(crate) const PAYLOAD_POLL_MS: i64 = 250;
 /// How long after payload attestations are due their data is still requested. The beacon node's clock may be behind this node's.
 const PAYLOAD_GRACE_MS: i64 = 500;
 
+/// How many optimistic heads are remembered. Peers name only the heads of the last few slots.
+const UNVERIFIED_HEADS: usize = 64;
+
 /// The head that each beacon node has announced last.
 #[derive(Debug, Default)]
-pub(crate) struct Heads(BTreeMap<BeaconNodeId, Head>);
+pub(crate) struct Heads {
+    latest: BTreeMap<BeaconNodeId, Head>,
+    /// The blocks that were announced as optimistic, and not as verified since, the newest first. One that is no longer a head may have
+    /// turned out to be invalid.
+    unverified: VecDeque<Root>,
+}
 
 impl Heads {
     pub(crate) fn set(&mut self, source: BeaconNodeId, head: Head) {
-        self.0.insert(source, head);
+        self.latest.insert(source, head);
+        self.unverified.retain(|block| *block != head.root);
+        if !self.is_verified(head.root) {
+            self.unverified.push_front(head.root);
+            self.unverified.truncate(UNVERIFIED_HEADS);
+        }
+    }
+
+    /// Whether a beacon node has verified the block. `None` if none has it as its head, or has announced it as optimistic.
+    pub(crate) fn verdict(&self, block: Root) -> Option<bool> {
+        let is_verified = self.is_verified(block);
+        (is_verified || self.unverified.contains(&block)).then_some(is_verified)
     }
 
     /// The announcement of the block, if some beacon node has it as its head.
     pub(crate) fn announced(&self, block: Root) -> Option<&Head> {
-        self.0.values().find(|head| head.root == block)
+        self.latest.values().find(|head| head.root == block)
     }
 
     /// Whether some beacon node has this block as its head, and has verified it.
     pub(crate) fn is_verified(&self, block: Root) -> bool {
-        self.0.values().any(|head| is_verified_head(head, block))
+        self.latest.values().any(|head| is_verified_head(head, block))
     }
 }
 
@@ -117,6 +136,23 @@ mod tests {
             [false, false, true]
         );
         assert_eq!([9_499, 9_500].map(|ms| may_block_still_come(Slot(3), at(ms), &window)), [true, false]);
+    }
+
+    #[test]
+    fn an_optimistic_head_stays_unverified_after_the_beacon_node_has_left_it() {
+        let head = |byte, is_optimistic| Head {
+            slot: Slot(9),
+            root: Root([byte; 32]),
+            previous_dependent_root: Root::ZERO,
+            current_dependent_root: Root::ZERO,
+            is_optimistic,
+        };
+        let mut heads = Heads::default();
+        heads.set(BeaconNodeId(0), head(1, true));
+        heads.set(BeaconNodeId(0), head(2, false));
+        assert_eq!([1, 2, 3].map(|byte| heads.verdict(Root([byte; 32]))), [Some(false), Some(true), None]);
+        heads.set(BeaconNodeId(1), head(1, false));
+        assert_eq!(heads.verdict(Root([1; 32])), Some(true));
     }
 
     #[test]

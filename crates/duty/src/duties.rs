@@ -8,7 +8,7 @@ use qbft::{Hash, PeerIndex, Time};
 use crate::agreement::{Agreement, Excess};
 use crate::state::{DutyState, Phase};
 use crate::window::Window;
-use crate::{Duty, Question, RequestId, Seat, Value};
+use crate::{Duty, DutyKind, Question, RequestId, Seat, Value};
 
 /// Requests of the validator client held at the same time, at most. A client that polls holds one or two a slot.
 const MAX_REQUESTS: usize = 4_096;
@@ -131,6 +131,12 @@ impl Duties {
             if matches!(state.phase, Phase::AwaitingSelection) && now >= window.answer_by(*duty) {
                 state.phase = Phase::Idle;
             }
+            // Selection proofs are kept for two epochs. By now they have been reported, and no peer is sent them again.
+            let is_selection =
+                matches!(duty.kind, DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution);
+            if is_selection && now >= window.answer_by(*duty) {
+                state.signatures.keep_only_complete();
+            }
             now < window.deadline(*duty)
         });
         self.quiet_until = None;
@@ -163,7 +169,6 @@ mod tests {
     use eth::{CommitteeIndex, Fork, Genesis, Preset, Root, Slot, Spec, Version};
 
     use super::*;
-    use crate::DutyKind;
 
     const SLOT_NS: i64 = 12_000_000_000;
 

@@ -131,6 +131,8 @@ pub enum Output {
     /// Delete a marker file, if it exists. If that fails, the next start is more careful than it need be.
     DeleteMarker(Marker),
 
+    /// Send validator clients a head event for this block, which peers have and the local beacon node has not announced.
+    AnnounceHead(Head),
     /// Respond to a validator client.
     Answer {
         /// The request.

@@ -314,7 +314,7 @@ impl Reason {
 
     /// Whether peers had time to sign a duty that was missed for this reason. If not, no peer is blamed for a missing signature.
     pub const fn peers_could_sign(self) -> bool {
-        !matches!(self, Reason::BlockLate | Reason::DecidedLate)
+        !matches!(self, Reason::BlockLate | Reason::DecidedLate | Reason::LeaderDidNotPublish)
     }
 
     /// What the reason means and what to do about it.

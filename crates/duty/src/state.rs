@@ -23,8 +23,8 @@ pub(crate) struct DutyState {
     pub(crate) signatures: PartialSignatures,
     /// Requests of the validator client that wait for the decision.
     pub(crate) requests: Vec<(RequestId, Question)>,
-    /// When to request the data of a payload attestation again because the last response was not final, or when to try again to choose
-    /// the head of sync committee messages.
+    /// When to request the data of a payload attestation again because the last response was not final, when to look again for
+    /// the head of sync committee messages, or when to send a block's payload envelope at the latest.
     pub(crate) poll_at: Option<Time>,
     /// Of a proposal: the whole blocks that belong to blinded ones.
     pub(crate) whole_blocks: WholeBlocks,

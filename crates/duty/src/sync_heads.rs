@@ -19,6 +19,8 @@ pub(crate) struct SyncHeads {
     pub(crate) patient_until: Option<Time>,
     /// The head that this node's validator client has been given.
     pub(crate) chosen: Option<Root>,
+    /// Whether the peers' head has been announced to the client.
+    pub(crate) is_passed_on: bool,
 }
 
 /// What a node knows when it chooses.
@@ -58,6 +60,12 @@ impl SyncHeads {
         let best = roots().filter(may_sign).max_by_key(rank).unwrap_or(own);
         let is_settled = choice.unheard == 0 && roots().max_by_key(rank) == Some(best);
         (self.slot_of(best, choice) == choice.slot || is_settled || choice.is_last_moment).then_some(best)
+    }
+
+    /// The block of that slot, if f + 1 nodes name it, so that an honest one has verified it.
+    pub(crate) fn vouched_block_of(&self, slot: Slot, faults: usize) -> Option<Root> {
+        let roots = || self.claims.values().filter(|claim| claim.slot == Some(slot)).map(|claim| claim.root);
+        roots().find(|root| roots().filter(|other| other == root).count() > faults)
     }
 
     fn support(&self, root: Root) -> usize {

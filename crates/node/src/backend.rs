@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use beacon::api::HeadEvent;
 use beacon::client::Client;
 use beacon::server::{ApiError, Backend, ProposalRequest};
 use duty::{Answer, Question, Reason, Submission};
@@ -13,6 +14,7 @@ use eth::{
     SignedProposerPreferences, SignedVoluntaryExit, SingleAttestation, Slot, SubcommitteeIndex,
     SyncCommitteeContribution, SyncCommitteeMessage, SyncCommitteeSelection, ValidatorIndex,
 };
+use futures::stream::{BoxStream, unfold};
 use signer::Signers;
 use slashing::Refusal;
 use telemetry::status::Status;
@@ -258,6 +260,23 @@ impl Backend for EngineBackend {
 
     async fn submit_sync_messages(&self, items: Vec<SyncCommitteeMessage>) -> Vec<Result<(), ApiError>> {
         self.submit_allowed(items, |item| item.validator_index, Submission::SyncMessages).await
+    }
+
+    fn peers_heads(&self) -> BoxStream<'static, HeadEvent> {
+        let heads = unfold(self.status.peers_head.subscribe(), |mut heads| async move {
+            heads.changed().await.ok()?;
+            let head = (*heads.borrow_and_update())?;
+            let event = HeadEvent {
+                slot: head.slot,
+                block: head.root,
+                epoch_transition: false,
+                previous_duty_dependent_root: head.previous_dependent_root,
+                current_duty_dependent_root: head.current_dependent_root,
+                execution_optimistic: head.is_optimistic,
+            };
+            Some((event, heads))
+        });
+        Box::pin(heads)
     }
 
     async fn current_sync_head(&self, local: Root) -> Root {

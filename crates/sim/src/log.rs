@@ -170,6 +170,7 @@ fn of_output(output: &Output) -> (&'static str, Option<Duty>, u64) {
         Output::StoreWatermarks(memory) => ("store watermarks", None, memory.seen.len() as u64),
         Output::CheckLiveness(epoch) => ("check liveness", None, epoch.0),
         Output::ExchangePriorities { slot, .. } => ("exchange priorities", None, slot.0),
+        Output::AnnounceHead(_) => ("announce head", None, 0),
         Output::MeasureClocks => ("measure clocks", None, 0),
         Output::Restart => ("restart", None, 0),
         Output::StoreSelections { from, set } => ("store selections", Some(set.duty), u64::from(from.0)),

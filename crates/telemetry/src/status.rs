@@ -174,6 +174,8 @@ pub struct Status {
     signers: OnceLock<Arc<Signers>>,
     /// The newest slot of which attestations are published.
     pub attested: watch::Sender<Slot>,
+    /// The latest head that peers had before the local beacon node, for the event streams of validator clients.
+    pub peers_head: watch::Sender<Option<duty::Head>>,
     /// The validators that are slashed on the chain.
     slashed: Mutex<BTreeSet<ValidatorIndex>>,
     /// The cluster's protocol, once it is known.
@@ -206,6 +208,7 @@ impl Status {
             history: History::default(),
             signers: OnceLock::new(),
             attested: watch::Sender::default(),
+            peers_head: watch::Sender::default(),
             slashed: Mutex::default(),
             protocol: Mutex::default(),
         }

@@ -10,7 +10,10 @@ use eth::{
     SyncCommitteeContribution, SyncCommitteeMessage, SyncCommitteeSelection,
 };
 
+use futures::stream::BoxStream;
+
 use super::ApiError;
+use crate::api::HeadEvent;
 
 /// The node behind the validator API. Each call returns by its duty's deadline, if necessary with an error.
 pub trait Backend: Clone + Send + Sync + 'static {
@@ -81,6 +84,11 @@ pub trait Backend: Clone + Send + Sync + 'static {
         &self,
         items: Vec<SignedContributionAndProof>,
     ) -> impl Future<Output = Vec<Result<(), ApiError>>> + Send;
+
+    /// The heads that the cluster signs although the beacon node has not announced them, from now on. They become `head` events.
+    fn peers_heads(&self) -> BoxStream<'static, HeadEvent> {
+        Box::pin(futures::stream::empty())
+    }
 
     /// The head that sync committee members sign in the current slot. It is `local`, the beacon node's verified head, unless the
     /// cluster needs another.

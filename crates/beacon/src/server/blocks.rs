@@ -3,6 +3,7 @@
 //! Version 3 of the request is for blocks before Gloas, version 4 for those since, whose payload is beside the block.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
@@ -13,6 +14,7 @@ use axum::response::{IntoResponse, Response};
 use eth::{BuilderConfig, Container as _, Fork, Proposal, SignedBuilderRequestAuth, SignedProposal, Slot};
 use serde::Serialize;
 use serde_json::value::RawValue;
+use tokio::time::timeout;
 
 use super::request::{Query, accepted, fork, media_type, parse, unsupported_fork, whole};
 use super::{ApiError, App, Backend, ProposalRequest};
@@ -25,6 +27,9 @@ use crate::client::json_body;
 /// The execution and consensus value of every block, in Wei. The cluster agrees only on the block, not on its values,
 /// and all validator clients must see the same ones.
 const VALUE_WEI: &str = "1";
+
+/// How long a block of Gloas waits for the payload that another node holds. After that it is answered alone, since it would be late.
+const PAYLOAD_PATIENCE: Duration = Duration::from_secs(1);
 
 /// `GET /eth/v3/validator/blocks/{slot}?randao_reveal&graffiti`: answered when the cluster has decided. Other
 /// parameters, such as graffiti, builder settings and fee recipients, are ignored even if they are invalid, because the
@@ -41,7 +46,7 @@ pub(crate) async fn produce<B: Backend>(
 }
 
 /// `GET` and `POST /eth/v4/validator/blocks/{slot}?randao_reveal&include_payload`: the same from Gloas on. A client that
-/// does not want the payload with the block asks for it afterwards, and so must every client if a node holds the payload. Of the
+/// does not want the payload with the block asks for it afterwards. One that does waits for the node which holds it. Of the
 /// body of a POST, which names builders, only what the validator signed for them matters.
 pub(crate) async fn produce_v4<B: Backend>(
     State(app): State<Arc<App<B>>>,
@@ -64,6 +69,14 @@ pub(crate) async fn produce_v4<B: Backend>(
     let mut proposal = proposal?;
     if !with_payload {
         proposal = proposal.without_payload();
+    } else if proposal.is_payload_held() {
+        let payload =
+            timeout(PAYLOAD_PATIENCE, app.backend.payload(proposal.slot(), proposal.block_root())).await;
+        proposal = payload
+            .ok()
+            .and_then(Result::ok)
+            .and_then(|payload| proposal.with_envelope(&payload))
+            .unwrap_or(proposal);
     }
     Ok(respond(&proposal, encoding))
 }

@@ -11,12 +11,14 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::http::uri::Uri;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use futures::stream::unfold;
+use eth::Root;
+use futures::stream::{self, unfold};
 use futures::{Stream, StreamExt};
 use tokio::time::timeout;
 
 use super::request::Query;
 use super::{ApiError, App, Backend};
+use crate::api::HeadEvent;
 use crate::client::{EventItem, Events, encode_event};
 use crate::error::Problem;
 
@@ -40,7 +42,21 @@ pub(crate) async fn events<B: Backend>(
     let connected = connect(&mut events, app.client.endpoints().len());
     timeout(app.config.request_timeout / ANSWER_SHARE, connected).await.unwrap_or(Ok(()))?;
     let headers = [(CONTENT_TYPE, "text/event-stream"), (CACHE_CONTROL, "no-cache")];
-    Ok((headers, Body::from_stream(frames(events))).into_response())
+    let peers_heads = match topics.iter().any(|topic| topic == "head") {
+        true => app.backend.peers_heads(),
+        false => Box::pin(stream::empty()),
+    };
+    // The stream ends with the beacon node's events, so that the client connects again.
+    let own = frames(events).map(Some).chain(stream::iter([None]));
+    let all = stream::select(own, peers_heads.map(|head| Some(Ok(head_frame(head)))));
+    Ok((headers, Body::from_stream(all.scan((), |(), frame| std::future::ready(frame)))).into_response())
+}
+
+/// A `head` event for a block that the beacon node lacks. Its state root is not known, and no validator client uses that.
+fn head_frame(head: HeadEvent) -> Bytes {
+    let mut data = serde_json::json!(head);
+    data["state"] = serde_json::json!(Root::ZERO);
+    encode_event("head", &data.to_string()).into()
 }
 
 /// Tries each beacon node once. Returns an error only if all refuse the request.

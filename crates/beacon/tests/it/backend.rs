@@ -56,9 +56,15 @@ pub(crate) struct Given {
     pub(crate) votes: Vec<Root>,
     /// How often the backend was asked for aggregators.
     pub(crate) questions: usize,
+    /// The head that peers have, for each event stream that begins.
+    pub(crate) peers_head: Option<beacon::api::HeadEvent>,
 }
 
 impl Backend for TestBackend {
+    fn peers_heads(&self) -> futures::stream::BoxStream<'static, beacon::api::HeadEvent> {
+        Box::pin(futures::stream::iter(self.given.lock().expect("no panic").peers_head))
+    }
+
     async fn attestation_data(
         &self,
         slot: Slot,

@@ -63,7 +63,7 @@ async fn a_block_is_answered_to_get_and_post_with_its_payload_or_without() {
         (1001, "&include_payload=true", proposal_with_payload(Slot(1001))),
         (1001, "", proposal_with_payload(Slot(1001))),
         (1001, "&include_payload=false", proposal_with_payload(Slot(1001)).without_payload()),
-        (1555, "&include_payload=true", proposal_with_payload(Slot(1555)).without_payload()),
+        (1555, "&include_payload=true", proposal_with_payload(Slot(1555)).without_blobs()),
         (1555, "&include_payload=false", proposal_with_payload(Slot(1555)).without_payload()),
         (1002, "&include_payload=true", proposal_of_builder(Slot(1002))),
     ] {

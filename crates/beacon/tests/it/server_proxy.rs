@@ -107,6 +107,25 @@ async fn a_stalled_answer_is_closed() {
 }
 
 #[tokio::test]
+async fn the_head_of_peers_becomes_a_head_event() {
+    let node = Node::start(streaming(&["event: block\ndata: 1\n\n"], true)).await;
+    let api = Api::start(client([node.url()])).await;
+    let head = serde_json::json!({ "slot": "7", "block": eth::Root([7; 32]) });
+    api.backend.given.lock().expect("no panic").peers_head = serde_json::from_value(head).ok();
+    let (mut body, mut text) = (api.get("/eth/v1/events?topics=head").await.bytes_stream(), String::new());
+    while !text.contains("event: head") {
+        text += &String::from_utf8_lossy(&body.next().await.expect("an event").expect("no error"));
+    }
+    let data = text.lines().find_map(|line| line.strip_prefix("data: {")).expect("its data");
+    let (block, zero) = (eth::Root([7; 32]), eth::Root::ZERO);
+    let expected = serde_json::json!({
+        "slot": "7", "block": block, "state": zero, "epoch_transition": false, "execution_optimistic": false,
+        "previous_duty_dependent_root": zero, "current_duty_dependent_root": zero,
+    });
+    assert_eq!(serde_json::from_str::<serde_json::Value>(&format!("{{{data}")).expect("JSON"), expected);
+}
+
+#[tokio::test]
 async fn an_event_stream_does_not_keep_the_server_from_shutting_down() {
     let node = Node::start(streaming(&["event: head\ndata: 1\n\n"], true)).await;
     let brief = ServerConfig { drain_timeout: Duration::from_millis(10), ..ServerConfig::default() };

@@ -125,7 +125,11 @@ mod tests {
         assert_eq!(took(Some(500), &[900, 0, 3000, 700]), Some(3300));
         assert_eq!(took(Some(500), &[900, 0, 3000]), Some(1200), "one node is dead");
         assert_eq!(took(Some(500), &[0; 4]), Some(3690), "no head before the block is verified");
-        assert_eq!([took(Some(500), &[5000; 4]), took(None, &[0; 4])], [Some(200); 2]);
+        assert_eq!(
+            [took(Some(500), &[5000; 4]), took(None, &[0; 4])],
+            [Some(201); 2],
+            "they are due after 3,999 ms"
+        );
     }
 
     #[test]

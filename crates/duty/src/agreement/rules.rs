@@ -1,6 +1,6 @@
 //! The rules of consensus of a node. All nodes of a cluster must have the same leaders and the same timer.
 
-use qbft::{Extra, LeaderOrder, Role, Timer};
+use qbft::{Extra, LeaderOrder, Role, Round, Time, Timer};
 
 use crate::window::Window;
 use crate::{Duty, DutyKind};
@@ -61,9 +61,9 @@ pub(super) fn strict_rounds(config: &qbft::Config) -> u64 {
     leaders.max((leaders * PATIENCE_MS).div_ceil(config.timer.round_ms.max(1).into()))
 }
 
-/// For how long values are judged by the strict rules if rounds can be skipped: as long as [`strict_rounds`] take by the timer.
-pub(super) fn strict_ms(config: &qbft::Config) -> i64 {
-    (strict_rounds(config) * u64::from(config.timer.round_ms)).cast_signed()
+/// Until when values are judged by the strict rules if rounds can be skipped: until the timer would end the last of the [`strict_rounds`].
+pub(super) fn strict_until(config: &qbft::Config) -> Time {
+    config.timer.deadline(Round::new(strict_rounds(config)).unwrap_or(Round::FIRST), false)
 }
 
 /// The least time that a round must have left when a quorum has entered it, to count as its leader's turn.

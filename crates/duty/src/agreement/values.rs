@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use qbft::{Hash, Kind, Message, PeerIndex};
 
-use crate::{Content, DutyFault, Reason, Value};
+use crate::{DutyFault, Reason, Value};
 
 /// Bytes of values that one peer may have named in duties that are not decided: two messages of the largest size. An honest
 /// peer needs more only if its blocks take many megabytes and no duty is decided.
@@ -97,7 +97,9 @@ impl ValueStore {
 
     /// Notes the values that the message names and this node lacks, together with the peer that delivered the message.
     pub(crate) fn note_missing(&mut self, sender: PeerIndex, message: &Message) -> Result<(), Excess> {
-        for (signer, hash) in names(message) {
+        // An old peer may pass on a Byzantine peer's vote with a stray hash. Nobody needs that value, and it must not count against a limit.
+        let votes = with_justification(message).filter(|vote| !has_stray_hash(vote));
+        for (signer, hash) in votes.flat_map(|vote| hashes(vote).map(|hash| (vote.source, hash))) {
             if !self.entries.contains_key(&hash) {
                 if self.has_named_too_many(signer) {
                     return Err((signer, DutyFault::TooManyValues));
@@ -127,17 +129,6 @@ impl ValueStore {
     /// Whether this node has every value that the message and its justification name.
     pub(crate) fn holds_all_of(&self, message: &Message) -> bool {
         names(message).all(|(_, hash)| self.get(&hash).is_some())
-    }
-
-    /// Whether the message or its justification has a hash in a field that its kind does not use, and old peers cannot be given that value.
-    /// They get no message without all its values, so such a vote would keep every justification that contains it from them.
-    pub(crate) fn has_stray_name(&self, message: &Message) -> bool {
-        let is_for_old_peers = |value: &Value| !matches!(&value.content, Content::Proposer { proposal, .. } if proposal.is_payload_held());
-        let stray = with_justification(message).flat_map(|vote| match vote.kind {
-            Kind::RoundChange => [vote.value, vote.prepared_value.filter(|_| vote.prepared_round == 0)],
-            _ => [None, vote.prepared_value],
-        });
-        stray.flatten().any(|hash| hash != Hash::ZERO && !self.get(&hash).is_some_and(is_for_old_peers))
     }
 
     /// Whether votes have named the value, but the value itself has not arrived.
@@ -261,6 +252,20 @@ fn is_temporary(reason: Reason) -> bool {
 
 fn with_justification(message: &Message) -> impl Iterator<Item = &Message> {
     std::iter::once(message).chain(&message.justification)
+}
+
+/// Whether the message's signer has put a hash into a field that its vote does not use, in the message or in its justification. No honest
+/// node does. Old peers get no message without all its values, so such a vote would keep every justification that contains it from them.
+pub(crate) fn signer_names_stray_value(message: &Message) -> bool {
+    with_justification(message).any(|vote| vote.source == message.source && has_stray_hash(vote))
+}
+
+fn has_stray_hash(vote: &Message) -> bool {
+    let unused = match vote.kind {
+        Kind::RoundChange => [vote.value, vote.prepared_value.filter(|_| vote.prepared_round == 0)],
+        _ => [None, vote.prepared_value],
+    };
+    unused.into_iter().flatten().any(|hash| hash != Hash::ZERO)
 }
 
 /// The peer that has signed the hash in the message or in its justification.

@@ -9,7 +9,7 @@ use qbft::{Hash, PeerIndex, Role, Round};
 use slashing::{Permit, Refusal};
 
 use super::{Config, Engine};
-use crate::agreement::{Excess, ValueStatus, namer_in};
+use crate::agreement::{Excess, ValueStatus, namer_in, signer_names_stray_value};
 use crate::judge::{self, Judgement};
 use crate::kinds::{Proposed, steps};
 use crate::permit::{self, PermitStatus};
@@ -61,7 +61,7 @@ impl Engine {
         let can_request = self.speaks_fast();
         let store = &mut self.agreement(duty).values;
         match can_request {
-            true if store.has_stray_name(message) => Ok(false),
+            true if signer_names_stray_value(message) => Ok(false),
             true => store.note_missing(from, message).map(|()| true),
             false => Ok(store.holds_all_of(message)),
         }
@@ -338,6 +338,7 @@ impl Engine {
         }
         if duty.kind == DutyKind::Proposer {
             self.drop_false_payloads(duty, out);
+            self.plan_to_send_payload(duty);
             self.publish_decided_block(duty, out);
             self.expect_payload(Duty::new(duty.slot, DutyKind::Payload), out);
         }

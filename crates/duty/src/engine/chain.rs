@@ -185,7 +185,10 @@ impl Engine {
             let state = self.duties.state(duty);
             state.poll_at = None;
             if duty.kind == DutyKind::SyncMessage {
+                self.pass_on_peers_head(duty, out);
                 self.choose_sync_head(duty, out);
+            } else if duty.kind == DutyKind::Proposer {
+                self.send_payload(duty, out);
             } else if state.permit().is_none() {
                 out.extend(self.fetch_request(duty));
             }

@@ -12,7 +12,18 @@ use crate::{
     Answer, Content, Duty, DutyFault, DutyKind, Notice, Output, PeerMessage, Question, Reason, RequestId, To,
 };
 
+/// How long after the decision the envelope waits for this node's signature of the block. Peers' clients may want the envelope before they
+/// sign, so it has to leave even if this node's client never signs.
+const ENVELOPE_DELAY_MS: i64 = 250;
+
 impl Engine {
+    /// Plans the latest time at which the envelope leaves, if this node has built the decided block.
+    pub(super) fn plan_to_send_payload(&mut self, duty: Duty) {
+        if self.own_payload(duty).is_some() {
+            self.duties.state(duty).poll_at = Some(self.now.plus_ms(ENVELOPE_DELAY_MS));
+        }
+    }
+
     /// Sends the envelope to all peers, once, if this node has built the decided block. The caller waits until this node's signature of the
     /// block has left, because the envelope would delay it on the uplink.
     pub(super) fn send_payload(&mut self, duty: Duty, out: &mut Vec<Output>) {

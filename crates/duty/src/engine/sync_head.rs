@@ -5,7 +5,7 @@ use qbft::{PeerIndex, Time};
 
 use super::Engine;
 use crate::sync_heads::Choice;
-use crate::{Answer, Duty, DutyKind, Output, PeerMessage, Question, RequestId, SyncHead, To};
+use crate::{Answer, Duty, DutyKind, Head, Output, PeerMessage, Question, RequestId, SyncHead, To};
 
 /// A client asks for the head to sign no earlier than this part of a slot before the messages are due, unless the slot's block has come.
 const EARLY_PART: i64 = 24;
@@ -26,7 +26,7 @@ impl Engine {
         let duty = Duty::new(slot, DutyKind::SyncMessage);
         let own = self.sync_head(root);
         let chosen = self.duties.get(&duty).and_then(|state| state.sync_heads.chosen);
-        let is_due = self.now.0 >= self.window.due(duty).0.saturating_sub(self.window.slot_ns() / EARLY_PART);
+        let is_due = self.now >= self.first_moment(duty);
         let is_open = (is_due || own.slot == Some(slot))
             && self.now < self.last_moment(duty)
             && !self.window.is_ahead(duty, self.now);
@@ -69,6 +69,7 @@ impl Engine {
     ) {
         let duty = Duty::new(slot, DutyKind::SyncMessage);
         self.duties.state(duty).sync_heads.claims.insert(from, head);
+        self.pass_on_peers_head(duty, out);
         self.choose_sync_head(duty, out);
     }
 
@@ -86,7 +87,7 @@ impl Engine {
             unheard: patient_until.map_or(0, |_| unheard.count()),
             threshold: self.config.threshold,
             faults: qbft::faults(self.config.peers),
-            is_verified: &|root| self.heads.announced(root).map(|_| self.heads.is_verified(root)),
+            is_verified: &|root| self.heads.verdict(root),
             is_last_moment: now >= last_moment,
         });
         let state = self.duties.state(duty);
@@ -98,6 +99,53 @@ impl Engine {
         for (request, _) in self.duties.release(duty) {
             out.push(Output::Answer { request, answer: Answer::SyncHead(root) });
         }
+    }
+
+    /// Has the slot's block announced to the validator client if f + 1 peers have it and the local beacon node still lacks it shortly
+    /// before the messages are due. Some clients never ask for the head, and sign that of their latest event.
+    pub(super) fn pass_on_peers_head(&mut self, duty: Duty, out: &mut Vec<Output>) {
+        let Some(head) = self.peers_head(duty) else { return };
+        let (now, first_moment) = (self.now, self.first_moment(duty));
+        let state = self.duties.state(duty);
+        if now < first_moment {
+            state.poll_at = Some(first_moment);
+        } else if !std::mem::replace(&mut state.sync_heads.is_passed_on, true) {
+            out.push(Output::AnnounceHead(head));
+        }
+    }
+
+    /// The slot's block, if only peers have it, and this node's client has neither signed nor asked for a head.
+    fn peers_head(&self, duty: Duty) -> Option<Head> {
+        let heads = &self.duties.get(&duty)?.sync_heads;
+        let root = heads.vouched_block_of(duty.slot, qbft::faults(self.config.peers))?;
+        let last = self.schedule.head().filter(|last| last.slot < duty.slot)?;
+        let is_needed =
+            !heads.claims.contains_key(&self.config.me) && !self.view().sync_members(duty.slot).is_empty();
+        if !is_needed
+            || !self.is_fast()
+            || self.heads.verdict(root).is_some()
+            || self.now >= self.last_moment(duty)
+        {
+            return None;
+        }
+        // The block most likely builds on the local head. If these roots are wrong, the client only requests its duties again.
+        let spec = self.window.spec();
+        let (previous_dependent_root, current_dependent_root) =
+            match spec.epoch_of(last.slot) == spec.epoch_of(duty.slot) {
+                true => (last.previous_dependent_root, last.current_dependent_root),
+                false => (last.current_dependent_root, last.root),
+            };
+        Some(Head {
+            slot: duty.slot,
+            root,
+            previous_dependent_root,
+            current_dependent_root,
+            is_optimistic: false,
+        })
+    }
+
+    fn first_moment(&self, duty: Duty) -> Time {
+        Time(self.window.due(duty).0.saturating_sub(self.window.slot_ns() / EARLY_PART))
     }
 
     fn sync_head(&self, root: Root) -> SyncHead {

@@ -115,3 +115,19 @@ fn a_blinded_block_with_another_fee_recipient_is_refused_also_where_builders_are
         assert_eq!((world.builder_of(duty.slot), world.is_on_chain(duty)), (Some(third), true));
     }
 }
+
+/// The peers' clients may want the envelope before they sign the block.
+#[test]
+fn the_envelope_leaves_even_if_no_client_signs_the_block() {
+    let mut world = running(Settings { gloas_from: Some(0), ..homes(4) }, 0);
+    world.nodes.iter_mut().for_each(|node| node.client = sim::world::client::Client::SignsSomethingElse);
+    world.run_until_slot(4);
+    let payload = Duty::new(eth::Slot(2), duty::DutyKind::Payload);
+    for node in 0..4 {
+        let reason = world.nodes[node].notices.iter().find_map(|(_, notice)| match notice {
+            duty::Notice::Over(report) if report.duty == payload => report.missed,
+            _ => None,
+        });
+        assert_eq!(reason, Some(duty::Reason::ValidatorClientSilent), "node {node} has the envelope");
+    }
+}

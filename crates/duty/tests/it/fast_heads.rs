@@ -54,6 +54,17 @@ fn nodes_move_to_the_head_that_event_driven_clients_have_signed() {
     assert_eq!(world.checks.published_seats(DUTY).len(), 3);
 }
 
+#[test]
+fn event_driven_clients_are_told_the_head_that_f_plus_one_peers_have() {
+    let all = |settings: &mut Settings| settings.event_driven_nodes = vec![0, 1, 2, 3];
+    let signed = |blocks_ms| {
+        let world = after_slot(blocks_ms, all);
+        (world.checks.published_seats(DUTY).len(), world.nodes[2].memory.heads[&DUTY.slot])
+    };
+    assert_eq!(signed(&[EARLY, EARLY, NEVER, NEVER]), (3, block_root(Slot(2), 0)));
+    assert_eq!(signed(&[EARLY, NEVER, NEVER, NEVER]), (3, block_root(Slot(1), 0)), "one peer may lie");
+}
+
 /// The client asks within 10 ms and signs within 30, and the workers take twice 5.
 #[test]
 fn messages_for_the_block_of_the_slot_take_one_delay() {

@@ -1,8 +1,8 @@
 //! A block without the payload and the blobs that its proposer's own beacon node has built. The signature is the same as for the whole
 //! block, so only the node that built the block needs them.
 
-use super::envelope::offsets;
-use super::{Proposal, payload};
+use super::envelope::{append, offsets};
+use super::{OwnPayload, Proposal, payload};
 use crate::containers::{mainnet, minimal};
 use crate::fork::BlockForm;
 use crate::{Address, Container, DecodeError, Fork, Preset, Root};
@@ -85,6 +85,22 @@ impl Proposal {
         }
         proposal.is_payload_held = true;
         Ok(proposal)
+    }
+
+    /// This block with the envelope that a node has held, without blobs (Gloas). `None` if the envelope is not this block's.
+    pub fn with_envelope(&self, payload: &OwnPayload) -> Option<Proposal> {
+        const FOUR_OFFSETS: usize = 16;
+        let envelope = payload.envelope().to_ssz();
+        let (middle, end) = (FOUR_OFFSETS + self.ssz.len(), FOUR_OFFSETS + self.ssz.len() + envelope.len());
+        let offsets =
+            [FOUR_OFFSETS, middle, end, end].map(|offset| u32::try_from(offset).unwrap_or(u32::MAX));
+        let mut ssz = Vec::with_capacity(end);
+        append(&mut ssz, offsets);
+        ssz.extend_from_slice(&self.ssz);
+        ssz.extend(envelope);
+        Proposal::from_ssz(self.preset(), self.fork(), false, &ssz)
+            .ok()
+            .filter(|whole| self.is_blinded_form_of(whole))
     }
 
     /// Whether the block is blinded, and its payload is with the node that built it and not with a builder.

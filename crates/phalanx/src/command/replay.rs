@@ -181,6 +181,7 @@ fn line(output: &Output, is_fast: bool) -> Option<String> {
         Output::Notice(notice) => return describe(notice, is_fast),
         Output::CheckLiveness(epoch) => format!("ask which validators have attested in epoch {epoch}"),
         Output::ExchangePriorities { slot, .. } => format!("exchange priorities for slot {slot}"),
+        Output::AnnounceHead(head) => format!("announce the peers' head {} to validator clients", head.root),
         Output::MeasureClocks => "measure the peers' clocks".to_owned(),
         Output::Restart => "restart, to set the node's clock".to_owned(),
         Output::StoreWatermarks(_) | Output::StoreSelections { .. } | Output::DeleteMarker(_) => return None,

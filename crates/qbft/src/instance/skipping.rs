@@ -1,7 +1,7 @@
 //! Skipping rounds together: nodes leave a round before its timer ends, but only when a quorum wants to.
 //!
 //! A ROUND_CHANGE binds its sender, which no longer votes in the round that it has left. A node that left early on its own suspicion would
-//! be lost to the quorum. A SKIP binds nobody, so a node can send it on any suspicion. To the algorithm a skipped round is an early timeout.
+//! be lost to the quorum. A SKIP binds nobody, so a node can send it on any suspicion. To the algorithm a skip is an early timeout.
 
 use super::Instance;
 use crate::{Cause, Output, PeerIndex, Role, Round};

@@ -25,9 +25,9 @@ fn public(secret: &SecretKey) -> PublicKeyBytes {
     PublicKeyBytes(secret.public_key().to_bytes())
 }
 
-/// Validators whose whole secrets are 101, 102, … and this node's shares 1, 2, ….
+/// Validators whose whole secrets are 71, 72, … and this node's shares 1, 2, ….
 fn lock(validators: u8) -> Vec<(GroupKey, ShareKey)> {
-    let pair = |number: u8| (GroupKey(public(&secret(100 + number))), ShareKey(public(&secret(number))));
+    let pair = |number: u8| (GroupKey(public(&secret(70 + number))), ShareKey(public(&secret(number))));
     (1..=validators).map(pair).collect()
 }
 
@@ -184,7 +184,7 @@ fn secrets_that_do_not_belong_here_are_refused() {
     let keyring = Keyring::new(&lock);
     let foreign = keyring.add(secret(9)).expect_err("another's share");
     assert!(matches!(foreign, Error::UnknownShare { share_key } if share_key.0 == public(&secret(9))));
-    let whole = keyring.add(secret(101)).expect_err("the whole key");
+    let whole = keyring.add(secret(71)).expect_err("the whole key");
     assert!(matches!(whole, Error::WholeKey { key } if key == lock[0].0), "{whole}");
     assert_eq!(keyring.missing().len(), 2);
 }

@@ -107,6 +107,7 @@ kinds! {
         Output::CheckLiveness(_) => CheckLiveness,
         Output::ExchangePriorities { .. } => ExchangePriorities,
         Output::MeasureClocks => MeasureClocks,
+        Output::AnnounceHead(_) => AnnounceHead,
         Output::Restart => Restart,
         Output::StoreSelections { .. } => StoreSelections,
         Output::DeleteMarker(Marker::Doppelganger) => DeleteDoppelgangerMarker,

@@ -19,6 +19,8 @@ use super::{Event, World};
 /// What a validator client keeps. A crash of its node does not change it.
 #[derive(Debug, Default)]
 pub struct Memory {
+    /// The latest head that the node has announced in place of its beacon node.
+    pub(super) peers_head: Option<(Slot, Root)>,
     /// Complete selection proofs.
     pub selections: BTreeMap<(Slot, ValidatorIndex), SignatureBytes>,
     /// Complete selection proofs of sync subcommittees.
@@ -200,7 +202,10 @@ impl World {
         let local = block_root(beacon.head_slot(slot), beacon.head);
         match self.speaks_fast(node) && !self.settings.event_driven_nodes.contains(&self.nodes[node].peer) {
             true => self.put(node, Asked::SyncMessages(slot), Question::SyncHead { slot, local }),
-            false => self.client_signs_the_head(node, slot, local),
+            false => {
+                let announced = self.nodes[node].memory.peers_head.filter(|(of, _)| *of == slot);
+                self.client_signs_the_head(node, slot, announced.map_or(local, |(_, root)| root));
+            }
         }
     }
 

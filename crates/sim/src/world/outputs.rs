@@ -32,6 +32,7 @@ impl World {
             Output::ExchangePriorities { slot, patience_ns } => {
                 self.exchange_priorities(node, slot, patience_ns)
             }
+            Output::AnnounceHead(head) => self.nodes[node].memory.peers_head = Some((head.slot, head.root)),
             Output::MeasureClocks => self.measure_clocks(node),
             Output::Restart => self.restart_soon(node),
             Output::DeleteMarker(Marker::Doppelganger) => self.nodes[node].has_doppelganger_marker = false,

@@ -41,7 +41,7 @@ const LEVEL: i32 = 3;
 
 /// The compression window, as a power of two of bytes. Writer and reader each need that much memory. Most inputs repeat within a
 /// slot, because all peers send the same values.
-const WINDOW_LOG: u32 = 23;
+const WINDOW_LOG: u32 = 22;
 
 /// A line of this many bytes has a block with blobs or many transactions in it. A few such lines fill the whole window, which the
 /// other lines of a small cluster take hours to do.

@@ -242,6 +242,10 @@ async fn signs(event: Said, answer: Said, signer: Arc<dyn Signer>, spec: &Spec) 
                     assert_eq!(items[0].beacon_block_root, BLOCK);
                     (1, sender, Answer::Received(vec![Ok(())]))
                 }
+                EngineRequest::Question(Question::SyncHead { local, .. }, sender) => {
+                    sender.send(Answer::SyncHead(local)).expect("the client waits");
+                    continue;
+                }
                 _ => panic!("nothing else is due"),
             };
             signed[position] = true;
