@@ -121,7 +121,7 @@ fn a_blinded_block_with_another_fee_recipient_is_refused_also_where_builders_are
 fn the_envelope_leaves_even_if_no_client_signs_the_block() {
     let mut world = running(Settings { gloas_from: Some(0), ..homes(4) }, 0);
     world.nodes.iter_mut().for_each(|node| node.client = sim::world::client::Client::SignsSomethingElse);
-    world.run_until_slot(4);
+    world.run_until_slot(5);
     let payload = Duty::new(eth::Slot(2), duty::DutyKind::Payload);
     for node in 0..4 {
         let reason = world.nodes[node].notices.iter().find_map(|(_, notice)| match notice {
