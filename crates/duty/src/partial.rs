@@ -182,6 +182,15 @@ impl Signed {
         }
     }
 
+    /// Whether only peers of the fast protocol may get a signature over this. An old peer cannot read a bare root, and would take a block
+    /// whose payload a node holds for a builder's, and try to publish it.
+    pub fn is_for_fast_peers_only(&self) -> bool {
+        match self {
+            Signed::Block(proposal) => proposal.is_payload_held(),
+            other => matches!(other, Signed::BlockRoot { .. }),
+        }
+    }
+
     /// The seat that the message is for.
     pub fn seat(&self, key: GroupKey) -> Seat {
         let subcommittee = match self {

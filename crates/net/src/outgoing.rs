@@ -63,7 +63,7 @@ impl Outgoing {
                 Content::Vote { message, .. } => charon::can_encode(message),
                 Content::Message(_) => false,
                 Content::Partials(set, _) => {
-                    !set.partials.values().any(|partial| matches!(partial.signed, Signed::BlockRoot { .. }))
+                    !set.partials.values().any(|partial| partial.signed.is_for_fast_peers_only())
                 }
                 Content::Encoded(_) => true,
             }

@@ -16,6 +16,7 @@ mod lines;
 pub mod replay;
 mod schema;
 mod signature_mark;
+mod whole_block;
 mod writer;
 
 pub use lines::Lines;

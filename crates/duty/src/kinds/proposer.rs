@@ -151,8 +151,16 @@ pub(crate) fn randao_reveal(view: View<'_>, slot: Slot, key: &GroupKey) -> Optio
 }
 
 pub(crate) fn submitted(view: View<'_>, block: &SignedProposal) -> Result<Submitted, Reason> {
-    let proposal = Arc::new(block.proposal().clone());
-    let duty = Duty::new(proposal.slot(), DutyKind::Proposer);
+    let duty = Duty::new(block.slot(), DutyKind::Proposer);
+    let proposal = match view.duties.agreement(&duty).and_then(Agreement::decision) {
+        // A client returns a plain blinded block, which no longer shows that a node holds the payload.
+        Some(Content::Proposer { proposal, .. })
+            if proposal.is_payload_held() && proposal.block_root() == block.block_root() =>
+        {
+            Arc::clone(proposal)
+        }
+        _ => Arc::new(block.proposal().clone()),
+    };
     let Some(proposer) = view.proposer(duty.slot) else {
         let is_known = view.knows(duty.slot, duty.kind);
         return Err(if is_known { Reason::NotOurDuty } else { Reason::DutiesUnknown });

@@ -131,3 +131,17 @@ fn the_envelope_leaves_even_if_no_client_signs_the_block() {
         assert_eq!(reason, Some(duty::Reason::ValidatorClientSilent), "node {node} has the envelope");
     }
 }
+
+/// A peer that has just been downgraded would combine the signatures, and submit a blinded block that no builder knows.
+#[test]
+fn signatures_of_a_block_whose_payload_is_held_are_not_for_old_peers() {
+    let mut world = running(homes(4), 0);
+    world.run_until_slot(3);
+    let sets = world.nodes.iter().flat_map(|node| &node.sent_partials).map(|(_, set)| set);
+    let of_block =
+        sets.filter(|set| set.duty == sim::world::proposing(2)).flat_map(|set| set.partials.values());
+    assert_eq!(
+        of_block.map(|partial| partial.signed.is_for_fast_peers_only()).collect::<Vec<_>>(),
+        [true; 4]
+    );
+}

@@ -51,10 +51,11 @@ impl World {
         sends_value: bool,
     ) -> Option<Packet> {
         if !self.is_fast_link(from, to) {
-            let is_root = |signed: &Signed| matches!(signed, Signed::BlockRoot { .. });
             let fits = match &packet {
                 Packet::Consensus(message) => !self.speaks_fast(from) || wire::charon::can_encode(message),
-                Packet::Partials(set) => !set.partials.values().any(|partial| is_root(&partial.signed)),
+                Packet::Partials(set) => {
+                    !set.partials.values().any(|partial| partial.signed.is_for_fast_peers_only())
+                }
                 Packet::Message(_) => false,
                 Packet::WatermarkQuery { .. } | Packet::WatermarkReply(_) => true,
             };

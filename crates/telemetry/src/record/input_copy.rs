@@ -15,6 +15,7 @@ use wire::phalanx::{encode_message, encode_vote};
 use super::line::duty_name;
 use super::schema::{Bytes, Line};
 use super::signature_mark::{MARK, mark, mark_own};
+use super::whole_block;
 
 /// The share number that a recorded set has, whoever sent it.
 const FIRST_SHARE: ShareIndex = ShareIndex::new(1).expect("1 is not 0");
@@ -46,7 +47,7 @@ pub(super) fn size_of_copy(input: &Input) -> usize {
             items(set.partials.len()) + sizes.sum::<usize>()
         }
         Input::Fetched { value, info, .. } => {
-            value.bytes.len() + info.whole_block.as_ref().map_or(0, |block| block.to_ssz().len())
+            value.bytes.len() + info.whole_block.as_ref().map_or(0, |block| whole_block::cut(block).0.len())
         }
         Input::Priorities { value, .. }
         | Input::Message { message: PeerMessage::Value { value, .. }, .. } => value.bytes.len(),
@@ -173,7 +174,10 @@ impl InputCopy {
                     value: Bytes(value.bytes.to_vec()),
                     payload_gwei,
                     optimistic: is_optimistic,
-                    whole_block: whole_block.map(|block| Bytes(block.to_ssz().to_vec())),
+                    whole_block: whole_block
+                        .as_deref()
+                        .map(whole_block::cut)
+                        .map(|(ssz, blob_bytes)| (Bytes(ssz.to_vec()), blob_bytes)),
                 }
                 .of_beacon_node(source)
             }

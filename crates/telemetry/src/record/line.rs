@@ -23,6 +23,7 @@ use wire::phalanx::{
 
 use super::schema::{Bytes, Duties, DutyName, Granted, Line, Mark, SubmissionLine};
 use super::signature_mark::marked;
+use super::whole_block;
 
 pub(super) fn duty_name(duty: Duty) -> DutyName {
     (duty.slot, duty.kind.number())
@@ -146,7 +147,7 @@ impl Line {
             Line::Fetched { duty: name, value, payload_gwei, optimistic, whole_block } => {
                 let duty = duty(name)?;
                 let value = codec.value(duty.kind, &value.0).map_err(text)?;
-                let whole_block = whole_block.map(|ssz| whole_block_of(&value, &ssz)).transpose()?;
+                let whole_block = whole_block.map(|recorded| whole_block_of(&value, recorded)).transpose()?;
                 match duty.kind {
                     DutyKind::InfoSync => Input::Priorities { slot: duty.slot, value },
                     _ => Input::Fetched {
@@ -277,11 +278,11 @@ pub(super) enum Recorded {
 }
 
 /// Decodes the block that a value has in blinded form.
-fn whole_block_of(value: &Value, ssz: &Bytes) -> Result<Arc<Proposal>, String> {
+fn whole_block_of(value: &Value, (ssz, blob_bytes): (Bytes, usize)) -> Result<Arc<Proposal>, String> {
     let Content::Proposer { proposal, .. } = &value.content else {
         return Err("it has a block beside a value that is none".to_owned());
     };
-    Proposal::from_ssz(proposal.preset(), proposal.fork(), false, &ssz.0).map(Arc::new).map_err(text)
+    whole_block::restore(proposal, ssz.0, blob_bytes).map(Arc::new)
 }
 
 /// Only a refusal's code is recorded. The engine distinguishes storage failures and expired key shares from all other refusals.

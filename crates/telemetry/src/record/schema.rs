@@ -118,9 +118,9 @@ pub(crate) enum Line {
         payload_gwei: Option<u64>,
         #[serde(default, skip_serializing_if = "is_false")]
         optimistic: bool,
-        /// The block with its payload and blobs, if the value has it blinded.
+        /// The block with its payload, if the value has it blinded, and how many bytes of blobs and proofs are left out at its end.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        whole_block: Option<Bytes>,
+        whole_block: Option<(Bytes, usize)>,
     },
     /// An input from another beacon node than the first, or a consensus message that another peer than its signer delivered.
     From {

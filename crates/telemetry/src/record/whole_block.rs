@@ -1,0 +1,50 @@
+//! Records the whole block behind a blinded one without its blobs and their proofs.
+//!
+//! The engine never reads them, and packing megabytes would take a processor just while the block is being signed and published. They are
+//! the end of the block's SSZ, so a replay puts zeros in their place.
+
+use eth::{Fork, Proposal};
+
+/// The most bytes of blobs and proofs that a replay restores. No beacon node may return a larger block.
+const MOST_BLOB_BYTES: usize = 128 << 20;
+
+/// The block's SSZ up to its proofs, and the number of bytes that follow.
+pub(super) fn cut(block: &Proposal) -> (&[u8], usize) {
+    let ssz = block.to_ssz();
+    // The SSZ begins with the offsets of the block, from Gloas on of the payload envelope, and of the proofs.
+    let position = if block.fork() < Fork::Gloas { 1 } else { 2 };
+    let proofs = ssz.as_chunks().0.get(position).map(|offset| u32::from_le_bytes(*offset) as usize);
+    let (kept, left_out) = proofs.and_then(|proofs| ssz.split_at_checked(proofs)).unwrap_or((ssz, &[]));
+    (kept, left_out.len())
+}
+
+/// Decodes what [`cut`] has returned for the block whose blinded form is given.
+pub(super) fn restore(blinded: &Proposal, mut ssz: Vec<u8>, blob_bytes: usize) -> Result<Proposal, String> {
+    if blob_bytes > MOST_BLOB_BYTES {
+        return Err(format!("it has a block with {blob_bytes} bytes of blobs"));
+    }
+    ssz.resize(ssz.len() + blob_bytes, 0);
+    Proposal::from_ssz(blinded.preset(), blinded.fork(), false, &ssz).map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use eth::containers::minimal::fulu;
+
+    use super::*;
+
+    #[test]
+    fn a_restored_block_differs_only_in_its_blobs() {
+        let mut contents = fulu::BlockContents::default();
+        contents.block.body.blob_kzg_commitments = vec![Default::default()].try_into().expect("one fits");
+        contents.kzg_proofs = vec![eth::KzgProof([7; 48]); 128].try_into().expect("they fit");
+        contents.blobs = vec![Default::default()].try_into().expect("one fits");
+        let whole = Proposal::new(Fork::Fulu, &contents).expect("a block of Fulu");
+        let blinded = whole.blind().expect("its blobs fit");
+        let (kept, blob_bytes) = cut(&whole);
+        assert_eq!(blob_bytes, 128 * 48 + (128 << 10));
+        let restored = restore(&blinded, kept.to_vec(), blob_bytes).expect("it decodes");
+        assert!(blinded.is_blinded_form_of(&restored) && restored != whole);
+        assert!(restore(&blinded, kept.to_vec(), usize::MAX).is_err());
+    }
+}
