@@ -62,10 +62,10 @@ impl SyncHeads {
         (self.slot_of(best, choice) == choice.slot || is_settled || choice.is_last_moment).then_some(best)
     }
 
-    /// The block of that slot, if f + 1 nodes name it, so that an honest one has verified it.
-    pub(crate) fn vouched_block_of(&self, slot: Slot, faults: usize) -> Option<Root> {
+    /// The block of that slot, if more than so many nodes name it.
+    pub(crate) fn block_named_by_more_than(&self, slot: Slot, nodes: usize) -> Option<Root> {
         let roots = || self.claims.values().filter(|claim| claim.slot == Some(slot)).map(|claim| claim.root);
-        roots().find(|root| roots().filter(|other| other == root).count() > faults)
+        roots().find(|root| roots().filter(|other| other == root).count() > nodes)
     }
 
     fn support(&self, root: Root) -> usize {

@@ -29,7 +29,7 @@ use crate::client::json_body;
 const VALUE_WEI: &str = "1";
 
 /// How long a block of Gloas waits for the payload that another node holds. After that it is answered alone, since it would be late.
-const PAYLOAD_PATIENCE: Duration = Duration::from_secs(1);
+const PAYLOAD_PATIENCE: Duration = Duration::from_millis(1_500);
 
 /// `GET /eth/v3/validator/blocks/{slot}?randao_reveal&graffiti`: answered when the cluster has decided. Other
 /// parameters, such as graffiti, builder settings and fee recipients, are ignored even if they are invalid, because the

@@ -129,8 +129,8 @@ impl Engine {
             let to = if place == 0 { vec![To::All] } else { self.readers_of_further_sets() };
             out.extend(to.into_iter().map(|to| Output::SendPartials { to, set: set.clone() }));
         }
-        // Some clients sign the head of the last event without asking for it.
-        if let Some(head) = head {
+        // Some clients sign the head of the last event without asking for it, even an optimistic one. Peers take a claim as verified.
+        if let Some(head) = head.filter(|head| self.heads.verdict(*head) != Some(false)) {
             self.claim_sync_head(duty, head, out);
         }
         if duty.kind == DutyKind::Proposer {

@@ -101,7 +101,7 @@ impl Engine {
         }
     }
 
-    /// Has the slot's block announced to the validator client if f + 1 peers have it and the local beacon node still lacks it shortly
+    /// Has the slot's block announced to the validator client if enough peers have it and the local beacon node still lacks it shortly
     /// before the messages are due. Some clients never ask for the head, and sign that of their latest event.
     pub(super) fn pass_on_peers_head(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(head) = self.peers_head(duty) else { return };
@@ -117,8 +117,11 @@ impl Engine {
     /// The slot's block, if only peers have it, and this node's client has neither signed nor asked for a head.
     fn peers_head(&self, duty: Duty) -> Option<Head> {
         let heads = &self.duties.get(&duty)?.sync_heads;
-        let root = heads.vouched_block_of(duty.slot, qbft::faults(self.config.peers))?;
-        let last = self.schedule.head().filter(|last| last.slot < duty.slot)?;
+        // With fewer peers than this, the older head can still reach the threshold.
+        let beyond =
+            qbft::faults(self.config.peers).max(self.config.peers.saturating_sub(self.config.threshold));
+        let root = heads.block_named_by_more_than(duty.slot, beyond)?;
+        let last = self.schedule.head().filter(|last| last.slot < duty.slot && !last.is_optimistic)?;
         let is_needed =
             !heads.claims.contains_key(&self.config.me) && !self.view().sync_members(duty.slot).is_empty();
         if !is_needed

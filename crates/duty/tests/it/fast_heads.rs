@@ -65,6 +65,21 @@ fn event_driven_clients_are_told_the_head_that_f_plus_one_peers_have() {
     assert_eq!(signed(&[EARLY, NEVER, NEVER, NEVER]), (3, block_root(Slot(1), 0)), "one peer may lie");
 }
 
+#[test]
+fn clients_are_not_told_a_head_while_the_older_one_can_reach_the_threshold() {
+    let settings =
+        Settings { sync_members: 3, propose_every: 0, event_driven_nodes: (0..6).collect(), ..homes(6) };
+    let mut world = running(settings, 0);
+    world
+        .nodes
+        .iter_mut()
+        .enumerate()
+        .for_each(|(at, node)| node.beacon.block_ms = Some(if at < 2 { EARLY } else { NEVER }));
+    world.run_until_slot(3);
+    assert_eq!(world.nodes[2].memory.heads[&DUTY.slot], block_root(Slot(1), 0));
+    assert_eq!(world.checks.published_seats(DUTY).len(), 3);
+}
+
 /// The client asks within 10 ms and signs within 30, and the workers take twice 5.
 #[test]
 fn messages_for_the_block_of_the_slot_take_one_delay() {
