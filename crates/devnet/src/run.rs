@@ -11,10 +11,12 @@ mod ceremony;
 mod decisions;
 mod distance;
 mod embedded;
+mod endpoints;
 pub mod files;
 mod foreign;
 mod latency;
 mod lines;
+mod load;
 pub mod nodes;
 mod observed_chain;
 mod options;
@@ -46,6 +48,7 @@ use futures::future::join_all;
 use tokio_util::sync::CancellationToken;
 
 pub use distance::{BadBlocks, Distance, SlowNode};
+pub use endpoints::{BeaconFault, NamedClients};
 pub use foreign::{Foreign, PLACEHOLDERS};
 pub use latency::Latencies;
 pub use options::Options;
@@ -55,7 +58,7 @@ pub use report::Report;
 pub use signed_by::SignedBy;
 pub use tally::{Blocks, Duties, Missed, Tally};
 
-use mockchain::{BeaconNode, ChainConfig, Clock};
+use mockchain::{ChainConfig, Clock};
 
 use self::access::Access;
 use self::embedded::Embedded;
@@ -106,8 +109,8 @@ struct Run {
     nodes: Nodes,
     access: Access,
     timing: Timing,
-    /// The beacon nodes of the running nodes, in the slots that do not count yet.
-    running: BTreeMap<Slot, Vec<BeaconNode>>,
+    /// The running nodes, in the slots that do not count yet.
+    running: BTreeMap<Slot, Vec<usize>>,
     /// An address that a program has connected to around the lines.
     bypassed: Option<SocketAddr>,
     signing: Signing,
@@ -149,7 +152,7 @@ impl Run {
             false => None,
         };
         let relay_url = options.relay.clone().or(relay.as_ref().map(Relay::url));
-        let mut access = Access::new(&options.distance, chain.beacon_nodes(options.nodes), relay_url);
+        let mut access = Access::new(&options.distance, &chain.beacon_nodes(options.nodes), relay_url);
         if let Some(relay) = &relay {
             access.lead_to_relay(relay.address, &relay.identity)?;
         }
@@ -224,6 +227,7 @@ impl Run {
         let report = Report {
             overload: Overload::find(setting, &self.delays, &tally.missed_by_slot),
             timing: options.distance.is_given().then_some(self.timing),
+            load: self.chain.embedded().map(|chain| chain.load.clone()),
             interrupted: finished.is_none(),
             nodes: options.nodes,
             validators: options.validators,
@@ -263,10 +267,12 @@ impl Run {
                 // The waiting during the nodes' start belongs to no slot.
                 self.wait_meter.read(&self.nodes.process_ids());
                 sent_before = self.sent();
+                if let Some(chain) = self.chain.embedded() {
+                    chain.begin_load();
+                }
             }
             self.kill_and_restart(options, Slot(number), progress).await?;
-            let running =
-                self.nodes.monitors().into_iter().map(|(node, _)| options.distance.beacon_node(node));
+            let running = self.nodes.monitors().into_iter().map(|(node, _)| node);
             self.running.insert(slot, running.collect());
             self.replace(options, slot, Slot(number), progress).await?;
             self.exit(options, Slot(number), progress).await;
@@ -281,6 +287,9 @@ impl Run {
             self.nodes.notice_exits(progress);
             self.chain.observe(slot).await;
             if number <= options.slots {
+                if let Some(chain) = self.chain.embedded() {
+                    chain.add_load(slot);
+                }
                 progress(Progress::Slot(self.line(slot)));
                 let sent = self.sent().into_iter().zip(&sent_before);
                 self.timing.sent_per_slot = sent.map(|(sent, before)| (sent - before) / number).collect();

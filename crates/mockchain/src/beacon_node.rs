@@ -1,14 +1,15 @@
 //! What differs between the beacon nodes of one chain: when they see a block, and how they build one.
 
-use std::str::FromStr;
-
-use eth::{Address, Root, Slot};
+use eth::{Address, Root, Slot, ValidatorIndex};
 use sha2::{Digest, Sha256};
 
+use crate::clients::Clients;
+use crate::fault::Behaviour;
+
 const NS_IN_MS: i64 = 1_000_000;
-/// The block that a beacon node with [`BuildFault::UnknownParent`] builds on.
+/// The block that a beacon node with an unknown parent builds on.
 pub(crate) const UNKNOWN_PARENT: Root = Root([0xBA; 32]);
-/// The address that a beacon node with [`BuildFault::WrongFeeRecipient`] builds for.
+/// The address that a beacon node with a wrong fee recipient builds for.
 pub(crate) const WRONG_FEE_RECIPIENT: Address = Address([0xBA; 20]);
 
 /// A beacon node of the chain. The default is the one at [`Chain::url`](crate::Chain::url), which sees and builds at once.
@@ -24,19 +25,10 @@ pub struct BeaconNode {
     pub seed: u64,
     /// Milliseconds from a request for a block to the answer.
     pub build_ms: u32,
-    /// What is wrong with its blocks.
-    pub fault: Option<BuildFault>,
-}
-
-/// A fault that shows only when a beacon node is asked for a block.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BuildFault {
-    /// It never answers.
-    Silent,
-    /// The block pays another address.
-    WrongFeeRecipient,
-    /// The block builds on one that no other beacon node knows.
-    UnknownParent,
+    /// The programs that it claims to run. Without any it calls itself `phalanx-devnet`.
+    pub clients: Option<Clients>,
+    /// Its faults.
+    pub behaviour: Behaviour,
 }
 
 impl BeaconNode {
@@ -48,32 +40,27 @@ impl BeaconNode {
             .chain_update([self.number])
             .finalize();
         let random = u32::from_le_bytes([hash[0], hash[1], hash[2], hash[3]]);
-        let lag_ms = i64::from(random) % (i64::from(self.head_spread_ms) + 1);
+        let lag_ms =
+            i64::from(random) % (i64::from(self.head_spread_ms) + 1) + i64::from(self.behaviour.later_ms);
         imported_ns.max(i64::from(self.block_at_ms) * NS_IN_MS) + lag_ms * NS_IN_MS
     }
 
     /// Whether it has every block as soon as the chain has.
     pub(crate) fn sees_at_once(&self) -> bool {
-        self.block_at_ms == 0 && self.head_spread_ms == 0
+        self.block_at_ms == 0 && self.head_spread_ms == 0 && self.behaviour.later_ms == 0
+    }
+
+    /// A committee in which those whose messages it has missed are replaced by nobody.
+    pub(crate) fn heard(&self, members: &[ValidatorIndex]) -> Vec<ValidatorIndex> {
+        let percent = usize::from(self.behaviour.fullness_percent.unwrap_or(100));
+        let mut heard = members.to_vec();
+        heard.truncate((members.len() * percent).div_ceil(100));
+        heard.resize(members.len(), ValidatorIndex(u64::MAX));
+        heard
     }
 
     pub(crate) fn build_ns(&self) -> i64 {
         i64::from(self.build_ms) * NS_IN_MS
-    }
-}
-
-impl FromStr for BuildFault {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<BuildFault, String> {
-        match text {
-            "silent" => Ok(BuildFault::Silent),
-            "fee-recipient" => Ok(BuildFault::WrongFeeRecipient),
-            "parent" => Ok(BuildFault::UnknownParent),
-            _ => Err(format!(
-                "{text:?} is no fault of a beacon node; known are silent, fee-recipient and parent"
-            )),
-        }
     }
 }
 

@@ -10,8 +10,8 @@ pub(crate) const BASE_FEE_PER_GAS_WEI: u64 = 7;
 pub(crate) const BALANCE_GWEI: u64 = 32_000_000_000;
 /// The fee recipient of a proposer whose client sent none.
 pub(crate) const UNPREPARED_FEE_RECIPIENT: Address = Address([0; 20]);
-/// The value of a block in the headers of a produced block, wei. No one is paid on this chain.
-pub(crate) const BLOCK_VALUE_WEI: u64 = 1_000_000_000;
+/// The value of a produced block's payload, and that of the rest of it, Gwei. No one is paid on this chain.
+pub(crate) const BLOCK_VALUE_GWEI: u64 = 1;
 /// What a builder's bid pays the proposer since Gloas, Gwei.
 pub(crate) const BID_GWEI: u64 = 1;
 /// How far a message may be ahead of the clock, nanoseconds: `MAXIMUM_GOSSIP_CLOCK_DISPARITY`.

@@ -10,7 +10,7 @@
 //! hash over the blocks before it. Everything that duties depend on is as on a real chain: committees, aggregators, the sync
 //! committee, proposers, parents, checkpoints, justification, exits and slashing rules. A [`Scenario`] adds a builder, blobs, a
 //! reorg, or a network that includes only aggregated attestations. A chain may have several [`BeaconNode`]s, which share its messages
-//! but build blocks of their own.
+//! but build blocks of their own. Each is an [`Endpoint`], whose [`Fault`]s give it a view of its own.
 //!
 //! **Never here:** code that a production cluster needs; nodes and validator clients (`devnet`).
 //!
@@ -22,12 +22,15 @@
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, clippy::duplicate_mod)]
 
 mod beacon_node;
+mod clients;
 mod clock;
 mod config;
 mod constants;
 mod contents;
+mod endpoint;
 mod error;
 mod event;
+mod fault;
 mod finality;
 mod history;
 mod keys;
@@ -52,11 +55,14 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use url::Url;
 
-pub use beacon_node::{BeaconNode, BuildFault};
+pub use beacon_node::BeaconNode;
+pub use clients::Clients;
 pub use clock::Clock;
 pub use config::ChainConfig;
+pub use endpoint::Endpoint;
 pub use error::Error;
 pub use event::{Event, Reorganization};
+pub use fault::{Behaviour, BuildFault, Fault};
 pub use keys::interop_key;
 pub use message_log::*;
 pub use rejection::Rejection;
@@ -118,6 +124,12 @@ impl Chain {
         let listen_error = |why| Error::Listen { address: config.listen, why };
         let listener = TcpListener::bind(config.listen).await.map_err(listen_error)?;
         let address = listener.local_addr().map_err(listen_error)?;
+        let endpoint = Endpoint::new(
+            url(address),
+            BeaconNode::default(),
+            clock.clone(),
+            state.spec().slot_duration_ns(),
+        );
         let shared = Arc::new(Shared {
             state: Mutex::new(state),
             clock,
@@ -127,21 +139,23 @@ impl Chain {
             one_block: Semaphore::new(1),
             ended: CancellationToken::new(),
         });
-        let server = tokio::spawn(server::serve(listener, Arc::clone(&shared), BeaconNode::default()));
+        let server = tokio::spawn(server::serve(listener, Arc::clone(&shared), endpoint));
         Ok(Chain { shared, address, server })
     }
 
-    /// Serves the chain as one more beacon node, on a free port, until the chain ends. Returns where its Beacon API is.
+    /// Serves the chain as one more beacon node, on a free port, until the chain ends.
     ///
     /// # Errors
     /// [`Error::Listen`] when no port is free.
-    pub async fn add_beacon_node(&self, node: BeaconNode) -> Result<Url, Error> {
+    pub async fn add_beacon_node(&self, node: BeaconNode) -> Result<Endpoint, Error> {
         let address = SocketAddr::new(self.address.ip(), 0);
         let listen_error = |why| Error::Listen { address, why };
         let listener = TcpListener::bind(address).await.map_err(listen_error)?;
         let address = listener.local_addr().map_err(listen_error)?;
-        tokio::spawn(server::serve(listener, Arc::clone(&self.shared), node));
-        Ok(url(address))
+        let endpoint =
+            Endpoint::new(url(address), node, self.shared.clock.clone(), self.spec().slot_duration_ns());
+        tokio::spawn(server::serve(listener, Arc::clone(&self.shared), endpoint.clone()));
+        Ok(endpoint)
     }
 
     /// Where the Beacon API is.

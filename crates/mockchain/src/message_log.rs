@@ -5,11 +5,11 @@ mod received;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use eth::{CommitteeIndex, Epoch, Root, Slot, SubcommitteeIndex, ValidatorIndex};
+use eth::{AttestationData, CommitteeIndex, Epoch, Root, Slot, SubcommitteeIndex, ValidatorIndex};
 
 pub use outcome::{
     AggregateOutcome, AttesterOutcome, ContributionOutcome, PayloadOutcome, PayloadVoterOutcome, SlotOutcome,
-    SyncMemberOutcome,
+    SyncMemberOutcome, WrongVotes,
 };
 pub use received::{
     Aggregated, Attested, Contributed, Exited, PayloadVoted, Preferred, Proposed, Registered, Revealed,
@@ -25,6 +25,8 @@ const REJECTIONS_KEPT: usize = 64;
 #[derive(Clone, Debug, Default)]
 pub struct MessageLog {
     pub(crate) attestations: BTreeMap<(Slot, ValidatorIndex), Attested>,
+    /// All attestations with valid signatures, also the refused ones.
+    pub(crate) votes: BTreeMap<Slot, BTreeSet<(ValidatorIndex, AttestationData)>>,
     pub(crate) proposals: BTreeMap<Slot, Proposed>,
     /// When a block was ready, after its slot's start, by the number of the beacon node that built it.
     pub(crate) builds: BTreeMap<(Slot, Root, u8), i64>,
@@ -52,6 +54,8 @@ pub struct Counts {
     pub duplicates: u64,
     /// Slashable messages with valid signatures.
     pub slashable: u64,
+    /// Attestations with valid signatures whose source or target is of a fork that the chain holds invalid. All are refused.
+    pub other_fork: u64,
     /// Messages refused for any reason, slashable ones included.
     pub rejected: u64,
 }
@@ -170,6 +174,7 @@ impl MessageLog {
     pub(crate) fn forget_before(&mut self, slot: Slot, epoch: Epoch) {
         let first = ValidatorIndex(0);
         self.attestations = self.attestations.split_off(&(slot, first));
+        self.votes = self.votes.split_off(&slot);
         self.proposals = self.proposals.split_off(&slot);
         self.builds = self.builds.split_off(&(slot, Root::ZERO, 0));
         self.aggregates = self.aggregates.split_off(&(slot, CommitteeIndex(0), first));

@@ -6,6 +6,7 @@ mod body;
 mod config;
 mod duties;
 mod events;
+mod faults;
 mod node;
 mod payloads;
 mod proposals;
@@ -27,13 +28,20 @@ use tokio::net::TcpListener;
 
 use self::reply::Refusal;
 use super::constants::BODY_BYTES;
-use super::{BeaconNode, Shared};
+use super::{BeaconNode, Endpoint, Shared};
 
 /// The chain as one of its beacon nodes serves it.
 #[derive(Clone)]
 pub(super) struct Served {
     shared: Arc<Shared>,
-    node: BeaconNode,
+    endpoint: Endpoint,
+}
+
+impl Served {
+    /// The beacon node with its current faults.
+    fn node(&self) -> BeaconNode {
+        self.endpoint.node()
+    }
 }
 
 impl Deref for Served {
@@ -48,9 +56,9 @@ impl Deref for Served {
 pub(super) type Api = axum::extract::State<Served>;
 
 /// Serves until the chain ends.
-pub(super) async fn serve(listener: TcpListener, shared: Arc<Shared>, node: BeaconNode) {
+pub(super) async fn serve(listener: TcpListener, shared: Arc<Shared>, endpoint: Endpoint) {
     let ended = shared.ended.clone();
-    let router = router(Served { shared, node });
+    let router = router(Served { shared, endpoint });
     // Events follow each other closely, and each must leave at once.
     let listener = listener.tap_io(|stream| drop(stream.set_nodelay(true)));
     let served = axum::serve(listener, router).with_graceful_shutdown(ended.clone().cancelled_owned());
@@ -70,6 +78,7 @@ fn router(served: Served) -> Router {
         .merge(duty_routes())
         .merge(announcement_routes())
         .fallback(unknown)
+        .layer(axum::middleware::from_fn_with_state(served.clone(), faults::apply))
         .layer(DefaultBodyLimit::max(BODY_BYTES))
         .with_state(served)
 }
@@ -77,6 +86,7 @@ fn router(served: Served) -> Router {
 fn node_routes() -> Router<Served> {
     Router::new()
         .route("/eth/v1/node/version", get(node::version))
+        .route("/eth/v2/node/version", get(node::version_v2))
         .route("/eth/v1/node/syncing", get(node::syncing))
         .route("/eth/v1/node/health", get(node::health))
         .route("/eth/v1/node/identity", get(node::identity))

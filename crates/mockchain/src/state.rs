@@ -8,6 +8,7 @@ mod duties;
 mod exits;
 mod head;
 mod message;
+mod other_forks;
 mod outcome;
 mod payload_votes;
 mod payloads;

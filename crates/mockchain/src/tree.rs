@@ -11,7 +11,7 @@ use super::constants::BLOCKS_KEPT;
 use super::contents::PayloadPlan;
 use super::finality::{Finality, Support};
 
-/// A block that was accepted.
+/// A block that was accepted, or one of another fork.
 #[derive(Clone, Debug)]
 pub(crate) struct Block {
     pub(crate) root: Root,
@@ -34,6 +34,8 @@ pub(crate) struct Block {
     pub(crate) payload_seats: Vec<usize>,
     /// In the epoch of this block.
     pub(crate) finality: Finality,
+    /// If the chain holds the block invalid, the slot in which its fork begins. Such a block is never the head.
+    pub(crate) other_fork: Option<Slot>,
 }
 
 /// A block of the execution layer.
@@ -96,6 +98,7 @@ impl Tree {
             sync_seats: Vec::new(),
             payload_seats: Vec::new(),
             finality: Finality::default(),
+            other_fork: None,
         };
         let mut tree = Tree {
             slots_per_epoch,
@@ -116,22 +119,29 @@ impl Tree {
     }
 
     pub(crate) fn head(&self) -> &Block {
-        self.block(&self.head).expect("the head is never forgotten")
+        self.any_block(&self.head).expect("the head is never forgotten")
     }
 
+    /// A block that the chain has accepted.
     pub(crate) fn block(&self, root: &Root) -> Option<&Block> {
+        self.any_block(root).filter(|block| block.other_fork.is_none())
+    }
+
+    /// A block of the chain or of another fork.
+    pub(crate) fn any_block(&self, root: &Root) -> Option<&Block> {
         self.blocks.get(root)
     }
 
     /// All blocks, from the highest slot down.
     pub(crate) fn latest_first(&self) -> impl Iterator<Item = &Block> {
-        self.by_slot.keys().rev().filter_map(|(_, root)| self.block(root))
+        self.by_slot.keys().rev().filter_map(|(_, root)| self.any_block(root))
     }
 
     /// Adds a block whose parent is known. Returns whether it is the new head.
     pub(crate) fn insert(&mut self, block: Block) -> bool {
         let root = block.root;
-        let leads = self.blocks.get(&self.head).is_none_or(|head| block.header.slot > head.header.slot);
+        let leads = block.other_fork.is_none()
+            && self.blocks.get(&self.head).is_none_or(|head| block.header.slot > head.header.slot);
         self.by_slot.insert((block.header.slot, root), ());
         self.blocks.insert(root, block);
         if leads {
@@ -155,9 +165,9 @@ impl Tree {
 
     /// The last block at or before a slot on the branch of `tip`, or the oldest kept block of the branch.
     pub(crate) fn ancestor(&self, tip: &Root, slot: Slot) -> Option<&Block> {
-        let mut block = self.block(tip)?;
+        let mut block = self.any_block(tip)?;
         while block.header.slot > slot {
-            match self.block(&block.header.parent_root) {
+            match self.any_block(&block.header.parent_root) {
                 Some(parent) => block = parent,
                 None => break,
             }
@@ -178,7 +188,7 @@ impl Tree {
 
     /// The checkpoints on the branch of `tip` in an epoch, which is not before that of `tip`.
     pub(crate) fn finality(&self, tip: &Root, epoch: Epoch) -> Option<Finality> {
-        let block = self.block(tip)?;
+        let block = self.any_block(tip)?;
         let mut finality = block.finality;
         let support = |epoch| {
             let support = self.support(tip, epoch)?;
@@ -213,8 +223,8 @@ impl Tree {
     /// Blocks on the branch of `tip` from that epoch on, the latest first.
     pub(crate) fn branch(&self, tip: &Root, from: Epoch) -> impl Iterator<Item = &Block> {
         let first_slot = self.first_slot(from);
-        let parent = |block: &&Block| self.block(&block.header.parent_root);
-        std::iter::successors(self.block(tip), parent)
+        let parent = |block: &&Block| self.any_block(&block.header.parent_root);
+        std::iter::successors(self.any_block(tip), parent)
             .take_while(move |block| block.header.slot >= first_slot)
     }
 
@@ -227,7 +237,7 @@ impl Tree {
 
     /// Whether a block is on the branch of `tip`. True for blocks that are no longer kept.
     pub(crate) fn is_on_branch(&self, root: &Root, tip: &Root) -> bool {
-        let Some(block) = self.block(root) else { return true };
+        let Some(block) = self.any_block(root) else { return true };
         self.ancestor(tip, block.header.slot).is_some_and(|there| there.root == *root)
     }
 
@@ -253,7 +263,10 @@ impl Tree {
     fn forget_oldest(&mut self) {
         while self.blocks.len() > BLOCKS_KEPT {
             let Some(((_, root), ())) = self.by_slot.pop_first() else { return };
-            self.blocks.remove(&root);
+            // Another fork goes on growing while the chain stands still.
+            if root != self.head {
+                self.blocks.remove(&root);
+            }
         }
     }
 }

@@ -8,8 +8,8 @@ use eth::{Fork, Proposal, SignedProposal};
 
 use self::signatures::verify;
 use super::Shared;
-use super::beacon_node::BuildFault;
 use super::contents;
+use super::fault::BuildFault;
 use super::history::Seen;
 use super::rejection::Rejection;
 use super::state::{Arrival, BlockRequest, ChainState, ValidatorMessage};
@@ -68,7 +68,7 @@ pub(crate) async fn blinded_block(shared: &Arc<Shared>, signed: SignedProposal) 
 
 /// Produces a block after it has verified the RANDAO reveal: a full block, or a builder's blinded one.
 pub(crate) async fn produce(shared: &Arc<Shared>, request: BlockRequest) -> Result<Proposal, Rejection> {
-    if request.node.fault == Some(BuildFault::Silent) {
+    if request.node.behaviour.build_fault == Some(BuildFault::Silent) {
         shared.ended.cancelled().await;
     }
     let asked_ns = shared.now_ns();

@@ -1,4 +1,4 @@
-//! The addresses at which each node reaches its beacon node, its relay and its peers.
+//! The addresses at which each node reaches its beacon nodes, its relay and its peers.
 
 use std::net::SocketAddr;
 
@@ -14,17 +14,19 @@ const ADDRESSES_PER_PEER: usize = 16;
 
 /// How the nodes reach others.
 pub(super) struct Access {
-    /// By node.
-    pub(super) beacon_nodes: Vec<Url>,
+    /// By node, in the form of `--beacon-node-endpoints`.
+    pub(super) beacon_nodes: Vec<String>,
     /// By node, in the form of `--p2p-relays`; empty without a relay.
     pub(super) relays: Vec<String>,
     pub(super) lines: Option<Lines>,
 }
 
 impl Access {
-    /// There is a node for each beacon node.
-    pub(super) fn new(distance: &Distance, beacon_nodes: Vec<Url>, relay: Option<Url>) -> Access {
+    /// There is a node for each list of beacon nodes.
+    pub(super) fn new(distance: &Distance, beacon_nodes: &[Vec<Url>], relay: Option<Url>) -> Access {
         let nodes = beacon_nodes.len();
+        let joined = |urls: &Vec<Url>| urls.iter().map(Url::as_str).collect::<Vec<_>>().join(",");
+        let beacon_nodes = beacon_nodes.iter().map(joined).collect();
         let relays = relay.map(|relay| vec![relay.to_string(); nodes]).unwrap_or_default();
         Access { beacon_nodes, relays, lines: distance.has_lines().then(|| Lines::new(distance, nodes)) }
     }

@@ -1,15 +1,19 @@
 //! The distance between the nodes, and between their beacon nodes and the chain.
 
+use std::ops::Range;
 use std::str::FromStr;
 use std::time::Duration;
 
-use mockchain::{BeaconNode, BuildFault};
+use eth::Slot;
+use mockchain::{BeaconNode, BuildFault, Fault};
 
+use super::endpoints::{BeaconFault, ENDPOINTS_AT_MOST};
 use crate::Error;
 
 /// The longest round trip. Nodes give up connections that take much longer to set up.
 const ROUND_TRIP_MS_AT_MOST: u32 = 2000;
 const UPLINK_MBIT_AT_MOST: u32 = 10_000;
+const NODES_AT_MOST: usize = 13;
 
 /// What sets nodes in different homes apart from nodes on one machine. The default has nothing of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -30,6 +34,10 @@ pub struct Distance {
     pub build_ms: Option<u32>,
     /// Nodes whose beacon nodes fail at building.
     pub bad_blocks: Vec<BadBlocks>,
+    /// The beacon nodes at each node, if not one.
+    pub beacon_nodes: Option<u8>,
+    /// Faults of single beacon nodes.
+    pub beacon_faults: Vec<BeaconFault>,
 }
 
 /// A node with a line of its own.
@@ -65,7 +73,10 @@ impl Distance {
 
     /// Whether it asks for something that only the embedded chain can do.
     pub(super) fn changes_beacon_nodes(&self) -> bool {
-        self.head_spread_ms.or(self.block_at_ms).or(self.build_ms).is_some() || !self.bad_blocks.is_empty()
+        self.head_spread_ms.or(self.block_at_ms).or(self.build_ms).is_some()
+            || !self.bad_blocks.is_empty()
+            || self.beacon_nodes.is_some()
+            || !self.beacon_faults.is_empty()
     }
 
     /// The nodes that it names.
@@ -92,21 +103,38 @@ impl Distance {
         self.slow_node.filter(|slow| slow.node == node).map(|slow| slow.uplink_mbit).or(self.uplink_mbit)
     }
 
-    /// The beacon node of a node.
-    pub(super) fn beacon_node(&self, node: usize) -> BeaconNode {
+    /// The number of beacon nodes at each node.
+    pub(super) fn endpoints(&self) -> usize {
+        self.beacon_nodes.map_or(1, usize::from)
+    }
+
+    /// A beacon node of a node, without its faults.
+    pub(super) fn beacon_node(&self, node: usize, endpoint: usize) -> BeaconNode {
         BeaconNode {
-            number: u8::try_from(node + 1).expect("a devnet has at most 13 nodes"),
+            number: u8::try_from(1 + node + endpoint * NODES_AT_MOST).expect("nodes and endpoints are few"),
             block_at_ms: self.block_at_ms.unwrap_or(0),
             head_spread_ms: self.head_spread_ms.unwrap_or(0),
             seed: self.seed,
             build_ms: self.build_ms.unwrap_or(0),
-            fault: self.bad_blocks.iter().find(|bad| bad.node == node).map(|bad| bad.fault),
+            ..BeaconNode::default()
         }
+    }
+
+    /// The faults of a node's beacon node, with their slots.
+    pub(super) fn faults(&self, node: usize, endpoint: usize) -> Vec<(Fault, Range<Slot>)> {
+        let bad = self.bad_blocks.iter().filter(|bad| bad.node == node);
+        let named = self.beacon_faults.iter().filter(|named| named.at.contains(node, endpoint));
+        bad.map(|bad| (Fault::Build(bad.fault), Slot(0)..Slot(u64::MAX)))
+            .chain(named.map(|named| (named.fault, named.slots())))
+            .collect()
     }
 
     /// Refuses values that make no line, or no chain with slots of that duration.
     pub(super) fn check(&self, slot_ms: u64) -> Result<(), Error> {
         let refuse = |why: String| Err(Error::Options(why));
+        if let Some(count) = self.beacon_nodes.filter(|count| !(1..=ENDPOINTS_AT_MOST).contains(count)) {
+            return refuse(format!("{count} beacon nodes; a node takes 1 to {ENDPOINTS_AT_MOST}"));
+        }
         let longest = self.longest_round_trip_ms();
         if longest > ROUND_TRIP_MS_AT_MOST {
             return refuse(format!(
@@ -122,7 +150,7 @@ impl Distance {
                 "--slow-node has a shorter round trip than the {longest} ms of --round-trip-ms"
             ));
         }
-        let BeaconNode { block_at_ms, head_spread_ms, build_ms, .. } = self.beacon_node(0);
+        let BeaconNode { block_at_ms, head_spread_ms, build_ms, .. } = self.beacon_node(0, 0);
         let seen_ms = u64::from(block_at_ms.max(build_ms)) + u64::from(head_spread_ms);
         if seen_ms >= slot_ms {
             return refuse(format!(
@@ -130,7 +158,8 @@ impl Distance {
                  --head-spread-ms"
             ));
         }
-        let is_second = |bad: &&BadBlocks| self.beacon_node(bad.node).fault != Some(bad.fault);
+        let is_second =
+            |bad: &&BadBlocks| self.bad_blocks.iter().any(|other| other.node == bad.node && other != *bad);
         match self.bad_blocks.iter().find(is_second) {
             Some(bad) => refuse(format!("--bad-blocks gives node {} two faults", bad.node)),
             None => Ok(()),
@@ -189,11 +218,20 @@ mod tests {
     }
 
     #[test]
-    fn each_node_has_its_own_beacon_node_and_only_the_named_one_fails() {
+    fn each_beacon_node_has_its_own_number_and_only_the_named_ones_fail() {
         let bad_blocks = vec!["1=parent".parse().expect("a fault")];
-        let distance = Distance { bad_blocks, ..Distance::default() };
-        let of = |node| (distance.beacon_node(node).number, distance.beacon_node(node).fault);
-        assert_eq!([of(0), of(1)], [(1, None), (2, Some(BuildFault::UnknownParent))]);
+        let beacon_faults = vec!["all/1=hung".parse().expect("a fault")];
+        let distance = Distance { bad_blocks, beacon_faults, ..Distance::default() };
+        let of = |node, endpoint| {
+            let faults: Vec<Fault> =
+                distance.faults(node, endpoint).into_iter().map(|(fault, _)| fault).collect();
+            (distance.beacon_node(node, endpoint).number, faults)
+        };
+        let parent = Fault::Build(BuildFault::UnknownParent);
+        assert_eq!(
+            [of(0, 0), of(1, 0), of(1, 1)],
+            [(1, vec![]), (2, vec![parent]), (15, vec![parent, Fault::Hung])]
+        );
         assert!(distance.is_given() && !distance.has_lines());
     }
 }

@@ -9,10 +9,13 @@ use bls::SecretKey;
 use cluster::GroupKey;
 use duty::DutyKind;
 use eth::{Fork, Slot, Spec, SubcommitteeIndex, ValidatorIndex};
-use mockchain::{Chain, ChainConfig, ChainStatus, Counts, Proposed, Reorg, Scenario, SlotOutcome};
+use mockchain::{
+    BeaconNode, Chain, ChainConfig, ChainStatus, Counts, Endpoint, Proposed, Reorg, Scenario, SlotOutcome,
+};
 use url::Url;
 
 use super::files::{FEE_RECIPIENT, Files};
+use super::load::{EndpointLoad, Load};
 use super::record::{BlockRecord, Due, Fraction, Record};
 use super::timing::Moments;
 use super::{Foreign, Options, selected};
@@ -30,8 +33,9 @@ const HEADSTART_ROUND_TRIPS: u64 = 30;
 /// The chain, with expected duties that the chain itself does not know.
 pub(super) struct Embedded {
     chain: Chain,
-    /// The beacon node of each node.
-    pub(super) beacon_nodes: Vec<Url>,
+    /// The beacon nodes of each node.
+    pub(super) beacon_nodes: Vec<Vec<Endpoint>>,
+    pub(super) load: Load,
     spec: Spec,
     keys: Vec<GroupKey>,
     secrets: Arc<Vec<SecretKey>>,
@@ -87,14 +91,28 @@ impl Embedded {
         let chain = Chain::start(config).await?;
         let mut beacon_nodes = Vec::new();
         for node in 0..usize::from(options.nodes) {
-            beacon_nodes.push(chain.add_beacon_node(options.distance.beacon_node(node)).await?);
+            let mut endpoints = Vec::new();
+            for at in 0..options.distance.endpoints() {
+                let clients = Some(options.clients_at(node, at));
+                let endpoint = chain
+                    .add_beacon_node(BeaconNode { clients, ..options.distance.beacon_node(node, at) })
+                    .await?;
+                for (fault, slots) in options.distance.faults(node, at) {
+                    endpoint.add_during(fault, slots);
+                }
+                endpoints.push(endpoint);
+            }
+            beacon_nodes.push(endpoints);
         }
+        let unused = vec![EndpointLoad::default(); options.distance.endpoints()];
+        let load = Load { slots: 0, endpoints: vec![unused; beacon_nodes.len()] };
         let left_behind = options.reorg.map(|at| Slot(at.0 - 1));
         let (exits, contributors) = (BTreeMap::new(), BTreeMap::new());
         let secrets = files.secrets();
         Ok(Embedded {
             chain,
             beacon_nodes,
+            load,
             spec,
             keys,
             secrets,
@@ -135,6 +153,25 @@ impl Embedded {
         self.exits.entry(slot).or_default().push(validator);
     }
 
+    /// Forgets the requests of the nodes' start, which belong to no slot.
+    pub(super) fn begin_load(&self) {
+        self.beacon_nodes.iter().flatten().for_each(|endpoint| drop(endpoint.take_requests()));
+    }
+
+    /// Adds the requests and the block of the slot that has just ended.
+    pub(super) fn add_load(&mut self, slot: Slot) {
+        let built_by = self.chain.slot(slot).built_by;
+        self.load.slots += 1;
+        for (endpoint, load) in
+            self.beacon_nodes.iter().flatten().zip(self.load.endpoints.iter_mut().flatten())
+        {
+            load.blocks += u64::from(built_by == Some(endpoint.node_in(slot).number));
+            for (route, count) in endpoint.take_requests() {
+                *load.requests.entry(route).or_default() += count;
+            }
+        }
+    }
+
     /// Computes the contributors of the slot. Large committees take a while, so it runs in a worker thread.
     pub(super) async fn find_contributors(&mut self, slot: Slot) {
         let (spec, seats) = (self.spec.clone(), self.chain.sync_committee(slot));
@@ -164,13 +201,17 @@ impl Embedded {
             block: outcome.proposal.map(|proposal| block(&proposal)),
             sync_bits: self.sync_bits(slot, &outcome),
             right_heads: self.is_kept(slot).then(|| Fraction { part: right, whole: votes.count() as u64 }),
+            wrong_votes: self.is_kept(slot).then_some(outcome.wrong_votes),
             is_timed: true,
         }
     }
 
     pub(super) fn moments(&self, slot: Slot) -> Moments {
         let SlotOutcome { built_ns, proposal, attesters, .. } = self.chain.slot(slot);
+        let of_node =
+            |endpoints: &Vec<Endpoint>| endpoints.iter().map(|endpoint| endpoint.node_in(slot)).collect();
         Moments {
+            beacon_nodes: self.beacon_nodes.iter().map(of_node).collect(),
             built_ns,
             block_ns: proposal.map(|proposal| (proposal.arrived_ns, proposal.imported_ns)),
             attestations_ns: attesters

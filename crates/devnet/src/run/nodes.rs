@@ -81,11 +81,11 @@ impl Nodes {
         beacon_node: Url,
         relay: Option<Url>,
     ) -> Result<Nodes, Error> {
-        let beacon_nodes = vec![beacon_node; usize::from(options.nodes)];
-        Nodes::prepare_with(options, files, &Access::new(&Distance::default(), beacon_nodes, relay))
+        let beacon_nodes = vec![vec![beacon_node]; usize::from(options.nodes)];
+        Nodes::prepare_with(options, files, &Access::new(&Distance::default(), &beacon_nodes, relay))
     }
 
-    /// As [`Nodes::prepare`], with a beacon node for each node, and perhaps over lines.
+    /// As [`Nodes::prepare`], with beacon nodes for each node, and perhaps over lines.
     pub(super) fn prepare_with(options: &Options, files: &Files, access: &Access) -> Result<Nodes, Error> {
         let count = usize::from(options.nodes);
         let addresses = ports::free(3 * count)?;
@@ -97,21 +97,23 @@ impl Nodes {
                 options,
                 index,
                 directory: &directory,
-                beacon_node: &access.beacon_nodes[index],
+                beacon_nodes: &access.beacon_nodes[index],
                 relay: access.relays.get(index),
                 validator_api: apis[index],
                 monitoring: monitors[index],
                 peer: peers[index],
                 others: if options.relay_only { String::new() } else { access.peers(index, peers)? },
             };
+            // An older build would refuse the further flags. Its command can have its own.
+            let common = surroundings.arguments()?;
             let own = Launch {
                 program: options.node_program.clone(),
                 is_foreign: false,
-                arguments: surroundings.arguments()?,
+                arguments: [&common[..], &options.node_flags].concat(),
             };
             let (launch, other) = match options.foreign(index) {
                 Some(foreign) => {
-                    let (program, arguments) = foreign.filled(&surroundings.values(), &own.arguments);
+                    let (program, arguments) = foreign.filled(&surroundings.values(), &common);
                     (
                         Launch { program: program.into(), is_foreign: !foreign.is_phalanx(), arguments },
                         Some(own),
@@ -341,7 +343,7 @@ struct Surroundings<'a> {
     options: &'a Options,
     index: usize,
     directory: &'a Path,
-    beacon_node: &'a Url,
+    beacon_nodes: &'a str,
     relay: Option<&'a String>,
     validator_api: SocketAddr,
     monitoring: SocketAddr,
@@ -357,7 +359,7 @@ impl Surroundings<'_> {
         let flags = [
             ("--lock-file", file(store::names::LOCK)),
             ("--private-key-file", file(store::names::PRIVATE_KEY)),
-            ("--beacon-node-endpoints", self.beacon_node.to_string()),
+            ("--beacon-node-endpoints", self.beacon_nodes.to_owned()),
             ("--validator-api-address", self.validator_api.to_string()),
             ("--monitoring-address", self.monitoring.to_string()),
             ("--nickname", format!("node{}", self.index)),
@@ -388,7 +390,7 @@ impl Surroundings<'_> {
         [
             self.index.to_string(),
             self.directory.display().to_string(),
-            self.beacon_node.to_string(),
+            self.beacon_nodes.to_owned(),
             self.validator_api.to_string(),
             self.monitoring.to_string(),
             self.peer.to_string(),

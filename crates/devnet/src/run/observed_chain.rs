@@ -2,7 +2,7 @@
 
 use cluster::GroupKey;
 use eth::{Slot, Spec, ValidatorIndex};
-use mockchain::ChainStatus;
+use mockchain::{ChainStatus, Endpoint};
 use url::Url;
 
 use super::embedded::{ChainChecks, Embedded};
@@ -24,11 +24,23 @@ impl ObservedChain {
         }
     }
 
-    /// The beacon node of each node. On a real chain they share one.
-    pub(super) fn beacon_nodes(&self, nodes: u8) -> Vec<Url> {
+    /// The beacon nodes of each node. On a real chain they share one.
+    pub(super) fn beacon_nodes(&self, nodes: u8) -> Vec<Vec<Url>> {
         match self {
-            ObservedChain::Embedded(chain) => chain.beacon_nodes.clone(),
-            ObservedChain::Remote(remote) => vec![remote.url(); usize::from(nodes)],
+            ObservedChain::Embedded(chain) => chain
+                .beacon_nodes
+                .iter()
+                .map(|endpoints| endpoints.iter().map(Endpoint::url).collect())
+                .collect(),
+            ObservedChain::Remote(remote) => vec![vec![remote.url()]; usize::from(nodes)],
+        }
+    }
+
+    /// The embedded chain, which alone counts requests.
+    pub(super) fn embedded(&mut self) -> Option<&mut Embedded> {
+        match self {
+            ObservedChain::Embedded(chain) => Some(chain),
+            ObservedChain::Remote(_) => None,
         }
     }
 

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use eth::{Preset, Slot, ValidatorIndex};
-use mockchain::LaterFork;
+use mockchain::{Clients, LaterFork};
 use url::Url;
 
 use super::distance::Distance;
+use super::endpoints::NamedClients;
 use super::foreign::Foreign;
 use super::signed_by::SignedBy;
 use crate::Error;
@@ -36,6 +37,10 @@ pub struct Options {
     pub foreign: Vec<Foreign>,
     /// Lines between the nodes, and beacon nodes that take time or fail.
     pub distance: Distance,
+    /// The clients that beacon nodes claim to run. The others are a diverse mix.
+    pub clients: Vec<NamedClients>,
+    /// More arguments of `phalanx run` for the nodes of this program.
+    pub node_flags: Vec<String>,
     /// Whether the nodes know no addresses of peers and meet through a relay.
     pub relay_only: bool,
     /// The relay to use instead of an own one.
@@ -92,6 +97,8 @@ impl Options {
             fork: None,
             foreign: Vec::new(),
             distance: Distance::default(),
+            clients: Vec::new(),
+            node_flags: Vec::new(),
             relay_only: false,
             relay: None,
             ceremony: false,
@@ -160,6 +167,10 @@ impl Options {
         self.check_foreign()?;
         self.check_kills()?;
         self.check_distance()?;
+        self.check_endpoints()?;
+        if let Some(first) = self.node_flags.first().filter(|first| !first.starts_with("--")) {
+            return refuse(format!("--node-flags begins with {first:?}, which is no flag"));
+        }
         self.check_exits()?;
         self.check_reorg()?;
         self.check_fork()?;
@@ -194,6 +205,12 @@ impl Options {
     /// What signs at a node.
     pub(super) fn signed_at(&self, node: usize) -> SignedBy {
         if self.foreign(node).is_none_or(Foreign::is_phalanx) { self.signed_by } else { SignedBy::Client }
+    }
+
+    /// The clients of a node's beacon node: those named last, or else others than its neighbours have.
+    pub(super) fn clients_at(&self, node: usize, endpoint: usize) -> Clients {
+        let named = self.clients.iter().rfind(|named| named.at.contains(node, endpoint));
+        named.map_or(Clients::diverse(node + endpoint), |named| named.clients)
     }
 
     /// Whether the devnet starts a relay.
@@ -244,6 +261,27 @@ impl Options {
             );
         }
         if distance.is_given() { distance.check(self.slot_ms) } else { Ok(()) }
+    }
+
+    fn check_endpoints(&self) -> Result<(), Error> {
+        if self.beacon_node.is_some() && !self.clients.is_empty() {
+            return Err(Error::Options("a real beacon node names its own clients".to_owned()));
+        }
+        let (faults, count) = (&self.distance.beacon_faults, self.distance.endpoints());
+        for at in faults.iter().map(|fault| &fault.at).chain(self.clients.iter().map(|named| &named.at)) {
+            at.nodes.iter().flatten().try_for_each(|node| self.check_node(*node))?;
+            if let Some(endpoint) = at.endpoints.iter().flatten().find(|endpoint| **endpoint >= count) {
+                return Err(Error::Options(format!(
+                    "there is no beacon node {endpoint}; the last at each node is {}, and --beacon-nodes adds more",
+                    count - 1
+                )));
+            }
+        }
+        faults
+            .iter()
+            .flat_map(|fault| [fault.from, fault.until])
+            .flatten()
+            .try_for_each(|slot| self.check_slot(slot))
     }
 
     fn check_node(&self, node: usize) -> Result<(), Error> {
@@ -408,6 +446,15 @@ mod tests {
         assert!(refused(behind).contains("no {p2p}"));
         let replaced = Options { replace: Some(Slot(2)), slots: 200, ..with(&["2=other"]) };
         assert!(refused(replaced).contains("only replaced"));
+    }
+
+    #[test]
+    fn the_clients_named_last_hold_and_the_others_are_diverse() {
+        let clients = ["all/0=prysm+geth", "1=teku"].map(|text| text.parse().expect("clients")).to_vec();
+        let named = Options { clients, ..options() };
+        let expected = ["prysm+geth", "teku", "teku+nethermind", "prysm+besu"]
+            .map(|text| text.parse().expect("clients"));
+        assert_eq!([(0, 0), (1, 0), (0, 1), (0, 2)].map(|(node, at)| named.clients_at(node, at)), expected);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use duty::DutyKind;
 use eth::ValidatorIndex;
+use mockchain::WrongVotes;
 
 /// The results of the cluster's duties in a slot.
 #[derive(Clone, Debug, Default)]
@@ -14,6 +15,8 @@ pub(super) struct Record {
     pub(super) sync_bits: Option<Fraction>,
     /// The attestations for the correct head; none if that is not known.
     pub(super) right_heads: Option<Fraction>,
+    /// The attestations that depart from the chain; none if that is not known.
+    pub(super) wrong_votes: Option<WrongVotes>,
     /// Whether the times of arrival are known.
     pub(super) is_timed: bool,
 }

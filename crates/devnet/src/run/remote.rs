@@ -119,7 +119,7 @@ impl Remote {
             blobs: block.blobs(),
             fees_right: block.fee_recipient() == FEE_RECIPIENT,
         });
-        Record { due, block, sync_bits, right_heads: None, is_timed: false }
+        Record { due, block, sync_bits, right_heads: None, wrong_votes: None, is_timed: false }
     }
 
     /// Only the next slot's block can include what the sync committee signs in a slot.

@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use duty::DutyKind;
 use eth::Slot;
-use mockchain::ChainStatus;
+use mockchain::{ChainStatus, WrongVotes};
 
 use super::embedded::ChainChecks;
+use super::load::Load;
 use super::overload::Overload;
 use super::programs::ProgramRecord;
 use super::record::Fraction;
@@ -55,6 +56,8 @@ pub struct Report {
     pub(super) overload: Option<Overload>,
     /// Only of a run at a distance.
     pub(super) timing: Option<Timing>,
+    /// Only of a run on the embedded chain.
+    pub(super) load: Option<Load>,
     pub(super) checks: Option<ChainChecks>,
     /// By name.
     pub(super) programs: BTreeMap<String, ProgramRecord>,
@@ -88,6 +91,7 @@ impl Report {
             && self.are_blocks_right()
             && self.timing.as_ref().is_none_or(|timing| timing.late.is_empty())
             && self.slashable() == 0
+            && self.other_fork_votes() == 0
             && self.rejected() == 0
             && self.disagreements.is_empty()
             && self.problems.is_empty()
@@ -105,6 +109,11 @@ impl Report {
     /// Slashable signatures.
     pub fn slashable(&self) -> u64 {
         self.checks.as_ref().map_or(0, |checks| checks.counts.slashable)
+    }
+
+    /// Attestations with the source or the target of a fork that the chain holds invalid.
+    pub fn other_fork_votes(&self) -> u64 {
+        self.checks.as_ref().map_or(0, |checks| checks.counts.other_fork)
     }
 
     /// Messages that the chain refused.
@@ -167,6 +176,12 @@ impl Report {
         if let Some(right) = tally.right_heads {
             writeln!(f, "heads              {right} attestations for the right one")?;
         }
+        if let Some(WrongVotes { head, target, source }) = tally.wrong_votes {
+            writeln!(
+                f,
+                "wrong votes        {head} with a wrong head, {target} with a wrong target, {source} with a wrong source"
+            )?;
+        }
         if tally.sync_bits != Fraction::default() {
             let differ = self.heads_that_differ.len();
             writeln!(
@@ -176,6 +191,7 @@ impl Report {
             )?;
         }
         self.timing.iter().try_for_each(|timing| write!(f, "{timing}"))?;
+        self.load.iter().try_for_each(|load| write!(f, "{load}"))?;
         self.programs.iter().try_for_each(|(name, program)| program_lines(f, name, program))
     }
 
@@ -195,6 +211,9 @@ impl Report {
         let overload = self.overload.as_ref();
         let is_explained = |slot: Slot| overload.is_some_and(|overload| overload.explains(slot));
         let mut problem_lines = self.problems.clone();
+        if let votes @ 1.. = self.other_fork_votes() {
+            problem_lines.push(format!("{votes} attestations have the source or the target of another fork"));
+        }
         problem_lines.extend(overload.map(Overload::to_string));
         let missed = self.missed.iter().zip(&self.tally.missed);
         let named: Vec<&String> =

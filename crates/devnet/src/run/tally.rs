@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use duty::{Duty, DutyKind};
 use eth::{Slot, Spec, ValidatorIndex};
+use mockchain::WrongVotes;
 
 use super::latency::Latencies;
 use super::record::{Due, Fraction, Record};
@@ -63,6 +64,8 @@ pub struct Tally {
     pub sync_gaps: Vec<(Slot, Fraction)>,
     /// Attestations for the correct head; none if that is not known.
     pub right_heads: Option<Fraction>,
+    /// Attestations that depart from the chain, also the refused ones; none if that is not known.
+    pub wrong_votes: Option<WrongVotes>,
     /// The first missed duties. All are counted.
     pub missed: Vec<Missed>,
     /// The number of missed duties in each slot that has any.
@@ -131,6 +134,12 @@ impl Tally {
         if let Some(right) = record.right_heads {
             self.right_heads.get_or_insert_default().add(right);
         }
+        if let Some(wrong) = record.wrong_votes {
+            let all = self.wrong_votes.get_or_insert_default();
+            all.head += wrong.head;
+            all.target += wrong.target;
+            all.source += wrong.source;
+        }
     }
 }
 
@@ -160,6 +169,7 @@ mod tests {
             block: Some(BlockRecord { blinded: true, blobs: 3, fees_right: false }),
             sync_bits: Some(Fraction { part: 30, whole: 32 }),
             right_heads: Some(Fraction { part: 3, whole: 3 }),
+            wrong_votes: Some(WrongVotes { head: 3, target: 2, source: 1 }),
             is_timed: true,
         };
         let mut tally = Tally::default();
@@ -180,6 +190,7 @@ mod tests {
         let blocks = tally.blocks;
         assert_eq!((blocks.blinded, blocks.full, blocks.blobs), (2, 0, 6));
         assert_eq!(blocks.fees_right, Fraction { part: 0, whole: 2 });
+        assert_eq!(tally.wrong_votes, Some(WrongVotes { head: 6, target: 4, source: 2 }));
         assert_eq!(tally.sync_bits, Fraction { part: 60, whole: 64 });
     }
 }

@@ -28,6 +28,8 @@ pub(super) struct Timing {
 /// The moments of a slot, nanoseconds after its start.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Moments {
+    /// The beacon nodes of each node, with their faults in the slot.
+    pub(super) beacon_nodes: Vec<Vec<BeaconNode>>,
     pub(super) built_ns: Option<i64>,
     /// When the block arrived, and when the chain had verified it.
     pub(super) block_ns: Option<(i64, i64)>,
@@ -35,19 +37,24 @@ pub(super) struct Moments {
 }
 
 impl Timing {
-    /// Adds a slot. `running` has the beacon nodes of the nodes that ran in it.
+    /// Adds a slot. `running` has the nodes that ran in it. A node has the head as soon as any of its beacon nodes can serve it.
     pub(super) fn add(
         &mut self,
         spec: &Spec,
         slot: Slot,
         moments: &Moments,
-        running: &[BeaconNode],
+        running: &[usize],
         quorum: usize,
     ) {
         let due_ns = spec.attestation_due_ns(slot);
         let mut head_ns = due_ns;
         if let Some((arrived_ns, imported_ns)) = moments.block_ns {
-            let mut seen: Vec<i64> = running.iter().map(|node| node.seen_ns(slot, imported_ns)).collect();
+            let first_ns = |node: &usize| {
+                let serving =
+                    moments.beacon_nodes.get(*node)?.iter().filter(|at| at.behaviour.serves_the_head());
+                serving.map(|at| at.seen_ns(slot, imported_ns)).min()
+            };
+            let mut seen: Vec<i64> = running.iter().filter_map(first_ns).collect();
             seen.sort_unstable();
             head_ns = seen.get(quorum - 1).map_or(due_ns, |seen_ns| due_ns.min(*seen_ns));
             if let Some(built_ns) = moments.built_ns {
@@ -107,15 +114,20 @@ mod tests {
     const MS: i64 = 1_000_000;
 
     /// A slot of 12 s whose block is built after 300 ms, and whose attestation arrives after 4.2 s. Gloas begins with slot 8.
+    /// The first beacon node of each node is half a second behind its second.
     fn timing(slot: u64, block_ms: Option<i64>, heads_ms: &[u32]) -> Timing {
         let scenario = Scenario { fork: "gloas@1".parse().ok(), ..Scenario::default() };
         let spec =
             ChainConfig { scenario, ..ChainConfig::interop(eth::Preset::Minimal, 12_000, 0, 1) }.spec();
         let block_ns = block_ms.map(|ms| (ms * MS, (ms + 10) * MS));
-        let moments = Moments { built_ns: Some(300 * MS), block_ns, attestations_ns: vec![4200 * MS] };
-        let node = |ms: &u32| BeaconNode { block_at_ms: *ms, ..BeaconNode::default() };
+        let node = |ms: &u32| {
+            [ms + 500, *ms].map(|block_at_ms| BeaconNode { block_at_ms, ..BeaconNode::default() }).to_vec()
+        };
+        let beacon_nodes = heads_ms.iter().map(node).collect();
+        let moments =
+            Moments { beacon_nodes, built_ns: Some(300 * MS), block_ns, attestations_ns: vec![4200 * MS] };
         let mut timing = Timing::default();
-        timing.add(&spec, Slot(slot), &moments, &heads_ms.iter().map(node).collect::<Vec<_>>(), 3);
+        timing.add(&spec, Slot(slot), &moments, &Vec::from_iter(0..heads_ms.len()), 3);
         timing
     }
 

@@ -15,6 +15,10 @@ pub struct SlotOutcome {
     pub proposal: Option<Proposed>,
     /// When the first beacon node had built a block, nanoseconds after the slot's start.
     pub built_ns: Option<i64>,
+    /// The number of the beacon node that built the block; of a builder's block, the lowest that served it.
+    pub built_by: Option<u8>,
+    /// The attestations that depart from the branch of the head, also the refused ones.
+    pub wrong_votes: WrongVotes,
     /// The head that a correct attestation names: the last block up to the slot on the branch of the head.
     pub right_head: Option<Root>,
     /// The aggregator duties.
@@ -32,6 +36,17 @@ pub struct SlotOutcome {
     pub payload_voters: Vec<PayloadVoterOutcome>,
     /// What the proposer asked for (Gloas).
     pub preferences: Option<Preferred>,
+}
+
+/// Numbers of attestations by what is wrong in them. One may count several times.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct WrongVotes {
+    /// Those with a wrong head.
+    pub head: u64,
+    /// Those with a wrong target.
+    pub target: u64,
+    /// Those with a wrong source.
+    pub source: u64,
 }
 
 /// A payload that comes apart from its block.

@@ -6,9 +6,10 @@ use serde_json::{Value, json};
 
 use super::reply::{Refusal, consensus_version, json_body, state_data};
 use super::{Api, Served};
-use crate::beacon_node::{BuildFault, UNKNOWN_PARENT};
+use crate::beacon_node::UNKNOWN_PARENT;
+use crate::fault::BuildFault;
 use crate::state::ChainState;
-use crate::tree::{Block, Tree};
+use crate::tree::Block;
 
 pub(super) async fn root(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
     let state = chain.state();
@@ -19,12 +20,14 @@ pub(super) async fn root(State(chain): Api, Path(id): Path<String>) -> Result<Re
 pub(super) async fn header(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
     let state = chain.state();
     // The beacon node believes in the block that it builds on, so that only others can refuse its blocks.
-    if chain.node.fault == Some(BuildFault::UnknownParent) && id.parse().ok() == Some(UNKNOWN_PARENT) {
-        let mut header = header_of(state.tree(), find(&chain, &state, "head")?);
+    if chain.node().behaviour.build_fault == Some(BuildFault::UnknownParent)
+        && id.parse().ok() == Some(UNKNOWN_PARENT)
+    {
+        let mut header = header_of(&chain, &state, find(&chain, &state, "head")?);
         header["root"] = json!(UNKNOWN_PARENT);
         return Ok(state_data(header));
     }
-    Ok(state_data(header_of(state.tree(), find(&chain, &state, &id)?)))
+    Ok(state_data(header_of(&chain, &state, find(&chain, &state, &id)?)))
 }
 
 /// Only the latest blocks have a body, and the genesis block has none.
@@ -49,22 +52,23 @@ pub(super) async fn block(State(chain): Api, Path(id): Path<String>) -> Result<R
 /// The head's header; filters are not supported.
 pub(super) async fn headers(State(chain): Api) -> Response {
     let state = chain.state();
-    state_data([header_of(state.tree(), state.head_at(&chain.node, chain.now_ns()))])
+    state_data([header_of(&chain, &state, state.head_at(&chain.node(), chain.now_ns()))])
 }
 
 /// The block that an identifier of the Beacon API names; where it names a slot, one on the branch of the head.
 pub(super) fn find<'a>(chain: &Served, state: &'a ChainState, id: &str) -> Result<&'a Block, Refusal> {
-    let (tree, head) = (state.tree(), state.head_at(&chain.node, chain.now_ns()));
+    let node = chain.node();
+    let (tree, head) = (state.tree(), state.head_at(&node, chain.now_ns()));
     let checkpoint =
         |checkpoint: eth::Checkpoint| tree.ancestor(&head.root, state.spec().first_slot(checkpoint.epoch));
     let block = match id {
         "head" => Some(head),
-        "genesis" => tree.block(&tree.genesis()),
+        "genesis" => return find(chain, state, "0"),
         "finalized" => checkpoint(head.finality.finalized),
         "justified" => checkpoint(head.finality.current_justified),
         root if root.starts_with("0x") => {
             let root = root.parse().map_err(|why| Refusal::bad_request(format!("block {id}: {why}")))?;
-            tree.block(&root)
+            tree.any_block(&root)
         }
         slot => {
             let slot = slot.parse().map_err(|_| Refusal::bad_request(format!("{id} names no block")))?;
@@ -72,12 +76,13 @@ pub(super) fn find<'a>(chain: &Served, state: &'a ChainState, id: &str) -> Resul
         }
     };
     block
-        .filter(|block| block.header.slot <= head.header.slot)
+        .filter(|block| block.header.slot <= head.header.slot && state.follows(&node, &block.root))
         .ok_or_else(|| Refusal::not_found(format!("no block {id}")))
 }
 
-fn header_of(tree: &Tree, block: &Block) -> Value {
-    let canonical = tree.canonical(block.header.slot).is_some_and(|there| there.root == block.root);
+fn header_of(chain: &Served, state: &ChainState, block: &Block) -> Value {
+    let head = state.head_at(&chain.node(), chain.now_ns());
+    let canonical = state.tree().is_on_branch(&block.root, &head.root);
     let header = json!({ "message": block.header, "signature": block.signature });
     json!({ "root": block.root, "canonical": canonical, "header": header })
 }

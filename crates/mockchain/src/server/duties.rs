@@ -7,8 +7,10 @@ use eth::{Epoch, Fork, Root, ValidatorIndex};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::Api;
 use super::reply::{Refusal, data, json_body, read_json};
+use super::{Api, Served};
+use crate::fault::View;
+use crate::state::ChainState;
 
 pub(super) async fn attester(
     State(chain): Api,
@@ -18,20 +20,20 @@ pub(super) async fn attester(
     let validators: Vec<ValidatorIndex> = read_json(&body)?;
     let state = chain.state();
     let duties = state.attester_duties(chain.now_ns(), epoch, &validators)?;
-    Ok(answer(state.attester_dependent_root(epoch), duties))
+    Ok(answer(dependent_root(&chain, &state, epoch), duties))
 }
 
 pub(super) async fn proposer(State(chain): Api, Path(epoch): Path<Epoch>) -> Result<Response, Refusal> {
     let state = chain.state();
     let duties = state.proposer_duties(chain.now_ns(), epoch)?;
-    let head = state.head_at(&chain.node, chain.now_ns());
+    let head = state.head_at(&chain.node(), chain.now_ns());
     Ok(answer(state.proposer_dependent_root(&head.root, epoch), duties))
 }
 
 pub(super) async fn proposer_v2(State(chain): Api, Path(epoch): Path<Epoch>) -> Result<Response, Refusal> {
     let state = chain.state();
     let duties = state.proposer_duties(chain.now_ns(), epoch)?;
-    Ok(answer(state.attester_dependent_root(epoch), duties))
+    Ok(answer(dependent_root(&chain, &state, epoch), duties))
 }
 
 pub(super) async fn sync(
@@ -56,7 +58,7 @@ pub(super) async fn payload_committee(
         return Err(Refusal::bad_request(format!("epoch {epoch} has no payload committees")));
     }
     let duties = state.payload_committee_duties(chain.now_ns(), epoch, &validators)?;
-    Ok(answer(state.attester_dependent_root(epoch), duties))
+    Ok(answer(dependent_root(&chain, &state, epoch), duties))
 }
 
 pub(super) async fn liveness(
@@ -68,6 +70,16 @@ pub(super) async fn liveness(
     let live = chain.state().liveness(chain.now_ns(), epoch, &validators)?;
     let say = |(index, is_live): (&ValidatorIndex, bool)| json!({ "index": index, "is_live": is_live });
     Ok(data(validators.iter().zip(live).map(say).collect::<Vec<Value>>()))
+}
+
+/// A beacon node that has left the chain serves the chain's duties all the same, but names a block of its own branch.
+fn dependent_root(chain: &Served, state: &ChainState, epoch: Epoch) -> Root {
+    let node = chain.node();
+    if node.behaviour.view == View::Current {
+        return state.attester_dependent_root(epoch);
+    }
+    let head = state.head_at(&node, chain.now_ns());
+    state.tree().dependent_root_on(&head.root, epoch.0.checked_sub(1).map(Epoch))
 }
 
 fn answer(dependent_root: Root, duties: impl Serialize) -> Response {

@@ -2,19 +2,28 @@
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
+use std::future::ready;
+use std::time::Duration;
 
 use axum::extract::{RawQuery, State};
 use axum::response::Sse;
 use axum::response::sse;
-use futures::stream::BoxStream;
+use eth::{Root, Slot};
+use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
 use tokio_stream::wrappers::BroadcastStream;
 
-use super::reply::Refusal;
+use super::reply::{Refusal, optimistic};
 use super::{Api, Served};
 use crate::event::Event;
+use crate::fault::View;
 
-type Events = Sse<sse::KeepAliveStream<BoxStream<'static, Result<sse::Event, Infallible>>>>;
+/// The pause between two comments that keep a connection alive.
+const KEEP_ALIVE: Duration = Duration::from_secs(15);
+/// A flood has this many events at once, and then this pause.
+const FLOOD: (usize, Duration) = (10, Duration::from_millis(10));
+
+type Events = Sse<BoxStream<'static, Result<sse::Event, Infallible>>>;
 
 /// The query has topics as a list or one by one.
 pub(super) async fn events(State(chain): Api, RawQuery(query): RawQuery) -> Result<Events, Refusal> {
@@ -28,29 +37,105 @@ pub(super) async fn events(State(chain): Api, RawQuery(query): RawQuery) -> Resu
     if let Some(unknown) = topics.iter().find(|topic| !Event::is_topic(topic)) {
         return Err(Refusal::bad_request(format!("unknown topic {unknown}")));
     }
-    let sse_events = stream(chain.clone(), topics);
-    let until_the_end = sse_events.take_until(chain.ended.clone().cancelled_owned());
-    Ok(Sse::new(until_the_end.boxed()).keep_alive(sse::KeepAlive::default()))
+    let served = chain.clone();
+    let sources = [
+        of_chain(chain.clone(), topics.clone()).boxed(),
+        of_slots(chain.clone()).boxed(),
+        flood(chain.clone()).boxed(),
+    ];
+    let events = stream::select_all(sources).flat_map(|event| stream::iter(event.sse_events()));
+    let events = events.filter(move |(topic, _)| ready(topics.contains(*topic))).map(move |(topic, data)| {
+        let (data, is_optimistic) = (data.to_string(), served.node().behaviour.is_optimistic);
+        sse::Event::default().event(topic).data(if is_optimistic { optimistic(&data) } else { data })
+    });
+    let comments = stream::repeat(()).then(|()| tokio::time::sleep(KEEP_ALIVE));
+    let all = stream::select(events, comments.map(|()| sse::Event::default().comment("")));
+    let endpoint = chain.endpoint.clone();
+    let sent = all.filter(move |_| ready(!endpoint.node().behaviour.is_hung));
+    let end = async move {
+        // The client of an endless beacon node has to connect again to get its endless line.
+        let broken =
+            chain.endpoint.until(|endpoint| endpoint.is_down() || endpoint.node().behaviour.is_endless);
+        chain.ended.run_until_cancelled(broken).await;
+    };
+    Ok(Sse::new(sent.map(Ok).take_until(end).boxed()))
 }
 
 /// The events about a block come when the beacon node sees the block. A slow client loses events, as with any beacon node.
-fn stream(
-    chain: Served,
-    topics: BTreeSet<String>,
-) -> impl Stream<Item = Result<sse::Event, Infallible>> + Send {
-    let timed = BroadcastStream::new(chain.events.subscribe()).then(move |event| {
-        let event = event.ok();
-        let mut wanted = event.as_ref().map(Event::sse_events).unwrap_or_default();
-        wanted.retain(|(topic, _)| topics.contains(*topic));
-        let block = event.as_ref().and_then(Event::block).filter(|_| !wanted.is_empty());
-        let (seen_ns, clock) =
-            (block.and_then(|block| chain.state().seen_ns(&chain.node, &block)), chain.clock.clone());
+fn of_chain(chain: Served, topics: BTreeSet<String>) -> impl Stream<Item = Event> + Send {
+    // An event that nobody wants must not hold up those behind it.
+    let is_wanted = move |event: &Event| event.sse_events().iter().any(|(topic, _)| topics.contains(*topic));
+    BroadcastStream::new(chain.events.subscribe()).filter_map(move |event| {
+        let (chain, event) = (chain.clone(), event.ok().filter(&is_wanted));
         async move {
-            if let Some(seen_ns) = seen_ns.filter(|seen_ns| *seen_ns > clock.now_ns()) {
-                clock.until(seen_ns).await;
+            let (event, node) = (event?, chain.node());
+            let Some(block) = event.block() else {
+                return (node.behaviour.view == View::Current).then_some(event);
+            };
+            let is_followed = chain.state().follows(&node, &block);
+            if is_followed {
+                until_seen(&chain, block).await;
             }
-            futures::stream::iter(wanted)
+            is_followed.then_some(event)
         }
-    });
-    timed.flatten().map(|(topic, data)| Ok(sse::Event::default().event(topic).data(data.to_string())))
+    })
+}
+
+/// What a beacon node announces in each slot apart from the chain: the block of its fork, and a head that it does not have.
+fn of_slots(chain: Served) -> impl Stream<Item = Event> + Send {
+    let slots = stream::iter(chain.endpoint.slot().0 + 1..).map(Slot);
+    let of_slot = move |slot| {
+        let chain = chain.clone();
+        async move {
+            let start_ns = chain.state().spec().slot_start_ns(slot);
+            chain.clock.until(start_ns).await;
+            let (behaviour, mut events) = (chain.endpoint.node_in(slot).behaviour, Vec::new());
+            if let View::Forked(from) = behaviour.view {
+                let grown = chain.state().grow_other_fork(from, slot).cloned();
+                if let Some(block) = grown {
+                    until_seen(&chain, block.root).await;
+                    events
+                        .extend([Event::Block { slot, block: block.root }, chain.state().head_event(&block)]);
+                }
+            }
+            if behaviour.has_phantom_heads {
+                events.push(phantom(head(&chain), slot));
+            }
+            stream::iter(events)
+        }
+    };
+    slots.then(of_slot).flatten()
+}
+
+fn flood(chain: Served) -> impl Stream<Item = Event> + Send {
+    let burst = |chain: Served| async move {
+        chain.endpoint.until(|endpoint| endpoint.node().behaviour.is_flooding).await;
+        tokio::time::sleep(FLOOD.1).await;
+        let (is_phantom, slot) = (chain.node().behaviour.has_phantom_heads, chain.endpoint.slot());
+        let heads = stream::repeat(head(&chain)).take(FLOOD.0);
+        heads.map(move |head| if is_phantom { phantom(head, slot) } else { head })
+    };
+    stream::repeat(chain).then(burst).flatten()
+}
+
+async fn until_seen(chain: &Served, block: Root) {
+    let seen_ns = chain.state().seen_ns(&chain.node(), &block);
+    if let Some(seen_ns) = seen_ns.filter(|seen_ns| *seen_ns > chain.now_ns()) {
+        chain.clock.until(seen_ns).await;
+    }
+}
+
+/// The event for the beacon node's head.
+fn head(chain: &Served) -> Event {
+    let state = chain.state();
+    state.head_event(state.head_at(&chain.node(), chain.now_ns()))
+}
+
+/// A head event, changed to name a block of that slot that does not exist.
+fn phantom(mut head: Event, of: Slot) -> Event {
+    if let Event::Head { slot, block, .. } = &mut head {
+        *slot = of;
+        getrandom::fill(&mut block.0).expect("the operating system has random numbers");
+    }
+    head
 }

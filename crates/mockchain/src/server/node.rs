@@ -6,27 +6,38 @@ use axum::response::Response;
 use serde_json::json;
 
 use super::Api;
-use super::reply::{data, json_body};
+use super::reply::{Refusal, data, json_body};
+use crate::fault::View;
 
-pub(super) async fn version() -> Response {
-    data(json!({ "version": concat!("phalanx-devnet/", env!("CARGO_PKG_VERSION")) }))
+pub(super) async fn version(State(chain): Api) -> Response {
+    let own = concat!("phalanx-devnet/", env!("CARGO_PKG_VERSION"));
+    data(json!({ "version": chain.node().clients.map_or(own.to_owned(), |clients| clients.user_agent()) }))
+}
+
+pub(super) async fn version_v2(State(chain): Api) -> Result<Response, Refusal> {
+    let node = chain.node();
+    let clients = node.clients.filter(|_| !node.behaviour.is_v1_only);
+    let missing = || Refusal::not_found("this beacon node has only the first version of this request");
+    Ok(data(clients.ok_or_else(missing)?.to_json()))
 }
 
 pub(super) async fn syncing(State(chain): Api) -> Response {
-    let state = chain.state();
-    let head = state.head_at(&chain.node, chain.now_ns()).header.slot;
-    let distance = state.slot_at(chain.now_ns()).0.saturating_sub(head.0);
+    let (state, node) = (chain.state(), chain.node());
+    let head = state.head_at(&node, chain.now_ns()).header.slot;
+    let is_stale = matches!(node.behaviour.view, View::Frozen(_)) && !node.behaviour.is_syncing;
+    let distance = if is_stale { 0 } else { state.slot_at(chain.now_ns()).0.saturating_sub(head.0) };
     data(json!({
         "head_slot": head,
         "sync_distance": distance.to_string(),
-        "is_syncing": false,
-        "is_optimistic": false,
+        "is_syncing": node.behaviour.is_syncing,
+        "is_optimistic": node.behaviour.is_optimistic,
         "el_offline": false,
     }))
 }
 
-pub(super) async fn health() -> StatusCode {
-    StatusCode::OK
+pub(super) async fn health(State(chain): Api) -> StatusCode {
+    let behaviour = chain.node().behaviour;
+    if behaviour.is_syncing || behaviour.is_optimistic { StatusCode::PARTIAL_CONTENT } else { StatusCode::OK }
 }
 
 /// The chain has no network.

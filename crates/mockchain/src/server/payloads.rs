@@ -27,7 +27,7 @@ pub(super) async fn produced(
     Path((slot, block)): Path<(Slot, Root)>,
 ) -> Result<Response, Refusal> {
     let state = chain.state();
-    let envelope = state.produced_payload(chain.node.number, slot, &block);
+    let envelope = state.produced_payload(chain.node().number, slot, &block);
     let envelope = envelope.ok_or_else(|| Refusal::not_found(format!("no payload for block {block}")))?;
     let fork = state.fork_of(slot);
     let answer = if wants_ssz(&headers) { ssz(envelope.to_ssz()) } else { versioned(fork, envelope) };
@@ -72,7 +72,7 @@ pub(super) async fn publish(
         }
         Some("false") => ReceivedPayload::new(
             read::<SignedExecutionPayloadEnvelope>(&headers, &body)?,
-            BlobSource::BeaconNode(chain.node.number),
+            BlobSource::BeaconNode(chain.node().number),
         ),
         _ => return Err(Refusal::bad_request("Eth-Blob-Data-Included is missing")),
     };
@@ -96,9 +96,8 @@ pub(super) async fn attestation_data(
     Query(query): Query<SlotQuery>,
 ) -> Result<Response, Refusal> {
     let state = chain.state();
-    let vote = state.payload_attestation_data(chain.now_ns(), query.slot)?;
-    let Some(vote) = vote.filter(|_| state.head_at(&chain.node, chain.now_ns()).header.slot >= query.slot)
-    else {
+    let head = state.head_at(&chain.node(), chain.now_ns());
+    let Some(vote) = state.payload_attestation_data(chain.now_ns(), query.slot, head)? else {
         return Ok(StatusCode::NO_CONTENT.into_response());
     };
     let fork = state.fork_of(query.slot);

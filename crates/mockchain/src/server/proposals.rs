@@ -13,7 +13,7 @@ use serde_json::value::RawValue;
 use super::body::version;
 use super::reply::{Refusal, consensus_version, is_ssz, read_json, ssz, wants_ssz};
 use super::{Api, Served};
-use crate::constants::BLOCK_VALUE_WEI;
+use crate::constants::BLOCK_VALUE_GWEI;
 use crate::state::BlockRequest;
 use crate::{Shared, contents, validation};
 
@@ -24,6 +24,29 @@ pub(super) struct BlockQuery {
     graffiti: Graffiti,
     #[serde(default = "default_boost_factor")]
     builder_boost_factor: u64,
+}
+
+/// What a beacon node says that its block is worth, in wei.
+struct Value {
+    payload: String,
+    consensus: String,
+}
+
+impl Value {
+    fn at(chain: &Served) -> Value {
+        /// The highest number that the Beacon API allows, so that the sum of both parts overflows.
+        const HIGHEST: &str =
+            "115792089237316195423570985008687907853269984665640564039457584007913129639935";
+        let behaviour = chain.node().behaviour;
+        let wei = |gwei: u64| match behaviour.is_overstating {
+            true => HIGHEST.to_owned(),
+            false => (u128::from(gwei) * 1_000_000_000).to_string(),
+        };
+        Value {
+            payload: wei(behaviour.value_gwei.unwrap_or(BLOCK_VALUE_GWEI)),
+            consensus: wei(BLOCK_VALUE_GWEI),
+        }
+    }
 }
 
 /// 100 percent: the more valuable block wins.
@@ -39,14 +62,15 @@ pub(super) async fn produce(
 ) -> Result<Response, Refusal> {
     check_generation(&chain, slot, false)?;
     let BlockQuery { randao_reveal, graffiti, builder_boost_factor } = query;
-    let request = BlockRequest { node: chain.node, slot, randao_reveal, graffiti, builder_boost_factor };
+    let request = BlockRequest { node: chain.node(), slot, randao_reveal, graffiti, builder_boost_factor };
     let proposal = validation::produce(&chain, request).await?;
-    let body = if wants_ssz(&headers) { ssz(proposal.to_ssz().to_vec()) } else { to_json(&proposal)? };
-    let value = BLOCK_VALUE_WEI.to_string();
+    let value = Value::at(&chain);
+    let body =
+        if wants_ssz(&headers) { ssz(proposal.to_ssz().to_vec()) } else { to_json(&proposal, &value)? };
     let headers = [
         ("eth-execution-payload-blinded", proposal.blinded().to_string()),
-        ("eth-execution-payload-value", value.clone()),
-        ("eth-consensus-block-value", value),
+        ("eth-execution-payload-value", value.payload),
+        ("eth-consensus-block-value", value.consensus),
         ("eth-execution-payload-source", source(&proposal).to_owned()),
     ];
     let headers = headers.map(|(name, value)| (HeaderName::from_static(name), value));
@@ -104,21 +128,21 @@ async fn produce_apart(
 ) -> Result<Response, Refusal> {
     check_generation(chain, slot, true)?;
     let BlockQueryV4 { randao_reveal, graffiti, include_payload, builder_boost_factor } = query;
-    let request = BlockRequest { node: chain.node, slot, randao_reveal, graffiti, builder_boost_factor };
+    let request = BlockRequest { node: chain.node(), slot, randao_reveal, graffiti, builder_boost_factor };
     let mut proposal = validation::produce(chain, request).await?;
     if !include_payload {
         proposal = contents::blind(&proposal).map_err(|why| Refusal::bad_request(why.to_string()))?;
     }
     let (fork, is_included) = (proposal.fork(), !proposal.blinded());
-    let value = BLOCK_VALUE_WEI.to_string();
+    let value = Value::at(chain);
     let body = if wants_ssz(headers) {
         ssz(proposal.to_ssz().to_vec())
     } else {
         let data: Box<RawValue> = raw(&proposal)?;
         let answer = ProducedApart {
             version: fork.name(),
-            consensus_block_value: &value,
-            execution_payload_value: &value,
+            consensus_block_value: &value.consensus,
+            execution_payload_value: &value.payload,
             execution_payload_included: is_included,
             data: &data,
         };
@@ -126,8 +150,8 @@ async fn produce_apart(
     };
     let headers = [
         ("eth-execution-payload-included", is_included.to_string()),
-        ("eth-execution-payload-value", value.clone()),
-        ("eth-consensus-block-value", value),
+        ("eth-execution-payload-value", value.payload),
+        ("eth-consensus-block-value", value.consensus),
     ];
     let headers = headers.map(|(name, value)| (HeaderName::from_static(name), value));
     Ok((consensus_version(fork), headers, body).into_response())
@@ -169,14 +193,13 @@ pub(super) async fn publish_blinded(
     Ok(StatusCode::OK)
 }
 
-fn to_json(proposal: &Proposal) -> Result<Response, Refusal> {
+fn to_json(proposal: &Proposal, value: &Value) -> Result<Response, Refusal> {
     let contents = raw(proposal)?;
-    let value = BLOCK_VALUE_WEI.to_string();
     let answer = Produced {
         version: proposal.fork().name(),
         execution_payload_blinded: proposal.blinded(),
-        execution_payload_value: &value,
-        consensus_block_value: &value,
+        execution_payload_value: &value.payload,
+        consensus_block_value: &value.consensus,
         execution_payload_source: source(proposal),
         data: &contents,
     };

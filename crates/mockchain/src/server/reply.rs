@@ -29,6 +29,11 @@ pub(super) fn json_body(body: Value) -> Response {
     axum::Json(body).into_response()
 }
 
+/// The JSON of an answer or an event, as an optimistic beacon node sends it.
+pub(super) fn optimistic(json: &str) -> String {
+    json.replace(r#""execution_optimistic":false"#, r#""execution_optimistic":true"#)
+}
+
 /// The header that names the fork.
 pub(super) fn consensus_version(fork: Fork) -> [(HeaderName, &'static str); 1] {
     [(HeaderName::from_static(CONSENSUS_VERSION), fork.name())]
@@ -90,6 +95,10 @@ impl Refusal {
 
     pub(super) fn not_implemented(message: impl Into<String>) -> Refusal {
         Refusal { status: StatusCode::NOT_IMPLEMENTED, message: message.into(), failures: Vec::new() }
+    }
+
+    pub(super) fn unavailable(message: impl Into<String>) -> Refusal {
+        Refusal { status: StatusCode::SERVICE_UNAVAILABLE, message: message.into(), failures: Vec::new() }
     }
 
     pub(super) fn of_items(failures: Vec<(usize, String)>) -> Refusal {

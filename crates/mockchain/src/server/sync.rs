@@ -35,7 +35,8 @@ pub(super) async fn contribution(
     Query(query): Query<ContributionQuery>,
 ) -> Result<Response, Refusal> {
     let ContributionQuery { slot, subcommittee_index, beacon_block_root } = query;
-    let contribution = chain.state().contribution(slot, subcommittee_index, beacon_block_root)?;
+    let contribution =
+        chain.state().contribution(&chain.node(), slot, subcommittee_index, beacon_block_root)?;
     let contribution = contribution.ok_or_else(|| {
         Refusal::not_found(format!(
             "no message of subcommittee {subcommittee_index} in slot {slot} for that block"

@@ -26,7 +26,7 @@ pub(super) async fn attestation_data(
     Query(query): Query<AttestationQuery>,
 ) -> Result<Response, Refusal> {
     let (state, now_ns) = (chain.state(), chain.now_ns());
-    let vote = state.attestation_data(now_ns, query.slot, state.head_at(&chain.node, now_ns))?;
+    let vote = state.attestation_data(now_ns, query.slot, state.head_at(&chain.node(), now_ns))?;
     if wants_ssz(&headers) { Ok(ssz(vote.to_ssz())) } else { Ok(data(vote)) }
 }
 
@@ -58,7 +58,7 @@ pub(super) async fn aggregate(
 ) -> Result<Response, Refusal> {
     let AggregateQuery { attestation_data_root, slot, committee_index } = query;
     let fork = chain.state().fork_of(slot);
-    let aggregate = chain.state().aggregate(slot, attestation_data_root, committee_index);
+    let aggregate = chain.state().aggregate(&chain.node(), slot, attestation_data_root, committee_index);
     let aggregate = aggregate.ok_or_else(|| {
         Refusal::not_found(format!(
             "no attestation of committee {committee_index} in slot {slot} for that data"

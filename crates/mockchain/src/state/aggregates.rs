@@ -6,6 +6,7 @@ use eth::{
     SignedAggregateAndProof, Slot, ValidatorIndex, is_aggregator, signing_root, slot_root,
 };
 
+use super::super::beacon_node::BeaconNode;
 use super::super::event::Event;
 use super::super::history::Seen;
 use super::super::known::fingerprint;
@@ -143,16 +144,18 @@ impl ChainState {
         Ok(())
     }
 
-    /// The aggregate of a committee's attestations for that data.
+    /// The aggregate of a committee's attestations for that data, as far as a beacon node has them.
     pub(crate) fn aggregate(
         &self,
+        node: &BeaconNode,
         slot: Slot,
         data_root: Root,
         committee: CommitteeIndex,
     ) -> Option<Attestation> {
-        let data = self.pool.vote(slot, data_root)?;
+        let data =
+            self.pool.vote(slot, data_root).filter(|data| self.follows(node, &data.beacon_block_root))?;
         let committees = self.committees(slot);
-        let (bits, signature) = self.pool.gather(&data, committees.members(slot, committee))?;
+        let (bits, signature) = self.pool.gather(&data, &node.heard(committees.members(slot, committee)))?;
         Attestation::of_committee(self.spec.preset, committee, &bits, data, signature).ok()
     }
 }

@@ -29,6 +29,12 @@ impl ValidatorMessage for SingleAttestation {
     fn take(&self, state: &mut ChainState, arrived_ns: i64, signatures: &[Option<Signature>]) -> Taken {
         let SingleAttestation { attester_index, data, .. } = *self;
         let signature = holding(signatures, 0, Rejection::WrongSignature(attester_index))?;
+        let is_new = state.messages.votes.entry(data.slot).or_default().insert((attester_index, data));
+        if is_new
+            && [data.source, data.target].iter().any(|checkpoint| state.is_of_other_fork(&checkpoint.root))
+        {
+            state.messages.counts.other_fork += 1;
+        }
         let seen = state.history.vote(attester_index, &data, self.signature)?;
         if seen == Seen::Before && state.messages.attestation(data.slot, attester_index).is_some() {
             return Ok((Seen::Before, None));

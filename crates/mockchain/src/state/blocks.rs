@@ -198,6 +198,7 @@ fn block(
         included: votes.included,
         sync_seats: content.sync.seats.clone(),
         finality,
+        other_fork: None,
     }
 }
 

@@ -19,8 +19,8 @@ impl ChainState {
         let mut events = vec![Event::Block { slot, block: root }];
         if leads {
             events.extend(self.reorganize(&old_head));
-            events.push(self.head_event());
             let head = self.tree.head();
+            events.push(self.head_event(head));
             if head.finality.finalized != old_head.finality.finalized {
                 let (checkpoint, state) = (head.finality.finalized, head.header.state_root);
                 events.push(Event::Finalized { checkpoint, state });
@@ -81,17 +81,18 @@ impl ChainState {
         }))
     }
 
-    pub(super) fn head_event(&self) -> Event {
-        let head = self.tree.head();
+    pub(crate) fn head_event(&self, head: &Block) -> Event {
         let epoch = self.spec.epoch_of(head.header.slot);
-        let parent = self.tree.block(&head.header.parent_root);
+        let parent = self.tree.any_block(&head.header.parent_root);
         Event::Head {
             slot: head.header.slot,
             block: head.root,
             state: head.header.state_root,
             epoch_transition: parent.is_some_and(|parent| self.spec.epoch_of(parent.header.slot) < epoch),
-            previous_duty_dependent_root: self.tree.dependent_root(epoch.0.checked_sub(1).map(Epoch)),
-            current_duty_dependent_root: self.tree.dependent_root(Some(epoch)),
+            previous_duty_dependent_root: self
+                .tree
+                .dependent_root_on(&head.root, epoch.0.checked_sub(1).map(Epoch)),
+            current_duty_dependent_root: self.tree.dependent_root_on(&head.root, Some(epoch)),
             fork: self.fork_of(head.header.slot),
             has_payload: head.has_payload(),
         }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use eth::{CommitteeIndex, Fork, Slot, SubcommitteeIndex, ValidatorIndex};
+use eth::{CommitteeIndex, Fork, Root, Slot, SubcommitteeIndex, ValidatorIndex};
 
 use super::super::message_log::{
     AggregateOutcome, AttesterOutcome, ContributionOutcome, PayloadOutcome, PayloadVoterOutcome, SlotOutcome,
-    SyncMemberOutcome,
+    SyncMemberOutcome, WrongVotes,
 };
 use super::super::schedule::SyncCommittee;
 use super::ChainState;
@@ -23,6 +23,7 @@ impl ChainState {
         let sync = self.schedule.sync_committee_signing(slot);
         let next = self.tree.canonical(Slot(slot.0.saturating_add(1)));
         let included = next.map(|block| &block.sync_seats[..]);
+        let right_head = self.tree.ancestor(&self.tree.head().root, slot).map(|block| block.root);
         SlotOutcome {
             attesters: self
                 .attesters(slot)
@@ -31,7 +32,9 @@ impl ChainState {
                 .collect(),
             proposal: self.messages.proposal(slot).copied(),
             built_ns: self.messages.first_build_ns(slot),
-            right_head: self.tree.ancestor(&self.tree.head().root, slot).map(|block| block.root),
+            built_by: self.messages.proposal(slot).and_then(|block| self.messages.built_by(slot, block.root)),
+            wrong_votes: right_head.and_then(|head| self.wrong_votes(slot, head)).unwrap_or_default(),
+            right_head,
             aggregates: indices
                 .flat_map(|committee| {
                     self.aggregate_outcomes(slot, committee, committees.members(slot, committee))
@@ -48,6 +51,17 @@ impl ChainState {
             payload_voters: self.payload_voter_outcomes(slot),
             preferences: self.messages.preferences(slot).copied(),
         }
+    }
+
+    fn wrong_votes(&self, slot: Slot, right_head: Root) -> Option<WrongVotes> {
+        let (votes, right) = (self.messages.votes.get(&slot)?, self.vote_for(right_head, slot)?);
+        let mut wrong = WrongVotes::default();
+        for (_, vote) in votes {
+            wrong.head += u64::from(vote.beacon_block_root != right_head);
+            wrong.target += u64::from(vote.target != right.target);
+            wrong.source += u64::from(vote.source != right.source);
+        }
+        Some(wrong)
     }
 
     fn payload_outcome(&self, slot: Slot) -> Option<PayloadOutcome> {

@@ -56,14 +56,16 @@ impl ValidatorMessage for PayloadAttestationMessage {
 }
 
 impl ChainState {
-    /// The payload attestation data of a slot as of now; none without a block of the slot.
+    /// The payload attestation data of a slot as of now, at a beacon node with this head; none without a block of the slot.
     pub(crate) fn payload_attestation_data(
         &self,
         now_ns: i64,
         slot: Slot,
+        head: &Block,
     ) -> Result<Option<PayloadAttestationData>, Rejection> {
         self.check_now(now_ns, slot)?;
-        let Some(block) = self.tree.canonical(slot) else { return Ok(None) };
+        let block = self.tree.ancestor(&head.root, slot).filter(|block| block.header.slot == slot);
+        let Some(block) = block else { return Ok(None) };
         Ok(Some(PayloadAttestationData {
             beacon_block_root: block.root,
             slot,

@@ -126,7 +126,7 @@ impl ChainState {
                 block: root,
                 builder_index: signed.message.builder_index,
                 block_hash: block.execution.hash,
-                head: is_head.then(|| Box::new(self.head_event())),
+                head: is_head.then(|| Box::new(self.head_event(block))),
             }
         };
         let slot = Slot(signed.message.payload.slot_number);

@@ -7,9 +7,10 @@ use eth::{
     ValidatorIndex, epoch_root, signing_root,
 };
 
-use super::super::beacon_node::{BeaconNode, BuildFault, UNKNOWN_PARENT, WRONG_FEE_RECIPIENT};
+use super::super::beacon_node::{BeaconNode, UNKNOWN_PARENT, WRONG_FEE_RECIPIENT};
 use super::super::constants::UNPREPARED_FEE_RECIPIENT;
 use super::super::contents::{Filling, PayloadVotes, Plan};
+use super::super::fault::BuildFault;
 use super::super::rejection::Rejection;
 use super::super::tree::Block;
 use super::ChainState;
@@ -53,11 +54,12 @@ impl ChainState {
         let built_for = self.built_for(proposer_index, request);
         let prepared = || self.fee_recipient(proposer_index, slot).unwrap_or(UNPREPARED_FEE_RECIPIENT);
         let built_on = self.latest_execution(parent, slot);
-        let (parent_root, fee_recipient) = match (node.fault, built_for.unwrap_or_else(prepared)) {
-            (Some(BuildFault::UnknownParent), fee_recipient) => (UNKNOWN_PARENT, fee_recipient),
-            (Some(BuildFault::WrongFeeRecipient), _) => (parent.root, WRONG_FEE_RECIPIENT),
-            (_, fee_recipient) => (parent.root, fee_recipient),
-        };
+        let (parent_root, fee_recipient) =
+            match (node.behaviour.build_fault, built_for.unwrap_or_else(prepared)) {
+                (Some(BuildFault::UnknownParent), fee_recipient) => (UNKNOWN_PARENT, fee_recipient),
+                (Some(BuildFault::WrongFeeRecipient), _) => (parent.root, WRONG_FEE_RECIPIENT),
+                (_, fee_recipient) => (parent.root, fee_recipient),
+            };
         Ok(Plan {
             fork: self.fork_of(slot),
             slot,

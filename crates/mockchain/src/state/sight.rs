@@ -1,23 +1,42 @@
 //! The blocks that one beacon node has seen so far.
 
-use eth::Root;
+use eth::{Root, Slot};
 
 use super::super::beacon_node::BeaconNode;
+use super::super::fault::View;
 use super::super::tree::Block;
 use super::ChainState;
 
 impl ChainState {
     /// When a beacon node sees a block, nanoseconds since genesis; none if it does not lag behind the chain for that block.
     pub(crate) fn seen_ns(&self, node: &BeaconNode, block: &Root) -> Option<i64> {
-        let slot = self.tree.block(block).filter(|_| !node.sees_at_once())?.header.slot;
-        Some(self.spec.slot_start_ns(slot) + node.seen_ns(slot, self.messages.proposal(slot)?.imported_ns))
+        let block = self.tree.any_block(block).filter(|_| !node.sees_at_once())?;
+        let slot = block.header.slot;
+        let imported_ns = match block.other_fork {
+            Some(_) if slot > Slot(0) => 0,
+            _ => self.messages.proposal(slot)?.imported_ns,
+        };
+        Some(self.spec.slot_start_ns(slot) + node.seen_ns(slot, imported_ns))
+    }
+
+    /// Whether a beacon node ever sees a block. True for a block that nobody knows.
+    pub(crate) fn follows(&self, node: &BeaconNode, block: &Root) -> bool {
+        let Some(block) = self.tree.any_block(block) else { return true };
+        match (node.behaviour.view, block.other_fork) {
+            (View::Current, None) => true,
+            (View::Frozen(from) | View::Forked(from), None) => block.header.slot < from,
+            (view, Some(from)) => view == View::Forked(from),
+        }
     }
 
     /// The head at a beacon node. It knows no block of a later slot.
     pub(crate) fn head_at(&self, node: &BeaconNode, now_ns: i64) -> &Block {
-        let is_seen =
-            |block: &&Block| self.seen_ns(node, &block.root).is_none_or(|seen_ns| seen_ns <= now_ns);
+        let is_seen = |block: &&Block| {
+            self.follows(node, &block.root)
+                && self.seen_ns(node, &block.root).is_none_or(|seen_ns| seen_ns <= now_ns)
+        };
         let head = self.tree.head();
-        std::iter::once(head).chain(self.tree.latest_first()).find(is_seen).unwrap_or(head)
+        let preferred = Some(head).filter(|_| node.behaviour.view == View::Current);
+        preferred.into_iter().chain(self.tree.latest_first()).find(is_seen).unwrap_or(head)
     }
 }

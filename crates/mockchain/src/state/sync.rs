@@ -10,6 +10,7 @@ use eth::{
 
 pub(crate) use contributions::Contribution;
 
+use super::super::beacon_node::BeaconNode;
 use super::super::constants::CLOCK_DISPARITY_NS;
 use super::super::history::Seen;
 use super::super::known::fingerprint;
@@ -72,9 +73,10 @@ impl ChainState {
         }
     }
 
-    /// The aggregate of a subcommittee's messages for a block.
+    /// The aggregate of a subcommittee's messages for a block, as far as a beacon node has them.
     pub(crate) fn contribution(
         &self,
+        node: &BeaconNode,
         slot: Slot,
         index: SubcommitteeIndex,
         block_root: Root,
@@ -82,12 +84,14 @@ impl ChainState {
         if index.0 >= SYNC_SUBCOMMITTEES {
             return Err(Rejection::UnknownSubcommittee(index));
         }
-        if !self.sync_pool.has_messages(slot, block_root) {
+        if !self.sync_pool.has_messages(slot, block_root) || !self.follows(node, &block_root) {
             return Ok(None);
         }
         let committee = self.schedule.sync_committee_signing(slot);
         let members = committee.subcommittee(index).unwrap_or_default();
-        let Some(part) = self.sync_pool.gather(slot, block_root, members) else { return Ok(None) };
+        let Some(part) = self.sync_pool.gather(slot, block_root, &node.heard(members)) else {
+            return Ok(None);
+        };
         let signature = eth::SignatureBytes(part.signature.to_bytes());
         let preset = self.spec.preset;
         Ok(SyncCommitteeContribution::new(preset, slot, block_root, index, &part.seats, signature).ok())

@@ -3,13 +3,13 @@
 use eth::containers::gloas::SignedExecutionPayloadEnvelopeContents;
 use eth::{Address, Container, Preset, Slot};
 use futures::StreamExt;
-use mockchain::{BeaconNode, BuildFault, Scenario};
+use mockchain::{BeaconNode, BuildFault, Fault, Scenario};
 use url::Url;
 
 use crate::driver::{Driver, SLOT_NS};
 
 async fn add(driver: &Driver, node: BeaconNode) -> Url {
-    driver.chain.add_beacon_node(node).await.expect("loopback has a free port")
+    driver.chain.add_beacon_node(node).await.expect("loopback has a free port").url()
 }
 
 fn numbered(number: u8) -> BeaconNode {
@@ -106,12 +106,12 @@ async fn a_block_is_ready_when_its_time_to_build_has_passed() {
 #[tokio::test]
 async fn a_faulty_beacon_node_builds_for_another_address_or_on_a_block_that_only_it_knows() {
     let mut driver = Driver::minimal().await;
-    let (wanted, faulty) = (Address([0xAA; 20]), |fault| BeaconNode { fault: Some(fault), ..numbered(1) });
+    let (wanted, endpoint) = (Address([0xAA; 20]), driver.ask_new(numbered(1)).await);
     driver.prepare(driver.proposer(1), wanted).await;
     driver.at(1, 10);
-    driver.asked = add(&driver, faulty(BuildFault::WrongFeeRecipient)).await;
+    endpoint.add(Fault::Build(BuildFault::WrongFeeRecipient));
     assert_ne!(driver.produce(1, 0).await.fee_recipient(), wanted);
-    driver.asked = add(&driver, faulty(BuildFault::UnknownParent)).await;
+    endpoint.add(Fault::Build(BuildFault::UnknownParent));
     let block = driver.produce(1, 0).await;
     assert_eq!(block.fee_recipient(), wanted);
     let parent = format!("eth/v1/beacon/headers/{}", block.parent_root());

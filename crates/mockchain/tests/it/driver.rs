@@ -9,7 +9,7 @@ use eth::{
     AttestationData, AttesterDuty, Container, DomainType, Epoch, Fork, Preset, Proposal, Root,
     SignatureBytes, SignedProposal, SingleAttestation, Slot, Spec, ValidatorIndex, epoch_root, signing_root,
 };
-use mockchain::{Chain, ChainConfig, Clock, Scenario, interop_key};
+use mockchain::{BeaconNode, Chain, ChainConfig, Clock, Endpoint, Scenario, interop_key};
 use serde_json::Value;
 use url::Url;
 
@@ -50,6 +50,13 @@ impl Driver {
 
     pub(crate) async fn minimal() -> Driver {
         Driver::start(Preset::Minimal, 16).await
+    }
+
+    /// Adds a beacon node, which gets the requests from now on.
+    pub(crate) async fn ask_new(&mut self, node: BeaconNode) -> Endpoint {
+        let endpoint = self.chain.add_beacon_node(node).await.expect("loopback has a free port");
+        self.asked = endpoint.url();
+        endpoint
     }
 
     /// Sets the clock to a place in a slot, thousandths.

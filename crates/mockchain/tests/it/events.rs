@@ -6,11 +6,12 @@ use serde_json::{Value, json};
 use crate::driver::Driver;
 
 /// Reads events until `count` have come.
-async fn read(response: reqwest::Response, count: usize) -> Vec<(String, Value)> {
+pub(crate) async fn read(response: reqwest::Response, count: usize) -> Vec<(String, Value)> {
     let mut chunks = response.bytes_stream();
     let mut text = String::new();
     loop {
-        let blocks: Vec<&str> = text.split("\n\n").filter(|block| block.starts_with("event:")).collect();
+        let complete = text.rsplit_once("\n\n").map_or("", |(complete, _)| complete);
+        let blocks: Vec<&str> = complete.split("\n\n").filter(|block| block.starts_with("event:")).collect();
         if blocks.len() >= count {
             let parse = |block: &&str| {
                 let (event, data) = block.split_once('\n').expect("two lines");

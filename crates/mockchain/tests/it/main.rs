@@ -13,6 +13,7 @@ mod driver;
 mod duties;
 mod events;
 mod exits;
+mod faults;
 mod finality;
 mod gloas;
 mod registrations;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use devnet::run::{BadBlocks, Foreign, SlowNode};
+use devnet::run::{BadBlocks, BeaconFault, Foreign, NamedClients, SlowNode};
 use mockchain::LaterFork;
 use url::Url;
 
@@ -34,6 +34,10 @@ pub(crate) struct Devnet {
     /// of Phalanx, {run} stands for all arguments that this program would get. Spaces separate the arguments
     #[arg(long, value_name = "NODES=COMMAND", help_heading = "Cluster")]
     pub(crate) foreign: Vec<Foreign>,
+    /// More flags of `phalanx run` for each node of this program; those of --foreign do not get them. Spaces separate the arguments.
+    /// May be repeated
+    #[arg(long, value_name = "FLAGS", allow_hyphen_values = true, help_heading = "Cluster")]
+    pub(crate) node_flags: Vec<String>,
     /// Tell the nodes no addresses of peers: they meet through a relay
     #[arg(long, help_heading = "Cluster")]
     pub(crate) relay_only: bool,
@@ -107,6 +111,19 @@ pub(crate) struct Devnet {
     #[arg(long, value_name = "NODE=FAULT", conflicts_with = "beacon_node", help_heading = "Distance")]
     pub(crate) bad_blocks: Vec<BadBlocks>,
 
+    /// The number of beacon nodes at each node, 1 to 8. The node gets them in order, as its main endpoints [default: 1].
+    #[arg(long, value_name = "N", conflicts_with = "beacon_node", help_heading = "Beacon nodes")]
+    pub(crate) beacon_nodes: Option<u8>,
+    /// Give beacon nodes a fault: NODES[/ENDPOINTS]=FAULT[@FROM[-UNTIL]], as in all/0=hung or 1,2/0=stale@8-15. Nodes and endpoints count
+    /// from 0, slots from 1. FAULT is hung, stale, optimistic, syncing, fork, phantom-heads, flapping, flooding, endless, overstating,
+    /// v1-only, later:MS, slow:MS, value:GWEI, fullness:PERCENT, or one of --bad-blocks. May be repeated
+    #[arg(long, value_name = "WHERE=FAULT", conflicts_with = "beacon_node", help_heading = "Beacon nodes")]
+    pub(crate) beacon_fault: Vec<BeaconFault>,
+    /// The clients that beacon nodes claim to run: NODES[/ENDPOINTS]=CONSENSUS[+EXECUTION], as in 0,1/0=teku+besu. May be repeated
+    /// [default: a diverse mix]
+    #[arg(long, value_name = "WHERE=CLIENTS", conflicts_with = "beacon_node", help_heading = "Beacon nodes")]
+    pub(crate) clients: Vec<NamedClients>,
+
     /// The preset of the embedded chain: an epoch has 8 slots, or 32.
     #[arg(long, value_enum, default_value_t = PresetName::Minimal, help_heading = "Chain")]
     pub(crate) preset: PresetName,
@@ -117,7 +134,7 @@ pub(crate) struct Devnet {
     #[arg(long, value_name = "FORK@EPOCH", conflicts_with = "beacon_node", help_heading = "Chain")]
     pub(crate) fork: Option<LaterFork>,
     /// The duration of its slots in milliseconds [default: 2000; 3000 with a fork; more with killed nodes,
-    /// since each round with a killed leader takes time; 12000 at a distance].
+    /// since each round with a killed leader takes time; 12000 at a distance, and with --beacon-nodes or --beacon-fault].
     #[arg(long, help_heading = "Chain")]
     pub(crate) slot_ms: Option<u64>,
     /// The number of blobs in each block.

@@ -82,7 +82,12 @@ fn options(arguments: Devnet) -> anyhow::Result<Options> {
         block_at_ms: arguments.block_at_ms,
         build_ms: arguments.build_ms,
         bad_blocks: arguments.bad_blocks,
+        beacon_nodes: arguments.beacon_nodes,
+        beacon_faults: arguments.beacon_fault,
     };
+    options.clients = arguments.clients;
+    options.node_flags =
+        arguments.node_flags.iter().flat_map(|flags| flags.split_whitespace()).map(str::to_owned).collect();
     options.switches = at_slots(arguments.switch);
     options.kills = at_slots(arguments.kill);
     options.restarts = at_slots(arguments.restart);

@@ -132,12 +132,15 @@ fn the_flags_of_run_are_these() {
 fn the_flags_of_devnet_are_these() {
     let expected = [
         "bad-blocks",
+        "beacon-fault",
         "beacon-node",
+        "beacon-nodes",
         "blobs",
         "block-at-ms",
         "build-ms",
         "builder",
         "ceremony",
+        "clients",
         "config-file",
         "dir",
         "exit",
@@ -152,6 +155,7 @@ fn the_flags_of_devnet_are_these() {
         "log-format",
         "log-level",
         "log-output-path",
+        "node-flags",
         "nodes",
         "one-subcommittee-from",
         "payload-kib",

@@ -3,6 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::super::latency::Latencies;
+use super::super::load::Load;
 use super::{ROWS, Report};
 
 impl Report {
@@ -38,6 +39,9 @@ impl Report {
                 "sent_bytes_per_slot": timing.sent_per_slot,
             })
         });
+        let wrong_votes = self.tally.wrong_votes.map(|wrong| {
+            json!({ "head": wrong.head, "target": wrong.target, "source": wrong.source, "other_fork": self.other_fork_votes() })
+        });
         json!({
             "clean": self.is_clean(),
             "interrupted": self.interrupted,
@@ -46,7 +50,9 @@ impl Report {
             "slots": self.tally.slots,
             "slot_ms": self.slot_ms,
             "duties": ROWS.iter().filter_map(row).collect::<Map<_, _>>(),
+            "wrong_votes": wrong_votes,
             "distance": distance,
+            "beacon_nodes": self.load.as_ref().map(Load::to_json),
             "used_by_a_node": programs.collect::<Map<_, _>>(),
             "refused": self.rejected(),
             "slashable": self.slashable(),

@@ -3,6 +3,7 @@
 use eth::{Epoch, ValidatorIndex};
 use mockchain::{ChainConfig, Counts};
 
+use super::super::load::EndpointLoad;
 use super::super::overload::{Delay, Setting};
 use super::super::record::{BlockRecord, Due, Record};
 use super::*;
@@ -24,6 +25,7 @@ fn record() -> Record {
         block: Some(BlockRecord { blinded: false, blobs: 2, fees_right: true }),
         sync_bits: Some(Fraction { part: 32, whole: 32 }),
         right_heads: Some(Fraction { part: 1, whole: 1 }),
+        wrong_votes: Some(WrongVotes { head: 3, target: 2, source: 1 }),
         is_timed: true,
     }
 }
@@ -35,6 +37,8 @@ fn report(record: &Record) -> Report {
     let processor = std::time::Duration::from_millis(5000);
     let program =
         ProgramRecord { nodes: 4, processor, memory: 120 << 20, sent: 10 << 20, ..ProgramRecord::default() };
+    let requests = BTreeMap::from([("GET /a".to_owned(), 10), ("POST /b".to_owned(), 3)]);
+    let endpoints = vec![EndpointLoad { requests, blocks: 1 }, EndpointLoad::default()];
     Report {
         interrupted: false,
         nodes: 4,
@@ -53,6 +57,7 @@ fn report(record: &Record) -> Report {
         directory: None,
         overload: None,
         timing: None,
+        load: Some(Load { slots: 2, endpoints: vec![endpoints; 2] }),
         checks: Some(ChainChecks { counts: Counts::default(), rejections: Vec::new() }),
         programs: BTreeMap::from([("phalanx".to_owned(), program)]),
     }
@@ -75,7 +80,10 @@ fn each_kind_of_duty_has_its_row() {
          chain              head 3, justified epoch 0, finalized epoch 0\n\
          blocks             1 full, 0 blinded; 2 blobs; 1 of 1 pay the cluster's fee recipient\n\
          heads              1 of 1 attestations for the right one\n\
+         wrong votes        3 with a wrong head, 2 with a wrong target, 1 with a wrong source\n\
          sync aggregates    32 of 32 signatures in blocks; clients' heads differed in 0 slots\n\
+         requests           6.5/0.0, 6.5/0.0 in a slot, by node and beacon node\n\
+         built              1/0, 1/0 of the blocks, by node and beacon node\n\
          used               1.25 s of a processor, 30 MiB and 2.5 MiB sent by a node of phalanx (4 run)\n\
          signatures         0 checked, 0 wrong; 0 duplicates\n\
          refused            0 messages\n\
@@ -147,6 +155,17 @@ fn an_overload_replaces_the_duties_that_it_explains_and_hides_nothing_else() {
     assert!(!report.is_clean());
 }
 
+#[test]
+fn a_vote_for_another_fork_is_named_and_makes_a_run_not_clean() {
+    let checks =
+        Some(ChainChecks { counts: Counts { other_fork: 2, ..Counts::default() }, rejections: Vec::new() });
+    let text = Report { checks, ..report(&record()) }.to_string();
+    assert!(
+        text.ends_with("\n! 2 attestations have the source or the target of another fork\nNOT CLEAN"),
+        "{text}"
+    );
+}
+
 fn at_a_distance(late: Vec<(Slot, i64)>) -> Report {
     let mut timing = Timing { late, sent_per_slot: vec![900, 800, 700, 0], ..Timing::default() };
     for ms in [130, 140] {
@@ -178,6 +197,10 @@ fn the_json_has_the_figures_of_the_table() {
         let end_to_end = ms.map(|ms| serde_json::json!({ "p50_ms": ms, "p99_ms": ms }));
         serde_json::json!({ "expected": 1, "done": 1, "missed": 0, "late": 0, "included": included, "end_to_end": end_to_end })
     };
+    let endpoints = serde_json::json!([
+        { "requests_per_slot": 6.5, "by_route": { "GET /a": 5.0, "POST /b": 1.5 }, "blocks": 1 },
+        { "requests_per_slot": 0.0, "by_route": {}, "blocks": 0 },
+    ]);
     let expected = serde_json::json!({
         "clean": false,
         "interrupted": false,
@@ -198,6 +221,8 @@ fn the_json_has_the_figures_of_the_table() {
             "late_blocks": 1,
             "sent_bytes_per_slot": [900, 800, 700, 0],
         },
+        "wrong_votes": { "head": 3, "target": 2, "source": 1, "other_fork": 0 },
+        "beacon_nodes": [endpoints, endpoints],
         "used_by_a_node": {
             "phalanx": { "nodes": 4, "processor_ms": 1250, "memory_bytes": 30 << 20, "sent_bytes": 5 << 19 },
         },
