@@ -1,5 +1,6 @@
 //! The agreement on one duty: its consensus instance, its values, and what the local beacon node has reported for it.
 
+mod inquiry;
 mod patience;
 mod requests;
 mod rules;
@@ -15,6 +16,7 @@ use crate::judge::{Alternative, OwnBlock};
 use crate::window::Window;
 use crate::{BlockPosition, BlockStatus, Content, Duty, Reason, Value};
 
+pub(crate) use self::inquiry::Inquiry;
 use self::patience::Patience;
 use self::requests::ValueRequests;
 pub(crate) use self::requests::{Reply, Search};
@@ -89,8 +91,10 @@ pub(crate) struct OwnView {
     pub(crate) votes_since: Option<(Round, Time)>,
     /// When the first request for a value ended, with a value or without.
     pub(crate) answered_at: Option<Time>,
-    /// Whether a request is running.
+    /// Whether a request is running, or an inquiry is open.
     pub(crate) fetching: bool,
+    /// The requests to several beacon nodes.
+    pub(crate) inquiry: Inquiry,
     /// When to repeat the request.
     pub(crate) ask_at: Option<Time>,
     /// The pause before the next repetition.
@@ -241,8 +245,8 @@ impl Agreement {
         self.decided = Some(hash);
         self.values.keep_only(hash);
         self.requests.keep_only(hash);
-        self.own =
-            OwnView { fetching: self.own.fetching, answered_at: self.own.answered_at, ..OwnView::default() };
+        let fetching = self.own.fetching && self.own.inquiry.since.is_none();
+        self.own = OwnView { fetching, answered_at: self.own.answered_at, ..OwnView::default() };
     }
 
     /// The content of the decided value, once it has arrived.
@@ -294,6 +298,7 @@ impl Agreement {
             self.instance.deadline(),
             self.own.ask_at,
             self.own.compare_at,
+            self.own.inquiry.check_at,
             self.follow_at,
             self.patience.check_at,
             self.relax_at,

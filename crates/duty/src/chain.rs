@@ -3,18 +3,27 @@
 //! The code that talks to beacon nodes only requests and reports. It uses the functions here to choose between the responses of several
 //! beacon nodes and to find out what else to request, and the simulator does the same.
 
+mod best_block;
 mod block_check;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use eth::{AttestationData, PayloadAttestationData, Proposal, Root, Slot};
+use eth::{Attestation, PayloadAttestationData, Proposal, Root, Slot, SyncCommitteeContribution};
 use qbft::Time;
 
 use crate::window::Window;
 use crate::{BeaconNodeId, Content, Head};
 
+pub(crate) use self::best_block::{Candidate, best_block};
 pub use self::block_check::{BlockCheck, BlockHeader, HeaderQuery};
+
+/// How long one of several beacon nodes may take for its attestation data. It keeps its vote meanwhile, so that a quick one cannot outvote
+/// a slow one, and a chain without finality can make a beacon node take many seconds.
+pub const VOTE_PATIENCE_MS: i64 = 30_000;
+
+/// How long after the first block, aggregate or contribution the responses of other beacon nodes are waited for.
+pub const GRACE_MS: i64 = 100;
 
 /// The pause before the engine requests the data of a payload attestation again.
 pub(crate) const PAYLOAD_POLL_MS: i64 = 250;
@@ -65,10 +74,14 @@ fn is_verified_head(head: &Head, block: Root) -> bool {
     head.root == block && !head.is_optimistic
 }
 
-/// Whether to use this attestation data at once. If the slot's block has been announced, data with another head comes from a beacon
-/// node that is a moment behind, and counts only if no other beacon node has better.
-pub fn prefers_attestation_data(data: &AttestationData, announced: Option<&Head>) -> bool {
-    announced.is_none_or(|head| head.slot != data.slot || head.root == data.beacon_block_root)
+/// What an aggregate is worth beside that of another beacon node: the votes in it.
+pub fn aggregate_worth(aggregate: &Attestation) -> usize {
+    aggregate.aggregation_bits().iter().filter(|bit| **bit).count()
+}
+
+/// What a contribution is worth beside that of another beacon node: the messages in it.
+pub fn contribution_worth(contribution: &SyncCommitteeContribution) -> usize {
+    contribution.participants().len()
 }
 
 /// Whether to use this header at once. One beacon node that has verified a block outweighs others that have not done so yet.
@@ -153,25 +166,5 @@ mod tests {
         assert_eq!([1, 2, 3].map(|byte| heads.verdict(Root([byte; 32]))), [Some(false), Some(true), None]);
         heads.set(BeaconNodeId(1), head(1, false));
         assert_eq!(heads.verdict(Root([1; 32])), Some(true));
-    }
-
-    #[test]
-    fn only_the_announced_block_of_the_same_slot_makes_other_attestation_data_second_best() {
-        let head = |slot| Head {
-            slot: Slot(slot),
-            root: Root([1; 32]),
-            previous_dependent_root: Root::ZERO,
-            current_dependent_root: Root::ZERO,
-            is_optimistic: false,
-        };
-        let data = |byte| AttestationData {
-            slot: Slot(9),
-            beacon_block_root: Root([byte; 32]),
-            ..Default::default()
-        };
-        assert!(prefers_attestation_data(&data(1), Some(&head(9))));
-        assert!(!prefers_attestation_data(&data(2), Some(&head(9))));
-        assert!(prefers_attestation_data(&data(2), Some(&head(8))), "the slot's block may have come since");
-        assert!(prefers_attestation_data(&data(2), None));
     }
 }

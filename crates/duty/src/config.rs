@@ -8,6 +8,7 @@ use eth::{Address, Epoch, Spec};
 use qbft::PeerIndex;
 
 use crate::ConsensusRules;
+use crate::beacon_nodes::BeaconRules;
 
 /// What an engine has to know from the start.
 #[derive(Clone, Debug)]
@@ -22,6 +23,8 @@ pub struct Config {
     pub threshold: usize,
     /// How the cluster agrees.
     pub rules: ConsensusRules,
+    /// This node's beacon nodes.
+    pub beacon_nodes: BeaconRules,
     /// The cluster's validators.
     pub validators: BTreeMap<GroupKey, ValidatorConfig>,
     /// Whether the cluster takes blocks of builders, and so registers with them.

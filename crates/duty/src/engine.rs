@@ -2,12 +2,14 @@
 
 mod aggregate;
 mod agree;
+mod beacon_nodes;
 mod chain;
 mod delays;
 mod doppelganger;
 mod follow;
 mod gather;
 mod hasten;
+mod inquire;
 mod payloads;
 mod proofs;
 mod publish;
@@ -126,6 +128,7 @@ pub struct Engine {
     first_connected: Option<Time>,
     schedule: Schedule,
     heads: Heads,
+    beacon: beacon_nodes::BeaconWatch,
     clocks: Clocks,
     doppelganger: Option<DoppelgangerCheck>,
     duties: Duties,
@@ -191,6 +194,7 @@ impl Engine {
         Engine {
             rollback: rollback::begin(&config, &window, now),
             doppelganger: DoppelgangerCheck::begin(config.doppelganger_epochs, now, &window),
+            beacon: beacon_nodes::BeaconWatch::new(&config, &window),
             presence: Presence::new(config.peers),
             announced: statuses::Announced::default(),
             window,
@@ -239,12 +243,14 @@ impl Engine {
             Input::Resolved(duties) => self.resolved(duties, out),
             // The epoch's duties are requested again in the next slot.
             Input::ResolveFailed(_) => {}
-            Input::Head { source, head } => self.head(source, head, out),
-            Input::HeadSlot { slot, .. } => self.clocks.set_head(slot),
+            Input::Head { source, head } => self.head_announced(source, head, out),
+            Input::SyncStatus { source, status } => self.sync_status(source, status),
+            Input::Clients { source, clients } => self.beacon.local.note_clients(source, clients),
+            Input::Surveyed { source, slot, data } => self.surveyed(source, slot, data, out),
             Input::Fetched { duty, value, info } => self.fetched(duty, value, info, out),
             Input::Liveness { epoch, live } => self.liveness(epoch, live, out),
             Input::Priorities { slot, value } => self.priorities_exchanged(slot, value, out),
-            Input::FetchFailed { duty } => self.fetch_failed(duty, out),
+            Input::FetchFailed { duty, source } => self.fetch_ended(duty, source, None, out),
             Input::BlockChecked { duty, block, status, position, .. } => {
                 self.block_checked(duty, block, (status, position), out)
             }
@@ -264,6 +270,7 @@ impl Engine {
                 self.connected.remove(&peer);
                 self.rollback.trust.lost(peer);
                 self.clocks.forget(peer);
+                self.beacon.cluster.disconnect(peer);
                 self.presence.disconnect(peer, self.now);
                 self.presence_changed(out);
             }
@@ -292,7 +299,9 @@ impl Engine {
         let earliest =
             self.schedule.next_event(&self.window, now).min(self.rollback.deadline(now, &self.window));
         let earliest = earliest.min(self.duties.deadline(&self.window));
-        [self.selections.deadline(), self.announced.next_at].into_iter().flatten().fold(earliest, Time::min)
+        let others =
+            [self.selections.deadline(), self.announced.next_at, self.beacon.deadline(now, &self.window)];
+        others.into_iter().flatten().fold(earliest, Time::min)
     }
 
     /// The open duties. If the caller finds one on the chain, because peers have published it, it steps with [`Input::Published`].
@@ -349,6 +358,7 @@ impl Engine {
             self.fire_timers(out);
             self.expire_requests(out);
         }
+        self.watch_beacon_nodes(out);
         self.expire_selections(out);
         let slot = self.window.slot_at(now);
         if slot != self.swept {

@@ -16,6 +16,7 @@ use eth::{
 use qbft::{Hash, PeerIndex};
 use slashing::{Behind, Permit, Refusal};
 
+use crate::beacon_nodes::{Clients, SyncStatus};
 use crate::{
     ClockSample, ConsensusMessage, Duty, DutyKind, PartialSet, PeerMessage, Seat, ValidatorConfig, Value,
     WatermarkQuery, WatermarkQueryId, WatermarkReply,
@@ -40,12 +41,29 @@ pub enum Input {
         /// The head.
         head: Head,
     },
-    /// A beacon node has reported the slot of its head in its sync status.
-    HeadSlot {
+    /// A beacon node was asked for its sync status. The caller asks each one in every slot, and a spare only while
+    /// [`Ranking::needs_spares`](crate::beacon_nodes::Ranking::needs_spares).
+    SyncStatus {
         /// The beacon node.
         source: BeaconNodeId,
-        /// The slot.
+        /// Its status, or `None` if the request has failed.
+        status: Option<SyncStatus>,
+    },
+    /// A beacon node has named its clients, or the operator has named them for it.
+    Clients {
+        /// The beacon node.
+        source: BeaconNodeId,
+        /// The clients. One that is not named stays as it was.
+        clients: Clients,
+    },
+    /// The response to [`crate::Output::Survey`].
+    Surveyed {
+        /// The beacon node.
+        source: BeaconNodeId,
+        /// The slot that was asked for.
         slot: Slot,
+        /// Its attestation data, or `None` if the request has failed.
+        data: Option<AttestationData>,
     },
     /// The response to [`crate::Output::Fetch`]: the value that this node would propose.
     Fetched {
@@ -60,6 +78,8 @@ pub enum Input {
     FetchFailed {
         /// The duty it was fetched for.
         duty: Duty,
+        /// The beacon node that the request has named, if any.
+        source: Option<BeaconNodeId>,
     },
     /// The response to [`crate::Output::CheckBlock`], for a block that a value builds on or attests to.
     BlockChecked {
@@ -214,7 +234,8 @@ pub enum Input {
     },
 }
 
-/// One of this node's beacon nodes, by its position among the configured ones. The fallbacks come last.
+/// One of this node's beacon nodes, by its position among the configured ones. The fallbacks come after the main ones, and the
+/// spares last.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BeaconNodeId(pub u8);
 
@@ -225,8 +246,10 @@ pub struct FetchInfo {
     pub source: BeaconNodeId,
     /// What the payload of a block pays, in Gwei, if the beacon node reports it.
     pub payload_gwei: Option<u64>,
-    /// Whether the header of the block that [`crate::chain::block_to_verify`] names is optimistic. False if it names none, or if no
-    /// beacon node knows that block.
+    /// What the chain pays the proposer of a block, in Gwei, if the beacon node reports it.
+    pub consensus_gwei: Option<u64>,
+    /// Whether the header of the block that [`crate::chain::block_to_verify`] names is optimistic, at the beacon node that the request
+    /// has named or else at all that know the block. False if it names none, or if the block is not known.
     pub is_optimistic: bool,
     /// The block with its payload and blobs, if [`crate::chain::block_to_propose`] has blinded it for the value.
     pub whole_block: Option<Arc<Proposal>>,

@@ -32,12 +32,14 @@
 //! routes each input to its handler in `engine/`. The documentation of [`Engine`] has the contract with its caller.
 //!
 //! `agreement.rs` holds one duty's consensus instance, with the cluster's rules in `agreement/rules.rs` and the proposed values in
-//! `agreement/values.rs`. `judge.rs` decides which values are accepted, and `chain.rs` which responses of beacon nodes count.
+//! `agreement/values.rs`. `judge.rs` decides which values are accepted, `chain.rs` which responses of a beacon node count, and
+//! `beacon_nodes.rs` what several of them confirm.
 //! The fast protocol's messages are in `peer_message.rs`, what they say of the peers in `presence.rs`, and its rules for rounds in
 //! `engine/hasten.rs`. `rollback.rs` decides whether the ledger may be trusted, `clocks.rs` whether the time may be trusted, and
 //! `doppelganger.rs` whether another client still attests with the validators' keys.
 
 mod agreement;
+pub mod beacon_nodes;
 pub mod chain;
 mod clocks;
 mod config;

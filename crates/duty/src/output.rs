@@ -15,11 +15,12 @@ use eth::{
 use qbft::{Draft, Hash, PeerIndex, Round};
 use slashing::{Refusal, Request, Watermark};
 
+use crate::beacon_nodes::{Condition, Exposure, Overview, Ranking, Side};
 use crate::priority::CommonPriorities;
 use crate::{
-    Answer, ClusterProtocol, DoppelgangerEnd, DuplicateStatus, Duty, Head, InstanceId, JobId, PartialSet,
-    PeerMemory, PeerMessage, Reason, RequestId, Seat, TrustReason, Value, WatermarkQuery, WatermarkQueryId,
-    WatermarkReply,
+    Answer, BeaconNodeId, ClusterProtocol, DoppelgangerEnd, DuplicateStatus, Duty, Head, InstanceId, JobId,
+    PartialSet, PeerMemory, PeerMessage, Reason, RequestId, Seat, TrustReason, Value, WatermarkQuery,
+    WatermarkQueryId, WatermarkReply,
 };
 
 /// What comes out of [`crate::Engine::step`].
@@ -33,8 +34,28 @@ pub enum Output {
         duty: Duty,
         /// The parameters of the request.
         what: Fetch,
-        /// The latest head that was announced, for the functions of [`crate::chain`].
+        /// The latest head that was announced, by `source` if that is set, for the functions of [`crate::chain`].
         head: Option<Head>,
+        /// The only beacon node to ask. Its attestation data is waited for as long as [`crate::chain::VOTE_PATIENCE_MS`]. With `None` the
+        /// beacon nodes are asked by their ranks.
+        source: Option<BeaconNodeId>,
+    },
+    /// Request the slot's attestation data from one beacon node, to learn its checkpoints; respond with `Surveyed`. With several beacon
+    /// nodes the response is waited for as long as [`crate::chain::VOTE_PATIENCE_MS`].
+    Survey {
+        /// The beacon node.
+        source: BeaconNodeId,
+        /// The slot.
+        slot: Slot,
+    },
+    /// Ask the beacon nodes in this order from now on. There is no such output with a single beacon node.
+    RankBeaconNodes(Ranking),
+    /// This announcement is the node's head from now on. Validator clients get it, and no head that is not followed.
+    FollowHead {
+        /// The beacon node that has announced it.
+        source: BeaconNodeId,
+        /// The head.
+        head: Head,
     },
     /// Request from the beacon node which of the cluster's validators have attested in the epoch; respond with `Liveness`.
     CheckLiveness(Epoch),
@@ -312,6 +333,19 @@ pub enum Notice {
     },
     /// The cluster's protocol is known for the first time, or has changed.
     Protocol(ClusterProtocol),
+    /// The beacon nodes were reviewed, which happens once a slot. The notices of what has changed follow.
+    BeaconNodes(Arc<Overview>),
+    /// The condition of one of this node's beacon nodes has changed.
+    BeaconNode {
+        /// The beacon node.
+        source: BeaconNodeId,
+        /// Its new condition.
+        condition: Condition,
+    },
+    /// The cluster's beacon nodes have split on their checkpoints, or a node has changed sides. Without sides, the split is over.
+    Split(Vec<Side>),
+    /// What a bug in one client can do to the cluster has changed.
+    Exposure(Exposure),
     /// The cluster agreed.
     Decided {
         /// The duty.

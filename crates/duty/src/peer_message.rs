@@ -6,6 +6,7 @@ use std::sync::Arc;
 use eth::{Proposal, Root, Slot};
 use qbft::{Hash, PeerIndex, Round, Time};
 
+use crate::beacon_nodes::BeaconReport;
 use crate::{Duty, DutyKind, Value};
 
 /// A message between two nodes that is neither a consensus vote nor a partial signature.
@@ -13,6 +14,8 @@ use crate::{Duty, DutyKind, Value};
 pub enum PeerMessage {
     /// The sender's state. A node sends it every second and when it changes.
     Status(PeerStatus),
+    /// The sender's beacon nodes. A node sends this once a slot, to a peer that connects, and when their checkpoints change.
+    BeaconNodes(BeaconReport),
     /// The sender would rather be in this round. It goes on voting in its current round.
     Skip {
         /// The instance.
@@ -46,10 +49,10 @@ pub enum PeerMessage {
 }
 
 impl PeerMessage {
-    /// The duty at whose end the message becomes useless. A status has none; the next one replaces it.
+    /// The duty at whose end the message becomes useless. A status or a report has none; the next one replaces it.
     pub fn duty(&self) -> Option<Duty> {
         match self {
-            PeerMessage::Status(_) => None,
+            PeerMessage::Status(_) | PeerMessage::BeaconNodes(_) => None,
             PeerMessage::Skip { duty, .. }
             | PeerMessage::ValueRequest { duty, .. }
             | PeerMessage::Value { duty, .. } => Some(*duty),

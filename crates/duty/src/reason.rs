@@ -51,6 +51,10 @@ pub enum Reason {
     WrongEpoch,
     /// Source or target differ from those of the local beacon node.
     CheckpointsDiffer,
+    /// The beacon nodes have given attestation data, but have confirmed no source and target.
+    CheckpointsUnconfirmed,
+    /// The threshold is above the quorum, and the decided source is not that of this node's beacon nodes.
+    SourceContradicted,
     /// The duties of the slot are not known yet.
     DutiesUnknown,
     /// The local beacon node has not responded yet.
@@ -170,7 +174,7 @@ impl Step {
 
 impl Reason {
     /// Every reason, in the order of the operator's handbook.
-    pub const ALL: [Reason; 60] = [
+    pub const ALL: [Reason; 62] = [
         Reason::NotOurDuty,
         Reason::TooEarly,
         Reason::Expired,
@@ -192,6 +196,8 @@ impl Reason {
         Reason::WrongSlot,
         Reason::WrongEpoch,
         Reason::CheckpointsDiffer,
+        Reason::CheckpointsUnconfirmed,
+        Reason::SourceContradicted,
         Reason::DutiesUnknown,
         Reason::OwnViewMissing,
         Reason::WrongProposer,
@@ -248,6 +254,7 @@ impl Reason {
             | Reason::TooManyRequests => Step::Schedule,
             Reason::SelectionsMissing | Reason::NotAnAggregator | Reason::SelectionIncomplete => Step::Select,
             Reason::BeaconNodeSilent
+            | Reason::CheckpointsUnconfirmed
             | Reason::NoBlock
             | Reason::RandaoIncomplete
             | Reason::AttestationUndecided
@@ -261,6 +268,7 @@ impl Reason {
             | Reason::WrongSlot
             | Reason::WrongEpoch
             | Reason::CheckpointsDiffer
+            | Reason::SourceContradicted
             | Reason::OwnViewMissing
             | Reason::WrongProposer
             | Reason::ParentUnknown

@@ -52,6 +52,14 @@ pub enum Content {
 }
 
 impl Content {
+    /// The attestation data, which is the same for all validators of a valid value.
+    pub(crate) fn attestation_data(&self) -> Option<&AttestationData> {
+        match self {
+            Content::Attester(set) => set.values().next().map(|datum| &datum.data),
+            _ => None,
+        }
+    }
+
     /// How many validators it is for.
     pub fn validators(&self) -> usize {
         match self {

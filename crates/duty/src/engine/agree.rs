@@ -316,12 +316,17 @@ impl Engine {
         self.want_value(duty, value);
     }
 
+    /// The checks of a value that need no beacon node.
+    pub(super) fn check_by_itself(&self, duty: Duty, content: &Content) -> Result<(), Reason> {
+        let Config { takes_builders, validators, .. } = &self.config;
+        judge::decision(content, duty, self.window.spec(), *takes_builders, validators)
+    }
+
     /// Checks the decided value for the last time, requests its permit, and continues the duties that build on it.
     fn act_on_decision(&mut self, duty: Duty, round: Round, leader: PeerIndex, out: &mut Vec<Output>) {
         self.duties.state(duty).phase = Phase::Decided(PermitStatus::NotAsked);
         let Some(content) = self.decision(duty) else { return };
-        let Config { takes_builders, validators, .. } = &self.config;
-        match judge::decision(content, duty, self.window.spec(), *takes_builders, validators) {
+        match self.check_by_itself(duty, content) {
             Ok(()) if duty.kind.is_slashable() => self.ask_permit(duty, out),
             Ok(()) => self.answer_held(duty, out),
             Err(reason) => {
@@ -352,6 +357,10 @@ impl Engine {
     /// Requests the ledger's permit for the decision. No signature over the decision leaves before the permit is on disk. Validators of
     /// other clusters are left out.
     pub(super) fn ask_permit(&mut self, duty: Duty, out: &mut Vec<Output>) {
+        if let Some(reason) = self.doubt_of_source(duty, out) {
+            self.duties.state(duty).phase = Phase::Decided(PermitStatus::Withheld(reason));
+            return;
+        }
         let Some(content) = self.decision(duty) else { return };
         let mut request = permit::request(duty, content, self.window.spec());
         request.items.retain(|item| self.config.validators.contains_key(&item.key));

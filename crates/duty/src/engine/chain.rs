@@ -36,8 +36,7 @@ impl Engine {
         self.answer_what_is_not_ours(out);
     }
 
-    pub(super) fn head(&mut self, source: BeaconNodeId, head: Head, out: &mut Vec<Output>) {
-        self.heads.set(source, head);
+    pub(super) fn follow_head(&mut self, head: Head, out: &mut Vec<Output>) {
         self.clocks.set_head(head.slot);
         self.schedule.set_head(&self.window, head);
         // With a new head, the beacon node may now know a missing block or return other data.
@@ -94,7 +93,7 @@ impl Engine {
 
     fn fetch_request(&self, duty: Duty) -> Option<Output> {
         let what = steps(duty.kind).fetch(self.view(), duty.slot)?;
-        Some(Output::Fetch { duty, what, head: self.schedule.head().copied() })
+        Some(Output::Fetch { duty, what, head: self.schedule.head().copied(), source: None })
     }
 
     /// Begins the exchange of priorities in the last slot of an epoch.
@@ -148,28 +147,76 @@ impl Engine {
             // The local beacon node probably returns the decided value, which saves a peer from sending it.
             Some(_) => duty.kind.is_leaderless_at_first() && agreement.decision().is_none(),
         };
-        if agreement.started.is_some() && is_of_use && !agreement.own.fetching {
-            agreement.own.fetching = true;
-            agreement.own.ask_at = None;
-            self.duties.state(duty).poll_at = None;
-            out.push(request);
+        if agreement.started.is_none() || !is_of_use || agreement.own.fetching {
+            return;
         }
+        let (now, is_decided) = (self.now, agreement.decided.is_some());
+        agreement.own.fetching = true;
+        agreement.own.ask_at = None;
+        self.duties.state(duty).poll_at = None;
+        if self.is_inquired(duty) && !is_decided {
+            self.agreement(duty).own.inquiry.open(now);
+            return self.inquire(duty, out);
+        }
+        if let Some(only) = self.only_beacon_node().filter(|_| duty.kind == DutyKind::Attester) {
+            self.beacon.local.note_request(only, duty.slot, now);
+        }
+        out.push(request);
+    }
+
+    fn only_beacon_node(&self) -> Option<BeaconNodeId> {
+        (self.beacon.local.len() == 1).then_some(BeaconNodeId(0))
     }
 
     pub(super) fn fetched(&mut self, duty: Duty, value: Value, info: FetchInfo, out: &mut Vec<Output>) {
+        let source = Some(info.source);
         // As leader this node would spread a value that rests on a block which no execution client has verified.
         if let Some(block) =
             value.content.basis().filter(|block| info.is_optimistic && !self.heads.is_verified(*block))
         {
-            out.push(Output::Notice(Notice::OwnValueOptimistic { duty, block }));
-            return self.fetch_failed(duty, out);
+            let is_alone = self.beacon.local.len() <= 1;
+            out.extend(is_alone.then_some(Output::Notice(Notice::OwnValueOptimistic { duty, block })));
+            return self.fetch_ended(duty, source, None, out);
         }
         if let Content::PayloadAttestation(all) = &value.content
             && !all.values().all(|data| chain::is_final(data, duty.slot, self.now, &self.window))
         {
             return self.poll_again(duty);
         }
-        self.take_own_value(duty, value, info, out);
+        self.fetch_ended(duty, source, Some((value, info)), out);
+    }
+
+    /// Passes the end of a request on to the inquiry that has made it, or else takes it as this node's value or its lack of one.
+    pub(super) fn fetch_ended(
+        &mut self,
+        duty: Duty,
+        source: Option<BeaconNodeId>,
+        answer: Option<(Value, FetchInfo)>,
+        out: &mut Vec<Output>,
+    ) {
+        let source = source.or(self.only_beacon_node());
+        if let Some(source) = source.filter(|_| duty.kind == DutyKind::Attester) {
+            // A beacon node that has not verified the block confirms nothing, also if another one has.
+            let verified = answer.as_ref().filter(|(_, info)| !info.is_optimistic);
+            let data = verified.and_then(|(value, _)| value.content.attestation_data()).copied();
+            self.beacon.local.note_vote(source, duty.slot, data, self.now);
+        }
+        let is_inquired = self.is_inquired(duty);
+        match (self.duties.agreement_mut(&duty), answer) {
+            (Some(agreement), answer) if is_inquired && agreement.decided.is_none() => {
+                let own = &mut agreement.own;
+                let is_needed = own.inquiry.since.is_some() || own.value.is_none();
+                if let Some(source) = source {
+                    own.inquiry.end(source, answer.filter(|_| is_needed), self.now);
+                }
+                self.inquire(duty, out);
+            }
+            (_, Some((value, info))) => self.take_own_value(duty, value, info, out),
+            (_, None) => self.no_value(duty, out),
+        }
+        if duty.kind == DutyKind::Attester {
+            self.votes_changed(out);
+        }
     }
 
     /// Plans the next request for the data of a payload attestation.
@@ -196,7 +243,13 @@ impl Engine {
     }
 
     /// Makes the value the one that this node proposes, unless it would refuse that value from a peer.
-    fn take_own_value(&mut self, duty: Duty, value: Value, info: FetchInfo, out: &mut Vec<Output>) {
+    pub(super) fn take_own_value(
+        &mut self,
+        duty: Duty,
+        value: Value,
+        info: FetchInfo,
+        out: &mut Vec<Output>,
+    ) {
         self.note_time(duty, |times| &mut times.fetched);
         if self.awaits_block(duty) {
             self.start_agreement(duty, out);
@@ -208,7 +261,7 @@ impl Engine {
             return self.supply_decided_value(duty, value, out);
         }
         match &value.content {
-            Content::Attester(set) => agreement.own.attestation = set.values().next().map(|datum| datum.data),
+            Content::Attester(_) => agreement.own.attestation = value.content.attestation_data().copied(),
             Content::Proposer { proposal, .. } => {
                 // A beacon node builds on nothing that it has not verified.
                 let parent = BlockStatus::Known { is_of_slot: false };
@@ -252,7 +305,7 @@ impl Engine {
         out.push(Output::Notice(Notice::ValueRefused { duty, round, leader, reason, refusal: None }));
     }
 
-    pub(super) fn fetch_failed(&mut self, duty: Duty, out: &mut Vec<Output>) {
+    pub(super) fn no_value(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if duty.kind == DutyKind::PayloadAttestation
             && chain::may_block_still_come(duty.slot, self.now, &self.window)
         {
@@ -303,6 +356,9 @@ impl Engine {
             let is_past = |timer: &mut Option<qbft::Time>| timer.take_if(|at| *at <= now).is_some();
             if is_past(&mut agreement.own.compare_at) | is_past(&mut agreement.relax_at) {
                 self.judge(duty, out);
+            }
+            if is_past(&mut self.agreement(duty).own.inquiry.check_at) {
+                self.inquire(duty, out);
             }
             self.ask_again_if_due(duty, out);
         }

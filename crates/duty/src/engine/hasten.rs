@@ -93,17 +93,17 @@ impl Engine {
         let own = self.agreement(duty).own.value.as_ref().map_or(0, |value| value.bytes.len());
         let sent = i64::try_from(own * (self.config.peers - 1)).unwrap_or(i64::MAX);
         let first_ns = self.presence.patience_ns(now).saturating_add(sent.saturating_mul(BYTE_NS));
-        let budget_ms = match duty.kind {
-            DutyKind::Proposer if self.config.takes_builders => BUILD_BUDGET_WITH_BUILDERS_MS,
-            DutyKind::Proposer => BUILD_BUDGET_MS,
-            _ => 0,
-        };
+        let budget_ms = if duty.kind == DutyKind::Proposer { self.build_budget_ms() } else { 0 };
         let agreement = self.agreement(duty);
         let unchanged_since =
             agreement.patience.unchanged_since(agreement.round, agreement.instance.proposal(), now);
         let begins = unchanged_since.max(due).max(agreement.own.answered_at?);
         let ends = Time(begins.0.saturating_add(agreement.patience.length_ns(first_ns, faults)));
         Some(ends.max(due.plus_ms(budget_ms)))
+    }
+
+    pub(super) fn build_budget_ms(&self) -> i64 {
+        if self.config.takes_builders { BUILD_BUDGET_WITH_BUILDERS_MS } else { BUILD_BUDGET_MS }
     }
 
     /// The next round that has another leader who is present.

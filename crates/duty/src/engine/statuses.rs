@@ -38,6 +38,7 @@ impl Engine {
                     self.presence_changed(out);
                 }
             }
+            PeerMessage::BeaconNodes(report) => self.beacon_report_arrived(from, report, out),
             PeerMessage::Skip { duty, round } if duty.kind.has_consensus() => {
                 self.join(duty, out);
                 self.drive(duty, qbft::Input::Skip { from, round }, out);
@@ -63,6 +64,7 @@ impl Engine {
             self.presence.connect(peer, self.now);
             self.announced.next_at.get_or_insert(self.now.plus_ms(STATUS_INTERVAL_MS));
             out.push(self.status_for(peer));
+            self.send_latest_beacon_report(peer, out);
         }
     }
 

@@ -80,10 +80,7 @@ impl Steps for Attester {
 
 /// What the cluster decided to attest to in the slot.
 pub(crate) fn decided_attestation<'a>(view: View<'a>, slot: Slot) -> Option<&'a AttestationData> {
-    match view.duties.agreement(&Duty::new(slot, DutyKind::Attester))?.decision()? {
-        Content::Attester(set) => set.values().next().map(|datum| &datum.data),
-        _ => None,
-    }
+    view.duties.agreement(&Duty::new(slot, DutyKind::Attester))?.decision()?.attestation_data()
 }
 
 /// The key of the validator if it attests in the slot.

@@ -92,6 +92,17 @@ impl Reason {
             Reason::WrongEpoch => {
                 ("wrong_epoch", "Source or target epoch of the leader's value are not the slot's.")
             }
+            Reason::CheckpointsUnconfirmed => (
+                "checkpoints_unconfirmed",
+                "This node's beacon nodes have not confirmed a source and target: one that has a vote is slow, too few \
+                 agree for --beacon-node-quorum, or no second client agrees for --two-client-rule. `phalanx status` \
+                 shows each beacon node.",
+            ),
+            Reason::SourceContradicted => (
+                "source_contradicted",
+                "The cluster decided on a source that this node's beacon nodes contradict, and with a threshold above \
+                 the quorum the node does not sign it. `phalanx status` shows who is on which side.",
+            ),
             Reason::CheckpointsDiffer => (
                 "checkpoints_differ",
                 "Source or target of the leader's value are not what this node's beacon node says. If it happens \

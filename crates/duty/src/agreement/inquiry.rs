@@ -1,0 +1,80 @@
+//! The requests to several beacon nodes for one duty's value, and their responses until one is chosen.
+
+use std::collections::BTreeMap;
+
+use eth::Root;
+use qbft::Time;
+
+use crate::{BeaconNodeId, FetchInfo, Value};
+
+/// The requests for one duty.
+#[derive(Debug, Default)]
+pub(crate) struct Inquiry {
+    /// Since when a value is being looked for. `None` once one was chosen, or none could be had.
+    pub(crate) since: Option<Time>,
+    /// When to look again, although no response has come.
+    pub(crate) check_at: Option<Time>,
+    requests: BTreeMap<BeaconNodeId, Request>,
+}
+
+/// The latest request to one beacon node.
+#[derive(Debug)]
+pub(crate) struct Request {
+    pub(crate) at: Time,
+    /// The head that the beacon node had announced by then.
+    pub(crate) head: Option<Root>,
+    /// How many requests it has had in this inquiry.
+    pub(crate) tries: u8,
+    /// `None` while the request is running.
+    pub(crate) ended_at: Option<Time>,
+    pub(crate) answer: Option<(Value, FetchInfo)>,
+}
+
+impl Inquiry {
+    /// Begins anew. Requests that are still running are not repeated, and their responses count.
+    pub(crate) fn open(&mut self, now: Time) {
+        self.since = Some(now);
+        self.forget_answers();
+    }
+
+    pub(crate) fn close(&mut self) {
+        (self.since, self.check_at) = (None, None);
+    }
+
+    fn forget_answers(&mut self) {
+        self.requests.retain(|_, request| request.ended_at.is_none());
+    }
+
+    pub(crate) fn ask(&mut self, source: BeaconNodeId, head: Option<Root>, now: Time) {
+        let tries = self.request(source).map_or(0, |request| request.tries).saturating_add(1);
+        self.requests.insert(source, Request { at: now, head, tries, ended_at: None, answer: None });
+    }
+
+    pub(crate) fn request(&self, source: BeaconNodeId) -> Option<&Request> {
+        self.requests.get(&source)
+    }
+
+    /// The running requests, each with the time at which it was made.
+    pub(crate) fn running(&self) -> impl Iterator<Item = (BeaconNodeId, Time)> {
+        let running = self.requests.iter().filter(|(_, request)| request.ended_at.is_none());
+        running.map(|(source, request)| (*source, request.at))
+    }
+
+    pub(crate) fn end(&mut self, source: BeaconNodeId, answer: Option<(Value, FetchInfo)>, now: Time) {
+        if let Some(request) = self.requests.get_mut(&source) {
+            (request.ended_at, request.answer) = (Some(now), answer);
+        }
+    }
+
+    pub(crate) fn answer(&self, source: BeaconNodeId) -> Option<&(Value, FetchInfo)> {
+        self.request(source)?.answer.as_ref()
+    }
+
+    /// Ends the inquiry with the response of this beacon node.
+    pub(crate) fn choose(&mut self, source: BeaconNodeId) -> Option<(Value, FetchInfo)> {
+        let answer = self.requests.get_mut(&source)?.answer.take();
+        self.close();
+        self.forget_answers();
+        answer
+    }
+}

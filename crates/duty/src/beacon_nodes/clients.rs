@@ -1,0 +1,113 @@
+//! The programs behind a beacon node's address: its consensus client and its execution client.
+
+use std::fmt;
+
+/// Which of a beacon node's two programs is meant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Layer {
+    /// The beacon node itself.
+    Consensus,
+    /// The program that verifies its payloads.
+    Execution,
+}
+
+/// A client, by the two capital letters that the Engine API gives it. No other text of a beacon node or a peer is kept.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ClientCode([u8; 2]);
+
+/// The known clients. One that has two names is listed twice, first with the name that is shown.
+const KNOWN: [(Layer, [u8; 2], &str); 15] = [
+    (Layer::Consensus, *b"LH", "Lighthouse"),
+    (Layer::Consensus, *b"TK", "Teku"),
+    (Layer::Consensus, *b"NB", "Nimbus"),
+    (Layer::Consensus, *b"LS", "Lodestar"),
+    (Layer::Consensus, *b"PM", "Prysm"),
+    (Layer::Consensus, *b"GR", "Grandine"),
+    (Layer::Consensus, *b"CN", "Caplin"),
+    (Layer::Execution, *b"NM", "Nethermind"),
+    (Layer::Execution, *b"BU", "Besu"),
+    (Layer::Execution, *b"RH", "Reth"),
+    (Layer::Execution, *b"GE", "Geth"),
+    (Layer::Execution, *b"GE", "go-ethereum"),
+    (Layer::Execution, *b"EG", "Erigon"),
+    (Layer::Execution, *b"EX", "Ethrex"),
+    (Layer::Execution, *b"NB", "Nimbus"),
+];
+
+impl ClientCode {
+    /// The client with these letters. `XX` stands for an unknown client, and so names none.
+    pub fn new(letters: [u8; 2]) -> Option<ClientCode> {
+        (letters.iter().all(u8::is_ascii_uppercase) && letters != *b"XX").then_some(ClientCode(letters))
+    }
+
+    /// The known client whose name begins this text, as in `teku/v25.12.0`.
+    pub fn named(layer: Layer, text: &str) -> Option<ClientCode> {
+        let name = text.trim().split(['/', ' ']).next()?;
+        let known = KNOWN.iter().find(|known| known.0 == layer && known.2.eq_ignore_ascii_case(name))?;
+        Some(ClientCode(known.1))
+    }
+
+    /// The known clients of the layer.
+    pub fn known(layer: Layer) -> Vec<ClientCode> {
+        let mut all: Vec<_> =
+            KNOWN.iter().filter(|known| known.0 == layer).map(|known| ClientCode(known.1)).collect();
+        all.dedup();
+        all
+    }
+
+    /// Its two letters.
+    pub const fn letters(self) -> [u8; 2] {
+        self.0
+    }
+}
+
+/// The client's name, or its letters if it is not known.
+impl fmt::Display for ClientCode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match KNOWN.iter().find(|known| known.1 == self.0) {
+            Some(known) => f.write_str(known.2),
+            None => write!(f, "{}{}", char::from(self.0[0]), char::from(self.0[1])),
+        }
+    }
+}
+
+impl fmt::Debug for ClientCode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+/// The clients of one beacon node, as far as they are known.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Clients {
+    /// Its consensus client.
+    pub consensus: Option<ClientCode>,
+    /// Its execution client.
+    pub execution: Option<ClientCode>,
+}
+
+impl Clients {
+    /// The client of the layer.
+    pub const fn of(self, layer: Layer) -> Option<ClientCode> {
+        match layer {
+            Layer::Consensus => self.consensus,
+            Layer::Execution => self.execution,
+        }
+    }
+
+    /// These clients, and the other ones where these are not known.
+    pub fn or(self, other: Clients) -> Clients {
+        Clients {
+            consensus: self.consensus.or(other.consensus),
+            execution: self.execution.or(other.execution),
+        }
+    }
+}
+
+/// Whether there are two different consensus clients and two different execution clients among these. An unknown client does not count.
+pub(super) fn are_diverse(all: impl Iterator<Item = Clients> + Clone) -> bool {
+    [Layer::Consensus, Layer::Execution].into_iter().all(|layer| {
+        let mut codes = all.clone().filter_map(|clients| clients.of(layer));
+        codes.next().is_some_and(|first| codes.any(|code| code != first))
+    })
+}

@@ -1,0 +1,135 @@
+//! The beacon nodes of all operators, by the nodes' reports: whether they have split, and whether two clients confirm checkpoints.
+
+use std::collections::VecDeque;
+
+use eth::{Epoch, Slot};
+use qbft::PeerIndex;
+
+use super::clients::are_diverse;
+use super::report::{BeaconReport, Checkpoints};
+use crate::BeaconNodeId;
+
+/// In so many slots in a row checkpoints must differ before that is a split, or be equal before it is over. A late block at the start of
+/// an epoch makes them differ for one slot.
+const SPLIT_SLOTS: u8 = 2;
+
+/// How many checkpoints that two clients have confirmed are remembered. Reports move on while duties of the last epoch are open.
+const REMEMBERED: usize = 4;
+
+/// One side of a split.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Side {
+    /// Its checkpoints.
+    pub checkpoints: Checkpoints,
+    /// The nodes whose beacon nodes confirm them.
+    pub nodes: Vec<PeerIndex>,
+    /// The beacon nodes that have them, each with its node.
+    pub endpoints: Vec<(PeerIndex, BeaconNodeId)>,
+}
+
+/// The latest report of each node, this one included.
+#[derive(Debug)]
+pub(crate) struct ClusterBeaconNodes {
+    reports: Vec<Option<BeaconReport>>,
+    diverse: VecDeque<Checkpoints>,
+    split: Vec<Side>,
+    /// In how many slots in a row the reports have contradicted `split` on whether there is one.
+    doubts: u8,
+}
+
+impl ClusterBeaconNodes {
+    pub(crate) fn new(nodes: usize) -> ClusterBeaconNodes {
+        ClusterBeaconNodes {
+            reports: vec![None; nodes],
+            diverse: VecDeque::new(),
+            split: Vec::new(),
+            doubts: 0,
+        }
+    }
+
+    pub(crate) fn reports(&self) -> &[Option<BeaconReport>] {
+        &self.reports
+    }
+
+    /// Keeps a node's report. True if it has other checkpoints than the last one.
+    pub(crate) fn hear(&mut self, node: PeerIndex, mut report: BeaconReport) -> bool {
+        let Some(kept) = self.reports.get_mut(usize::from(node.0)) else { return false };
+        report.endpoints.truncate(BeaconReport::MOST_ENDPOINTS);
+        let is_news = !kept.as_ref().is_some_and(|kept| kept.has_checkpoints_of(&report));
+        *kept = Some(report);
+        is_news
+    }
+
+    /// Forgets what a disconnected node has seen of the chain. Its clients stay, since a restart does not change the cluster's exposure.
+    pub(crate) fn disconnect(&mut self, node: PeerIndex) {
+        if let Some(Some(report)) = self.reports.get_mut(usize::from(node.0)) {
+            (report.confirmed, report.head_slot) = (None, None);
+            report.endpoints.iter_mut().for_each(|endpoint| endpoint.checkpoints = None);
+        }
+    }
+
+    /// Whether two different consensus clients and two different execution clients have reported these checkpoints.
+    pub(crate) fn is_diverse(&mut self, checkpoints: Checkpoints) -> bool {
+        let endpoints = self.reports.iter().flatten().flat_map(|report| &report.endpoints);
+        let confirming = endpoints.filter(|endpoint| endpoint.checkpoints == Some(checkpoints));
+        if !self.diverse.contains(&checkpoints) && are_diverse(confirming.map(|endpoint| endpoint.clients)) {
+            self.diverse.push_front(checkpoints);
+            self.diverse.truncate(REMEMBERED);
+        }
+        self.diverse.contains(&checkpoints)
+    }
+
+    /// The newest slot that the head of an honest peer has reached for certain.
+    pub(crate) fn peers_head_slot(&self, me: PeerIndex) -> Option<Slot> {
+        let peers = self.reports.iter().enumerate().filter(|(node, _)| *node != usize::from(me.0));
+        let mut slots: Vec<Slot> = peers.filter_map(|(_, report)| report.as_ref()?.head_slot).collect();
+        slots.sort_unstable();
+        slots.into_iter().nth_back(qbft::faults(self.reports.len()))
+    }
+
+    /// The sides of the split, the one with most nodes first. Empty if there is no split.
+    pub(crate) fn split(&self) -> &[Side] {
+        &self.split
+    }
+
+    /// Compares the checkpoints of the epoch, once a slot. True if a split has begun or ended, or a node has changed sides.
+    pub(crate) fn review(&mut self, epoch: Epoch) -> bool {
+        let mut sides = self.sides(epoch);
+        if sides.len() < 2 {
+            sides.clear();
+        }
+        self.doubts = if sides.is_empty() == self.split.is_empty() { 0 } else { self.doubts + 1 };
+        if (1..SPLIT_SLOTS).contains(&self.doubts) {
+            return false;
+        }
+        self.doubts = 0;
+        let before = std::mem::replace(&mut self.split, sides);
+        !before.iter().map(|side| &side.nodes).eq(self.split.iter().map(|side| &side.nodes))
+    }
+
+    fn sides(&self, epoch: Epoch) -> Vec<Side> {
+        let mut sides: Vec<Side> = Vec::new();
+        for (node, report) in (0..=u8::MAX).map(PeerIndex).zip(&self.reports) {
+            let Some(report) = report else { continue };
+            let endpoints = (0..=u8::MAX).map(BeaconNodeId).zip(&report.endpoints);
+            let abreast = endpoints.filter(|(_, endpoint)| !endpoint.is_trailing);
+            let claims = abreast.map(|(id, endpoint)| (Some(id), endpoint.checkpoints));
+            for (endpoint, checkpoints) in claims.chain([(None, report.confirmed)]) {
+                let Some(checkpoints) = checkpoints.filter(|claim| claim.target.epoch == epoch) else {
+                    continue;
+                };
+                let place =
+                    sides.iter().position(|side| side.checkpoints == checkpoints).unwrap_or_else(|| {
+                        sides.push(Side { checkpoints, nodes: Vec::new(), endpoints: Vec::new() });
+                        sides.len() - 1
+                    });
+                match endpoint {
+                    Some(id) => sides[place].endpoints.push((node, id)),
+                    None => sides[place].nodes.push(node),
+                }
+            }
+        }
+        sides.sort_by_key(|side| std::cmp::Reverse(side.nodes.len()));
+        sides
+    }
+}

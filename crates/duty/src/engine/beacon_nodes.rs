@@ -1,0 +1,246 @@
+//! Watches the beacon nodes: takes what they report, requests their checkpoints in each slot, and exchanges reports with the peers.
+
+use std::sync::Arc;
+
+use eth::{AttestationData, Slot};
+use qbft::{PeerIndex, Time};
+
+use super::Engine;
+use crate::beacon_nodes::{
+    BeaconReport, Checkpoints, ClientRisk, ClusterBeaconNodes, Exposure, LocalBeaconNodes, Overview, Ranking,
+    SyncStatus,
+};
+use crate::config::Config;
+use crate::permit::PermitStatus;
+use crate::state::DutyState;
+use crate::window::Window;
+use crate::{BeaconNodeId, Duty, DutyKind, Head, Notice, Output, PeerMessage, Reason, To};
+
+/// The beacon nodes, and what has been done about them.
+#[derive(Debug)]
+pub(super) struct BeaconWatch {
+    pub(super) local: LocalBeaconNodes,
+    pub(super) cluster: ClusterBeaconNodes,
+    /// The first slots in which the checkpoints have not been requested, and the beacon nodes have not been reviewed.
+    next_survey: Slot,
+    next_review: Slot,
+    ranking: Ranking,
+    reported_risks: (Vec<ClientRisk>, bool),
+}
+
+impl BeaconWatch {
+    pub(super) fn new(config: &Config, window: &Window) -> BeaconWatch {
+        BeaconWatch {
+            local: LocalBeaconNodes::new(&config.beacon_nodes, window),
+            cluster: ClusterBeaconNodes::new(config.peers),
+            next_survey: Slot(0),
+            next_review: Slot(0),
+            ranking: Ranking::default(),
+            reported_risks: (Vec::new(), false),
+        }
+    }
+
+    /// Checkpoints are requested when attestations are due, since the slot's block is there by then.
+    fn survey_at(&self, now: Time, window: &Window) -> Time {
+        window.due(Duty::new(self.next_survey.max(window.slot_at(now)), DutyKind::Attester))
+    }
+
+    /// The review comes when the responses and the peers' reports of them have arrived.
+    fn review_at(&self, now: Time, window: &Window) -> Time {
+        let start = window.slot_start(self.next_review.max(window.slot_at(now)));
+        Time(start.0.saturating_add(window.slot_ns() / 4 * 3))
+    }
+
+    pub(super) fn deadline(&self, now: Time, window: &Window) -> Option<Time> {
+        (self.local.len() > 0).then(|| self.survey_at(now, window).min(self.review_at(now, window)))
+    }
+}
+
+impl Engine {
+    pub(super) fn head_announced(&mut self, source: BeaconNodeId, head: Head, out: &mut Vec<Output>) {
+        let is_followed = self.beacon.local.note_head(source, head, self.now);
+        if self.beacon.local.is_believed(source) {
+            self.heads.set(source, head);
+        }
+        self.rank_beacon_nodes(out);
+        if is_followed {
+            out.extend((self.beacon.local.len() > 0).then_some(Output::FollowHead { source, head }));
+            self.follow_head(head, out);
+        } else if self.is_first_ranked(source) {
+            // A head that is too far ahead to be followed may show that this node's clock is wrong.
+            self.clocks.set_head(head.slot);
+        }
+        self.inquire_for_attestations(out);
+    }
+
+    pub(super) fn sync_status(&mut self, source: BeaconNodeId, status: Option<SyncStatus>) {
+        self.beacon.local.note_status(source, status, self.now);
+        if let Some(status) = status.filter(|_| self.is_first_ranked(source)) {
+            self.clocks.set_head(status.head_slot);
+        }
+    }
+
+    fn is_first_ranked(&self, source: BeaconNodeId) -> bool {
+        self.beacon.ranking.preferred.first().is_none_or(|first| *first == source)
+    }
+
+    pub(super) fn surveyed(
+        &mut self,
+        source: BeaconNodeId,
+        slot: Slot,
+        data: Option<AttestationData>,
+        out: &mut Vec<Output>,
+    ) {
+        let data = data.filter(|data| !self.beacon.local.is_unverified_at(source, data.beacon_block_root));
+        self.beacon.local.note_vote(source, slot, data, self.now);
+        self.votes_changed(out);
+    }
+
+    /// Acts on the attestation data of a beacon node, or on its failure to give any.
+    pub(super) fn votes_changed(&mut self, out: &mut Vec<Output>) {
+        if self.beacon.local.len() == 0 {
+            return;
+        }
+        let report = self.beacon.local.report(self.now);
+        if self.beacon.cluster.hear(self.config.me, report.clone()) {
+            self.send_beacon_report(To::All, report, out);
+        }
+        self.inquire_for_attestations(out);
+        let is_in_doubt = |state: &DutyState| {
+            matches!(
+                state.permit(),
+                Some(PermitStatus::Withheld(Reason::CheckpointsUnconfirmed | Reason::SourceContradicted))
+            )
+        };
+        for duty in self.duties.waiting(is_in_doubt) {
+            self.ask_permit(duty, out);
+        }
+    }
+
+    pub(super) fn beacon_report_arrived(
+        &mut self,
+        from: PeerIndex,
+        report: BeaconReport,
+        out: &mut Vec<Output>,
+    ) {
+        if self.beacon.cluster.hear(from, report) && self.config.beacon_nodes.two_clients {
+            self.inquire_for_attestations(out);
+        }
+    }
+
+    /// Gives a peer that has connected the latest report.
+    pub(super) fn send_latest_beacon_report(&self, peer: PeerIndex, out: &mut Vec<Output>) {
+        if let Some(Some(report)) = self.beacon.cluster.reports().get(usize::from(self.config.me.0)) {
+            self.send_beacon_report(To::Peer(peer), report.clone(), out);
+        }
+    }
+
+    fn send_beacon_report(&self, to: To, report: BeaconReport, out: &mut Vec<Output>) {
+        if self.speaks_fast() && !self.connected.is_empty() {
+            out.push(Output::SendMessage { to, message: PeerMessage::BeaconNodes(report) });
+        }
+    }
+
+    /// Continues the inquiries for attestation data, and drops own values whose checkpoints are no longer the confirmed ones.
+    fn inquire_for_attestations(&mut self, out: &mut Vec<Output>) {
+        for duty in self.duties.waiting(DutyState::is_agreeing) {
+            if duty.kind != DutyKind::Attester || !self.is_inquired(duty) {
+                continue;
+            }
+            let now = self.now;
+            let confirmed = self.beacon.local.confirmed(self.window.spec().epoch_of(duty.slot), now);
+            let agreement = self.agreement(duty);
+            let own = agreement.own.attestation.as_ref().map(Checkpoints::from);
+            if own.zip(confirmed).is_some_and(|(own, confirmed)| own != confirmed) {
+                (agreement.own.attestation, agreement.own.value) = (None, None);
+                agreement.ask_again(now);
+            }
+            self.inquire(duty, out);
+        }
+    }
+
+    /// The checkpoints that this node proposes and prepares in the slot's epoch.
+    pub(super) fn confirmed_checkpoints(&mut self, slot: Slot) -> Option<Checkpoints> {
+        let confirmed = self.beacon.local.confirmed(self.window.spec().epoch_of(slot), self.now)?;
+        (!self.config.beacon_nodes.two_clients || self.beacon.cluster.is_diverse(confirmed))
+            .then_some(confirmed)
+    }
+
+    /// Why this node must not sign a decided attestation yet. A threshold above the quorum is a veto only if each signer compares the source
+    /// with its own beacon nodes', since a quorum can decide without it.
+    pub(super) fn doubt_of_source(&mut self, duty: Duty, out: &mut Vec<Output>) -> Option<Reason> {
+        let source = self.decision(duty)?.attestation_data()?.source;
+        let (epoch, local) = (self.window.spec().epoch_of(duty.slot), &self.beacon.local);
+        if self.config.threshold <= qbft::quorum(self.config.peers) || local.has_no_opinion(epoch, self.now) {
+            return None;
+        }
+        match local.confirmed(epoch, self.now) {
+            Some(confirmed) => (confirmed.source != source).then_some(Reason::SourceContradicted),
+            None => {
+                self.survey(duty.slot.min(self.slot_at(self.now)), out);
+                Some(Reason::CheckpointsUnconfirmed)
+            }
+        }
+    }
+
+    fn survey(&mut self, slot: Slot, out: &mut Vec<Output>) {
+        for source in self.beacon.local.unasked(slot, self.now) {
+            self.beacon.local.note_request(source, slot, self.now);
+            out.push(Output::Survey { source, slot });
+        }
+    }
+
+    /// Requests the checkpoints, and reviews the beacon nodes, when these are due.
+    pub(super) fn watch_beacon_nodes(&mut self, out: &mut Vec<Output>) {
+        let (now, slot) = (self.now, self.slot_at(self.now));
+        if self.beacon.deadline(now, &self.window).is_none_or(|at| now < at) {
+            return;
+        }
+        if now >= self.beacon.survey_at(now, &self.window) {
+            self.beacon.next_survey = Slot(slot.0.saturating_add(1));
+            self.survey(slot, out);
+        }
+        if now >= self.beacon.review_at(now, &self.window) {
+            self.beacon.next_review = Slot(slot.0.saturating_add(1));
+            self.review_beacon_nodes(slot, out);
+        }
+    }
+
+    fn review_beacon_nodes(&mut self, slot: Slot, out: &mut Vec<Output>) {
+        let BeaconWatch { local, cluster, reported_risks, .. } = &mut self.beacon;
+        let of_peers = cluster.peers_head_slot(self.config.me);
+        let changes = local.review(of_peers, self.now);
+        let report = local.report(self.now);
+        cluster.hear(self.config.me, report.clone());
+        let is_split_news = cluster.review(self.window.spec().epoch_of(slot));
+        let exposure = Exposure::of(cluster.reports(), self.config.threshold);
+        let risks = (exposure.risks.clone(), exposure.lacks_second_client);
+        let is_exposure_news = risks != std::mem::replace(reported_risks, risks.clone());
+        let overview = Arc::new(Overview {
+            local: local.details(of_peers, self.now),
+            reports: cluster.reports().to_vec(),
+            split: cluster.split().to_vec(),
+            exposure,
+        });
+        let mut notices = vec![Notice::BeaconNodes(Arc::clone(&overview))];
+        notices
+            .extend(changes.into_iter().map(|(source, condition)| Notice::BeaconNode { source, condition }));
+        notices.extend(is_split_news.then(|| Notice::Split(overview.split.clone())));
+        notices.extend(is_exposure_news.then(|| Notice::Exposure(overview.exposure.clone())));
+        out.extend(notices.into_iter().map(Output::Notice));
+        self.send_beacon_report(To::All, report, out);
+        self.rank_beacon_nodes(out);
+        // A beacon node loses its vote by its silence, which no input reports.
+        self.votes_changed(out);
+    }
+
+    fn rank_beacon_nodes(&mut self, out: &mut Vec<Output>) {
+        if self.beacon.local.len() > 1 {
+            let ranking = self.beacon.local.ranking();
+            if ranking != self.beacon.ranking {
+                self.beacon.ranking = ranking.clone();
+                out.push(Output::RankBeaconNodes(ranking));
+            }
+        }
+    }
+}

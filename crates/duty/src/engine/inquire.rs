@@ -1,0 +1,256 @@
+//! Asks several beacon nodes for a duty's attestation data or block, and chooses one response as this node's value.
+
+use std::cmp::Reverse;
+
+use eth::{AttestationData, Slot};
+use qbft::Time;
+
+use super::Engine;
+use crate::agreement::Inquiry;
+use crate::beacon_nodes::Checkpoints;
+use crate::chain::{Candidate, GRACE_MS, best_block};
+use crate::judge::{self, Judgement};
+use crate::kinds::steps;
+use crate::{BeaconNodeId, Content, Duty, DutyKind, FetchInfo, Output, Reason, Value};
+
+/// The pause before a beacon node is asked again for a head that it has announced, and before an open inquiry is looked at again.
+const PAUSE_MS: i64 = 250;
+
+/// How often a beacon node is asked for a head that it announces and does not serve.
+const MOST_TRIES: u8 = 3;
+
+/// How long a beacon node that has a newer head is waited for.
+const NEWER_HEAD_MS: i64 = 500;
+
+/// How long a beacon node is waited for if the only other response is of one that is behind. After this time without any response the
+/// reserve is asked for a block, and peers are told not to wait for this node's attestation data.
+const LAST_RESORT_MS: i64 = 2_000;
+
+/// The part of the time for building a block that is left for the proposal's way to the peers.
+const PROPOSAL_TRAVEL_MS: i64 = 100;
+
+/// What an inquiry does next.
+enum Next {
+    Choose(BeaconNodeId),
+    Ask(Vec<BeaconNodeId>),
+    WaitUntil(Time),
+    Fail,
+}
+
+impl Engine {
+    /// Whether the engine names the beacon nodes to ask for the duty's value. Otherwise the first response is the value.
+    pub(super) fn is_inquired(&self, duty: Duty) -> bool {
+        match duty.kind {
+            DutyKind::Attester => self.beacon.local.len() > 1 || self.config.beacon_nodes.two_clients,
+            DutyKind::Proposer => self.beacon.local.len() > 1,
+            _ => false,
+        }
+    }
+
+    /// Takes the duty's inquiry as far as it can go now. One that has failed still takes a value that has become usable since.
+    pub(super) fn inquire(&mut self, duty: Duty, out: &mut Vec<Output>) {
+        loop {
+            let confirmed = self.confirmed_checkpoints(duty.slot);
+            let Some(agreement) = self.duties.agreement(&duty).filter(|_| self.is_inquired(duty)) else {
+                return;
+            };
+            let (inquiry, is_open) = (&agreement.own.inquiry, agreement.own.inquiry.since.is_some());
+            if agreement.decided.is_some() || (!is_open && agreement.own.value.is_some()) {
+                return;
+            }
+            let next = match duty.kind {
+                DutyKind::Attester => self.next_for_attestation(duty, inquiry, confirmed),
+                _ => self.next_for_block(duty, inquiry),
+            };
+            let is_unconfirmed = duty.kind == DutyKind::Attester
+                && self.beacon.local.ids().any(|id| inquiry.answer(id).is_some());
+            if is_unconfirmed {
+                self.agreement(duty).own.refused = Some(Reason::CheckpointsUnconfirmed);
+            }
+            match next {
+                Next::Choose(source) => return self.choose(duty, source, out),
+                _ if !is_open => return,
+                Next::Ask(sources) => self.ask_each(duty, sources, out),
+                Next::WaitUntil(at) => return self.wait_until(duty, at, out),
+                Next::Fail => {
+                    self.agreement(duty).own.inquiry.close();
+                    return self.no_value(duty, out);
+                }
+            }
+        }
+    }
+
+    fn ask_each(&mut self, duty: Duty, sources: Vec<BeaconNodeId>, out: &mut Vec<Output>) {
+        let (now, what) = (self.now, steps(duty.kind).fetch(self.view(), duty.slot));
+        for source in sources {
+            let head = self.beacon.local.head(source).copied();
+            let inquiry = &mut self.agreement(duty).own.inquiry;
+            inquiry.ask(source, head.map(|head| head.root), now);
+            let Some(what) = what.clone() else {
+                inquiry.end(source, None, now);
+                continue;
+            };
+            if duty.kind == DutyKind::Attester {
+                self.beacon.local.note_request(source, duty.slot, now);
+            }
+            out.push(Output::Fetch { duty, what, head, source: Some(source) });
+        }
+    }
+
+    fn wait_until(&mut self, duty: Duty, at: Time, out: &mut Vec<Output>) {
+        let now = self.now;
+        let is_overdue =
+            duty.kind == DutyKind::Attester && now >= self.window.due(duty).plus_ms(LAST_RESORT_MS);
+        let own = &mut self.agreement(duty).own;
+        own.inquiry.check_at = Some(at);
+        if is_overdue && own.answered_at.is_none() {
+            own.answered_at = Some(now);
+            self.announce_failures(out);
+            self.hasten(duty, out);
+        }
+    }
+
+    fn choose(&mut self, duty: Duty, source: BeaconNodeId, out: &mut Vec<Output>) {
+        let ids = self.beacon.local.ids();
+        let inquiry = &mut self.agreement(duty).own.inquiry;
+        let others = ids.filter(|id| *id != source).filter_map(|id| inquiry.answer(id)?.1.payload_gwei).max();
+        let Some((value, mut info)) = inquiry.choose(source) else { return };
+        // Leaders' bids are held against this value, so one beacon node alone must not be able to raise it.
+        info.payload_gwei = info.payload_gwei.map(|claimed| claimed.min(others.unwrap_or(claimed)));
+        self.take_own_value(duty, value, info, out);
+    }
+
+    /// Until the attestation is due only beacon nodes that have announced the slot's block are asked, because the others would name the
+    /// block before it, and in an epoch's first slot another target. Then all are asked, and the newest head wins.
+    fn next_for_attestation(&self, duty: Duty, inquiry: &Inquiry, confirmed: Option<Checkpoints>) -> Next {
+        let (now, due, local) = (self.now, self.window.due(duty), &self.beacon.local);
+        let data_of = |id: BeaconNodeId| inquiry.answer(id)?.0.content.attestation_data();
+        let head_slot = |id: BeaconNodeId| local.head_slot(id).unwrap_or_default().min(duty.slot);
+        let rank = |id: BeaconNodeId| {
+            let data = data_of(id).filter(|data| Some(Checkpoints::from(*data)) == confirmed)?;
+            self.check_by_itself(duty, &inquiry.answer(id)?.0.content).ok()?;
+            let announced = local.slot_of(data.beacon_block_root);
+            // A block that nobody has announced is newer than the last one that its beacon node was seen to have.
+            let slot = announced.unwrap_or(Slot(head_slot(id).0.saturating_add(1))).min(duty.slot);
+            let is_followed = self.schedule.head().is_some_and(|head| head.root == data.beacon_block_root);
+            Some((local.is_believed(id), slot, is_followed, announced.is_some(), Reverse(id)))
+        };
+        let best = local.ids().filter_map(rank).max();
+        if let Some((true, slot, _, true, Reverse(id))) = best
+            && slot == duty.slot
+        {
+            return Next::Choose(id);
+        }
+        let to_ask = |id: &BeaconNodeId| self.is_to_ask_for_attestation(duty, *id, inquiry, data_of(*id));
+        let sources: Vec<BeaconNodeId> = local.ids().filter(to_ask).collect();
+        if !sources.is_empty() && inquiry.since.is_some() {
+            return Next::Ask(sources);
+        }
+        if now < due {
+            return Next::WaitUntil(due.min(now.plus_ms(PAUSE_MS)));
+        }
+        let Some((is_believed, slot, _, _, Reverse(id))) = best else {
+            let spares: Vec<BeaconNodeId> = local.ids().filter(|id| inquiry.request(*id).is_none()).collect();
+            return match inquiry.running().any(|(id, _)| local.answers(id, now)) {
+                true => Next::WaitUntil(now.plus_ms(PAUSE_MS)),
+                false if spares.is_empty() => Next::Fail,
+                false => Next::Ask(spares),
+            };
+        };
+        let awaited_until = |(other, asked_at): (BeaconNodeId, Time)| {
+            let newer_by = head_slot(other).0.saturating_sub(slot.0);
+            let patience_ms = if newer_by > 1 || !is_believed { LAST_RESORT_MS } else { NEWER_HEAD_MS };
+            let is_better =
+                local.is_believed(other) && local.answers(other, now) && (newer_by > 0 || !is_believed);
+            is_better.then(|| asked_at.plus_ms(patience_ms))
+        };
+        match inquiry.running().filter_map(awaited_until).filter(|until| now < *until).min() {
+            Some(until) => Next::WaitUntil(until),
+            None => Next::Choose(id),
+        }
+    }
+
+    fn is_to_ask_for_attestation(
+        &self,
+        duty: Duty,
+        id: BeaconNodeId,
+        inquiry: &Inquiry,
+        answer: Option<&AttestationData>,
+    ) -> bool {
+        let local = &self.beacon.local;
+        let announced = local.head(id).filter(|head| head.slot >= duty.slot);
+        let Some(request) = inquiry.request(id) else {
+            return announced.is_some() || (self.now >= self.window.due(duty) && !local.is_idle(id));
+        };
+        let is_unserved = announced.is_some_and(|head| {
+            head.slot == duty.slot
+                && answer.is_none_or(|data| data.beacon_block_root != head.root)
+                && (request.head != Some(head.root) || self.now >= request.at.plus_ms(PAUSE_MS))
+        });
+        is_unserved && request.ended_at.is_some() && request.tries < MOST_TRIES
+    }
+
+    /// All preferred beacon nodes build. Those that have the followed head are waited for until the time for building is over, and a
+    /// moment longer than the first of them has taken.
+    fn next_for_block(&self, duty: Duty, inquiry: &Inquiry) -> Next {
+        let (now, local) = (self.now, &self.beacon.local);
+        let ranking = local.ranking();
+        let unasked = |ids: &[BeaconNodeId]| -> Vec<BeaconNodeId> {
+            ids.iter().copied().filter(|id| inquiry.request(*id).is_none()).collect()
+        };
+        let ranked = || ranking.preferred.iter().chain(&ranking.reserve).copied();
+        let valid = |id: BeaconNodeId| Some((id, self.candidate(duty, inquiry.answer(id)?)?));
+        let is_fit = |id: BeaconNodeId| {
+            ranking.preferred.contains(&id) && local.is_believed(id) && local.is_current(id)
+        };
+        let (fit, unfit): (Vec<_>, Vec<_>) = ranked().filter_map(valid).partition(|(id, _)| is_fit(*id));
+        let choose = |blocks: &[(BeaconNodeId, Candidate)]| {
+            let candidates: Vec<Candidate> = blocks.iter().map(|(_, candidate)| *candidate).collect();
+            let place = best_block(&candidates, self.schedule.head().map(|head| head.root))?;
+            Some(Next::Choose(blocks[place].0))
+        };
+        let Some(since) = inquiry.since else { return choose(&fit).unwrap_or(Next::Fail) };
+        if fit.is_empty() && !unasked(&ranking.preferred).is_empty() {
+            return Next::Ask(unasked(&ranking.preferred));
+        }
+        let first_at = fit.iter().filter_map(|(id, _)| inquiry.request(*id)?.ended_at).min();
+        let budget_ends = self.window.due(duty).plus_ms(self.build_budget_ms() - PROPOSAL_TRAVEL_MS);
+        let until =
+            first_at.map_or(since.plus_ms(LAST_RESORT_MS), |at| at.plus_ms(GRACE_MS).max(budget_ends));
+        let is_awaited = |id: BeaconNodeId| is_fit(id) || (fit.is_empty() && unfit.is_empty());
+        if now < until && inquiry.running().any(|(id, _)| is_awaited(id)) {
+            return Next::WaitUntil(until);
+        }
+        if let Some(chosen) = choose(&fit).or_else(|| choose(&unfit)) {
+            return chosen;
+        }
+        // One after the other, so that a beacon node on another fork does not win by being quick.
+        let latest = inquiry.running().map(|(_, asked_at)| asked_at.plus_ms(LAST_RESORT_MS)).max();
+        match (latest.filter(|until| now < *until), unasked(&ranking.reserve).first()) {
+            (Some(until), _) => Next::WaitUntil(until),
+            (None, Some(next)) => Next::Ask(vec![*next]),
+            (None, None) if latest.is_some() => Next::WaitUntil(now.plus_ms(PAUSE_MS)),
+            // A refused block is taken, so that it is refused with its reason.
+            (None, None) => {
+                ranked().find(|id| inquiry.answer(*id).is_some()).map_or(Next::Fail, Next::Choose)
+            }
+        }
+    }
+
+    /// The block as a candidate, unless this node would refuse it from a peer.
+    fn candidate(&self, duty: Duty, (value, info): &(Value, FetchInfo)) -> Option<Candidate> {
+        let Content::Proposer { proposal, .. } = &value.content else { return None };
+        let candidate = Candidate {
+            parent: proposal.parent_root(),
+            is_from_builder: proposal.bid_gwei().is_some()
+                || (proposal.blinded() && !proposal.is_payload_held()),
+            payload_gwei: judge::OwnBlock::of(proposal, info.payload_gwei).pays_gwei,
+            consensus_gwei: info.consensus_gwei,
+        };
+        match self.judgement(duty, value) {
+            // The beacon node that has built on the parent knows it, whatever others have said.
+            Judgement::Refuse(reason) if reason != Reason::ParentUnknown => None,
+            _ => Some(candidate),
+        }
+    }
+}
