@@ -8,14 +8,17 @@ use qbft::Time;
 use super::clients::Clients;
 use super::condition::{Condition, Steady};
 use super::report::{Role, SyncStatus};
-use crate::Head;
 use crate::window::Window;
+use crate::{BeaconNodeId, Head};
 
 /// How many announced heads are remembered. A beacon node that is further behind gives no attestation data.
 const REMEMBERED_HEADS: usize = 64;
 
-/// For so many slots the checkpoints of a beacon node count after it has stopped answering, and its last sign of life counts as recent.
+/// For so many slots a beacon node keeps its vote through errors, and its last sign of life counts as recent.
 const GRACE_SLOTS: u64 = 2;
+
+/// For so many epochs a block shows that its beacon node follows a live fork.
+const FORK_EPOCHS: u64 = 2;
 
 /// One beacon node.
 #[derive(Debug)]
@@ -36,11 +39,12 @@ pub(super) struct Endpoint {
     asked: Option<(Slot, Option<Root>)>,
     /// Since when a request for attestation data is without a response.
     waiting_since: Option<Time>,
-    has_failed: bool,
+    /// Since when its requests for attestation data fail.
+    failing_since: Option<Time>,
+    /// Whether its latest event or status was optimistic.
+    is_optimistic: bool,
     /// Whether its latest attestation data lacked the head that it had announced.
-    is_unserved: bool,
-    /// Whether it contradicts another beacon node, and has blocks of its own.
-    pub(super) insists: bool,
+    pub(super) is_unserved: bool,
     heard_at: Option<Time>,
     /// How long its attestation data takes, as a moving average.
     pub(super) latency_ns: Option<i64>,
@@ -50,10 +54,20 @@ pub(super) struct Endpoint {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Tip {
     pub(super) root: Root,
-    /// Whether another beacon node has had this block on its chain.
-    pub(super) is_shared: bool,
-    /// Whether the block was announced while it was new. The heads of a beacon node that catches up are old.
-    is_timely: bool,
+    /// One bit for each other beacon node that has had this block on its chain.
+    sharers: u64,
+    /// The block's slot, if it was announced while it was new. The heads of a beacon node that catches up are old.
+    timely_slot: Option<Slot>,
+}
+
+impl Tip {
+    pub(super) fn share_with(&mut self, other: BeaconNodeId) {
+        self.sharers |= 1 << other.0;
+    }
+
+    pub(super) fn is_shared_with(&self, other: BeaconNodeId) -> bool {
+        self.sharers & 1 << other.0 != 0
+    }
 }
 
 impl Endpoint {
@@ -69,9 +83,9 @@ impl Endpoint {
             votes: BTreeMap::new(),
             asked: None,
             waiting_since: None,
-            has_failed: false,
+            failing_since: None,
+            is_optimistic: false,
             is_unserved: false,
-            insists: false,
             heard_at: None,
             latency_ns: None,
         }
@@ -82,22 +96,28 @@ impl Endpoint {
         self.heads.retain(|known| known.root != head.root);
         self.heads.push_front(head);
         self.heads.truncate(REMEMBERED_HEADS);
+        self.is_optimistic = head.is_optimistic;
         if !head.is_optimistic {
-            self.set_tip(head.root, window.slot_at(now).0 <= head.slot.0.saturating_add(GRACE_SLOTS));
+            let is_timely = window.slot_at(now).0 <= head.slot.0.saturating_add(GRACE_SLOTS);
+            self.set_tip(head.root, is_timely.then_some(head.slot));
         }
     }
 
-    fn set_tip(&mut self, root: Root, is_timely: bool) {
-        let tip =
-            self.tip.filter(|tip| tip.root == root).unwrap_or(Tip { root, is_shared: false, is_timely });
-        self.tip = Some(Tip { is_timely: tip.is_timely || is_timely, ..tip });
+    fn set_tip(&mut self, root: Root, timely_slot: Option<Slot>) {
+        let tip = self.tip.filter(|tip| tip.root == root).unwrap_or(Tip { root, sharers: 0, timely_slot });
+        self.tip = Some(Tip { timely_slot: tip.timely_slot.or(timely_slot), ..tip });
     }
 
     pub(super) fn note_status(&mut self, status: Option<SyncStatus>, now: Time) {
         self.has_no_status = status.is_none();
-        if status.is_some() {
-            (self.status, self.heard_at) = (status, Some(now));
+        if let Some(told) = status {
+            (self.status, self.heard_at, self.is_optimistic) = (status, Some(now), told.lacks_execution);
         }
+    }
+
+    /// Whether it may not have verified the block. No event says that an optimistic head has been verified; the next status does.
+    pub(super) fn may_lack_verdict_on(&self, block: Root) -> bool {
+        self.is_optimistic && self.announced(block).is_none_or(|head| head.is_optimistic)
     }
 
     pub(super) fn note_request(&mut self, slot: Slot, now: Time) {
@@ -118,8 +138,14 @@ impl Endpoint {
         let (epoch, latest) = (window.spec().epoch_of(slot), self.latest_vote().map(|vote| vote.slot));
         let is_latest = latest <= Some(slot);
         let since = self.waiting_since.take_if(|_| is_latest);
-        let Some(data) = data.filter(|data| data.slot == slot && data.target.epoch == epoch) else {
-            self.has_failed |= latest < Some(slot);
+        // Late in an epoch's last slot, Lodestar has been seen to name the source of the next epoch.
+        let is_of_slot = |data: &AttestationData| {
+            data.slot == slot && data.target.epoch == epoch && data.source.epoch.0 < epoch.0.max(1)
+        };
+        let Some(data) = data.filter(is_of_slot) else {
+            if latest < Some(slot) {
+                self.failing_since.get_or_insert(since.unwrap_or(now));
+            }
             return;
         };
         self.heard_at = Some(now);
@@ -134,12 +160,12 @@ impl Endpoint {
         let expected = self.asked.filter(|(asked, _)| *asked == slot).and_then(|(_, root)| root);
         self.is_unserved = expected.is_some_and(|expected| expected != root)
             && self.head().is_some_and(|head| head.root != root);
-        self.has_failed = false;
+        self.failing_since = None;
         if let Some(took_ns) = since.map(|since| now.0.saturating_sub(since.0)) {
             self.latency_ns = Some(self.latency_ns.map_or(took_ns, |former| former.midpoint(took_ns)));
         }
         if self.announced(root).is_none() {
-            self.set_tip(root, false);
+            self.set_tip(root, None);
         }
     }
 
@@ -183,25 +209,53 @@ impl Endpoint {
     /// Whether attestation data can be expected of it. A slow beacon node is told from a hung one by any sign of life within a slot.
     pub(super) fn answers(&self, now: Time, window: &Window) -> bool {
         let silent_since = self.waiting_since.map(|since| self.heard_at.map_or(since, |at| at.max(since)));
-        !self.has_failed && silent_since.is_none_or(|since| now.0.saturating_sub(since.0) < window.slot_ns())
+        self.failing_since.is_none()
+            && silent_since.is_none_or(|since| now.0.saturating_sub(since.0) < window.slot_ns())
     }
 
-    /// Whether it has a vote on the epoch's checkpoints. One that insists keeps its vote while it lives, also if it gives no attestation
-    /// data, because a client that rightly stays on a fork with few blocks calls itself syncing.
-    pub(super) fn counts(&self, epoch: Epoch, now: Time, window: &Window) -> bool {
-        let is_recent = |slot: Slot| window.slot_at(now).0 <= slot.0.saturating_add(GRACE_SLOTS);
+    /// Whether it has a vote on the epoch's checkpoints. Errors do not take that from a beacon node that lives, at first or for as long as
+    /// it `insists`: a client that rightly stays on a fork with few blocks calls itself syncing, and refuses requests.
+    pub(super) fn counts(
+        &self,
+        epoch: Epoch,
+        insists: impl Fn() -> bool,
+        now: Time,
+        window: &Window,
+    ) -> bool {
+        let present = window.slot_at(now);
+        let is_recent = |slot: Slot| present.0 <= slot.0.saturating_add(GRACE_SLOTS);
+        let is_recently = |at: Option<Time>| at.is_some_and(|at| is_recent(window.slot_at(at)));
+        let has_said =
+            |vote: &AttestationData| is_recent(vote.slot) || epoch < window.spec().epoch_of(present);
         self.answers(now, window)
-            || self.vote(epoch).is_some_and(|vote| is_recent(vote.slot))
-            || (self.insists && self.heard_at.is_some_and(|at| is_recent(window.slot_at(at))))
+            || self.vote(epoch).is_some_and(has_said)
+            || (is_recently(self.failing_since) && !self.has_no_status)
+            || (is_recently(self.heard_at) && insists())
     }
 
-    /// Whether its head is a new block that no other beacon node has had.
-    pub(super) fn has_own_branch(&self) -> bool {
-        self.tip.is_some_and(|tip| tip.is_timely && !tip.is_shared)
-    }
-
-    pub(super) fn lacks_execution(&self) -> bool {
-        self.status.is_some_and(|status| status.lacks_execution)
+    /// Whether it has a recent verified block that the other one has passed by. Without an event of that block, the slot of its head
+    /// shows one if the other has announced blocks around that slot and none in it.
+    pub(super) fn is_apart_from(
+        &self,
+        (id, other): (BeaconNodeId, &Endpoint),
+        now: Time,
+        window: &Window,
+    ) -> bool {
+        let oldest = window.slot_at(now).0.saturating_sub(FORK_EPOCHS * window.spec().slots_per_epoch);
+        let reached = other.head().map(|head| head.slot).max(other.status.map(|status| status.head_slot));
+        let is_passed = |slot: Slot| oldest <= slot.0 && Some(slot) <= reached;
+        if self.head().is_some_and(|head| head.is_optimistic && other.has_had(head.root)) {
+            return false;
+        }
+        if let Some((tip, slot)) = self.tip.and_then(|tip| Some((tip, tip.timely_slot?))) {
+            return is_passed(slot) && !tip.is_shared_with(id);
+        }
+        let told = self.status.filter(|status| !status.lacks_execution).map(|status| status.head_slot);
+        told.is_some_and(|slot| {
+            is_passed(slot)
+                && other.heads.iter().any(|head| head.slot < slot)
+                && other.heads.iter().all(|head| head.slot != slot)
+        })
     }
 
     /// Whether its announcements are in doubt.
@@ -218,10 +272,10 @@ impl Endpoint {
     /// Whether it has responded to nothing in the slot or the one before.
     pub(super) fn is_down(&self, slot: Slot) -> bool {
         let has_voted = self.latest_vote().is_some_and(|vote| vote.slot.0.saturating_add(1) >= slot.0);
-        self.has_no_status && (self.has_failed || !has_voted)
+        self.has_no_status && (self.failing_since.is_some() || !has_voted)
     }
 
     pub(super) fn is_unreliable(&self) -> bool {
-        self.has_failed || self.is_unserved
+        self.failing_since.is_some() || self.is_unserved
     }
 }

@@ -94,9 +94,13 @@ impl LocalBeaconNodes {
         let Some(endpoint) = self.endpoints.get_mut(usize::from(id.0)) else { return };
         change(endpoint, &self.window);
         for id in self.ids() {
-            let Some(tip) = self.get(id).and_then(|endpoint| endpoint.tip) else { continue };
-            let is_shared = tip.is_shared || self.others(id).any(|other| other.has_had(tip.root));
-            self.endpoints[usize::from(id.0)].tip.iter_mut().for_each(|tip| tip.is_shared = is_shared);
+            let Some(mut tip) = self.get(id).and_then(|endpoint| endpoint.tip) else { continue };
+            for (other, endpoint) in self.all() {
+                if other != id && !tip.is_shared_with(other) && endpoint.has_had(tip.root) {
+                    tip.share_with(other);
+                }
+            }
+            self.endpoints[usize::from(id.0)].tip = Some(tip);
         }
     }
 
@@ -124,11 +128,8 @@ impl LocalBeaconNodes {
         self.update(id, |endpoint, window| endpoint.note_vote(slot, data, now, window));
     }
 
-    /// Whether the beacon node has announced the block as optimistic, and still says that it lacks its execution client.
-    pub(crate) fn is_unverified_at(&self, id: BeaconNodeId, block: Root) -> bool {
-        self.get(id).is_some_and(|endpoint| {
-            endpoint.lacks_execution() && endpoint.announced(block).is_some_and(|head| head.is_optimistic)
-        })
+    pub(crate) fn may_lack_verdict_on(&self, id: BeaconNodeId, block: Root) -> bool {
+        self.get(id).is_some_and(|endpoint| endpoint.may_lack_verdict_on(block))
     }
 
     /// Takes a head event. True if the node follows this head from now on.
@@ -215,12 +216,23 @@ impl LocalBeaconNodes {
         now: Time,
         choice: impl Fn(&Endpoint) -> Option<T>,
     ) -> impl Iterator<Item = (BeaconNodeId, Ballot<T>)> {
-        let counting = self.all().filter(move |(_, endpoint)| endpoint.counts(epoch, now, &self.window));
+        let insists = move |id: BeaconNodeId| self.has_own_branch(id, now);
+        let counting = self
+            .all()
+            .filter(move |(id, endpoint)| endpoint.counts(epoch, || insists(*id), now, &self.window));
         counting.map(move |(id, endpoint)| {
-            let lacks_execution = endpoint.lacks_execution() && !endpoint.insists;
+            let lacks_execution = endpoint.steady.condition == Condition::NoExecution && !insists(id);
             let is_stalled = self.is_stalled(id, endpoint);
             (id, Ballot { role: endpoint.role, lacks_execution, is_stalled, choice: choice(endpoint) })
         })
+    }
+
+    /// Whether the beacon node has a recent block that another one has passed by.
+    fn has_own_branch(&self, id: BeaconNodeId, now: Time) -> bool {
+        let is_apart = |other: (BeaconNodeId, &Endpoint)| {
+            self.get(id).is_some_and(|endpoint| endpoint.is_apart_from(other, now, &self.window))
+        };
+        self.all().filter(|(other, endpoint)| *other != id && !endpoint.is_unserved).any(is_apart)
     }
 
     fn checkpoint_ballots(&self, epoch: Epoch, now: Time) -> Vec<Ballot<Checkpoints>> {
@@ -241,17 +253,16 @@ impl LocalBeaconNodes {
     /// Whether the beacon node has stopped at a block that another one has had too, and has built on since. A single block of its own
     /// shows that it follows a fork instead.
     fn is_stalled(&self, id: BeaconNodeId, endpoint: &Endpoint) -> bool {
-        let Some(slot) = self.head_slot(id).filter(|_| endpoint.tip.is_some_and(|tip| tip.is_shared)) else {
-            return false;
-        };
-        self.others(id).any(|other| !other.is_unreliable() && other.heads_after(slot) as u64 >= BEHIND_SLOTS)
+        let Some((slot, tip)) = self.head_slot(id).zip(endpoint.tip) else { return false };
+        let mut sharers = self.all().filter(|(other, _)| tip.is_shared_with(*other));
+        sharers.any(|(_, other)| !other.is_unreliable() && other.heads_after(slot) as u64 >= BEHIND_SLOTS)
     }
 
     /// Whether the beacon node lacks the latest blocks of another one, and has shown none of its own.
-    fn is_trailing(&self, id: BeaconNodeId, endpoint: &Endpoint) -> bool {
+    fn is_trailing(&self, id: BeaconNodeId, now: Time) -> bool {
         let reliable = self.all().filter(|(_, other)| !other.is_unreliable());
         let newest = reliable.filter_map(|(other, _)| self.head_slot(other)).max();
-        !endpoint.has_own_branch() && lag(self.head_slot(id), newest) >= BEHIND_SLOTS
+        lag(self.head_slot(id), newest) >= BEHIND_SLOTS && !self.has_own_branch(id, now)
     }
 
     /// The slot of the newest head among the beacon nodes that are believed.
@@ -273,23 +284,17 @@ impl LocalBeaconNodes {
             self.endpoints.iter().map(|endpoint| endpoint.steady.condition).collect();
         let epoch = self.window.spec().epoch_of(self.window.slot_at(now));
         let (contradicted, expected) = (self.contradicted(epoch, now), self.expected_slot(of_peers, now));
-        let observe = |(id, endpoint): (BeaconNodeId, &Endpoint)| {
-            let seen = match endpoint.status {
-                _ if endpoint.is_down(self.window.slot_at(now)) => Condition::Down,
-                _ if contradicted.contains(&id) => Condition::OtherFork,
-                Some(status) if status.lacks_execution => Condition::NoExecution,
-                Some(status) if status.is_syncing => Condition::Syncing,
-                _ if lag(self.head_slot(id), expected) >= BEHIND_SLOTS => Condition::Behind,
-                _ if endpoint.is_unreliable() => Condition::Unreliable,
-                _ => Condition::Healthy,
-            };
-            let of = |endpoint: &Endpoint| endpoint.vote(epoch).map(Checkpoints::from);
-            let differs = of(endpoint).map(|own| self.others(id).filter_map(of).any(|other| other != own));
-            (seen, endpoint.has_own_branch() && differs.unwrap_or(endpoint.insists))
+        let observe = |(id, endpoint): (BeaconNodeId, &Endpoint)| match endpoint.status {
+            _ if endpoint.is_down(self.window.slot_at(now)) => Condition::Down,
+            _ if contradicted.contains(&id) => Condition::OtherFork,
+            Some(status) if status.lacks_execution => Condition::NoExecution,
+            Some(status) if status.is_syncing => Condition::Syncing,
+            _ if lag(self.head_slot(id), expected) >= BEHIND_SLOTS => Condition::Behind,
+            _ if endpoint.is_unreliable() => Condition::Unreliable,
+            _ => Condition::Healthy,
         };
-        let observations: Vec<(Condition, bool)> = self.all().map(observe).collect();
-        for (endpoint, (seen, insists)) in self.endpoints.iter_mut().zip(observations) {
-            endpoint.insists = insists;
+        let observations: Vec<Condition> = self.all().map(observe).collect();
+        for (endpoint, seen) in self.endpoints.iter_mut().zip(observations) {
             if endpoint.steady.condition != Condition::Idle {
                 endpoint.steady.observe(seen);
             }
@@ -302,8 +307,7 @@ impl LocalBeaconNodes {
     /// The beacon nodes that the others contradict, in their checkpoints or in a block of their own. One that only trails contradicts
     /// nobody, and is contradicted by nobody.
     fn contradicted(&self, epoch: Epoch, now: Time) -> Vec<BeaconNodeId> {
-        let is_abreast =
-            |id: BeaconNodeId| self.get(id).is_some_and(|endpoint| !self.is_trailing(id, endpoint));
+        let is_abreast = |id: BeaconNodeId| !self.is_trailing(id, now);
         let of = |endpoint: &Endpoint| endpoint.vote(epoch).map(Checkpoints::from);
         let confirmed = elect(&self.checkpoint_ballots(epoch, now), None).filter(|confirmed| {
             self.all().any(|(id, endpoint)| is_abreast(id) && of(endpoint) == Some(*confirmed))
@@ -318,7 +322,7 @@ impl LocalBeaconNodes {
                     .is_some_and(|tip| tip.root != head && self.slot_of(head) >= self.slot_of(tip.root))
             };
             let dissents = of(endpoint).zip(confirmed).is_some_and(|(own, confirmed)| own != confirmed);
-            is_abreast(*id) && (dissents || (endpoint.has_own_branch() && head.is_some_and(is_outvoted)))
+            is_abreast(*id) && (dissents || (self.has_own_branch(*id, now) && head.is_some_and(is_outvoted)))
         };
         self.all().filter(is_contradicted).map(|(id, _)| id).collect()
     }
@@ -355,23 +359,24 @@ impl LocalBeaconNodes {
         Ranking { preferred: preferred_ids, reserve, needs_spares: self.needs_spares }
     }
 
-    fn endpoint_report(endpoint: &Endpoint, epoch: Epoch) -> EndpointReport {
+    fn endpoint_report(&self, (id, endpoint): (BeaconNodeId, &Endpoint), now: Time) -> EndpointReport {
+        let epoch = self.window.spec().epoch_of(self.window.slot_at(now));
         let is_in_trouble = !matches!(endpoint.steady.seen, Condition::Healthy | Condition::OtherFork);
         EndpointReport {
             role: endpoint.role,
             clients: endpoint.clients,
             condition: endpoint.steady.condition,
             checkpoints: endpoint.vote(epoch).map(Checkpoints::from),
-            is_trailing: is_in_trouble && !endpoint.insists,
+            is_trailing: self.is_trailing(id, now) || (is_in_trouble && !self.has_own_branch(id, now)),
         }
     }
 
     /// What the peers are told.
     pub(crate) fn report(&self, now: Time) -> BeaconReport {
         let epoch = self.window.spec().epoch_of(self.window.slot_at(now));
-        let endpoints = self.endpoints.iter().take(BeaconReport::MOST_ENDPOINTS);
+        let endpoints = self.all().take(BeaconReport::MOST_ENDPOINTS);
         BeaconReport {
-            endpoints: endpoints.map(|endpoint| Self::endpoint_report(endpoint, epoch)).collect(),
+            endpoints: endpoints.map(|endpoint| self.endpoint_report(endpoint, now)).collect(),
             confirmed: self.confirmed(epoch, now),
             head_slot: self.best_slot(now),
             quorum: self.rules.quorum,
@@ -381,10 +386,9 @@ impl LocalBeaconNodes {
 
     /// What the operator is shown.
     pub(crate) fn details(&self, of_peers: Option<Slot>, now: Time) -> Vec<EndpointDetail> {
-        let epoch = self.window.spec().epoch_of(self.window.slot_at(now));
         let expected = self.expected_slot(of_peers, now);
         let detail = |(id, endpoint): (BeaconNodeId, &Endpoint)| EndpointDetail {
-            report: Self::endpoint_report(endpoint, epoch),
+            report: self.endpoint_report((id, endpoint), now),
             head_slot: self.head_slot(id),
             slots_behind: lag(self.head_slot(id), expected),
             latency_ns: endpoint.latency_ns,

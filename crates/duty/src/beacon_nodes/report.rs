@@ -90,9 +90,9 @@ impl BeaconReport {
     /// The most beacon nodes that a report to a peer names.
     pub const MOST_ENDPOINTS: usize = 16;
 
-    /// Whether both reports have the same checkpoints.
+    /// Whether both reports have the same checkpoints, of the same weight for a split.
     pub(super) fn has_checkpoints_of(&self, other: &BeaconReport) -> bool {
-        let of = |endpoint: &EndpointReport| endpoint.checkpoints;
+        let of = |endpoint: &EndpointReport| (endpoint.checkpoints, endpoint.is_trailing);
         self.confirmed == other.confirmed && self.endpoints.iter().map(of).eq(other.endpoints.iter().map(of))
     }
 }

@@ -6,6 +6,7 @@ use eth::{AttestationData, Slot};
 use qbft::{PeerIndex, Time};
 
 use super::Engine;
+use crate::agreement::ValueStatus;
 use crate::beacon_nodes::{
     BeaconReport, Checkpoints, ClientRisk, ClusterBeaconNodes, Exposure, LocalBeaconNodes, Overview, Ranking,
     SyncStatus,
@@ -14,7 +15,7 @@ use crate::config::Config;
 use crate::permit::PermitStatus;
 use crate::state::DutyState;
 use crate::window::Window;
-use crate::{BeaconNodeId, Duty, DutyKind, Head, Notice, Output, PeerMessage, Reason, To};
+use crate::{BeaconNodeId, Duty, DutyKind, Head, Notice, Output, PeerMessage, Reason, To, Value};
 
 /// The beacon nodes, and what has been done about them.
 #[derive(Debug)]
@@ -25,6 +26,8 @@ pub(super) struct BeaconWatch {
     next_survey: Slot,
     next_review: Slot,
     ranking: Ranking,
+    /// Whether the local beacon nodes have contradicted the last decided source on which they had a say.
+    disputes_source: bool,
     reported_risks: (Vec<ClientRisk>, bool),
 }
 
@@ -36,6 +39,7 @@ impl BeaconWatch {
             next_survey: Slot(0),
             next_review: Slot(0),
             ranking: Ranking::default(),
+            disputes_source: false,
             reported_risks: (Vec::new(), false),
         }
     }
@@ -91,7 +95,7 @@ impl Engine {
         data: Option<AttestationData>,
         out: &mut Vec<Output>,
     ) {
-        let data = data.filter(|data| !self.beacon.local.is_unverified_at(source, data.beacon_block_root));
+        let data = data.filter(|data| !self.beacon.local.may_lack_verdict_on(source, data.beacon_block_root));
         self.beacon.local.note_vote(source, slot, data, self.now);
         self.votes_changed(out);
     }
@@ -141,21 +145,35 @@ impl Engine {
         }
     }
 
-    /// Continues the inquiries for attestation data, and drops own values whose checkpoints are no longer the confirmed ones.
     fn inquire_for_attestations(&mut self, out: &mut Vec<Output>) {
         for duty in self.duties.waiting(DutyState::is_agreeing) {
             if duty.kind != DutyKind::Attester || !self.is_inquired(duty) {
                 continue;
             }
-            let now = self.now;
-            let confirmed = self.beacon.local.confirmed(self.window.spec().epoch_of(duty.slot), now);
-            let agreement = self.agreement(duty);
-            let own = agreement.own.attestation.as_ref().map(Checkpoints::from);
-            if own.zip(confirmed).is_some_and(|(own, confirmed)| own != confirmed) {
-                (agreement.own.attestation, agreement.own.value) = (None, None);
-                agreement.ask_again(now);
-            }
+            let confirmed = self.beacon.local.confirmed(self.window.spec().epoch_of(duty.slot), self.now);
+            self.withdraw_unless(duty, confirmed, out);
             self.inquire(duty, out);
+        }
+    }
+
+    /// Takes back this node's value and its verdicts unless they have the confirmed checkpoints. Otherwise it would prepare them in later
+    /// rounds, and short outages of main beacon nodes at different operators could add up to a quorum.
+    fn withdraw_unless(&mut self, duty: Duty, confirmed: Option<Checkpoints>, out: &mut Vec<Output>) {
+        let now = self.now;
+        let agreement = self.agreement(duty);
+        let is_outdated = |data: &AttestationData| Some(Checkpoints::from(data)) != confirmed;
+        if agreement.own.attestation.as_ref().is_some_and(is_outdated) {
+            (agreement.own.attestation, agreement.own.value) = (None, None);
+            agreement.ask_again(now);
+        }
+        let values = &agreement.values;
+        let is_withdrawn = |value: &&Value| {
+            matches!(values.status(&value.hash), Some(ValueStatus::Accepted | ValueStatus::Consulting))
+                && value.content.attestation_data().is_some_and(is_outdated)
+        };
+        for hash in values.iter().filter(is_withdrawn).map(|value| value.hash).collect::<Vec<_>>() {
+            self.agreement(duty).values.set_status(&hash, ValueStatus::Waiting);
+            self.drive(duty, qbft::Input::Dismiss(hash), out);
         }
     }
 
@@ -171,16 +189,19 @@ impl Engine {
     pub(super) fn doubt_of_source(&mut self, duty: Duty, out: &mut Vec<Output>) -> Option<Reason> {
         let source = self.decision(duty)?.attestation_data()?.source;
         let (epoch, local) = (self.window.spec().epoch_of(duty.slot), &self.beacon.local);
-        if self.config.threshold <= qbft::quorum(self.config.peers) || local.has_no_opinion(epoch, self.now) {
+        if self.config.threshold <= qbft::quorum(self.config.peers) {
             return None;
         }
         match local.confirmed(epoch, self.now) {
-            Some(confirmed) => (confirmed.source != source).then_some(Reason::SourceContradicted),
+            Some(confirmed) => self.beacon.disputes_source = confirmed.source != source,
+            // Beacon nodes that fail after they have contradicted the cluster have not changed their mind.
+            None if local.has_no_opinion(epoch, self.now) => {}
             None => {
                 self.survey(duty.slot.min(self.slot_at(self.now)), out);
-                Some(Reason::CheckpointsUnconfirmed)
+                return Some(Reason::CheckpointsUnconfirmed);
             }
         }
+        self.beacon.disputes_source.then_some(Reason::SourceContradicted)
     }
 
     fn survey(&mut self, slot: Slot, out: &mut Vec<Output>) {
