@@ -71,7 +71,7 @@ async fn ask(question: u8) {
         0 => drop(client.genesis().await),
         1 => drop(client.spec().await),
         2 => drop(client.syncing().await),
-        3 => drop(client.version().await),
+        3 => drop(client.clients_at(0).await),
         4 => drop(client.peer_count().await),
         5 => drop(client.block_header(root, |header| !header.execution_optimistic).await),
         6 => drop(client.head().await),
@@ -79,13 +79,15 @@ async fn ask(question: u8) {
         8 => drop(client.attester_duties(Epoch(1), &[one]).await),
         9 => drop(client.proposer_duties(Epoch(1)).await),
         10 => drop(client.sync_duties(Epoch(1), &[one]).await),
-        11 => drop(
+        11 => drop(client.attestation_data_at(0, SLOT, Some(CommitteeIndex(0))).await),
+        12 => {
+            drop(client.aggregate(preset, SLOT, root, CommitteeIndex(2), duty::chain::aggregate_worth).await)
+        }
+        13 => drop(
             client
-                .attestation_data(SLOT, Some(CommitteeIndex(0)), |data| data.beacon_block_root.is_zero())
+                .contribution(preset, SLOT, SubcommitteeIndex(1), root, duty::chain::contribution_worth)
                 .await,
         ),
-        12 => drop(client.aggregate(preset, SLOT, root, CommitteeIndex(2)).await),
-        13 => drop(client.contribution(preset, SLOT, SubcommitteeIndex(1), root).await),
         14 => drop(client.validators_by_pubkey(&[PublicKeyBytes([1; 48])]).await),
         15 => drop(client.submit_attestations(eth::Fork::Fulu, &[]).await),
         _ => {
@@ -119,6 +121,10 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
             r#"{"data":{"head_slot":"9","sync_distance":"0","is_syncing":false,"is_optimistic":false,"el_offline":false}}"#,
         ),
         json(3, r#"{"data":{"version":"Lighthouse/v8.0.0"}}"#),
+        json(
+            3,
+            r#"{"data":{"beacon_node":{"name":"Teku","code":"TK"},"execution_client":{"name":"Besu","code":"BU"}}}"#,
+        ),
         json(4, r#"{"data":{"connected":"50","connecting":"0","disconnected":"3","disconnecting":"0"}}"#),
         json(7, &format!(r#"{{"data":{{"root":"{root}"}}}}"#)),
         json(9, &format!(r#"{{"dependent_root":"{root}","execution_optimistic":false,"data":[]}}"#)),

@@ -1,5 +1,6 @@
 //! Messages of peers in the encodings of the fast protocol.
 
+use duty::beacon_nodes::{BeaconReport, Checkpoints, ClientCode, Clients, Condition, EndpointReport, Role};
 use duty::{ConsensusMessage, Duty, DutyKind, PeerMessage, PeerStatus, Signed, SyncHead, Time, Value};
 use eth::{BuilderRequestAuth, Root, Slot};
 use qbft::{Draft, Hash, Kind, PeerIndex, Round};
@@ -61,7 +62,24 @@ pub(crate) fn peer_message_seeds() -> Vec<Vec<u8>> {
         sent_at: Time(5),
         echo: Some(Time(-1)),
     };
+    let checkpoints = Some(Checkpoints::from(&eth::AttestationData::default()));
+    let clients = Clients { consensus: ClientCode::new(*b"LH"), execution: None };
+    let endpoint = |condition| EndpointReport {
+        role: Role::Fallback,
+        clients,
+        condition,
+        checkpoints,
+        is_trailing: true,
+    };
+    let report = BeaconReport {
+        endpoints: Condition::ALL.map(endpoint).into(),
+        confirmed: checkpoints,
+        head_slot: Some(slot),
+        quorum: Some(2),
+        two_clients: true,
+    };
     let messages = [
+        PeerMessage::BeaconNodes(report),
         PeerMessage::Status(status),
         PeerMessage::Skip { duty, round: Round::FIRST.next() },
         PeerMessage::ValueRequest { duty, hash: Hash([1; 32]) },

@@ -51,9 +51,9 @@ impl Outgoing {
         self.0.weight
     }
 
-    /// Whether the message is worth sending again. A status is not, since the next one replaces it.
+    /// Whether the message is worth sending again. A status or a report is not, since the next one replaces it.
     pub(crate) fn is_repeated(&self) -> bool {
-        !matches!(self.0.content, Content::Message(PeerMessage::Status(_)))
+        !matches!(self.0.content, Content::Message(PeerMessage::Status(_) | PeerMessage::BeaconNodes(_)))
     }
 
     /// Whether a peer of that dialect can read the message.

@@ -1,5 +1,6 @@
 //! Encodes and decodes the messages that only Phalanx nodes exchange.
 
+mod beacon_report;
 mod bundle;
 mod messages;
 mod proto;

@@ -69,6 +69,14 @@ async fn new_hosts_exchange_statuses_and_votes_without_values_and_count_their_by
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_host_gets_a_report_of_beacon_nodes() {
+    let mut nodes = connected(2).await;
+    let report = duty::beacon_nodes::BeaconReport { quorum: Some(2), ..Default::default() };
+    nodes[0].host.send_message(To::All, &PeerMessage::BeaconNodes(report.clone()), later());
+    assert!(matches!(next_unsigned(&mut nodes[1]).await, PeerMessage::BeaconNodes(heard) if heard == report));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_host_gets_the_signature_of_a_block_without_the_block() {
     let mut nodes = connected(2).await;
     let mut set = PartialSet { duty: Duty::new(Slot(9), DutyKind::Proposer), ..partials(0, 9) };

@@ -5,6 +5,7 @@ use duty::{ConsensusMessage, Duty, DutyKind, PeerMessage, PeerStatus, SyncHead, 
 use eth::{Fork, Proposal, Root, Slot};
 use qbft::{Hash, Round, Time, limits};
 
+use super::beacon_report::{put_report, report};
 use super::reader::{Reader, put_duty, put_number, put_optional, put_sized};
 use crate::charon::{Codec, duty_kind, fork_of_block};
 use crate::reject::Reject;
@@ -17,13 +18,11 @@ const VALUE_REQUEST: u8 = 4;
 const VALUE: u8 = 5;
 const PAYLOAD: u8 = 6;
 const SYNC_HEAD: u8 = 7;
+const BEACON_NODES: u8 = 8;
 
 // The flags of a status.
 const NEEDS_FULL_BLOCKS: u8 = 1;
 const HAS_ECHO: u8 = 2;
-
-/// The most bytes that a later version may append to a status. This version ignores them.
-const STATUS_EXTENSION: usize = 4096;
 
 /// Encodes a signed message with its justification. If `sends_value` is set, the value that the message itself names follows.
 pub fn encode_vote(vote: &ConsensusMessage, sends_value: bool) -> Vec<u8> {
@@ -50,6 +49,10 @@ pub fn encode_message(message: &PeerMessage) -> Vec<u8> {
         PeerMessage::Status(status) => {
             out.push(STATUS);
             put_status(status, &mut out);
+        }
+        PeerMessage::BeaconNodes(report) => {
+            out.push(BEACON_NODES);
+            put_report(report, &mut out);
         }
         PeerMessage::Skip { duty, round } => {
             out.push(SKIP);
@@ -123,6 +126,7 @@ impl Codec {
         let reader = &mut Reader::new("message of the fast protocol", bytes);
         let message = match reader.byte()? {
             STATUS => PeerMessage::Status(status(reader)?),
+            BEACON_NODES => PeerMessage::BeaconNodes(report(reader)?),
             SKIP => PeerMessage::Skip { duty: duty(reader)?, round: round(reader)? },
             VALUE_REQUEST => PeerMessage::ValueRequest { duty: duty(reader)?, hash: Hash(reader.array()?) },
             VALUE => {
@@ -176,8 +180,6 @@ fn status(reader: &mut Reader<'_>) -> Result<PeerStatus, Reject> {
         let (kind, slot) = (DutyKind::from_number(reader.byte()?.into()), Slot(reader.number()?));
         failed.extend(kind.map(|kind| Duty::new(slot, kind)));
     }
-    if reader.rest().len() > STATUS_EXTENSION {
-        return Err(reader.malformed());
-    }
+    reader.skip_extension()?;
     Ok(PeerStatus { votes_from, failed, needs_full_blocks: flags & NEEDS_FULL_BLOCKS != 0, sent_at, echo })
 }

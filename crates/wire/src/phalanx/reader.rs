@@ -5,6 +5,9 @@ use prost::encoding::{decode_varint, encode_varint};
 
 use crate::reject::Reject;
 
+/// The most bytes that a later version may append to a status or a report.
+const EXTENSION: usize = 4096;
+
 /// Reads the parts of a message from its beginning, without copying.
 pub(super) struct Reader<'a> {
     rest: &'a [u8],
@@ -59,6 +62,11 @@ impl<'a> Reader<'a> {
 
     pub(super) fn rest(&mut self) -> &'a [u8] {
         std::mem::take(&mut self.rest)
+    }
+
+    /// Ignores what a later version has appended.
+    pub(super) fn skip_extension(&mut self) -> Result<(), Reject> {
+        if self.rest().len() > EXTENSION { Err(self.malformed()) } else { Ok(()) }
     }
 
     pub(super) fn is_empty(&self) -> bool {

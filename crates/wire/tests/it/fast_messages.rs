@@ -173,7 +173,7 @@ fn a_message_that_is_cut_off_is_refused() {
 
 #[test]
 fn unknown_types_duties_without_consensus_and_impossible_rounds_are_refused() {
-    assert_eq!(refusal(&[8, 1, 2]), Reject::FrameType(8));
+    assert_eq!(refusal(&[9, 1, 2]), Reject::FrameType(9));
     assert_eq!(refusal(&[3, 99, 9, 2]), Reject::DutyType(99));
     assert_eq!(refusal(&[3, 7, 9, 2]), Reject::UnsupportedDuty(DutyKind::Randao));
     assert!(matches!(refusal(&[3, 2, 9, 0]), Reject::Round { .. }));

@@ -1,6 +1,7 @@
 //! Charon's encodings and those of the fast protocol: the bytes, and what is refused.
 
 mod aggregates;
+mod beacon_reports;
 mod bundles;
 mod caches;
 mod consensus;

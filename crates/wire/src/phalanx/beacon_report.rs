@@ -1,0 +1,111 @@
+//! A node's report of its beacon nodes (docs/protocol/fast-wire.md). Equal checkpoints are written once, and named by their place.
+
+use duty::beacon_nodes::{BeaconReport, Checkpoints, ClientCode, Clients, Condition, EndpointReport, Role};
+use eth::{Checkpoint, Epoch, Root, Slot};
+
+use super::reader::{Reader, put_number, put_optional};
+use crate::reject::Reject;
+
+/// The flag of a report whose sender has the two-client rule.
+const TWO_CLIENTS: u8 = 1;
+
+/// The flag of a beacon node that only lacks the latest blocks.
+const IS_TRAILING: u8 = 1;
+
+/// The most different checkpoints: those of each beacon node, and the confirmed ones.
+const MOST_CHECKPOINTS: usize = BeaconReport::MOST_ENDPOINTS + 1;
+
+pub(super) fn put_report(report: &BeaconReport, out: &mut Vec<u8>) {
+    let endpoints = &report.endpoints[..report.endpoints.len().min(BeaconReport::MOST_ENDPOINTS)];
+    let mut table: Vec<Checkpoints> = Vec::new();
+    for checkpoints in report.confirmed.into_iter().chain(endpoints.iter().filter_map(|one| one.checkpoints))
+    {
+        if !table.contains(&checkpoints) {
+            table.push(checkpoints);
+        }
+    }
+    let place =
+        |wanted| (1..=u8::MAX).zip(&table).find(|(_, one)| Some(**one) == wanted).map_or(0, |found| found.0);
+    out.extend([if report.two_clients { TWO_CLIENTS } else { 0 }, report.quorum.unwrap_or(0)]);
+    put_optional(report.head_slot.map(|slot| slot.0), out);
+    put_number(table.len() as u64, out);
+    for checkpoint in table.iter().flat_map(|checkpoints| [checkpoints.source, checkpoints.target]) {
+        put_number(checkpoint.epoch.0, out);
+        out.extend(checkpoint.root.0);
+    }
+    out.push(place(report.confirmed));
+    put_number(endpoints.len() as u64, out);
+    for EndpointReport { role, clients, condition, checkpoints, is_trailing } in endpoints {
+        let flags = if *is_trailing { IS_TRAILING } else { 0 };
+        out.extend([flags, role_number(*role), condition_number(*condition), place(*checkpoints)]);
+        for client in [clients.consensus, clients.execution] {
+            out.extend(client.map_or(*b"XX", ClientCode::letters));
+        }
+    }
+}
+
+/// Ignores the flags of later versions, takes their roles for the weakest one, and their conditions for some trouble.
+pub(super) fn report(reader: &mut Reader<'_>) -> Result<BeaconReport, Reject> {
+    let ([flags, quorum], head_slot) = (reader.array()?, reader.optional()?.map(Slot));
+    let table = list(reader, MOST_CHECKPOINTS, |reader| {
+        Ok(Checkpoints { source: checkpoint(reader)?, target: checkpoint(reader)? })
+    })?;
+    let at = |place: u8| {
+        let listed =
+            |index| table.get(index).copied().ok_or(Reject::Malformed("report: no such checkpoints"));
+        usize::from(place).checked_sub(1).map(listed).transpose()
+    };
+    let confirmed = at(reader.byte()?)?;
+    let endpoints = list(reader, BeaconReport::MOST_ENDPOINTS, |reader| {
+        let [flags, role, condition, place] = reader.array()?;
+        let role = [Role::Main, Role::Fallback].into_iter().find(|known| role_number(*known) == role);
+        let condition = Condition::ALL.into_iter().find(|known| condition_number(*known) == condition);
+        let (consensus, execution) = (ClientCode::new(reader.array()?), ClientCode::new(reader.array()?));
+        Ok(EndpointReport {
+            role: role.unwrap_or(Role::Spare),
+            clients: Clients { consensus, execution },
+            condition: condition.unwrap_or(Condition::Unreliable),
+            checkpoints: at(place)?,
+            is_trailing: flags & IS_TRAILING != 0,
+        })
+    })?;
+    reader.skip_extension()?;
+    let (quorum, two_clients) = ((quorum > 0).then_some(quorum), flags & TWO_CLIENTS != 0);
+    Ok(BeaconReport { endpoints, confirmed, head_slot, quorum, two_clients })
+}
+
+fn list<T>(
+    reader: &mut Reader<'_>,
+    limit: usize,
+    entry: impl Fn(&mut Reader<'_>) -> Result<T, Reject>,
+) -> Result<Vec<T>, Reject> {
+    match reader.count()? {
+        count if count > limit => Err(Reject::TooManyEntries { limit }),
+        count => (0..count).map(|_| entry(reader)).collect(),
+    }
+}
+
+fn checkpoint(reader: &mut Reader<'_>) -> Result<Checkpoint, Reject> {
+    Ok(Checkpoint { epoch: Epoch(reader.number()?), root: Root(reader.array()?) })
+}
+
+const fn role_number(role: Role) -> u8 {
+    match role {
+        Role::Main => 0,
+        Role::Fallback => 1,
+        Role::Spare => 2,
+    }
+}
+
+const fn condition_number(condition: Condition) -> u8 {
+    match condition {
+        Condition::Healthy => 0,
+        Condition::Idle => 1,
+        Condition::Syncing => 2,
+        Condition::Behind => 3,
+        Condition::Unreliable => 4,
+        Condition::NoExecution => 5,
+        Condition::OtherFork => 6,
+        Condition::Down => 7,
+    }
+}
