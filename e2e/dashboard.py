@@ -33,7 +33,7 @@ COUNTED = {
 # What the node looks for in blocks, and how many slots later the page shows it.
 INCLUDED = ["Blocks", "Attestations", "Sync messages"]
 INCLUDED_AFTER = 3
-SECTIONS = ["Last two epochs", "Operators", "Next", "Missed duties", "Validators"]
+SECTIONS = ["Last two epochs", "Operators", "Beacon nodes", "Clients", "Next", "Missed duties", "Validators"]
 # Shows the last state with markup in every text. Returns the parts of the page that do not show it as text.
 WITH_MARKUP = """
 const markup = "<b>bold</b>", status = structuredClone(latest);

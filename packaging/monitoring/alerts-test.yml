@@ -77,3 +77,58 @@ tests:
       - eval_time: 120m
         alertname: PhalanxDutyMissed
         exp_alerts: []
+
+  - name: a split alerts at once, the cluster's clients after a while, and a client that can only stop the cluster never
+    interval: 1m
+    input_series:
+      - series: 'phalanx_beacon_nodes_split{cluster_peer="calm-fox"}'
+        values: '0x9 1x20'
+      - series: 'phalanx_client_exposure{cluster_peer="calm-fox"}'
+        values: '2x30'
+      - series: 'phalanx_client_exposure{cluster_peer="bold-owl"}'
+        values: '1x30'
+      - series: 'phalanx_second_client_missing{cluster_peer="calm-fox"}'
+        values: '1x30'
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: PhalanxBeaconNodesSplit
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster_peer: calm-fox}
+            exp_annotations:
+              summary: "calm-fox sees a split among the cluster's beacon nodes"
+              description: "phalanx status says who is on which side. Read docs/operate/chain-trouble.md before you change anything."
+      - eval_time: 16m
+        alertname: PhalanxWrongForkPossible
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster_peer: calm-fox}
+            exp_annotations:
+              summary: "A bug in one client can bind the cluster of calm-fox to a wrong fork"
+              description: "phalanx status names the client, and which operator should change what."
+      - eval_time: 6m
+        alertname: PhalanxSecondClientMissing
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster_peer: calm-fox}
+            exp_annotations:
+              summary: "The cluster of calm-fox lacks the clients that the two-client rule demands"
+              description: "Nodes with that rule vote for no attestation. phalanx status names them."
+
+  - name: a beacon node alerts after five minutes of any trouble, an idle spare does not
+    interval: 1m
+    input_series:
+      - series: 'phalanx_beacon_node_condition{cluster_peer="calm-fox", position="0", role="main", condition="behind"}'
+        values: '1x2 0x10'
+      - series: 'phalanx_beacon_node_condition{cluster_peer="calm-fox", position="0", role="main", condition="down"}'
+        values: '0x2 1x10'
+      - series: 'phalanx_beacon_node_condition{cluster_peer="calm-fox", position="1", role="spare", condition="idle"}'
+        values: '1x13'
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: PhalanxBeaconNodeUnhealthy
+        exp_alerts: []
+      - eval_time: 6m
+        alertname: PhalanxBeaconNodeUnhealthy
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster_peer: calm-fox, position: "0", role: main}
+            exp_annotations:
+              summary: "Beacon node 0 (main) of calm-fox is not healthy"
+              description: "phalanx status names it, its condition and the remedy."

@@ -92,3 +92,36 @@ groups:
         annotations:
           summary: "{{ $labels.peer }} reports signatures that {{ $labels.cluster_peer }} cannot have made"
           description: "That peer is faulty, or its clock is ahead."
+
+      - alert: PhalanxBeaconNodesSplit
+        # The node has already waited two slots.
+        expr: phalanx_beacon_nodes_split == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.cluster_peer }} sees a split among the cluster's beacon nodes"
+          description: "phalanx status says who is on which side. Read docs/operate/chain-trouble.md before you change anything."
+
+      - alert: PhalanxWrongForkPossible
+        expr: phalanx_client_exposure == 2
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A bug in one client can bind the cluster of {{ $labels.cluster_peer }} to a wrong fork"
+          description: "phalanx status names the client, and which operator should change what."
+
+      - alert: PhalanxSecondClientMissing
+        expr: phalanx_second_client_missing == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The cluster of {{ $labels.cluster_peer }} lacks the clients that the two-client rule demands"
+          description: "Nodes with that rule vote for no attestation. phalanx status names them."
+
+      - alert: PhalanxBeaconNodeUnhealthy
+        # The sum keeps the alert going when one trouble replaces another.
+        expr: sum without (condition) (phalanx_beacon_node_condition{condition!~"healthy|idle"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Beacon node {{ $labels.position }} ({{ $labels.role }}) of {{ $labels.cluster_peer }} is not healthy"
+          description: "phalanx status names it, its condition and the remedy."

@@ -2,6 +2,8 @@
 
 mod blocks;
 mod builders;
+mod chain_views;
+mod cluster_beacon_nodes;
 mod disk;
 mod ledger;
 mod network;
@@ -33,6 +35,8 @@ pub struct Config {
     pub beacon_node_endpoints: Vec<Url>,
     /// Beacon nodes for when those fail. They are not believed about the chain's constants and forks.
     pub fallback_beacon_node_endpoints: Vec<Url>,
+    /// Beacon nodes with a rate limit.
+    pub spare_beacon_node_endpoints: Vec<Url>,
     /// Headers for beacon nodes.
     pub beacon_node_headers: Vec<(String, String)>,
     /// Longest wait for one beacon node's answer.
@@ -122,6 +126,7 @@ pub async fn check(config: &Config) -> Vec<Finding> {
     let (spec, upstream) = upstream::check(config, Some(lock.definition.fork_version)).await;
     findings.push(ledger::check(config, lock, spec.as_ref(), node));
     findings.extend(upstream);
+    findings.extend(cluster_beacon_nodes::check(config, node).await);
     findings.extend(builders::check(config, node).await);
     findings.extend(signers::check(config, &membership, spec.as_ref()).await);
     findings.push(network::port(config, node));

@@ -3,6 +3,7 @@
 //! It only reads. Whatever a peer, a beacon node or an operator named is set as text by the page, and the content security policy
 //! allows no other script.
 
+mod beacon_nodes;
 mod chart;
 
 mod outlook;

@@ -18,6 +18,7 @@
     reason = "an I/O crate uses the clock and threads"
 )]
 
+pub mod beacon_nodes;
 pub mod dashboard;
 mod error;
 mod health;

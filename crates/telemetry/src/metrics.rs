@@ -1,5 +1,6 @@
 //! The node's metrics, under the names that dashboards use.
 
+mod beacon_nodes;
 mod blocks;
 mod consensus;
 mod readings;
@@ -21,6 +22,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 
+use self::beacon_nodes::BeaconNodeMetrics;
 pub use self::blocks::BlockMetrics;
 use self::consensus::ConsensusMetrics;
 pub(crate) use self::readings::Readings;
@@ -116,6 +118,7 @@ pub struct Metrics {
     broadcasts: Family<OfDuty, Counter>,
     broadcast_delay: Family<OfDuty, Histogram>,
     consensus: ConsensusMetrics,
+    beacon_nodes: BeaconNodeMetrics,
     tracker: Tracker,
     rollback: RollbackMetrics,
     priorities: PriorityMetrics,
@@ -178,6 +181,7 @@ impl Metrics {
             broadcasts: Family::default(),
             broadcast_delay: Family::new_with_constructor(slot_histogram),
             consensus: ConsensusMetrics::register(registry, identity.peers.clone()),
+            beacon_nodes: BeaconNodeMetrics::register(registry),
             tracker: Tracker::new(identity.peers.clone()),
             rollback: RollbackMetrics::default(),
             priorities: PriorityMetrics::default(),
@@ -346,6 +350,8 @@ impl Metrics {
                 self.exits.get_or_create(&OfKey { pubkey }).inc();
             }
             Notice::PrioritiesAgreed { common, .. } => self.priorities.show(common),
+            Notice::BeaconNodes(overview) => self.beacon_nodes.show(overview, &self.peers),
+            Notice::BeaconNode { .. } | Notice::Split(_) | Notice::Exposure(_) => {}
             Notice::Closed(tally) => self.tracker.closed(tally),
             Notice::Started(_) | Notice::Expected { .. } | Notice::Over(_) => {}
             Notice::LedgerTrusted(_)

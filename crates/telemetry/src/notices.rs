@@ -1,5 +1,6 @@
 //! Logs what the engine noticed, what peers report about themselves, and a promised handover of key shares.
 
+mod beacon_nodes;
 mod rollback;
 
 use duty::{DoppelgangerEnd, Duty, DutyKind, DutyReport, Notice, Reason, SkipCause};
@@ -7,6 +8,7 @@ use eth::Epoch;
 use qbft::{PeerIndex, Round};
 use slashing::{Handover, Refusal};
 
+pub use self::beacon_nodes::log_beacon_node;
 use crate::protocol::{self, leader_of};
 use crate::status::Status;
 
@@ -134,6 +136,10 @@ pub fn log(
                 has_failed.then(|| status.history.known().leader_of_block(report.duty.slot)).flatten();
             over(report, &absent, leader.map(peer_name));
         }
+        // The runtime knows the beacon node's name and its latest problem.
+        Notice::BeaconNodes(_) | Notice::BeaconNode { .. } => {}
+        Notice::Split(sides) => beacon_nodes::log_split(sides, status, peer_name),
+        Notice::Exposure(exposure) => beacon_nodes::log_exposure(exposure, status, peer_name),
         Notice::LedgerTrusted(_)
         | Notice::LedgerBehind { .. }
         | Notice::FalseWatermarks(_)

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use cluster::GroupKey;
+use duty::beacon_nodes::Overview;
 use duty::{ClusterProtocol, Reason, StartCheck, Time};
 use eth::{Epoch, Slot, Spec, ValidatorIndex};
 use parking_lot::Mutex;
@@ -180,6 +181,8 @@ pub struct Status {
     slashed: Mutex<BTreeSet<ValidatorIndex>>,
     /// The cluster's protocol, once it is known.
     protocol: Mutex<Option<ClusterProtocol>>,
+    /// The redacted names of this node's beacon nodes, and the latest review of the cluster's.
+    beacon_nodes: Mutex<(Vec<String>, Option<Arc<Overview>>)>,
 }
 
 /// How many validators an explanation names for each signer.
@@ -211,6 +214,7 @@ impl Status {
             peers_head: watch::Sender::default(),
             slashed: Mutex::default(),
             protocol: Mutex::default(),
+            beacon_nodes: Mutex::default(),
         }
     }
 
@@ -231,6 +235,20 @@ impl Status {
 
     pub(crate) fn protocol(&self) -> Option<ClusterProtocol> {
         self.protocol.lock().clone()
+    }
+
+    /// Sets the redacted names of this node's beacon nodes, in the configured order.
+    pub fn set_beacon_endpoints(&self, names: Vec<String>) {
+        self.beacon_nodes.lock().0 = names;
+    }
+
+    /// Replaces what is known of the cluster's beacon nodes.
+    pub fn set_beacon_overview(&self, overview: Arc<Overview>) {
+        self.beacon_nodes.lock().1 = Some(overview);
+    }
+
+    pub(crate) fn beacon_nodes(&self) -> (Vec<String>, Option<Arc<Overview>>) {
+        self.beacon_nodes.lock().clone()
     }
 
     /// Replaces the validators that are slashed on the chain.

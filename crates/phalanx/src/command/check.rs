@@ -17,6 +17,7 @@ pub(crate) fn check(mut arguments: Check) -> anyhow::Result<ExitCode> {
         signing_history_file: config.signing_history_file,
         beacon_node_endpoints: config.beacon_node_endpoints,
         fallback_beacon_node_endpoints: config.fallback_beacon_node_endpoints,
+        spare_beacon_node_endpoints: config.spare_beacon_node_endpoints,
         beacon_node_headers: config.beacon_node_headers,
         beacon_node_timeout: config.beacon_node_timeout,
         validator_keys_dir: config.validator_keys_dir,

@@ -3,11 +3,12 @@
 use std::process::ExitCode;
 
 use anyhow::bail;
-use duty::{Duty, DutyKind, DutyReport, Notice, Output, PeerMessage, To};
+use duty::beacon_nodes::Ranking;
+use duty::{BeaconNodeId, Duty, DutyKind, DutyReport, Notice, Output, PeerMessage, To};
 use eth::Slot;
 use qbft::{PeerIndex, Round};
-use telemetry::protocol;
 use telemetry::record::replay::{ReplayError, Step, files, replay, shown_message};
+use telemetry::{beacon_nodes, protocol};
 
 use crate::arguments::Replay;
 use crate::terminal;
@@ -82,6 +83,9 @@ fn show(step: &Step<'_>, filter: &Filter) -> anyhow::Result<()> {
             lines.push(line);
         }
     }
+    if !filter.missed {
+        lines.extend(review(step.outputs));
+    }
     let about = |text: &str| filter.duty.is_none_or(|duty| concerns(text, duty));
     if filter.missed {
         return lines.iter().try_for_each(|line| terminal::say(line));
@@ -142,7 +146,25 @@ fn line(output: &Output, is_fast: bool) -> Option<String> {
         Output::Subscribe(aggregators) => {
             format!("have the beacon nodes collect votes for {} aggregators", aggregators.len())
         }
-        Output::Fetch { duty, .. } => format!("{duty}: ask the beacon node what to sign"),
+        Output::Fetch { duty, source: None, .. } => format!("{duty}: ask the beacon node what to sign"),
+        Output::Fetch { duty, source: Some(source), .. } => {
+            format!("{duty}: ask beacon node {} what to sign", source.0)
+        }
+        Output::Survey { source, slot } => {
+            format!("ask beacon node {} for its checkpoints in slot {slot}", source.0)
+        }
+        Output::FollowHead { source, head } => {
+            format!("follow the head of slot {} of beacon node {}", head.slot, source.0)
+        }
+        Output::RankBeaconNodes(Ranking { preferred, reserve, needs_spares }) => {
+            let numbers = |ids: &[BeaconNodeId]| ids.iter().map(|id| id.0).collect::<Vec<_>>();
+            let spares = if *needs_spares { "; the spares are needed" } else { "" };
+            format!(
+                "prefer beacon nodes {:?}, and keep {:?} in reserve{spares}",
+                numbers(preferred),
+                numbers(reserve)
+            )
+        }
         Output::CheckBlock { duty, block } => format!("{duty}: ask whether block {block} is known"),
         Output::Publish { duty, seats, .. } => format!("{duty}: publish for {} validators", seats.len()),
         Output::Send { to, duty, draft, .. } => {
@@ -186,6 +208,25 @@ fn line(output: &Output, is_fast: bool) -> Option<String> {
         Output::Restart => "restart, to set the node's clock".to_owned(),
         Output::StoreWatermarks(_) | Output::StoreSelections { .. } | Output::DeleteMarker(_) => return None,
     })
+}
+
+/// The sentences on a split or the exposure, if the review of the beacon nodes among these outputs has changed them.
+fn review(outputs: &[Output]) -> Vec<String> {
+    let (mut overview, mut lines) = (None, Vec::new());
+    let name = |peer: PeerIndex| format!("peer {}", peer.0);
+    for output in outputs {
+        match (output, overview) {
+            (Output::Notice(Notice::BeaconNodes(reviewed)), _) => overview = Some(&**reviewed),
+            (Output::Notice(Notice::Split(_)), Some(overview)) => {
+                lines.extend(beacon_nodes::split(overview, name))
+            }
+            (Output::Notice(Notice::Exposure(_)), Some(overview)) => {
+                lines.extend(beacon_nodes::exposure(overview, name))
+            }
+            _ => {}
+        }
+    }
+    lines
 }
 
 fn recipient(to: To) -> String {
@@ -260,6 +301,12 @@ fn describe(notice: &Notice, is_fast: bool) -> Option<String> {
         Notice::PrioritiesAgreed { duty, common } => {
             format!("{duty}: {} nodes have told what they prefer", common.reports.len())
         }
+        Notice::BeaconNode { source, condition } => {
+            format!("beacon node {} is {}", source.0, beacon_nodes::condition(*condition))
+        }
+        Notice::Split(sides) if sides.is_empty() => "the split of the beacon nodes is over".to_owned(),
+        // `review` shows these, because they need each other.
+        Notice::BeaconNodes(_) | Notice::Split(_) | Notice::Exposure(_) => return None,
         Notice::Undecided(duty) => format!("{duty}: over, and not decided"),
         Notice::PartialsStored { .. } | Notice::Expected { .. } | Notice::Over(_) | Notice::Closed(_) => {
             return None;
@@ -287,6 +334,39 @@ mod tests {
         for other in ["112/proposer: begins", "12/attester: begins", "12/proposers", "slot 12"] {
             assert!(!concerns(other, duty), "{other}");
         }
+    }
+
+    #[test]
+    fn the_judgement_of_beacon_nodes_is_explained_when_it_changes() {
+        use duty::beacon_nodes::{Condition, Exposure};
+        let source = BeaconNodeId(1);
+        let outputs = [
+            Output::Survey { source, slot: Slot(12) },
+            Output::RankBeaconNodes(Ranking {
+                preferred: vec![BeaconNodeId(0)],
+                reserve: vec![source],
+                needs_spares: true,
+            }),
+            Output::Notice(Notice::BeaconNodes(Default::default())),
+            Output::Notice(Notice::BeaconNode { source, condition: Condition::OtherFork }),
+            Output::Notice(Notice::Split(Vec::new())),
+            Output::Notice(Notice::Exposure(Exposure::default())),
+        ];
+        assert_eq!(
+            outputs
+                .iter()
+                .filter_map(|output| line(output, true))
+                .chain(review(&outputs))
+                .collect::<Vec<_>>(),
+            [
+                "ask beacon node 1 for its checkpoints in slot 12",
+                "prefer beacon nodes [0], and keep [1] in reserve; the spares are needed",
+                "beacon node 1 is on another fork",
+                "the split of the beacon nodes is over",
+                "No bug in one client can stop this cluster or bind it to a wrong fork.",
+            ]
+        );
+        assert!(review(&outputs[..4]).is_empty());
     }
 
     #[test]

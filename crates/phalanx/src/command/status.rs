@@ -43,10 +43,13 @@ fn page(status: &Value) -> String {
             .map(|verdict| format!("{}: {}", text(&verdict["title"]), text(&verdict["detail"]))),
     );
     let duties = list(&status["duties"]);
-    let sections: [(&str, Vec<String>); 5] = [
+    let sections: [(&str, Vec<String>); 8] = [
+        ("Split", list(&status["beacon_nodes"]["split"]).iter().map(text).collect()),
         ("Last epochs", KINDS.iter().filter_map(|kind| tally(duties, kind)).collect()),
         ("Operators", list(&status["peers"]).iter().map(operator).collect()),
         ("Protocol", list(&status["protocol"]["lines"]).iter().map(text).collect()),
+        ("Beacon nodes", list(&status["beacon_nodes"]["own"]).iter().map(beacon_node).collect()),
+        ("Clients", clients(&status["beacon_nodes"])),
         ("Next", list(&status["next"]["lines"]).iter().map(text).collect()),
         ("Missed duties", duties.iter().flat_map(missed).take(MAX_MISSED).collect()),
     ];
@@ -80,6 +83,24 @@ fn operator(peer: &Value) -> String {
         peer["signed"],
         peer["expected"]
     )
+}
+
+fn beacon_node(node: &Value) -> String {
+    format!("{}: {}", text(&node["name"]), text(&node["line"]))
+}
+
+/// What one client's bug can do, and each operator's clients.
+fn clients(nodes: &Value) -> Vec<String> {
+    let of_operator = |operator: &Value| {
+        let clients: Vec<String> = list(&operator["clients"]).iter().map(text).collect();
+        let clients = if clients.is_empty() { "no report".to_owned() } else { clients.join("; ") };
+        format!("{:<18} {clients}", text(&operator["name"]))
+    };
+    list(&nodes["exposure"]["lines"])
+        .iter()
+        .map(text)
+        .chain(list(&nodes["operators"]).iter().map(of_operator))
+        .collect()
 }
 
 fn missed(duty: &Value) -> impl Iterator<Item = String> {
@@ -117,6 +138,22 @@ mod tests {
         assert_eq!(
             page(&status),
             "a, epoch 1, slot 40: ok\n\nProtocol\n  The cluster uses Charon's protocol.\n  It runs at: b\\n"
+        );
+    }
+
+    #[test]
+    fn a_split_comes_first_and_the_clients_follow_the_beacon_nodes() {
+        let nodes = json!({
+            "own": [{ "name": "one", "line": "main, Teku + Besu, healthy" }],
+            "operators": [{ "name": "a", "clients": ["Teku + Besu", "Prysm + Geth (spare)"] }, { "name": "b", "clients": [] }],
+            "split": ["They have split."],
+            "exposure": { "lines": ["A bug can stop it."] },
+        });
+        let status = json!({ "node": { "name": "a" }, "epoch": 1, "slot": "40", "ready": { "text": "ok" }, "beacon_nodes": nodes });
+        assert_eq!(
+            page(&status),
+            "a, epoch 1, slot 40: ok\n\nSplit\n  They have split.\n\nBeacon nodes\n  one: main, Teku + Besu, healthy\n\nClients\n  \
+             A bug can stop it.\n  a                  Teku + Besu; Prysm + Geth (spare)\n  b                  no report"
         );
     }
 

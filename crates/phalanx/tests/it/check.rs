@@ -97,6 +97,16 @@ fn a_machine_is_examined_before_it_joins_a_cluster() {
 }
 
 #[test]
+fn a_beacon_node_that_is_behind_another_is_wrong_although_it_calls_itself_synced() {
+    let place = tempfile::tempdir().expect("a directory");
+    let [stale, current] = [HOODI; 2].map(beacon_node::start);
+    let endpoints = format!("--beacon-node-endpoints={stale}{},{current}", beacon_node::BEHIND);
+    let report = Report::of_machine(place.path(), &[&endpoints]);
+    report.says(&format!("head of {stale}/"), "wrong", &format!("slots behind {current}"));
+    assert_eq!(report.code, Some(1));
+}
+
+#[test]
 fn what_cannot_sign_is_wrong() {
     let (_place, cluster) = create(&["--num-validators=2"]);
     let (node, own) = (cluster.join("node0"), ["--validator-keys-dir=validator_keys"]);

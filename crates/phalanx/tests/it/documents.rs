@@ -50,6 +50,7 @@ fn the_table_lists_exactly_the_metrics_of_the_source() {
     let files = [
         "telemetry/src/health.rs",
         "telemetry/src/metrics.rs",
+        "telemetry/src/metrics/beacon_nodes.rs",
         "telemetry/src/metrics/blocks.rs",
         "telemetry/src/metrics/consensus.rs",
         "telemetry/src/usage.rs",

@@ -1,4 +1,4 @@
-//! The beacon nodes, each alone.
+//! The beacon nodes, each alone, and then those that answer against each other.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ use prometheus_client::registry::Registry;
 use store::chain_file::ChainFile;
 use store::clock::EpochClock;
 
-use super::{Config, Finding, Verdict};
+use super::{Config, Finding, Verdict, chain_views};
 
 /// Requests that are measured.
 const REQUESTS: u32 = 5;
@@ -23,7 +23,7 @@ pub(super) async fn check(config: &Config, network: Option<Version>) -> (Option<
         Err(error) => return (None, vec![Finding::new("spec", Verdict::Wrong, error.to_string())]),
     };
     let endpoints = config.beacon_node_endpoints.iter().chain(&config.fallback_beacon_node_endpoints);
-    let examined = endpoints.map(async |url| {
+    let examined = endpoints.chain(&config.spare_beacon_node_endpoints).map(async |url| {
         let client = Client::new(
             ClientConfig {
                 endpoints: vec![url.clone()],
@@ -36,12 +36,20 @@ pub(super) async fn check(config: &Config, network: Option<Version>) -> (Option<
             &mut Registry::default(),
         );
         match client {
-            Ok(client) => examine(&client).await,
+            Ok(client) => {
+                let (spec, findings) = examine(&client).await;
+                (spec.map(|spec| (spec, client)), findings)
+            }
             Err(error) => (None, vec![Finding::new("beacon node", Verdict::Wrong, error.to_string())]),
         }
     });
-    let (specs, findings): (Vec<_>, Vec<_>) = join_all(examined).await.into_iter().unzip();
-    (specs.into_iter().flatten().next(), findings.into_iter().flatten().collect())
+    let (answering, findings): (Vec<_>, Vec<_>) = join_all(examined).await.into_iter().unzip();
+    let (specs, clients): (Vec<_>, Vec<_>) = answering.into_iter().flatten().unzip();
+    let (spec, mut findings) = (specs.into_iter().next(), findings.concat());
+    if let Some(spec) = &spec {
+        findings.extend(chain_views::check(&clients, spec).await);
+    }
+    (spec, findings)
 }
 
 async fn examine(client: &Client) -> (Option<Spec>, Vec<Finding>) {
@@ -73,7 +81,9 @@ async fn state(client: &Client, subject: &str) -> Finding {
     let began = Instant::now();
     let mut syncing = client.syncing().await;
     for _ in 1..REQUESTS {
-        syncing = client.syncing().await;
+        if syncing.is_ok() {
+            syncing = client.syncing().await;
+        }
     }
     let latency = began.elapsed() / REQUESTS;
     let syncing = match syncing {
@@ -99,5 +109,7 @@ async fn state(client: &Client, subject: &str) -> Finding {
         () => (Verdict::Good, ""),
     };
     let peers = peers.map_or_else(String::new, |peers| format!(", {peers} peers"));
+    let execution = client.clients_at(0).await.ok().and_then(|names| names.execution);
+    let version = version + &execution.map(|client| format!(" with {}", client.name)).unwrap_or_default();
     Finding::new(subject, verdict, format!("{version}, answers in {} ms{peers}{remedy}", latency.as_millis()))
 }

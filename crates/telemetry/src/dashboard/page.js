@@ -165,6 +165,32 @@ function showProtocol(status) {
   fill("protocol", (status.protocol?.lines ?? []).map((line) => element("p", line)));
 }
 
+function showBeaconNodes({ beacon_nodes: nodes }) {
+  document.getElementById("beacon").hidden = !nodes;
+  document.getElementById("split").hidden = !nodes?.split.length;
+  if (!nodes) return;
+  const paragraphs = (lines) => lines.map((line) => element("p", line));
+  const cell = (...children) => {
+    const made = element("td");
+    made.append(...children);
+    return made;
+  };
+  fill("split", paragraphs(nodes.split));
+  table("beacon-nodes", ["Beacon node", "State", "Slots behind", "Latency"], nodes.own.map((node) => [
+    cell(element("div", node.name), element("div", `${node.role}, ${node.clients}`, "faint")),
+    element("td", node.text, node.remedy && (["down", "other_fork"].includes(node.condition) ? "wrong" : "poor")),
+    String(node.slots_behind ?? "–"),
+    node.latency_ms === undefined ? "–" : `${node.latency_ms} ms`,
+  ]));
+  fill("remedies", paragraphs(nodes.own.filter((node) => node.remedy).map((node) => `${node.name} is ${node.text}. ${node.remedy}`)));
+  const { harm, unknown, lacks_second_client: lacksSecondClient, lines } = nodes.exposure;
+  const level = { wrong_fork: "wrong", stop: "poor", nothing: unknown.length > 0 ? "unknown" : "good" }[harm];
+  document.getElementById("exposure").className = lacksSecondClient ? "wrong" : level;
+  fill("exposure", paragraphs(lines));
+  table("clients", ["Operator", "Beacon nodes"], nodes.operators.map(({ name, clients }) =>
+    [name, clients.length > 0 ? cell(...clients.map((pair) => element("div", pair))) : element("td", "no report", "faint")]));
+}
+
 function showNext(status) {
   fill("next", status.next.lines.map((line) => element("li", line)));
 }
@@ -189,7 +215,7 @@ function show(status) {
   fill("about", [`Phalanx ${status.node.version}, ${status.node.network}, epoch ${status.epoch}, slot ${status.slot}`]);
   document.body.className = "";
   showVerdict(status.verdict);
-  [showGrid, showCharts, showPeers, showProtocol, showNext, showMissed, showValidators].forEach((part) => part(status));
+  [showGrid, showCharts, showPeers, showProtocol, showBeaconNodes, showNext, showMissed, showValidators].forEach((part) => part(status));
 }
 
 function showStale(title, detail) {

@@ -7,6 +7,7 @@ use eth::{Slot, Spec, ValidatorIndex};
 use qbft::PeerIndex;
 use serde::Serialize;
 
+use super::beacon_nodes::BeaconNodes;
 use super::chart::COLOURS;
 use super::outlook::Outlook;
 use super::verdict::Summary;
@@ -36,6 +37,9 @@ pub(super) struct Snapshot<'a> {
     /// Missing until a peer has connected and shown what it speaks.
     #[serde(skip_serializing_if = "Option::is_none")]
     protocol: Option<Protocol>,
+    /// Missing in the node's first slot.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    beacon_nodes: Option<BeaconNodes>,
     next: Outlook,
     /// Of the charts' lines, in their order.
     colours: &'static [(u8, u8, u8)],
@@ -146,6 +150,8 @@ impl<'a> Snapshot<'a> {
             peer.report = own.or_else(|| status.peers.get(PeerIndex(index)));
         }
         let duty_state = |(duty, steps): (&Duty, &Steps)| duty_state(*duty, steps, slot, &known, identity);
+        let beacon_nodes = BeaconNodes::of(status, &identity.peers);
+        let is_split = beacon_nodes.as_ref().is_some_and(BeaconNodes::is_split);
         Snapshot {
             node: Node {
                 name: &identity.peer_name,
@@ -153,7 +159,7 @@ impl<'a> Snapshot<'a> {
                 network: &identity.network,
                 threshold: identity.threshold,
             },
-            verdict: Summary::of(&known, identity.validators, readiness, &text, slot),
+            verdict: Summary::of(&known, identity.validators, readiness, &text, slot).with_split(is_split),
             ready: Ready { code: readiness as i64, is_ready: readiness.is_ready(), text },
             slot,
             epoch: spec.epoch_of(slot).0,
@@ -163,6 +169,7 @@ impl<'a> Snapshot<'a> {
             validators: validators(&known),
             peers,
             protocol: status.protocol().map(|used| Protocol::of(&used, identity)),
+            beacon_nodes,
             colours: &COLOURS,
             next: Outlook::of(&known, slot, spec),
             duties: known.duties.iter().rev().map(duty_state).collect(),

@@ -51,6 +51,14 @@ impl Summary {
         }
         Summary { level, title, detail }
     }
+
+    /// A split is an alarm even while every duty is done, since the cluster may be on the wrong side of it.
+    pub(super) fn with_split(self, is_split: bool) -> Summary {
+        match is_split && self.level != "wrong" {
+            true => Summary { level: "wrong", title: "The beacon nodes have split".to_owned(), ..self },
+            false => self,
+        }
+    }
 }
 
 /// How many signatures succeeded and how many were expected, of the duties that are not under way.
@@ -68,6 +76,17 @@ mod tests {
 
     use super::*;
     use crate::history::{Inclusion, Steps};
+
+    #[test]
+    fn a_split_is_an_alarm_that_hides_no_other_one() {
+        let shown = |level, is_split| {
+            let summary =
+                Summary { level, title: "Title".to_owned(), detail: String::new() }.with_split(is_split);
+            format!("{}: {}", summary.level, summary.title)
+        };
+        assert_eq!(shown("good", true), "wrong: The beacon nodes have split");
+        assert_eq!([shown("good", false), shown("wrong", true)], ["good: Title", "wrong: Title"]);
+    }
 
     #[test]
     fn only_votes_that_reach_the_chain_earn() {

@@ -52,6 +52,9 @@ pub(super) fn size_of_copy(input: &Input) -> usize {
         Input::Priorities { value, .. }
         | Input::Message { message: PeerMessage::Value { value, .. }, .. } => value.bytes.len(),
         Input::Message { message: PeerMessage::Payload(block), .. } => block.to_ssz().len(),
+        Input::Message { message: PeerMessage::BeaconNodes(report), .. } => {
+            size_of_val(&report.endpoints[..])
+        }
         Input::Liveness { live, .. } => live.as_ref().map_or(0, |live| live.len() * size_of::<GroupKey>()),
         Input::Resolved(duties) => duties.validators.len() * ITEM_BYTES / 2,
         Input::WatermarkReply { reply, .. } => {
@@ -156,6 +159,7 @@ impl InputCopy {
             }
             InputCopy::Message { from, message } => match (&message, Bytes(encode_message(&message))) {
                 (PeerMessage::Status(_), status) => Line::Status(from.0, status),
+                (PeerMessage::BeaconNodes(_), report) => Line::BeaconReport(from.0, report),
                 (_, message) => Line::Message { from: from.0, message },
             },
             InputCopy::Partials { from, mut set } => {
@@ -168,11 +172,12 @@ impl InputCopy {
                 Line::Partials { from: from.0, set, marks: Some(Bytes(marks)) }
             }
             InputCopy::Fetched { duty, value, info } => {
-                let FetchInfo { source, payload_gwei, is_optimistic, whole_block } = info;
+                let FetchInfo { source, payload_gwei, consensus_gwei, is_optimistic, whole_block } = info;
                 Line::Fetched {
                     duty: duty_name(duty),
                     value: Bytes(value.bytes.to_vec()),
                     payload_gwei,
+                    consensus_gwei,
                     optimistic: is_optimistic,
                     whole_block: whole_block
                         .as_deref()

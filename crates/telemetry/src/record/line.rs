@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bls::ShareIndex;
 use cluster::GroupKey;
+use duty::beacon_nodes::{ClientCode, Clients, SyncStatus};
 use duty::{
     BeaconNodeId, BlockPosition, BlockStatus, ClockSample, Combination, Content, Duty, DutyKind, EpochDuties,
     FetchInfo, Input, JobId, PayloadMember, ProposerSlot, RequestId, Seat, Submission, SyncMember,
@@ -52,14 +53,32 @@ impl Line {
                 live: live.as_ref().map(|live| live.iter().map(|key| key.0).collect()),
             },
             Input::WallTime { ahead_ns } => Line::WallTime(*ahead_ns),
-            Input::FetchFailed { duty } => Line::FetchFailed(duty_name(*duty)),
+            Input::FetchFailed { duty, source } => match (Line::FetchFailed(duty_name(*duty)), source) {
+                (line, None) => line,
+                (line, Some(source)) => Line::From { source: source.0, input: Box::new(line) },
+            },
             Input::FeeRecipients(changed) => {
                 let changed = changed
                     .iter()
                     .map(|(key, one)| (key.0, one.fee_recipient, one.former_recipients.clone()));
                 Line::FeeRecipients(changed.collect())
             }
-            Input::HeadSlot { source, slot } => Line::HeadSlot(*slot).of_beacon_node(*source),
+            Input::SyncStatus { source, status } => match *status {
+                None => Line::SyncStatusFailed,
+                Some(SyncStatus { head_slot, is_syncing: false, lacks_execution: false }) => {
+                    Line::HeadSlot(head_slot)
+                }
+                Some(SyncStatus { head_slot, is_syncing, lacks_execution }) => {
+                    Line::SyncStatus { head_slot, syncing: is_syncing, no_execution: lacks_execution }
+                }
+            }
+            .of_beacon_node(*source),
+            Input::Clients { source, clients } => {
+                let letters = |client: ClientCode| client.letters().map(char::from).into_iter().collect();
+                Line::Clients(clients.consensus.map(letters), clients.execution.map(letters))
+                    .of_beacon_node(*source)
+            }
+            &Input::Surveyed { source, slot, data } => Line::Surveyed { slot, data }.of_beacon_node(source),
             &Input::PeerClock { peer, sample: ClockSample { ahead_ns, wall_ahead_ns, doubt_ns } } => {
                 Line::PeerClock { peer: peer.0, ahead_ns, doubt_ns, wall_ahead_ns }
             }
@@ -144,7 +163,7 @@ impl Line {
             Line::Resolved(duties) => Input::Resolved((*duties).into()),
             Line::ResolveFailed(epoch) => Input::ResolveFailed(epoch),
             Line::Head(head) => Input::Head { source, head },
-            Line::Fetched { duty: name, value, payload_gwei, optimistic, whole_block } => {
+            Line::Fetched { duty: name, value, payload_gwei, consensus_gwei, optimistic, whole_block } => {
                 let duty = duty(name)?;
                 let value = codec.value(duty.kind, &value.0).map_err(text)?;
                 let whole_block = whole_block.map(|recorded| whole_block_of(&value, recorded)).transpose()?;
@@ -153,18 +172,38 @@ impl Line {
                     _ => Input::Fetched {
                         duty,
                         value,
-                        info: FetchInfo { source, payload_gwei, is_optimistic: optimistic, whole_block },
+                        info: FetchInfo {
+                            source,
+                            payload_gwei,
+                            consensus_gwei,
+                            is_optimistic: optimistic,
+                            whole_block,
+                        },
                     },
                 }
             }
-            Line::FetchFailed(name) => Input::FetchFailed { duty: duty(name)? },
+            Line::FetchFailed(name) => {
+                Input::FetchFailed { duty: duty(name)?, source: named.map(BeaconNodeId) }
+            }
             Line::FeeRecipients(changed) => {
                 let validator = |(key, fee_recipient, former_recipients)| {
                     (GroupKey(key), ValidatorConfig { fee_recipient, former_recipients })
                 };
                 Input::FeeRecipients(changed.into_iter().map(validator).collect())
             }
-            Line::HeadSlot(slot) => Input::HeadSlot { source, slot },
+            Line::HeadSlot(head_slot) => {
+                Input::SyncStatus { source, status: Some(SyncStatus { head_slot, ..SyncStatus::default() }) }
+            }
+            Line::SyncStatus { head_slot, syncing, no_execution } => Input::SyncStatus {
+                source,
+                status: Some(SyncStatus { head_slot, is_syncing: syncing, lacks_execution: no_execution }),
+            },
+            Line::SyncStatusFailed => Input::SyncStatus { source, status: None },
+            Line::Clients(consensus, execution) => Input::Clients {
+                source,
+                clients: Clients { consensus: client(consensus)?, execution: client(execution)? },
+            },
+            Line::Surveyed { slot, data } => Input::Surveyed { source, slot, data },
             Line::PeerClock { peer, ahead_ns, doubt_ns, wall_ahead_ns } => Input::PeerClock {
                 peer: PeerIndex(peer),
                 sample: ClockSample { ahead_ns, wall_ahead_ns, doubt_ns },
@@ -205,7 +244,9 @@ impl Line {
                 message.values = values.collect::<Result<_, _>>().map_err(text)?;
                 Input::Consensus { from: named.map_or(message.message.source, PeerIndex), message }
             }
-            Line::Status(from, message) | Line::Message { from, message } => Input::Message {
+            Line::Status(from, message)
+            | Line::BeaconReport(from, message)
+            | Line::Message { from, message } => Input::Message {
                 from: PeerIndex(from),
                 message: codec.peer_message(&message.0).map_err(text)?,
             },
@@ -292,6 +333,13 @@ fn refusal(code: &str) -> Refusal {
         "turn_over" => Refusal::SharesExpired { last_epoch: Epoch(0) },
         _ => Refusal::DutyMismatch,
     }
+}
+
+fn client(letters: Option<String>) -> Result<Option<ClientCode>, String> {
+    let code = |letters: String| letters.as_bytes().try_into().ok().and_then(ClientCode::new);
+    letters
+        .map(|letters| code(letters).ok_or_else(|| "a client is named by two capital letters".to_owned()))
+        .transpose()
 }
 
 fn mark(mark: Watermark) -> Mark {

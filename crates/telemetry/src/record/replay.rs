@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use cluster::{GroupKey, Lock, NodePublicKey};
 use duty::{
-    BlockStatus, Config, ConsensusRules, Duty, Engine, Input, JobId, Notice, Output, PeerMessage, PeerStatus,
-    Time, ValidatorConfig,
+    BeaconNodeId, BlockStatus, Config, ConsensusRules, Duty, Engine, Input, JobId, Notice, Output,
+    PeerMessage, PeerStatus, Time, ValidatorConfig,
 };
 use eth::{Address, PublicKeyBytes, Root, Spec};
 use qbft::PeerIndex;
@@ -21,6 +21,7 @@ use super::line::Recorded;
 use super::lines::Lines;
 use super::schema::{Bytes, Cluster, Entry, Header};
 use super::writer::recordings;
+use crate::beacon_nodes;
 use crate::protocol::is_fast;
 
 /// Why a recording cannot be replayed.
@@ -165,6 +166,7 @@ struct Actor {
     /// The latest status of each connected peer, as it is shown.
     statuses: BTreeMap<PeerIndex, String>,
     is_fast: bool,
+    has_several_beacon_nodes: bool,
 }
 
 impl Actor {
@@ -188,7 +190,9 @@ impl Actor {
                 needs_full_blocks: header.needs_full_blocks,
                 ..ConsensusRules::CHARON
             },
+            beacon_nodes: header.beacon_nodes.rules(),
         };
+        let has_several_beacon_nodes = config.beacon_nodes.roles.len() > 1;
         if config.threshold < qbft::minimum_threshold(config.peers) {
             return Err("its lock has a threshold below the quorum".to_owned());
         }
@@ -200,6 +204,7 @@ impl Actor {
             requests: BTreeMap::new(),
             statuses: BTreeMap::new(),
             is_fast: false,
+            has_several_beacon_nodes,
         })
     }
 
@@ -212,7 +217,8 @@ impl Actor {
                 Input::Permitted { duty, permit: permit(request, &granted, &self.spec) }
             }
         };
-        let shown = shown(&input);
+        let source = source_of(&input).filter(|_| self.has_several_beacon_nodes);
+        let shown = shown(&input) + &source.map(|id| format!(" (beacon node {})", id.0)).unwrap_or_default();
         let (is_repeated, is_tick) = (self.repeats_status(&input, &shown), matches!(input, Input::Tick));
         let mut outputs = Vec::new();
         self.engine.step(at, input, &mut outputs);
@@ -272,6 +278,19 @@ fn permit(request: Option<Request>, granted: &[GroupKey], spec: &Spec) -> Result
     ledger.permit(request)
 }
 
+/// The beacon node that the input comes from, if it names one.
+fn source_of(input: &Input) -> Option<BeaconNodeId> {
+    match input {
+        Input::Head { source, .. }
+        | Input::SyncStatus { source, .. }
+        | Input::Clients { source, .. }
+        | Input::Surveyed { source, .. } => Some(*source),
+        Input::Fetched { info, .. } => Some(info.source),
+        Input::FetchFailed { source, .. } | Input::BlockChecked { source, .. } => *source,
+        _ => None,
+    }
+}
+
 /// The input in one line.
 fn shown(input: &Input) -> String {
     match input {
@@ -300,10 +319,14 @@ fn shown(input: &Input) -> String {
             short(&value.hash)
         ),
         Input::Head { head, .. } => format!("head of slot {}: {}", head.slot, head.root),
-        Input::Fetched { duty, value, .. } => {
-            format!("{duty}: the beacon node would sign {}", short(&value.hash))
+        Input::Fetched { duty, value, info } => {
+            // Older recordings lack the second value, and are shown as before.
+            let pays = info.payload_gwei.zip(info.consensus_gwei).map(|(payload, consensus)| {
+                format!("; its payload pays {payload} Gwei and the chain {consensus} Gwei")
+            });
+            format!("{duty}: the beacon node would sign {}{}", short(&value.hash), pays.unwrap_or_default())
         }
-        Input::FetchFailed { duty } => format!("{duty}: the beacon node does not say what to sign"),
+        Input::FetchFailed { duty, .. } => format!("{duty}: the beacon node does not say what to sign"),
         Input::BlockChecked { duty, status, .. } => {
             let status = match status {
                 BlockStatus::Unknown => "does not know",
@@ -332,7 +355,22 @@ fn shown(input: &Input) -> String {
         Input::FeeRecipients(changed) => {
             format!("the fee recipients of {} validators have changed", changed.len())
         }
-        Input::HeadSlot { slot, .. } => format!("the beacon node's head is in slot {slot}"),
+        Input::SyncStatus { status: None, .. } => {
+            "the beacon node does not report its sync status".to_owned()
+        }
+        Input::SyncStatus { status: Some(status), .. } => format!(
+            "the beacon node's head is in slot {}{}{}",
+            status.head_slot,
+            if status.is_syncing { "; it is syncing" } else { "" },
+            if status.lacks_execution { "; its execution client is offline or behind" } else { "" }
+        ),
+        Input::Clients { clients, .. } => format!("the beacon node runs {}", beacon_nodes::clients(*clients)),
+        Input::Surveyed { slot, data: None, .. } => {
+            format!("the beacon node gives no attestation data for slot {slot}")
+        }
+        Input::Surveyed { slot, data: Some(data), .. } => {
+            format!("in slot {slot} the beacon node has {}", beacon_nodes::checkpoints(data.into()))
+        }
         Input::PeerClock { peer, sample } => {
             format!("the clock of peer {} is {} ms ahead", peer.0, sample.ahead_ns / 1_000_000)
         }
@@ -400,6 +438,15 @@ pub fn shown_message(message: &PeerMessage, route: &str) -> String {
             let failed: String = failed.iter().map(|duty| format!("; has no value for {duty}")).collect();
             let full = if *needs_full_blocks { "; requires full blocks" } else { "" };
             format!("status {route}: {votes}{failed}{full}")
+        }
+        PeerMessage::BeaconNodes(report) => {
+            let confirmed = report.confirmed.map_or("nothing".to_owned(), beacon_nodes::checkpoints);
+            let head = report.head_slot.map(|slot| format!("; head in slot {slot}")).unwrap_or_default();
+            let endpoints = report.endpoints.iter().map(|one| format!("; {}", beacon_nodes::endpoint(one)));
+            format!(
+                "report of beacon nodes {route}: they confirm {confirmed}{head}{}",
+                endpoints.collect::<String>()
+            )
         }
         PeerMessage::Skip { round, .. } => format!("request to skip to round {round} {route}"),
         PeerMessage::ValueRequest { hash, .. } => format!("request for value {} {route}", short(hash)),

@@ -6,10 +6,11 @@
 
 use std::collections::BTreeMap;
 
+use duty::beacon_nodes::{BeaconRules, Role};
 use duty::{Head, Protocol, Question};
 use eth::{
-    Address, AggregatorQuery, AttesterDuty, BeaconCommitteeSelection, CommitteeIndex, Epoch, Genesis,
-    PayloadAttestationMessage, PublicKeyBytes, Root, SignatureBytes, SignedBuilderRequestAuth,
+    Address, AggregatorQuery, AttestationData, AttesterDuty, BeaconCommitteeSelection, CommitteeIndex, Epoch,
+    Genesis, PayloadAttestationMessage, PublicKeyBytes, Root, SignatureBytes, SignedBuilderRequestAuth,
     SignedProposerPreferences, SignedVoluntaryExit, SingleAttestation, Slot, SubcommitteeIndex,
     SyncCommitteeMessage, SyncCommitteeSelection, ValidatorIndex,
 };
@@ -37,6 +38,9 @@ pub(super) struct Header {
     pub(super) protocol: Protocol,
     #[serde(default, skip_serializing_if = "is_false")]
     pub(super) needs_full_blocks: bool,
+    /// Recordings of releases that took the first answer of any beacon node lack this field.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(super) beacon_nodes: BeaconNodes,
     /// When the engine started, nanoseconds since genesis.
     pub(super) began_ns: i64,
     /// The number of the first job after this line.
@@ -65,6 +69,45 @@ fn charon() -> Protocol {
 
 fn is_charon(protocol: &Protocol) -> bool {
     *protocol == Protocol::Charon
+}
+
+/// The engine's [`BeaconRules`].
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct BeaconNodes {
+    roles: Vec<RoleName>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    quorum: Option<u8>,
+    #[serde(default, skip_serializing_if = "is_false")]
+    two_clients: bool,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct RoleName(#[serde(with = "RoleNames")] Role);
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Role")]
+enum RoleNames {
+    #[serde(rename = "main")]
+    Main,
+    #[serde(rename = "fallback")]
+    Fallback,
+    #[serde(rename = "spare")]
+    Spare,
+}
+
+impl BeaconNodes {
+    pub(super) fn of(BeaconRules { roles, quorum, two_clients }: &BeaconRules) -> BeaconNodes {
+        BeaconNodes {
+            roles: roles.iter().copied().map(RoleName).collect(),
+            quorum: *quorum,
+            two_clients: *two_clients,
+        }
+    }
+
+    pub(super) fn rules(&self) -> BeaconRules {
+        let roles = self.roles.iter().map(|role| role.0).collect();
+        BeaconRules { roles, quorum: self.quorum, two_clients: self.two_clients }
+    }
 }
 
 /// What an engine has to know of its cluster.
@@ -116,13 +159,16 @@ pub(crate) enum Line {
         value: Bytes,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         payload_gwei: Option<u64>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        consensus_gwei: Option<u64>,
         #[serde(default, skip_serializing_if = "is_false")]
         optimistic: bool,
         /// The block with its payload, if the value has it blinded, and how many bytes of blobs and proofs are left out at its end.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         whole_block: Option<(Bytes, usize)>,
     },
-    /// An input from another beacon node than the first, or a consensus message that another peer than its signer delivered.
+    /// An input from another beacon node than the first, a failed request that has named its beacon node, or a consensus message that
+    /// another peer than its signer delivered.
     From {
         source: u8,
         input: Box<Line>,
@@ -133,7 +179,23 @@ pub(crate) enum Line {
     },
     WallTime(i64),
     FetchFailed(DutyName),
+    /// A sync status that admits nothing.
     HeadSlot(Slot),
+    /// Any other sync status.
+    SyncStatus {
+        head_slot: Slot,
+        #[serde(default, skip_serializing_if = "is_false")]
+        syncing: bool,
+        #[serde(default, skip_serializing_if = "is_false")]
+        no_execution: bool,
+    },
+    SyncStatusFailed,
+    /// The letters of the consensus client and of the execution client.
+    Clients(Option<String>, Option<String>),
+    Surveyed {
+        slot: Slot,
+        data: Option<AttestationData>,
+    },
     BlockChecked {
         duty: DutyName,
         block: Root,
@@ -165,6 +227,8 @@ pub(crate) enum Line {
     },
     /// A peer and its status. Each peer sends one every second, so the line has no names.
     Status(u8, Bytes),
+    /// A peer and the report of its beacon nodes.
+    BeaconReport(u8, Bytes),
     /// Any other message of the fast protocol.
     Message {
         from: u8,

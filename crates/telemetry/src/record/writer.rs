@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use cluster::GroupKey;
+use duty::beacon_nodes::BeaconRules;
 use duty::{ConsensusRules, Input, Time, ValidatorConfig};
 use eth::Spec;
 use qbft::PeerIndex;
@@ -22,7 +23,7 @@ use super::FORMAT;
 use super::allowance::{Allowances, WAITING_BYTES};
 use super::input_copy::{INPUT_BYTES, InputCopy, size_of_copy};
 use super::lines::MAX_LINE;
-use super::schema::{Bytes, Cluster, Entry, Header, Line};
+use super::schema::{BeaconNodes, Bytes, Cluster, Entry, Header, Line};
 
 /// Bytes after which the next file begins, whatever the time.
 const MAX_FILE_BYTES: u64 = 64 << 20;
@@ -67,6 +68,8 @@ pub struct RecorderConfig {
     pub doppelganger_epochs: u64,
     /// The engine's rules. Only the protocol and the need for full blocks are recorded, since no operator can change the others.
     pub rules: ConsensusRules,
+    /// This node's beacon nodes.
+    pub beacon_nodes: BeaconRules,
     /// When the engine started.
     pub began: Time,
     /// The chain's configuration.
@@ -144,7 +147,8 @@ pub(super) struct Writer {
     /// After a failure nothing is tried before then.
     pause_until: Time,
     /// What every new file begins with, so that it can be replayed by itself: the latest duties of each epoch, who is
-    /// connected, and what peers reported about themselves. The lines are compressed, since the duties of a large cluster take megabytes.
+    /// connected, the clients of the beacon nodes, and what peers reported about themselves. The lines are compressed, since the duties
+    /// of a large cluster take megabytes.
     context: BTreeMap<String, Box<[u8]>>,
 }
 
@@ -296,6 +300,7 @@ impl Writer {
             doppelganger_epochs: self.config.doppelganger_epochs,
             protocol: self.config.rules.protocol,
             needs_full_blocks: self.config.rules.needs_full_blocks,
+            beacon_nodes: BeaconNodes::of(&self.config.beacon_nodes),
             // A later file is of an engine that has lived for a while: it votes in what begins after.
             began_ns: if next_job == 0 { began.0 } else { at.0 },
             next_job,
@@ -328,7 +333,19 @@ impl Writer {
 
     fn remember(&mut self, input: &Line, line: &str) -> io::Result<()> {
         let packed = || zstd::bulk::compress(line.as_bytes(), LEVEL).map(Vec::into_boxed_slice);
+        let (source, input) = match input {
+            Line::From { source, input } => (*source, &**input),
+            input => (0, input),
+        };
         match input {
+            Line::Clients(Some(_), Some(_)) => {
+                self.context.insert(format!("clients {source}"), packed()?);
+                self.context.remove(&format!("clients {source} in part"));
+            }
+            // The engine keeps a name that a later line lacks.
+            Line::Clients(None, None) => {}
+            Line::Clients(..) => drop(self.context.insert(format!("clients {source} in part"), packed()?)),
+            Line::BeaconReport(peer, _) => drop(self.context.insert(format!("report {peer}"), packed()?)),
             Line::Resolved(duties) => {
                 let name = format!("duties {:020}", duties.epoch().0);
                 if duties.are_whole() || !self.context.contains_key(&name) {
@@ -346,6 +363,7 @@ impl Writer {
             Line::Disconnected(peer) => {
                 self.context.remove(&format!("peer {peer}"));
                 self.context.remove(&format!("status {peer}"));
+                self.context.remove(&format!("report {peer}"));
             }
             Line::FeeRecipients(_) => drop(self.context.insert("fees".to_owned(), packed()?)),
             Line::PeerTold { peer, .. } => drop(self.context.insert(format!("told {peer}"), packed()?)),

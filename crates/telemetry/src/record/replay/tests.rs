@@ -1,5 +1,6 @@
 //! Recordings made by the recorder itself, and those of released programs, replayed.
 
+mod beacon_nodes;
 mod fast_protocol;
 mod minute;
 
@@ -49,6 +50,7 @@ fn recorder_config(place: &Path, lock: Lock) -> RecorderConfig {
         trusts_ledger: true,
         doppelganger_epochs: 0,
         rules: ConsensusRules::CHARON,
+        beacon_nodes: Default::default(),
         began: Time(0),
         spec: spec(Preset::Minimal).into(),
         validators: store::cluster_files::validators(&lock),
@@ -131,7 +133,10 @@ fn inputs() -> Vec<(i64, Input)> {
         (0, Input::Tick),
         (1_000, Input::Connected(PeerIndex(2))),
         (12_000_000_000, ask),
-        (13_000_000_000, Input::FetchFailed { duty: Duty::new(Slot(1), duty::DutyKind::Attester) }),
+        (
+            13_000_000_000,
+            Input::FetchFailed { duty: Duty::new(Slot(1), duty::DutyKind::Attester), source: None },
+        ),
         // The question's time has come.
         (36_000_000_000, Input::Tick),
     ]
@@ -214,7 +219,7 @@ fn lines_with_a_source_a_clock_or_liveness_keep_their_names_and_meaning() {
         (r#"{"from":{"source":2,"input":{"head_slot":"1"}}}"#, "source: BeaconNodeId(2)"),
         (
             r#"{"from":{"source":1,"input":{"fetched":{"duty":["0",2],"value":VALUE,"optimistic":true}}}}"#,
-            "source: BeaconNodeId(1), payload_gwei: None, is_optimistic: true",
+            "source: BeaconNodeId(1), payload_gwei: None, consensus_gwei: None, is_optimistic: true",
         ),
         (
             r#"{"peer_clock":{"peer":2,"ahead_ns":9,"doubt_ns":3,"wall_ahead_ns":-4}}"#,

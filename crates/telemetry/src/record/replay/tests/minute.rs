@@ -106,6 +106,7 @@ impl Minute {
             trusts_ledger: true,
             doppelganger_epochs: 0,
             rules: duty::ConsensusRules::FAST,
+            beacon_nodes: Default::default(),
         };
         let mut ledger = Ledger::open(MemoryStore::new(Root([7; 32]))).expect("an empty store");
         ledger.register(validators.iter().copied()).expect("an empty store takes keys");

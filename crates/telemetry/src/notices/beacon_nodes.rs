@@ -1,0 +1,93 @@
+//! Logs each change of a beacon node's condition, of a split and of the cluster's exposure in one line.
+
+use duty::beacon_nodes::{Condition, EndpointDetail, Exposure, Harm, Overview, Side};
+use qbft::PeerIndex;
+
+use crate::beacon_nodes;
+use crate::status::Status;
+
+/// Logs the new condition of one of this node's beacon nodes. `problem` is its latest failed request, with the remedy for that.
+pub fn log_beacon_node(
+    endpoint: &str,
+    condition: Condition,
+    detail: Option<&EndpointDetail>,
+    problem: Option<&str>,
+) {
+    let (words, text) = (beacon_nodes::condition(condition), beacon_nodes::remedy(condition));
+    let condition = condition.name();
+    if text.is_none() {
+        return tracing::info!(topic = "beacon", endpoint, condition, "a beacon node is {words}");
+    }
+    let slots_behind = detail.map(|detail| detail.slots_behind).filter(|slots| *slots > 0);
+    tracing::warn!(
+        topic = "beacon",
+        endpoint,
+        condition,
+        slots_behind,
+        problem,
+        text,
+        "a beacon node is {words}"
+    );
+}
+
+pub(super) fn log_split(sides: &[Side], status: &Status, name: impl Fn(PeerIndex) -> String) {
+    if sides.is_empty() {
+        return tracing::info!(topic = "beacon", "the split is over: the cluster's beacon nodes agree again");
+    }
+    let text = beacon_nodes::split(&Overview { split: sides.to_vec(), ..latest(status) }, name).join(" ");
+    tracing::error!(topic = "beacon", text, "the beacon nodes have split");
+}
+
+pub(super) fn log_exposure(exposure: &Exposure, status: &Status, name: impl Fn(PeerIndex) -> String) {
+    let text =
+        beacon_nodes::exposure(&Overview { exposure: exposure.clone(), ..latest(status) }, name).join(" ");
+    if exposure.lacks_second_client || exposure.harm() == Harm::WrongFork {
+        tracing::warn!(topic = "beacon", text, "the cluster needs other clients");
+    } else {
+        tracing::info!(topic = "beacon", text, "what one client's bug can do has changed");
+    }
+}
+
+fn latest(status: &Status) -> Overview {
+    status.beacon_nodes().1.as_deref().cloned().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use duty::Time;
+
+    use super::*;
+    use crate::beacon_nodes::tests::{cluster, in_trouble, name};
+
+    #[test]
+    fn each_change_is_one_line_whose_level_says_how_bad_it_is() {
+        let (status, file) = (Status::new(0, Time(0)), tempfile::NamedTempFile::new().expect("a file"));
+        let (overview, stopped) = (in_trouble(), cluster(&["LHGE", "LHNM", "NBBU", "TKRH"], false));
+        status.set_beacon_overview(overview.clone().into());
+        let lines = tracing_subscriber::fmt().without_time().with_target(false).with_ansi(false);
+        tracing::subscriber::with_default(lines.with_writer(file.reopen().expect("a file")).finish(), || {
+            log_beacon_node("one", Condition::Behind, overview.local.first(), Some("timed out"));
+            log_beacon_node("one", Condition::Healthy, overview.local.first(), Some("timed out"));
+            log_split(&overview.split, &status, name);
+            log_split(&[], &status, name);
+            log_exposure(&overview.exposure, &status, name);
+            log_exposure(&stopped.exposure, &status, name);
+        });
+        let text = std::fs::read_to_string(file.path()).expect("text").replace(['"', '\\'], "");
+        let split = beacon_nodes::split(&overview, name).join(" ");
+        let [wrong_fork, stop] =
+            [overview, stopped].map(|overview| beacon_nodes::exposure(&overview, name).join(" "));
+        assert_eq!(
+            text.lines().map(str::trim).collect::<Vec<_>>(),
+            [
+                "WARN a beacon node is behind the chain topic=beacon endpoint=one condition=behind slots_behind=10 problem=timed out \
+                 text=Check its execution client and its peers, even if it calls itself synced.",
+                "INFO a beacon node is healthy topic=beacon endpoint=one condition=healthy",
+                &format!("ERROR the beacon nodes have split topic=beacon text={split}"),
+                "INFO the split is over: the cluster's beacon nodes agree again topic=beacon",
+                &format!("WARN the cluster needs other clients topic=beacon text={wrong_fork}"),
+                &format!("INFO what one client's bug can do has changed topic=beacon text={stop}"),
+            ]
+        );
+    }
+}
