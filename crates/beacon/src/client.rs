@@ -1,10 +1,10 @@
 //! A client of one or several beacon nodes that follow the same chain.
 //!
-//! Queries go to the first healthy endpoint. If it fails, the next one is asked at once; if it is slow, the next one is
-//! asked as well, and the first good answer wins (`failover.rs`). Submissions go to all endpoints (`submit.rs`), and
-//! each must acknowledge what it needs to build our blocks (`proposers.rs`). Blocks are submitted until their duty ends
-//! (`publication.rs`). An endpoint of another chain is refused (`network.rs`). Every answer has a size limit
-//! (`call.rs`).
+//! The client asks and reports, and its caller judges: the caller names one endpoint for a query, or ranks them all (`ranking.rs`).
+//! If the best one fails, the next one is asked at once; if it is slow, the next one is asked as well, and the first good answer wins
+//! (`failover.rs`). Submissions go to all endpoints (`submit.rs`), and each must acknowledge what it needs to build our blocks
+//! (`proposers.rs`). Blocks are submitted until their duty ends (`publication.rs`). An endpoint of another chain is refused
+//! (`network.rs`). Every answer has a size limit (`call.rs`). `reporting.rs` decides what the log says of an endpoint.
 
 mod attestations;
 mod blocks;
@@ -16,15 +16,21 @@ mod endpoint;
 mod events;
 mod exits;
 mod failover;
+mod followed;
 mod forward;
+mod gather;
 mod health;
+mod latency;
 mod metrics;
+mod names;
 mod network;
 mod observation;
 mod payload_attestations;
 mod proposers;
 mod publication;
+mod ranking;
 mod read;
+mod reporting;
 mod sse;
 mod submit;
 mod subscriptions;
@@ -32,7 +38,10 @@ mod sync;
 mod transport;
 mod validators;
 
-use std::sync::Arc;
+use std::collections::VecDeque;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use eth::{Genesis, Root, Spec};
 use parking_lot::{Mutex, RwLock};
@@ -42,7 +51,7 @@ use tokio::sync::watch;
 use crate::error::Error;
 use blocks::ChosenBuilder;
 use endpoint::Endpoint;
-use failover::Source;
+use followed::Heads;
 use metrics::ClientMetrics;
 pub(crate) use metrics::latency_buckets;
 use publication::RequestedValidation;
@@ -55,7 +64,9 @@ pub(crate) use call::{Answer, Call};
 pub use config::ClientConfig;
 pub use events::{EventItem, Events};
 pub(crate) use forward::ForwardBody;
+pub use names::{ClientName, ClientNames};
 pub use proposers::Acknowledgements;
+pub use ranking::Ranking;
 pub(crate) use sse::encode as encode_event;
 #[cfg(feature = "fuzzing")]
 pub(crate) use sse::read as read_events;
@@ -67,7 +78,9 @@ pub(crate) use validators::{Liveness, ValidatorList, ValidatorQuery};
 pub struct Client {
     inner: Arc<Inner>,
     /// Shared by the clones of a client that [`noting_source`](Client::noting_source) has returned.
-    source: Option<Arc<Source>>,
+    source: Option<Arc<OnceLock<usize>>>,
+    /// The position of the only endpoint that is asked, if [`at`](Client::at) has named one.
+    only: Option<usize>,
 }
 
 pub(crate) struct Inner {
@@ -78,10 +91,14 @@ pub(crate) struct Inner {
     /// The configuration with which every endpoint must agree up to the present.
     followed: RwLock<Option<Spec>>,
     metrics: ClientMetrics,
+    ranking: watch::Sender<Ranking>,
+    heads: Mutex<Heads>,
+    /// Whether the caller polls the endpoints and logs their conditions.
+    is_watched: AtomicBool,
     /// How strictly beacon nodes check our blocks before they broadcast them.
     validation: Mutex<RequestedValidation>,
-    /// The builder of the block that was produced last.
-    builder: Mutex<Option<ChosenBuilder>>,
+    /// The builders of the blocks that were produced last, the latest first.
+    builders: Mutex<VecDeque<ChosenBuilder>>,
     /// The block that was published last. Its payload goes after it.
     published_block: watch::Sender<Root>,
 }
@@ -101,14 +118,18 @@ impl Client {
         let genesis = config.chain.as_ref().map(|known| known.spec.genesis);
         Ok(Client {
             source: None,
+            only: None,
             inner: Arc::new(Inner {
+                ranking: watch::Sender::new(Ranking::configured(&config)),
+                heads: Mutex::new(Heads::new(endpoints.len())),
+                is_watched: AtomicBool::new(false),
                 config,
                 endpoints,
                 genesis: RwLock::new(genesis),
                 followed: RwLock::default(),
                 metrics,
                 validation: Mutex::default(),
-                builder: Mutex::default(),
+                builders: Mutex::default(),
                 published_block: watch::Sender::default(),
             }),
         })
@@ -117,6 +138,18 @@ impl Client {
     /// The endpoints in the configured order, without credentials.
     pub fn endpoints(&self) -> Vec<String> {
         self.inner.endpoints.iter().map(|endpoint| endpoint.name().to_owned()).collect()
+    }
+
+    /// Whether there is more than one endpoint.
+    pub fn has_several(&self) -> bool {
+        self.inner.endpoints.len() > 1
+    }
+
+    /// The length of a slot; that of mainnet until a chain is followed.
+    fn slot_duration(&self) -> Duration {
+        Duration::from_millis(
+            self.inner.followed.read().as_ref().map_or(12_000, |spec| spec.slot_duration_ms),
+        )
     }
 }
 

@@ -124,8 +124,8 @@ pub enum Problem {
     NoExecution,
     /// It has the block, but its execution client has not verified it.
     Unverified,
-    /// It is behind, so its events are late, and another endpoint is not.
-    BehindOthers,
+    /// It is no longer among the preferred endpoints.
+    Demoted,
     /// Its answer is valid, but the caller would prefer another.
     SecondBest,
     /// It has seen no block of the slot.
@@ -230,12 +230,18 @@ impl Problem {
             Problem::Status { code, .. } => *code >= 500 && *code != 501 || *code == 429,
             Problem::UnsupportedFork(_)
             | Problem::Unverified
-            | Problem::BehindOthers
+            | Problem::Demoted
             | Problem::SecondBest
             | Problem::NoBlock
             | Problem::NotImported(_) => false,
             _ => true,
         }
+    }
+
+    /// Whether the endpoint cannot serve a request that a sound one would serve. That it lacks what was asked for is no such failure.
+    pub(crate) fn is_own_fault(&self) -> bool {
+        self.is_endpoints_fault()
+            || matches!(self, Problem::Unverified | Problem::Status { code: 401 | 403, .. })
     }
 
     fn remedy(&self) -> &'static str {
@@ -257,7 +263,7 @@ impl Problem {
             },
             Problem::TooLarge { .. } | Problem::Malformed(_) => "check that the URL is a beacon node's",
             Problem::UnsupportedFork(_) => "update this program",
-            Problem::Syncing { .. } | Problem::BehindOthers | Problem::SecondBest | Problem::NoBlock => {
+            Problem::Syncing { .. } | Problem::Demoted | Problem::SecondBest | Problem::NoBlock => {
                 "wait until it has caught up"
             }
             Problem::NoExecution | Problem::Unverified => "check its execution client",
@@ -291,7 +297,7 @@ impl fmt::Display for Problem {
             Problem::NoExecution => write!(f, "has no synced execution client"),
             Problem::Unverified => write!(f, "has not verified the block"),
             Problem::Syncing { distance } => write!(f, "is syncing, {distance} slots behind"),
-            Problem::BehindOthers => write!(f, "is behind while another beacon node is synced"),
+            Problem::Demoted => write!(f, "is in a worse condition than another beacon node"),
             Problem::SecondBest => write!(f, "gave an answer that another beacon node may improve on"),
             Problem::NoBlock => write!(f, "has seen no block of the slot"),
             Problem::WrongNetwork { expected, found } => {

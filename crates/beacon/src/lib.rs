@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   validator client                      this crate                         beacon nodes
-//!   ───────────────►  server  ── duties, validators: keys replaced ────► client ──► first healthy one,
+//!   ───────────────►  server  ── duties, validators: keys replaced ────► client ──► the best ranked one,
 //!                       │                                                  │        next one on failure
 //!                       │  attestation data, aggregates, blocks,           │
 //!                       ▼  selections, submissions                         │ submissions: all of them

@@ -185,6 +185,7 @@ impl<'a> Node<'a> {
             trusts_ledger: true,
             doppelganger_epochs: 0,
             rules: duty::ConsensusRules::FAST,
+            beacon_nodes: Default::default(),
         };
         let slot_start = Time(scene.spec.slot_start_ns(SLOT));
         let engine = Engine::new(config, slot_start.plus_ms(-1));

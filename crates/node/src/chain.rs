@@ -5,7 +5,10 @@ mod block_events;
 mod builders;
 mod done_by_peers;
 mod duties;
+mod endpoints;
 mod fetch;
+mod fetch_log;
+mod heads;
 mod inclusion;
 mod liveness;
 mod publish;
@@ -15,17 +18,16 @@ mod validators;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
-use std::time::Duration;
 
-use beacon::api::HeadEvent;
 use beacon::client::Client;
 use cluster::GroupKey;
+use duty::beacon_nodes::Clients;
 use duty::{BeaconNodeId, Head, Input};
 use eth::{Address, Graffiti, Root, SignedBuilderRequestAuth, Slot, Spec, ValidatorIndex};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
 
-use self::block_events::BlockWatch;
 pub(crate) use self::builders::{Builder, Builders};
 use store::fees::{PreferenceStore, Registrations};
 use store::ledger::LedgerHandle;
@@ -42,6 +44,8 @@ pub(crate) struct ChainClient {
 /// What a [`ChainClient`] needs.
 pub(crate) struct ChainConfig {
     pub(crate) client: Client,
+    /// The clients that the operator has named, by the position of their endpoint.
+    pub(crate) named_clients: Vec<Clients>,
     pub(crate) spec: Arc<Spec>,
     pub(crate) clock: store::clock::Clock,
     pub(crate) metrics: Metrics,
@@ -67,7 +71,11 @@ pub(crate) struct ChainState {
     subscriptions: watch::Sender<subscriptions::Wanted>,
     /// The published blocks that are being looked for on the chain.
     watched_blocks: Mutex<BTreeSet<Root>>,
-    /// The latest head event.
+    /// What the polls and the engine have found of each endpoint.
+    endpoints: Mutex<endpoints::Findings>,
+    /// How the requests for the values of the latest duties have ended.
+    fetches: Mutex<fetch_log::FetchLog>,
+    /// The head that the engine follows.
     head: Mutex<Option<Head>>,
     /// How many requests in a row for the current epoch's duties had no complete answer.
     incomplete_answers: AtomicU32,
@@ -77,8 +85,10 @@ pub(crate) struct ChainState {
     builder_requests: Mutex<BTreeMap<(Slot, String), SignedBuilderRequestAuth>>,
     /// Published attestations and sync committee messages that no block has included yet.
     awaited: Mutex<BTreeMap<duty::Duty, inclusion::Awaited>>,
-    /// Locked while fee recipients are sent to the beacon nodes.
-    pub(crate) sending_fee_recipients: tokio::sync::Mutex<()>,
+    /// By position, the endpoints to which fee recipients are being sent.
+    pub(crate) sending_fee_recipients: Mutex<BTreeSet<usize>>,
+    /// By position, the endpoints that have not acknowledged the latest fee recipients.
+    pub(crate) lacking_fee_recipients: Mutex<BTreeSet<usize>>,
 }
 
 impl ChainClient {
@@ -90,73 +100,40 @@ impl ChainClient {
         self.config.spec.slot_at_ns(self.config.clock.now().0)
     }
 
-    /// Passes new heads to the engine, and keeps the beacon nodes subscribed. Returns when the engine has stopped.
+    /// Tells the engine what each beacon node announces and says of itself, and keeps them subscribed. Each has a task of its own, so
+    /// that none delays another. Returns when the engine has stopped.
     pub(crate) async fn watch(self, inputs: mpsc::Sender<Input>) {
+        self.config.client.set_watched();
+        let mut endpoints = JoinSet::new();
+        for position in 0..self.config.client.endpoints().len() {
+            endpoints.spawn(self.clone().watch_endpoint(position, inputs.clone()));
+        }
         tokio::select! {
-            () = self.clone().watch_heads(inputs) => {}
+            _ = endpoints.join_next() => {}
             () = self.keep_subscribed() => {}
         }
     }
 
-    /// Passes every new head to the engine.
-    async fn watch_heads(self, inputs: mpsc::Sender<Input>) {
-        use beacon::client::EventItem;
-        use futures::StreamExt;
-        let topics: Vec<&str> = HeadEvent::TOPICS.into_iter().chain(block_events::TOPICS).collect();
-        let mut events = self.config.client.events(&topics);
-        let mut blocks = BlockWatch::new(self.config.metrics.blocks.clone());
-        let (mut beacon_node, mut source) = (String::new(), BeaconNodeId::default());
-        while let Some(item) = events.next().await {
-            let (name, data) = match item {
-                EventItem::Event { name, data } => (name, data),
-                EventItem::Connected { endpoint, source: position } => {
-                    (beacon_node, source) = (endpoint, BeaconNodeId(position));
-                    self.state.subscriptions.send_modify(subscriptions::Wanted::connected);
-                    continue;
-                }
-                EventItem::Gap(_) => continue,
-            };
-            let now = self.config.clock.now();
-            if block_events::TOPICS.contains(&name.as_str()) {
-                if let Err(error) = blocks.event(&beacon_node, (&name, &data), now, &self.config.spec) {
-                    tracing::debug!(topic = "sse", name, %error, "ignoring an event that cannot be read");
-                }
-                continue;
-            }
-            match HeadEvent::read(&name, &data) {
-                Ok(event) => {
-                    let head = head(event);
-                    let former = self.state.head.lock().replace(head);
-                    // Many beacon nodes send two events for a head, one in the old format and one in the new.
-                    if former == Some(head) {
-                        continue;
-                    }
-                    blocks.head(&beacon_node, head.root, now);
-                    let slot_start_ns = self.config.spec.slot_start_ns(head.slot);
-                    let delay_ns = now.0.saturating_sub(slot_start_ns).max(0);
-                    let delay = Duration::from_nanos(delay_ns.unsigned_abs());
-                    self.config.metrics.upstream.head(&beacon_node, head.slot, delay);
-                    if inputs.send(Input::Head { source, head }).await.is_err() {
-                        return;
-                    }
-                    self.remind_of_fee_recipients();
-                }
-                Err(error) => {
-                    tracing::warn!(topic = "sse", %error, "ignoring a head event that cannot be read")
-                }
+    /// Listens to one endpoint and polls it; a spare only while it is needed.
+    async fn watch_endpoint(self, position: usize, inputs: mpsc::Sender<Input>) {
+        let client = &self.config.client;
+        if let Some(&clients) = self.config.named_clients.get(position) {
+            let _ = inputs.send(Input::Clients { source: id(position), clients }).await;
+        }
+        loop {
+            client.until_idle_is(position, false).await;
+            tokio::select! {
+                () = client.until_idle_is(position, true) => self.forget_endpoint(position),
+                () = self.watch_heads(position, &inputs) => return,
+                () = self.poll(position, &inputs) => return,
             }
         }
     }
 }
 
-fn head(event: HeadEvent) -> Head {
-    Head {
-        slot: event.slot,
-        root: event.block,
-        previous_dependent_root: event.previous_duty_dependent_root,
-        current_dependent_root: event.current_duty_dependent_root,
-        is_optimistic: event.execution_optimistic,
-    }
+/// The engine's name for the endpoint at this position.
+fn id(position: usize) -> BeaconNodeId {
+    BeaconNodeId(u8::try_from(position).unwrap_or(u8::MAX))
 }
 
 #[cfg(test)]

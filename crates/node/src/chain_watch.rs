@@ -1,7 +1,7 @@
 //! Finds the configuration that a node follows, and watches whether its beacon nodes schedule other forks.
 //!
 //! Only the main beacon nodes are believed, and only about forks that are not settled ([`KnownChain`] has the rules). A fallback
-//! is often a provider that several operators share, so it never changes anything.
+//! or a spare is often a provider that several operators share, so it never changes anything.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,7 +26,7 @@ type ReportedSpec = Result<Spec, EndpointFailure>;
 #[derive(Clone)]
 pub(crate) struct BeaconNodes {
     pub(crate) client: Client,
-    /// How many of the client's endpoints are main ones. The fallbacks come after them.
+    /// How many of the client's endpoints are main ones. The fallbacks and spares come after them.
     pub(crate) main: usize,
     pub(crate) file: ChainFile,
 }
@@ -42,8 +42,13 @@ pub(crate) enum NoChain {
 impl BeaconNodes {
     /// Asks the beacon nodes once. If that yields a chain, the client follows it from then on.
     pub(crate) async fn find_chain(&self, known: Option<&KnownChain>) -> Result<KnownChain, NoChain> {
-        let told = self.client.specs().await;
-        let Some(mut chain) = choose(known, &told[..self.main], &told[self.main..]) else {
+        let chosen = |told: &[Option<&Spec>]| choose(known, &told[..self.main], &told[self.main..]);
+        // A hung beacon node does not delay the start. But the known schedule is changed only when all have had their time, as in `watch`.
+        let keeps_schedule = |chain: KnownChain| {
+            known.is_none_or(|known| known.spec.require_same(&chain.spec, FAR_FUTURE_EPOCH).is_ok())
+        };
+        let told = self.client.specs_until(|told| chosen(told).is_some_and(keeps_schedule)).await;
+        let Some(mut chain) = chosen(&answers(&told)) else {
             return Err(self.explain(known, told));
         };
         self.client.follow(&chain.spec);
@@ -120,15 +125,18 @@ impl BeaconNodes {
             let epoch = present(&chain.spec);
             // A restart is due exactly when a start would choose another schedule.
             let followed = chain.follow_at_start(&answers(&told[..self.main]), epoch);
-            let is_changed =
-                followed.is_some_and(|spec| chain.spec.require_same(&spec, FAR_FUTURE_EPOCH).is_err());
-            changed = if is_changed { changed + 1 } else { 0 };
-            if changed >= ANSWERS {
-                restart.request(RestartReason::Forks);
-            }
-            if is_changed {
+            if let Some(spec) =
+                followed.filter(|spec| chain.spec.require_same(spec, FAR_FUTURE_EPOCH).is_err())
+            {
+                changed += 1;
+                if changed == ANSWERS {
+                    // The next start may not wait for the beacon node that has this schedule.
+                    self.store(KnownChain { spec, settled: chain.settled }).await;
+                    restart.request(RestartReason::Forks);
+                }
                 continue;
             }
+            changed = 0;
             self.warn_of_other_forks(&chain.spec, &told, epoch, &mut warned);
             if std::mem::replace(&mut settled_in, epoch) != epoch {
                 self.settle_and_store(&mut chain, &told).await;
@@ -139,10 +147,13 @@ impl BeaconNodes {
     async fn settle_and_store(&self, chain: &mut KnownChain, told: &[ReportedSpec]) {
         let before = chain.settled;
         self.settle(chain, told).await;
-        if chain.settled == before {
-            return;
+        if chain.settled != before {
+            self.store(chain.clone()).await;
         }
-        let (file, chain) = (self.file.clone(), chain.clone());
+    }
+
+    async fn store(&self, chain: KnownChain) {
+        let file = self.file.clone();
         if let Ok(Err(error)) = tokio::task::spawn_blocking(move || file.write(&chain)).await {
             warn_of_disk(&error);
         }
@@ -184,19 +195,18 @@ impl BeaconNodes {
 /// The chain to follow, if the answers yield one.
 fn choose(
     known: Option<&KnownChain>,
-    main: &[ReportedSpec],
-    fallbacks: &[ReportedSpec],
+    main: &[Option<&Spec>],
+    fallbacks: &[Option<&Spec>],
 ) -> Option<KnownChain> {
-    let main = answers(main);
     let first = || Some(KnownChain { spec: (*main.iter().flatten().next()?).clone(), settled: Epoch(0) });
     let known = known.cloned().or_else(first)?;
     let epoch = present(&known.spec);
-    if let Some(spec) = known.follow_at_start(&main, epoch) {
+    if let Some(spec) = known.follow_at_start(main, epoch) {
         return Some(KnownChain { spec, ..known });
     }
     // A fallback that agrees with what is known lets the node start with that.
     let agrees = |told: &Spec| known.admit(told).is_ok() && known.spec.require_same(told, epoch).is_ok();
-    fallbacks.iter().flatten().any(agrees).then_some(known)
+    fallbacks.iter().copied().flatten().any(agrees).then_some(known)
 }
 
 fn answers(told: &[ReportedSpec]) -> Vec<Option<&Spec>> {

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use beacon::server::TlsFiles;
+use duty::beacon_nodes::{BeaconRules, Clients, Role};
 use net::{PeerAddress, RelaySource};
 use signer::RemoteSignerConfig;
 use store::cluster_files::MembershipConfig;
@@ -28,6 +29,14 @@ pub struct Config {
     pub beacon_node_endpoints: Vec<Url>,
     /// Beacon nodes for when those fail. They are not believed about the chain's constants and forks.
     pub fallback_beacon_node_endpoints: Vec<Url>,
+    /// Beacon nodes with a rate limit, for when no other one is healthy. They are believed no more than fallbacks.
+    pub spare_beacon_node_endpoints: Vec<Url>,
+    /// How many beacon nodes must have an attestation's source and target, also while others are down.
+    pub beacon_node_quorum: Option<u8>,
+    /// Whether two different consensus clients and two different execution clients must have them, here or at peers.
+    pub two_client_rule: bool,
+    /// The clients that the operator has named, in the order of [`Config::all_beacon_node_endpoints`]. The list may be shorter.
+    pub beacon_node_clients: Vec<Clients>,
     /// Headers for beacon nodes.
     pub beacon_node_headers: Vec<(String, String)>,
     /// Longest wait for one beacon node's answer.
@@ -99,6 +108,29 @@ pub struct Config {
 }
 
 impl Config {
+    /// The main beacon nodes, then the fallbacks, then the spares.
+    pub fn all_beacon_node_endpoints(&self) -> Vec<Url> {
+        self.beacon_nodes_by_role().into_iter().flat_map(|(_, urls)| urls).cloned().collect()
+    }
+
+    /// The roles of these beacon nodes, and what the operator demands of them.
+    pub fn beacon_rules(&self) -> BeaconRules {
+        let roles = self.beacon_nodes_by_role().into_iter().flat_map(|(role, urls)| vec![role; urls.len()]);
+        BeaconRules {
+            roles: roles.collect(),
+            quorum: self.beacon_node_quorum,
+            two_clients: self.two_client_rule,
+        }
+    }
+
+    fn beacon_nodes_by_role(&self) -> [(Role, &[Url]); 3] {
+        [
+            (Role::Main, &self.beacon_node_endpoints),
+            (Role::Fallback, &self.fallback_beacon_node_endpoints),
+            (Role::Spare, &self.spare_beacon_node_endpoints),
+        ]
+    }
+
     /// What is needed to read the lock and the key.
     pub fn membership(&self) -> MembershipConfig {
         MembershipConfig {

@@ -104,6 +104,8 @@ pub(crate) struct Runtime {
     stored_exits: Vec<SignedVoluntaryExit>,
     /// The common priorities of the nodes that were last logged.
     common: Option<priorities::Common>,
+    /// A head that the engine has just followed. It may complete a proposal, which the engine is told after its step.
+    followed: Option<duty::Head>,
 }
 
 impl Runtime {
@@ -130,6 +132,7 @@ impl Runtime {
             peer_fault_logged: BTreeMap::new(),
             stored_exits,
             common: None,
+            followed: None,
         }
     }
 

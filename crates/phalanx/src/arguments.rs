@@ -1,5 +1,6 @@
 //! The command line arguments. Flags that work as in Charon have the same names.
 
+mod beacon_nodes;
 mod cluster_files;
 mod combine;
 mod create_dkg;
@@ -258,6 +259,8 @@ pub(crate) struct Run {
         help_heading = "Beacon node"
     )]
     pub(crate) fallback_beacon_node_endpoints: Vec<Secret<Url>>,
+    #[command(flatten)]
+    pub(crate) several_beacon_nodes: beacon_nodes::SeveralBeaconNodes,
     /// Longest wait for a beacon node's answer.
     #[arg(long, env = "PHALANX_BEACON_NODE_TIMEOUT", default_value = "2s", value_parser = duration, help_heading = "Beacon node")]
     pub(crate) beacon_node_timeout: Duration,

@@ -1,21 +1,21 @@
 //! Fetches attestation data and aggregated attestations, and submits attestations and signed aggregates.
 
+use std::time::Duration;
+
 use eth::{
     Attestation, AttestationData, CommitteeIndex, Container, Fork, Preset, Root, SignedAggregateAndProof,
     SingleAttestation, Slot,
 };
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use tokio::sync::watch;
-use tokio::time::sleep;
 
-use super::call::{Answer, Limits};
+use super::call::{Answer, Call, Limits};
 use super::{Client, read};
 use crate::error::{Error, Problem};
 
 impl Client {
-    /// The attestation data for `slot`. Data for which `is_preferred` fails is returned only if no other endpoint has
-    /// better within the hedge delay. Since Gloas requests name no committee: the index in the data says something else.
+    /// The attestation data for `slot`. An endpoint may take `patience` for it, or the usual time if that is longer. Since Gloas requests
+    /// name no committee: the index in the data says something else.
     ///
     /// # Errors
     /// When no endpoint answers, or none for this slot.
@@ -23,34 +23,29 @@ impl Client {
         &self,
         slot: Slot,
         committee: Option<CommitteeIndex>,
-        is_preferred: impl Fn(&AttestationData) -> bool + Send + Sync,
+        patience: Duration,
     ) -> Result<AttestationData, Error> {
         let committee = committee.map(|index| format!("&committee_index={index}")).unwrap_or_default();
         let path = format!("/eth/v1/validator/attestation_data?slot={slot}{committee}");
-        let (other, mut others) = watch::channel(None);
-        let read = |answer: &Answer| {
-            let data: AttestationData = read::data(answer)?;
-            if data.slot != slot {
-                let why = format!("asked for slot {slot}, answered slot {}", data.slot);
-                return Err(Problem::Malformed(why));
-            }
-            if !is_preferred(&data) {
-                other.send_if_modified(|first| first.is_none() && first.replace(data).is_none());
-                return Err(Problem::SecondBest);
-            }
-            Ok(data)
+        let read = |answer: &Answer| match read::data::<AttestationData>(answer)? {
+            data if data.slot == slot => Ok(data),
+            data => Err(Problem::Malformed(format!("asked for slot {slot}, answered slot {}", data.slot))),
         };
-        let second_best = async {
-            let data = others.wait_for(Option::is_some).await.ok().and_then(|data| *data);
-            sleep(self.inner.config.hedge_delay).await;
-            data
-        };
-        let answer = tokio::select! {
-            answer = self.first(self.get("attestation_data", path, Limits::SMALL), read) => answer,
-            Some(data) = second_best => return Ok(data),
-        };
-        let second_best = *other.borrow();
-        answer.or_else(|error| second_best.ok_or(error))
+        let call = self.get("attestation_data", path, Limits::SMALL);
+        self.first(Call { timeout: call.timeout.max(patience), needs_head: true, ..call }, read).await
+    }
+
+    /// The attestation data of the endpoint at this position, within the usual time.
+    ///
+    /// # Errors
+    /// When it does not answer, or not for this slot.
+    pub async fn attestation_data_at(
+        &self,
+        position: usize,
+        slot: Slot,
+        committee: Option<CommitteeIndex>,
+    ) -> Result<AttestationData, Error> {
+        self.at(position).attestation_data(slot, committee, Duration::ZERO).await
     }
 
     /// Submits attestations to all endpoints. An item is accepted if one endpoint accepts it or already has it.
@@ -69,7 +64,8 @@ impl Client {
 }
 
 impl Client {
-    /// The aggregate of the votes for `data_root` in this committee, from the first endpoint that has one.
+    /// The aggregate of the votes for `data_root` in this committee, the one that is
+    /// worth most among those of the preferred endpoints.
     ///
     /// # Errors
     /// When no endpoint has such an aggregate. An endpoint without such votes answers 404, but may receive some later.
@@ -79,11 +75,12 @@ impl Client {
         slot: Slot,
         data_root: Root,
         committee: CommitteeIndex,
+        worth: impl Fn(&Attestation) -> usize + Send + Sync,
     ) -> Result<Attestation, Error> {
         let path = format!(
             "/eth/v2/validator/aggregate_attestation?attestation_data_root={data_root}&slot={slot}&committee_index={committee}"
         );
-        self.first(self.get("aggregate_attestation", path, Limits::AGGREGATE), |answer| {
+        let read = |answer: &Answer| {
             let aggregate = read_aggregate(preset, answer)?;
             let data = aggregate.data();
             if data.slot != slot || data.root() != data_root {
@@ -100,8 +97,8 @@ impl Client {
                 )));
             }
             Ok(aggregate)
-        })
-        .await
+        };
+        self.fullest(self.get("aggregate_attestation", path, Limits::AGGREGATE), read, worth).await
     }
 
     /// Submits aggregates to all endpoints. An item is accepted if one endpoint accepts it or already has it.

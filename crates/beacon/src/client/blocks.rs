@@ -12,6 +12,9 @@ use crate::api::{
 };
 use crate::error::{Error, Problem};
 
+/// How many blocks' builders are remembered. Each endpoint may build a block of its own for a slot.
+const KEPT_BUILDERS: usize = 128;
+
 /// An unsigned block with its value.
 #[derive(Clone, Debug)]
 pub struct ProducedBlock {
@@ -129,8 +132,11 @@ impl Client {
             }
         };
         let (produced, url) = self.first(call, read).await?;
-        let chosen = url.map(|url| ChosenBuilder { block: produced.proposal.block_root(), url });
-        *self.inner.builder.lock() = chosen;
+        if let Some(chosen) = url.map(|url| ChosenBuilder { block: produced.proposal.block_root(), url }) {
+            let mut builders = self.inner.builders.lock();
+            builders.push_front(chosen);
+            builders.truncate(KEPT_BUILDERS);
+        }
         Ok(produced)
     }
 }

@@ -50,12 +50,14 @@ pub(crate) struct Call {
     pub(crate) headers: Vec<(&'static str, String)>,
     pub(crate) limit: usize,
     pub(crate) timeout: Duration,
-    /// After this time the next endpoint is asked as well; `None`: only after a failure.
+    /// After this time the next endpoint is asked as well; `None`: after the time that the first one usually takes.
     pub(crate) hedge_delay: Option<Duration>,
     /// Whether status 503 only says that there is nothing to answer yet.
     pub(crate) may_be_early: bool,
     /// Whether the answer of an endpoint that is behind is worse than none.
     pub(crate) needs_sync: bool,
+    /// Whether the endpoints that have the followed head are asked first.
+    pub(crate) needs_head: bool,
 }
 
 /// A complete answer with a 2xx status.
@@ -85,9 +87,10 @@ impl Call {
             headers: Vec::new(),
             limit,
             timeout: config.timeout,
-            hedge_delay: Some(config.hedge_delay),
+            hedge_delay: None,
             may_be_early: false,
             needs_sync: false,
+            needs_head: false,
         }
     }
 
@@ -112,13 +115,12 @@ impl Call {
         body: Bytes,
     ) -> Call {
         let call = Call::get(config, name, path, Limits::ERROR);
-        Call {
-            method: Method::POST,
-            body: Some((media, body)),
-            timeout: config.submit_timeout,
-            hedge_delay: None,
-            ..call
-        }
+        Call { method: Method::POST, body: Some((media, body)), timeout: config.submit_timeout, ..call }
+    }
+
+    /// Whether the answer takes much work: duties, validators or a block.
+    pub(crate) fn is_heavy(&self) -> bool {
+        self.limit >= Limits::DUTIES
     }
 
     pub(crate) fn with_fork(self, fork: Fork) -> Call {

@@ -63,7 +63,7 @@ impl Client {
     /// # Errors
     /// When no endpoint answers.
     pub async fn syncing(&self) -> Result<Syncing, Error> {
-        let call = self.get("node_syncing", "/eth/v1/node/syncing", Limits::SMALL);
+        let call = self.sync_status_call();
         match self.first(call.clone(), in_sync).await {
             Err(Error::Failed { failures, .. })
                 if failures.iter().any(|failure| failure.problem.is_behind()) =>
@@ -110,8 +110,9 @@ impl Client {
             summary if summary.root == root => Ok(summary),
             summary => Err(Problem::Malformed(format!("asked for block {root}, answered {}", summary.root))),
         };
+        let has_choice = self.only.is_none() && self.has_several();
         let preferred = |answer: &Answer| match named(answer)? {
-            summary if !is_preferred(&summary) => Err(Problem::SecondBest),
+            summary if has_choice && !is_preferred(&summary) => Err(Problem::SecondBest),
             summary => Ok(summary),
         };
         match self.first(call.clone(), preferred).await {
@@ -146,7 +147,8 @@ impl Client {
         self.first(self.get("block_header", "/eth/v1/beacon/headers/head", Limits::HEADER), summary).await
     }
 
-    /// Root of the head block, from the first endpoint that has verified its head and is not syncing.
+    /// Root of the head block, from the first endpoint that has verified its head and is not syncing. Those that have the
+    /// followed head are asked first.
     ///
     /// # Errors
     /// When no endpoint answers, or those that do are syncing or optimistic ([`Error::is_unverified`]).
@@ -161,12 +163,23 @@ impl Client {
         struct Named {
             root: Root,
         }
-        let call = self.get("beacon_block_root", "/eth/v1/beacon/blocks/head/root", Limits::SMALL);
         let verified = |answer: &Answer| match read::json(answer)? {
             Entry { execution_optimistic: true, .. } => Err(Problem::Unverified),
             Entry { data, .. } => Ok(data.root),
         };
-        self.first(Call { needs_sync: true, ..call }, verified).await
+        self.first(Call { needs_sync: true, ..self.head_root_call() }, verified).await
+    }
+
+    /// The answer about the head's root exactly as the beacon node sends it.
+    pub(crate) async fn head_root_json(&self) -> Result<Value, Error> {
+        self.first(self.head_root_call(), read::json).await
+    }
+
+    fn head_root_call(&self) -> Call {
+        Call {
+            needs_head: true,
+            ..self.get("beacon_block_root", "/eth/v1/beacon/blocks/head/root", Limits::SMALL)
+        }
     }
 
     pub(crate) fn get(&self, name: &'static str, path: impl Into<String>, limit: usize) -> Call {

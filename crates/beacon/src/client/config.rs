@@ -11,6 +11,8 @@ use url::Url;
 pub struct ClientConfig {
     /// The beacon nodes, the preferred one first. A URL may carry `user:password`.
     pub endpoints: Vec<Url>,
+    /// How many of the last endpoints are spares. These have a rate limit, and are asked only when the others have failed.
+    pub spares: usize,
     /// Headers sent with every request, for instance an API key.
     pub headers: Vec<(String, String)>,
     /// Genesis fork version of the cluster's network. Endpoints of other networks are refused. `None`: the first
@@ -25,8 +27,11 @@ pub struct ClientConfig {
     /// Longest wait for one endpoint to accept a submission. For a block the wait lasts until its duty ends, and this
     /// much longer. If an endpoint does not answer within this time, it gets the block a second time.
     pub submit_timeout: Duration,
-    /// If an endpoint has not answered after this time, the next one is asked as well.
+    /// If an endpoint has not answered after this time, the next one is asked as well. For an endpoint that is usually quick the
+    /// time is shorter, down to a tenth.
     pub hedge_delay: Duration,
+    /// How long after the first aggregate or contribution those of other endpoints are waited for.
+    pub grace: Duration,
     /// Longest wait for the head of a forwarded request's answer.
     pub forward_timeout: Duration,
     /// An event stream or a forwarded answer counts as dead after this time without a byte.
@@ -35,14 +40,13 @@ pub struct ClientConfig {
     pub backoff: Duration,
     /// Longest such pause.
     pub backoff_max: Duration,
-    /// Longest pause between two checks of an unhealthy endpoint.
-    pub recheck_max: Duration,
 }
 
 impl Default for ClientConfig {
     fn default() -> Self {
         ClientConfig {
             endpoints: Vec::new(),
+            spares: 0,
             headers: Vec::new(),
             genesis_fork_version: None,
             chain: None,
@@ -50,11 +54,11 @@ impl Default for ClientConfig {
             block_timeout: Duration::from_secs(4),
             submit_timeout: Duration::from_secs(2),
             hedge_delay: Duration::from_millis(500),
+            grace: Duration::from_millis(100),
             forward_timeout: Duration::from_secs(10),
             idle_timeout: Duration::from_secs(60),
             backoff: Duration::from_millis(250),
             backoff_max: Duration::from_secs(8),
-            recheck_max: Duration::from_secs(60),
         }
     }
 }

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
 
 use parking_lot::Mutex;
 use reqwest::header::{ACCEPT, CONTENT_TYPE, HeaderMap};
@@ -11,7 +10,8 @@ use url::Url;
 
 use super::call::{Answer, Call};
 use super::config::{ClientConfig, redacted};
-use super::health::{Health, State};
+use super::health::{Health, State, Warnings};
+use super::latency::Latencies;
 use super::transport::{
     configured_headers, http_client, read_capped, status_problem, tls, transport_problem,
 };
@@ -28,7 +28,9 @@ pub(crate) struct Endpoint {
     http: reqwest::Client,
     /// Does not decompress answers. For forwarding.
     raw: reqwest::Client,
-    health: Mutex<Health>,
+    pub(super) health: Mutex<Health>,
+    pub(super) warnings: Mutex<Warnings>,
+    pub(super) latencies: Mutex<Latencies>,
     /// Whether its chain was checked since it was last unreachable or different.
     pub(super) verified: AtomicBool,
     /// The unsupported event topics that have been logged.
@@ -62,7 +64,6 @@ impl Endpoint {
         if url.query().is_some() || url.fragment().is_some() {
             return Err(refuse("it must not have a query or a fragment; send keys with a configured header"));
         }
-        let health = Mutex::new(Health::new(Instant::now()));
         Ok(Endpoint {
             position,
             url: url.clone(),
@@ -70,7 +71,9 @@ impl Endpoint {
             headers,
             http,
             raw,
-            health,
+            health: Mutex::default(),
+            warnings: Mutex::default(),
+            latencies: Mutex::default(),
             verified: AtomicBool::new(false),
             logged_topics: Mutex::default(),
         })
@@ -89,19 +92,14 @@ impl Endpoint {
         self.health.lock().recoveries()
     }
 
-    pub(crate) fn take_probe(&self, config: &ClientConfig) -> bool {
-        let mut health = self.health.lock();
-        health.take_probe(Instant::now(), config.recheck_max)
+    /// Whether its last request got no answer in time. Such an endpoint is not waited for when another one has answered.
+    pub(crate) fn is_silent(&self) -> bool {
+        self.health.lock().is_silent()
     }
 
     /// Checks the network again before the next request, because another beacon node may answer at this address.
     pub(crate) fn forget_network(&self) {
         self.verified.store(false, Ordering::Release);
-    }
-
-    pub(crate) fn set_state(&self, state: State) -> bool {
-        let mut health = self.health.lock();
-        health.set(state, Instant::now())
     }
 
     pub(crate) fn failure(&self, problem: Problem) -> EndpointFailure {

@@ -1,4 +1,4 @@
-//! The event stream of the beacon nodes. When one endpoint's stream ends, it continues with the next endpoint.
+//! The event stream of a named endpoint, or of the best one. It reconnects by itself, and leaves the best one when that is demoted.
 //!
 //! An endpoint refuses the whole request if it does not know one of the topics. The client then finds out which topics
 //! it knows and subscribes to these.
@@ -35,8 +35,6 @@ pub enum EventItem {
     Connected {
         /// The endpoint, without credentials.
         endpoint: String,
-        /// Its position among the endpoints.
-        source: u8,
     },
     /// An event of the beacon node.
     Event {
@@ -50,7 +48,7 @@ pub enum EventItem {
     Gap(EndpointFailure),
 }
 
-/// The endless event stream of the healthiest endpoint. Dropping it closes the connection.
+/// The endless event stream of one endpoint at a time. Dropping it closes the connection.
 pub struct Events(BoxStream<'static, EventItem>);
 
 impl Stream for Events {
@@ -62,17 +60,23 @@ impl Stream for Events {
 }
 
 impl Client {
-    /// Subscribes to `topics`. Reconnects to the next endpoint at once, and with growing pauses when no endpoint offers
-    /// the stream.
+    /// Subscribes to `topics`. Reconnects to the next preferred endpoint at once, and with growing pauses when none
+    /// offers the stream.
     pub fn events(&self, topics: &[impl AsRef<str>]) -> Events {
         let listener = Listener {
             client: self.clone(),
             topics: topics.iter().map(|topic| topic.as_ref().to_owned()).collect(),
             connection: None,
-            to_try: VecDeque::from(self.ranked()),
+            to_try: VecDeque::from(self.order().preferred),
             pause: self.inner.config.backoff,
         };
         Events(unfold(listener, |mut listener| async { Some((listener.next().await, listener)) }).boxed())
+    }
+
+    /// Whether every endpoint in use has refused this topic.
+    pub(crate) fn is_refused_by_all(&self, topic: &str) -> bool {
+        let mut in_use = self.inner.endpoints.iter().filter(|endpoint| !self.is_idle(endpoint.position));
+        in_use.all(|endpoint| endpoint.logged_topics.lock().contains(topic))
     }
 }
 
@@ -96,7 +100,8 @@ struct Connection {
 impl Listener {
     async fn next(&mut self) -> EventItem {
         if let Some(mut connection) = self.connection.take() {
-            return match connection.next(&self.client).await {
+            let position = connection.endpoint.position;
+            return match unless_demoted(&self.client, position, connection.next(&self.client)).await {
                 Ok(Event { name, data }) => {
                     self.connection = Some(connection);
                     EventItem::Event { name, data }
@@ -106,18 +111,21 @@ impl Listener {
         }
         let endpoint = self.next_endpoint().await;
         self.client.inner.metrics.request("events");
-        let opened = Connection::open(&self.client, endpoint.clone(), &self.topics).await;
-        if !matches!(opened, Err(Problem::TimedOut(_))) {
+        let opening = Connection::open(&self.client, endpoint.clone(), &self.topics);
+        let opened = unless_demoted(&self.client, endpoint.position, opening).await;
+        if !matches!(opened, Err(Problem::TimedOut(_) | Problem::Demoted)) {
             // A timeout does not mean that the endpoint is unhealthy: a stalled chain has no events.
             self.client.note(&endpoint, &opened);
+            self.client.log_result(
+                &endpoint,
+                "events",
+                opened.as_ref().err().filter(|problem| !problem.is_refusal()),
+            );
         }
         match opened {
             Ok(connection) => {
                 self.connection = Some(connection);
-                EventItem::Connected {
-                    endpoint: endpoint.name().to_owned(),
-                    source: u8::try_from(endpoint.position).unwrap_or(u8::MAX),
-                }
+                EventItem::Connected { endpoint: endpoint.name().to_owned() }
             }
             Err(problem) => {
                 self.pause = problem.pause(self.pause, 2 * self.client.inner.config.backoff_max);
@@ -132,7 +140,7 @@ impl Listener {
     fn lost(&mut self, connection: &Connection, problem: Problem) -> EventItem {
         if connection.since.elapsed() > self.pause {
             self.pause = self.client.inner.config.backoff;
-            self.to_try = VecDeque::from(self.client.ranked());
+            self.to_try = VecDeque::from(self.client.order().preferred);
             let lost = connection.endpoint.position;
             let order =
                 |endpoint: &Arc<Endpoint>| (endpoint.state() != State::Healthy, endpoint.position == lost);
@@ -148,8 +156,21 @@ impl Listener {
             }
             sleep(self.pause).await;
             self.pause = (self.pause * 2).min(self.client.inner.config.backoff_max);
-            self.to_try = VecDeque::from(self.client.ranked());
+            self.to_try = VecDeque::from(self.client.order().preferred);
         }
+    }
+}
+
+/// The result of the work, unless the endpoint is demoted first.
+async fn unless_demoted<T>(
+    client: &Client,
+    position: usize,
+    work: impl Future<Output = Result<T, Problem>>,
+) -> Result<T, Problem> {
+    tokio::select! {
+        biased;
+        () = client.until_demoted(position) => Err(Problem::Demoted),
+        result = work => result,
     }
 }
 
@@ -183,12 +204,6 @@ impl Connection {
     async fn next(&mut self, client: &Client) -> Result<Event, Problem> {
         let idle = client.inner.config.idle_timeout;
         loop {
-            // An endpoint with a stalled head sends no events, only keep-alives. Its stream is kept unless another
-            // endpoint is healthy, which is checked now and then.
-            let is_due = self.since.elapsed() >= client.inner.config.recheck_max;
-            if is_due && client.is_behind_others(&self.endpoint) {
-                return Err(Problem::BehindOthers);
-            }
             client.require_same_chain(&self.endpoint).await?;
             if let Some(event) = self.ready.pop_front() {
                 return Ok(event);

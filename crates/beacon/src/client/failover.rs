@@ -1,7 +1,9 @@
-//! Queries with failover: the healthiest endpoint is asked first and the next one when it fails or is slow. The first
-//! good answer wins.
+//! Queries to the endpoints by their ranks. The best one is asked first and the next one when it fails or is slow, and the first good
+//! answer wins. Aggregates are requested from all preferred endpoints at once.
 
-use std::sync::{Arc, OnceLock};
+use std::cmp::Reverse;
+use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::StreamExt;
@@ -11,120 +13,213 @@ use tokio::time::{sleep, timeout};
 use super::Client;
 use super::call::{Answer, Call, Limits};
 use super::endpoint::Endpoint;
+use super::gather::gather;
 use super::health::State;
+use super::ranking::Order;
 use super::read;
 use crate::api::Syncing;
-use crate::error::{Error, Problem};
+use crate::error::{EndpointFailure, Error, Problem};
 
-/// The positions of the endpoints that were the first to give an answer, and the first to give one that was second best.
-#[derive(Default)]
-pub(super) struct Source {
-    best: OnceLock<usize>,
-    second_best: OnceLock<usize>,
-}
+/// At most so many endpoints work on a heavy request at a time.
+const HEAVY_AT_ONCE: usize = 2;
+
+/// The position of the endpoint whose answer is used, with that answer; or the problems of all that were asked.
+type Outcome<T> = Result<(usize, T), Vec<EndpointFailure>>;
 
 impl Client {
     /// The same client, which notes for [`source`](Client::source) the endpoint that answers.
     pub fn noting_source(&self) -> Client {
-        Client { inner: Arc::clone(&self.inner), source: Some(Arc::default()) }
+        Client { source: Some(Arc::default()), ..self.clone() }
     }
 
-    /// The position of the endpoint whose answer was the first to be used since [`noting_source`](Client::noting_source). The
-    /// fallbacks come after the other endpoints.
+    /// The position of the endpoint whose answer was the first to be used since [`noting_source`](Client::noting_source).
     pub fn source(&self) -> Option<u8> {
-        let source = self.source.as_ref()?;
-        source
-            .best
-            .get()
-            .or(source.second_best.get())
-            .map(|position| u8::try_from(*position).unwrap_or(u8::MAX))
+        self.source.as_ref()?.get().map(|position| u8::try_from(*position).unwrap_or(u8::MAX))
     }
 
     /// Returns the first valid answer of an endpoint.
     ///
     /// # Errors
-    /// [`Error::Failed`] with the problem of each endpoint.
+    /// [`Error::Failed`] with the problem of each endpoint that was asked.
     pub(crate) async fn first<T: Send>(
         &self,
         call: Call,
         read: impl Fn(&Answer) -> Result<T, Problem> + Send + Sync,
     ) -> Result<T, Error> {
-        let started = Instant::now();
+        let Order { preferred, reserve } = if call.needs_head { self.order_by_head() } else { self.order() };
+        let started = self.begin(&call);
+        let outcome = self.race(preferred, &call, &read).await;
+        self.conclude(outcome, reserve, &call, &read, started).await
+    }
+
+    /// Returns the answer that is worth most among those that come within the grace time after the first.
+    ///
+    /// # Errors
+    /// [`Error::Failed`] with the problem of each endpoint that was asked.
+    pub(crate) async fn fullest<T: Send>(
+        &self,
+        call: Call,
+        read: impl Fn(&Answer) -> Result<T, Problem> + Send + Sync,
+        worth: impl Fn(&T) -> usize + Send + Sync,
+    ) -> Result<T, Error> {
+        let (Order { preferred, reserve }, started) = (self.order(), self.begin(&call));
+        let is_awaited =
+            |endpoint: &Endpoint| endpoint.state() == State::Healthy && !self.lacks_head(endpoint.position);
+        let patience = |answers: &[Option<Result<T, Problem>>]| {
+            let mut running = preferred.iter().zip(answers).filter(|(_, answer)| answer.is_none());
+            if answers.iter().flatten().any(Result::is_ok) {
+                let is_worth_waiting = running.any(|(endpoint, _)| is_awaited(endpoint));
+                return Some(if is_worth_waiting { self.inner.config.grace } else { Duration::ZERO });
+            }
+            let is_denied = answers
+                .iter()
+                .flatten()
+                .any(|answer| answer.as_ref().is_err_and(|problem| !problem.is_own_fault()));
+            (is_denied && running.all(|(endpoint, _)| endpoint.is_silent())).then_some(Duration::ZERO)
+        };
+        let requests: Vec<_> =
+            preferred.iter().map(|endpoint| self.attempt(endpoint, &call, &read)).collect();
+        let answers = gather(requests, patience).await;
+        let (mut values, mut failures) = (Vec::new(), Vec::new());
+        for (endpoint, answer) in preferred.iter().zip(answers) {
+            match answer {
+                Some(Ok(value)) => values.push((endpoint.position, value)),
+                Some(Err(problem)) => failures.push(endpoint.failure(problem)),
+                None => {}
+            }
+        }
+        let outcome = values.into_iter().min_by_key(|(_, value)| Reverse(worth(value))).ok_or(failures);
+        self.conclude(outcome, reserve, &call, &read, started).await
+    }
+
+    fn begin(&self, call: &Call) -> Instant {
         self.inner.metrics.request(call.name);
-        let result = self.race(&call, &read).await;
-        self.inner.metrics.finished(call.name, started.elapsed(), result.is_err());
-        result
+        Instant::now()
+    }
+
+    /// Turns to the reserve, one endpoint after the other, as long as all that were asked have failed by their own fault.
+    async fn conclude<T: Send>(
+        &self,
+        mut outcome: Outcome<T>,
+        reserve: Vec<Arc<Endpoint>>,
+        call: &Call,
+        read: &(impl Fn(&Answer) -> Result<T, Problem> + Send + Sync),
+        started: Instant,
+    ) -> Result<T, Error> {
+        for endpoint in reserve {
+            let Err(failures) = &mut outcome else { break };
+            if !failures.iter().all(|failure| failure.problem.is_own_fault()) {
+                break;
+            }
+            match self.attempt(&endpoint, call, read).await {
+                Ok(value) => outcome = Ok((endpoint.position, value)),
+                Err(problem) => failures.push(endpoint.failure(problem)),
+            }
+        }
+        self.count_finished(call.name, started, outcome.is_err());
+        let (position, value) = outcome.map_err(|failures| Error::Failed { request: call.name, failures })?;
+        self.source.iter().for_each(|source| _ = source.set(position));
+        Ok(value)
     }
 
     async fn race<T: Send>(
         &self,
+        preferred: Vec<Arc<Endpoint>>,
         call: &Call,
         read: &(impl Fn(&Answer) -> Result<T, Problem> + Send + Sync),
-    ) -> Result<T, Error> {
-        let mut waiting = self.ranked().into_iter().peekable();
+    ) -> Outcome<T> {
+        let hedge_delay = call.hedge_delay.unwrap_or_else(|| {
+            preferred[0].latencies.lock().hedge_delay(
+                call.name,
+                call.is_heavy(),
+                self.inner.config.hedge_delay,
+            )
+        });
+        let mut waiting = VecDeque::from(preferred);
         let mut asked: Vec<Arc<Endpoint>> = Vec::new();
         let mut running = FuturesUnordered::new();
         let mut failures = Vec::new();
         loop {
-            if let Some(endpoint) = waiting.next_if(|next| can_hedge(next, &asked)) {
+            if can_hedge(&waiting, &asked, call)
+                && let Some(endpoint) = waiting.pop_front()
+            {
                 asked.push(endpoint.clone());
                 running.push(async move {
+                    let started = Instant::now();
                     let result = self.attempt(&endpoint, call, read).await;
-                    (endpoint, result)
+                    (endpoint, started.elapsed(), result)
                 });
             } else if running.is_empty() {
-                return Err(Error::Failed { request: call.name, failures });
+                return Err(failures);
             }
-            // Ask the next endpoint only when one fails or the hedge delay is over.
-            let hedge_delay =
-                call.hedge_delay.filter(|_| waiting.peek().is_some_and(|next| can_hedge(next, &asked)));
             tokio::select! {
-                Some((endpoint, result)) = running.next() => match result {
+                Some((endpoint, took, result)) = running.next() => match result {
                     Ok(value) => {
-                        self.record_winner(&endpoint, &asked, call);
-                        self.source.iter().for_each(|source| _ = source.best.set(endpoint.position));
-                        return Ok(value);
+                        // Those that were asked earlier would have taken at least as long.
+                        for earlier in asked.iter().take_while(|other| other.position != endpoint.position) {
+                            earlier.latencies.lock().record(call.name, took);
+                        }
+                        endpoint.latencies.lock().record(call.name, took);
+                        return Ok((endpoint.position, value));
                     }
                     Err(problem) => {
-                        if problem == Problem::SecondBest {
-                            self.source.iter().for_each(|source| _ = source.second_best.set(endpoint.position));
+                        if !problem.is_own_fault() {
+                            waiting.retain(|other| !other.is_silent());
                         }
                         asked.retain(|other| other.position != endpoint.position);
                         failures.push(endpoint.failure(problem));
                     }
                 },
-                () = elapsed(hedge_delay) => {}
+                () = sleep(hedge_delay), if can_hedge(&waiting, &asked, call) => {}
             }
         }
     }
 
     /// Sends the request to one endpoint, and updates the endpoint's health from the result.
-    pub(crate) async fn attempt<T>(
+    async fn attempt<T>(
         &self,
         endpoint: &Endpoint,
         call: &Call,
         read: &(impl Fn(&Answer) -> Result<T, Problem> + Send + Sync),
     ) -> Result<T, Problem> {
         let mut result = self.exchange(endpoint, call, read).await;
-        if call.needs_sync && result.is_ok() {
-            result = self.refuse_if_behind(endpoint).await.and(result);
+        if call.needs_sync && result.is_ok() && !self.is_known_in_sync(endpoint) {
+            result = self.sync_status(endpoint).await.ok().as_ref().and_then(admission).map_or(result, Err);
         }
         self.note(endpoint, &result);
         result
     }
 
-    /// Fails if the endpoint says that it is behind. The health of a fallback may be out of date, because it is seldom asked.
-    async fn refuse_if_behind(&self, endpoint: &Endpoint) -> Result<(), Problem> {
-        if endpoint.position == 0 && endpoint.state() == State::Healthy {
-            return Ok(());
-        }
-        match self.exchange(endpoint, &self.sync_status_call(), &in_sync).await {
-            Err(problem) if problem.is_behind() => Err(problem),
-            _ => Ok(()),
-        }
+    /// False also for an endpoint that nobody polls, unless it is the first.
+    fn is_known_in_sync(&self, endpoint: &Endpoint) -> bool {
+        let is_polled = self.is_watched() && !self.is_idle(endpoint.position);
+        endpoint.state() == State::Healthy && (is_polled || endpoint.position == 0)
     }
 
-    fn sync_status_call(&self) -> Call {
+    /// The sync status of the endpoint at this position, whatever it says.
+    ///
+    /// # Errors
+    /// When the endpoint does not answer.
+    pub async fn syncing_at(&self, position: usize) -> Result<Syncing, Error> {
+        let (endpoint, call) = (&self.inner.endpoints[position], self.sync_status_call());
+        let started = self.begin(&call);
+        let status = self.sync_status(endpoint).await;
+        self.note(endpoint, &status);
+        self.at(position).count_finished(call.name, started, status.is_err());
+        status.map_err(|problem| Error::Failed {
+            request: call.name,
+            failures: vec![endpoint.failure(problem)],
+        })
+    }
+
+    /// Requests the sync status, and remembers what it admits.
+    async fn sync_status(&self, endpoint: &Endpoint) -> Result<Syncing, Problem> {
+        let status = self.exchange(endpoint, &self.sync_status_call(), &read::data::<Syncing>).await;
+        endpoint.health.lock().behind = status.as_ref().ok().and_then(admission);
+        status
+    }
+
+    pub(super) fn sync_status_call(&self) -> Call {
         Call::get(&self.inner.config, "node_syncing", "/eth/v1/node/syncing", Limits::SMALL)
     }
 
@@ -152,117 +247,29 @@ impl Client {
         };
         timeout(limit, exchange).await.unwrap_or(Err(Problem::TimedOut(limit)))
     }
-
-    /// Marks the endpoints as failing that were asked before the winner and have not answered. The winner is then asked
-    /// first.
-    fn record_winner(&self, winner: &Endpoint, asked: &[Arc<Endpoint>], call: &Call) {
-        self.inner.metrics.answered_by(winner.position);
-        for slow in asked.iter().take_while(|endpoint| endpoint.position != winner.position) {
-            self.set_state(
-                slow,
-                State::Failing,
-                Some(&Problem::TimedOut(call.hedge_delay.unwrap_or(call.timeout))),
-            );
-        }
-    }
-
-    /// All endpoints in the order in which to ask them, unhealthy ones last.
-    pub(crate) fn ranked(&self) -> Vec<Arc<Endpoint>> {
-        self.probe_unhealthy();
-        let mut endpoints = self.inner.endpoints.clone();
-        endpoints.sort_by_key(|endpoint| (endpoint.state(), endpoint.position));
-        endpoints
-    }
-
-    /// Checks unhealthy endpoints again in the background, if they are due.
-    fn probe_unhealthy(&self) {
-        for endpoint in &self.inner.endpoints {
-            if endpoint.take_probe(&self.inner.config) {
-                let (client, endpoint) = (self.clone(), endpoint.clone());
-                tokio::spawn(async move { client.probe(&endpoint).await });
-            }
-        }
-    }
-
-    async fn probe(&self, endpoint: &Endpoint) {
-        if self.attempt(endpoint, &self.sync_status_call(), &in_sync).await.is_ok() {
-            self.set_state(endpoint, State::Healthy, None);
-        }
-    }
 }
 
-impl Client {
-    /// Updates the endpoint's health from the result of a request.
-    pub(crate) fn note<T>(&self, endpoint: &Endpoint, result: &Result<T, Problem>) {
-        // After these problems another beacon node may answer at the address. A slow or busy one is still the same, and
-        // checking its network again would add load.
-        let may_be_another = |problem: &Problem| match problem {
-            Problem::Unreachable(_) | Problem::Broke(_) => true,
-            // A proxy sends these when its beacon node is down.
-            Problem::Status { code, .. } => (502..=504).contains(code),
-            other => other.is_other_chain(),
-        };
-        if result.as_ref().is_err_and(may_be_another) {
-            endpoint.forget_network();
-        }
-        let state = match result {
-            Ok(_) if endpoint.state() == State::Syncing => return,
-            Ok(_) => State::Healthy,
-            Err(problem) if problem.is_behind() => State::Syncing,
-            Err(problem) if problem.is_other_chain() => State::WrongNetwork,
-            Err(problem) if problem.is_endpoints_fault() => State::Failing,
-            Err(_) => return,
-        };
-        self.set_state(endpoint, state, result.as_ref().err());
-    }
-
-    /// Updates the endpoint's health from the result of a submission. Success does not make it healthy: it may still be
-    /// slow or behind.
-    pub(crate) fn note_submission<T>(&self, endpoint: &Endpoint, result: &Result<T, Problem>) {
-        if result.is_err() && endpoint.state() == State::Healthy {
-            self.note(endpoint, result);
-        }
-    }
-
-    /// Whether the endpoint is behind while another one is healthy.
-    pub(crate) fn is_behind_others(&self, endpoint: &Endpoint) -> bool {
-        let is_well = |other: &Arc<Endpoint>| other.state() == State::Healthy;
-        endpoint.state() == State::Syncing && self.inner.endpoints.iter().any(is_well)
-    }
-
-    pub(crate) fn set_state(&self, endpoint: &Endpoint, state: State, why: Option<&Problem>) {
-        if !endpoint.set_state(state) {
-            return;
-        }
-        match why {
-            None => tracing::info!(endpoint = endpoint.name(), "Beacon node is healthy again"),
-            Some(problem) => tracing::warn!(endpoint = endpoint.name(), "Beacon node {problem}"),
-        }
-    }
-}
-
-/// Whether `next` may be asked in addition to `asked`. An endpoint that is behind would quickly return an old answer,
+/// Whether the next waiting endpoint may be asked in addition to `asked`. An endpoint that is behind would quickly return an old answer,
 /// so it is asked only when all synced ones have failed.
-fn can_hedge(next: &Endpoint, asked: &[Arc<Endpoint>]) -> bool {
-    let is_behind = |endpoint: &Endpoint| endpoint.state() == State::Syncing;
-    !is_behind(next) || asked.iter().all(|endpoint| is_behind(endpoint))
+fn can_hedge(waiting: &VecDeque<Arc<Endpoint>>, asked: &[Arc<Endpoint>], call: &Call) -> bool {
+    let is_behind = |endpoint: &Arc<Endpoint>| endpoint.state() == State::Syncing;
+    waiting.front().is_some_and(|next| !is_behind(next) || asked.iter().all(is_behind))
+        && (!call.is_heavy() || asked.len() < HEAVY_AT_ONCE)
 }
 
-async fn elapsed(hedge_delay: Option<Duration>) {
-    match hedge_delay {
-        Some(hedge_delay) => sleep(hedge_delay).await,
-        None => std::future::pending().await,
+/// The problem that a sync status admits.
+fn admission(status: &Syncing) -> Option<Problem> {
+    match status {
+        Syncing { is_syncing: true, sync_distance, .. } => {
+            Some(Problem::Syncing { distance: sync_distance.0 })
+        }
+        Syncing { el_offline: true, .. } | Syncing { is_optimistic: true, .. } => Some(Problem::NoExecution),
+        _ => None,
     }
 }
 
 /// Decodes a sync status. An endpoint that is not synced counts as failed, so that the next one is asked.
 pub(crate) fn in_sync(answer: &Answer) -> Result<Syncing, Problem> {
-    let syncing: Syncing = read::data(answer)?;
-    match syncing {
-        Syncing { is_syncing: true, sync_distance, .. } => {
-            Err(Problem::Syncing { distance: sync_distance.0 })
-        }
-        Syncing { el_offline: true, .. } | Syncing { is_optimistic: true, .. } => Err(Problem::NoExecution),
-        _ => Ok(syncing),
-    }
+    let status: Syncing = read::data(answer)?;
+    admission(&status).map_or(Ok(status), Err)
 }

@@ -133,7 +133,6 @@ impl Client {
         let result = timeout(limit, exchange).await.unwrap_or(Err(Problem::TimedOut(limit)));
         self.note(endpoint, &result);
         let response = result?;
-        self.inner.metrics.answered_by(endpoint.position);
         Ok(Forwarded {
             status: response.status(),
             headers: connection_removed(response.headers().clone()),

@@ -1,22 +1,21 @@
-//! The health of an endpoint, which determines the order in which endpoints are asked.
+//! What the latest requests have shown of an endpoint, and what the log has been told of it.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-/// First pause before a failing endpoint is checked again.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-/// After this time in good health, the pauses start from the first one again.
-const RESET_AFTER: Duration = Duration::from_secs(300);
+use crate::error::Problem;
 
-/// An endpoint's health. It only affects the order: an unhealthy endpoint is still asked when all others have failed.
-#[derive(Debug)]
+/// An endpoint's health. It only affects the order among endpoints of equal rank.
+#[derive(Debug, Default)]
 pub(crate) struct Health {
-    state: State,
-    /// When the state last changed.
-    since: Instant,
-    /// When an unhealthy endpoint is checked next.
-    probe_at: Instant,
-    pause: Duration,
-    /// How often it has returned from failing.
+    /// Why its last request has failed, if that was its own fault.
+    failure: Option<Problem>,
+    /// What its latest sync status has admitted.
+    pub(crate) behind: Option<Problem>,
+    /// Its latest problem, also if it has answered since.
+    latest: Option<(Instant, Problem)>,
+    may_have_restarted: bool,
+    /// How often it has returned from a failure in which it may have restarted.
     recoveries: u64,
 }
 
@@ -29,44 +28,78 @@ pub(crate) enum State {
 }
 
 impl Health {
-    pub(crate) fn new(now: Instant) -> Self {
-        Health { state: State::Healthy, since: now, probe_at: now, pause: FIRST_PAUSE, recoveries: 0 }
-    }
-
     pub(crate) fn state(&self) -> State {
-        self.state
+        match (&self.failure, &self.behind) {
+            (Some(problem), _) if problem.is_other_chain() => State::WrongNetwork,
+            (Some(_), _) => State::Failing,
+            (None, Some(_)) => State::Syncing,
+            (None, None) => State::Healthy,
+        }
     }
 
     pub(crate) fn recoveries(&self) -> u64 {
         self.recoveries
     }
 
-    /// Sets the state. Returns whether it has changed.
-    pub(crate) fn set(&mut self, state: State, now: Instant) -> bool {
-        if self.state == state {
-            return false;
-        }
-        if self.state == State::Healthy {
-            if now.duration_since(self.since) >= RESET_AFTER {
-                self.pause = FIRST_PAUSE;
-            }
-            self.probe_at = now + self.pause;
-        }
-        self.recoveries += u64::from(self.state == State::Failing);
-        (self.state, self.since) = (state, now);
-        true
+    /// Whether its last request got no answer in time.
+    pub(crate) fn is_silent(&self) -> bool {
+        matches!(self.failure, Some(Problem::TimedOut(_)))
     }
 
-    /// Whether a check is due. If so, the next pause doubles, up to `pause_max`. The pause stays long if the endpoint
-    /// soon fails again, so that an endpoint that is fast for some requests and slow for others is not asked first
-    /// again and again.
-    pub(crate) fn take_probe(&mut self, now: Instant, pause_max: Duration) -> bool {
-        if self.state == State::Healthy || now < self.probe_at {
+    /// What it admits, or else its latest problem if that is no older than `age_max`.
+    pub(crate) fn problem(&self, now: Instant, age_max: Duration) -> Option<Problem> {
+        let recent = self.latest.as_ref().filter(|(at, _)| now.duration_since(*at) <= age_max);
+        self.behind.as_ref().or(recent.map(|(_, problem)| problem)).cloned()
+    }
+
+    /// Takes the problem of a request, or its success. Returns whether another beacon node may answer at the address from now on. A
+    /// slow or busy one is still the same, and checking its network again would add load.
+    pub(crate) fn note(&mut self, problem: Option<&Problem>, now: Instant) -> bool {
+        let Some(problem) = problem.filter(|problem| !problem.is_behind()) else {
+            self.failure = None;
+            self.behind = problem.cloned().or(self.behind.take());
+            self.recoveries += u64::from(std::mem::take(&mut self.may_have_restarted));
             return false;
+        };
+        let may_be_another = match problem {
+            // That is how a syncing beacon node refuses duties.
+            Problem::Status { code: 503, .. } if self.behind.is_some() => return false,
+            Problem::Status { code: 404, .. } | Problem::SecondBest | Problem::NoBlock => return false,
+            Problem::Unreachable(_) | Problem::Broke(_) => true,
+            // A proxy sends these when its beacon node is down.
+            Problem::Status { code, .. } => (502..=504).contains(code),
+            other => other.is_other_chain(),
+        };
+        self.latest = Some((now, problem.clone()));
+        if problem.is_endpoints_fault() {
+            self.failure = Some(problem.clone());
         }
-        self.pause = (self.pause * 2).min(pause_max);
-        self.probe_at = now + self.pause;
-        true
+        self.may_have_restarted |=
+            may_be_another || matches!(problem, Problem::TimedOut(_) | Problem::NoGenesis { .. });
+        may_be_another
+    }
+}
+
+/// What the log has been told of an endpoint.
+#[derive(Debug, Default)]
+pub(crate) struct Warnings {
+    /// The states of which the client has warned.
+    pub(crate) states: BTreeSet<State>,
+    /// Whether the caller has logged that it is not healthy.
+    pub(crate) is_unwell: bool,
+    /// The kinds of requests that keep failing: since when, or `None` once the log has warned of that.
+    failing: BTreeMap<&'static str, Option<Instant>>,
+}
+
+impl Warnings {
+    /// Takes a failure. True once, when this kind of request has failed for `patience` at an endpoint that counts as healthy.
+    pub(crate) fn fail(&mut self, request: &'static str, now: Instant, patience: Duration) -> bool {
+        let since = self.failing.entry(request).or_insert(Some(now));
+        since.take_if(|since| !self.is_unwell && now.duration_since(*since) >= patience).is_some()
+    }
+
+    pub(crate) fn succeed(&mut self, request: &'static str) {
+        self.failing.remove(request);
     }
 }
 
@@ -74,29 +107,49 @@ impl Health {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_failing_endpoint_is_checked_with_growing_pauses() {
-        let start = Instant::now();
-        let at = |seconds| start + Duration::from_secs(seconds);
-        let longest = Duration::from_secs(4);
-        let mut health = Health::new(start);
-        assert!(!health.take_probe(at(9), longest), "a healthy endpoint is not checked");
-        assert!(health.set(State::Failing, at(10)));
-        assert!(!health.set(State::Failing, at(10)), "no change");
-        assert!(!health.take_probe(at(10), longest));
-        assert!(health.take_probe(at(11), longest), "after one second");
-        assert!(!health.take_probe(at(12), longest));
-        assert!(health.take_probe(at(13), longest), "two more");
-        assert!(health.take_probe(at(17), longest), "four more");
-        assert!(health.take_probe(at(21), longest), "never more than the longest pause");
+    fn status(code: u16) -> Problem {
+        Problem::Status { code, message: String::new(), failures: Vec::new(), retry_after: None }
+    }
 
-        assert!(health.set(State::Healthy, at(22)));
-        health.set(State::Failing, at(23));
-        assert!(!health.take_probe(at(26), longest), "it failed again soon, so the pause stays long");
-        assert!(health.take_probe(at(27), longest));
-        health.set(State::Healthy, at(30));
-        health.set(State::Failing, at(330));
-        assert!(health.take_probe(at(331), longest), "five healthy minutes reset the pause");
-        assert_eq!(health.recoveries(), 2, "the third failure has not ended");
+    #[test]
+    fn a_syncing_endpoint_that_refuses_duties_and_accepts_submissions_stays_syncing() {
+        let (mut health, now) = (Health::default(), Instant::now());
+        for problem in [Some(Problem::Syncing { distance: 9 }), Some(status(503)), None, Some(status(503))] {
+            assert!(!health.note(problem.as_ref(), now), "its network is not checked again");
+            assert_eq!(health.state(), State::Syncing);
+        }
+        assert_eq!(health.recoveries(), 0, "it is not subscribed again");
+        assert_eq!(health.problem(now, Duration::ZERO), Some(Problem::Syncing { distance: 9 }));
+    }
+
+    #[test]
+    fn only_a_failure_that_can_be_a_restart_counts_as_a_recovery_and_old_problems_are_forgotten() {
+        let (mut health, now, minute) = (Health::default(), Instant::now(), Duration::from_secs(60));
+        for (code, state, recoveries) in
+            [(404, State::Healthy, 0), (500, State::Failing, 0), (502, State::Failing, 1)]
+        {
+            health.note(Some(&status(code)), now);
+            assert_eq!(health.state(), state);
+            health.note(None, now);
+            assert_eq!((health.state(), health.recoveries()), (State::Healthy, recoveries));
+        }
+        assert_eq!(
+            [1, 2].map(|minutes| health.problem(now + minutes * minute, minute)),
+            [Some(status(502)), None]
+        );
+    }
+
+    #[test]
+    fn a_kind_of_request_that_keeps_failing_causes_one_warning_and_none_at_an_unwell_endpoint() {
+        let (mut warnings, start) = (Warnings::default(), Instant::now());
+        let fails = |warnings: &mut Warnings, seconds| {
+            warnings.fail("fees", start + Duration::from_secs(seconds), Duration::from_secs(36))
+        };
+        assert_eq!([0, 24, 36, 48].map(|at| fails(&mut warnings, at)), [false, false, true, false]);
+        warnings.succeed("fees");
+        warnings.is_unwell = true;
+        assert_eq!([60, 600].map(|at| fails(&mut warnings, at)), [false, false]);
+        warnings.is_unwell = false;
+        assert!(fails(&mut warnings, 612), "nothing else explains the failure any more");
     }
 }

@@ -46,7 +46,7 @@ impl ClientMetrics {
             "Requests to beacon nodes, by kind of request",
             requests.clone(),
         );
-        let help = "Whether another beacon node than the first configured one gave the latest answer";
+        let help = "Whether the first configured beacon node is out of use";
         registry.register("app_eth2_using_fallback", help, using_fallback.clone());
         metrics
     }
@@ -65,8 +65,8 @@ impl ClientMetrics {
         (*seconds, *count) = (*seconds + took.as_secs_f64(), *count + 1);
     }
 
-    pub(crate) fn answered_by(&self, position: usize) {
-        self.using_fallback.set((position > 0).into());
+    pub(crate) fn set_using_fallback(&self, is_first_out_of_use: bool) {
+        self.using_fallback.set(is_first_out_of_use.into());
     }
 }
 
@@ -76,7 +76,7 @@ impl super::Client {
         self.inner.metrics.totals.lock().clone()
     }
 
-    /// Whether another beacon node than the first configured one gave the latest response.
+    /// Whether the first configured beacon node is out of use.
     pub fn uses_fallback(&self) -> bool {
         self.inner.metrics.using_fallback.get() > 0
     }

@@ -6,12 +6,12 @@ use std::sync::atomic::Ordering;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use eth::{Epoch, Genesis, Slot, Spec};
-use futures::future::join_all;
 use serde_json::Value;
 use tokio::time::timeout;
 
 use super::call::{Answer, Call, Limits};
 use super::endpoint::Endpoint;
+use super::gather::gather;
 use super::health::State;
 use super::{Client, Inner, read};
 use crate::error::{EndpointFailure, Problem};
@@ -24,14 +24,42 @@ impl Client {
         self.inner.endpoints.iter().for_each(|endpoint| endpoint.forget_network());
     }
 
-    /// Asks every endpoint for its configuration, and returns the answers in the configured order, also those that differ from
-    /// the chain's. An endpoint that differs is named in the log, and is not used until it agrees again.
+    /// Asks the endpoints for their configurations, and returns the answers in the configured order, also those that differ from the
+    /// chain's. An endpoint that differs is not used until it agrees again. Idle spares are left out, and endpoints that are known to
+    /// be silent are waited for only briefly.
     pub async fn specs(&self) -> Vec<Result<Spec, EndpointFailure>> {
-        let ask = |endpoint: &Arc<Endpoint>| {
-            let endpoint = Arc::clone(endpoint);
-            async move { self.spec_of(&endpoint).await.map_err(|problem| endpoint.failure(problem)) }
+        let in_use = (0..self.inner.endpoints.len()).filter(|position| !self.is_idle(*position)).count();
+        let endpoints = &self.inner.endpoints[..in_use];
+        let is_enough = |answers: &[Option<Result<Spec, Problem>>]| {
+            endpoints.iter().zip(answers).all(|(endpoint, answer)| answer.is_some() || endpoint.is_silent())
         };
-        join_all(self.inner.endpoints.iter().map(ask)).await
+        self.specs_of(endpoints, is_enough).await
+    }
+
+    /// Like [`Client::specs`], of all endpoints. Once the configurations so far are enough, the others are waited for only briefly.
+    pub async fn specs_until(
+        &self,
+        is_enough: impl Fn(&[Option<&Spec>]) -> bool,
+    ) -> Vec<Result<Spec, EndpointFailure>> {
+        let is_enough = |answers: &[Option<Result<Spec, Problem>>]| {
+            is_enough(&answers.iter().map(|answer| answer.as_ref()?.as_ref().ok()).collect::<Vec<_>>())
+        };
+        self.specs_of(&self.inner.endpoints, is_enough).await
+    }
+
+    async fn specs_of(
+        &self,
+        endpoints: &[Arc<Endpoint>],
+        is_enough: impl Fn(&[Option<Result<Spec, Problem>>]) -> bool,
+    ) -> Vec<Result<Spec, EndpointFailure>> {
+        let patience = self.inner.config.hedge_delay;
+        let requests: Vec<_> = endpoints.iter().map(|endpoint| self.spec_of(endpoint)).collect();
+        let answers = gather(requests, |answers| is_enough(answers).then_some(patience)).await;
+        let results = answers.into_iter().map(|told| told.unwrap_or(Err(Problem::TimedOut(patience))));
+        results
+            .zip(endpoints)
+            .map(|(told, endpoint)| told.map_err(|problem| endpoint.failure(problem)))
+            .collect()
     }
 
     async fn spec_of(&self, endpoint: &Endpoint) -> Result<Spec, Problem> {

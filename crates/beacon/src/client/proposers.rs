@@ -2,13 +2,14 @@
 //!
 //! Any beacon node may build the next block, so each has to acknowledge them.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use eth::{BuilderPreferencesEntry, Fork, SignedProposerPreferences, SignedValidatorRegistration};
-use futures::future::join_all;
 
 use super::Client;
 use super::call::{Call, json_body};
+use super::endpoint::Endpoint;
+use super::gather::gather;
 use crate::api::{MediaType, ProposerPreparation};
 use crate::error::{EndpointFailure, Error, Problem};
 
@@ -94,29 +95,46 @@ impl Client {
         Err(Error::Failed { request, failures: acknowledgements.into_iter().filter_map(failed).collect() })
     }
 
-    /// Submits to all endpoints in parallel. Returns when each has answered or timed out.
+    /// Submits to all endpoints in parallel. Returns when each has answered or timed out. Once one has accepted, those that are known to
+    /// be silent are not waited for; their requests go on in the background.
     async fn send_to_each(&self, call: &Call, refusal: Refusal) -> Acknowledgements {
-        let started = Instant::now();
+        let (endpoints, started) = (self.receivers(), Instant::now());
         self.inner.metrics.request(call.name);
-        let submissions = self.inner.endpoints.iter().map(|endpoint| async move {
-            let result = match self.exchange(endpoint, call, &|_| Ok(())).await {
-                Err(problem) if problem.is_duplicate() => Ok(()),
-                result => result,
-            };
-            if refusal == Refusal::Fault {
-                self.note_submission(endpoint, &result);
-            }
-            if let Err(problem) = result.as_ref()
-                && refusal != Refusal::Expected
-            {
-                tracing::warn!(endpoint = endpoint.name(), request = call.name, "Beacon node {problem}");
-            }
-            (endpoint.name().to_owned(), result)
+        let mut submissions = Vec::new();
+        for endpoint in &endpoints {
+            let (client, endpoint, call) = (self.clone(), endpoint.clone(), call.clone());
+            submissions.push(tokio::spawn(async move { client.send_to(&endpoint, &call, refusal).await }));
+        }
+        let answers = gather(submissions, |answers| {
+            let is_accepted = answers.iter().any(|answer| matches!(answer, Some(Ok(Ok(())))));
+            let is_awaited = endpoints
+                .iter()
+                .zip(answers)
+                .any(|(endpoint, answer)| answer.is_none() && !endpoint.is_silent());
+            (is_accepted && !is_awaited).then_some(Duration::ZERO)
         });
-        let acknowledgements = join_all(submissions).await;
+        let mut acknowledgements = Vec::new();
+        for (answer, endpoint) in answers.await.into_iter().zip(&endpoints) {
+            let result = answer.and_then(Result::ok).unwrap_or(Err(Problem::TimedOut(call.timeout)));
+            acknowledgements.push((endpoint.name().to_owned(), result));
+        }
         let is_failed =
             refusal != Refusal::Expected && acknowledgements.iter().any(|(_, result)| result.is_err());
-        self.inner.metrics.finished(call.name, started.elapsed(), is_failed);
+        self.count_finished(call.name, started, is_failed);
         acknowledgements
+    }
+
+    async fn send_to(&self, endpoint: &Endpoint, call: &Call, refusal: Refusal) -> Result<(), Problem> {
+        let result = match self.exchange(endpoint, call, &|_| Ok(())).await {
+            Err(problem) if problem.is_duplicate() => Ok(()),
+            result => result,
+        };
+        if refusal == Refusal::Fault {
+            self.note_submission(endpoint, &result);
+        }
+        if refusal != Refusal::Expected {
+            self.log_result(endpoint, call.name, result.as_ref().err());
+        }
+        result
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use eth::{Fork, Root, SignedOwnPayload, SignedProposal, Slot};
 use futures::FutureExt;
-use futures::future::{join_all, select_ok};
+use futures::future::select_ok;
 use serde::Deserialize;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use super::Client;
 use super::call::{Answer, Call, Limits};
 use super::endpoint::Endpoint;
+use super::gather::gather;
 use super::read;
 use super::submit::{Accepted, accepted};
 use crate::api::{
@@ -163,8 +164,8 @@ impl Client {
 
     /// The builder of this block, if it was produced here.
     fn builder_url(&self, block: Root) -> Option<String> {
-        let builder = self.inner.builder.lock();
-        builder.as_ref().filter(|builder| builder.block == block).map(|builder| builder.url.clone())
+        let builders = self.inner.builders.lock();
+        builders.iter().find(|builder| builder.block == block).map(|builder| builder.url.clone())
     }
 
     /// Retries until the endpoint has the block, another one has accepted it, or the duty is over.
@@ -175,15 +176,12 @@ impl Client {
     ) -> Result<(), Problem> {
         let mut pause = FIRST_PAUSE;
         loop {
-            let Err(problem) = self.try_publish(endpoint, publication).await else {
+            let result = self.try_publish(endpoint, publication).await;
+            self.log_result(endpoint, publication.ssz.name, result.as_ref().err());
+            let Err(problem) = result else {
                 publication.done.cancel();
                 return Ok(());
             };
-            tracing::warn!(
-                endpoint = endpoint.name(),
-                request = publication.ssz.name,
-                "Beacon node {problem}"
-            );
             let left = publication.until.saturating_duration_since(Instant::now());
             let asked = problem.pause(pause, left);
             if asked >= left {
@@ -261,9 +259,16 @@ impl Client {
         true
     }
 
+    /// Whether a preferred endpoint has it. The callers ask again after a pause, so a slow endpoint is waited for no longer than that.
     async fn any_has(&self, published: Published) -> bool {
-        let endpoints = self.inner.endpoints.iter().map(|endpoint| self.has(endpoint, published));
-        join_all(endpoints).await.contains(&true)
+        let preferred = self.order().preferred;
+        let patience = |answers: &[Option<bool>]| {
+            let is_awaited =
+                preferred.iter().zip(answers).any(|(endpoint, has)| has.is_none() && !endpoint.is_silent());
+            Some(if is_awaited && !answers.contains(&Some(true)) { FIRST_PAUSE } else { Duration::ZERO })
+        };
+        let requests: Vec<_> = preferred.iter().map(|endpoint| self.has(endpoint, published)).collect();
+        gather(requests, patience).await.contains(&Some(true))
     }
 
     /// Whether this endpoint has it.

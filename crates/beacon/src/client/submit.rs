@@ -64,10 +64,7 @@ impl Client {
         let mut failures = Vec::new();
         while let Some((endpoint, result)) = results.recv().await {
             match result {
-                Ok(()) => {
-                    self.inner.metrics.answered_by(endpoint.position);
-                    return Ok(());
-                }
+                Ok(()) => return Ok(()),
                 Err(problem) => failures.push(endpoint.failure(problem)),
             }
         }
@@ -77,8 +74,12 @@ impl Client {
     async fn submit_to(&self, endpoint: &Endpoint, call: &Call) -> Result<(), Problem> {
         let result = self.exchange(endpoint, call, &accepted).await;
         self.note_submission(endpoint, &result);
+        let problem = result.as_ref().err().filter(|problem| !problem.is_duplicate());
+        self.log_result(endpoint, call.name, problem);
+        let is_doubted =
+            result.as_ref().is_ok_and(|answer| !answer.is_imported && !is_already_known(&answer.message));
         match result {
-            Ok(Accepted { is_imported: false, message }) if !is_already_known(&message) => {
+            Ok(Accepted { message, .. }) if self.should_warn(endpoint.position, "import", is_doubted) => {
                 let name = endpoint.name();
                 tracing::warn!(
                     endpoint = name,
@@ -87,10 +88,7 @@ impl Client {
                 );
                 Ok(())
             }
-            Err(problem) if !problem.is_duplicate() => {
-                tracing::warn!(endpoint = endpoint.name(), request = call.name, "Beacon node {problem}");
-                Err(problem)
-            }
+            Err(problem) if !problem.is_duplicate() => Err(problem),
             _ => Ok(()),
         }
     }

@@ -73,13 +73,13 @@ impl Client {
             let (call, started) = (self.subscription_call(name, json_body(&list)), Instant::now());
             self.inner.metrics.request(name);
             let result = self.exchange(&self.inner.endpoints[position], &call, &accepted).await;
-            self.inner.metrics.finished(name, started.elapsed(), result.is_err());
+            self.at(position).count_finished(name, started, result.is_err());
             result?;
         }
         Ok(())
     }
 
-    /// How often the endpoint at this position has returned from failing. Each time it may have lost its subscriptions.
+    /// How often the endpoint at this position has returned from a failure in which it may have lost its subscriptions.
     pub fn recoveries_at(&self, position: usize) -> u64 {
         self.inner.endpoints[position].recoveries()
     }

@@ -12,7 +12,8 @@ use super::read;
 use crate::error::{Error, Problem};
 
 impl Client {
-    /// The contribution of this subcommittee's votes for `block`, from the first endpoint that has one.
+    /// The contribution of this subcommittee's votes for `block`, the one that is worth most among those of the preferred
+    /// endpoints.
     ///
     /// # Errors
     /// When no endpoint has such a contribution. An endpoint without such votes answers 404, but may receive some
@@ -23,11 +24,12 @@ impl Client {
         slot: Slot,
         subcommittee: SubcommitteeIndex,
         block: Root,
+        worth: impl Fn(&SyncCommitteeContribution) -> usize + Send + Sync,
     ) -> Result<SyncCommitteeContribution, Error> {
         let path = format!(
             "/eth/v1/validator/sync_committee_contribution?slot={slot}&subcommittee_index={subcommittee}&beacon_block_root={block}"
         );
-        self.first(self.get("sync_committee_contribution", path, Limits::SMALL), |answer| {
+        let read = |answer: &Answer| {
             let found = read_contribution(preset, answer)?;
             let asked = (slot, subcommittee, block);
             if (found.slot(), found.subcommittee_index(), found.beacon_block_root()) == asked {
@@ -39,8 +41,8 @@ impl Client {
                 found.slot(),
                 found.beacon_block_root()
             )))
-        })
-        .await
+        };
+        self.fullest(self.get("sync_committee_contribution", path, Limits::SMALL), read, worth).await
     }
 
     /// Submits sync committee messages to all endpoints. An item is accepted if one endpoint accepts it or already has

@@ -1,5 +1,5 @@
-//! The event stream of a beacon node. It continues with another beacon node when the first one fails, and the validator
-//! client does not notice.
+//! The event stream for validator clients. With one beacon node it is that node's stream. With several, the heads are those that the node
+//! follows, and the other events come from the best beacon node; the validator client does not notice a change.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -12,9 +12,9 @@ use axum::http::uri::Uri;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use eth::Root;
-use futures::stream::{self, unfold};
+use futures::stream::{self, BoxStream, unfold};
 use futures::{Stream, StreamExt};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::request::Query;
 use super::{ApiError, App, Backend};
@@ -38,9 +38,21 @@ pub(crate) async fn events<B: Backend>(
     uri: Uri,
 ) -> Result<Response, ApiError> {
     let topics = topics(&uri)?;
-    let mut events = app.client.events(&topics);
-    let connected = connect(&mut events, app.client.endpoints().len());
-    timeout(app.config.request_timeout / ANSWER_SHARE, connected).await.unwrap_or(Ok(()))?;
+    let is_followed =
+        |topic: &String| app.client.has_several() && HeadEvent::TOPICS.contains(&topic.as_str());
+    let (heads, others): (Vec<String>, Vec<String>) = topics.iter().cloned().partition(is_followed);
+    let has_heads = heads.iter().any(|topic| !app.client.is_refused_by_all(topic));
+    let mut events = app.client.followed_heads(heads);
+    if !others.is_empty() {
+        let mut passed_on = app.client.events(&others);
+        if !has_heads {
+            let connected = connect(&mut passed_on, app.client.endpoints().len());
+            timeout(app.config.request_timeout / ANSWER_SHARE, connected).await.unwrap_or(Ok(()))?;
+        }
+        events = stream::select(events, passed_on).boxed();
+    } else if !has_heads {
+        return Err(ApiError::new(400, "beacon_node_refused", "no beacon node supports these topics"));
+    }
     let headers = [(CONTENT_TYPE, "text/event-stream"), (CACHE_CONTROL, "no-cache")];
     let peers_heads = match topics.iter().any(|topic| topic == "head") {
         true => app.backend.peers_heads(),
@@ -70,7 +82,7 @@ async fn connect(events: &mut Events, endpoints: usize) -> Result<(), ApiError> 
                 refusal = Some(ApiError::new(*code, "beacon_node_refused", message));
             }
             _ => {
-                tracing::warn!("Event stream waits for a beacon node: {failure}");
+                tracing::debug!("Event stream waits for a beacon node: {failure}");
                 return Ok(());
             }
         }
@@ -89,25 +101,22 @@ fn topics(uri: &Uri) -> Result<Vec<String>, ApiError> {
     Ok(topics)
 }
 
-fn frames(events: Events) -> impl Stream<Item = Result<Bytes, Infallible>> + Send {
-    unfold((events, true), |(mut events, mut is_told)| async move {
+fn frames(events: BoxStream<'static, EventItem>) -> impl Stream<Item = Result<Bytes, Infallible>> + Send {
+    unfold(events, |mut events| async move {
+        // Gaps do not put off the comment.
+        let comment_at = Instant::now() + COMMENT_EVERY;
         loop {
-            let frame = match timeout(COMMENT_EVERY, events.next()).await {
+            let frame = match timeout_at(comment_at, events.next()).await {
                 Err(_) => ":\n\n".to_owned(),
                 Ok(None) => return None,
                 Ok(Some(EventItem::Event { name, data })) => encode_event(&name, &data),
-                Ok(Some(EventItem::Connected { .. })) => {
-                    is_told = false;
-                    continue;
-                }
+                Ok(Some(EventItem::Connected { .. })) => continue,
                 Ok(Some(EventItem::Gap(failure))) => {
-                    if !std::mem::replace(&mut is_told, true) {
-                        tracing::warn!("Event stream broke; connecting to the next beacon node: {failure}");
-                    }
+                    tracing::debug!("Event stream broke; connecting again: {failure}");
                     continue;
                 }
             };
-            return Some((Ok(Bytes::from(frame)), (events, is_told)));
+            return Some((Ok(Bytes::from(frame)), events));
         }
     })
 }

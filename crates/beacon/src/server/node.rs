@@ -80,9 +80,8 @@ pub(crate) async fn spec<B: Backend>(State(app): State<Arc<App<B>>>) -> Result<R
 ///
 /// A verified head is replaced by the one that the cluster signs.
 pub(crate) async fn head_root<B: Backend>(State(app): State<Arc<App<B>>>) -> Result<Json<Value>, ApiError> {
-    let path = "/eth/v1/beacon/blocks/head/root".to_owned();
     let ask = || async {
-        let mut answer = app.client.answer_json("beacon_block_root", path, None).await?;
+        let mut answer = app.client.head_root_json().await?;
         if answer["execution_optimistic"] != true
             && let Some(root) = answer.pointer_mut("/data/root")
             && let Ok(local) = Root::deserialize(&*root)

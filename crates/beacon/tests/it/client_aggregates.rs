@@ -21,7 +21,7 @@ async fn answering(version: &str, data: &Attestation) -> Node {
 }
 
 async fn ask(client: &Client) -> Result<Attestation, Error> {
-    client.aggregate(Preset::Minimal, Slot(5), vote().root(), CommitteeIndex(3)).await
+    client.aggregate(Preset::Minimal, Slot(5), vote().root(), CommitteeIndex(3), |_| 0).await
 }
 
 fn vote() -> AttestationData {

@@ -13,7 +13,7 @@ use beacon::{ClientConfig, Problem};
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 
-use crate::node::{Node, client, client_with, config};
+use crate::node::{Node, client, client_with, config, ranking};
 
 /// A stream that sends `chunks` and then ends, or stays open.
 pub(crate) fn streaming(chunks: &'static [&'static str], stays_open: bool) -> Router {
@@ -112,26 +112,19 @@ async fn a_refusal_of_the_topics_names_the_endpoint_and_its_message() {
 }
 
 #[tokio::test]
-async fn the_stream_leaves_a_node_that_is_behind() {
-    // Keep-alives, but no events.
-    let alive = || async {
-        let beats = stream::unfold((), |()| async {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-            Some((Ok::<_, Infallible>(Bytes::from_static(b":\n\n")), ()))
-        });
-        ([("content-type", "text/event-stream")], Body::from_stream(beats)).into_response()
-    };
-    let syncing = r#"{"data":{"head_slot":"5","sync_distance":"0","is_syncing":false,"el_offline":true}}"#;
-    let routes = Router::new().route("/eth/v1/events", get(alive));
-    let behind = Node::start(routes.route("/eth/v1/node/syncing", get(move || async move { syncing }))).await;
+async fn the_stream_leaves_a_node_when_it_is_demoted_and_not_when_another_is_merely_first() {
+    let first = Node::start(streaming(&["event: head\ndata: 1\n\n"], true)).await;
     let good = Node::start(streaming(&["event: head\ndata: 2\n\n"], true)).await;
-    let recheck_max = Duration::from_millis(1);
-    let client = client_with(ClientConfig { recheck_max, ..config([behind.url(), good.url()]) });
-    let mut events = client.events(&["head"]);
+    let client = client([first.url(), good.url()]);
+    let (mut events, mut of_first) = (client.events(&["head"]), client.at(0).events(&["head"]));
     assert!(matches!(next(&mut events).await, EventItem::Connected { .. }));
-    client.syncing().await.expect("it says that it has no execution client");
+    client.rank(ranking(&[1, 0], &[]));
+    assert_eq!(next(&mut events).await, event("head", "1"));
+    client.rank(ranking(&[1], &[0]));
+    assert!(matches!(next(&mut of_first).await, EventItem::Connected { .. }));
+    assert_eq!(next(&mut of_first).await, event("head", "1"), "a named endpoint is listened to at any rank");
     let EventItem::Gap(failure) = next(&mut events).await else { panic!("the gap is told") };
-    assert_eq!(failure.problem, Problem::BehindOthers);
+    assert_eq!(failure.problem, Problem::Demoted);
     let EventItem::Connected { endpoint, .. } = next(&mut events).await else { panic!("connected again") };
     assert!(good.url().as_str().starts_with(&endpoint));
     assert_eq!(next(&mut events).await, event("head", "2"));

@@ -61,14 +61,15 @@ async fn an_endpoint_that_failed_is_asked_last() {
 }
 
 #[tokio::test]
-async fn a_silent_endpoint_causes_the_hedge_delay_once() {
+async fn a_slow_endpoint_is_hedged_and_does_not_count_as_failing() {
     let (first, second) = (silent().await, named("second").await);
     let hedge_delay = Duration::from_millis(50);
-    let client = client_with(ClientConfig { hedge_delay, ..config([first.url(), second.url()]) });
+    let timeout = Duration::from_secs(3_600);
+    let client = client_with(ClientConfig { hedge_delay, timeout, ..config([first.url(), second.url()]) });
     for _ in 0..3 {
         assert_eq!(client.version().await.expect("an answer"), "second");
     }
-    assert_eq!(questions(&first), 1, "the endpoint that answers is asked first now");
+    assert_eq!((client.positions(), client.uses_fallback()), (vec![0, 1], false));
 }
 
 #[tokio::test]
@@ -130,36 +131,11 @@ async fn voting(slot: u64, head: Root) -> Node {
 }
 
 #[tokio::test]
-async fn the_vote_is_for_the_head_that_was_announced() {
-    let (old, new) = (Root([8; 32]), Root([9; 32]));
-    let (late, prompt) = (voting(9, old).await, voting(9, new).await);
-    let both = client([late.url(), prompt.url()]);
-    let head = async |client: &beacon::Client, announced: Option<Root>| {
-        let client = client.noting_source();
-        let is_announced =
-            |data: &eth::AttestationData| announced.is_none_or(|head| head == data.beacon_block_root);
-        let data = client.attestation_data(Slot(9), Some(CommitteeIndex(0)), is_announced).await;
-        let head = data.expect("an answer").beacon_block_root;
-        assert_eq!(client.source(), Some(u8::from(head == new)), "the endpoint whose answer was used");
-        head
-    };
-    assert_eq!(head(&both, Some(new)).await, new);
-    assert_eq!(head(&both, None).await, old, "the first one is still healthy");
-    assert_eq!(head(&both, Some(Root([7; 32]))).await, old, "no endpoint has it any more");
-    // The other one is silent: a vote for another head is better than none.
-    let silent =
-        Node::start(Router::new().route("/eth/v1/validator/attestation_data", get(pending::<()>))).await;
-    let hedge_delay = Duration::from_millis(50);
-    let one = client_with(ClientConfig { hedge_delay, ..config([late.url(), silent.url()]) });
-    assert_eq!(head(&one, Some(new)).await, old);
-}
-
-#[tokio::test]
 async fn attestation_data_of_another_slot_is_refused() {
     let (stale, fresh) = (voting(8, Root([8; 32])).await, voting(9, Root([9; 32])).await);
     let client = client([stale.url(), fresh.url()]);
     let data = client
-        .attestation_data(Slot(9), Some(CommitteeIndex(3)), |_| true)
+        .attestation_data(Slot(9), Some(CommitteeIndex(3)), Duration::ZERO)
         .await
         .expect("the second one is right");
     assert_eq!(data.beacon_block_root, Root([9; 32]));

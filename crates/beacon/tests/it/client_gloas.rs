@@ -137,6 +137,28 @@ async fn a_signed_block_is_published_without_its_payload_and_names_its_builder()
     }
 }
 
+#[tokio::test]
+async fn a_blocks_builder_is_remembered_although_another_endpoint_has_built_since() {
+    let building = async |proposal: Proposal| {
+        let answer = move || std::future::ready(answers(&proposal).into_iter().next().expect("in SSZ"));
+        Node::start(taking_blocks().route(BLOCKS, post(answer))).await
+    };
+    let nodes =
+        [building(proposal_of_builder(Slot(9))).await, building(proposal_with_payload(Slot(9))).await];
+    let client = client(nodes.iter().map(Node::url));
+    for position in [0, 1] {
+        client
+            .at(position)
+            .produce_block_v4(Preset::Minimal, Slot(9), REVEAL, None, &wanting(100))
+            .await
+            .expect("a block");
+    }
+    client.submit_block(&proposal_of_builder(Slot(9)).sign(REVEAL), soon()).await.expect("it is taken");
+    let mut requests = nodes.iter().flat_map(Node::requests);
+    let published = requests.find(|request| request.line.ends_with(PUBLISHED)).expect("one has got it");
+    assert_eq!(published.headers["eth-builder-url"], BUILDER);
+}
+
 /// A client whose node takes blocks and has got the one of that payload.
 async fn after_the_block(node: &Node) -> beacon::Client {
     let client = client([node.url()]);

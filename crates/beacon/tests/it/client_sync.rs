@@ -24,7 +24,7 @@ async fn answering(data: &SyncCommitteeContribution) -> Node {
 }
 
 async fn ask(client: &Client) -> Result<SyncCommitteeContribution, Error> {
-    client.contribution(Preset::Minimal, Slot(5), SubcommitteeIndex(3), BLOCK).await
+    client.contribution(Preset::Minimal, Slot(5), SubcommitteeIndex(3), BLOCK, |_| 0).await
 }
 
 #[tokio::test]

@@ -107,7 +107,8 @@ pub(crate) fn config(endpoints: impl IntoIterator<Item = Url>) -> ClientConfig {
         block_timeout: Duration::from_secs(5),
         submit_timeout: Duration::from_secs(5),
         forward_timeout: Duration::from_secs(5),
-        hedge_delay: Duration::from_secs(4),
+        hedge_delay: Duration::from_secs(40),
+        grace: Duration::from_secs(3_600),
         backoff: Duration::from_millis(1),
         backoff_max: Duration::from_millis(1),
         ..ClientConfig::default()
@@ -120,4 +121,8 @@ pub(crate) fn client(endpoints: impl IntoIterator<Item = Url>) -> Client {
 
 pub(crate) fn client_with(config: ClientConfig) -> Client {
     Client::new(config, &mut Registry::default()).expect("a usable configuration")
+}
+
+pub(crate) fn ranking(preferred: &[usize], reserve: &[usize]) -> beacon::client::Ranking {
+    beacon::client::Ranking { preferred: preferred.to_vec(), reserve: reserve.to_vec(), needs_spares: false }
 }

@@ -192,8 +192,8 @@ async fn a_path_that_leaves_the_endpoints_base_path_is_not_forwarded() {
 
 #[tokio::test]
 async fn the_event_stream_continues_at_another_node() {
-    let first = Node::start(streaming(&["event: head\ndata: {\"slot\":\"1\"}\n\n"], false)).await;
-    let second = Node::start(streaming(&["event: head\ndata: {\"slot\":\"2\"}\n\n"], true)).await;
+    let first = Node::start(streaming(&["event: block\ndata: {\"slot\":\"1\"}\n\n"], false)).await;
+    let second = Node::start(streaming(&["event: block\ndata: {\"slot\":\"2\"}\n\n"], true)).await;
     let api = Api::start(client([first.url(), second.url()])).await;
     let response = api.get("/eth/v1/events?topics=head&topics=block").await;
     assert_eq!(response.headers()["content-type"], "text/event-stream");
@@ -203,8 +203,8 @@ async fn the_event_stream_continues_at_another_node() {
         let chunk = tokio::time::timeout(Duration::from_secs(20), body.next()).await.expect("events come");
         text.push_str(&String::from_utf8_lossy(&chunk.expect("it goes on").expect("no error")));
     }
-    assert_eq!(text, "event: head\ndata: {\"slot\":\"1\"}\n\nevent: head\ndata: {\"slot\":\"2\"}\n\n");
-    assert_eq!(second.asked(), ["GET /eth/v1/events?topics=head&topics=block"]);
+    assert_eq!(text, "event: block\ndata: {\"slot\":\"1\"}\n\nevent: block\ndata: {\"slot\":\"2\"}\n\n");
+    assert_eq!(second.asked(), ["GET /eth/v1/events?topics=block"]);
 }
 
 #[tokio::test]

@@ -2,34 +2,49 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use beacon::client::{Client, ProducedBlock};
+use beacon::{EndpointFailure, Problem};
 use cluster::GroupKey;
-use duty::chain::{HeaderQuery, block_to_propose, block_to_verify, prefers_attestation_data};
+use duty::chain::{
+    HeaderQuery, VOTE_PATIENCE_MS, aggregate_worth, block_to_propose, block_to_verify, contribution_worth,
+};
 use duty::{
     AttesterDatum, BeaconNodeId, Content, Duty, DutyKind, Fetch, FetchInfo, Head, Input, WantedContribution,
 };
-use eth::{CommitteeIndex, Fork, Root, Slot, SyncCommitteeContribution};
+use eth::{AttestationData, CommitteeIndex, Fork, Root, Slot, SyncCommitteeContribution};
 use futures::future::join_all;
 
 use super::block_check::header;
-use super::{ChainClient, ChainConfig};
+use super::{ChainClient, ChainConfig, id};
 
 const WEI_IN_GWEI: u128 = 1_000_000_000;
 
 impl ChainClient {
-    /// Fetches a value for the duty. `head` is the latest head that was announced.
-    pub(crate) async fn fetch(self, duty: Duty, what: Fetch, head: Option<Head>) -> Input {
-        let (client, slot) = (self.config.client.noting_source(), duty.slot);
-        let (mut payload_gwei, mut whole_block) = (None, None);
+    /// Fetches a value for the duty, from `source` alone if that is set. `head` is the latest head that was announced.
+    pub(crate) async fn fetch(
+        self,
+        duty: Duty,
+        what: Fetch,
+        head: Option<Head>,
+        source: Option<BeaconNodeId>,
+    ) -> Input {
+        let (client, slot) = (self.client_of(source).noting_source(), duty.slot);
+        let mut info = FetchInfo::default();
         let content = match what {
-            Fetch::Attestation(duties) => self.attestation(&client, slot, duties, head).await.map(Some),
+            Fetch::Attestation(duties) => self.attestation_data(&client, slot, source).await.map(|data| {
+                let set =
+                    duties.into_iter().map(|duty| (GroupKey(duty.pubkey), AttesterDatum { data, duty }));
+                Some(Content::Attester(set.collect()))
+            }),
             Fetch::Block { key, randao_reveal, from_builders, blind } => {
                 self.block(&client, slot, key, randao_reveal, from_builders).await.map(|produced| {
-                    payload_gwei =
-                        produced.payload_value_wei.and_then(|wei| u64::try_from(wei / WEI_IN_GWEI).ok());
+                    info.payload_gwei = gwei(produced.payload_value_wei);
+                    info.consensus_gwei = gwei(produced.block_value_wei);
+                    self.show_block(duty, key, &produced, &info);
                     let (proposal, whole) = block_to_propose(produced.proposal, blind);
-                    whole_block = whole;
+                    info.whole_block = whole;
                     Some(Content::Proposer { key, proposal })
                 })
             }
@@ -45,47 +60,76 @@ impl ChainClient {
                 })
             }),
         };
-        let Some(content) = content.inspect_err(|error| self.log_failure(duty, error)).ok().flatten() else {
-            return Input::FetchFailed { duty };
+        let Some(content) = content.inspect_err(|error| self.log_failure(duty, source, error)).ok().flatten()
+        else {
+            return Input::FetchFailed { duty, source };
         };
-        let is_optimistic = match block_to_verify(&content, head.as_ref()) {
-            Some(block) => header(&self.config.client, HeaderQuery::Root(block))
-                .await
-                .is_some_and(|header| header.is_optimistic),
-            None => false,
-        };
-        let info = FetchInfo {
-            source: BeaconNodeId(client.source().unwrap_or_default()),
-            payload_gwei,
-            is_optimistic,
-            whole_block,
-        };
+        info.source = source.or(client.source().map(BeaconNodeId)).unwrap_or_default();
+        if let Some(block) = block_to_verify(&content, head.as_ref()) {
+            info.is_optimistic =
+                header(&client, HeaderQuery::Root(block)).await.is_some_and(|header| header.is_optimistic);
+        }
+        match source {
+            Some(source) if info.is_optimistic => {
+                let endpoint = client.endpoints().swap_remove(source.0.into());
+                self.log_failure(
+                    duty,
+                    Some(source),
+                    &EndpointFailure { endpoint, problem: Problem::Unverified },
+                );
+            }
+            Some(_) => self.state.fetches.lock().served(duty),
+            None => {}
+        }
         Input::Fetched { duty, value: wire::charon::value(&self.config.spec, content), info }
     }
 
-    fn log_failure(&self, duty: Duty, error: &beacon::Error) {
-        let ChainConfig { spec, clock, .. } = &*self.config;
+    /// Requests one beacon node's attestation data, for the checkpoints in it.
+    pub(crate) async fn survey(self, source: BeaconNodeId, slot: Slot) -> Input {
+        let data = self.attestation_data(&self.client_of(Some(source)), slot, Some(source)).await;
+        if let Err(error) = &data {
+            tracing::debug!(topic = "fetcher", %slot, %error, "a beacon node does not tell its checkpoints");
+        }
+        Input::Surveyed { source, slot, data: data.ok() }
+    }
+
+    fn client_of(&self, source: Option<BeaconNodeId>) -> Client {
+        source.map_or_else(|| self.config.client.clone(), |source| self.config.client.at(source.0.into()))
+    }
+
+    /// Warns once of a duty that no beacon node serves.
+    fn log_failure(&self, duty: Duty, source: Option<BeaconNodeId>, error: &dyn std::fmt::Display) {
+        let ChainConfig { client, spec, clock, .. } = &*self.config;
         let due_ns = spec.slot_start_ns(duty.slot).saturating_add(spec.payload_attestation_due_ns());
         // Some beacon nodes refuse the data of a payload attestation until it is due.
-        if duty.kind != DutyKind::PayloadAttestation || clock.now().0 >= due_ns {
-            tracing::warn!(topic = "fetcher", %duty, %error, "cannot fetch a value for the duty from a beacon node");
+        if duty.kind == DutyKind::PayloadAttestation && clock.now().0 < due_ns {
+            return;
+        }
+        let in_use: Vec<_> =
+            client.positions().into_iter().filter(|at| !client.is_idle(*at)).map(id).collect();
+        let errors = self.state.fetches.lock().failed(duty, source, error.to_string(), &in_use);
+        match errors {
+            Some(error) => {
+                tracing::warn!(topic = "fetcher", %duty, %error, "cannot fetch a value for the duty from a beacon node")
+            }
+            None => {
+                tracing::debug!(topic = "fetcher", %duty, %error, "a request for the duty's value has failed")
+            }
         }
     }
 
-    async fn attestation(
+    /// One of several beacon nodes keeps its vote while it is waited for, and a single one has nobody to outvote it.
+    async fn attestation_data(
         &self,
         client: &Client,
         slot: Slot,
-        duties: Vec<eth::AttesterDuty>,
-        head: Option<Head>,
-    ) -> Result<Content, beacon::Error> {
+        source: Option<BeaconNodeId>,
+    ) -> Result<AttestationData, beacon::Error> {
         let spec = &self.config.spec;
         let committee = (spec.fork_at(spec.epoch_of(slot)) < Fork::Gloas).then_some(CommitteeIndex(0));
-        let data = client
-            .attestation_data(slot, committee, |data| prefers_attestation_data(data, head.as_ref()))
-            .await?;
-        let set = duties.into_iter().map(|duty| (GroupKey(duty.pubkey), AttesterDatum { data, duty }));
-        Ok(Content::Attester(set.collect()))
+        let patience_ms =
+            if source.is_some() && client.has_several() { VOTE_PATIENCE_MS.unsigned_abs() } else { 0 };
+        client.attestation_data(slot, committee, Duration::from_millis(patience_ms)).await
     }
 
     async fn block(
@@ -107,11 +151,19 @@ impl ChainClient {
                 client.produce_block_v4(spec.preset, slot, randao_reveal, graffiti, &builders).await?
             }
         };
+        Ok(produced)
+    }
+
+    /// Shows the block in the metrics, unless another beacon node has built a better one for the duty.
+    fn show_block(&self, duty: Duty, key: GroupKey, produced: &ProducedBlock, info: &FetchInfo) {
+        let pays_gwei = info.payload_gwei.unwrap_or(0).saturating_add(info.consensus_gwei.unwrap_or(0));
+        if !self.state.fetches.lock().is_best_block(duty, pays_gwei) {
+            return;
+        }
         self.config.metrics.upstream.fetched_block(produced.proposal.blinded());
         if let Some(recipient) = self.fee_recipient(&key).filter(|_| !produced.proposal.blinded()) {
             self.config.metrics.upstream.local_block(produced.proposal.fee_recipient() == recipient);
         }
-        Ok(produced)
     }
 
     /// Fetches an aggregate for each committee. If some are missing, the duty continues with the others.
@@ -124,7 +176,7 @@ impl ChainClient {
     ) -> Result<Content, beacon::Error> {
         let preset = self.config.spec.preset;
         let asked = committees.into_iter().map(|(committee, keys)| async move {
-            (keys, client.aggregate(preset, slot, data_root, committee).await)
+            (keys, client.aggregate(preset, slot, data_root, committee, aggregate_worth).await)
         });
         let (mut set, mut failure) = (BTreeMap::new(), None);
         for (keys, answer) in join_all(asked).await {
@@ -146,7 +198,7 @@ impl ChainClient {
         let preset = self.config.spec.preset;
         let places: BTreeSet<_> = wanted.iter().map(|one| (one.subcommittee, one.block)).collect();
         let asked = places.into_iter().map(|(subcommittee, block)| async move {
-            let answer = client.contribution(preset, slot, subcommittee, block).await;
+            let answer = client.contribution(preset, slot, subcommittee, block, contribution_worth).await;
             ((subcommittee, block), answer)
         });
         let (mut contributions, mut failure) = (BTreeMap::new(), None);
@@ -165,6 +217,11 @@ impl ChainClient {
         set.values_mut().for_each(|one| one.sort_by_key(SyncCommitteeContribution::subcommittee_index));
         or_failure(set, failure, |set| Content::SyncContribution(Arc::new(set)))
     }
+}
+
+/// A value in Gwei; none if it is too large to be true.
+fn gwei(wei: Option<u128>) -> Option<u64> {
+    u64::try_from(wei? / WEI_IN_GWEI).ok()
 }
 
 /// What was fetched, or the error if that is nothing.

@@ -51,7 +51,9 @@ impl ChainClient {
                         tracing::error!(topic = "bcast", %duty, %error, "cannot publish signatures; giving up");
                         return Input::Published { duty, seats, accepted: false };
                     }
-                    tracing::warn!(topic = "bcast", %duty, %error, "cannot publish signatures yet; trying again");
+                    if !self.config.client.are_all_unwell() {
+                        tracing::warn!(topic = "bcast", %duty, %error, "cannot publish signatures yet; trying again");
+                    }
                     tokio::time::sleep(asked).await;
                 }
             }

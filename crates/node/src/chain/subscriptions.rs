@@ -29,8 +29,8 @@ pub(super) struct Wanted {
     /// Validators that have exited or are slashed. They keep their seats in the sync committee, but Prysm refuses every list that
     /// names one.
     exited: BTreeSet<ValidatorIndex>,
-    /// How often an event stream was opened. Each time a beacon node may have restarted.
-    connections: u64,
+    /// How often the event stream of each endpoint was opened, by position. Each time that beacon node may have restarted.
+    connections: BTreeMap<usize, u64>,
 }
 
 /// Subscriptions that are sent together. A beacon node accepts or refuses a request as a whole.
@@ -43,6 +43,7 @@ enum Batch {
 /// What one endpoint was sent.
 #[derive(Default)]
 struct Sent {
+    position: usize,
     accepted: BTreeSet<Subscription>,
     /// The subscriptions that the endpoint has not accepted in this slot.
     failed: BTreeSet<Subscription>,
@@ -81,9 +82,14 @@ impl Wanted {
         self.exited = validators.iter().filter(has_exited).map(|validator| validator.index).collect();
     }
 
-    /// Notes that an event stream was opened.
-    pub(super) fn connected(&mut self) {
-        self.connections += 1;
+    /// Notes that the endpoint's event stream was opened.
+    pub(super) fn connected(&mut self, position: usize) {
+        *self.connections.entry(position).or_default() += 1;
+    }
+
+    /// How often that has happened.
+    pub(super) fn connections(&self, position: usize) -> u64 {
+        self.connections.get(&position).copied().unwrap_or(0)
     }
 
     fn drop_past(&mut self, now: Slot, spec: &Spec) {
@@ -117,7 +123,8 @@ impl Batch {
 impl Sent {
     /// What the endpoint has to be sent now.
     fn due(&mut self, wanted: &Wanted, spec: &Spec) -> BTreeMap<Batch, Vec<Subscription>> {
-        if std::mem::replace(&mut self.connections, wanted.connections) != wanted.connections {
+        let connections = wanted.connections(self.position);
+        if std::mem::replace(&mut self.connections, connections) != connections {
             self.accepted.clear();
             self.failed.clear();
         }
@@ -217,8 +224,7 @@ impl ChainClient {
     async fn keep_subscribed_at(&self, position: usize, endpoint: String) {
         let (spec, clock) = (&self.config.spec, &self.config.clock);
         let mut wanted = self.state.subscriptions.subscribe();
-        let mut sent = Sent { slot: self.current_slot(), ..Sent::default() };
-        let mut has_warned = false;
+        let mut sent = Sent { position, slot: self.current_slot(), ..Sent::default() };
         loop {
             // What is past needs no request, so the other endpoints' tasks are not woken.
             self.state.subscriptions.send_if_modified(|wanted| {
@@ -232,7 +238,7 @@ impl ChainClient {
                 sent.answered(batch, subscriptions, &answer);
                 if let Err(problem) = answer
                     && !batch.is_expected(&problem)
-                    && !std::mem::replace(&mut has_warned, true)
+                    && self.config.client.should_warn(position, "subscriptions", true)
                 {
                     tracing::warn!(
                         topic = "sched", endpoint, %problem,
@@ -241,7 +247,9 @@ impl ChainClient {
                     );
                 }
             }
-            has_warned &= !(has_tried && sent.failed.is_empty());
+            if has_tried && sent.failed.is_empty() {
+                self.config.client.should_warn(position, "subscriptions", false);
+            }
             // In the middle of a slot little else is asked of a beacon node.
             let renew_ns = spec.slot_start_ns(Slot(sent.slot.0 + 1)) + spec.slot_duration_ns() / 2;
             tokio::select! {

@@ -19,6 +19,7 @@ use tokio::time::Instant;
 
 mod blinded;
 mod gloas;
+mod several;
 mod upkeep;
 
 use store::clock::Clock;
@@ -88,17 +89,35 @@ impl ChainClient {
     pub(crate) fn beacon_client(&self) -> Client {
         self.config.client.clone()
     }
+
+    /// A chain client of the same beacon nodes that knows nothing yet, and reports to this status.
+    pub(crate) fn anew(&self, status: Arc<Status>) -> ChainClient {
+        changed(chain_through(self.beacon_client(), self.spec()), |config| config.status = status)
+    }
 }
 
 pub(crate) async fn chain_of(fork: Fork, beacon_node: Router) -> ChainClient {
+    let endpoints = vec![serve(beacon_node).await];
+    chain_with(fork, ClientConfig { endpoints, ..ClientConfig::default() })
+}
+
+async fn serve(beacon_node: Router) -> url::Url {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
     tokio::spawn(axum::serve(listener, beacon_node).into_future());
-    let endpoints = vec![url.parse().expect("a URL")];
-    let client = Client::new(ClientConfig { endpoints, ..ClientConfig::default() }, &mut Registry::default());
+    url.parse().expect("a URL")
+}
+
+fn chain_with(fork: Fork, config: ClientConfig) -> ChainClient {
+    let client = Client::new(config, &mut Registry::default());
+    chain_through(client.expect("a client"), Arc::new(local_spec(fork)))
+}
+
+fn chain_through(client: Client, spec: Arc<Spec>) -> ChainClient {
     ChainClient::new(ChainConfig {
-        client: client.expect("a client"),
-        spec: Arc::new(local_spec(fork)),
+        client,
+        named_clients: Vec::new(),
+        spec,
         clock: Clock::new(0),
         metrics: metrics(),
         status: Arc::new(Status::new(0, duty::Time(0))),
@@ -111,7 +130,26 @@ pub(crate) async fn chain_of(fork: Fork, beacon_node: Router) -> ChainClient {
     })
 }
 
-pub(crate) fn metrics() -> Metrics {
+/// The same chain with other settings, before anything has used it.
+fn changed(mut chain: ChainClient, change: impl FnOnce(&mut ChainConfig)) -> ChainClient {
+    change(Arc::get_mut(&mut chain.config).expect("it has no clone yet"));
+    chain
+}
+
+fn with_short_slots(chain: ChainClient) -> ChainClient {
+    changed(chain, |config| Arc::make_mut(&mut config.spec).slot_duration_ms = 50)
+}
+
+async fn until(condition: impl AsyncFn() -> bool) {
+    let wait = async {
+        while !condition().await {
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), wait).await.expect("it happens");
+}
+
+fn metrics() -> Metrics {
     let identity =
         Identity { network: String::new(), operators: 4, threshold: 3, validators: 2, ..Identity::default() };
     Metrics::register(&mut Registry::default(), &identity, 0)
@@ -223,8 +261,8 @@ async fn a_head_with_two_events_is_passed_on_once() {
     let routes = Router::new()
         .route("/eth/v1/beacon/genesis", get(|| async { axum::Json(genesis) }))
         .route("/eth/v1/events", get(|| async { stream }));
-    let (inputs, mut heads) = mpsc::channel(8);
-    let watching = tokio::spawn(chain_at(routes).await.watch_heads(inputs));
+    let ((inputs, mut heads), chain) = (mpsc::channel(8), chain_at(routes).await);
+    let watching = tokio::spawn(async move { chain.watch_heads(0, &inputs).await });
     for slot in [5, 6] {
         let Some(Input::Head { source: BeaconNodeId(0), head }) = heads.recv().await else {
             panic!("a head")
@@ -239,7 +277,10 @@ async fn the_engine_learns_that_a_beacon_node_does_not_answer() {
     let silent = chain(vec![(503, json!({}))]).await;
     assert!(matches!(silent.clone().resolve(Epoch(3)).await, Input::ResolveFailed(Epoch(3))));
     let what = Fetch::Attestation(Vec::new());
-    assert!(matches!(silent.clone().fetch(DUTY, what, None).await, Input::FetchFailed { duty: DUTY }));
+    assert!(matches!(
+        silent.clone().fetch(DUTY, what, None, None).await,
+        Input::FetchFailed { duty: DUTY, source: None }
+    ));
     let checked = silent.check_block(DUTY, Root([4; 32])).await;
     assert!(matches!(checked, Input::BlockChecked { status: BlockStatus::Unknown, .. }));
 }
@@ -266,7 +307,7 @@ const HEAD: Root = Root([4; 32]);
 async fn the_engine_learns_that_a_block_is_not_verified() {
     let what = || Fetch::Attestation(vec![eth::AttesterDuty { pubkey: KEYS[0].0, ..Default::default() }]);
     let optimistic = attesting(DUTY.slot, true).await;
-    let fetched = optimistic.clone().fetch(DUTY, what(), None).await;
+    let fetched = optimistic.clone().fetch(DUTY, what(), None, None).await;
     assert!(matches!(&fetched, Input::Fetched { info, .. } if info.is_optimistic), "{fetched:?}");
     for (head, is_optimistic, expected) in [
         (DUTY.slot, true, BlockStatus::Optimistic),
@@ -279,7 +320,7 @@ async fn the_engine_learns_that_a_block_is_not_verified() {
             panic!("a block was checked")
         };
         assert_eq!(status, expected, "{head} {is_optimistic}");
-        let fetched = chain.fetch(DUTY, what(), None).await;
+        let fetched = chain.fetch(DUTY, what(), None, None).await;
         assert_eq!(
             matches!(&fetched, Input::Fetched { info, .. } if !info.is_optimistic),
             !is_optimistic,

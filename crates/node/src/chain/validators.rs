@@ -76,9 +76,6 @@ impl ChainClient {
         let query = &self.state.validator_query;
         query.is_running.store(false, Ordering::SeqCst);
         query.is_answered.send_replace(answer.is_ok());
-        if let Ok(version) = self.config.client.version().await {
-            self.config.metrics.upstream.version(version);
-        }
         self.send_fee_recipients().await;
     }
 

@@ -281,3 +281,30 @@ async fn a_node_returns_to_the_fork_of_its_first_beacon_node_when_that_is_back()
     assert!(node.shutdown.is_cancelled());
     assert_eq!(scene.start().await.chain.spec, gloas_at(Epoch(600)));
 }
+
+#[tokio::test]
+async fn a_hung_main_beacon_node_does_not_hold_up_the_start() {
+    let scene = Scene::new(None, Some(truth()), 2).await;
+    let hung = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let url = format!("http://{}", hung.local_addr().expect("an address")).parse().expect("a URL");
+    let (endpoints, never) = (vec![url, scene.second.url.clone()], Duration::from_secs(3_600));
+    let config = ClientConfig { endpoints, timeout: never, ..ClientConfig::default() };
+    let client = Client::new(config, &mut Registry::default()).expect("usable endpoints");
+    let nodes = BeaconNodes { client, main: 2, file: scene.file() };
+    let unsettled = KnownChain { spec: truth(), settled: Epoch(0) };
+    for known in [None, Some(&unsettled)] {
+        let found =
+            tokio::time::timeout(Duration::from_secs(60), nodes.find_chain(known)).await.expect("it starts");
+        assert_eq!(found.ok().as_ref(), Some(&unsettled), "nothing is settled while a main one may disagree");
+    }
+}
+
+#[tokio::test]
+async fn a_new_schedule_survives_the_restart_although_its_beacon_node_is_not_heard_then() {
+    let scene = Scene::new(Some(truth()), Some(truth()), 1).await;
+    let node = scene.start().await;
+    scene.first.tell(Some(gloas_at(ahead())));
+    scene.first.is_heard(&node.shutdown).await;
+    scene.first.tell(None);
+    assert_eq!(scene.start().await.chain.spec, gloas_at(ahead()));
+}

@@ -3,10 +3,11 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use beacon::Problem;
 use beacon::api::ProposerPreparation;
-use beacon::client::Acknowledgements;
 use cluster::GroupKey;
 use eth::{Address, Epoch, Fork, SignedProposerPreferences, Slot, ValidatorIndex};
+use futures::future::join_all;
 
 use crate::chain::ChainClient;
 
@@ -16,6 +17,57 @@ const REMINDED_SLOTS: u64 = 2;
 /// Pauses between attempts, in seconds.
 const PAUSES_S: [u64; 6] = [1, 2, 4, 8, 16, 32];
 
+/// The right to send fee recipients to one endpoint, until it is dropped.
+struct Turn {
+    chain: ChainClient,
+    position: usize,
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        self.chain.state.sending_fee_recipients.lock().remove(&self.position);
+    }
+}
+
+impl Turn {
+    /// Sends the fee recipients until the beacon node has acknowledged them.
+    async fn insist(self) {
+        for pause_s in PAUSES_S.map(Some).into_iter().chain([None]) {
+            let (Err(problem), Some(pause_s)) = (self.send(&[]).await, pause_s) else { return };
+            tokio::time::sleep(problem.pause(Duration::from_secs(pause_s), Duration::MAX)).await;
+        }
+    }
+
+    /// Sends the fee recipients and these proposer preferences once.
+    async fn send(&self, preferences: &[SignedProposerPreferences]) -> Result<(), Problem> {
+        let (chain, position) = (&self.chain, self.position);
+        let (client, preparations) = (chain.config.client.at(position), chain.preparations());
+        let mut answers = Vec::new();
+        match preparations.is_empty() {
+            true => {}
+            false if chain.is_gloas() => client.prepare_beacon_proposer_since_gloas(&preparations).await,
+            false => answers = client.prepare_beacon_proposer(&preparations).await,
+        }
+        if !preferences.is_empty() {
+            answers.extend(client.submit_proposer_preferences(Fork::Gloas, preferences).await);
+        }
+        let failure = answers.into_iter().find_map(|(endpoint, answer)| Some((endpoint, answer.err()?)));
+        let mut lacking = chain.state.lacking_fee_recipients.lock();
+        lacking.remove(&position);
+        lacking.extend(failure.as_ref().map(|_| position));
+        chain.config.metrics.unacknowledged_fees(lacking.len());
+        if let (true, Some((endpoint, problem))) =
+            (client.should_warn(position, "fees", failure.is_some()), &failure)
+        {
+            tracing::warn!(
+                topic = "sched", endpoint, %problem,
+                "this beacon node has not acknowledged the fee recipients: the fees of a block that it builds would be lost"
+            );
+        }
+        failure.map_or(Ok(()), |(_, problem)| Err(problem))
+    }
+}
+
 impl ChainClient {
     /// Where the validator's fees go now.
     pub(crate) fn fee_recipient(&self, key: &GroupKey) -> Option<Address> {
@@ -23,62 +75,33 @@ impl ChainClient {
         changed.or_else(|| self.config.fee_recipients.get(key).copied())
     }
 
+    /// A turn for each endpoint to which nothing is being sent, so that a slow one delays no other.
+    fn turns(&self) -> Vec<Turn> {
+        let mut sending = self.state.sending_fee_recipients.lock();
+        let free = self.config.client.positions().into_iter().filter(|position| sending.insert(*position));
+        free.map(|position| Turn { chain: self.clone(), position }).collect()
+    }
+
     /// Sends the fee recipients until every beacon node has acknowledged them. A block from a node without them would
     /// pay its fees to the zero address.
     pub(crate) async fn send_fee_recipients(&self) {
-        let Ok(_sending) = self.state.sending_fee_recipients.try_lock() else { return };
-        let preparations = self.preparations();
-        if preparations.is_empty() {
-            return;
-        }
-        if self.is_gloas() {
-            return self.config.client.prepare_beacon_proposer_since_gloas(&preparations).await;
-        }
-        for pause_s in PAUSES_S.map(Some).into_iter().chain([None]) {
-            let answers = self.config.client.prepare_beacon_proposer(&preparations).await;
-            let failed: Vec<_> =
-                answers.into_iter().filter_map(|(name, result)| Some((name, result.err()?))).collect();
-            self.config.metrics.unacknowledged_fees(failed.len());
-            for (endpoint, problem) in &failed {
-                tracing::warn!(
-                    topic = "sched",
-                    endpoint,
-                    %problem,
-                    "this beacon node has not acknowledged the fee recipients: the fees of a block that it builds \
-                     would be lost"
-                );
-            }
-            let Some(pause) = pause_s.map(Duration::from_secs).filter(|_| !failed.is_empty()) else { return };
-            let asked = failed.iter().map(|(_, problem)| problem.pause(pause, Duration::MAX));
-            tokio::time::sleep(asked.min().unwrap_or(pause)).await;
+        if !self.preparations().is_empty() {
+            join_all(self.turns().into_iter().map(Turn::insist)).await;
         }
     }
 
     /// Sends the fee recipients again in the middle of the slot, when little else is done, because a restarted beacon node has
-    /// forgotten them.
+    /// forgotten them. An idle spare is reminded only before a proposal.
     pub(crate) fn remind_of_fee_recipients(&self) {
-        let chain = self.clone();
-        tokio::spawn(async move {
-            // A beacon node that catches up sends many heads at once.
-            let Ok(_sending) = chain.state.sending_fee_recipients.try_lock() else { return };
-            tokio::time::sleep(Duration::from_millis(chain.config.spec.slot_duration_ms / 2)).await;
-            let (client, preparations) = (&chain.config.client, chain.preparations());
-            let count =
-                |answers: Acknowledgements| answers.iter().filter(|(_, answer)| answer.is_err()).count();
-            let mut failed = match preparations.is_empty() {
-                true => 0,
-                false if chain.is_gloas() => {
-                    client.prepare_beacon_proposer_since_gloas(&preparations).await;
-                    0
-                }
-                false => count(client.prepare_beacon_proposer(&preparations).await),
-            };
-            let soon = chain.preferences_of_next_slots();
-            if !soon.is_empty() {
-                failed = failed.max(count(client.submit_proposer_preferences(Fork::Gloas, &soon).await));
-            }
-            chain.config.metrics.unacknowledged_fees(failed);
-        });
+        // A beacon node that catches up sends many heads at once, and all but the first find no turn.
+        let is_due = |turn: &Turn| !self.config.client.is_idle(turn.position) || self.proposes_soon();
+        for turn in self.turns().into_iter().filter(is_due) {
+            tokio::spawn(async move {
+                tokio::time::sleep(Duration::from_millis(turn.chain.config.spec.slot_duration_ms / 2)).await;
+                // The next head brings another attempt.
+                let _ = turn.send(&turn.chain.preferences_of_next_slots()).await;
+            });
+        }
     }
 
     pub(crate) fn preferences_of_next_slots(&self) -> Vec<SignedProposerPreferences> {

@@ -23,16 +23,12 @@ impl Runtime {
             self.parts.status.attested.send_modify(|last| *last = duty.slot.max(*last));
         }
         self.parts.status.history.happened(&input, self.parts.clock.now(), &self.parts.spec);
-        if let Some(own_signing) = &self.parts.own_signing {
-            match &input {
-                Input::Resolved(duties) => own_signing.resolved(duties),
-                Input::Head { head, .. } => own_signing.saw(head),
-                _ => {}
-            }
+        if let (Some(own_signing), Input::Resolved(duties)) = (&self.parts.own_signing, &input) {
+            own_signing.resolved(duties);
         }
         let from = if let Input::WatermarkReply { from, .. } = input { Some(from) } else { None };
-        let head = if let Input::Head { head, .. } = input { Some(head) } else { None };
         self.step_from(from, input);
+        let head = self.followed.take();
         let Components { chain, engine, .. } = &self.parts;
         if let Some(published) = head.and_then(|head| chain.proposal_in(&head, || engine.open_duties())) {
             self.on_job_result(published);

@@ -20,8 +20,15 @@ impl Runtime {
     pub(super) fn carry_out(&mut self, output: Output) {
         match output {
             Output::Resolve(epoch) => self.spawn(|parts| parts.chain.clone().resolve(epoch)),
-            Output::Fetch { duty, what, head } => {
-                self.spawn(|parts| parts.chain.clone().fetch(duty, what, head))
+            Output::Fetch { duty, what, head, source } => {
+                self.spawn(|parts| parts.chain.clone().fetch(duty, what, head, source))
+            }
+            Output::Survey { source, slot } => self.spawn(|parts| parts.chain.clone().survey(source, slot)),
+            Output::RankBeaconNodes(ranking) => self.parts.chain.rank(&ranking),
+            Output::FollowHead { source, head } => {
+                self.parts.chain.follow_head(source, head);
+                self.parts.own_signing.iter().for_each(|own_signing| own_signing.saw(&head));
+                self.followed = Some(head);
             }
             Output::CheckLiveness(epoch) => self.spawn(|parts| parts.chain.clone().liveness(epoch)),
             Output::ExchangePriorities { slot, patience_ns } => self.exchange_priorities(slot, patience_ns),
@@ -126,6 +133,10 @@ impl Runtime {
         match notice {
             Notice::PrioritiesAgreed { common, .. } => self.log_priorities(common),
             Notice::Protocol(protocol) => self.parts.status.set_protocol(protocol),
+            Notice::BeaconNodes(overview) => self.parts.chain.reviewed(overview),
+            Notice::BeaconNode { source, condition } => {
+                self.parts.chain.condition_changed(*source, *condition)
+            }
             _ => {}
         }
         let host = &self.parts.host;

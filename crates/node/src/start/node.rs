@@ -91,6 +91,7 @@ impl Node {
         let metrics = Metrics::register(&mut registry, &identity, store::clock::unix_now());
         config.log_counters.register(&mut registry);
         let status = Arc::new(Status::new(qbft::quorum(identity.operators) - 1, clock.now()));
+        status.set_beacon_endpoints(client.endpoints());
         if let Ok(promised) = ledger.promised_handover().await {
             notices::report_handover(promised, current_epoch(), &status);
         }
@@ -101,6 +102,7 @@ impl Node {
         let (fee_news, news) = PeerQueues::new(host.nodes());
         let chain = ChainClient::new(ChainConfig {
             client: client.clone(),
+            named_clients: config.beacon_node_clients.clone(),
             spec: Arc::clone(&spec),
             clock: clock.clone(),
             metrics: metrics.clone(),
@@ -237,21 +239,15 @@ impl Node {
 }
 
 /// Starts the tasks that follow the beacon nodes and the execution node.
-fn watch_upstream(config: &Config, chain: &ChainClient, runtime: &Runtime) -> [JoinHandle<()>; 5] {
-    let ChainConfig { client, spec, metrics, status, .. } = &*chain.config;
-    let every = Duration::from_nanos(spec.slot_duration_ns().unsigned_abs()).min(Duration::from_secs(6));
+fn watch_upstream(config: &Config, chain: &ChainClient, runtime: &Runtime) -> [JoinHandle<()>; 4] {
     [
         tokio::spawn(chain.clone().watch_inclusion()),
         tokio::spawn(chain.clone().watch_gas_limit_schedule()),
         tokio::spawn(chain.clone().watch(runtime.input_sender())),
-        tokio::spawn(upstream::watch_beacon(
-            client.clone(),
-            Arc::clone(status),
-            metrics.clone(),
-            every,
-            runtime.input_sender(),
+        tokio::spawn(upstream::watch_execution_node(
+            config.execution_node.clone(),
+            chain.config.metrics.clone(),
         )),
-        tokio::spawn(upstream::watch_execution_node(config.execution_node.clone(), metrics.clone())),
     ]
 }
 

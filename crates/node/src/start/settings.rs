@@ -86,7 +86,9 @@ fn network_name(fork_version: Version) -> String {
 
 pub(super) fn client(config: &Config, membership: &Membership, chain: Option<KnownChain>) -> ClientConfig {
     ClientConfig {
-        endpoints: [config.beacon_node_endpoints.as_slice(), &config.fallback_beacon_node_endpoints].concat(),
+        endpoints: config.all_beacon_node_endpoints(),
+        spares: config.spare_beacon_node_endpoints.len(),
+        grace: Duration::from_millis(duty::chain::GRACE_MS.unsigned_abs()),
         chain,
         headers: config.beacon_node_headers.clone(),
         genesis_fork_version: Some(membership.lock.definition.fork_version),
@@ -197,6 +199,7 @@ pub(super) fn recorder(
         trusts_ledger: trusts_ledger(config),
         doppelganger_epochs,
         rules: rules(config),
+        beacon_nodes: config.beacon_rules(),
         began,
         spec: Arc::clone(spec),
         lock: Arc::clone(&membership.lock),
@@ -226,6 +229,7 @@ pub(super) fn engine(
         takes_builders: config.builder_api,
         min_bid_gwei: config.builder_min_bid,
         rules: rules(config),
+        beacon_nodes: config.beacon_rules(),
         nonce: nonce(),
         trusts_ledger: trusts_ledger(config),
         doppelganger_epochs,

@@ -130,6 +130,7 @@ pub(super) fn config(
     log_counters: telemetry::logging::Counters,
 ) -> anyhow::Result<node::Config> {
     check_nickname(&arguments.nickname)?;
+    let beacon_nodes = arguments.beacon_nodes()?;
     let ledger_file = ledger_beside(&arguments.lock_file, arguments.slashing_ledger_file.as_ref());
     let (ip, host) = (arguments.p2p_external_ip, arguments.p2p_external_hostname);
     Ok(node::Config {
@@ -137,8 +138,12 @@ pub(super) fn config(
         lock_file: arguments.lock_file,
         private_key_file: arguments.private_key_file,
         ledger_file,
-        beacon_node_endpoints: Secret::all(arguments.beacon_node_endpoints),
-        fallback_beacon_node_endpoints: Secret::all(arguments.fallback_beacon_node_endpoints),
+        beacon_node_endpoints: beacon_nodes.main,
+        fallback_beacon_node_endpoints: beacon_nodes.fallbacks,
+        spare_beacon_node_endpoints: beacon_nodes.spares,
+        beacon_node_quorum: beacon_nodes.quorum,
+        two_client_rule: beacon_nodes.two_clients,
+        beacon_node_clients: beacon_nodes.clients,
         beacon_node_headers: Secret::all(arguments.beacon_node_headers),
         beacon_node_timeout: arguments.beacon_node_timeout,
         beacon_node_submit_timeout: arguments.beacon_node_submit_timeout,

@@ -47,6 +47,7 @@ pub(crate) fn up(mut arguments: Up) -> anyhow::Result<ExitCode> {
         deposits::announce(&place, &arguments.run);
         return run::run(arguments.run, &[]);
     }
+    arguments.run.beacon_nodes()?;
     let program = std::env::current_exe().context("cannot find this program")?;
     start_log(&terminal_log(&arguments.run.log))?;
     // Until the flag takes the signals, they end the program: also while it waits for an invitation to be pasted.

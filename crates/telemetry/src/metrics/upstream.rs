@@ -127,6 +127,10 @@ impl UpstreamMetrics {
         let address = Address { addr: addr.to_owned() };
         self.head_slot.get_or_create(&address).set(i64::try_from(slot.0).unwrap_or(i64::MAX));
         self.head_delay.get_or_create(&address).observe(delay.as_secs_f64());
+    }
+
+    /// Counts a head that the node follows, and whether it came late. A late beacon node beside a prompt one costs no vote.
+    pub fn followed_head(&self, delay: Duration) {
         self.heads.inc();
         self.late_heads.inc_by(u64::from(delay > Duration::from_secs(4)));
     }

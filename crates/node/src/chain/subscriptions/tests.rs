@@ -93,8 +93,15 @@ fn all_is_sent_again_at_once_when_an_event_stream_opens() {
     let mut endpoint = Endpoint::subscribed();
     endpoint.wanted.subscriptions.insert(attester(&duty(2, DUTY_SLOT), true));
     assert_eq!(endpoint.answers(refusal(503)), [vec![2]]);
-    endpoint.wanted.connected();
+    endpoint.wanted.connected(0);
     assert_eq!(endpoint.answers(Ok(())), [vec![1, 2], vec![2], vec![3]]);
+}
+
+#[test]
+fn the_event_stream_of_another_endpoint_has_nothing_sent_again() {
+    let mut endpoint = Endpoint::subscribed();
+    endpoint.wanted.connected(1);
+    assert_eq!(endpoint.answers(Ok(())), NONE);
 }
 
 #[test]
@@ -127,7 +134,7 @@ fn exited_members_are_sent_apart_and_their_refusal_is_final() {
     let mut endpoint = Endpoint::subscribed();
     endpoint.wanted.set_sync_members(Epoch(8), [3, 4].map(member).into_iter());
     endpoint.wanted.exited.insert(ValidatorIndex(4));
-    endpoint.wanted.connected();
+    endpoint.wanted.connected(0);
     assert_eq!(endpoint.answers(refusal(400)), [vec![1, 2], vec![3], vec![4]]);
     assert_eq!(endpoint.in_slot(10), [vec![1, 2], vec![3]]);
 }

@@ -38,7 +38,7 @@ async fn a_blinded_value_leaves_payload_and_blobs_with_this_node() {
     for blind in [true, false] {
         let what =
             Fetch::Block { key: KEYS[0], randao_reveal: SignatureBytes::ZERO, from_builders: false, blind };
-        let fetched = chain.clone().fetch(Duty::new(Slot(5), DutyKind::Proposer), what, None).await;
+        let fetched = chain.clone().fetch(Duty::new(Slot(5), DutyKind::Proposer), what, None, None).await;
         let Input::Fetched { value, info, .. } = fetched else { panic!("{fetched:?}") };
         let Content::Proposer { proposal, .. } = &value.content else { panic!("{value:?}") };
         assert_eq!((proposal.block_root(), proposal.is_payload_held()), (contents.block.root(), blind));

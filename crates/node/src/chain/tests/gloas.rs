@@ -68,7 +68,9 @@ async fn a_block_is_proposed_with_its_payload_and_sent_without_its_blobs() {
         blind: false,
     };
     let proposing = Duty { slot: Slot(5), kind: DutyKind::Proposer };
-    let Input::Fetched { value, .. } = chain.fetch(proposing, what, None).await else { panic!("a block") };
+    let Input::Fetched { value, .. } = chain.fetch(proposing, what, None, None).await else {
+        panic!("a block")
+    };
     let duty::Content::Proposer { proposal, .. } = &value.content else { panic!("{value:?}") };
     let payload = Proposal::own_payload(proposal).expect("a full block");
     assert!(payload.has_blobs(), "this node publishes them");
@@ -100,7 +102,7 @@ async fn each_answer_about_a_payload_goes_to_the_engine_as_it_is() {
     .await;
     let vote = |slot| {
         let duty = Duty { slot, kind: DutyKind::PayloadAttestation };
-        chain.clone().fetch(duty, Fetch::PayloadAttestation(KEYS.to_vec()), None)
+        chain.clone().fetch(duty, Fetch::PayloadAttestation(KEYS.to_vec()), None, None)
     };
     let told = |input| {
         let Input::Fetched { value, .. } = input else { panic!("it has the block by now: {input:?}") };
@@ -160,7 +162,7 @@ async fn attestation_data_is_asked_for_without_a_committee() {
         StatusCode::NOT_FOUND.into_response()
     })
     .await;
-    chain.fetch(DUTY, Fetch::Attestation(Vec::new()), None).await;
+    chain.fetch(DUTY, Fetch::Attestation(Vec::new()), None, None).await;
     assert_eq!(queries.try_recv().as_deref(), Ok("slot=5"));
 }
 

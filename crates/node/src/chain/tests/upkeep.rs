@@ -44,31 +44,12 @@ fn with_duties() -> Router {
         .route("/eth/v1/validator/duties/sync/{epoch}", post(members))
 }
 
-/// The same chain with other settings, before anything has used it.
-fn changed(mut chain: ChainClient, change: impl FnOnce(&mut ChainConfig)) -> ChainClient {
-    change(Arc::get_mut(&mut chain.config).expect("it has no clone yet"));
-    chain
-}
-
-fn with_short_slots(chain: ChainClient) -> ChainClient {
-    changed(chain, |config| Arc::make_mut(&mut config.spec).slot_duration_ms = 50)
-}
-
 /// How many validators attest in the epoch; none if its duties cannot be fetched.
 async fn attesters(chain: &ChainClient, epoch: Epoch) -> Option<usize> {
     match chain.clone().resolve(epoch).await {
         Input::Resolved(duties) => Some(duties.attesters.len()),
         _ => None,
     }
-}
-
-async fn until(condition: impl AsyncFn() -> bool) {
-    let wait = async {
-        while !condition().await {
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(60), wait).await.expect("it happens");
 }
 
 #[tokio::test]

@@ -17,7 +17,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::*;
 use crate::backend::EngineRequest;
-use crate::chain::tests::{chain_of, genesis, local_spec, metrics};
+use crate::chain::tests::{chain_of, genesis, local_spec};
 
 /// A field that may be absent, false or true.
 const FLAGS: [Option<bool>; 3] = [None, Some(false), Some(true)];
@@ -40,26 +40,31 @@ fn beacon_node() -> Router {
 /// The data of a beacon node's answers about its sync status and its peers. Without data it answers with an error.
 type Reports = Arc<Mutex<[Option<Value>; 2]>>;
 
+/// The first such input that the engine gets of the beacon node.
+async fn watch_until(chain: ChainClient, is_meant: impl Fn(&Input) -> bool) -> Input {
+    let (sender, mut inputs) = mpsc::channel(1);
+    let first = async {
+        loop {
+            if let Some(input) = inputs.recv().await.filter(&is_meant) {
+                return input;
+            }
+        }
+    };
+    tokio::select! {
+        () = chain.watch(sender) => panic!("it watches for ever"),
+        input = first => input,
+    }
+}
+
 /// The ready code after the node has polled its beacon node: while something signs for all validators, and while nothing does.
 async fn ready_codes(chain: &ChainClient) -> [Readiness; 2] {
     let spec = chain.spec();
     let now = Time(spec.slot_start_ns(spec.first_slot(Epoch(3))));
     let status = Arc::new(Status::new(0, now));
-    let (inputs, mut polled) = mpsc::channel(1);
-    let every = Duration::from_millis(1);
-    let polling =
-        crate::upstream::watch_beacon(chain.beacon_client(), Arc::clone(&status), metrics(), every, inputs);
-    let is_down = async {
-        while status.readiness(now, &spec) != Readiness::BeaconNodeDown {
-            tokio::time::sleep(every).await;
-        }
-    };
-    tokio::select! {
-        () = polling => panic!("it polls for ever"),
-        // The first poll is over when the second reports the head.
-        _ = async { (polled.recv().await, polled.recv().await) } => {}
-        () = is_down => {}
-    }
+    // The names of its clients are requested last.
+    let is_polled =
+        |input: &Input| matches!(input, Input::Clients { .. } | Input::SyncStatus { status: None, .. });
+    watch_until(chain.anew(Arc::clone(&status)), is_polled).await;
     let signed = status.readiness(now, &spec);
     (1..=2).for_each(|epoch| status.signing.permitted(Epoch(epoch), [key()]));
     [signed, status.readiness(now, &spec)]
@@ -74,8 +79,10 @@ async fn every_report_of_a_beacon_node_has_its_ready_code() {
             data.map(|data| Json(json!({ "data": data }))).ok_or(StatusCode::SERVICE_UNAVAILABLE)
         })
     };
-    let routes =
-        Router::new().route("/eth/v1/node/syncing", report(0)).route("/eth/v1/node/peer_count", report(1));
+    let routes = Router::new()
+        .route("/eth/v1/node/syncing", report(0))
+        .route("/eth/v1/node/peer_count", report(1))
+        .route("/eth/v1/node/version", get(Json(json!({ "data": { "version": "teku" } }))));
     let chain = chain_of(Fork::Fulu, beacon_node().merge(routes.with_state(Arc::clone(&reports)))).await;
     let flags = FLAGS.into_iter().flat_map(|a| FLAGS.into_iter().flat_map(move |b| FLAGS.map(|c| [a, b, c])));
     for flags @ [is_syncing, is_optimistic, el_offline] in flags {
@@ -224,12 +231,11 @@ async fn signs(event: Said, answer: Said, signer: Arc<dyn Signer>, spec: &Spec) 
     let member =
         SyncDuty { pubkey: key().0, validator_index: ValidatorIndex(1), validator_sync_committee_indices };
     client.duties().set_sync(0, vec![member]);
-    if event != Said::Nothing {
-        let (inputs, mut heads) = mpsc::channel(1);
-        tokio::select! {
-            () = chain.watch(inputs) => panic!("it watches for ever"),
-            Some(Input::Head { head, .. }) = heads.recv() => client.saw(client_head(&head)),
-        }
+    if event != Said::Nothing
+        && let Input::Head { head, .. } =
+            watch_until(chain, |input| matches!(input, Input::Head { .. })).await
+    {
+        client.saw(client_head(&head));
     }
     let mut signed = [false; 2];
     let engine = async {

@@ -67,6 +67,28 @@ async fn the_end_of_any_part_stops_the_node_with_an_error() {
 }
 
 #[test]
+fn the_engine_and_the_client_have_the_beacon_nodes_in_the_same_order() {
+    use duty::beacon_nodes::{BeaconRules, Role};
+    let (place, cluster) = (tempfile::tempdir().expect("a directory"), cluster());
+    let urls =
+        ["a", "b", "c"].map(|name| format!("http://{name}.example").parse::<url::Url>().expect("a URL"));
+    let config = Config {
+        beacon_node_endpoints: urls[..1].to_vec(),
+        fallback_beacon_node_endpoints: urls[1..2].to_vec(),
+        spare_beacon_node_endpoints: urls[2..].to_vec(),
+        beacon_node_quorum: Some(2),
+        two_client_rule: true,
+        ..config(place.path(), &cluster, &cluster.lock.to_json())
+    };
+    let membership = Membership::load(&config.membership()).expect("the files are sound");
+    let engine = settings::engine(&config, &membership, &crate::chain::tests::local_spec(Fork::Fulu), 0);
+    let roles = vec![Role::Main, Role::Fallback, Role::Spare];
+    assert_eq!(engine.beacon_nodes, BeaconRules { roles, quorum: Some(2), two_clients: true });
+    let client = settings::client(&config, &membership, None);
+    assert_eq!((client.endpoints, client.spares), (urls.to_vec(), 1));
+}
+
+#[test]
 fn the_engine_learns_that_the_client_needs_full_blocks() {
     let (place, cluster) = (tempfile::tempdir().expect("a directory"), cluster());
     let mut config = config(place.path(), &cluster, &cluster.lock.to_json());

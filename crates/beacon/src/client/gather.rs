@@ -1,0 +1,31 @@
+//! Waits for the answers of several endpoints, and no longer for the slow ones than they are worth.
+
+use std::time::Duration;
+
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use tokio::time::{Instant, timeout_at};
+
+/// Runs the requests at once, and returns their answers in the same order. After each answer `patience` may say how much longer the
+/// others are waited for. Those that have not ended by the earliest such time are dropped.
+pub(super) async fn gather<T>(
+    requests: Vec<impl Future<Output = T>>,
+    patience: impl Fn(&[Option<T>]) -> Option<Duration>,
+) -> Vec<Option<T>> {
+    let (mut answers, mut running) = (Vec::new(), FuturesUnordered::new());
+    for (place, request) in requests.into_iter().enumerate() {
+        answers.push(None);
+        running.push(request.map(move |answer| (place, answer)));
+    }
+    let mut end: Option<Instant> = None;
+    loop {
+        let next = match end {
+            Some(end) if end <= Instant::now() => None,
+            Some(end) => timeout_at(end, running.next()).await.ok().flatten(),
+            None => running.next().await,
+        };
+        let Some((place, answer)) = next else { return answers };
+        answers[place] = Some(answer);
+        end = end.into_iter().chain(patience(&answers).map(|more| Instant::now() + more)).min();
+    }
+}

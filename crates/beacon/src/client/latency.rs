@@ -1,0 +1,59 @@
+//! How long an endpoint takes for each kind of request, and so when the next endpoint is asked as well.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+/// How many answers of each kind are remembered.
+const SAMPLES: usize = 40;
+
+/// The times of an endpoint's latest answers, by kind of request.
+#[derive(Debug, Default)]
+pub(crate) struct Latencies(BTreeMap<&'static str, VecDeque<Duration>>);
+
+impl Latencies {
+    pub(crate) fn record(&mut self, request: &'static str, took: Duration) {
+        let samples = self.0.entry(request).or_default();
+        samples.push_front(took);
+        samples.truncate(SAMPLES);
+    }
+
+    /// The 95th percentile, between a tenth of `longest` and all of it. A heavy request that usually takes longer than that gets half
+    /// as much again, because it would otherwise burden two endpoints every time.
+    pub(crate) fn hedge_delay(&self, request: &str, is_heavy: bool, longest: Duration) -> Duration {
+        let Some(samples) = self.0.get(request) else { return longest };
+        let mut sorted: Vec<Duration> = samples.iter().copied().collect();
+        sorted.sort_unstable();
+        match sorted[(sorted.len() * 95).div_ceil(100) - 1] {
+            usual if is_heavy && usual > longest => usual * 3 / 2,
+            usual => usual.clamp(longest / 10, longest),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn delay_ms(samples_ms: &[u64], is_heavy: bool) -> u128 {
+        let mut latencies = Latencies::default();
+        latencies.record("other", Duration::from_secs(9));
+        samples_ms.iter().for_each(|ms| latencies.record("asked", Duration::from_millis(*ms)));
+        latencies.hedge_delay("asked", is_heavy, Duration::from_millis(500)).as_millis()
+    }
+
+    #[test]
+    fn the_hedge_delay_is_the_recent_95th_percentile_within_its_bounds() {
+        assert_eq!(
+            [&[][..], &[2], &[120], &[3_000]].map(|samples| delay_ms(samples, false)),
+            [500, 50, 120, 500]
+        );
+        assert_eq!(delay_ms(&[&[80; 38][..], &[400; 2]].concat(), false), 80);
+        assert_eq!(delay_ms(&[&[80; 37][..], &[400; 3]].concat(), false), 400);
+        assert_eq!(delay_ms(&[[400; 40], [80; 40]].concat(), false), 80, "old answers are forgotten");
+    }
+
+    #[test]
+    fn a_heavy_request_that_takes_seconds_is_not_hedged_in_its_usual_time() {
+        assert_eq!([delay_ms(&[120], true), delay_ms(&[3_000], true)], [120, 4_500]);
+    }
+}

@@ -1,0 +1,46 @@
+//! Asks an endpoint which programs it runs.
+
+use serde::Deserialize;
+
+use super::call::Limits;
+use super::{Client, read};
+use crate::error::Error;
+
+/// The programs behind an endpoint, in its own words.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct ClientNames {
+    /// The beacon node itself.
+    #[serde(rename = "beacon_node")]
+    pub consensus: ClientName,
+    /// Its execution client. The first version of the request names none, and some beacon nodes name it only while it answers.
+    #[serde(rename = "execution_client", default)]
+    pub execution: Option<ClientName>,
+}
+
+/// One program.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct ClientName {
+    /// Its name, as in `Prysm`. From the first version of the request it is the whole text, as in `teku/v25.12.0/linux-x86_64`.
+    #[serde(default)]
+    pub name: String,
+    /// The two letters that the Engine API gives it. The first version of the request has none.
+    #[serde(default)]
+    pub code: Option<String>,
+}
+
+impl Client {
+    /// The programs behind the endpoint at this position, by the second version of the request or else by the first.
+    ///
+    /// # Errors
+    /// When the endpoint answers neither.
+    pub async fn clients_at(&self, position: usize) -> Result<ClientNames, Error> {
+        let call = self.get("node_version", "/eth/v2/node/version", Limits::SMALL);
+        self.inner.metrics.request(call.name);
+        // Many beacon nodes lack this route, so its failure counts neither as an error nor for their health.
+        if let Ok(names) = self.exchange(&self.inner.endpoints[position], &call, &read::data).await {
+            return Ok(names);
+        }
+        let name = self.at(position).version().await?;
+        Ok(ClientNames { consensus: ClientName { name, code: None }, execution: None })
+    }
+}

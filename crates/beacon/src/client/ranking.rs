@@ -1,0 +1,122 @@
+//! The order in which endpoints are asked. The caller sets it, and the client only moves back an endpoint whose last request has failed.
+
+use std::sync::Arc;
+
+use super::Client;
+use super::config::ClientConfig;
+use super::endpoint::Endpoint;
+use super::health::State;
+
+/// The endpoints by their positions in the configuration, the best first.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Ranking {
+    /// Those that are asked.
+    pub preferred: Vec<usize>,
+    /// Those that are asked only when all preferred ones have failed by their own fault.
+    pub reserve: Vec<usize>,
+    /// Whether the spares are used like the others.
+    pub needs_spares: bool,
+}
+
+impl Ranking {
+    /// The configured order, with the spares in reserve.
+    pub(super) fn configured(config: &ClientConfig) -> Ranking {
+        let spare = first_spare(config);
+        Ranking {
+            preferred: (0..spare).collect(),
+            reserve: (spare..config.endpoints.len()).collect(),
+            needs_spares: false,
+        }
+    }
+
+    fn is_idle(&self, position: usize, config: &ClientConfig) -> bool {
+        position >= first_spare(config) && !self.needs_spares
+    }
+}
+
+fn first_spare(config: &ClientConfig) -> usize {
+    config.endpoints.len().saturating_sub(config.spares).max(1)
+}
+
+/// The endpoints for one request. There is always a preferred one.
+pub(super) struct Order {
+    pub(super) preferred: Vec<Arc<Endpoint>>,
+    pub(super) reserve: Vec<Arc<Endpoint>>,
+}
+
+impl Client {
+    /// The same client, whose queries, event streams and fee recipients go only to the endpoint at this position of
+    /// [`Client::endpoints`].
+    pub fn at(&self, position: usize) -> Client {
+        Client { only: Some(position), ..self.clone() }
+    }
+
+    /// Asks the endpoints in this order from now on. A ranking is ignored unless it names each endpoint once and prefers one.
+    pub fn rank(&self, ranking: Ranking) {
+        let mut named = [ranking.preferred.as_slice(), &ranking.reserve].concat();
+        named.sort_unstable();
+        if !ranking.preferred.is_empty() && named.into_iter().eq(0..self.inner.endpoints.len()) {
+            self.inner.ranking.send_replace(ranking);
+            self.show_use_of_first();
+        }
+    }
+
+    /// The positions of the endpoints in the order in which they are asked now.
+    pub fn positions(&self) -> Vec<usize> {
+        self.ranked().iter().map(|endpoint| endpoint.position).collect()
+    }
+
+    /// Whether the endpoint is a spare that is not needed.
+    pub fn is_idle(&self, position: usize) -> bool {
+        self.inner.ranking.borrow().is_idle(position, &self.inner.config)
+    }
+
+    /// Waits until [`Client::is_idle`] has this value.
+    pub async fn until_idle_is(&self, position: usize, is_idle: bool) {
+        self.until_ranked(|ranking| ranking.is_idle(position, &self.inner.config) == is_idle).await;
+    }
+
+    /// Waits until the endpoint is not preferred. That never happens to the only endpoint of a client.
+    pub(super) async fn until_demoted(&self, position: usize) {
+        self.until_ranked(|ranking| self.only.is_none() && !ranking.preferred.contains(&position)).await;
+    }
+
+    async fn until_ranked(&self, condition: impl FnMut(&Ranking) -> bool) {
+        // The sender lives as long as this client.
+        let _ = self.inner.ranking.subscribe().wait_for(condition).await;
+    }
+
+    pub(super) fn order(&self) -> Order {
+        let by_health = |positions: &[usize]| {
+            let mut endpoints: Vec<_> =
+                positions.iter().map(|at| self.inner.endpoints[*at].clone()).collect();
+            endpoints.sort_by_cached_key(|endpoint| endpoint.state());
+            endpoints
+        };
+        if let Some(only) = self.only {
+            return Order { preferred: by_health(&[only]), reserve: Vec::new() };
+        }
+        let ranking = self.inner.ranking.borrow();
+        Order { preferred: by_health(&ranking.preferred), reserve: by_health(&ranking.reserve) }
+    }
+
+    /// All endpoints in the order in which to ask them.
+    pub(crate) fn ranked(&self) -> Vec<Arc<Endpoint>> {
+        let Order { preferred, reserve } = self.order();
+        [preferred, reserve].concat()
+    }
+
+    /// The endpoints that get a submission, in the configured order.
+    pub(super) fn receivers(&self) -> Vec<Arc<Endpoint>> {
+        let is_meant = |endpoint: &&Arc<Endpoint>| self.only.is_none_or(|only| only == endpoint.position);
+        self.inner.endpoints.iter().filter(is_meant).cloned().collect()
+    }
+
+    /// Shows in the metrics whether the first configured endpoint is out of use. A caller that watches the endpoints decides that alone,
+    /// so that one failed request raises no alarm.
+    pub(super) fn show_use_of_first(&self) {
+        let is_failing = !self.is_watched() && self.inner.endpoints[0].state() != State::Healthy;
+        let is_demoted = !self.inner.ranking.borrow().preferred.contains(&0);
+        self.inner.metrics.set_using_fallback(self.has_several() && (is_demoted || is_failing));
+    }
+}

@@ -1,0 +1,116 @@
+//! Notes the results of requests, and decides which of them the log gets.
+//!
+//! A running node judges its beacon nodes and logs each change of their conditions. The client then warns only of what no condition
+//! explains: a kind of submission that a healthy endpoint keeps refusing. Without such a caller it warns once of each kind of trouble.
+
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use super::Client;
+use super::endpoint::Endpoint;
+use super::health::State;
+use crate::error::Problem;
+
+/// Slots within which the caller has judged an endpoint that fails.
+const JUDGED_WITHIN_SLOTS: u32 = 3;
+
+/// For so many slots a problem can be the cause of a new condition.
+const RECENT_SLOTS: u32 = 4;
+
+impl Client {
+    /// Declares that the caller polls the endpoints with [`Client::syncing_at`] from now on, and logs their conditions.
+    pub fn set_watched(&self) {
+        self.inner.is_watched.store(true, Ordering::Relaxed);
+        self.show_use_of_first();
+    }
+
+    pub(super) fn is_watched(&self) -> bool {
+        self.inner.is_watched.load(Ordering::Relaxed)
+    }
+
+    /// Notes whether the caller has logged that the endpoint is not healthy. Its failures cause no warnings meanwhile.
+    pub fn set_unwell(&self, position: usize, is_unwell: bool) {
+        self.inner.endpoints[position].warnings.lock().is_unwell = is_unwell;
+    }
+
+    /// Whether the log already says of each endpoint in use that it is not healthy.
+    pub fn are_all_unwell(&self) -> bool {
+        let mut in_use = self.inner.endpoints.iter().filter(|endpoint| !self.is_idle(endpoint.position));
+        in_use.all(|endpoint| endpoint.warnings.lock().is_unwell)
+    }
+
+    /// What has been wrong with the endpoint in the last slots.
+    pub fn problem_at(&self, position: usize) -> Option<Problem> {
+        let age_max = RECENT_SLOTS * self.slot_duration();
+        self.inner.endpoints[position].health.lock().problem(Instant::now(), age_max)
+    }
+
+    /// Notes whether a kind of request has failed at an endpoint, and returns whether the log should warn of that. It should once
+    /// until the next success, and not for one of several endpoints while its condition may still come to explain the failure.
+    pub fn should_warn(&self, position: usize, request: &'static str, has_failed: bool) -> bool {
+        let patience = match self.is_watched() && self.has_several() {
+            true => JUDGED_WITHIN_SLOTS * self.slot_duration(),
+            false => Duration::ZERO,
+        };
+        let mut warnings = self.inner.endpoints[position].warnings.lock();
+        if !has_failed {
+            warnings.succeed(request);
+        }
+        has_failed && warnings.fail(request, Instant::now(), patience)
+    }
+
+    /// Logs the problem of a submission or a stream, if it has one.
+    pub(super) fn log_result(&self, endpoint: &Endpoint, request: &'static str, problem: Option<&Problem>) {
+        match (self.should_warn(endpoint.position, request, problem.is_some()), problem) {
+            (true, Some(problem)) => {
+                tracing::warn!(endpoint = endpoint.name(), request, "Beacon node {problem}")
+            }
+            (false, Some(problem)) => {
+                tracing::debug!(endpoint = endpoint.name(), request, "Beacon node {problem}")
+            }
+            (_, None) => {}
+        }
+    }
+
+    /// Updates the endpoint's health from the result of a request.
+    pub(crate) fn note<T>(&self, endpoint: &Endpoint, result: &Result<T, Problem>) {
+        let problem = result.as_ref().err();
+        let (before, may_be_another, state) = {
+            let mut health = endpoint.health.lock();
+            (health.state(), health.note(problem, Instant::now()), health.state())
+        };
+        if may_be_another {
+            endpoint.forget_network();
+        }
+        if self.is_watched() || state == before {
+            return;
+        }
+        self.show_use_of_first();
+        if let Some(problem) = problem
+            && endpoint.warnings.lock().states.insert(state)
+        {
+            tracing::warn!(endpoint = endpoint.name(), "Beacon node {problem}");
+        }
+    }
+
+    /// Updates the endpoint's health from the result of a submission. Success does not make it healthy: it may still be
+    /// slow or behind.
+    pub(crate) fn note_submission<T>(&self, endpoint: &Endpoint, result: &Result<T, Problem>) {
+        if result.is_err() && endpoint.state() == State::Healthy {
+            self.note(endpoint, result);
+        }
+    }
+
+    /// Counts a request that has ended. The failure of a named endpoint does not count while another one works, because the metrics
+    /// are about the requests that no endpoint serves.
+    pub(super) fn count_finished(&self, request: &'static str, started: Instant, has_failed: bool) {
+        let works = |position: usize| {
+            self.only.is_some_and(|only| only != position)
+                && !self.is_idle(position)
+                && self.inner.endpoints[position].state() == State::Healthy
+        };
+        if !(has_failed && (0..self.inner.endpoints.len()).any(works)) {
+            self.inner.metrics.finished(request, started.elapsed(), has_failed);
+        }
+    }
+}

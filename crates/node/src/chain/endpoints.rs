@@ -1,0 +1,187 @@
+//! Polls one beacon node, and carries out what the engine concludes of all: their order, the node's readiness, and the log.
+//!
+//! | request | when |
+//! |---|---|
+//! | sync status | each slot, and at least every six seconds |
+//! | peer count | once an epoch, and with each sync status while it is zero |
+//! | client names and version | at the start, after a reconnect, and every 16 epochs; each epoch while the answer lacks a name |
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use beacon::api::Syncing;
+use beacon::client::{ClientName, ClientNames};
+use duty::beacon_nodes::{ClientCode, Clients, Condition, Layer, Overview, Ranking, SyncStatus};
+use duty::{BeaconNodeId, Input};
+use telemetry::notices;
+use telemetry::status::BeaconNode;
+use tokio::sync::{Notify, mpsc};
+use tokio::time::{Instant, MissedTickBehavior};
+
+use super::{ChainClient, id};
+
+/// The longest pause between two requests for the sync status.
+const BETWEEN_POLLS: Duration = Duration::from_secs(6);
+
+/// Epochs between two requests for the names of a beacon node's clients. An execution client can change without a reconnect.
+const BETWEEN_NAMES_EPOCHS: u32 = 16;
+
+/// What is known of the endpoints, by their positions.
+#[derive(Default)]
+pub(super) struct Findings {
+    /// The latest sync status of those that are polled; `None` if the request has failed.
+    statuses: BTreeMap<usize, Option<Syncing>>,
+    peers: BTreeMap<usize, u64>,
+    overview: Arc<Overview>,
+}
+
+impl Findings {
+    /// The state of the first of these endpoints that answers. `None` while that may be one whose first poll has not ended.
+    fn best(&self, positions: &[usize]) -> Option<BeaconNode> {
+        let answering = positions.iter().find_map(|at| Some((*at, self.statuses.get(at)?.as_ref()?)));
+        let Some((position, status)) = answering else {
+            return positions.iter().all(|at| self.statuses.contains_key(at)).then_some(BeaconNode::Down);
+        };
+        let behind_peers = self.overview.local.get(position).filter(|own| {
+            let mut heads = self.overview.reports.iter().flatten().map(|report| report.head_slot);
+            own.report.condition == Condition::Behind && heads.any(|slot| slot > own.head_slot)
+        });
+        Some(BeaconNode::Up {
+            syncing: status.is_syncing || status.is_optimistic || status.el_offline || behind_peers.is_some(),
+            behind: status.sync_distance.0.max(behind_peers.map_or(0, |own| own.slots_behind)),
+            peers: self.peers.get(&position).copied(),
+        })
+    }
+}
+
+impl ChainClient {
+    /// Polls the endpoint. Returns when the engine has stopped.
+    pub(super) async fn poll(&self, position: usize, inputs: &mpsc::Sender<Input>) {
+        let answered = Notify::new();
+        tokio::select! {
+            () = self.poll_status(position, inputs, &answered) => {}
+            () = self.poll_rarely(position, inputs, &answered) => {}
+        }
+    }
+
+    async fn poll_status(&self, position: usize, inputs: &mpsc::Sender<Input>, answered: &Notify) {
+        let slot = Duration::from_millis(self.config.spec.slot_duration_ms);
+        let mut ticks = tokio::time::interval(slot.min(BETWEEN_POLLS));
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            ticks.tick().await;
+            let told = self.config.client.syncing_at(position).await.ok();
+            let status = told.as_ref().map(|told| SyncStatus {
+                head_slot: told.head_slot,
+                is_syncing: told.is_syncing,
+                lacks_execution: told.is_optimistic || told.el_offline,
+            });
+            self.find(|findings| _ = findings.statuses.insert(position, told));
+            if inputs.send(Input::SyncStatus { source: id(position), status }).await.is_err() {
+                return;
+            }
+            status.iter().for_each(|_| answered.notify_one());
+        }
+    }
+
+    /// Requests what seldom changes, whenever it is due and the endpoint has just answered.
+    async fn poll_rarely(&self, position: usize, inputs: &mpsc::Sender<Input>, answered: &Notify) {
+        let (client, spec) = (&self.config.client, &self.config.spec);
+        let epoch = Duration::from_millis(spec.slot_duration_ms.saturating_mul(spec.slots_per_epoch));
+        let (mut peers_at, mut names_at, mut connections) = (Instant::now(), Instant::now(), 1);
+        loop {
+            answered.notified().await;
+            // The first connection may come before or after the first request for the names, and is no news.
+            let opened = self.state.subscriptions.borrow().connections(position).max(1);
+            let is_reconnected = std::mem::replace(&mut connections, opened) != opened;
+            let now = Instant::now();
+            if is_reconnected || now >= peers_at {
+                let peers = client.at(position).peer_count().await.ok().map(|count| count.connected);
+                peers_at = if peers == Some(0) { now } else { now + epoch };
+                self.find(|findings| match peers {
+                    Some(peers) => _ = findings.peers.insert(position, peers),
+                    None => _ = findings.peers.remove(&position),
+                });
+            }
+            if is_reconnected || now >= names_at {
+                names_at = now + epoch;
+                let Ok(names) = client.clients_at(position).await else { continue };
+                let named = self.config.named_clients.get(position).copied().unwrap_or_default();
+                let clients = named.or(clients_of(&names));
+                if inputs.send(Input::Clients { source: id(position), clients }).await.is_err() {
+                    return;
+                }
+                // Only the second version of the request has codes, and can name the execution client once that is back.
+                if clients.execution.is_some() || names.consensus.code.is_none() {
+                    names_at = now + BETWEEN_NAMES_EPOCHS * epoch;
+                }
+                if let Ok(version) = client.version().await {
+                    self.config.metrics.upstream.version(version);
+                }
+            }
+        }
+    }
+
+    /// Drops what was polled of a spare that is no longer needed.
+    pub(super) fn forget_endpoint(&self, position: usize) {
+        self.find(|findings| _ = (findings.statuses.remove(&position), findings.peers.remove(&position)));
+    }
+
+    /// Changes the findings, and shows the best endpoint in the node's readiness and metrics.
+    fn find(&self, change: impl FnOnce(&mut Findings)) {
+        let client = &self.config.client;
+        let in_use: Vec<usize> = client.positions().into_iter().filter(|at| !client.is_idle(*at)).collect();
+        let mut findings = self.state.endpoints.lock();
+        change(&mut findings);
+        let Some(beacon) = findings.best(&in_use) else { return };
+        if let BeaconNode::Up { peers: Some(peers), .. } = beacon {
+            self.config.metrics.upstream.peers(peers);
+        }
+        self.config.status.update(|state| state.beacon = beacon);
+    }
+
+    /// Has the beacon nodes asked in this order from now on.
+    pub(crate) fn rank(&self, ranking: &Ranking) {
+        let positions = |ids: &[BeaconNodeId]| ids.iter().map(|id| usize::from(id.0)).collect();
+        self.config.client.rank(beacon::client::Ranking {
+            preferred: positions(&ranking.preferred),
+            reserve: positions(&ranking.reserve),
+            needs_spares: ranking.needs_spares,
+        });
+        self.find(|_| {});
+    }
+
+    /// Takes the engine's review of the beacon nodes.
+    pub(crate) fn reviewed(&self, overview: &Arc<Overview>) {
+        self.config.status.set_beacon_overview(Arc::clone(overview));
+        self.find(|findings| findings.overview = Arc::clone(overview));
+    }
+
+    /// Logs the new condition of a beacon node, with what the client has seen go wrong there.
+    pub(crate) fn condition_changed(&self, source: BeaconNodeId, condition: Condition) {
+        let (client, position) = (&self.config.client, usize::from(source.0));
+        let is_unwell = !matches!(condition, Condition::Healthy | Condition::Idle);
+        client.set_unwell(position, is_unwell);
+        let problem = client.problem_at(position).filter(|_| is_unwell).map(|problem| problem.to_string());
+        let detail = self.state.endpoints.lock().overview.local.get(position).copied();
+        notices::log_beacon_node(
+            &client.endpoints()[position],
+            condition,
+            detail.as_ref(),
+            problem.as_deref(),
+        );
+    }
+}
+
+/// The clients that a beacon node has named: by their names, or else by their codes.
+fn clients_of(names: &ClientNames) -> Clients {
+    let code = |layer, client: &ClientName| {
+        let by_letters = || ClientCode::new(client.code.as_ref()?.as_bytes().try_into().ok()?);
+        ClientCode::named(layer, &client.name).or_else(by_letters)
+    };
+    Clients {
+        consensus: code(Layer::Consensus, &names.consensus),
+        execution: names.execution.as_ref().and_then(|client| code(Layer::Execution, client)),
+    }
+}

@@ -1,0 +1,96 @@
+//! Sums up the requests for one duty's value, so that the log and the metrics have each duty once, however many beacon nodes are asked.
+
+use std::collections::BTreeMap;
+
+use duty::{BeaconNodeId, Duty};
+
+/// How many duties are remembered. Each kind has at most one in a slot, and requests end within an epoch.
+const KEPT_DUTIES: usize = 256;
+
+/// How the requests for the values of the latest duties have ended.
+#[derive(Default)]
+pub(super) struct FetchLog(BTreeMap<Duty, Fetches>);
+
+#[derive(Default)]
+struct Fetches {
+    /// The latest error of each beacon node that was named.
+    errors: BTreeMap<Option<BeaconNodeId>, String>,
+    /// Whether a named beacon node has served the duty, or the log has said that none does.
+    is_settled: bool,
+    /// What the best block pays, in Gwei.
+    best_gwei: Option<u64>,
+}
+
+impl FetchLog {
+    fn of(&mut self, duty: Duty) -> &mut Fetches {
+        if self.0.len() >= KEPT_DUTIES && !self.0.contains_key(&duty) {
+            self.0.pop_first();
+        }
+        self.0.entry(duty).or_default()
+    }
+
+    /// Takes the value of a beacon node that was named.
+    pub(super) fn served(&mut self, duty: Duty) {
+        self.of(duty).is_settled = true;
+    }
+
+    /// Takes an error. Returns all errors once: when every beacon node `in_use` has failed and none has served the duty. A request
+    /// without a `source` has been to all that it could go to.
+    pub(super) fn failed(
+        &mut self,
+        duty: Duty,
+        source: Option<BeaconNodeId>,
+        error: String,
+        in_use: &[BeaconNodeId],
+    ) -> Option<String> {
+        let Fetches { errors, is_settled, .. } = self.of(duty);
+        errors.insert(source, error);
+        let have_all_failed = source.is_none() || in_use.iter().all(|id| errors.contains_key(&Some(*id)));
+        (have_all_failed && !std::mem::replace(is_settled, true))
+            .then(|| errors.values().cloned().collect::<Vec<_>>().join(" | "))
+    }
+
+    /// Takes what a block pays. True if no earlier block of the duty has paid as much.
+    pub(super) fn is_best_block(&mut self, duty: Duty, gwei: u64) -> bool {
+        let best = &mut self.of(duty).best_gwei;
+        std::mem::replace(best, Some(gwei).max(*best)) < Some(gwei)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use duty::DutyKind;
+    use eth::Slot;
+
+    use super::*;
+
+    const BOTH: [BeaconNodeId; 2] = [BeaconNodeId(0), BeaconNodeId(1)];
+
+    fn proposal(slot: u64) -> Duty {
+        Duty::new(Slot(slot), DutyKind::Proposer)
+    }
+
+    #[test]
+    fn a_duty_is_explained_once_and_only_if_no_beacon_node_serves_it() {
+        let mut log = FetchLog::default();
+        log.served(proposal(2));
+        let mut fails = |slot, source: Option<usize>, error: &str| {
+            log.failed(proposal(slot), source.map(|at| BOTH[at]), error.to_owned(), &BOTH)
+        };
+        assert_eq!(fails(1, Some(1), "b"), None);
+        assert_eq!(fails(1, Some(0), "a").as_deref(), Some("a | b"));
+        assert_eq!(
+            [fails(1, Some(0), "a"), fails(2, Some(0), "a"), fails(2, Some(1), "b")],
+            [None, None, None]
+        );
+        assert_eq!([fails(3, None, "all"), fails(3, None, "all")], [Some("all".to_owned()), None]);
+    }
+
+    #[test]
+    fn only_a_better_block_of_a_duty_counts_and_old_duties_are_forgotten() {
+        let mut log = FetchLog::default();
+        assert_eq!([0, 0, 5, 3].map(|gwei| log.is_best_block(proposal(1), gwei)), [true, false, true, false]);
+        (2..1_000).for_each(|slot| log.served(proposal(slot)));
+        assert_eq!(log.0.len(), KEPT_DUTIES);
+    }
+}

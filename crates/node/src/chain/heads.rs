@@ -1,0 +1,207 @@
+//! Listens to the events of one beacon node, passes its heads to the engine, and acts on the head that the engine follows.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use beacon::api::HeadEvent;
+use beacon::client::{EventItem, Limits};
+use duty::{BeaconNodeId, Head, Input};
+use futures::StreamExt;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep_until};
+
+use super::block_events::{self, BlockWatch};
+use super::{ChainClient, id};
+
+/// How many head events in a row pass without a pause.
+const BURST: u32 = 16;
+
+/// How many more pass in a slot.
+const HEADS_A_SLOT: u32 = 48;
+
+/// The pause between two log lines about one beacon node's unreadable events.
+const BETWEEN_WARNINGS: Duration = Duration::from_secs(600);
+
+/// A head event: its topic, its data, and what that says.
+type Announcement = (String, String, HeadEvent);
+
+/// Bounds the head events of one beacon node. One that catches up or floods sends very many, of which only the latest matters.
+struct Pacer {
+    /// The latest data of each topic.
+    latest: BTreeMap<String, String>,
+    /// At most one event of each topic, in the order of their arrival.
+    waiting: Vec<Announcement>,
+    pause: Duration,
+    /// When the next event may pass. While few come, this stays up to a burst's pauses in the past.
+    free_at: Instant,
+}
+
+impl Pacer {
+    fn new(slot: Duration, now: Instant) -> Pacer {
+        let mut pacer =
+            Pacer { latest: BTreeMap::new(), waiting: Vec::new(), pause: slot / HEADS_A_SLOT, free_at: now };
+        pacer.free_at = pacer.rested(now);
+        pacer
+    }
+
+    /// The earliest that `free_at` can be.
+    fn rested(&self, now: Instant) -> Instant {
+        now.checked_sub(self.pause * (BURST - 1)).unwrap_or(now)
+    }
+
+    fn push(&mut self, (topic, data, head): Announcement) {
+        if self.latest.insert(topic.clone(), data.clone()).as_ref() != Some(&data) {
+            self.waiting.retain(|(other, ..)| *other != topic);
+            self.waiting.push((topic, data, head));
+        }
+    }
+
+    /// The events that may pass now.
+    fn take(&mut self, now: Instant) -> Vec<Announcement> {
+        if self.waiting.is_empty() || now < self.free_at {
+            return Vec::new();
+        }
+        self.free_at = self.free_at.max(self.rested(now)) + self.pause;
+        std::mem::take(&mut self.waiting)
+    }
+}
+
+impl ChainClient {
+    /// Passes the endpoint's new heads to the engine. Returns when the engine has stopped.
+    pub(super) async fn watch_heads(&self, position: usize, inputs: &mpsc::Sender<Input>) {
+        let (client, spec) = (&self.config.client, &self.config.spec);
+        let endpoint = client.endpoints().swap_remove(position);
+        let topics: Vec<&str> = HeadEvent::TOPICS.into_iter().chain(block_events::TOPICS).collect();
+        let mut events = client.at(position).events(&topics);
+        let mut blocks = BlockWatch::new(self.config.metrics.blocks.clone());
+        let mut pacer = Pacer::new(Duration::from_millis(spec.slot_duration_ms), Instant::now());
+        let (mut former, mut warned_at) = (None, None::<Instant>);
+        loop {
+            let item = tokio::select! {
+                item = events.next() => item,
+                () = sleep_until(pacer.free_at), if !pacer.waiting.is_empty() => None,
+            };
+            let now = self.config.clock.now();
+            let read = match item {
+                Some(EventItem::Event { name, data }) if block_events::TOPICS.contains(&name.as_str()) => {
+                    blocks.event(&endpoint, (&name, &data), now, spec).map_err(|error| error.to_string())
+                }
+                Some(EventItem::Event { name, data }) => {
+                    announcement(name, data).map(|event| pacer.push(event))
+                }
+                Some(EventItem::Connected { .. }) => {
+                    self.state.subscriptions.send_modify(|wanted| wanted.connected(position));
+                    Ok(())
+                }
+                Some(EventItem::Gap(_)) | None => Ok(()),
+            };
+            if let Err(error) = read
+                && warned_at.is_none_or(|at| at.elapsed() >= BETWEEN_WARNINGS)
+            {
+                warned_at = Some(Instant::now());
+                tracing::warn!(
+                    topic = "sse",
+                    endpoint,
+                    error,
+                    "ignoring events of this beacon node that cannot be read"
+                );
+            }
+            for (topic, data, event) in pacer.take(Instant::now()) {
+                client.note_head(position, topic, data, &event);
+                let head = head(event);
+                // Many beacon nodes send two events for a head, one in the old format and one in the new.
+                if former.replace(head) == Some(head) {
+                    continue;
+                }
+                blocks.head(&endpoint, head.root, now);
+                self.config.metrics.upstream.head(&endpoint, head.slot, self.delay_of(&head));
+                if inputs.send(Input::Head { source: id(position), head }).await.is_err() {
+                    return;
+                }
+            }
+        }
+    }
+
+    /// Makes this announcement the node's head.
+    pub(crate) fn follow_head(&self, source: BeaconNodeId, head: Head) {
+        self.config.client.follow_head(source.0.into(), head.root, head.is_optimistic);
+        *self.state.head.lock() = Some(head);
+        self.config.metrics.upstream.followed_head(self.delay_of(&head));
+        self.remind_of_fee_recipients();
+    }
+
+    /// The time since the start of the head's slot.
+    fn delay_of(&self, head: &Head) -> Duration {
+        let delay_ns = self.config.clock.now().0.saturating_sub(self.config.spec.slot_start_ns(head.slot));
+        Duration::from_nanos(delay_ns.max(0).unsigned_abs())
+    }
+}
+
+/// Reads a head event. Its data is kept for validator clients, so it must be small.
+fn announcement(topic: String, data: String) -> Result<Announcement, String> {
+    if !HeadEvent::TOPICS.contains(&topic.as_str()) {
+        return Err(format!("the topic {topic:.64} was not requested"));
+    }
+    if data.len() > Limits::SMALL {
+        return Err(format!("a head event has more than {} bytes", Limits::SMALL));
+    }
+    let head = HeadEvent::read(&topic, &data).map_err(|error| format!("{:.256}", error.to_string()))?;
+    Ok((topic, data, head))
+}
+
+fn head(event: HeadEvent) -> Head {
+    Head {
+        slot: event.slot,
+        root: event.block,
+        previous_dependent_root: event.previous_duty_dependent_root,
+        current_dependent_root: event.current_duty_dependent_root,
+        is_optimistic: event.execution_optimistic,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use eth::Root;
+
+    use super::*;
+
+    fn of_slot(slot: u64) -> Announcement {
+        announcement("head".to_owned(), format!(r#"{{"slot":"{slot}","block":"{}"}}"#, Root::ZERO))
+            .expect("a head")
+    }
+
+    #[test]
+    fn of_a_flood_only_a_burst_and_four_heads_a_second_pass_and_the_last_one_always_does() {
+        let start = Instant::now() + Duration::from_secs(60);
+        let mut pacer = Pacer::new(Duration::from_secs(12), start);
+        let mut passed = Vec::new();
+        for ms in 0..12_000 {
+            pacer.push(of_slot(ms));
+            passed.extend(
+                pacer.take(start + Duration::from_millis(ms)).into_iter().map(|event| event.2.slot.0),
+            );
+        }
+        let expected: Vec<u64> = (0..16).chain((1..48).map(|pause| 250 * pause)).collect();
+        assert_eq!(passed, expected);
+        assert_eq!(pacer.take(start + Duration::from_secs(12)), [of_slot(11_999)]);
+    }
+
+    #[test]
+    fn a_repeated_event_does_not_pass_and_delays_no_other() {
+        let now = Instant::now() + Duration::from_secs(60);
+        let mut pacer = Pacer::new(Duration::from_secs(12), now);
+        let mut passed = |slot| {
+            pacer.push(of_slot(slot));
+            pacer.take(now).len()
+        };
+        assert_eq!((0..1_000).map(|_| passed(5)).sum::<usize>(), 1);
+        assert_eq!(passed(6), 1);
+    }
+
+    #[test]
+    fn events_of_other_topics_and_large_ones_are_refused() {
+        let (_, data, _) = of_slot(5);
+        assert!(announcement("tails".to_owned(), data.clone()).is_err());
+        assert!(announcement("head".to_owned(), data + &" ".repeat(Limits::SMALL)).is_err());
+    }
+}

@@ -1,0 +1,320 @@
+//! Several beacon nodes, of which some hang, flood, flap or answer without end.
+
+use std::convert::Infallible;
+
+use axum::Json;
+use axum::body::Body;
+use axum::response::Response;
+use duty::beacon_nodes::{
+    BeaconReport, ClientCode, Condition, EndpointDetail, EndpointReport, Layer, Overview, Ranking, Role,
+};
+use futures::{StreamExt, stream};
+
+use super::*;
+
+const SYNCING: &str = "/eth/v1/node/syncing";
+const EVENTS: &str = "/eth/v1/events";
+const DATA: &str = "/eth/v1/validator/attestation_data";
+const FEES: &str = "/eth/v1/validator/prepare_beacon_proposer";
+
+/// A beacon node, with the paths that it was asked for.
+struct Endpoint {
+    url: url::Url,
+    asked: Arc<Mutex<Vec<String>>>,
+}
+
+impl Endpoint {
+    /// It gives these answers. Where there is none, it hangs.
+    async fn start(answer: impl Fn(&str) -> Option<Response> + Send + Sync + 'static) -> Endpoint {
+        let (asked, answer) = (Arc::new(Mutex::new(Vec::new())), Arc::new(answer));
+        let noted = Arc::clone(&asked);
+        let respond = move |request: Request| {
+            noted.lock().push(request.uri().path().to_owned());
+            let response = match request.uri().path() {
+                "/eth/v1/beacon/genesis" => data(json!(genesis())),
+                path => answer(path),
+            };
+            async move {
+                let Some(response) = response else { return std::future::pending().await };
+                response
+            }
+        };
+        Endpoint { url: serve(Router::new().fallback(respond)).await, asked }
+    }
+
+    fn count(&self, path: &str) -> usize {
+        self.asked.lock().iter().filter(|asked| *asked == path).count()
+    }
+}
+
+fn data(data: Value) -> Option<Response> {
+    Some(Json(json!({ "data": data })).into_response())
+}
+
+fn head_event(slot: u64) -> String {
+    format!("event: head\ndata: {}\n\n", json!({ "slot": slot.to_string(), "block": HEAD }))
+}
+
+/// A stream that stays open after these heads.
+fn announcing(slots: std::ops::RangeInclusive<u64>) -> Option<Response> {
+    let events = stream::iter(slots).map(|slot| Ok::<_, Infallible>(head_event(slot)));
+    Some(Body::from_stream(events.chain(stream::pending())).into_response())
+}
+
+/// The answers of a sound Prysm whose head is in slot 5.
+fn sound(path: &str) -> Option<Response> {
+    match path {
+        SYNCING => data(json!({ "head_slot": "5", "sync_distance": "0", "is_syncing": false })),
+        EVENTS => announcing(5..=5),
+        DATA => {
+            data(json!(AttestationData { slot: DUTY.slot, beacon_block_root: HEAD, ..Default::default() }))
+        }
+        FEES => Some(StatusCode::OK.into_response()),
+        "/eth/v1/node/peer_count" => data(json!({ "connected": "7" })),
+        "/eth/v1/node/version" => data(json!({ "version": "Prysm/v7" })),
+        "/eth/v2/node/version" => data(json!({
+            "beacon_node": { "code": "XX", "name": "Prysm" },
+            "execution_client": { "code": "ZZ", "name": "new" },
+        })),
+        _ => Some(StatusCode::NOT_FOUND.into_response()),
+    }
+}
+
+/// No request times out, so that a test which waits for a hung beacon node fails.
+fn chain_over<const N: usize>(endpoints: [&Endpoint; N], spares: usize) -> ChainClient {
+    let (endpoints, never) =
+        (endpoints.map(|endpoint| endpoint.url.clone()).to_vec(), Duration::from_secs(3_600));
+    let backoff = Duration::from_millis(1);
+    let config = ClientConfig {
+        endpoints,
+        spares,
+        timeout: never,
+        submit_timeout: never,
+        backoff,
+        ..ClientConfig::default()
+    };
+    chain_with(Fork::Fulu, config)
+}
+
+/// The inputs that the engine gets while this lives.
+struct Watched {
+    inputs: Arc<Mutex<Vec<Input>>>,
+    _tasks: JoinSet<()>,
+}
+
+impl Watched {
+    fn start(chain: &ChainClient) -> Watched {
+        let ((sender, mut receiver), mut tasks) = (mpsc::channel(8), JoinSet::new());
+        let inputs = Arc::new(Mutex::new(Vec::new()));
+        let noted = Arc::clone(&inputs);
+        tasks.spawn(chain.clone().watch(sender));
+        tasks.spawn(async move {
+            while let Some(input) = receiver.recv().await {
+                noted.lock().push(input);
+            }
+        });
+        Watched { inputs, _tasks: tasks }
+    }
+
+    fn count(&self, is_meant: impl Fn(&Input) -> bool) -> usize {
+        self.inputs.lock().iter().filter(|input| is_meant(input)).count()
+    }
+
+    async fn gets(&self, is_meant: impl Fn(&Input) -> bool) {
+        until(async || self.count(&is_meant) > 0).await;
+    }
+}
+
+fn is_head(position: usize, slot: u64) -> impl Fn(&Input) -> bool {
+    move |input| matches!(input, Input::Head { source, head } if (*source, head.slot) == (id(position), Slot(slot)))
+}
+
+fn is_status(position: usize, answers: bool) -> impl Fn(&Input) -> bool {
+    move |input| matches!(input, Input::SyncStatus { source, status } if (*source, status.is_some()) == (id(position), answers))
+}
+
+fn is_clients(position: usize, expected: Clients) -> impl Fn(&Input) -> bool {
+    move |input| matches!(input, Input::Clients { source, clients } if (*source, *clients) == (id(position), expected))
+}
+
+fn readiness(chain: &ChainClient) -> Readiness {
+    chain.config.status.readiness(duty::Time(0), &chain.config.spec)
+}
+
+#[tokio::test]
+async fn a_hung_a_flooding_and_an_endless_beacon_node_keep_nothing_of_a_sound_one_from_the_engine() {
+    let hung = Endpoint::start(|_| None).await;
+    let flooding =
+        Endpoint::start(|path| if path == EVENTS { announcing(1..=5_000) } else { sound(path) }).await;
+    let endless = Endpoint::start(|_| {
+        Some(
+            Body::from_stream(stream::repeat_with(|| Ok::<_, Infallible>(vec![b' '; 4_096]))).into_response(),
+        )
+    });
+    let (endless, good) = (endless.await, Endpoint::start(sound).await);
+    let chain = chain_over([&hung, &flooding, &endless, &good], 0);
+    let watched = Watched::start(&chain);
+    watched.gets(is_head(3, 5)).await;
+    watched.gets(is_status(3, true)).await;
+    watched.gets(is_status(2, false)).await;
+    watched.gets(is_head(1, 5_000)).await;
+    let heads = watched.count(|input| matches!(input, Input::Head { .. }));
+    assert!(heads < 1_000, "{heads} of 5,000 heads reached the engine");
+    assert_eq!(*chain.state.head.lock(), None, "the engine has followed none");
+    assert_eq!(readiness(&chain), Readiness::Ready);
+}
+
+#[tokio::test]
+async fn a_stream_that_flaps_reconnects_by_itself_and_its_names_are_asked_for_again() {
+    let streams = AtomicUsize::new(0);
+    let flapping = Endpoint::start(move |path| match path {
+        EVENTS => match streams.fetch_add(1, Ordering::SeqCst) as u64 {
+            number if number % 2 == 1 => Some(StatusCode::SERVICE_UNAVAILABLE.into_response()),
+            number => Some(head_event(number).into_response()),
+        },
+        _ => sound(path),
+    });
+    let (flapping, good) = (flapping.await, Endpoint::start(sound).await);
+    // Epochs so long that nothing but a reconnect makes the names due.
+    let chain = changed(with_short_slots(chain_over([&flapping, &good], 0)), |config| {
+        Arc::make_mut(&mut config.spec).slots_per_epoch = 1 << 20;
+    });
+    let watched = Watched::start(&chain);
+    watched.gets(is_head(0, 4)).await;
+    watched.gets(is_head(1, 5)).await;
+    until(async || flapping.count("/eth/v2/node/version") > 1 && good.count(SYNCING) > 5).await;
+    until(async || good.count("/eth/v2/node/version") > 0).await;
+    let asked = [EVENTS, "/eth/v2/node/version", "/eth/v1/node/peer_count"].map(|path| good.count(path));
+    assert_eq!(asked, [1, 1, 1], "each of these once, however many slots have passed");
+}
+
+#[tokio::test]
+async fn the_operators_names_win_and_reach_the_engine_also_for_a_beacon_node_that_hangs() {
+    let (hung, good) = (Endpoint::start(|_| None).await, Endpoint::start(sound).await);
+    let older = Endpoint::start(|path| sound(if path == "/eth/v2/node/version" { "" } else { path })).await;
+    let besu = Clients { consensus: None, execution: ClientCode::named(Layer::Execution, "besu") };
+    let chain = chain_over([&hung, &good, &good, &older], 0);
+    let watched = Watched::start(&changed(chain, |config| config.named_clients = vec![besu, besu]));
+    let prysm = ClientCode::named(Layer::Consensus, "prysm");
+    watched.gets(is_clients(0, besu)).await;
+    watched.gets(is_clients(1, Clients { consensus: prysm, ..besu })).await;
+    watched.gets(is_clients(2, Clients { consensus: prysm, execution: ClientCode::new(*b"ZZ") })).await;
+    watched.gets(is_clients(3, Clients { consensus: prysm, execution: None })).await;
+}
+
+#[tokio::test]
+async fn a_spare_is_listened_to_and_polled_only_while_it_is_needed() {
+    let (main, spare) = (Endpoint::start(sound).await, Endpoint::start(sound).await);
+    let chain = with_short_slots(chain_over([&main, &spare], 1));
+    let watched = Watched::start(&chain);
+    until(async || main.count(SYNCING) > 2).await;
+    assert_eq!(chain.config.client.specs().await.len(), 1);
+    assert_eq!(*spare.asked.lock(), [""; 0]);
+    chain.rank(&Ranking { preferred: vec![id(1)], reserve: vec![id(0)], needs_spares: true });
+    watched.gets(is_head(1, 5)).await;
+    watched.gets(is_status(1, true)).await;
+    chain.rank(&Ranking { preferred: vec![id(0)], reserve: vec![id(1)], needs_spares: false });
+    let (of_main, of_spare) = (main.count(SYNCING), watched.count(is_status(1, true)));
+    until(async || main.count(SYNCING) > of_main + 10).await;
+    assert!(watched.count(is_status(1, true)) <= of_spare + 2, "only polls that had begun have ended");
+}
+
+#[tokio::test]
+async fn a_named_beacon_node_is_the_only_one_asked_and_is_named_in_the_answer() {
+    let good = Endpoint::start(sound).await;
+    let optimistic = Endpoint::start(|path| match path.contains("/headers/") {
+        true => {
+            let header =
+                json!({ "root": HEAD, "header": { "message": { "slot": "5", "parent_root": Root::ZERO } } });
+            Some(Json(json!({ "execution_optimistic": true, "data": header })).into_response())
+        }
+        false => sound(path),
+    });
+    // It announces a head that it cannot serve.
+    let phantom = Endpoint::start(|path| sound(if path == DATA { "" } else { path })).await;
+    let chain = chain_over([&good, &optimistic.await, &phantom], 0);
+    let what = Fetch::Attestation(vec![eth::AttesterDuty { pubkey: KEYS[0].0, ..Default::default() }]);
+    let fetched = chain.clone().fetch(DUTY, what.clone(), None, Some(id(1))).await;
+    assert!(
+        matches!(&fetched, Input::Fetched { info, .. } if info.source == id(1) && info.is_optimistic),
+        "{fetched:?}"
+    );
+    let failed = chain.clone().fetch(DUTY, what, None, Some(id(2))).await;
+    assert!(matches!(failed, Input::FetchFailed { duty: DUTY, source: Some(BeaconNodeId(2)) }), "{failed:?}");
+    for (position, has_data) in [(1, true), (2, false)] {
+        let Input::Surveyed { source, slot, data } = chain.clone().survey(id(position), DUTY.slot).await
+        else {
+            panic!("a survey")
+        };
+        assert_eq!((source, slot, data.is_some()), (id(position), DUTY.slot, has_data));
+    }
+    assert_eq!(*good.asked.lock(), [""; 0]);
+}
+
+#[tokio::test]
+async fn a_block_value_that_is_too_large_to_be_true_is_no_value() {
+    let building = Endpoint::start(|_| {
+        let mut contents = eth::containers::minimal::fulu::BlockContents::default();
+        contents.block.slot = Slot(5);
+        let headers = [
+            ("content-type", "application/octet-stream".to_owned()),
+            ("eth-consensus-version", "fulu".to_owned()),
+            ("eth-execution-payload-blinded", "false".to_owned()),
+            ("eth-execution-payload-value", u128::MAX.to_string()),
+            ("eth-consensus-block-value", "7000000001".to_owned()),
+        ];
+        Some((headers, eth::Container::to_ssz(&contents)).into_response())
+    });
+    let what = Fetch::Block {
+        key: KEYS[0],
+        randao_reveal: eth::SignatureBytes::ZERO,
+        from_builders: false,
+        blind: false,
+    };
+    let chain = chain_over([&building.await], 0);
+    let fetched = chain.fetch(Duty::new(Slot(5), DutyKind::Proposer), what, None, None).await;
+    let Input::Fetched { info, .. } = fetched else { panic!("{fetched:?}") };
+    assert_eq!((info.payload_gwei, info.consensus_gwei), (None, Some(7)));
+}
+
+#[tokio::test]
+async fn a_hung_beacon_node_does_not_keep_the_others_from_being_reminded_of_fee_recipients() {
+    let (hung, good) = (Endpoint::start(|_| None).await, Endpoint::start(sound).await);
+    let chain = with_short_slots(chain_over([&hung, &good], 0));
+    chain.state.indices.lock().insert(ValidatorIndex(1), KEYS[0]);
+    until(async || {
+        chain.remind_of_fee_recipients();
+        good.count(FEES) >= 3 && hung.count(FEES) > 0
+    })
+    .await;
+    assert_eq!(hung.count(FEES), 1);
+}
+
+#[tokio::test]
+async fn a_beacon_node_that_calls_itself_synced_is_not_ready_behind_the_peers() {
+    let chain = chain_over([&Endpoint::start(sound).await], 0);
+    Watched::start(&chain).gets(is_status(0, true)).await;
+    let readiness_with = |condition, of_peers: Option<u64>| {
+        let report = EndpointReport {
+            role: Role::Main,
+            clients: Clients::default(),
+            condition,
+            checkpoints: None,
+            is_trailing: true,
+        };
+        chain.reviewed(&Arc::new(Overview {
+            local: vec![EndpointDetail {
+                report,
+                head_slot: Some(Slot(5)),
+                slots_behind: 10,
+                latency_ns: None,
+            }],
+            reports: vec![Some(BeaconReport { head_slot: of_peers.map(Slot), ..BeaconReport::default() })],
+            ..Overview::default()
+        }));
+        readiness(&chain)
+    };
+    assert_ne!(readiness_with(Condition::Behind, Some(15)), Readiness::Ready);
+    assert_eq!(readiness_with(Condition::Behind, None), Readiness::Ready, "the chain may just lack blocks");
+    assert_eq!(readiness_with(Condition::Healthy, Some(6)), Readiness::Ready);
+}

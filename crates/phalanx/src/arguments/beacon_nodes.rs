@@ -1,0 +1,198 @@
+//! The flags of `run` that concern several beacon nodes, and what they mean together.
+
+use anyhow::{Context, ensure};
+use clap::Args;
+use duty::beacon_nodes::{BeaconRules, ClientCode, Clients, Layer};
+use url::Url;
+
+use super::Run;
+use super::secret::Secret;
+use super::values::item;
+
+#[derive(Debug, Args)]
+pub(crate) struct SeveralBeaconNodes {
+    /// Beacon nodes with a rate limit. They get all submissions, and are asked only while no other one is healthy.
+    #[arg(
+        long,
+        env = "PHALANX_SPARE_BEACON_NODE_ENDPOINTS",
+        value_delimiter = ',',
+        help_heading = "Beacon node"
+    )]
+    spare_beacon_node_endpoints: Vec<Secret<Url>>,
+    /// How many beacon nodes must have an attestation's source and target, also while others are down [default: most of those that
+    /// answer].
+    #[arg(long, env = "PHALANX_BEACON_NODE_QUORUM", value_name = "N", help_heading = "Beacon node")]
+    beacon_node_quorum: Option<usize>,
+    /// Accept a source and target only if two different consensus clients and two different execution clients have them, here or at
+    /// peers.
+    #[arg(long, env = "PHALANX_TWO_CLIENT_RULE", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Beacon node")]
+    two_client_rule: bool,
+    /// The clients behind the beacon nodes, in their order with fallbacks and spares last, as in lighthouse+geth,teku+besu. Any name may
+    /// be left out [default: what the beacon nodes say].
+    #[arg(long, env = "PHALANX_BEACON_NODE_CLIENTS", value_parser = item::<String>, value_delimiter = ',', value_name = "CONSENSUS+EXECUTION", help_heading = "Beacon node")]
+    beacon_node_clients: Vec<String>,
+}
+
+/// A node's beacon nodes, each once.
+#[derive(Default)]
+pub(crate) struct ChosenBeaconNodes {
+    pub(crate) main: Vec<Url>,
+    pub(crate) fallbacks: Vec<Url>,
+    pub(crate) spares: Vec<Url>,
+    /// One entry for each of them, in that order.
+    pub(crate) clients: Vec<Clients>,
+    pub(crate) quorum: Option<u8>,
+    pub(crate) two_clients: bool,
+}
+
+impl Run {
+    /// Checks the flags about beacon nodes. An address that is repeated is dropped with a warning, because it would have two votes.
+    pub(crate) fn beacon_nodes(&self) -> anyhow::Result<ChosenBeaconNodes> {
+        let flags = &self.several_beacon_nodes;
+        let mut chosen =
+            ChosenBeaconNodes { two_clients: flags.two_client_rule, ..ChosenBeaconNodes::default() };
+        let lists = [
+            ("--beacon-node-endpoints", &self.beacon_node_endpoints, &mut chosen.main),
+            ("--fallback-beacon-node-endpoints", &self.fallback_beacon_node_endpoints, &mut chosen.fallbacks),
+            ("--spare-beacon-node-endpoints", &flags.spare_beacon_node_endpoints, &mut chosen.spares),
+        ];
+        let (names, given) =
+            (flags.beacon_node_clients.len(), lists.iter().map(|list| list.1.len()).sum::<usize>());
+        ensure!(
+            names <= given,
+            "--beacon-node-clients has {names} entries, which is more than the number of beacon nodes, {given}"
+        );
+        let (mut names, mut addresses) = (flags.beacon_node_clients.iter(), Vec::new());
+        for (flag, urls, kept) in lists {
+            for (number, Secret(url)) in (1..).zip(urls) {
+                let clients = names.next().map_or(Ok(Clients::default()), |names| clients(names))?;
+                let address = url.as_str().trim_end_matches('/');
+                if let Some(first) = addresses.iter().position(|known| *known == address) {
+                    tracing::warn!(
+                        topic = "cmd",
+                        "ignoring address {number} of {flag}: that beacon node is named already"
+                    );
+                    chosen.clients[first] = chosen.clients[first].or(clients);
+                    continue;
+                }
+                let most = BeaconRules::MOST;
+                ensure!(
+                    addresses.len() < most,
+                    "{flag}: a node takes at most {most} beacon nodes, with fallbacks and spares"
+                );
+                addresses.push(address);
+                kept.push(url.clone());
+                chosen.clients.push(clients);
+            }
+        }
+        if let Some(quorum) = flags.beacon_node_quorum {
+            let count = addresses.len();
+            ensure!(
+                (1..=count).contains(&quorum),
+                "--beacon-node-quorum is {quorum}, but must be between 1 and the number of different beacon nodes, {count}"
+            );
+            chosen.quorum = u8::try_from(quorum).ok();
+        }
+        Ok(chosen)
+    }
+}
+
+/// Parses `lighthouse+geth`, `lighthouse`, `+geth` or nothing.
+fn clients(text: &str) -> anyhow::Result<Clients> {
+    let (consensus, execution) = text.split_once('+').unwrap_or((text, ""));
+    let code = |layer, kind: &str, name: &str| {
+        let unknown = || {
+            let known: Vec<String> =
+                ClientCode::known(layer).iter().map(|code| code.to_string().to_lowercase()).collect();
+            format!(
+                "--beacon-node-clients: {name:?} is no known {kind} client. Known are {}",
+                known.join(", ")
+            )
+        };
+        (!name.trim().is_empty()).then(|| ClientCode::named(layer, name).with_context(unknown)).transpose()
+    };
+    Ok(Clients {
+        consensus: code(Layer::Consensus, "consensus", consensus)?,
+        execution: code(Layer::Execution, "execution", execution)?,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::FromArgMatches;
+
+    use super::*;
+
+    const TWO: &str = "--beacon-node-endpoints=http://a.example,http://b.example/key";
+
+    fn chosen(flags: &[&str]) -> Result<ChosenBeaconNodes, String> {
+        let command = Run::augment_args(clap::Command::new("run"));
+        let matches = command.try_get_matches_from(["run"].iter().chain(flags)).expect("the flags are known");
+        Run::from_arg_matches(&matches).expect("they parse").beacon_nodes().map_err(|error| error.to_string())
+    }
+
+    fn names(chosen: &ChosenBeaconNodes) -> Vec<String> {
+        let name = |code: Option<ClientCode>| code.map(|code| code.to_string()).unwrap_or_default();
+        chosen
+            .clients
+            .iter()
+            .map(|clients| format!("{}+{}", name(clients.consensus), name(clients.execution)))
+            .collect()
+    }
+
+    #[test]
+    fn clients_are_named_by_position_and_any_may_be_left_out() {
+        let flags = [
+            TWO,
+            "--spare-beacon-node-endpoints=http://d.example,http://e.example",
+            "--fallback-beacon-node-endpoints=http://c.example",
+            "--beacon-node-clients=Lighthouse+geth,,teku,+besu",
+            "--beacon-node-quorum=5",
+            "--two-client-rule",
+        ];
+        let all = chosen(&flags).expect("valid flags");
+        assert_eq!(names(&all), ["Lighthouse+Geth", "+", "Teku+", "+Besu", "+"]);
+        assert_eq!((all.main.len(), all.fallbacks.len(), all.spares.len()), (2, 1, 2));
+        assert_eq!((all.quorum, all.two_clients), (Some(5), true));
+        let plain = chosen(&[TWO]).expect("valid flags");
+        assert_eq!((plain.quorum, plain.two_clients), (None, false));
+    }
+
+    #[test]
+    fn a_repeated_address_has_one_vote_and_shifts_no_name() {
+        let again = "--fallback-beacon-node-endpoints=http://B.example:80/key/,http://c.example";
+        let all = chosen(&[TWO, again, "--beacon-node-clients=teku,prysm,+reth,nimbus"]).expect("it starts");
+        assert_eq!(names(&all), ["Teku+", "Prysm+Reth", "Nimbus+"]);
+        assert_eq!(all.fallbacks.iter().map(Url::as_str).collect::<Vec<_>>(), ["http://c.example/"]);
+        assert!(chosen(&[TWO, again, "--beacon-node-quorum=4"]).is_err());
+    }
+
+    #[test]
+    fn flags_that_cannot_be_met_are_refused_with_what_would_do() {
+        let spares = |count: usize| {
+            let urls: Vec<String> = (0..count).map(|number| format!("http://{number}.example")).collect();
+            format!("--spare-beacon-node-endpoints={}", urls.join(","))
+        };
+        assert!(chosen(&[TWO, &spares(62)]).is_ok());
+        for (flag, words) in [
+            (
+                "--beacon-node-quorum=0",
+                "is 0, but must be between 1 and the number of different beacon nodes, 2",
+            ),
+            ("--beacon-node-quorum=3", "is 3, but must be between 1"),
+            (
+                "--beacon-node-clients=geth",
+                "\"geth\" is no known consensus client. Known are lighthouse, teku, ",
+            ),
+            (
+                "--beacon-node-clients=teku+teku",
+                "\"teku\" is no known execution client. Known are nethermind, ",
+            ),
+            ("--beacon-node-clients=teku,teku,teku", "has 3 entries"),
+            (&spares(63), "at most 64 beacon nodes"),
+        ] {
+            let error = chosen(&[TWO, flag]).err().expect(flag);
+            assert!(error.contains(words), "{error}");
+        }
+    }
+}
