@@ -41,6 +41,7 @@ mod json;
 mod keys;
 mod lock;
 mod operator;
+mod operator_name;
 mod version;
 mod workers;
 
@@ -65,5 +66,6 @@ pub use keys::{GroupKey, ShareKey};
 pub use lock::{BatchContext, CHECKS, Check, Lock, Validator, ValidatorKeys};
 pub use network::Network;
 pub use operator::Operator;
+pub use operator_name::OperatorName;
 pub use version::FormatVersion;
 pub use workers::{Sequential, Workers};
