@@ -1,0 +1,46 @@
+//! Counts and durations in messages for people.
+
+/// The number with its noun: `1 validator`, `3 validators`. The noun has to form its plural with an `s`.
+pub fn count(number: impl TryInto<u64>, noun: &str) -> String {
+    match number.try_into().unwrap_or(u64::MAX) {
+        1 => format!("1 {noun}"),
+        number => format!("{number} {noun}s"),
+    }
+}
+
+/// A duration in the largest unit of which it has two, or exactly one. It is rounded down, so it promises no more time than there is.
+pub fn duration(seconds: u64) -> String {
+    let fits = |(unit, _): &(u64, &str)| seconds >= 2 * unit || seconds == *unit;
+    let larger = [(86_400, "day"), (3_600, "hour"), (60, "minute")].into_iter().find(fits);
+    let (unit, name) = larger.unwrap_or((1, "second"));
+    count(seconds / unit, name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_one_is_singular() {
+        assert_eq!([0, 1, 2].map(|number: usize| count(number, "peer")), ["0 peers", "1 peer", "2 peers"]);
+    }
+
+    #[test]
+    fn a_duration_is_never_longer_in_words() {
+        for (seconds, words) in [
+            (0, "0 seconds"),
+            (1, "1 second"),
+            (25, "25 seconds"),
+            (60, "1 minute"),
+            (119, "119 seconds"),
+            (168, "2 minutes"),
+            (3_600, "1 hour"),
+            (5_400, "90 minutes"),
+            (86_400, "1 day"),
+            (129_600, "36 hours"),
+            (604_800, "7 days"),
+        ] {
+            assert_eq!(duration(seconds), words);
+        }
+    }
+}
