@@ -10,6 +10,7 @@
 mod backoff;
 mod certificates;
 pub mod execution;
+pub mod proxy;
 pub mod web;
 
 use std::error::Error;
@@ -32,6 +33,11 @@ pub fn client(tls: Option<ClientConfig>) -> ClientBuilder {
         .redirect(Policy::none())
         .no_proxy()
         .user_agent(concat!("phalanx/", env!("CARGO_PKG_VERSION")))
+}
+
+/// Like [`client`], but it goes through the environment's [`proxy`] if the operator has asked for that. Never for signers or keys.
+pub fn outward_client(tls: Option<ClientConfig>) -> ClientBuilder {
+    proxy::enabled().fold(client(tls), ClientBuilder::proxy)
 }
 
 /// The innermost cause of a failed request. It never contains the address, which may have credentials.

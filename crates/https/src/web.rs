@@ -3,10 +3,12 @@
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use reqwest::{Client, RequestBuilder};
+use reqwest::{Client, ClientBuilder, RequestBuilder};
+use rustls::ClientConfig;
 use url::Url;
 
-use crate::BodyError;
+use crate::proxy::connection_failure;
+use crate::{BodyError, innermost, outward_client};
 
 /// Longest wait for a complete answer.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -14,12 +16,15 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest wait where the server has to decrypt keystores first.
 const LONG_TIMEOUT: Duration = Duration::from_secs(300);
 
+/// Puts a failed connection into words. Only requests that may go through a proxy name it.
+type Cause = fn(&reqwest::Error) -> String;
+
 /// Fetches at most `max_bytes`.
 ///
 /// # Errors
 /// The request fails or the response is too long. The text names the cause and never contains the address.
 pub async fn get(url: &Url, max_bytes: usize) -> Result<Vec<u8>, String> {
-    ask(client(url)?.get(url.clone()), max_bytes).await
+    ask(client(url, outward_client)?.get(url.clone()), max_bytes, connection_failure).await
 }
 
 /// Fetches a page of a server that listens on this address, which may stand for all of this machine's.
@@ -34,18 +39,19 @@ pub async fn get_at(mut address: SocketAddr, path: &str, max_bytes: usize) -> Re
             Ipv6Addr::LOCALHOST.into()
         });
     }
-    get(&Url::parse(&format!("http://{address}{path}")).map_err(|error| error.to_string())?, max_bytes).await
+    let url = Url::parse(&format!("http://{address}{path}")).map_err(|error| error.to_string())?;
+    ask(client(&url, crate::client)?.get(url), max_bytes, innermost).await
 }
 
-/// Like `get`, with a bearer token.
+/// Like `get`, with a bearer token and never through a proxy.
 ///
 /// # Errors
 /// The request fails or the response is too long. The text names the cause and never contains the address.
 pub async fn get_as(token: &str, url: &Url, max_bytes: usize) -> Result<Vec<u8>, String> {
-    ask(client(url)?.get(url.clone()).bearer_auth(token), max_bytes).await
+    ask(client(url, crate::client)?.get(url.clone()).bearer_auth(token), max_bytes, innermost).await
 }
 
-/// Sends JSON with a bearer token and returns the answer, which may take minutes.
+/// Sends JSON with a bearer token and returns the answer, which may take minutes. It never goes through a proxy.
 ///
 /// # Errors
 /// The request fails or the response is too long. The text names the cause and never contains the address.
@@ -55,8 +61,9 @@ pub async fn post_as(
     request: &impl serde::Serialize,
     max_bytes: usize,
 ) -> Result<Vec<u8>, String> {
-    let request = client(url)?.post(url.clone()).timeout(LONG_TIMEOUT).bearer_auth(token).json(request);
-    ask(request, max_bytes).await
+    let request =
+        client(url, crate::client)?.post(url.clone()).timeout(LONG_TIMEOUT).bearer_auth(token).json(request);
+    ask(request, max_bytes, innermost).await
 }
 
 /// Sends JSON and returns the answer.
@@ -64,7 +71,7 @@ pub async fn post_as(
 /// # Errors
 /// The request fails or the response is too long. The text names the cause and never contains the address.
 pub async fn post(url: &Url, request: &serde_json::Value, max_bytes: usize) -> Result<Vec<u8>, String> {
-    ask(client(url)?.post(url.clone()).json(request), max_bytes).await
+    ask(client(url, outward_client)?.post(url.clone()).json(request), max_bytes, connection_failure).await
 }
 
 /// The address without its secrets. Providers put access keys into the path too.
@@ -76,13 +83,13 @@ pub fn shown(url: &Url) -> String {
     format!("{}://{host}{port}{rest}", url.scheme())
 }
 
-fn client(url: &Url) -> Result<Client, String> {
+fn client(url: &Url, builder: fn(Option<ClientConfig>) -> ClientBuilder) -> Result<Client, String> {
     let tls = if url.scheme() == "https" { Some(crate::client_tls()?) } else { None };
-    crate::client(tls).timeout(TIMEOUT).build().map_err(|error| problem(&error))
+    builder(tls).timeout(TIMEOUT).build().map_err(|error| innermost(&error))
 }
 
-async fn ask(request: RequestBuilder, max_bytes: usize) -> Result<Vec<u8>, String> {
-    let answer = request.send().await.map_err(|error| problem(&error))?;
+async fn ask(request: RequestBuilder, max_bytes: usize, cause: Cause) -> Result<Vec<u8>, String> {
+    let answer = request.send().await.map_err(|error| problem(&error, cause))?;
     let status = answer.status();
     if status.is_redirection() {
         return Err(format!("it redirects to another address ({status}). Name that address instead"));
@@ -99,17 +106,17 @@ async fn ask(request: RequestBuilder, max_bytes: usize) -> Result<Vec<u8>, Strin
     }
     crate::read_body(answer, max_bytes).await.map_err(|error| match error {
         BodyError::TooLarge => format!("its answer is longer than {max_bytes} bytes"),
-        BodyError::Broken(error) => problem(&error),
+        BodyError::Broken(error) => problem(&error, cause),
     })
 }
 
 /// What went wrong. It never contains the address.
-fn problem(error: &reqwest::Error) -> String {
+fn problem(error: &reqwest::Error, cause: Cause) -> String {
     if error.is_timeout() {
         return "it did not answer completely in time".to_owned();
     }
     if let Some(why) = crate::certificate_refusal(error) {
         return format!("its TLS certificate is not accepted: {why}; {}", crate::CERTIFICATE_REMEDY);
     }
-    crate::innermost(error)
+    cause(error)
 }

@@ -27,7 +27,7 @@ pub(crate) fn http_client(
     tls: Option<rustls::ClientConfig>,
     decompress: bool,
 ) -> Result<reqwest::Client, Error> {
-    https::client(tls)
+    https::outward_client(tls)
         .gzip(decompress)
         .connect_timeout(config.timeout)
         .build()
@@ -54,7 +54,7 @@ pub(crate) fn transport_problem(error: reqwest::Error) -> Problem {
     if let Some(why) = https::certificate_refusal(&error) {
         return Problem::Certificate(why);
     }
-    let why = innermost(&error);
+    let why = https::proxy::connection_failure(&error);
     if error.is_connect() { Problem::Unreachable(why) } else { Problem::Broke(why) }
 }
 

@@ -1,0 +1,138 @@
+//! The proxy that the environment names. It is used only if the operator asks for it: a variable that was meant for a package
+//! manager must not come between a node and its beacon node.
+
+use std::net::IpAddr;
+use std::sync::OnceLock;
+
+use reqwest::{NoProxy, Proxy};
+use url::Url;
+
+/// The variables for `http://` and for `https://` addresses, each in the order in which they count.
+const VARIABLES: [[&str; 4]; 2] = [
+    ["http_proxy", "HTTP_PROXY", "all_proxy", "ALL_PROXY"],
+    ["https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"],
+];
+
+/// A proxy would take these for its own machine.
+const LOOPBACK: &str = "localhost,127.0.0.0/8,::1";
+
+static ENABLED: OnceLock<Vec<Proxy>> = OnceLock::new();
+
+/// Lets each [`outward_client`](crate::outward_client) that is made from now on use the environment's proxies.
+///
+/// # Errors
+/// No variable names a proxy, or one has an address that cannot be used. The text never contains the address.
+pub fn enable() -> Result<(), String> {
+    let proxies = read(variable)?;
+    ENABLED.get_or_init(|| proxies);
+    Ok(())
+}
+
+/// Whether the environment's proxies are used.
+pub fn is_enabled() -> bool {
+    ENABLED.get().is_some()
+}
+
+/// Whether the environment's proxy is used, in words. `None` if the environment names none.
+pub fn describe() -> Option<String> {
+    let name = VARIABLES.as_flattened().iter().find(|name| variable(name).is_some())?;
+    Some(match is_enabled() {
+        true => format!(
+            "the proxy of {name} is used, except for this machine, the hosts of NO_PROXY, signers and peers"
+        ),
+        false => format!(
+            "{name} is set, but no proxy is used: add --use-proxy if a server can be reached only through it"
+        ),
+    })
+}
+
+/// Why a connection failed, with the state of the proxy if that may be the cause. It never contains the address.
+pub fn connection_failure(error: &reqwest::Error) -> String {
+    let is_loopback = |url: &Url| {
+        let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+        host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+    };
+    let may_matter = error.is_connect() && !error.url().is_some_and(is_loopback);
+    let cause = crate::innermost(error);
+    match describe().filter(|_| may_matter) {
+        Some(proxy) => format!("{cause}; {proxy}"),
+        None => cause,
+    }
+}
+
+pub(crate) fn enabled() -> impl Iterator<Item = Proxy> {
+    ENABLED.get().into_iter().flatten().cloned()
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
+}
+
+fn read(variable: impl Fn(&str) -> Option<String>) -> Result<Vec<Proxy>, String> {
+    let exempt = variable("no_proxy").or_else(|| variable("NO_PROXY")).unwrap_or_default();
+    let mut proxies = Vec::new();
+    for (names, is_secure) in VARIABLES.into_iter().zip([false, true]) {
+        let Some((name, value)) = names.into_iter().find_map(|name| Some((name, variable(name)?))) else {
+            continue;
+        };
+        let address = if value.contains("://") { value } else { format!("http://{value}") };
+        let url = Url::parse(&address).ok().filter(|url| url.scheme() == "http");
+        let proxy = url.and_then(|url| if is_secure { Proxy::https(url) } else { Proxy::http(url) }.ok());
+        let proxy = proxy.ok_or_else(|| {
+            format!("--use-proxy: {name} needs an address such as http://proxy.example:3128; other kinds are not supported")
+        })?;
+        proxies.push(proxy.no_proxy(NoProxy::from_string(&format!("{LOOPBACK},{exempt}"))));
+    }
+    if proxies.is_empty() {
+        return Err("--use-proxy: no proxy is named. Set HTTP_PROXY, HTTPS_PROXY or ALL_PROXY".to_owned());
+    }
+    // The library would exempt only names, and no IP addresses.
+    if exempt.split(',').any(|host| host.trim() == "*") {
+        proxies.clear();
+    }
+    Ok(proxies)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead, BufReader, Write};
+    use std::net::TcpListener;
+
+    use super::*;
+
+    fn of(variables: &[(&str, &str)]) -> Result<Vec<Proxy>, String> {
+        read(|name| variables.iter().find(|(set, _)| *set == name).map(|(_, value)| (*value).to_owned()))
+    }
+
+    #[test]
+    fn a_proxy_that_cannot_be_used_is_refused_without_its_password() {
+        let refused = of(&[("ALL_PROXY", "socks5://user:secret@proxy:1080")]).expect_err("no SOCKS");
+        assert!(refused.contains("ALL_PROXY") && !refused.contains("secret"), "{refused}");
+        assert!(of(&[("NO_PROXY", "a")]).expect_err("none is named").contains("HTTP_PROXY"));
+        assert!(of(&[("https_proxy", "proxy:3128"), ("NO_PROXY", "*")]).expect("valid").is_empty());
+    }
+
+    #[tokio::test]
+    async fn other_machines_are_reached_through_the_proxy_and_this_one_directly() {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let address = listener.local_addr().expect("it listens").to_string();
+        // It stands for the proxy and for a server. A proxy is told the whole address, and a server only the path.
+        let server = std::thread::spawn(move || {
+            [(); 2].map(|()| {
+                let (mut stream, _) = listener.accept().expect("the client connects");
+                let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+                let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+                stream.write_all(b"HTTP/1.1 204 No Content\r\nconnection: close\r\n\r\n").expect("sent");
+                head[0].clone()
+            })
+        });
+        let proxies = of(&[("HTTP_PROXY", &address)]).expect("valid");
+        let client = proxies.into_iter().fold(crate::client(None), reqwest::ClientBuilder::proxy);
+        let client = client.build().expect("a client");
+        for url in ["http://beacon.invalid/a".to_owned(), format!("http://{address}/b")] {
+            client.get(url).send().await.expect("an answer");
+        }
+        let asked = server.join().expect("it has answered");
+        assert_eq!(asked, ["GET http://beacon.invalid/a HTTP/1.1", "GET /b HTTP/1.1"]);
+    }
+}
