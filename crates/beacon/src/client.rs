@@ -21,6 +21,7 @@ mod health;
 mod metrics;
 mod network;
 mod observation;
+mod parts;
 mod payload_attestations;
 mod proposers;
 mod publication;

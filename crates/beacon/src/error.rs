@@ -128,6 +128,8 @@ pub enum Problem {
     BehindOthers,
     /// Its answer is valid, but the caller would prefer another.
     SecondBest,
+    /// Its answers to the parts of one query are of different branches of the chain.
+    Reorganised,
     /// It has seen no block of the slot.
     NoBlock,
     /// It follows another chain than the first endpoint, or than the cluster.
@@ -251,12 +253,14 @@ impl Problem {
             Problem::Status { code, .. } | Problem::NoGenesis { code, .. } => match code {
                 401 | 403 => "check the credentials in its URL or headers",
                 300..=399 => "configure the URL it redirects to",
+                413 => "raise the limit on the size of requests at its proxy (nginx: client_max_body_size)",
                 429 => "raise its rate limit",
                 500.. => "see its log",
                 _ => "see the message",
             },
             Problem::TooLarge { .. } | Problem::Malformed(_) => "check that the URL is a beacon node's",
             Problem::UnsupportedFork(_) => "update this program",
+            Problem::Reorganised => "the node asks again",
             Problem::Syncing { .. } | Problem::BehindOthers | Problem::SecondBest | Problem::NoBlock => {
                 "wait until it has caught up"
             }
@@ -290,9 +294,12 @@ impl fmt::Display for Problem {
             }
             Problem::NoExecution => write!(f, "has no synced execution client"),
             Problem::Unverified => write!(f, "has not verified the block"),
-            Problem::Syncing { distance } => write!(f, "is syncing, {distance} slots behind"),
+            Problem::Syncing { distance } => {
+                write!(f, "is syncing, {} behind", cluster::words::count(*distance, "slot"))
+            }
             Problem::BehindOthers => write!(f, "is behind while another beacon node is synced"),
             Problem::SecondBest => write!(f, "gave an answer that another beacon node may improve on"),
+            Problem::Reorganised => write!(f, "changed its chain between the parts of the query"),
             Problem::NoBlock => write!(f, "has seen no block of the slot"),
             Problem::WrongNetwork { expected, found } => {
                 write!(f, "is of another network: expected genesis fork version {expected}, found {found}")

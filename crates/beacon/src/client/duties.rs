@@ -5,9 +5,10 @@ use serde_json::Value;
 
 use super::Client;
 use super::call::{Call, Limits, json_body};
+use super::parts::ask_in_parts;
 use super::read;
 use crate::api::Dependent;
-use crate::error::Error;
+use crate::error::{EndpointFailure, Error, Problem};
 
 impl Client {
     /// Attester duties of these validators in an epoch, with the root they depend on. Without validators no endpoint is
@@ -29,8 +30,22 @@ impl Client {
         }
         let path = format!("/eth/v1/validator/duties/attester/{epoch}");
         let config = &self.inner.config;
-        let call = Call::ask_json(config, "attester_duties", path, json_body(&indices), Limits::DUTIES);
-        self.first(call, read::json).await
+        let request = "attester_duties";
+        let ask = |part| {
+            self.first(Call::ask_json(config, request, &path, json_body(&part), Limits::DUTIES), read::json)
+        };
+        let mut parts: Vec<Dependent<Vec<AttesterDuty>>> = ask_in_parts(indices, usize::MAX, ask).await?;
+        let mut all = parts.remove(0);
+        for mut part in parts {
+            if part.dependent_root != all.dependent_root {
+                let problem = Problem::Reorganised;
+                let failures = vec![EndpointFailure { endpoint: "a beacon node".to_owned(), problem }];
+                return Err(Error::Failed { request, failures });
+            }
+            all.execution_optimistic |= part.execution_optimistic;
+            all.data.append(&mut part.data);
+        }
+        Ok(all)
     }
 
     /// All proposers of an epoch, with the root they depend on. That is the root of the attester duties, or the last
@@ -63,8 +78,13 @@ impl Client {
         }
         let path = format!("/eth/v1/validator/duties/sync/{epoch}");
         let config = &self.inner.config;
-        let call = Call::ask_json(config, "sync_committee_duties", path, json_body(&indices), Limits::DUTIES);
-        self.first(call, read::data).await
+        let ask = |part| {
+            let call =
+                Call::ask_json(config, "sync_committee_duties", &path, json_body(&part), Limits::DUTIES);
+            self.first(call, read::data)
+        };
+        let parts: Vec<Vec<SyncDuty>> = ask_in_parts(indices, usize::MAX, ask).await?;
+        Ok(parts.into_iter().flatten().collect())
     }
 
     /// The complete JSON answer, including unknown fields, for the validator client.

@@ -99,7 +99,7 @@ impl Client {
         let started = Instant::now();
         self.inner.metrics.request(call.name);
         let submissions = self.inner.endpoints.iter().map(|endpoint| async move {
-            let result = match self.exchange(endpoint, call, &|_| Ok(())).await {
+            let result = match self.submit_in_parts(endpoint, call, &|_| Ok(())).await {
                 Err(problem) if problem.is_duplicate() => Ok(()),
                 result => result,
             };

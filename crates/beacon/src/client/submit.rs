@@ -75,7 +75,7 @@ impl Client {
     }
 
     async fn submit_to(&self, endpoint: &Endpoint, call: &Call) -> Result<(), Problem> {
-        let result = self.exchange(endpoint, call, &accepted).await;
+        let result = self.submit_in_parts(endpoint, call, &accepted).await;
         self.note_submission(endpoint, &result);
         match result {
             Ok(Accepted { is_imported: false, message }) if !is_already_known(&message) => {

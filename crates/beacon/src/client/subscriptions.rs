@@ -72,7 +72,7 @@ impl Client {
         for (name, list) in lists.into_iter().filter(|(_, list)| !list.is_empty()) {
             let (call, started) = (self.subscription_call(name, json_body(&list)), Instant::now());
             self.inner.metrics.request(name);
-            let result = self.exchange(&self.inner.endpoints[position], &call, &accepted).await;
+            let result = self.submit_in_parts(&self.inner.endpoints[position], &call, &accepted).await;
             self.inner.metrics.finished(name, started.elapsed(), result.is_err());
             result?;
         }

@@ -9,12 +9,16 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::call::{Call, Limits, json_body};
+use super::parts::ask_in_parts;
 use super::{Client, read};
 use crate::api::{Validator, ValidatorEntry};
-use crate::error::{Error, Problem};
+use crate::error::{EndpointFailure, Error, Problem};
 
 /// Ids per GET request. The keys must fit into a request line of 8 KiB.
 const IDS_PER_GET: usize = 64;
+
+/// Ids per POST request. Their keys take 400 KiB.
+const IDS_PER_POST: usize = 4_096;
 
 /// The wait for a list of validators in the background, unless that for other queries is longer. A beacon node may have to load
 /// a whole state for it.
@@ -82,7 +86,7 @@ impl Client {
         self.list_validators(wanted, self.inner.config.timeout).await
     }
 
-    /// Queries by POST. If the beacon node does not support that, it sends several GET requests and joins the lists.
+    /// Queries by POST. If the beacon node or a proxy in front of it refuses that, it queries by GET.
     async fn list_validators<E>(
         &self,
         wanted: &ValidatorQuery,
@@ -92,34 +96,35 @@ impl Client {
         E: DeserializeOwned + Send,
     {
         let path = format!("/eth/v1/beacon/states/{}/validators", wanted.state);
-        let call =
-            Call::ask_json(&self.inner.config, "validators", path, json_body(wanted), Limits::VALIDATORS);
-        match self.first(Call { timeout, ..call }, read::json).await {
+        let by_post = |ids: &[String]| {
+            let part =
+                ValidatorQuery { state: String::new(), ids: ids.to_vec(), statuses: wanted.statuses.clone() };
+            let call =
+                Call::ask_json(&self.inner.config, "validators", &path, json_body(&part), Limits::VALIDATORS);
+            self.first(Call { timeout, ..call }, read::json)
+        };
+        let by_get = |ids: &[String]| {
+            let call = self.get(
+                "validators",
+                format!("{path}?{}", query(ids, &wanted.statuses)),
+                Limits::VALIDATORS,
+            );
+            self.first(Call { timeout, ..call }, read::json)
+        };
+        let parts: Vec<ValidatorList<E>> = match ask_in_parts(&wanted.ids, IDS_PER_POST, by_post).await {
             Err(Error::Failed { failures, .. })
                 if failures.iter().any(|failure| is_unknown_route(&failure.problem)) =>
             {
-                self.validators_by_get(wanted, timeout).await
+                ask_in_parts(&wanted.ids, IDS_PER_GET, by_get).await?
             }
-            result => result,
-        }
-    }
-
-    async fn validators_by_get<E>(
-        &self,
-        wanted: &ValidatorQuery,
-        timeout: Duration,
-    ) -> Result<ValidatorList<E>, Error>
-    where
-        E: DeserializeOwned + Send,
-    {
+            // If the query itself is at fault, the first refusal says why.
+            Err(error) if may_concern_method(&error) => {
+                ask_in_parts(&wanted.ids, IDS_PER_GET, by_get).await.map_err(|_| error)?
+            }
+            result => result?,
+        };
         let mut joined = ValidatorList { data: Vec::new(), rest: Map::new() };
-        // Without ids, one GET requests all validators.
-        let no_ids = wanted.ids.is_empty().then_some(&[][..]);
-        for ids in wanted.ids.chunks(IDS_PER_GET).chain(no_ids) {
-            let path =
-                format!("/eth/v1/beacon/states/{}/validators?{}", wanted.state, query(ids, &wanted.statuses));
-            let call = Call { timeout, ..self.get("validators", path, Limits::VALIDATORS) };
-            let mut part: ValidatorList<E> = self.first(call, read::json).await?;
+        for mut part in parts {
             joined.data.append(&mut part.data);
             joined.rest = part.rest;
         }
@@ -146,6 +151,14 @@ fn is_unknown_route(problem: &Problem) -> bool {
     matches!(problem, Problem::Status { code: 404 | 405, .. })
 }
 
+/// Whether a refusal may be that of a proxy which lets only GET through.
+fn may_concern_method(error: &Error) -> bool {
+    let refuses = |failure: &EndpointFailure| {
+        matches!(failure.problem, Problem::Status { code: 400 | 403 | 415 | 501, .. })
+    };
+    matches!(error, Error::Failed { failures, .. } if failures.iter().any(refuses))
+}
+
 /// An entry of the response to a liveness query.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Liveness {
@@ -164,9 +177,12 @@ impl Client {
         validators: &[ValidatorIndex],
     ) -> Result<BTreeMap<ValidatorIndex, bool>, Error> {
         let path = format!("/eth/v1/validator/liveness/{epoch}");
-        let call =
-            Call::ask_json(&self.inner.config, "liveness", path, json_body(&validators), Limits::DUTIES);
-        let answer: Vec<Liveness> = self.first(call, read::data).await?;
-        Ok(answer.into_iter().map(|entry| (entry.index, entry.is_live)).collect())
+        let ask = |part| {
+            let call =
+                Call::ask_json(&self.inner.config, "liveness", &path, json_body(&part), Limits::DUTIES);
+            self.first(call, read::data)
+        };
+        let answers: Vec<Vec<Liveness>> = ask_in_parts(validators, usize::MAX, ask).await?;
+        Ok(answers.into_iter().flatten().map(|entry| (entry.index, entry.is_live)).collect())
     }
 }

@@ -1,0 +1,122 @@
+//! Sends long lists in parts, because a proxy in front of a beacon node limits the size of requests.
+//!
+//! A part that is refused as too large is halved, and the rest of the list keeps to that size.
+
+use serde_json::value::RawValue;
+
+use super::Client;
+use super::call::{Answer, Call, json_body};
+use super::endpoint::Endpoint;
+use crate::api::{IndexedFailure, MediaType};
+use crate::error::{Error, Problem};
+
+/// Larger bodies are split without a trial: some proxies close the connection instead of answering. It is half of what nginx
+/// accepts by default.
+const PART_BYTES: usize = 512 << 10;
+
+impl Client {
+    /// Like `exchange`, for a submission whose body may be a list in JSON. Refused items keep their positions in the whole list.
+    pub(super) async fn submit_in_parts<T>(
+        &self,
+        endpoint: &Endpoint,
+        call: &Call,
+        read: &(impl Fn(&Answer) -> Result<T, Problem> + Send + Sync),
+    ) -> Result<T, Problem> {
+        let json = call.body.as_ref().filter(|(media, _)| *media == MediaType::Json);
+        let json: &[u8] = json.map_or(&[], |(_, body)| body);
+        let list = || serde_json::from_slice::<Vec<&RawValue>>(json).ok().filter(|items| items.len() > 1);
+        let items = match (json.len() > PART_BYTES).then(list).flatten() {
+            Some(items) => items,
+            None => match self.exchange(endpoint, call, read).await {
+                Err(problem) if is_too_large(&problem) => list().ok_or(problem)?,
+                result => return result,
+            },
+        };
+        let mut size = items.len().div_ceil(json.len().div_ceil(PART_BYTES).max(2));
+        let (mut start, mut outcome) = (0, None);
+        loop {
+            let part = &items[start..items.len().min(start + size)];
+            let call = Call { body: Some((MediaType::Json, json_body(&part))), ..call.clone() };
+            let result = match self.exchange(endpoint, &call, read).await {
+                Err(problem) if is_too_large(&problem) && part.len() > 1 => {
+                    size = part.len().div_ceil(2);
+                    continue;
+                }
+                // The other parts would fare no better.
+                Err(problem) if is_too_large(&problem) || !matches!(problem, Problem::Status { .. }) => {
+                    return Err(problem);
+                }
+                result => result,
+            };
+            let joined = join(outcome, result, start);
+            start += part.len();
+            if start == items.len() {
+                return joined;
+            }
+            outcome = Some(joined);
+        }
+    }
+}
+
+/// The result of the earlier parts and of the one that begins at this position. The worse one counts.
+fn join<T>(
+    earlier: Option<Result<T, Problem>>,
+    mut next: Result<T, Problem>,
+    start: usize,
+) -> Result<T, Problem> {
+    refused_items(&mut next)
+        .into_iter()
+        .flatten()
+        .for_each(|item| item.index = item.index.saturating_add(start));
+    let Some(mut earlier) = earlier else { return next };
+    if let (Some(all), Some(more)) = (refused_items(&mut earlier), refused_items(&mut next)) {
+        all.append(more);
+        return earlier;
+    }
+    let severity = |result: &Result<T, Problem>| match result {
+        Ok(_) => 0,
+        Err(problem) if problem.is_duplicate() => 1,
+        Err(Problem::Status { code: 400..=499, failures, .. }) if !failures.is_empty() => 2,
+        // The caller tries again only if it is no refusal.
+        Err(problem) if problem.is_refusal() => 3,
+        Err(_) => 4,
+    };
+    if severity(&next) > severity(&earlier) { next } else { earlier }
+}
+
+/// The items that a beacon node has refused, if it has accepted the others.
+fn refused_items<T>(result: &mut Result<T, Problem>) -> Option<&mut Vec<IndexedFailure>> {
+    match result {
+        Err(Problem::Status { code: 400..=499, failures, .. }) if !failures.is_empty() => Some(failures),
+        _ => None,
+    }
+}
+
+/// The answers to a query about these items, with at most `size` in a request. An empty list is asked about once.
+pub(super) async fn ask_in_parts<'a, T, R, F: Future<Output = Result<R, Error>>>(
+    mut items: &'a [T],
+    mut size: usize,
+    ask: impl Fn(&'a [T]) -> F,
+) -> Result<Vec<R>, Error> {
+    let mut answers = Vec::new();
+    while answers.is_empty() || !items.is_empty() {
+        let (part, rest) = items.split_at(size.min(items.len()));
+        match ask(part).await {
+            Err(Error::Failed { failures, .. })
+                if part.len() > 1 && failures.iter().any(|failure| is_too_large(&failure.problem)) =>
+            {
+                size = part.len().div_ceil(2);
+            }
+            answer => {
+                answers.push(answer?);
+                items = rest;
+            }
+        }
+    }
+    Ok(answers)
+}
+
+/// Whether the body, the address or the head of the request was too large (RFC 9110 15.5.14 and 15.5.15, RFC 6585 5).
+fn is_too_large(problem: &Problem) -> bool {
+    matches!(problem, Problem::Status { code: 413 | 414 | 431, .. })
+}
