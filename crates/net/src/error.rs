@@ -47,7 +47,4 @@ pub enum Error {
     /// The secure transport could not be set up.
     #[error("cannot set up the secure transport: {0}")]
     Transport(String),
-    /// The DNS configuration of this machine cannot be read.
-    #[error("cannot read this machine's DNS settings: {0}. Check /etc/resolv.conf")]
-    Dns(String),
 }

@@ -114,6 +114,7 @@ impl Host {
             event_queues,
             refresh_peer_info: Arc::default(),
         };
+        context.roster.set_nickname(config.host.me, &config.about.nickname);
         context.local_info.show(context.roster.name(config.host.me), &context.metrics);
         tasks.spawn(context.receiver().run(inbound, context.shutdown.clone()));
         let outboxes = context.start(&tasks);
@@ -238,14 +239,19 @@ impl Host {
         &self.0.listening
     }
 
-    /// The name of a peer in logs and metrics. Empty for a position outside the cluster.
+    /// The name of a peer in metrics. Empty for a position outside the cluster.
     pub fn peer_name(&self, peer: PeerIndex) -> &str {
         self.0.roster.name(peer)
     }
 
-    /// The name of the peer with this libp2p identity in base58, if it is of the cluster.
-    pub fn name_of_identity(&self, identity: &str) -> Option<&str> {
-        Some(self.peer_name(self.0.roster.index(&identity.parse().ok()?)?))
+    /// What the log calls a peer: its operator's number, its nickname and its name in metrics.
+    pub fn operator(&self, peer: PeerIndex) -> String {
+        self.0.roster.operator(peer)
+    }
+
+    /// What the log calls the peer with this libp2p identity in base58, if it is of the cluster.
+    pub fn name_of_identity(&self, identity: &str) -> Option<String> {
+        Some(self.operator(self.0.roster.index(&identity.parse().ok()?)?))
     }
 
     /// The codec for this cluster's messages.

@@ -44,6 +44,7 @@ mod limits;
 mod mesh;
 mod metrics;
 mod multiplexer;
+mod name_lookup;
 mod outbox;
 mod outgoing;
 mod peer_name;

@@ -5,6 +5,7 @@ mod driver;
 mod old_name;
 mod relaying;
 mod relays;
+mod security;
 mod swarm;
 
 use std::sync::Arc;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 
-use cluster::{Enr, Operator};
+use cluster::{Enr, Operator, OperatorName};
 use qbft::PeerIndex;
 
 /// A flag about peers has an invalid value.
@@ -151,7 +151,7 @@ pub fn warn_of_unknown(peers: &[crate::PeerConfig], me: PeerIndex, has_relays: b
     }
     for peer in peers.iter().filter(|peer| peer.index != me && peer.addresses.is_empty()) {
         tracing::warn!(
-            topic = "p2p", index = %peer.index,
+            topic = "p2p", peer = OperatorName::at(peer.index.0).to_string(), index = %peer.index,
             "this node knows no address of the peer and waits until they meet. Set one with --p2p-peers, or a relay with --p2p-relays"
         );
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cluster::{NodeKey, NodePublicKey};
+use cluster::{NodeKey, NodePublicKey, OperatorName};
 use libp2p::PeerId;
 use libp2p::identity::{Keypair, PublicKey, secp256k1};
 use parking_lot::Mutex;
@@ -20,6 +20,8 @@ pub(crate) struct Roster {
     indices: BTreeMap<PeerId, PeerIndex>,
     /// The peers that last named another program than Phalanx.
     other_programs: Mutex<BTreeSet<PeerIndex>>,
+    /// What the nodes have last called themselves.
+    nicknames: Mutex<BTreeMap<PeerIndex, String>>,
 }
 
 /// Refuses peers whose index is not their position in the list. In a running cluster both are equal.
@@ -52,7 +54,13 @@ impl Roster {
         let given = |index| host.peers.iter().find(|peer| peer.index == index)?.name.clone();
         let peers =
             ids.into_iter().zip(names).map(|((peer, id), name)| (peer, (id, given(peer).unwrap_or(name))));
-        Ok(Roster { me: host.me, peers: peers.collect(), indices, other_programs: Mutex::default() })
+        Ok(Roster {
+            me: host.me,
+            peers: peers.collect(),
+            indices,
+            other_programs: Mutex::default(),
+            nicknames: Mutex::default(),
+        })
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = PeerIndex> + '_ {
@@ -85,6 +93,17 @@ impl Roster {
     /// Whether the peer has named another program. It does so within a round trip after it connects.
     pub(crate) fn runs_other_program(&self, peer: PeerIndex) -> bool {
         self.other_programs.lock().contains(&peer)
+    }
+
+    /// Notes what a node calls itself.
+    pub(crate) fn set_nickname(&self, peer: PeerIndex, nickname: &str) {
+        self.nicknames.lock().insert(peer, nickname.to_owned());
+    }
+
+    /// What people read of a peer.
+    pub(crate) fn operator(&self, peer: PeerIndex) -> String {
+        let nickname = self.nicknames.lock().get(&peer).cloned().unwrap_or_default();
+        OperatorName::at(peer.0).nickname(&nickname).peer_name(self.name(peer)).to_string()
     }
 
     /// The name of a peer; empty for an unknown index.

@@ -11,6 +11,8 @@ use libp2p::swarm::DialError;
 use qbft::PeerIndex;
 use tokio::time::Instant;
 
+use crate::name_lookup::UNRESOLVED;
+
 /// Warn about a disconnected peer after this time. A restart is quicker.
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(60);
 
@@ -47,7 +49,7 @@ enum Cause {
 impl Cause {
     fn text(&self) -> String {
         match self {
-            Cause::UnknownName(why) => format!("the name cannot be resolved: {why}"),
+            Cause::UnknownName(why) => format!("{why}; check its spelling, /etc/hosts and /etc/resolv.conf"),
             Cause::Refused => {
                 "connection refused; the peer's node is not running or its port is wrong".to_owned()
             }
@@ -166,11 +168,8 @@ fn cause(address: &Multiaddr, error: &(dyn Error + 'static)) -> Cause {
     }
     let kinds = chain.iter().filter_map(|error| error.downcast_ref::<io::Error>()).map(io::Error::kind);
     let text = one_line(&chain.last().unwrap_or(&error).to_string());
-    let says = |word: &str| one_line(&error.to_string()).to_lowercase().contains(word);
-    let is_name = matches!(
-        address.iter().next(),
-        Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_) | Protocol::Dnsaddr(_))
-    );
+    // Some layers show the text of the error below them, and others only name it as their source.
+    let says = |word: &str| chain.iter().any(|error| error.to_string().to_lowercase().contains(word));
     let kinds: Vec<io::ErrorKind> = kinds.collect();
     if is_relayed(address) {
         // The address is the relay's, and the relay is connected.
@@ -181,9 +180,8 @@ fn cause(address: &Multiaddr, error: &(dyn Error + 'static)) -> Cause {
         Cause::Refused
     } else if kinds.contains(&io::ErrorKind::TimedOut) || says("timeout has been reached") {
         Cause::Timeout
-    } else if is_name && !kinds.iter().any(|kind| *kind != io::ErrorKind::Other) {
-        // The rest is the resolver's internal form of the query.
-        Cause::UnknownName(text.split(" for Query").next().unwrap_or_default().to_owned())
+    } else if says(UNRESOLVED) {
+        Cause::UnknownName(text)
     } else {
         Cause::Other(text)
     }
@@ -247,14 +245,25 @@ mod tests {
     #[test]
     fn a_wrong_configuration_is_logged_sooner_and_a_name_once() {
         let (mut unreachable, now) = absent();
-        let unknown = || TransportError::Other(io::Error::other("no records found for Query { name: x }"));
+        let unknown = || TransportError::Other(io::Error::other(format!("{UNRESOLVED}: no such name")));
         let addresses = ["/dns/charon1.invalid/tcp/3610", "/dns6/charon1.invalid/tcp/3610"];
         let failed = addresses.map(|address| (address.parse().expect("a multiaddr"), unknown()));
         unreachable.dial_failed(PEER, &DialError::Transport(failed.into()));
         let [(PEER, _, why)] = &unreachable.take_due(now + Duration::from_secs(15))[..] else {
             panic!("one")
         };
-        assert_eq!(why, "/dns/charon1.invalid/tcp/3610: the name cannot be resolved: no records found");
+        assert_eq!(
+            why,
+            "/dns/charon1.invalid/tcp/3610: the name cannot be resolved: no such name; check its spelling, /etc/hosts and /etc/resolv.conf"
+        );
+    }
+
+    #[test]
+    fn a_name_that_resolves_is_not_blamed() {
+        let address = "/dns/peer/tcp/3610".parse().expect("a multiaddr");
+        let of = |text: &str| cause(&address, &TransportError::Other(io::Error::other(text.to_owned())));
+        assert_eq!(of("Connection refused (os error 111)"), Cause::Refused);
+        assert_eq!(of("Handshake failed"), Cause::Other("Handshake failed".to_owned()));
     }
 
     #[test]

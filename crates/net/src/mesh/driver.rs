@@ -147,7 +147,7 @@ impl Driver {
 
     fn warn_unreachable(&mut self) {
         for (peer, absent, cause) in self.unreachable.take_due(Instant::now()) {
-            let (name, absent_s) = (self.roster.name(peer), absent.as_secs());
+            let (name, absent_s) = (self.roster.operator(peer), absent.as_secs());
             tracing::warn!(topic = "p2p", peer = name, index = %peer, absent_s, cause, "a peer cannot be reached");
         }
     }
@@ -332,7 +332,7 @@ impl Driver {
         let old: Vec<ConnectionId> = in_order.iter().take(superfluous).map(|link| link.id).collect();
         if has_reconnected {
             let address = endpoint.get_remote_address();
-            tracing::info!(topic = "p2p", peer = name, index = %peer, %address, absent_s, "peer connected");
+            tracing::info!(topic = "p2p", peer = self.roster.operator(peer), index = %peer, %address, absent_s, "peer connected");
             self.begin_session(peer);
         }
         old.into_iter().for_each(|connection| self.close(&id, connection));
@@ -362,7 +362,7 @@ impl Driver {
             self.mark_disconnected(peer);
             let label = metrics::Peer { peer: self.roster.name(peer).to_owned() };
             self.metrics.ping_success.get_or_create(&label).set(0);
-            tracing::info!(topic = "p2p", peer = self.roster.name(peer), index = %peer, "peer disconnected");
+            tracing::info!(topic = "p2p", peer = self.roster.operator(peer), index = %peer, "peer disconnected");
             self.connected.send_modify(|here| {
                 here.remove(&peer);
             });
@@ -431,7 +431,7 @@ impl Driver {
             links.into_iter().find(|link| link.id == connection && link.is_dialled && !link.is_relayed);
         let address = address.map(|link| link.remote.clone());
         if let Some(address) = address {
-            let name = self.roster.name(peer);
+            let name = self.roster.operator(peer);
             tracing::info!(peer = name, %address, "another program of this operator answers there; trying other addresses");
             self.addresses.avoid(peer, &address, Instant::now() + AVOID_FOR);
         }

@@ -5,7 +5,8 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use futures::StreamExt;
-use libp2p::core::upgrade::Version;
+use libp2p::core::muxing::StreamMuxerBox;
+use libp2p::core::upgrade::{SelectUpgrade, Version};
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
 use libp2p::{
@@ -14,10 +15,12 @@ use libp2p::{
 };
 
 use super::old_name::{Multiplexer, Muxer};
+use super::security::EitherHandshake;
 use crate::config::{HostConfig, Software};
 use crate::error::Error;
 use crate::limits::Limits;
 use crate::multiplexer::Yamux;
+use crate::name_lookup::WithNames;
 use crate::relay::Contained;
 use crate::roster::key_pair;
 use crate::{containment, gate, streams};
@@ -121,17 +124,22 @@ fn build(
         relay_server: relay_server(me, others.len()),
         hole_punching: Contained(dcutr::Behaviour::new(me)),
     };
+    let handshakes = SelectUpgrade::new(
+        tls::Config::new(&keys).map_err(|error| transport(&error))?,
+        noise::Config::new(&keys).map_err(|error| transport(&error))?,
+    );
+    let tcp = tcp::tokio::Transport::new(tcp::Config::default())
+        .upgrade(Version::V1Lazy)
+        .authenticate(EitherHandshake(handshakes))
+        .multiplex(muxer())
+        .boxed();
+    let quic = quic::tokio::Transport::new(quic::Config::new(&keys))
+        .map(|(peer, connection), _| (peer, StreamMuxerBox::new(Muxer(connection))));
+    let direct = WithNames::new(tcp.or_transport(quic).map(|either, _| either.into_inner()).boxed());
     let builder = SwarmBuilder::with_existing_identity(keys)
         .with_tokio()
-        .with_tcp(tcp::Config::default(), (tls::Config::new, noise::Config::new), muxer)
+        .with_other_transport(|_| direct)
         .map_err(|error| transport(&error))?
-        .with_other_transport(|keys| {
-            let quic = quic::tokio::Transport::new(quic::Config::new(keys));
-            quic.map(|(peer, connection), _| (peer, Muxer(connection)))
-        })
-        .map_err(|error| transport(&error))?
-        .with_dns()
-        .map_err(|error| Error::Dns(error.to_string()))?
         .with_relay_client((tls::Config::new, noise::Config::new), muxer)
         .map_err(|error| transport(&error))?
         .with_behaviour(|_, relay_client| behaviour(relay_client))

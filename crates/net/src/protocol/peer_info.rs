@@ -137,6 +137,12 @@ impl PeerInfoClient {
                 let round_trip = begun.elapsed();
                 let clock_offset_ns = clock_offset_ns(info.sent_at_ns, now_ns(), round_trip);
                 self.roster.set_program(*peer, info.client == CLIENT);
+                let before = self.roster.operator(*peer);
+                self.roster.set_nickname(*peer, &info.nickname);
+                let operator = self.roster.operator(*peer);
+                if operator != before {
+                    tracing::info!(topic = "nickname", peer = operator, "a peer has told its nickname");
+                }
                 self.show(&info, clock_offset_ns, shown.replace(info.clone()));
                 let event = Event::PeerInfo { peer: *peer, info, clock_offset_ns, round_trip };
                 event_queues.send(*peer, Class::PeerInfo, event, None).await;

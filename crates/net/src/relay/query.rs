@@ -65,7 +65,7 @@ impl Queries {
 }
 
 fn http_client(config: &RelayConfig) -> Result<Client, reqwest::Error> {
-    https::client(config.tls.clone()).redirect(Policy::limited(3)).build()
+    https::outward_client(config.tls.clone()).redirect(Policy::limited(3)).build()
 }
 
 /// Asks until the host stops listening.
@@ -98,7 +98,8 @@ async fn ask(client: Client, url: Url, position: usize, answers: mpsc::Sender<An
 }
 
 async fn query(client: &Client, url: &Url) -> Result<RelayInfo, String> {
-    let response = client.get(url.clone()).send().await.map_err(|error| innermost(&error))?;
+    let response =
+        client.get(url.clone()).send().await.map_err(|error| https::proxy::connection_failure(&error))?;
     if !response.status().is_success() {
         return Err(format!("it answers with status {}", response.status().as_u16()));
     }

@@ -1,0 +1,125 @@
+//! Dials host names. Each dial asks the system's resolver, as requests to beacon nodes do. So a node needs no name server to start,
+//! and a corrected `/etc/hosts` or `/etc/resolv.conf` counts at the next dial.
+
+use std::io;
+use std::net::{IpAddr, ToSocketAddrs};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use futures::future::BoxFuture;
+use futures::{FutureExt, TryFutureExt};
+use libp2p::core::muxing::StreamMuxerBox;
+use libp2p::core::transport::{Boxed, DialOpts, ListenerId, TransportEvent};
+use libp2p::multiaddr::Protocol;
+use libp2p::{Multiaddr, PeerId, Transport, TransportError, dns};
+use parking_lot::Mutex;
+use tokio::sync::{Semaphore, oneshot};
+
+/// What the error of a failed lookup begins with. The layers of libp2p above keep only an error's text.
+pub(crate) const UNRESOLVED: &str = "the name cannot be resolved";
+
+/// The most addresses of one name that are dialled.
+const ADDRESSES: usize = 16;
+
+/// Lookups that may run at once. Each has a thread, and cannot be cancelled while a name server is silent.
+static LOOKUPS: Semaphore = Semaphore::const_new(64);
+
+type Connection = (PeerId, StreamMuxerBox);
+
+/// A transport for IP addresses, extended to names.
+#[derive(Clone)]
+pub(crate) struct WithNames(Arc<Mutex<Boxed<Connection>>>);
+
+impl WithNames {
+    pub(crate) fn new(transport: Boxed<Connection>) -> WithNames {
+        WithNames(Arc::new(Mutex::new(transport)))
+    }
+
+    /// Dials the name's addresses of a family one after the other. If all fail, the error is that of the first.
+    async fn dial_name(
+        self,
+        (name, is_wanted): (String, fn(&IpAddr) -> bool),
+        address: Multiaddr,
+        options: DialOpts,
+    ) -> io::Result<Connection> {
+        let mut first_error = None;
+        for ip in look_up(name).await?.into_iter().filter(is_wanted).take(ADDRESSES) {
+            let resolved = std::iter::once(ip.into()).chain(address.iter().skip(1)).collect();
+            let dial = self.0.lock().dial(resolved, options);
+            let error = match dial {
+                Ok(dial) => match dial.await {
+                    Ok(connection) => return Ok(connection),
+                    Err(error) => error,
+                },
+                Err(error) => io::Error::other(error),
+            };
+            first_error.get_or_insert(error);
+        }
+        Err(first_error.unwrap_or_else(|| unresolved("it has no address of this IP version")))
+    }
+}
+
+impl Transport for WithNames {
+    type Output = Connection;
+    type Error = io::Error;
+    type ListenerUpgrade = BoxFuture<'static, io::Result<Connection>>;
+    type Dial = BoxFuture<'static, io::Result<Connection>>;
+
+    fn listen_on(&mut self, id: ListenerId, address: Multiaddr) -> Result<(), TransportError<io::Error>> {
+        self.0.lock().listen_on(id, address)
+    }
+
+    fn remove_listener(&mut self, id: ListenerId) -> bool {
+        self.0.lock().remove_listener(id)
+    }
+
+    fn dial(
+        &mut self,
+        address: Multiaddr,
+        options: DialOpts,
+    ) -> Result<Self::Dial, TransportError<io::Error>> {
+        let wanted: (String, fn(&IpAddr) -> bool) = match address.iter().next() {
+            Some(Protocol::Dns(name)) => (name.into_owned(), |_| true),
+            Some(Protocol::Dns4(name)) => (name.into_owned(), IpAddr::is_ipv4),
+            Some(Protocol::Dns6(name)) => (name.into_owned(), IpAddr::is_ipv6),
+            // These are TXT records, which the system's resolver does not look up.
+            Some(Protocol::Dnsaddr(_)) => {
+                let records = dns::tokio::Transport::system(self.clone());
+                let mut records = records.map_err(|error| TransportError::Other(unresolved(error)))?;
+                let dial =
+                    records.dial(address.clone(), options).map_err(|error| error.map(io::Error::other))?;
+                return Ok(dial.map_err(io::Error::other).boxed());
+            }
+            _ => return self.0.lock().dial(address.clone(), options),
+        };
+        Ok(self.clone().dial_name(wanted, address, options).boxed())
+    }
+
+    fn poll(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<TransportEvent<Self::ListenerUpgrade, io::Error>> {
+        Transport::poll(Pin::new(&mut *self.0.lock()), context)
+    }
+}
+
+/// The addresses of a name, those of IPv4 first.
+async fn look_up(name: String) -> io::Result<Vec<IpAddr>> {
+    let permit = LOOKUPS.acquire().await.map_err(unresolved)?;
+    let (sender, answer) = oneshot::channel();
+    // Not one of the runtime's threads: duties need those, and the end of the process would wait for them.
+    std::thread::Builder::new().name("lookup".to_owned()).spawn(move || {
+        // The dial may have been given up.
+        let _ = sender.send((name.as_str(), 0).to_socket_addrs());
+        drop(permit);
+    })?;
+    let sockets = answer.await.map_err(unresolved)?.map_err(unresolved)?;
+    let mut addresses: Vec<IpAddr> = sockets.map(|socket| socket.ip()).collect();
+    addresses.sort_by_key(IpAddr::is_ipv6);
+    Ok(addresses)
+}
+
+fn unresolved(why: impl std::fmt::Display) -> io::Error {
+    io::Error::other(format!("{UNRESOLVED}: {why}"))
+}
