@@ -4,13 +4,13 @@ mod publish;
 
 use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
 use bls::SecretKey;
 use cluster::{Artefact, Lock, Network, NewCluster, NodeKey};
-use signer::Protection;
+use signer::{Passphrase, Protection};
 use slashing::Interchange;
 
 use crate::{Error, names};
@@ -29,6 +29,8 @@ pub struct WriteOptions<'a> {
     pub is_split: bool,
     /// How strongly keystores are encrypted.
     pub protection: Protection,
+    /// The passphrase of all keystores. Without one, each gets a password file.
+    pub passphrase: Option<&'a Passphrase>,
     /// Called after each node with the number of written nodes and of all nodes. Returns whether to continue.
     pub progress: &'a mut dyn FnMut(usize, usize) -> bool,
 }
@@ -59,6 +61,8 @@ pub struct NodeFiles<'a> {
     pub history: Option<&'a Interchange>,
     /// How strongly keystores are encrypted.
     pub protection: Protection,
+    /// The passphrase of all keystores. Without one, each gets a password file.
+    pub passphrase: Option<&'a Passphrase>,
 }
 
 /// Writes one node's directory, which must not exist, or be empty. Replaces what a killed attempt left, so only one
@@ -86,7 +90,7 @@ pub fn write_node_with(directory: &Path, node: &NodeFiles<'_>, more: &[Artefact]
 
 /// Writes all nodes. Returns `false` if the caller stopped it.
 fn fill(draft: &Path, cluster: &NewCluster, writing: WriteOptions<'_>) -> Result<bool, Error> {
-    let WriteOptions { history, is_split, protection, progress } = writing;
+    let WriteOptions { history, is_split, protection, passphrase, progress } = writing;
     let (lock, network, history) = (&cluster.lock, &cluster.network, Some(history));
     for (index, node) in cluster.nodes.iter().enumerate() {
         let directory = draft.join(format!("node{index}"));
@@ -94,7 +98,7 @@ fn fill(draft: &Path, cluster: &NewCluster, writing: WriteOptions<'_>) -> Result
         let new_validators = lock.validators.len();
         fill_node(
             &directory,
-            &NodeFiles { lock, new_validators, network, key, shares, history, protection },
+            &NodeFiles { lock, new_validators, network, key, shares, history, protection, passphrase },
         )?;
         if is_split {
             write_file(&directory.join(names::KEYS_SPLIT), KEYS_SPLIT_TEXT.as_bytes(), 0o644)?;
@@ -117,7 +121,13 @@ fn fill_node(directory: &Path, node: &NodeFiles<'_>) -> Result<(), Error> {
     if let Some(history) = node.history {
         write_file(&directory.join(names::SIGNING_HISTORY), history.to_json().as_bytes(), 0o644)?;
     }
-    signer::write_directory(&keystores, node.shares, node.protection)?;
+    signer::write_directory_unless(
+        &keystores,
+        node.shares,
+        node.protection,
+        node.passphrase,
+        &AtomicBool::new(false),
+    )?;
     sync_directory(directory)
 }
 
@@ -177,6 +187,7 @@ pub fn write_new(
     directory: &Path,
     files: &[Artefact],
     keys: &[SecretKey],
+    passphrase: Option<&Passphrase>,
     is_stopped: &AtomicBool,
 ) -> Result<(), Error> {
     publish(directory, Leftover::Refuse, |draft| {
@@ -184,15 +195,17 @@ pub fn write_new(
         for Artefact { path, mode, bytes } in files {
             write_file(&draft.join(path), bytes, *mode)?;
         }
-        let is_complete = signer::write_directory_unless(draft, keys, Protection::Pbkdf2, is_stopped)?;
+        let is_complete =
+            signer::write_directory_unless(draft, keys, Protection::Pbkdf2, passphrase, is_stopped)?;
         sync_directory(draft).map(|()| is_complete)
     })
 }
 
-/// Replaces a file. After a crash it has its old content or the new one.
+/// Replaces a file. After a crash it has its old content or the new one, unless no rename can replace it: a file that is mounted by
+/// itself, or a writable one in a read-only directory, is overwritten in place.
 ///
 /// # Errors
-/// The path names no file, or its directory is read-only.
+/// The path names no file, or neither the file nor its directory can be written.
 pub fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
     let Some((parent, name)) = split(path) else {
         return Err(write_error(path, io::ErrorKind::InvalidFilename.into()));
@@ -200,11 +213,35 @@ pub fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
     let draft = parent.join(format!("{}-{}", draft_name(&name), std::process::id()));
     // A killed run may have left it. In a container every run has the same process id.
     let _ = fs::remove_file(&draft);
-    write_file(&draft, bytes, mode)?;
-    fs::rename(&draft, path).map_err(|cause| {
-        // If the removal fails too, the caller still gets the first error.
-        let _ = fs::remove_file(&draft);
-        write_error(path, cause)
-    })?;
-    sync_directory(&parent)
+    let renamed = match write_file(&draft, bytes, mode) {
+        Err(Error::Write { cause, .. }) => Err(cause),
+        Err(error) => return Err(error),
+        Ok(()) => fs::rename(&draft, path),
+    };
+    let Err(cause) = renamed else { return sync_directory(&parent) };
+    let written = overwrite_instead(path, bytes, cause);
+    // Until here the draft has kept the content for the case of a crash. If its removal fails, the next run tries again.
+    let _ = fs::remove_file(&draft);
+    written
+}
+
+/// Writes a file in place if the cause of a failed replacement is a mount or a closed directory. The file keeps its permissions.
+pub(crate) fn overwrite_instead(path: &Path, bytes: &[u8], cause: io::Error) -> Result<(), Error> {
+    use io::ErrorKind::{CrossesDevices, PermissionDenied, ReadOnlyFilesystem, ResourceBusy};
+    if !path.exists()
+        || !matches!(cause.kind(), ResourceBusy | CrossesDevices | ReadOnlyFilesystem | PermissionDenied)
+    {
+        return Err(write_error(path, cause));
+    }
+    let overwrite = || {
+        let (file, former) = (fs::OpenOptions::new().write(true).open(path)?, fs::read(path)?);
+        // The file is never empty in between, and a full disk leaves room for what it held.
+        let put = |bytes: &[u8]| {
+            file.write_all_at(bytes, 0)?;
+            file.set_len(bytes.len() as u64)?;
+            file.sync_all()
+        };
+        put(bytes).inspect_err(|_| drop(put(&former)))
+    };
+    overwrite().map_err(|cause| write_error(path, cause))
 }

@@ -85,6 +85,10 @@ pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
         return Err(invalid(format!("it has {length} bytes, and the limit is {MAX_BYTES}")));
     }
     let json = std::fs::read(path).map_err(failed)?;
+    // A file has to exist before it can be mounted into a container, so operators create an empty one.
+    if json.trim_ascii().is_empty() {
+        return Ok(Vec::new());
+    }
     let entries: Vec<Entry> = cluster::text::from_json(&json).map_err(|error| invalid(error.to_string()))?;
     if let Some(entry) = entries.iter().find(|entry| entry.version != "v1") {
         return Err(invalid(format!("version {:?} of registrations is unknown", entry.version)));

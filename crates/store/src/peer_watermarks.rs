@@ -100,10 +100,10 @@ impl WatermarkFile {
         let json = serde_json::to_vec(&self.content(memory)).expect("marks always make JSON");
         let draft = self.path.with_file_name(names::PEER_WATERMARKS_DRAFT);
         let write = || {
-            fs::write(&draft, json)?;
+            fs::write(&draft, &json)?;
             fs::rename(&draft, &self.path)
         };
-        write().map_err(|cause| Error::Write { path: self.path.clone(), cause })
+        write().or_else(|cause| crate::directory::overwrite_instead(&self.path, &json, cause))
     }
 
     fn content(&self, memory: &PeerMemory) -> Content {

@@ -24,8 +24,9 @@ fn with_mounts(mounts: &[(&Path, bool)], command: &Command) -> Option<Command> {
     };
     let mount = |(place, is_writable): &(&Path, bool)| {
         let place = place.display();
-        let closed = format!(" && mount -o remount,bind,ro '{place}'");
-        format!("mount --bind '{place}' '{place}'{} && ", if *is_writable { "" } else { &closed })
+        // A mount inside a read-only one is read-only at first.
+        let mode = if *is_writable { "rw" } else { "ro" };
+        format!("mount --bind '{place}' '{place}' && mount -o remount,bind,{mode} '{place}' && ")
     };
     let script: String = mounts.iter().map(mount).collect::<String>() + "exec \"$@\"";
     let mut wrapped = Command::new("unshare");
@@ -183,4 +184,47 @@ fn a_ceremony_can_end_in_a_mount_and_keep_its_journal_elsewhere() {
     said.into_iter().for_each(|said| drop(said.well()));
     operators.check();
     assert!(!journal.exists() && fs::read_dir(&result).expect("a directory").count() >= 5);
+}
+
+#[test]
+fn a_file_that_is_mounted_by_itself_is_replaced_even_in_a_read_only_directory() {
+    let (_place, cluster) = crate::program::create(&[]);
+    let lock = format!("--lock-file={}", cluster.join("node0/cluster-lock.json").display());
+    let signed = [0, 1, 2].map(|node| cluster.join(format!("signed-{node}.json")));
+    for (node, output) in signed.iter().enumerate() {
+        let mut sign = phalanx();
+        sign.args(["fee-recipient", "sign", &lock, "--output"]).arg(output);
+        sign.arg("--validator-keys-dir").arg(cluster.join(format!("node{node}/validator_keys")));
+        match node {
+            0 => sign.args(["--all", "--fee-recipient", "0x1111111111111111111111111111111111111111"]),
+            _ => sign.arg(&signed[0]),
+        };
+        finish(&mut sign).well();
+    }
+    let directory = cluster.join("overrides");
+    let file = directory.join("overrides.json");
+    fs::create_dir(&directory).expect("a directory");
+    let mut apply = phalanx();
+    apply.args(["fee-recipient", "apply", &lock, "--overrides-file"]).arg(&file).args(&signed);
+    let Some(mut closed) = with_mounts(&[(&directory, false)], &apply) else { return };
+    finish(&mut closed).refused(&["overrides.json: Read-only"]);
+    for is_directory_writable in [true, false] {
+        fs::write(&file, "").expect("an empty file");
+        let mounts = [(directory.as_path(), is_directory_writable), (file.as_path(), true)];
+        finish(&mut with_mounts(&mounts, &apply).expect("mounted before")).well();
+        assert!(crate::program::json(&file)[0].to_string().contains("0x1111"));
+        assert_eq!(fs::read_dir(&directory).expect("a directory").count(), 1, "no draft is left");
+    }
+}
+
+#[test]
+fn a_node_starts_without_a_name_server() {
+    let (node, empty) = (node_directory(), tempfile::NamedTempFile::new().expect("a file"));
+    let run = run_in(node.path(), &start(HOODI));
+    let mut command = Command::new("sh");
+    command.args(["-c", "mount --bind \"$0\" /etc/resolv.conf && exec \"$@\""]).arg(empty.path());
+    command.arg(run.get_program()).args(run.get_args());
+    command.envs(run.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    let Some(mut private) = with_mounts(&[], &command) else { return };
+    Running::start(&mut private).wait_for("the node is running");
 }
