@@ -37,8 +37,8 @@ SECTIONS = ["Last two epochs", "Operators", "Next", "Missed duties", "Validators
 # Shows the last state with markup in every text. Returns the parts of the page that do not show it as text.
 WITH_MARKUP = """
 const markup = "<b>bold</b>", status = structuredClone(latest);
-status.node.name = status.node.network = status.verdict.detail = status.next.lines[0] = markup;
-status.peers.forEach((peer) => { peer.name = markup; });
+status.node.operator = status.node.network = status.verdict.detail = status.next.lines[0] = markup;
+status.peers.forEach((peer) => { peer.operator = markup; });
 status.duties.forEach((duty) => { duty.reasons = { markup }; });
 const real = latest;
 show(status);

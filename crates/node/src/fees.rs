@@ -105,7 +105,7 @@ impl FeeChanges {
                 Some((peer, PeerNews::Sent(sent))) => {
                     let taken;
                     (state, taken) = blocking(state, move |state| state.take_from_peer(sent, now)).await;
-                    let name = self.host.peer_name(peer);
+                    let name = self.host.operator(peer);
                     if let Some(problem) = taken.problems.first() {
                         forged_in.insert(peer, epoch);
                         tracing::warn!(
@@ -115,7 +115,7 @@ impl FeeChanges {
                             "a peer's fee recipient does not count"
                         );
                     }
-                    self.spread(&mut state, &taken.changed.into_values().collect::<Vec<_>>(), name).await;
+                    self.spread(&mut state, &taken.changed.into_values().collect::<Vec<_>>(), &name).await;
                 }
             }
         }

@@ -20,6 +20,12 @@ pub fn prepare() -> io::Result<()> {
     forbid_core_dumps()
 }
 
+/// Ignores SIGHUP. Unlike a handler, this outlasts the replacement of the process by a new run of the program.
+pub fn ignore_hangups() {
+    // SAFETY: no handler is installed, and the call touches no memory.
+    unsafe { libc::signal(libc::SIGHUP, libc::SIG_IGN) };
+}
+
 /// This also keeps other processes of the same user from reading this one's memory. A limit of zero on the size of dumps would
 /// not do: Linux ignores it when it hands dumps to a program.
 #[cfg(target_os = "linux")]

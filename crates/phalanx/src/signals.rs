@@ -1,4 +1,4 @@
-//! Handles the signals that end a process: Ctrl-C and SIGTERM.
+//! Handles the signals that end a process, Ctrl-C and SIGTERM, and SIGHUP, which does not end a service.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -52,4 +52,21 @@ pub(crate) fn stop_flag() -> anyhow::Result<Arc<AtomicBool>> {
         marked.store(true, Ordering::Relaxed);
     });
     Ok(mark)
+}
+
+/// Lets a service go on after SIGHUP, which programs send when they have rotated its log. The log follows its file's name by itself.
+pub(crate) fn outlive_hangups() -> anyhow::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.context("cannot start the runtime")?;
+    let hangups = runtime.block_on(async { signal(SignalKind::hangup()) });
+    let mut hangups = hangups.context("cannot listen to signals")?;
+    std::thread::spawn(move || {
+        while runtime.block_on(hangups.recv()).is_some() {
+            tracing::info!(
+                topic = "signal",
+                "received SIGHUP and went on; settings are read only at a start"
+            );
+        }
+    });
+    Ok(())
 }

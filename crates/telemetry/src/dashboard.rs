@@ -144,7 +144,21 @@ const STATUS_MAX: usize = 64 << 20;
 /// It does not answer, or not with its state.
 pub async fn fetch_status(address: SocketAddr) -> Result<serde_json::Value, Error> {
     let failed = |why| Error::NoStatus { address, why };
-    let json = web::get_at(address, "/status.json", STATUS_MAX).await.map_err(failed)?;
+    let fetch = |path| web::get_at(address, path, STATUS_MAX);
+    let answers = |why: &str, status: StatusCode| why.contains(&status.to_string());
+    let json = match fetch("/status.json").await {
+        Ok(json) => json,
+        // Until a beacon node answers, a node serves only its metrics and its readiness.
+        Err(why)
+            if answers(&why, StatusCode::NOT_FOUND)
+                && fetch("/readyz")
+                    .await
+                    .is_err_and(|why| answers(&why, StatusCode::SERVICE_UNAVAILABLE)) =>
+        {
+            return Err(Error::Waiting { address });
+        }
+        Err(why) => return Err(failed(why)),
+    };
     serde_json::from_slice(&json).map_err(|error| failed(error.to_string()))
 }
 

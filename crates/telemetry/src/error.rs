@@ -15,4 +15,12 @@ pub enum Error {
         /// The cause.
         why: String,
     },
+    /// The node runs, but has no status yet.
+    #[error(
+        "the node at {address} runs, but still waits for a beacon node: see its log, and check --beacon-node-endpoints"
+    )]
+    Waiting {
+        /// Its monitoring address.
+        address: SocketAddr,
+    },
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use beacon::api::Validator;
+use beacon::api::{Validator, ValidatorStatus};
 use duty::{Duty, DutyKind, EpochDuties, Input, Notice, Seat, Time};
 use eth::{Epoch, Slot, Spec, ValidatorIndex};
 use parking_lot::{Mutex, MutexGuard};
@@ -29,6 +29,8 @@ const KINDS: [DutyKind; 7] = [
 pub struct History {
     known: Mutex<Known>,
     changes: AtomicU64,
+    /// When the node started.
+    started: Option<Time>,
 }
 
 #[derive(Debug, Default)]
@@ -36,10 +38,22 @@ pub(crate) struct Known {
     pub(crate) duties: BTreeMap<Duty, Steps>,
     pub(crate) planned: BTreeMap<Epoch, Planned>,
     pub(crate) validators: Vec<Validator>,
+    /// Whether a beacon node has told which validators are on the chain.
+    pub(crate) are_validators_told: bool,
     pub(crate) connected: BTreeSet<PeerIndex>,
 }
 
 impl Known {
+    /// Counts validators as active from their epoch on. The beacon node is asked about them only once an epoch.
+    pub(crate) fn activate(&mut self, now: Epoch) {
+        for validator in &mut self.validators {
+            let is_due = validator.activation_epoch.is_some_and(|epoch| epoch <= now);
+            if is_due && validator.status == ValidatorStatus::PendingQueued {
+                validator.status = ValidatorStatus::ActiveOngoing;
+            }
+        }
+    }
+
     /// The leader of the round in which the cluster agreed on the slot's block.
     pub(crate) fn leader_of_block(&self, slot: Slot) -> Option<PeerIndex> {
         self.duties.get(&Duty::new(slot, DutyKind::Proposer))?.leader
@@ -84,6 +98,9 @@ pub(crate) struct Steps {
     pub(crate) signers: BTreeSet<u8>,
     /// When the first signature of each peer arrived.
     pub(crate) signed_by: BTreeMap<u8, i64>,
+    /// Whether signatures may be missing through no fault of the peers: they had no time to sign, or this node did not run yet.
+    #[serde(skip)]
+    pub(crate) are_peers_excused: bool,
     #[serde(flatten)]
     pub(crate) inclusion: Inclusion,
 }
@@ -160,6 +177,11 @@ pub(crate) struct Planned {
 }
 
 impl History {
+    /// The history of a node that started at this time.
+    pub(crate) fn since(started: Time) -> History {
+        History { started: Some(started), ..History::default() }
+    }
+
     /// Takes what the engine noticed at this time.
     pub fn noticed(&self, notice: &Notice, me: PeerIndex, now: Time, spec: &Spec) {
         match notice {
@@ -186,6 +208,7 @@ impl History {
                 if let Some(reason) = report.missed {
                     self.step(report.duty, now, spec, |steps, _| {
                         steps.missed.insert(reason.code());
+                        steps.are_peers_excused |= !reason.peers_could_sign();
                     });
                 }
             }
@@ -221,7 +244,8 @@ impl History {
 
     /// Takes the cluster's validators on the chain.
     pub fn set_validators(&self, validators: &[Validator]) {
-        self.known().validators = validators.to_vec();
+        let mut known = self.known();
+        (known.validators, known.are_validators_told) = (validators.to_vec(), true);
         self.changed();
     }
 
@@ -245,7 +269,9 @@ impl History {
     }
 
     fn step(&self, duty: Duty, now: Time, spec: &Spec, note: impl FnOnce(&mut Steps, i64)) {
-        if !KINDS.contains(&duty.kind) {
+        // What became of a duty before the start is unknown here. Only a block is looked for on the chain, and must not go unnoticed.
+        let is_before_start = self.started.is_some_and(|started| spec.slot_start_ns(duty.slot) < started.0);
+        if !KINDS.contains(&duty.kind) || (is_before_start && duty.kind != DutyKind::Proposer) {
             return;
         }
         let at_ms = (now.0 - spec.slot_start_ns(duty.slot)) / 1_000_000;
@@ -259,7 +285,9 @@ impl History {
             // How far ahead duties may be is bounded by the engine.
             known.duties.retain(|duty, _| duty.slot >= oldest);
         }
-        note(known.duties.entry(duty).or_default(), at_ms);
+        let steps = known.duties.entry(duty).or_default();
+        steps.are_peers_excused |= is_before_start;
+        note(steps, at_ms);
         drop(known);
         self.changed();
     }
@@ -303,6 +331,26 @@ mod tests {
     fn an_operator_is_late_by_comparison_with_the_others() {
         let steps = Steps { signed_by: [(0, 4_000), (1, 4_050), (3, 6_050)].into(), ..Steps::default() };
         assert_eq!([0, 1, 2, 3].map(|peer| steps.delay_of(peer)), [Some(-50), Some(0), None, Some(2_000)]);
+    }
+
+    #[test]
+    fn of_the_duties_before_the_start_only_a_block_is_kept_and_no_peer_answers_for_it() {
+        let genesis = Genesis {
+            genesis_time: 0,
+            genesis_validators_root: Root::ZERO,
+            genesis_fork_version: Version([1; 4]),
+        };
+        let spec = Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Fulu);
+        let (now, key) = (Time(spec.slot_start_ns(Slot(5))).plus_ms(1), GroupKey(PublicKeyBytes([7; 48])));
+        let history = History::since(now);
+        let duties = [(5, DutyKind::Attester), (5, DutyKind::Proposer), (6, DutyKind::Attester)];
+        let duties = duties.map(|(slot, kind)| Duty::new(Slot(slot), kind));
+        for duty in duties {
+            history.noticed(&Notice::Expected { duty, key }, PeerIndex(0), now, &spec);
+        }
+        let excused =
+            duties.map(|duty| history.known().duties.get(&duty).map(|steps| steps.are_peers_excused));
+        assert_eq!(excused, [None, Some(true), Some(false)]);
     }
 
     #[test]

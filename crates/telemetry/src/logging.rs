@@ -1,11 +1,12 @@
 //! The log for people, as logfmt or as JSON; and counts of warnings and errors by topic.
 
+mod file;
 mod output;
 mod repeats;
 
 use std::fmt::{self, Write as _};
-use std::io::IsTerminal;
-use std::path::Path;
+use std::io::{IsTerminal, Write as _};
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -23,6 +24,7 @@ use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry as Registered, fmt as layer};
 
+use self::file::LogFile;
 use self::output::Output;
 use self::repeats::Repeats;
 
@@ -31,6 +33,9 @@ const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The destinations of the log once it has started: standard error, and perhaps a file.
 static OUTPUTS: OnceLock<Vec<Arc<Output>>> = OnceLock::new();
+
+/// The log's file and format, which may be known before the log starts.
+static FILE: OnceLock<(PathBuf, Format)> = OnceLock::new();
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,6 +102,7 @@ impl Counters {
 /// # Errors
 /// The level is invalid, the file cannot be written, or a log was started before.
 pub fn start(options: &Options, file: Option<&Path>) -> Result<Counters, String> {
+    file.into_iter().for_each(|path| name_file(path, options.format));
     let filter = filter(&options.level)?;
     let counters = Counters::default();
     let ansi = match options.color {
@@ -148,15 +154,47 @@ pub fn flush() {
     OUTPUTS.get().into_iter().flatten().for_each(|output| output.drain(LAST_LINES_TIMEOUT));
 }
 
-/// Writes why the process ends to standard error, after the log's lines and at any log level. A reader that has stalled does not
-/// keep the process from ending.
+/// Names the file that gets the [`last_words`], even if the process ends before its log starts. Later calls have no effect.
+pub fn name_file(path: &Path, format: Format) {
+    FILE.get_or_init(|| (path.to_owned(), format));
+}
+
+/// Writes why the process ends to standard error and to the log's file, after the log's lines and at any log level. Once the log
+/// has started, a reader that has stalled does not keep the process from ending.
 pub fn last_words(text: &str) {
     let line = format!("{text}\n").into_bytes();
+    let in_file = FILE.get().map(|(path, format)| (path, error_line(text, *format).into_bytes()));
     match OUTPUTS.get() {
-        Some(outputs) => outputs[0].insist(line),
-        None => drop(std::io::Write::write_all(&mut std::io::stderr(), &line)),
+        Some(outputs) => {
+            let lines = std::iter::once(line).chain(in_file.map(|(_, line)| line));
+            outputs.iter().zip(lines).for_each(|(output, line)| output.insist(line));
+        }
+        // There is no place left to report a failure.
+        None => {
+            let _ = in_file.map(|(path, line)| LogFile::open(path)?.write_all(&line));
+            let _ = std::io::stderr().write_all(&line);
+        }
     }
     flush();
+}
+
+/// An error as a line of the log, so that programs which parse the file can read it too.
+fn error_line(text: &str, format: Format) -> String {
+    let (time, text) = (timestamp(), text.strip_prefix("error: ").unwrap_or(text));
+    match format {
+        Format::Console => format!("{time} ERROR {text}\n"),
+        Format::Logfmt => format!("ts={time} level=error msg={text:?}\n"),
+        Format::Json => {
+            format!("{}\n", serde_json::json!({ "timestamp": time, "level": "ERROR", "message": text }))
+        }
+    }
+}
+
+fn timestamp() -> String {
+    let mut time = String::new();
+    // Writing to a string cannot fail.
+    let _ = SystemTime.format_time(&mut Writer::new(&mut time));
+    time
 }
 
 /// Makes a filter from a level. Libraries log only errors, unless the operator names them; `yamux` logs an error
@@ -207,9 +245,11 @@ fn filter(level: &str) -> Result<EnvFilter, String> {
     EnvFilter::try_new(&directives).map_err(|error| format!("--log-level {level:?}: {error}"))
 }
 
-fn open(path: &Path) -> Result<std::fs::File, String> {
-    let opened = std::fs::OpenOptions::new().create(true).append(true).open(path);
-    opened.map_err(|error| format!("--log-output-path: cannot write {}: {error}", path.display()))
+fn open(path: &Path) -> Result<LogFile, String> {
+    LogFile::open(path).map_err(|error| {
+        let remedy = signer::remedy(&error).unwrap_or("Name a file in a directory that exists");
+        format!("--log-output-path: cannot write {}: {error}. {remedy}", path.display())
+    })
 }
 
 impl<S: Subscriber> Layer<S> for Counters {
@@ -258,9 +298,7 @@ where
         mut writer: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
-        let mut time = String::new();
-        SystemTime.format_time(&mut Writer::new(&mut time))?;
-        let level = event.metadata().level().as_str().to_lowercase();
+        let (time, level) = (timestamp(), event.metadata().level().as_str().to_lowercase());
         write!(writer, "ts={time} level={level}")?;
         let mut pairs = Pairs { writer: &mut writer, result: Ok(()) };
         event.record(&mut pairs);

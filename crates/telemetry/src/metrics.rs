@@ -83,6 +83,8 @@ pub struct Identity {
     pub validators: usize,
     /// This node's name among its peers.
     pub peer_name: String,
+    /// What this node calls itself; may be empty.
+    pub nickname: String,
     /// The version of this program.
     pub version: String,
     /// The commit it was built from.

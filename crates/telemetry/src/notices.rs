@@ -1,7 +1,9 @@
 //! Logs what the engine noticed, what peers report about themselves, and a promised handover of key shares.
 
 mod rollback;
+mod start;
 
+use cluster::words::count;
 use duty::{DoppelgangerEnd, Duty, DutyKind, DutyReport, Notice, Reason, SkipCause};
 use eth::Epoch;
 use qbft::{PeerIndex, Round};
@@ -9,6 +11,12 @@ use slashing::{Handover, Refusal};
 
 use crate::protocol::{self, leader_of};
 use crate::status::Status;
+
+pub use start::since_start;
+
+/// In place of the advice for validator clients, if the node signs itself.
+const OWN_SELECTION_MISSING: &str = "Nothing signed this selection. The node may still have been decrypting its keystores, or a remote \
+    signer did not answer: see the log. A validator client that signs beside them needs its distributed mode.";
 
 /// Rounds whose timeout or skipping is logged as information. Later ones are only logged for debugging.
 const TOLD_ROUNDS: u64 = 4;
@@ -87,7 +95,8 @@ pub fn log(
             tracing::error!(
                 topic = "ledger", %epoch, validators = validators.len(), validator,
                 "another client votes with the whole keys of these validators: stop it for good. This node signs nothing for the \
-                 cluster until {epochs} epochs in a row were quiet, or the validators would be slashed"
+                 cluster until {} in a row had no such vote, or the validators would be slashed",
+                count(*epochs, "epoch")
             );
         }
         Notice::DoppelgangerCheckEnded(DoppelgangerEnd::Quiet) => {
@@ -111,7 +120,7 @@ pub fn log(
             tracing::warn!(topic = "peer", %duty, peer, %why, "ignored a message of a peer that broke the rules");
         }
         Notice::PartialsStored { duty, share, count } => {
-            tracing::debug!(topic = "parsigdb", %duty, %share, count, "received partial signatures");
+            tracing::debug!(topic = "parsigdb", %duty, operator = share.number() - 1, count, "received partial signatures");
         }
         Notice::HeadsDiffered { duty, heads } => {
             tracing::info!(topic = "tracker", %duty, heads, "validator clients signed different head blocks");
@@ -132,7 +141,7 @@ pub fn log(
             let has_failed = report.missed == Some(Reason::LeaderDidNotPublish);
             let leader =
                 has_failed.then(|| status.history.known().leader_of_block(report.duty.slot)).flatten();
-            over(report, &absent, leader.map(peer_name));
+            over(report, &absent, leader.map(peer_name), status.signs_itself());
         }
         Notice::LedgerTrusted(_)
         | Notice::LedgerBehind { .. }
@@ -149,18 +158,24 @@ fn of_ledger(refusal: Option<&Refusal>) -> (Option<&'static str>, Option<String>
 }
 
 /// `leader` is set if the duty was missed by the leader's fault.
-fn over(report: &DutyReport, absent: &[String], leader: Option<String>) {
+fn over(report: &DutyReport, absent: &[String], leader: Option<String>, signs_itself: bool) {
     let DutyReport { duty, key, missed, refusal, participants, .. } = report;
-    let shares: Vec<u8> = participants.iter().map(|share| share.number()).collect();
+    let operators: Vec<u8> = participants.iter().map(|share| share.number() - 1).collect();
     match missed {
-        None => done(duty, key, &shares),
+        None => done(duty, key, &operators),
+        Some(Reason::StartedLate)
+            if duty.kind == DutyKind::PrepareAggregator || duty.kind == DutyKind::PrepareSyncContribution =>
+        {
+            tracing::debug!(topic = "tracker", %duty, %key, "the selection was due before this node started");
+        }
         Some(reason) => {
             let (step, reason, text) = (reason.step().name(), reason.code(), reason.text_for(duty.kind));
             match duty.kind {
                 // The cause is the setup of the validator clients, and it is the same for each validator in each
                 // slot.
                 DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution => {
-                    let kind = duty.kind.name();
+                    let is_own = signs_itself && *missed == Some(Reason::ValidatorClientSilent);
+                    let (kind, text) = (duty.kind.name(), if is_own { OWN_SELECTION_MISSING } else { text });
                     tracing::warn!(
                         topic = "tracker",
                         kind,
@@ -182,11 +197,11 @@ fn over(report: &DutyReport, absent: &[String], leader: Option<String>) {
     }
 }
 
-fn done(duty: &Duty, key: &cluster::GroupKey, shares: &[u8]) {
+fn done(duty: &Duty, key: &cluster::GroupKey, operators: &[u8]) {
     if duty.kind == DutyKind::Proposer {
-        tracing::info!(topic = "tracker", %duty, %key, ?shares, "block published");
+        tracing::info!(topic = "tracker", %duty, %key, ?operators, "block published");
     } else {
-        tracing::debug!(topic = "tracker", %duty, %key, ?shares, "duty done");
+        tracing::debug!(topic = "tracker", %duty, %key, ?operators, "duty done");
     }
 }
 

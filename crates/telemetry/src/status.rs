@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use cluster::GroupKey;
+use cluster::words::count;
 use duty::{ClusterProtocol, Reason, StartCheck, Time};
 use eth::{Epoch, Slot, Spec, ValidatorIndex};
 use parking_lot::Mutex;
@@ -85,7 +86,7 @@ impl Readiness {
                 "another node runs with this node's key and was started earlier: stop one of the two"
             }
             Readiness::LedgerUnwitnessed => {
-                "no peer has reported yet which signatures it has seen of this node, so nothing slashable is signed"
+                "too few peers have reported yet which signatures it has seen of this node, so nothing slashable is signed"
             }
             Readiness::LedgerClosed => {
                 "the slashing ledger cannot be written, so nothing slashable is signed: see the log, and check its \
@@ -205,7 +206,7 @@ impl Status {
             }),
             peers: PeerReports::default(),
             signing: SigningCoverage::default(),
-            history: History::default(),
+            history: History::since(now),
             signers: OnceLock::new(),
             attested: watch::Sender::default(),
             peers_head: watch::Sender::default(),
@@ -222,6 +223,10 @@ impl Status {
     /// Sets the node's own signers. Later calls have no effect.
     pub fn set_signers(&self, signers: Arc<Signers>) {
         let _ = self.signers.set(signers);
+    }
+
+    pub(crate) fn signs_itself(&self) -> bool {
+        self.signers.get().is_some()
     }
 
     /// Replaces the cluster's protocol.
@@ -349,21 +354,27 @@ impl Status {
 /// What the node waits for, and until when.
 pub fn start_check_text(check: &StartCheck) -> String {
     let StartCheck { answered, needed, is_time_confirmed, blocks_from, votes_from, all_from } = check;
-    let told = match answered {
-        0 => format!("no peer has told yet which signatures it has seen of this node; {needed} must"),
-        _ => format!(
-            "{answered} of {needed} peers that are needed have told which signatures they have seen of this node"
+    // A peer that is connected does not count if it has known this node too briefly to have seen its last signatures.
+    let peers = count(*needed, "peer");
+    let told = match answered < needed {
+        true => format!(
+            "this node waits for {peers} with a long enough link to it to report which of its signatures they have seen, and has \
+             {answered} of {needed} reports"
         ),
+        false => "enough peers have reported which signatures they have seen of this node, but the check is not over".to_owned(),
     };
     if !is_time_confirmed {
         return format!(
-            "{told}. Until then nothing slashable is signed before the clocks of {needed} peers and the beacon node's head \
-             confirm the time"
+            "{told}. Until then nothing slashable is signed before the clocks of {peers} and the beacon node's head confirm the time"
         );
     }
+    let without_finality = match all_from > votes_from {
+        true => format!(", or from epoch {all_from} on if the chain does not finalize"),
+        false => String::new(),
+    };
     format!(
-        "{told}. Until then this node signs blocks from slot {blocks_from} on and attestations from epoch {votes_from} on, or \
-         from epoch {all_from} on if the chain does not finalize"
+        "{told}. Until then this node signs blocks from slot {blocks_from} on and attestations from epoch {votes_from} \
+         on{without_finality}"
     )
 }
 
@@ -554,10 +565,17 @@ mod tests {
             all_from: Epoch(5),
         };
         let text = start_check_text(&check);
-        assert!(text.contains("no peer has told") && text.contains("confirm the time"), "{text}");
+        assert!(text.contains("0 of 2 reports") && text.contains("confirm the time"), "{text}");
         let text = start_check_text(&StartCheck { answered: 1, is_time_confirmed: true, ..check });
-        for part in ["1 of 2 peers", "slot 100", "epoch 4", "epoch 5"] {
+        for part in ["1 of 2 reports", "slot 100", "epoch 4", "epoch 5"] {
             assert!(text.contains(part), "{text}");
         }
+        let text = start_check_text(&StartCheck {
+            answered: 3,
+            is_time_confirmed: true,
+            all_from: Epoch(4),
+            ..check
+        });
+        assert!(text.starts_with("enough peers") && text.ends_with("attestations from epoch 4 on"), "{text}");
     }
 }

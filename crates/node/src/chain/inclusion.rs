@@ -149,17 +149,21 @@ impl ChainClient {
         Ok(voters.map(|voters| voters.concat()))
     }
 
-    /// Looks for a published block in the next slot, and again after a while. Only then a missing one is counted.
+    /// Looks for a published block in each of the next slots. Only in the last one a missing block is counted.
     async fn watch_block(self, duty: Duty, block: Root) {
         let slot = duty.slot;
-        for after in [1, SLOTS] {
-            while self.quiet_moment().await.0 < slot.0 + after {}
+        let mut after = 0;
+        while after < SLOTS {
+            after = self.quiet_moment().await.0.saturating_sub(slot.0);
+            if after == 0 {
+                continue;
+            }
             let found = match self.config.client.block_at(slot).await {
                 Ok(Some(found)) if found.root == block => {
                     tracing::debug!(topic = "tracker", %slot, %block, "the block is part of the chain");
                     Inclusion { included: 1, included_in: Some(slot), left_out: 0 }
                 }
-                Ok(_) if after < SLOTS => continue,
+                Ok(_) if after < SLOTS => Inclusion::default(),
                 Ok(_) => {
                     self.config.metrics.upstream.block_missing();
                     tracing::warn!(

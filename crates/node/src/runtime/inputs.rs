@@ -102,7 +102,7 @@ impl Runtime {
             }
             net::Event::PeerInfo { peer, info, clock_offset_ns, round_trip } => {
                 self.parts.status.peers.insert(peer, &info);
-                notices::log_peer_info(self.parts.host.peer_name(peer), &info, clock_offset_ns);
+                notices::log_peer_info(&self.parts.host.operator(peer), &info, clock_offset_ns);
                 let doubt_ns = i64::try_from(round_trip.as_nanos() / 2).unwrap_or(i64::MAX);
                 let wall_ahead_ns = self.parts.clock.behind_ns();
                 let sample = ClockSample {
@@ -122,7 +122,7 @@ impl Runtime {
             }
             net::Event::Fault { peer, .. } if !self.may_log_fault(peer) => {}
             net::Event::Fault { peer, fault } => {
-                let peer = self.parts.host.peer_name(peer);
+                let peer = self.parts.host.operator(peer);
                 tracing::warn!(topic = "p2p", peer, why = %fault, "dropped a message of a peer");
             }
         }

@@ -73,7 +73,9 @@ impl Runtime {
                 ledger_setup::remove_charon_marker(&self.parts.ledger_file)
             }
             Output::DeleteMarker(Marker::Doppelganger) => self.end_doppelganger_check(),
-            Output::Notice(notice) => self.report(&notice),
+            Output::Notice(notice) => {
+                self.report(&notices::since_start(notice, self.began, &self.parts.spec))
+            }
         }
     }
 
@@ -130,7 +132,7 @@ impl Runtime {
         }
         let host = &self.parts.host;
         let is_connected = |peer| peer == self.parts.me || host.connected().contains(&peer);
-        notices::log(notice, &self.parts.status, |peer| host.peer_name(peer).to_owned(), is_connected);
+        notices::log(notice, &self.parts.status, |peer| host.operator(peer), is_connected);
     }
 
     /// Whether the log may name another fault of this peer now. The metrics count all of them; a peer must not fill the disk.

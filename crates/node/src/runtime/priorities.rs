@@ -52,7 +52,7 @@ impl Runtime {
         );
         if self.parts.takes_builders && is_without_builders {
             let against = common.against_builders().into_iter();
-            let without_builders: Vec<&str> =
+            let without_builders: Vec<String> =
                 against.filter_map(|peer| self.parts.host.name_of_identity(peer)).collect();
             tracing::warn!(
                 topic = "infosync",

@@ -184,7 +184,7 @@ impl Node {
         monitoring.show(monitor, dashboard::routes());
         tracing::info!(
             topic = "app",
-            peer = host.peer_name(membership.me),
+            peer = host.operator(membership.me),
             validators = membership.lock.validators.len(),
             slot_ms = spec.slot_duration_ms,
             "the node is running"

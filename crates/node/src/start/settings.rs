@@ -174,6 +174,7 @@ pub(super) fn identity(config: &Config, membership: &Membership) -> Identity {
         threshold: definition.threshold as usize,
         validators: membership.lock.validators.len(),
         peer_name: peers.get(usize::from(membership.me.0)).cloned().unwrap_or_default(),
+        nickname: config.nickname.clone(),
         version: config.version.clone(),
         git_hash: config.git_hash.clone(),
         peers,

@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use cluster::OperatorName;
 use serde_json::Value;
 
 use crate::arguments::StatusOf;
@@ -33,8 +34,11 @@ pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
 
 /// What the dashboard shows, in its order.
 fn page(status: &Value) -> String {
-    let (name, slot, ready) =
-        (text(&status["node"]["name"]), text(&status["slot"]), text(&status["ready"]["text"]));
+    let (name, slot, ready) = (
+        text(status["node"].get("operator").unwrap_or(&status["node"]["name"])),
+        text(&status["slot"]),
+        text(&status["ready"]["text"]),
+    );
     let mut lines = vec![format!("{name}, epoch {}, slot {slot}: {ready}", status["epoch"])];
     // A node of an older release has none.
     lines.extend(
@@ -45,7 +49,7 @@ fn page(status: &Value) -> String {
     let duties = list(&status["duties"]);
     let sections: [(&str, Vec<String>); 5] = [
         ("Last epochs", KINDS.iter().filter_map(|kind| tally(duties, kind)).collect()),
-        ("Operators", list(&status["peers"]).iter().map(operator).collect()),
+        ("Operators", operators(list(&status["peers"]))),
         ("Protocol", list(&status["protocol"]["lines"]).iter().map(text).collect()),
         ("Next", list(&status["next"]["lines"]).iter().map(text).collect()),
         ("Missed duties", duties.iter().flat_map(missed).take(MAX_MISSED).collect()),
@@ -59,13 +63,26 @@ fn page(status: &Value) -> String {
 fn tally(duties: &[Value], kind: &str) -> Option<String> {
     let ended = || duties.iter().filter(|duty| duty["kind"] == kind && duty["outcome"] != "open");
     let sum = |name: &str| ended().filter_map(|duty| duty[name].as_u64()).sum::<u64>();
-    let (done, expected) = (sum("done"), sum("expected"));
+    // A node of an older release may count a signature twice.
+    let expected = sum("expected");
+    let done = sum("done").min(expected);
     let (included, left_out) =
-        (remark(sum("included"), "included so far"), remark(sum("left_out"), "left out"));
+        (remark(sum("included").min(done), "included so far"), remark(sum("left_out"), "left out"));
     (expected > 0).then(|| format!("{kind:<18} {done} of {expected} done{included}{left_out}"))
 }
 
-fn operator(peer: &Value) -> String {
+fn operators(peers: &[Value]) -> Vec<String> {
+    // A node of an older release has only the names of metrics.
+    let name = |(position, peer): (usize, &Value)| match peer.get("operator") {
+        Some(operator) => text(operator),
+        None => OperatorName::at(position).peer_name(&text(&peer["name"])).to_string(),
+    };
+    let names: Vec<String> = peers.iter().enumerate().map(name).collect();
+    let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
+    names.iter().zip(peers).map(|(name, peer)| format!("{name:<width$}  {}", conduct(peer))).collect()
+}
+
+fn conduct(peer: &Value) -> String {
     let trouble =
         peer.get("trouble").map(|trouble| format!(", {}", text(trouble).to_uppercase())).unwrap_or_default();
     let state = match () {
@@ -74,18 +91,18 @@ fn operator(peer: &Value) -> String {
         () => "NOT CONNECTED".to_owned(),
     };
     let late = remark(peer["late"].as_u64().unwrap_or(0), "late");
-    format!(
-        "{:<18} {state}, signed {} of {} duties{late}",
-        text(&peer["name"]),
-        peer["signed"],
-        peer["expected"]
-    )
+    let duties = if peer["expected"] == 1 { "duty" } else { "duties" };
+    format!("{state}, signed {} of {} {duties}{late}", peer["signed"], peer["expected"])
 }
 
 fn missed(duty: &Value) -> impl Iterator<Item = String> {
     let reasons = duty["reasons"].as_object().into_iter().flatten();
     let reasons = reasons.map(|(code, remedy)| format!("{}: {}", terminal::one_line(code), text(remedy)));
-    let leader = duty.get("failed_leader").map(|name| format!(", led by {}", text(name))).unwrap_or_default();
+    let leader = duty
+        .get("failed_operator")
+        .or(duty.get("failed_leader"))
+        .map(|name| format!(", led by {}", text(name)))
+        .unwrap_or_default();
     let what = format!("{} of slot {}{leader}", text(&duty["kind"]), text(&duty["slot"]));
     reasons.chain(duty.get("left_out_remedy").map(text)).map(move |why| format!("missed: {what}: {why}"))
 }
@@ -117,6 +134,21 @@ mod tests {
         assert_eq!(
             page(&status),
             "a, epoch 1, slot 40: ok\n\nProtocol\n  The cluster uses Charon's protocol.\n  It runs at: b\\n"
+        );
+    }
+
+    #[test]
+    fn operators_are_numbered_also_if_the_node_is_of_an_older_release() {
+        let peers = [
+            json!({ "name": "a", "is_me": true, "signed": 1, "expected": 1 }),
+            json!({ "name": "b", "operator": "operator 1 (anna, b)", "signed": 0, "expected": 2 }),
+        ];
+        assert_eq!(
+            operators(&peers),
+            [
+                "operator 0 (a)        this node, signed 1 of 1 duty",
+                "operator 1 (anna, b)  NOT CONNECTED, signed 0 of 2 duties"
+            ]
         );
     }
 

@@ -14,7 +14,7 @@ use crate::program::{PATIENCE, Running, finish, node_directory, run_in};
 use crate::run_ends::{free_address, get};
 
 #[track_caller]
-fn wait_until(mut condition: impl FnMut() -> bool) {
+pub(crate) fn wait_until(mut condition: impl FnMut() -> bool) {
     let until = Instant::now() + PATIENCE;
     while !condition() {
         assert!(Instant::now() < until, "it never happened");

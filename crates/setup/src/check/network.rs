@@ -3,11 +3,13 @@
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
+use cluster::OperatorName;
 use futures::future::join_all;
 use net::peers::{self, ListenError};
 use qbft::PeerIndex;
 use store::cluster_files::Membership;
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::timeout;
 
 use super::running::RunningNode;
 use super::{Config, Finding, Verdict};
@@ -47,6 +49,12 @@ pub(super) fn port(config: &Config, node: Option<&RunningNode>) -> Finding {
     }
 }
 
+/// Whether the proxy that the environment names is used.
+pub(super) fn proxy() -> Option<Finding> {
+    let verdict = if https::proxy::is_enabled() { Verdict::Good } else { Verdict::Poor };
+    Some(Finding::new("proxy", verdict, https::proxy::describe()?))
+}
+
 /// The round trip to each of the other nodes: as the running node measures it, or to the peer's port. Also returns the longest.
 pub(super) async fn peers(
     config: &Config,
@@ -70,7 +78,9 @@ pub(super) async fn peers(
             Some(took) => judge("connected", took),
             None => dial(&peer, node.is_some()).await,
         };
-        (Finding::new(format!("peer {} ({name})", peer.index.0), verdict, text), round_trip)
+        let numbered = || OperatorName::at(peer.index.0).peer_name(&name).to_string();
+        let operator = node.and_then(|node| node.operator(&name)).unwrap_or_else(numbered);
+        (Finding::new(operator, verdict, text), round_trip)
     });
     let (findings, round_trips): (Vec<_>, Vec<_>) = join_all(examined).await.into_iter().unzip();
     (findings, round_trips.into_iter().flatten().max())
@@ -82,9 +92,14 @@ async fn dial(peer: &net::PeerConfig, node_runs: bool) -> (Verdict, String, Opti
         let text = "no address is known: name one with --p2p-peers, or let the peer connect to this node";
         return (Verdict::Poor, text.to_owned(), None);
     }
+    let mut unresolved = Vec::new();
     for address in &addresses {
-        let began = Instant::now();
-        if let Ok(Ok(_)) = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
+        let Ok(Ok(sockets)) = timeout(CONNECT_TIMEOUT, lookup_host(address)).await else {
+            unresolved.push(address.as_str());
+            continue;
+        };
+        let (sockets, began) = (sockets.collect::<Vec<_>>(), Instant::now());
+        if let Ok(Ok(_)) = timeout(CONNECT_TIMEOUT, TcpStream::connect(&sockets[..])).await {
             return match node_runs {
                 true => (
                     Verdict::Poor,
@@ -94,6 +109,11 @@ async fn dial(peer: &net::PeerConfig, node_runs: bool) -> (Verdict, String, Opti
                 false => judge(&format!("{address} answers"), began.elapsed()),
             };
         }
+    }
+    if unresolved.len() == addresses.len() {
+        let names = unresolved.join(", ");
+        let text = format!("{names} cannot be resolved: check its spelling, /etc/hosts and /etc/resolv.conf");
+        return (Verdict::Poor, text, None);
     }
     let text = format!(
         "{} does not answer: the peer is off, or a firewall is between. A peer that connects to this node needs no open port",

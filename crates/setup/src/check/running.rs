@@ -3,8 +3,10 @@
 
 use std::time::Duration;
 
+use cluster::OperatorName;
 use https::web;
 use net::peers;
+use serde_json::Value;
 use store::cluster_files::Membership;
 use telemetry::status::Readiness;
 
@@ -13,8 +15,12 @@ use super::Config;
 /// Longest page of metrics.
 const MAX_BYTES: usize = 64 << 20;
 
-/// The metrics page of the node that is examined.
-pub(super) struct RunningNode(String);
+/// The node that is examined.
+pub(super) struct RunningNode {
+    metrics: String,
+    /// The operators in its status, which has their nicknames.
+    peers: Vec<Value>,
+}
 
 impl RunningNode {
     /// `None` if nothing answers at the monitoring address, or another node.
@@ -22,8 +28,17 @@ impl RunningNode {
         let names = peers::names(&membership.lock.operators().ok()?, &config.peer_names);
         let label = format!("cluster_peer=\"{}\"", names.get(usize::from(membership.me.0))?);
         let page = web::get_at(config.monitoring_address, "/metrics", MAX_BYTES).await.ok()?;
-        let page = String::from_utf8_lossy(&page);
-        page.contains(&label).then(|| RunningNode(page.into_owned()))
+        let metrics =
+            Some(String::from_utf8_lossy(&page).into_owned()).filter(|page| page.contains(&label))?;
+        let status = telemetry::fetch_status(config.monitoring_address).await.unwrap_or_default();
+        Some(RunningNode { metrics, peers: status["peers"].as_array().cloned().unwrap_or_default() })
+    }
+
+    /// What people read of the node with this name in the metrics, if the status has it. An earlier release tells no nicknames.
+    pub(super) fn operator(&self, name: &str) -> Option<String> {
+        let (position, peer) = self.peers.iter().enumerate().find(|(_, peer)| peer["name"] == name)?;
+        let numbered = || OperatorName::at(position).peer_name(name).to_string();
+        Some(peer["operator"].as_str().map_or_else(numbered, str::to_owned))
     }
 
     pub(super) fn is(&self, readiness: Readiness) -> bool {
@@ -53,25 +68,26 @@ impl RunningNode {
     }
 
     /// The nodes that keep the cluster on Charon's protocol. An earlier release does not have these metrics, and is one itself.
-    pub(super) fn old_nodes(&self) -> Vec<&str> {
+    pub(super) fn old_nodes(&self) -> Vec<String> {
         match self.series("phalanx_fast_protocol").next() {
             Some(_) => self.peers_with("phalanx_peer_old_protocol"),
-            None => vec!["this node"],
+            None => vec!["this node".to_owned()],
         }
     }
 
     /// The nodes whose validator clients sign only full blocks.
-    pub(super) fn full_block_nodes(&self) -> Vec<&str> {
+    pub(super) fn full_block_nodes(&self) -> Vec<String> {
         self.peers_with("phalanx_peer_needs_full_blocks")
     }
 
     /// The peers for which a gauge is set.
-    fn peers_with(&self, gauge: &str) -> Vec<&str> {
+    fn peers_with(&self, gauge: &str) -> Vec<String> {
         let labels = self
             .series(gauge)
             .filter(|(_, value)| *value > 0.0)
             .flat_map(|(labels, _)| labels.split(['{', ',', '}']));
-        labels.filter_map(|label| label.strip_prefix("peer=\"")?.strip_suffix('"')).collect()
+        let names = labels.filter_map(|label| label.strip_prefix("peer=\"")?.strip_suffix('"'));
+        names.map(|name| self.operator(name).unwrap_or_else(|| name.to_owned())).collect()
     }
 
     fn has(&self, gauge: &str, wanted: i64) -> bool {
@@ -80,7 +96,7 @@ impl RunningNode {
 
     /// The labels and the value of each series of a metric.
     fn series(&self, name: &str) -> impl Iterator<Item = (&str, f64)> {
-        self.0.lines().filter_map(move |line| {
+        self.metrics.lines().filter_map(move |line| {
             let (labels, value) = line.strip_prefix(name)?.rsplit_once(' ')?;
             (labels.is_empty() || labels.starts_with('{')).then_some((labels, value.parse().ok()?))
         })
@@ -97,8 +113,13 @@ mod tests {
             phalanx_peer_old_protocol{cluster_peer=\"ann\",peer=\"bob\"} 0\n\
             phalanx_peer_old_protocol{cluster_peer=\"ann\",peer=\"eve\"} 1\n\
             phalanx_peer_needs_full_blocks{peer=\"bob\",cluster_peer=\"ann\"} 1\n";
-        let node = RunningNode(page.to_owned());
-        assert_eq!((node.old_nodes(), node.full_block_nodes()), (vec!["eve"], vec!["bob"]));
-        assert_eq!(RunningNode(String::new()).old_nodes(), ["this node"]);
+        let peers = vec![
+            serde_json::json!({ "name": "bob" }),
+            serde_json::json!({ "name": "eve", "operator": "operator 1 (north, eve)" }),
+        ];
+        let node = RunningNode { metrics: page.to_owned(), peers };
+        assert_eq!(node.old_nodes(), ["operator 1 (north, eve)"]);
+        assert_eq!(node.full_block_nodes(), ["operator 0 (bob)"]);
+        assert_eq!(RunningNode { metrics: String::new(), ..node }.old_nodes(), ["this node"]);
     }
 }

@@ -25,10 +25,7 @@ impl Outlook {
         let planned = known.planned.values().flat_map(|planned| planned.proposals.iter().copied());
         let mut proposals: Vec<_> = planned.filter(|(at, _)| *at > slot).collect();
         proposals.sort_unstable();
-        let time = |slots: u64| match slots * spec.slot_duration_ms / 1000 {
-            seconds @ ..120 => format!("{seconds} seconds"),
-            seconds => format!("{} minutes", seconds / 60),
-        };
+        let time = |slots: u64| cluster::words::duration(slots * spec.slot_duration_ms / 1000);
         let proposal = |(at, validator): &(Slot, ValidatorIndex)| {
             format!("Validator {validator} proposes in slot {at}, within {}", time(at.0 - slot.0))
         };

@@ -55,7 +55,7 @@ function showVerdict({ level, title, detail }) {
 
 function reasonsOf(duty) {
   const reasons = Object.entries(duty.reasons || {}).map(([code, text]) => `${text} (${code})`);
-  if (duty.failed_leader) reasons.push(`The round was led by ${duty.failed_leader}.`);
+  if (duty.failed_operator) reasons.push(`The round was led by ${duty.failed_operator}.`);
   if (duty.left_out_remedy) reasons.push(duty.left_out_remedy);
   const isMissed = duty.outcome === "missed" || duty.outcome === "part";
   return isMissed && reasons.length === 0 ? ["Not published in time. The reason follows when the duty expires."] : reasons;
@@ -71,7 +71,7 @@ function showDuty(duty, peers) {
   const list = element("ul");
   list.append(...steps.map((step) => element("li", step)));
   const lines = [element("p", `${nameOf(duty)}: ${duty.done} of ${duty.expected}`), list];
-  const absent = peers.filter((_, index) => !duty.signers.includes(index)).map((peer) => peer.name);
+  const absent = peers.filter((_, index) => !duty.signers.includes(index)).map((peer) => peer.operator);
   if (absent.length > 0) lines.push(element("p", `No signature from ${absent.join(", ")}`, "faint"));
   fill("duty", [...lines, ...reasonsOf(duty).map((reason) => element("p", reason))]);
 }
@@ -132,7 +132,7 @@ function showChart(subject, labels, status) {
 
 function showCharts(status) {
   showChart("steps", ["fetched", "agreed", "published"], status);
-  showChart("peers", status.peers.map((peer) => peer.name), status);
+  showChart("peers", status.peers.map((peer) => peer.operator), status);
 }
 
 function showMissed(status) {
@@ -157,7 +157,7 @@ function showPeers(status) {
   table("peers", ["Operator", "State", "Signed", "Late"], status.peers.map((peer) => {
     const state = [peer.is_me && "this node", peer.trouble].filter(Boolean).join(", ") || "connected";
     const level = peer.trouble && (peer.is_me || peer.is_connected ? "poor" : "wrong");
-    return [peer.name, element("td", state, level), percent(peer.signed, peer.expected), percent(peer.late, peer.signed)];
+    return [peer.operator, element("td", state, level), percent(peer.signed, peer.expected), percent(peer.late, peer.signed)];
   }));
 }
 
@@ -185,7 +185,7 @@ function show(status) {
   latest = status;
   status.slot = Number(status.slot);
   for (const duty of status.duties) duty.slot = Number(duty.slot);
-  fill("name", [status.node.name || "Phalanx"]);
+  fill("name", [status.node.operator || "Phalanx"]);
   fill("about", [`Phalanx ${status.node.version}, ${status.node.network}, epoch ${status.epoch}, slot ${status.slot}`]);
   document.body.className = "";
   showVerdict(status.verdict);

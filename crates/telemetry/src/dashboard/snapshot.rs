@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use cluster::OperatorName;
 use duty::{ClusterProtocol, Duty, Reason, Time};
 use eth::{Slot, Spec, ValidatorIndex};
 use qbft::PeerIndex;
@@ -46,6 +47,7 @@ pub(super) struct Snapshot<'a> {
 #[derive(Serialize)]
 struct Node<'a> {
     name: &'a str,
+    operator: String,
     version: &'a str,
     network: &'a str,
     threshold: usize,
@@ -69,7 +71,10 @@ struct ValidatorState {
 
 #[derive(Serialize)]
 struct Peer<'a> {
+    /// Its name in the labels of metrics.
     name: &'a str,
+    /// What people read: its operator's number, its nickname and that name.
+    operator: String,
     is_me: bool,
     is_connected: bool,
     /// How many duties of the last epochs this peer signed, of the `expected` ones that any node signed.
@@ -96,10 +101,10 @@ struct Protocol {
 }
 
 impl Protocol {
-    fn of(used: &ClusterProtocol, identity: &Identity) -> Protocol {
-        let name = |node| name_of(identity, node);
+    fn of(used: &ClusterProtocol, identity: &Identity, operators: &[String]) -> Protocol {
+        let name = |node| name_of(&identity.peers, node);
         let mut lines = vec![format!("The cluster uses {}.", protocol::title(used))];
-        lines.extend(protocol::remedies(used, name));
+        lines.extend(protocol::remedies(used, |node| name_of(operators, node)));
         Protocol {
             name: if protocol::is_fast(used) { "fast" } else { "charon" },
             old_peers: used.old_peers.iter().copied().map(name).collect(),
@@ -125,6 +130,9 @@ struct DutyState {
     /// The name of the leader, if the duty was missed because it did not publish.
     #[serde(skip_serializing_if = "Option::is_none")]
     failed_leader: Option<String>,
+    /// The same as people read it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failed_operator: Option<String>,
 }
 
 impl<'a> Snapshot<'a> {
@@ -137,18 +145,23 @@ impl<'a> Snapshot<'a> {
         spec: &Spec,
     ) -> Snapshot<'a> {
         let text = status.explain(readiness, now, spec);
-        let known = status.history.known();
+        let operators = operators(identity, me, status);
+        let mut known = status.history.known();
         let slot = spec.slot_at_ns(now.0);
+        known.activate(spec.epoch_of(slot));
         let mut peers = peers(identity, me, &known, slot, spec.slot_duration_ms);
         let is_able = status.is_able(now, spec, identity.validators);
-        for (index, peer) in (0..=u8::MAX).zip(&mut peers) {
+        for ((index, peer), operator) in (0..=u8::MAX).zip(&mut peers).zip(&operators) {
+            peer.operator.clone_from(operator);
             let own = peer.is_me.then_some(PeerReport { lock_hash: identity.lock_hash, is_able });
             peer.report = own.or_else(|| status.peers.get(PeerIndex(index)));
         }
-        let duty_state = |(duty, steps): (&Duty, &Steps)| duty_state(*duty, steps, slot, &known, identity);
+        let duty_state =
+            |(duty, steps): (&Duty, &Steps)| duty_state(*duty, steps, slot, &known, identity, &operators);
         Snapshot {
             node: Node {
                 name: &identity.peer_name,
+                operator: operators.get(me).cloned().unwrap_or_default(),
                 version: &identity.version,
                 network: &identity.network,
                 threshold: identity.threshold,
@@ -162,12 +175,23 @@ impl<'a> Snapshot<'a> {
             genesis_time: spec.genesis.genesis_time,
             validators: validators(&known),
             peers,
-            protocol: status.protocol().map(|used| Protocol::of(&used, identity)),
+            protocol: status.protocol().map(|used| Protocol::of(&used, identity, &operators)),
             colours: &COLOURS,
             next: Outlook::of(&known, slot, spec),
             duties: known.duties.iter().rev().map(duty_state).collect(),
         }
     }
+}
+
+/// What people read of each node, in the operators' order.
+fn operators(identity: &Identity, me: usize, status: &Status) -> Vec<String> {
+    let operator = |(index, name): (u8, &String)| {
+        let is_me = usize::from(index) == me;
+        let nickname =
+            if is_me { identity.nickname.clone() } else { status.peers.nickname(PeerIndex(index)) };
+        OperatorName::at(index).nickname(&nickname).peer_name(name).to_string()
+    };
+    (0..=u8::MAX).zip(&identity.peers).map(operator).collect()
 }
 
 fn validators(known: &Known) -> Vec<ValidatorState> {
@@ -183,8 +207,12 @@ fn validators(known: &Known) -> Vec<ValidatorState> {
 
 fn peers<'a>(identity: &'a Identity, me: usize, known: &Known, slot: Slot, slot_ms: u64) -> Vec<Peer<'a>> {
     // Of a duty that nobody signed, or that is being signed, no peer is missing.
-    let counted =
-        || known.duties.iter().filter(|(duty, steps)| duty.slot < slot && !steps.signers.is_empty());
+    let counted = || {
+        known
+            .duties
+            .iter()
+            .filter(|(duty, steps)| duty.slot < slot && !steps.signers.is_empty() && !steps.are_peers_excused)
+    };
     let peer = |(index, name): (u8, &'a String)| {
         let delays: Vec<i64> = counted().filter_map(|(_, steps)| steps.delay_of(index)).collect();
         let late = delays.iter().filter(|delay| **delay > (slot_ms / LATE_PART) as i64).count();
@@ -196,27 +224,48 @@ fn peers<'a>(identity: &'a Identity, me: usize, known: &Known, slot: Slot, slot_
             () if 4 * late > signed => Some("late"),
             () => None,
         };
-        Peer { name, is_me, is_connected, signed, expected, late, trouble, report: None }
+        Peer {
+            name,
+            operator: String::new(),
+            is_me,
+            is_connected,
+            signed,
+            expected,
+            late,
+            trouble,
+            report: None,
+        }
     };
     (0..=u8::MAX).zip(&identity.peers).map(peer).collect()
 }
 
-fn name_of(identity: &Identity, node: PeerIndex) -> String {
-    identity.peers.get(usize::from(node.0)).cloned().unwrap_or_default()
+fn name_of(names: &[String], node: PeerIndex) -> String {
+    names.get(usize::from(node.0)).cloned().unwrap_or_default()
 }
 
-fn duty_state(duty: Duty, steps: &Steps, now: Slot, known: &Known, identity: &Identity) -> DutyState {
+fn duty_state(
+    duty: Duty,
+    steps: &Steps,
+    now: Slot,
+    known: &Known,
+    identity: &Identity,
+    operators: &[String],
+) -> DutyState {
     let has_leader_failed = steps.missed.contains(Reason::LeaderDidNotPublish.code());
     let failed_leader = known.leader_of_block(duty.slot).filter(|_| has_leader_failed);
     let reasons = Reason::ALL.iter().filter(|reason| steps.missed.contains(reason.code()));
+    // A node that has just started may publish for validators before it knows their duties.
+    let mut shown = Steps { done: steps.done.min(steps.expected), ..steps.clone() };
+    shown.inclusion.included = shown.inclusion.included.min(shown.done);
     DutyState {
         slot: duty.slot,
         kind: duty.kind.name(),
         outcome: steps.outcome(duty.slot, now),
         left_out_remedy: (steps.inclusion.left_out > 0).then_some(LEFT_OUT),
-        steps: steps.clone(),
+        steps: shown,
         reasons: reasons.map(|reason| (reason.code(), reason.text_for(duty.kind))).collect(),
-        failed_leader: failed_leader.map(|leader| name_of(identity, leader)),
+        failed_leader: failed_leader.map(|leader| name_of(&identity.peers, leader)),
+        failed_operator: failed_leader.map(|leader| name_of(operators, leader)),
     }
 }
 
@@ -242,7 +291,8 @@ mod tests {
     #[test]
     fn the_protocol_names_who_holds_the_cluster_back_and_the_remedy() {
         let identity = Identity { peers: ["a", "b", "<c>"].map(String::from).into(), ..Identity::default() };
-        let shown = |used| serde_json::to_value(Protocol::of(&used, &identity)).expect("JSON");
+        let operators = operators(&identity, 0, &Status::new(0, Time(0)));
+        let shown = |used| serde_json::to_value(Protocol::of(&used, &identity, &operators)).expect("JSON");
         let lines = ["The cluster uses the fast protocol."];
         assert_eq!(
             shown(ClusterProtocol::default()),
@@ -250,10 +300,10 @@ mod tests {
         );
         let lines = [
             "The cluster uses Charon's protocol.",
-            "Charon or an earlier Phalanx runs at: b, <c>. Ask for an upgrade there; the cluster then changes to the fast protocol by \
-             itself.",
-            "Full blocks are required by: a. Blocks with many blobs may be late. Remove --full-blocks there once the validator client \
-             signs blinded blocks.",
+            "Charon or an earlier Phalanx runs at: operator 1 (b), operator 2 (<c>). Ask for an upgrade there; the cluster then \
+             changes to the fast protocol by itself.",
+            "Full blocks are required by: operator 0 (a). Blocks with many blobs may be late. Remove --full-blocks there once the \
+             validator client signs blinded blocks.",
         ];
         assert_eq!(
             shown(ClusterProtocol {
@@ -262,6 +312,15 @@ mod tests {
             }),
             serde_json::json!({ "name": "charon", "old_peers": ["b", "<c>"], "full_block_nodes": ["a"], "lines": lines })
         );
+    }
+
+    #[test]
+    fn no_more_is_done_or_included_than_was_expected() {
+        let inclusion = crate::history::Inclusion { included: 3, ..Default::default() };
+        let steps = Steps { expected: 2, done: 3, inclusion, ..Steps::default() };
+        let duty = Duty::new(Slot(7), duty::DutyKind::Attester);
+        let shown = duty_state(duty, &steps, Slot(9), &Known::default(), &Identity::default(), &[]).steps;
+        assert_eq!((shown.done, shown.inclusion.included), (2, 2));
     }
 
     #[test]
@@ -274,7 +333,7 @@ mod tests {
         for (reason, leader) in [(Reason::LeaderDidNotPublish, Some("b")), (Reason::PartialsMissing, None)] {
             let steps = Steps { missed: [reason.code()].into(), ..Steps::default() };
             assert_eq!(
-                duty_state(payload, &steps, Slot(9), &known, &identity).failed_leader.as_deref(),
+                duty_state(payload, &steps, Slot(9), &known, &identity, &[]).failed_leader.as_deref(),
                 leader
             );
         }

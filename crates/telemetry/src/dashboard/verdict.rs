@@ -1,5 +1,7 @@
 //! Whether the validators are safe and earning, in two lines for the page and the terminal.
 
+use beacon::api::ValidatorStatus;
+use cluster::words::count;
 use duty::DutyKind;
 use eth::Slot;
 use serde::Serialize;
@@ -32,8 +34,9 @@ impl Summary {
         let active = states.filter(|status| status.is_active() && !status.is_slashed()).count();
         let ((attestations, due_attestations), (blocks, due_blocks)) =
             (tally(known, DutyKind::Attester, now), tally(known, DutyKind::Proposer, now));
+        let validators = count(all, "validator");
         let (level, title) = match () {
-            () if slashed > 0 => ("wrong", format!("{slashed} of {all} validators slashed")),
+            () if slashed > 0 => ("wrong", format!("{slashed} of {validators} slashed")),
             () if !readiness.is_ready() => ("wrong", "Not ready".to_owned()),
             () if active == 0 => ("poor", "No validator is active".to_owned()),
             () if 100 * attestations < HEALTHY_PERCENT * due_attestations || blocks < due_blocks => {
@@ -42,15 +45,39 @@ impl Summary {
             () if due_attestations == 0 => ("poor", "Waiting for the first attestation".to_owned()),
             () => ("good", "Safe and earning".to_owned()),
         };
-        let mut detail = format!("{active} of {all} validators are active");
+        let mut detail = format!("{active} of {validators} {} active", if all == 1 { "is" } else { "are" });
+        detail += &inactive(known, all);
         if due_attestations > 0 {
-            detail += &format!(", {attestations} of {due_attestations} attestations done");
+            detail += &format!(", {attestations} of {} done", count(due_attestations, "attestation"));
         }
         if readiness != Readiness::Ready {
             detail += &format!("; {explanation}");
         }
         Summary { level, title, detail }
     }
+}
+
+/// Where the validators stand that are not active, in brackets. With the active ones they add up to all.
+fn inactive(known: &Known, all: usize) -> String {
+    let mut stages = std::collections::BTreeMap::new();
+    for validator in &known.validators {
+        let stage = match validator.status {
+            ValidatorStatus::ActiveOngoing | ValidatorStatus::ActiveExiting => continue,
+            ValidatorStatus::PendingInitialized => "deposited but not yet queued for activation",
+            ValidatorStatus::PendingQueued => "queued for activation",
+            status if status.is_slashed() => "slashed",
+            _ => "exited",
+        };
+        *stages.entry(stage).or_insert(0) += 1;
+    }
+    let unlisted = match known.are_validators_told {
+        true => "without a processed deposit: `phalanx deposit check` tells whether one is in the queue",
+        false => "not yet reported by the beacon node",
+    };
+    let stages = stages.into_iter().chain([(unlisted, all.saturating_sub(known.validators.len()))]);
+    let stages: Vec<String> =
+        stages.filter(|(_, number)| *number > 0).map(|(stage, number)| format!("{number} {stage}")).collect();
+    if stages.is_empty() { String::new() } else { format!(" ({})", stages.join(", ")) }
 }
 
 /// How many signatures succeeded and how many were expected, of the duties that are not under way.
@@ -64,10 +91,34 @@ fn tally(known: &Known, kind: DutyKind, now: Slot) -> (usize, usize) {
 
 #[cfg(test)]
 mod tests {
-    use beacon::api::{Validator, ValidatorStatus};
+    use beacon::api::Validator;
 
     use super::*;
     use crate::history::{Inclusion, Steps};
+
+    #[test]
+    fn the_stages_of_the_validators_add_up_to_all() {
+        let validator = |(status, epoch)| Validator {
+            index: eth::ValidatorIndex(0),
+            pubkey: eth::PublicKeyBytes([1; 48]),
+            status,
+            balance: 0,
+            activation_epoch: Some(eth::Epoch(epoch)),
+        };
+        let listed = [
+            (ValidatorStatus::PendingQueued, 5),
+            (ValidatorStatus::PendingQueued, 6),
+            (ValidatorStatus::WithdrawalDone, 1),
+        ];
+        let mut known =
+            Known { validators: listed.map(validator).into(), are_validators_told: true, ..Known::default() };
+        known.activate(eth::Epoch(5));
+        assert_eq!(
+            Summary::of(&known, 5, Readiness::Ready, "", Slot(0)).detail,
+            "1 of 5 validators are active (1 exited, 1 queued for activation, 2 without a processed deposit: `phalanx deposit check` \
+             tells whether one is in the queue)"
+        );
+    }
 
     #[test]
     fn only_votes_that_reach_the_chain_earn() {

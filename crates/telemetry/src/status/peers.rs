@@ -7,10 +7,10 @@ use parking_lot::{Mutex, MutexGuard};
 use qbft::PeerIndex;
 use wire::charon::PeerInfo;
 
-/// The latest report of each peer. It stays when the peer disconnects, because that event may arrive after the report of the next
-/// connection. Each new connection requests a new report.
+/// The latest report and nickname of each peer. They stay when the peer disconnects, because that event may arrive after the report of
+/// the next connection. Each new connection requests a new report.
 #[derive(Debug, Default)]
-pub struct PeerReports(Mutex<BTreeMap<PeerIndex, PeerReport>>);
+pub struct PeerReports(Mutex<BTreeMap<PeerIndex, (PeerReport, String)>>);
 
 /// What a peer has reported.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
@@ -26,14 +26,19 @@ impl PeerReports {
     /// Records what a peer reports about itself.
     pub fn insert(&self, peer: PeerIndex, info: &PeerInfo) {
         let lock_hash = info.lock_hash.as_slice().try_into().map_or(Root::ZERO, Root);
-        self.reports().insert(peer, PeerReport { lock_hash, is_able: info.is_able });
+        self.reports().insert(peer, (PeerReport { lock_hash, is_able: info.is_able }, info.nickname.clone()));
     }
 
     pub(crate) fn get(&self, peer: PeerIndex) -> Option<PeerReport> {
-        self.reports().get(&peer).copied()
+        self.reports().get(&peer).map(|(report, _)| *report)
     }
 
-    fn reports(&self) -> MutexGuard<'_, BTreeMap<PeerIndex, PeerReport>> {
+    /// Empty if the peer has none, or has not reported yet.
+    pub(crate) fn nickname(&self, peer: PeerIndex) -> String {
+        self.reports().get(&peer).map(|(_, nickname)| nickname.clone()).unwrap_or_default()
+    }
+
+    fn reports(&self) -> MutexGuard<'_, BTreeMap<PeerIndex, (PeerReport, String)>> {
         self.0.lock()
     }
 }

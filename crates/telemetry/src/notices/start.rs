@@ -1,0 +1,96 @@
+//! Keeps the blame off others for duties that began before the node did. It has not seen what they did then.
+
+use duty::{Duty, DutyKind, Notice, Reason, Time};
+use eth::Spec;
+
+/// Reasons that only say that something did not arrive here. Refusals and failures of this node stay what they are.
+const UNSEEN: [Reason; 13] = [
+    Reason::DutiesUnknown,
+    Reason::BeaconNodeSilent,
+    Reason::BlockLate,
+    Reason::RandaoIncomplete,
+    Reason::SelectionsMissing,
+    Reason::AttestationUndecided,
+    Reason::SyncMessageIncomplete,
+    Reason::Undecided,
+    Reason::DecidedLate,
+    Reason::ValidatorClientSilent,
+    Reason::PartialsMissing,
+    Reason::PartialsLate,
+    Reason::LeaderDidNotPublish,
+];
+
+/// The notice as a node that started at this time can vouch for it.
+pub fn since_start(mut notice: Notice, started: Time, spec: &Spec) -> Notice {
+    let cause = |reason: Reason| if UNSEEN.contains(&reason) { Reason::StartedLate } else { reason };
+    match &mut notice {
+        Notice::Over(report) if began_before(report.duty, started, spec) => {
+            report.missed = report.missed.map(cause);
+            report.absent.clear();
+        }
+        Notice::Closed(tally) if began_before(tally.duty, started, spec) => {
+            tally.missed = tally.missed.iter().copied().map(cause).collect();
+            tally.partials.clear();
+        }
+        _ => {}
+    }
+    notice
+}
+
+fn began_before(duty: Duty, started: Time, spec: &Spec) -> bool {
+    // Validator clients ask for these selections when the epoch begins.
+    let is_of_epoch = duty.kind == DutyKind::PrepareAggregator;
+    let slot = if is_of_epoch { spec.first_slot(spec.epoch_of(duty.slot)) } else { duty.slot };
+    spec.slot_start_ns(slot) < started.0
+}
+
+#[cfg(test)]
+mod tests {
+    use duty::{DutyReport, Tally};
+    use eth::{Fork, Genesis, Preset, PublicKeyBytes, Root, Slot, Version};
+    use qbft::PeerIndex;
+
+    use super::*;
+
+    #[test]
+    fn nobody_is_blamed_for_a_duty_that_began_before_the_start() {
+        let genesis = Genesis {
+            genesis_time: 0,
+            genesis_validators_root: Root::ZERO,
+            genesis_fork_version: Version([1; 4]),
+        };
+        let spec = Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Fulu);
+        let started = Time(spec.slot_start_ns(Slot(40))).plus_ms(5_000);
+        for (slot, kind, reason, expected, blamed) in [
+            (39, DutyKind::Attester, Reason::PartialsMissing, Reason::StartedLate, 0),
+            (40, DutyKind::SyncMessage, Reason::ValidatorClientSilent, Reason::StartedLate, 0),
+            (40, DutyKind::Attester, Reason::LedgerRefused, Reason::LedgerRefused, 0),
+            (63, DutyKind::PrepareAggregator, Reason::ValidatorClientSilent, Reason::StartedLate, 0),
+            (41, DutyKind::Attester, Reason::PartialsMissing, Reason::PartialsMissing, 1),
+        ] {
+            let (duty, key) = (Duty::new(Slot(slot), kind), cluster::GroupKey(PublicKeyBytes([7; 48])));
+            let over = |reason, peers| {
+                let absent = vec![PeerIndex(1); peers];
+                Notice::Over(DutyReport {
+                    duty,
+                    key,
+                    missed: Some(reason),
+                    refusal: None,
+                    participants: vec![],
+                    absent,
+                })
+            };
+            let closed = |reason, peers| {
+                Notice::Closed(Tally {
+                    duty,
+                    expected: 1,
+                    done: 0,
+                    missed: [reason].into(),
+                    partials: vec![0; peers],
+                })
+            };
+            assert_eq!(since_start(over(reason, 1), started, &spec), over(expected, blamed));
+            assert_eq!(since_start(closed(reason, 1), started, &spec), closed(expected, blamed));
+        }
+    }
+}
