@@ -2,11 +2,12 @@
 //! `/eth/v1/keystores`).
 
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use cluster::text::shown;
 use https::web;
 use serde::{Deserialize, Serialize};
+use signer::{Keystore, Passphrase, Protection};
 use url::{Host, Url};
 use zeroize::Zeroizing;
 
@@ -65,19 +66,24 @@ impl KeyManager {
         answer.map(|_| ()).map_err(|why| self.error(why))
     }
 
-    /// Imports all keystores of a directory, `keystore-*.json` with their passwords. Returns their number.
+    /// Imports the keys of a directory of keystores, and returns their number. The client stores the passwords that it gets, so each
+    /// key is sent under a random one, and never under the passphrase.
     ///
     /// # Errors
     /// A file cannot be read, or the client does not answer or refuses a keystore. It keeps the keystores that it
     /// accepted before. A keystore that it already has is no error.
-    pub async fn import(&self, directory: &Path) -> Result<usize, Error> {
+    pub async fn import(&self, directory: &Path, passphrase: Option<&Passphrase>) -> Result<usize, Error> {
         let (mut keystores, mut passwords) = (Vec::new(), Vec::new());
-        for path in keystores_in(directory)? {
-            keystores.push(read(&path)?);
-            passwords.push(Zeroizing::new(read(&path.with_extension("txt"))?));
+        for signer::LoadedKeystore { path, secret } in signer::load_directory_with(directory, passphrase)? {
+            let failed = |fault| signer::Error::Keystore { path: path.clone(), fault: Box::new(fault) };
+            let password = Passphrase::random().map_err(failed)?;
+            keystores.push(
+                Keystore::encrypt(&secret, password.expose(), Protection::Pbkdf2).map_err(failed)?.to_json(),
+            );
+            passwords.push(password);
         }
         for (keystores, passwords) in keystores.chunks(BATCH).zip(passwords.chunks(BATCH)) {
-            let import = Import { keystores, passwords: passwords.iter().map(|one| one.as_str()).collect() };
+            let import = Import { keystores, passwords: passwords.iter().map(Passphrase::expose).collect() };
             let answer = web::post_as(&self.token, &self.keystores_url()?, &import, MAX_BYTES).await;
             let answer = answer.map_err(|why| self.error(why))?;
             let answer: Answer = serde_json::from_slice(&answer)
@@ -121,31 +127,6 @@ impl KeyManager {
     fn error(&self, why: String) -> Error {
         Error::KeyManager { address: web::shown(&self.address), why }
     }
-}
-
-fn keystores_in(directory: &Path) -> Result<Vec<PathBuf>, Error> {
-    let entries = std::fs::read_dir(directory).map_err(|cause| unreadable(directory, cause))?;
-    let paths =
-        entries.map(|entry| entry.map(|entry| entry.path()).map_err(|cause| unreadable(directory, cause)));
-    let mut paths = paths.collect::<Result<Vec<_>, _>>()?;
-    let name = |path: &Path| path.file_name().and_then(|name| name.to_str()).unwrap_or_default().to_owned();
-    paths.retain(|path| name(path).starts_with("keystore-") && name(path).ends_with(".json"));
-    paths.sort();
-    Ok(paths)
-}
-
-fn read(path: &Path) -> Result<String, Error> {
-    std::fs::read_to_string(path).map_err(|cause| unreadable(path, cause))
-}
-
-fn unreadable(path: &Path, cause: std::io::Error) -> Error {
-    store::Error::Read {
-        what: "keystore",
-        path: path.to_owned(),
-        cause,
-        remedy: "Import the keystores by hand",
-    }
-    .into()
 }
 
 #[cfg(test)]

@@ -2,7 +2,8 @@
 //!
 //! An SQLite file of encrypted entries. Each is on disk before the node acts on it, so the entries determine what the node has
 //! sent. They contain parts of new keys, so they are encrypted with a key that only this node has (AES-256-GCM; the nonce is the
-//! entry's number, the key depends on the journal's salt). The file is removed when the ceremony is over.
+//! entry's number, the key depends on the journal's salt). The node's key lies beside the journal, so the passphrase of the new
+//! keystores, if they get one, goes into that key too. The file is removed when the ceremony is over.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::OpenOptionsExt;
@@ -17,9 +18,9 @@ use rusqlite::{Connection, ErrorCode, OptionalExtension};
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
-use crate::Error;
 use crate::error::database_remedy;
 use crate::ledger_file::sync_directory_of;
+use crate::{Error, Passphrase};
 
 const LABEL: &[u8] = b"phalanx/ceremony/journal/v1";
 
@@ -45,7 +46,12 @@ impl CeremonyJournal {
     ///
     /// # Errors
     /// It belongs to another ceremony or node, is damaged or in use, or the disk fails.
-    pub fn open(path: &Path, key: &NodeKey, ceremony: Root) -> Result<(CeremonyJournal, Vec<Entry>), Error> {
+    pub fn open(
+        path: &Path,
+        key: &NodeKey,
+        passphrase: Option<&Passphrase>,
+        ceremony: Root,
+    ) -> Result<(CeremonyJournal, Vec<Entry>), Error> {
         let created = OpenOptions::new().create(true).append(true).mode(0o600).open(path);
         created.and_then(|file| file.sync_all()).map_err(|error| {
             unusable(
@@ -57,14 +63,13 @@ impl CeremonyJournal {
         let failed = |error| refusal(path, &error);
         let connection = connect(path).map_err(failed)?;
         let salt = read_salt(path, &connection, ceremony)?;
-        let mut hash = Sha256::new();
-        hash.update(LABEL);
-        hash.update(salt);
-        hash.update(key.to_bytes().as_slice());
-        let secret = Zeroizing::new(<[u8; 32]>::from(hash.finalize()));
-        let cipher = Aes256Gcm::new((&*secret).into());
+        let cipher = cipher_of(key, passphrase, salt);
         let mut journal = CeremonyJournal { path: path.to_owned(), connection, cipher, ceremony, next: 0 };
-        let entries = journal.read()?;
+        let entries = journal.read().or_else(|_| {
+            // The ceremony may have begun without a passphrase.
+            journal.cipher = cipher_of(key, None, salt);
+            journal.read()
+        })?;
         journal.next = entries.len() as u64;
         Ok((journal, entries))
     }
@@ -117,15 +122,26 @@ impl CeremonyJournal {
             let opened = opened.ok_or_else(|| {
                 unusable(
                     &self.path,
-                    "it was written with another node's key, or is damaged. Use the key with which the ceremony began. If \
-                     that is the one, this node's part is lost: all operators stop, delete their journals and start again, unless one \
-                     of them has a cluster lock",
+                    "it was written with another passphrase or another node's key, or is damaged. Use the key with which the ceremony \
+                     began, and its passphrase if it had one (--validator-keys-password-file or --ask-passphrase). If both are right, \
+                     this node's part is lost: all operators stop, delete their journals and start again, unless one of them has a \
+                     cluster lock",
                 )
             })?;
             entries.push(Zeroizing::new(opened));
         }
         Ok(entries)
     }
+}
+
+fn cipher_of(key: &NodeKey, passphrase: Option<&Passphrase>, salt: [u8; 32]) -> Aes256Gcm {
+    let mut hash =
+        Sha256::new().chain_update(LABEL).chain_update(salt).chain_update(key.to_bytes().as_slice());
+    if let Some(passphrase) = passphrase {
+        hash.update(passphrase.stretched(salt).as_slice());
+    }
+    let secret = Zeroizing::new(<[u8; 32]>::from(hash.finalize()));
+    Aes256Gcm::new((&*secret).into())
 }
 
 fn nonce(number: u64) -> Nonce<<Aes256Gcm as aes_gcm::aead::AeadCore>::NonceSize> {

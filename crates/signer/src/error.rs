@@ -8,7 +8,7 @@ use eth::{Epoch, Root};
 use rusqlite::ErrorCode;
 use slashing::StoreError;
 
-use crate::KeystoreFault;
+use crate::{KeystoreFault, SignerError};
 
 /// A ledger file, a keystore or a share key cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -156,7 +156,8 @@ pub enum Error {
     },
     /// A keystore without its password.
     #[error(
-        "there is no password for the keystore {}: put it into {} beside it", .keystore.display(), .password.display()
+        "there is no password for the keystore {}: name a file with the passphrase with --validator-keys-password-file, or put \
+         the keystore's own password into {}", .keystore.display(), .password.display()
     )]
     NoPassword {
         /// The keystore.
@@ -172,6 +173,93 @@ pub enum Error {
         /// Why it is not text.
         why: cluster::text::NotText,
     },
+    /// A password file that is too long to be one.
+    #[error("{} has more than {max_bytes} bytes: name a file that holds only the password", .path.display())]
+    LongPassword {
+        /// The file.
+        path: PathBuf,
+        /// The limit.
+        max_bytes: usize,
+    },
+    /// Lighthouse's list of validators cannot be read.
+    #[error("cannot read the passwords in {}: {why}", .path.display())]
+    Definitions {
+        /// The file.
+        path: PathBuf,
+        /// Why not.
+        why: String,
+    },
+    /// A directory has no keystores.
+    #[error(
+        "there are no keystores in {} or below it. Name this node's with --validator-keys-dir, or its remote signer with \
+         --web3signer-url", .directory.display()
+    )]
+    NoKeystores {
+        /// The directory.
+        directory: PathBuf,
+    },
+    /// A directory is too large to be searched for keystores.
+    #[error("there are more than {most} files in and below {}: name the directory of the keystores itself", .directory.display())]
+    ManyFiles {
+        /// The directory.
+        directory: PathBuf,
+        /// The limit.
+        most: usize,
+    },
+    /// The keystores of a directory cannot be encrypted anew.
+    #[error("cannot convert the keystores in {}: {why}", .directory.display())]
+    Conversion {
+        /// The directory.
+        directory: PathBuf,
+        /// Why not, and what to do.
+        why: &'static str,
+    },
+    /// A keystore of another cluster.
+    #[error("{} contains a key that is no share of this cluster", .path.display())]
+    ForeignKeystore {
+        /// The keystore.
+        path: PathBuf,
+    },
+    /// Nothing has the key shares that a command needs.
+    #[error(
+        "there is no key share of validator {key}{} in {places}. {}Name this node's keystores with --validator-keys-dir, or its \
+         remote signer with --web3signer-url",
+        if *.others > 0 { format!(" and {} others", .others) } else { String::new() },
+        .causes.iter().map(|cause| format!("{cause}. ")).collect::<String>()
+    )]
+    MissingShares {
+        /// The first validator without one.
+        key: GroupKey,
+        /// How many others lack one.
+        others: usize,
+        /// Where they were looked for.
+        places: String,
+        /// The first things that went wrong there.
+        causes: Vec<String>,
+    },
+    /// A command names no validator.
+    #[error("there is nothing to sign: name a validator")]
+    NothingToSign,
+    /// It is not clear which node is meant.
+    #[error(
+        "there are shares of several nodes in {places}: name those of one with --validator-keys-dir or --web3signer-url"
+    )]
+    SeveralNodes {
+        /// Where they are.
+        places: String,
+    },
+    /// The secret shares are needed, and cannot be had.
+    #[error(
+        "{purpose} needs the key shares themselves, and a remote signer never hands them out. Copy this node's keystores from the \
+         signer or from a backup to this machine, and name them with --validator-keys-dir"
+    )]
+    SharesAreRemote {
+        /// What needs them.
+        purpose: &'static str,
+    },
+    /// A command's message was not signed.
+    #[error(transparent)]
+    NotSigned(#[from] SignerError),
     /// A key share of no validator of the lock, or of another node.
     #[error(
         "the key share {share_key} is none of this node's in the cluster lock: remove it, or use its own lock"

@@ -3,20 +3,28 @@
 //! A keystore comes from anywhere, so everything in it is checked before it costs memory or time: the key derivation
 //! may not be asked for more than a few times what the EIP's own examples ask.
 
+mod conversion;
 mod crypto;
+mod definitions;
 mod derivation;
 mod directory;
+mod files;
 mod json;
+mod layout;
+mod passphrase;
+mod writing;
 
 use bls::SecretKey;
 use eth::PublicKeyBytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crypto::Derived;
 use json::Json;
 
-pub use directory::{
-    KeystoreDirectory, LoadedKeystore, load_directory, write_directory, write_directory_unless,
-};
+pub use conversion::convert_directory;
+pub use directory::{KeystoreDirectory, LoadedKeystore, has_keystores, load_directory, load_directory_with};
+pub use passphrase::Passphrase;
+pub use writing::{write_directory, write_directory_unless};
 
 /// Bytes a keystore file may have; real ones have less than 2 KiB.
 const MAX_JSON_BYTES: usize = 64 * 1024;
@@ -110,7 +118,11 @@ impl Keystore {
         password: &str,
         protection: Protection,
     ) -> Result<Keystore, KeystoreFault> {
-        let crypto = crypto::encrypt(&secret.to_bytes(), &derivation::normalized(password), protection)?;
+        Keystore::encrypt_with(secret, &Derived::fresh(password, protection)?)
+    }
+
+    fn encrypt_with(secret: &SecretKey, derived: &Derived) -> Result<Keystore, KeystoreFault> {
+        let crypto = crypto::encrypt(&secret.to_bytes(), derived)?;
         let pubkey = PublicKeyBytes(secret.public_key().to_bytes());
         Ok(Keystore { json: Json::new(crypto, pubkey, SHARE_PATH) })
     }
@@ -121,7 +133,11 @@ impl Keystore {
     /// # Errors
     /// The password is wrong or the file damaged; or it holds no BLS secret key, or another than it declares.
     pub fn decrypt(&self, password: &str) -> Result<SecretKey, KeystoreFault> {
-        let bytes = crypto::decrypt(&self.json.crypto, &derivation::normalized(password))?;
+        self.decrypt_with(&Derived::new(self.json.crypto.kdf.clone(), password)?)
+    }
+
+    fn decrypt_with(&self, derived: &Derived) -> Result<SecretKey, KeystoreFault> {
+        let bytes = crypto::decrypt(&self.json.crypto, &derived.key)?;
         let secret = SecretKey::from_bytes(&bytes).map_err(|_| KeystoreFault::NotAKey)?;
         let actual = PublicKeyBytes(secret.public_key().to_bytes());
         match self.public_key() {
@@ -142,7 +158,7 @@ impl Keystore {
 }
 
 /// Bytes as hex without `0x`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 struct Hex(Vec<u8>);
 
 impl Serialize for Hex {

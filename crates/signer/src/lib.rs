@@ -1,7 +1,7 @@
 //! Key shares, and the ledger's file.
 //!
 //! A [`Signer`] signs what a [`SigningOrder`] names: [`Keyring`] in this process, [`RemoteSigner`] elsewhere. Blocks and
-//! attestations get into an order only with a permit. Exits and deposits the command line signs with the shares themselves.
+//! attestations get into an order only with a permit. Commands sign exits, deposits and registrations with a [`ShareSigner`].
 //!
 //! ```text
 //!   slashing::Ledger ──commit──► SqliteStore ──► one SQLite file, one sync, then
@@ -9,12 +9,12 @@
 //!         ▼
 //!      Permit ──► SigningOrder ──► Signer::sign ──► partial signatures
 //!                                      ▲
-//!   keystore-<i>.json, .txt ──── load_directory   EIP-2335: scrypt or PBKDF2, AES-CTR
+//!   keystores, Passphrase ────── load_directory   EIP-2335: scrypt or PBKDF2, AES-CTR
 //!
 //!   dkg::Ceremony's inputs ──► CeremonyJournal     encrypted, until the keys are made
 //! ```
 //!
-//! [`Signers`] assigns each validator to one of several signers. [`KeyTable`] has the cluster's public keys, and verifies and
+//! [`Signers`] asks the signers of a validator in turn. [`KeyTable`] has the cluster's public keys, and verifies and
 //! combines partial signatures with them.
 //!
 //! Never here: slashing rules (`slashing`), the arithmetic of signatures (`bls`), sockets but those to a remote signer, an
@@ -35,6 +35,7 @@ mod keystore;
 mod ledger_file;
 mod order;
 mod remote;
+mod share_signer;
 mod signers;
 
 pub use ceremony_journal::{CeremonyJournal, Entry};
@@ -42,10 +43,11 @@ pub use error::{Error, remedy};
 pub use key_table::{KeyTable, OwnSignature, ValidatorKeys, batch_seed};
 pub use keyring::Keyring;
 pub use keystore::{
-    Keystore, KeystoreDirectory, KeystoreFault, LoadedKeystore, Protection, load_directory, write_directory,
-    write_directory_unless,
+    Keystore, KeystoreDirectory, KeystoreFault, LoadedKeystore, Passphrase, Protection, convert_directory,
+    has_keystores, load_directory, load_directory_with, write_directory, write_directory_unless,
 };
 pub use ledger_file::{Owner, SqliteStore};
 pub use order::{Message, NeedsPermit, OrderedMessage, Signer, SignerError, SigningOrder};
 pub use remote::{RemoteKeys, RemoteSigner, RemoteSignerConfig};
+pub use share_signer::{Share, ShareSigner, ShareSources};
 pub use signers::{Signers, VALIDATOR_CLIENT};

@@ -7,8 +7,8 @@ use std::time::Instant;
 use cluster::GroupKey;
 use duty::Signed;
 use eth::{
-    AttestationData, Container as _, DomainType, Epoch, OwnPayload, Root, SignatureBytes, Spec,
-    ValidatorRegistration,
+    AttestationData, Container as _, DepositMessage, DomainType, OwnPayload, Root, SignatureBytes, Spec,
+    ValidatorRegistration, Version,
 };
 use futures::future::BoxFuture;
 use slashing::Permit;
@@ -20,6 +20,11 @@ pub trait Signer: Send + Sync + fmt::Debug {
 
     /// The validators of which it has a share now.
     fn validators(&self) -> BTreeSet<GroupKey>;
+
+    /// Whether it answered when it was last asked for its key shares.
+    fn is_answering(&self) -> bool {
+        true
+    }
 
     /// Signs by the order's time limit. Returns one result for each of its messages, in their order; one that fails does not
     /// affect the others.
@@ -73,6 +78,8 @@ pub enum Message {
     Payload(OwnPayload),
     /// A registration with builders.
     Registration(ValidatorRegistration),
+    /// A deposit on the network with this genesis fork version.
+    Deposit(DepositMessage, Version),
 }
 
 /// A block or an attestation was to be signed without a permit.
@@ -95,6 +102,35 @@ impl SigningOrder {
             true => Err(NeedsPermit),
             false => Ok(SigningOrder { messages, until }),
         }
+    }
+
+    /// An order of deposits, for which the chain need not be known.
+    pub(crate) fn deposits(messages: &[DepositMessage], genesis: Version, until: Instant) -> SigningOrder {
+        let order = |message: &DepositMessage| OrderedMessage {
+            key: GroupKey(message.pubkey),
+            message: Message::Deposit(*message, genesis),
+            signing_root: deposit_root(message, genesis),
+        };
+        SigningOrder { messages: messages.iter().map(order).collect(), until }
+    }
+
+    /// An order of registrations, likewise.
+    pub(crate) fn registrations(
+        messages: &[ValidatorRegistration],
+        genesis: Version,
+        until: Instant,
+    ) -> SigningOrder {
+        let order = |message: &ValidatorRegistration| OrderedMessage {
+            key: GroupKey(message.pubkey),
+            message: Message::Registration(*message),
+            signing_root: registration_root(message, genesis),
+        };
+        SigningOrder { messages: messages.iter().map(order).collect(), until }
+    }
+
+    /// The messages at these places, for another attempt. A key share has only one signature of a message, whoever makes it.
+    pub(crate) fn part(&self, places: &[usize], until: Instant) -> SigningOrder {
+        SigningOrder { messages: places.iter().map(|place| self.messages[*place].clone()).collect(), until }
     }
 
     /// An order of what the permit grants. Of `messages`, those that it does not grant are left out.
@@ -150,12 +186,24 @@ impl Message {
             Message::Payload(payload) => {
                 Signed::Payload { slot: payload.slot(), root: payload.root() }.signing_root(spec)
             }
-            // Registrations hold on every fork.
             Message::Registration(registration) => {
-                eth::signing_root(registration.root(), spec.domain(DomainType::ApplicationBuilder, Epoch(0)))
+                registration_root(registration, spec.genesis.genesis_fork_version)
             }
+            Message::Deposit(deposit, genesis) => deposit_root(deposit, *genesis),
         }
     }
+}
+
+/// Registrations hold on every fork.
+fn registration_root(registration: &ValidatorRegistration, genesis: Version) -> Root {
+    eth::signing_root(
+        registration.root(),
+        eth::compute_domain(DomainType::ApplicationBuilder, genesis, Root::ZERO),
+    )
+}
+
+fn deposit_root(deposit: &DepositMessage, genesis: Version) -> Root {
+    eth::signing_root(deposit.root(), eth::deposit_domain(genesis))
 }
 
 impl From<Signed> for Message {
@@ -234,7 +282,7 @@ pub enum SignerError {
         message: String,
     },
     /// The remote signer answers with another error.
-    #[error("the remote signer {signer} answers with status {status} ({message}): {}", status_remedy(*.status))]
+    #[error("the remote signer {signer} answers with status {status} ({message}): {}", status_remedy(*.status, .message))]
     Failed {
         /// Its address.
         signer: String,
@@ -267,6 +315,17 @@ pub enum SignerError {
         /// What is wrong with it.
         why: String,
     },
+    /// The remote signer's signature is not by the key share.
+    #[error(
+        "the signature of the remote signer {signer} is not by this node's key share of validator {key}: check the signer's \
+         keystores and its network"
+    )]
+    WrongSignature {
+        /// Its address.
+        signer: String,
+        /// The validator.
+        key: GroupKey,
+    },
     /// This release cannot ask a remote signer to sign such a message.
     #[error("this release cannot ask the remote signer {signer} to sign this: install a newer one")]
     NoRequest {
@@ -286,10 +345,13 @@ pub enum SignerError {
 }
 
 /// What to do about an HTTP status.
-fn status_remedy(status: u16) -> &'static str {
+fn status_remedy(status: u16, message: &str) -> &'static str {
     match status {
         300..=399 => "it redirects to another address; name that one",
         401 => "check the user and the password in its address",
+        403 if message.contains("Host not authorized") => {
+            "add the host name of its address to Web3Signer's --http-host-allowlist, which by default has only localhost and 127.0.0.1"
+        }
         403 => {
             "check the user and the password in its address; Web3Signer also has to list the host name of that address in \
              --http-host-allowlist"
@@ -301,6 +363,11 @@ fn status_remedy(status: u16) -> &'static str {
 }
 
 impl SignerError {
+    /// Whether the signer will not sign because that would be unsafe. No other signer is asked then.
+    pub(crate) fn is_refusal(&self) -> bool {
+        matches!(self, SignerError::SlashingProtection { .. } | SignerError::WholeKey { .. })
+    }
+
     /// The reason as one word, for metrics and logs.
     pub fn code(&self) -> &'static str {
         match self {
@@ -314,6 +381,7 @@ impl SignerError {
             SignerError::Failed { .. } => "signer_failed",
             SignerError::LacksGloas { .. } => "signer_lacks_gloas",
             SignerError::NoSignature { .. } => "signer_no_signature",
+            SignerError::WrongSignature { .. } => "signer_wrong_signature",
             SignerError::NoKeyList { .. } => "signer_no_key_list",
             SignerError::NoRequest { .. } => "signer_no_request",
         }

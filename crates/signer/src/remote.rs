@@ -7,6 +7,8 @@ mod trust;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use cluster::{GroupKey, ShareKey};
@@ -60,8 +62,12 @@ pub struct RemoteSignerConfig {
 pub struct RemoteSigner {
     connection: Connection,
     shares: BTreeMap<GroupKey, ShareKey>,
-    spec: Spec,
+    /// A command that signs deposits or registrations knows no chain.
+    spec: OnceLock<Spec>,
     listed: RwLock<Listed>,
+    is_answering: AtomicBool,
+    /// A node verifies signatures in batches, when they are submitted. A command has each verified here.
+    verifies: bool,
 }
 
 /// The validators of the lock, by what the signer listed last.
@@ -91,9 +97,28 @@ impl RemoteSigner {
         validators: &[(GroupKey, ShareKey)],
         spec: Spec,
     ) -> Result<RemoteSigner, Error> {
-        let connection = Connection::new(&config)?;
-        let shares = validators.iter().copied().collect();
-        Ok(RemoteSigner { connection, shares, spec, listed: RwLock::default() })
+        let signer = RemoteSigner::for_command(&config, validators)?;
+        Ok(RemoteSigner { spec: spec.into(), verifies: false, ..signer })
+    }
+
+    /// A client that verifies each signature, and does not know the chain yet.
+    pub(crate) fn for_command(
+        config: &RemoteSignerConfig,
+        validators: &[(GroupKey, ShareKey)],
+    ) -> Result<RemoteSigner, Error> {
+        Ok(RemoteSigner {
+            connection: Connection::new(config)?,
+            shares: validators.iter().copied().collect(),
+            spec: OnceLock::new(),
+            listed: RwLock::default(),
+            is_answering: AtomicBool::new(true),
+            verifies: true,
+        })
+    }
+
+    /// Tells such a client the chain.
+    pub(crate) fn learn(&self, spec: &Spec) {
+        self.spec.get_or_init(|| spec.clone());
     }
 
     /// Asks the signer which keys it has. To be called regularly: a restarted signer may have others, and certificates are
@@ -104,6 +129,13 @@ impl RemoteSigner {
     /// validators are not used, the others are.
     pub async fn refresh(&self) -> Result<RemoteKeys, SignerError> {
         self.connection.renew_certificates();
+        let keys = self.list().await;
+        self.is_answering.store(keys.is_ok(), Ordering::Relaxed);
+        self.take_listed(&keys?)
+    }
+
+    /// All keys that the signer has.
+    pub(crate) async fn list(&self) -> Result<BTreeSet<PublicKeyBytes>, SignerError> {
         let signer = || self.connection.signer.clone();
         let answer =
             timeout_at((Instant::now() + KEYS_TIMEOUT).into(), self.connection.get("publicKeys", KEYS_MAX));
@@ -115,8 +147,11 @@ impl RemoteSigner {
         let body = answer.body().map_err(no_list)?;
         let keys: Vec<String> = serde_json::from_slice(body).map_err(|error| no_list(error.to_string()))?;
         // What is no BLS key is no key of the lock either.
-        let keys: BTreeSet<PublicKeyBytes> = keys.iter().filter_map(|key| key.parse().ok()).collect();
+        Ok(keys.iter().filter_map(|key| key.parse().ok()).collect())
+    }
 
+    /// Notes which key shares are among the signer's keys.
+    pub(crate) fn take_listed(&self, keys: &BTreeSet<PublicKeyBytes>) -> Result<RemoteKeys, SignerError> {
         let shares = self.shares.iter().filter(|(_, share)| keys.contains(&share.0)).map(|(key, _)| *key);
         let whole_keys = self.shares.iter().filter(|(key, share)| key.0 != share.0 && keys.contains(&key.0));
         let whole_keys: BTreeSet<GroupKey> = whole_keys.map(|(key, _)| *key).collect();
@@ -125,7 +160,7 @@ impl RemoteSigner {
         let whole_key = whole_keys.first().copied();
         *self.listed.write() = Listed { shares: found.clone(), whole_keys };
         match whole_key {
-            Some(key) => Err(SignerError::WholeKey { signer: signer(), key }),
+            Some(key) => Err(SignerError::WholeKey { signer: self.connection.signer.clone(), key }),
             None => Ok(RemoteKeys { found, missing }),
         }
     }
@@ -136,27 +171,29 @@ impl RemoteSigner {
     /// # Errors
     /// [`SignerError::LacksGloas`], or the signer does not answer.
     pub async fn check_gloas(&self) -> Result<(), SignerError> {
-        let gloas = self.spec.forks.iter().find(|scheduled| scheduled.fork == Fork::Gloas);
+        let Some(spec) = self.spec.get() else { return Ok(()) };
+        let gloas = spec.forks.iter().find(|scheduled| scheduled.fork == Fork::Gloas);
         let Some(epoch) = gloas.map(|gloas| gloas.epoch).filter(|epoch| *epoch != FAR_FUTURE_EPOCH) else {
             return Ok(());
         };
-        let data = PayloadAttestationData { slot: self.spec.first_slot(epoch), ..Default::default() };
-        let vote = self.ask_nobody(Signed::PayloadAttestation { data, validator: ValidatorIndex(0) }).await?;
+        let data = PayloadAttestationData { slot: spec.first_slot(epoch), ..Default::default() };
+        let vote =
+            self.ask_nobody(Signed::PayloadAttestation { data, validator: ValidatorIndex(0) }, spec).await?;
         if !matches!(vote.status.as_u16(), 400 | 422 | 500 | 501) {
             return Ok(());
         }
         // A signer that answers a message of every fork in the same way objects to the key, not to Gloas.
-        let reveal = self.ask_nobody(Signed::Randao { epoch: Epoch(0) }).await?;
+        let reveal = self.ask_nobody(Signed::Randao { epoch: Epoch(0) }, spec).await?;
         match reveal.status {
             StatusCode::NOT_FOUND => Err(vote.lacks_gloas(self.connection.signer.clone())),
             _ => Ok(()),
         }
     }
 
-    async fn ask_nobody(&self, message: Signed) -> Result<Answer, SignerError> {
+    async fn ask_nobody(&self, message: Signed, spec: &Spec) -> Result<Answer, SignerError> {
         let signer = || self.connection.signer.clone();
-        let ordered = OrderedMessage::all([(GroupKey(NOBODY), message.into())], &self.spec);
-        let request = Request::new(&ordered[0], &self.spec);
+        let ordered = OrderedMessage::all([(GroupKey(NOBODY), message.into())], spec);
+        let request = Request::new(&ordered[0], Some(spec));
         let json = request.ok_or_else(|| SignerError::NoRequest { signer: signer() })?.to_json();
         let path = format!("sign/{NOBODY}");
         let answer = timeout(KEYS_TIMEOUT, self.connection.post(&path, json, SIGNATURE_MAX));
@@ -172,14 +209,19 @@ impl RemoteSigner {
         }
         let path = format!("sign/{share}");
         let ask = |request: &Request<'_>| self.connection.post(&path, request.to_json(), SIGNATURE_MAX);
-        let request =
-            Request::new(message, &self.spec).ok_or_else(|| SignerError::NoRequest { signer: signer() })?;
+        let request = Request::new(message, self.spec.get())
+            .ok_or_else(|| SignerError::NoRequest { signer: signer() })?;
         let mut answer = ask(&request).await?;
         if let (400 | 422, Some(older)) = (answer.status.as_u16(), request.older_form()) {
             answer = ask(&older).await?;
         }
         match answer.status.as_u16() {
-            200 => signature_in(&answer).map_err(|why| SignerError::NoSignature { signer: signer(), why }),
+            200 => match signature_in(&answer) {
+                Ok(signature) if self.verifies && !is_by(share, message, &signature) => {
+                    Err(SignerError::WrongSignature { signer: signer(), key })
+                }
+                signature => signature.map_err(|why| SignerError::NoSignature { signer: signer(), why }),
+            },
             400 | 422 if request.is_of_gloas() => Err(answer.lacks_gloas(signer())),
             404 => Err(SignerError::UnknownKey { signer: signer(), key }),
             412 => Err(SignerError::SlashingProtection { signer: signer(), key, message: answer.message() }),
@@ -195,6 +237,10 @@ impl Signer for RemoteSigner {
 
     fn validators(&self) -> BTreeSet<GroupKey> {
         self.listed.read().shares.clone()
+    }
+
+    fn is_answering(&self) -> bool {
+        self.is_answering.load(Ordering::Relaxed)
     }
 
     fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Vec<Result<SignatureBytes, SignerError>>> {
@@ -229,6 +275,12 @@ impl fmt::Debug for RemoteSigner {
         let found = self.listed.read().shares.len();
         write!(f, "RemoteSigner {} with {found} of {} validators", self.connection.signer, self.shares.len())
     }
+}
+
+fn is_by(share: &ShareKey, message: &OrderedMessage, signature: &SignatureBytes) -> bool {
+    let key = bls::PublicKey::from_bytes(share.0.as_bytes()).ok();
+    let signature = bls::Signature::from_bytes(signature.as_bytes()).ok();
+    key.zip(signature).is_some_and(|(key, signature)| signature.verify(message.signing_root.as_bytes(), &key))
 }
 
 /// Signers answer with JSON (`{"signature":"0x…"}`) or with the signature alone.

@@ -1,8 +1,9 @@
-//! Everything that signs for this node's validators, each of which has one signer.
+//! Everything that signs for this node's validators. Of several with the same key share, the next takes over when one fails.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use cluster::GroupKey;
 use eth::{SignatureBytes, ValidatorIndex};
@@ -14,11 +15,22 @@ use crate::{Signer, SignerError, SigningOrder};
 /// What signs for a validator of which no signer has a share.
 pub const VALIDATOR_CLIENT: &str = "the validator client";
 
+/// How long a signer has at first, if another one could sign. A block has to be out within four seconds.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// For how long a signer that has failed is asked last.
+const REST: Duration = Duration::from_secs(30);
+
+/// The result for each message of an order.
+type Signatures = Vec<Result<SignatureBytes, SignerError>>;
+
 /// The signers of a node, in order of preference.
 pub struct Signers {
     signers: Vec<Arc<dyn Signer>>,
-    /// Which of them signs for a validator.
-    assigned: RwLock<BTreeMap<GroupKey, usize>>,
+    /// Which of them have a validator's key share.
+    assigned: RwLock<BTreeMap<GroupKey, Vec<usize>>>,
+    /// Until when those that have failed are asked last.
+    resting: RwLock<BTreeMap<usize, Instant>>,
     /// Which of them last had a validator's key share, also if it has lost it.
     last: RwLock<BTreeMap<GroupKey, usize>>,
     /// The validators on the chain.
@@ -31,6 +43,7 @@ impl Signers {
         let signers = Signers {
             signers,
             assigned: RwLock::default(),
+            resting: RwLock::default(),
             last: RwLock::default(),
             validators: RwLock::default(),
         };
@@ -38,24 +51,18 @@ impl Signers {
         signers
     }
 
-    /// Assigns each validator to the first signer that has its key share. To be called when a signer has other shares than
+    /// Assigns each validator to the signers that have its key share. To be called when a signer has other shares than
     /// before.
     pub fn assign(&self) {
         // Held throughout, so that an older assignment of another thread cannot replace this one.
         let mut last = self.last.write();
-        let mut assigned = BTreeMap::new();
+        let mut assigned: BTreeMap<GroupKey, Vec<usize>> = BTreeMap::new();
         for (position, signer) in self.signers.iter().enumerate() {
             for key in signer.validators() {
-                let first = *assigned.entry(key).or_insert(position);
-                if first != position {
-                    tracing::error!(
-                        topic = "sign", %key, used = self.signers[first].name(), refused = signer.name(),
-                        "two signers have the key share of this validator: remove it from one"
-                    );
-                }
+                assigned.entry(key).or_default().push(position);
             }
         }
-        last.extend(&assigned);
+        last.extend(assigned.iter().map(|(key, holders)| (*key, holders[0])));
         *self.assigned.write() = assigned;
     }
 
@@ -79,6 +86,57 @@ impl Signers {
         let names = self.signers.iter().map(|signer| signer.name());
         names.chain([VALIDATOR_CLIENT.to_owned()]).collect::<Vec<_>>().join(" or ")
     }
+
+    /// Asks these signers one after the other, each for what is still unsigned. One that was only cut short is asked again later,
+    /// for twice as long: it may be slow, and the others gone.
+    async fn sign_in_turn(&self, mut holders: Vec<usize>, order: SigningOrder) -> Signatures {
+        if let [only] = holders[..] {
+            return self.signers[only].sign(order).await;
+        }
+        let is_resting =
+            |position| self.resting.read().get(&position).is_some_and(|end| Instant::now() < *end);
+        holders
+            .sort_by_cached_key(|position| is_resting(*position) || !self.signers[*position].is_answering());
+        let mut turns: VecDeque<_> = holders.into_iter().map(|position| (position, PATIENCE)).collect();
+        let mut results = unsigned(&order);
+        let mut open: Vec<usize> = (0..results.len()).collect();
+        while let Some((position, patience)) = turns.pop_front() {
+            let (signer, now) = (&self.signers[position], Instant::now());
+            let left = order.until().saturating_duration_since(now);
+            let has_all_time = turns.is_empty() || left < PATIENCE / 10;
+            let until = if has_all_time { order.until() } else { now + patience.min(left / 2) };
+            for (place, result) in open.iter().zip(signer.sign(order.part(&open, until)).await) {
+                results[*place] = result;
+            }
+            let asked = open.len();
+            open.retain(|place| results[*place].as_ref().is_err_and(|why| !why.is_refusal()));
+            let Some(why) = open.first().and_then(|place| results[*place].as_ref().err()) else {
+                if self.resting.write().remove(&position).is_some() {
+                    tracing::info!(topic = "sign", signer = signer.name(), "a signer answers again");
+                }
+                break;
+            };
+            if open.len() == asked && self.resting.write().insert(position, Instant::now() + REST).is_none() {
+                tracing::warn!(
+                    topic = "sign", reason = why.code(), %why,
+                    "a signer has failed; others with its key shares are asked first"
+                );
+            }
+            if Instant::now() >= order.until() {
+                break;
+            }
+            if !has_all_time
+                && open.iter().any(|place| matches!(results[*place], Err(SignerError::TimedOut { .. })))
+            {
+                turns.push_back((position, 2 * patience));
+            }
+        }
+        results
+    }
+}
+
+fn unsigned(order: &SigningOrder) -> Signatures {
+    order.messages().iter().map(|message| Err(SignerError::NoShare { key: message.key })).collect()
 }
 
 impl Signer for Signers {
@@ -91,18 +149,16 @@ impl Signer for Signers {
         self.assigned.read().keys().copied().collect()
     }
 
-    fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Vec<Result<SignatureBytes, SignerError>>> {
-        let missing = |key: &GroupKey| Err(SignerError::NoShare { key: *key });
-        let mut results: Vec<_> = order.messages().iter().map(|message| missing(&message.key)).collect();
-        let parts = {
+    fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Signatures> {
+        let mut results = unsigned(&order);
+        let parts: Vec<_> = {
             let assigned = self.assigned.read();
-            order.split(|key| assigned.get(key).copied())
+            let parts = order.split(|key| assigned.get(key)).into_iter();
+            parts.filter_map(|(holders, part)| Some((holders?.clone(), part))).collect()
         };
         Box::pin(async move {
-            let parts =
-                parts.into_iter().filter_map(|(signer, part)| Some((self.signers.get(signer?)?, part)));
-            let signed = join_all(parts.map(|(signer, (places, order))| async move {
-                places.into_iter().zip(signer.sign(order).await)
+            let signed = join_all(parts.into_iter().map(|(holders, (places, order))| async move {
+                places.into_iter().zip(self.sign_in_turn(holders, order).await)
             }));
             for (place, signature) in signed.await.into_iter().flatten() {
                 results[place] = signature;
@@ -152,5 +208,44 @@ mod tests {
             signers.assign();
             assert_eq!((signers.validators(), signers.name_for(&key)), (listed, signer.name()));
         }
+    }
+
+    #[tokio::test]
+    async fn a_signer_that_has_failed_is_asked_first_again_after_its_rest() {
+        /// Signs with its number, or fails while that is zero.
+        #[derive(Debug)]
+        struct Numbered(Mutex<u8>);
+        const KEY: GroupKey = GroupKey(eth::PublicKeyBytes([1; 48]));
+        impl Signer for Numbered {
+            fn name(&self) -> String {
+                String::new()
+            }
+
+            fn validators(&self) -> BTreeSet<GroupKey> {
+                [KEY].into()
+            }
+
+            fn sign(&self, _: SigningOrder) -> BoxFuture<'_, Signatures> {
+                let result = match *self.0.lock().expect("no panic") {
+                    0 => Err(SignerError::Unreachable { signer: String::new(), why: String::new() }),
+                    number => Ok(SignatureBytes([number; 96])),
+                };
+                Box::pin(async { vec![result] })
+            }
+        }
+        let first = Arc::new(Numbered(Mutex::new(0)));
+        let signers = Signers::new(vec![Arc::<Numbered>::clone(&first), Arc::new(Numbered(Mutex::new(2)))]);
+        let who_signs = async || {
+            let message = eth::ValidatorRegistration { pubkey: KEY.0, ..Default::default() };
+            let order =
+                SigningOrder::registrations(&[message], eth::Version([0; 4]), Instant::now() + 10 * REST);
+            signers.sign(order).await.remove(0).expect("signed").0[0]
+        };
+        assert_eq!(who_signs().await, 2);
+        *first.0.lock().expect("no panic") = 1;
+        assert_eq!(who_signs().await, 2, "the first one rests");
+        signers.resting.write().insert(0, Instant::now());
+        assert_eq!(who_signs().await, 1);
+        assert!(signers.resting.read().is_empty());
     }
 }

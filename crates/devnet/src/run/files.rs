@@ -179,6 +179,7 @@ fn write_cluster(directory: &Path, cluster: &NewCluster) -> Result<(), Error> {
         history: &history,
         is_split: false,
         protection: Protection::Insecure,
+        passphrase: None,
         progress: &mut |_, _| true,
     };
     Ok(directory::write_cluster(directory, cluster, writing)?)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use signer::{Error as SignerFileError, Keyring, KeystoreDirectory};
+use signer::{Error as SignerFileError, Keyring, KeystoreDirectory, Passphrase};
 use store::cluster_files::Membership;
 use tokio::time::Instant;
 
@@ -34,11 +34,11 @@ impl Keystores {
     /// never sign while the cluster runs.
     pub(crate) fn read(
         directory: &Path,
-        password_file: Option<&Path>,
+        passphrase: Option<&Passphrase>,
         membership: &Membership,
     ) -> Result<Keystores, Error> {
         let keyring = Keyring::new(&membership.shares());
-        let (found, broken) = KeystoreDirectory::read(directory, password_file)?;
+        let (found, broken) = KeystoreDirectory::read(directory, passphrase)?;
         let mut useless: Vec<SignerFileError> = broken;
         let mut count = 0;
         for (path, declared) in found.declared() {
@@ -55,10 +55,8 @@ impl Keystores {
             }
         }
         if count == 0 {
-            return Err(useless
-                .into_iter()
-                .next()
-                .map_or_else(|| Error::NoKeystores { directory: directory.to_owned() }, Error::from));
+            let none = || SignerFileError::NoKeystores { directory: directory.to_owned() };
+            return Err(useless.into_iter().next().unwrap_or_else(none).into());
         }
         useless.iter().for_each(|why| tracing::error!(topic = "sign", %why, "a keystore is not used"));
         let signer = TrustedKeyring {

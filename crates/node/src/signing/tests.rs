@@ -84,7 +84,7 @@ fn keystores_that_cannot_sign_here_are_refused_by_name() {
 }
 
 #[tokio::test]
-async fn each_validator_has_one_signer() {
+async fn each_validator_is_signed_for_by_a_signer_that_has_its_share() {
     let world = world();
     let spec = spec();
     let keys: Vec<_> = world.cluster.lock.validators.iter().map(|validator| validator.group_key).collect();

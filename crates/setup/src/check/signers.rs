@@ -9,7 +9,7 @@ use cluster::GroupKey;
 use eth::Spec;
 use futures::future::join_all;
 use https::web;
-use signer::{Keyring, KeystoreDirectory, RemoteSigner, RemoteSignerConfig};
+use signer::{Keyring, KeystoreDirectory, Passphrase, RemoteSigner, RemoteSignerConfig};
 use store::cluster_files::Membership;
 
 use super::{Config, Finding, Verdict};
@@ -21,12 +21,13 @@ pub(super) async fn check(config: &Config, membership: &Membership, spec: Option
     if config.validator_keys_dir.is_none() && config.remote_signers.is_empty() {
         return vec![Finding::good("keystores", "none are named, so a validator client has to sign")];
     }
-    let mut examined = Vec::new();
+    let (mut examined, mut passwords) = (Vec::new(), None);
     if let Some(directory) = &config.validator_keys_dir {
-        examined.push((
-            "keystores",
-            keystores(directory, config.validator_keys_password_file.as_deref(), membership),
-        ));
+        let passphrase = config.validator_keys_passphrase.as_ref();
+        let read = KeystoreDirectory::read(directory, passphrase).map_err(|error| error.to_string());
+        passwords =
+            read.as_ref().ok().and_then(|(found, _)| where_passwords_are(found, directory, passphrase));
+        examined.push(("keystores", read.and_then(|(found, broken)| keystores(&found, &broken, membership))));
     }
     let asked = config
         .remote_signers
@@ -48,12 +49,38 @@ pub(super) async fn check(config: &Config, membership: &Membership, spec: Option
             Finding::new(subject, verdict, format!("{} of {all} key shares {how}{remedy}", keys.len()))
         }
     };
-    examined.into_iter().map(finding).collect()
+    examined.into_iter().map(finding).chain(passwords).collect()
 }
 
-fn keystores(directory: &Path, password_file: Option<&Path>, membership: &Membership) -> Shares {
-    let (found, broken) =
-        KeystoreDirectory::read(directory, password_file).map_err(|error| error.to_string())?;
+/// Whether a copy of the node's directory, such as a backup, would have the key shares in the clear.
+fn where_passwords_are(
+    found: &KeystoreDirectory,
+    directory: &Path,
+    passphrase: Option<&Passphrase>,
+) -> Option<Finding> {
+    let poor = |text: String| Some(Finding::new("passwords", Verdict::Poor, text));
+    let (with, without) = found.own_passwords();
+    if with > 0 {
+        return poor(format!(
+            "those of {with} of {} keystores lie beside them, so a copy of these files has the key shares: `phalanx keys encrypt` \
+             replaces them by one passphrase",
+            with + without
+        ));
+    }
+    let passphrase = passphrase.filter(|_| without > 0)?;
+    let real = passphrase.file().and_then(|file| file.canonicalize().ok()).zip(directory.canonicalize().ok());
+    match real.filter(|(file, directory)| file.starts_with(directory) || file.parent() == directory.parent())
+    {
+        Some((file, _)) => poor(format!(
+            "the passphrase in {} lies beside the keystores, so a copy of these files has the key shares: keep it in another \
+             place, or in a systemd credential",
+            file.display()
+        )),
+        None => Some(Finding::good("passwords", "one passphrase, which is not kept with the keystores")),
+    }
+}
+
+fn keystores(found: &KeystoreDirectory, broken: &[signer::Error], membership: &Membership) -> Shares {
     if let Some(error) = broken.first() {
         return Err(error.to_string());
     }

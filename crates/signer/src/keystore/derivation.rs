@@ -10,6 +10,9 @@ use super::{Hex, KeystoreFault, Protection};
 /// The decryption key: 16 bytes for the cipher, 16 for the checksum.
 pub(super) const KEY_BYTES: usize = 32;
 
+/// A decryption key.
+pub(super) type Key = Zeroizing<[u8; KEY_BYTES]>;
+
 /// Twice the EIP's example (n = 2^18, r = 8).
 const MAX_SCRYPT_MEMORY_BYTES: u64 = 512 << 20;
 
@@ -22,14 +25,14 @@ const MAX_PBKDF2_ROUNDS: u32 = 1 << 24;
 const MAX_SALT_BYTES: usize = 1024;
 
 /// How the decryption key is derived.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "function", rename_all = "lowercase")]
 pub(super) enum Kdf {
     Scrypt { params: Scrypt, message: Hex },
     Pbkdf2 { params: Pbkdf2, message: Hex },
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Scrypt {
     dklen: u64,
     n: u64,
@@ -38,7 +41,7 @@ pub(super) struct Scrypt {
     salt: Hex,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Pbkdf2 {
     c: u32,
     dklen: u64,
@@ -78,7 +81,7 @@ impl Kdf {
     }
 
     /// Derives the key. The parameters have been checked.
-    pub(super) fn derive(&self, password: &[u8]) -> Result<Zeroizing<[u8; KEY_BYTES]>, KeystoreFault> {
+    pub(super) fn derive(&self, password: &[u8]) -> Result<Key, KeystoreFault> {
         let mut key = Zeroizing::new([0; KEY_BYTES]);
         match self {
             Kdf::Pbkdf2 { params, .. } => {

@@ -4,8 +4,8 @@ use duty::Signed;
 use eth::containers::gloas::ExecutionPayloadEnvelope;
 use eth::{
     AggregateAndProof, AttestationData, BeaconBlockHeader, BuilderRequestAuth, ContributionAndProof,
-    DomainType, Epoch, Fork, ForkVersions, PayloadAttestationData, ProposerPreferences, Root, Slot, Spec,
-    SyncAggregatorSelectionData, ValidatorRegistration, VoluntaryExit,
+    DepositMessage, DomainType, Epoch, Fork, ForkVersions, PayloadAttestationData, ProposerPreferences, Root,
+    Slot, Spec, SyncAggregatorSelectionData, ValidatorRegistration, Version, VoluntaryExit,
 };
 use serde::{Serialize, Serializer};
 
@@ -15,7 +15,7 @@ use crate::order::OrderedMessage;
 /// The body of a signing request.
 #[derive(Serialize)]
 pub(super) struct Request<'a> {
-    /// Registrations and requests to builders hold on every fork and have none.
+    /// Deposits, registrations and requests to builders hold on every fork and have none.
     #[serde(skip_serializing_if = "Option::is_none")]
     fork_info: Option<ForkInfo>,
     #[serde(rename = "signingRoot")]
@@ -67,6 +67,9 @@ enum Content<'a> {
     ValidatorRegistration {
         validator_registration: &'a ValidatorRegistration,
     },
+    Deposit {
+        deposit: Deposit<'a>,
+    },
     ExecutionPayloadEnvelope {
         execution_payload_envelope: Versioned<Box<ExecutionPayloadEnvelope>>,
     },
@@ -87,6 +90,13 @@ struct Block<'a> {
     #[serde(serialize_with = "in_capitals")]
     version: Fork,
     block_header: &'a BeaconBlockHeader,
+}
+
+#[derive(Serialize)]
+struct Deposit<'a> {
+    #[serde(flatten)]
+    message: &'a DepositMessage,
+    genesis_fork_version: Version,
 }
 
 #[derive(Serialize)]
@@ -113,29 +123,32 @@ struct SyncVote {
 }
 
 impl<'a> Request<'a> {
-    /// None for what this release cannot ask a remote signer to sign.
-    pub(super) fn new(message: &'a OrderedMessage, spec: &Spec) -> Option<Request<'a>> {
+    /// None for what this release cannot ask a remote signer to sign. Deposits and registrations need no `spec`.
+    pub(super) fn new(message: &'a OrderedMessage, spec: Option<&Spec>) -> Option<Request<'a>> {
         let (content, domain) = match &message.message {
             Message::Duty(Signed::BuilderRequest(request)) => {
                 let builder_request_auth =
-                    Versioned { version: spec.fork_at(spec.epoch_of(request.slot)), data: request };
+                    Versioned { version: spec?.fork_at(spec?.epoch_of(request.slot)), data: request };
                 (Content::BuilderRequestAuth { builder_request_auth }, None)
             }
             Message::Duty(signed) => {
-                let (content, purpose, epoch) = content(signed, spec)?;
+                let (content, purpose, epoch) = content(signed, spec?)?;
                 (content, Some((purpose, epoch)))
             }
             Message::Payload(payload) => {
                 let execution_payload_envelope =
                     Versioned { version: payload.fork(), data: Box::new(payload.envelope()) };
-                let domain = (DomainType::BeaconBuilder, spec.epoch_of(payload.slot()));
+                let domain = (DomainType::BeaconBuilder, spec?.epoch_of(payload.slot()));
                 (Content::ExecutionPayloadEnvelope { execution_payload_envelope }, Some(domain))
             }
             Message::Registration(registration) => {
                 (Content::ValidatorRegistration { validator_registration: registration }, None)
             }
+            Message::Deposit(message, genesis) => {
+                (Content::Deposit { deposit: Deposit { message, genesis_fork_version: *genesis } }, None)
+            }
         };
-        let fork_info = domain.map(|(purpose, epoch)| ForkInfo {
+        let fork_info = domain.zip(spec).map(|((purpose, epoch), spec)| ForkInfo {
             fork: spec.fork_versions(purpose, epoch),
             genesis_validators_root: spec.genesis.genesis_validators_root,
         });

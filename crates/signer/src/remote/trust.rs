@@ -2,9 +2,11 @@
 
 use std::fs;
 use std::path::Path;
+use std::sync::Arc;
 
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{AlertDescription, CertificateError, ClientConfig};
 
 use super::RemoteSignerConfig;
@@ -24,9 +26,20 @@ pub(super) fn client_tls(config: &RemoteSignerConfig) -> Result<ClientConfig, St
     let Some((certificate, key)) = &config.client_certificate else {
         return Ok(builder.with_no_client_auth());
     };
-    builder
-        .with_client_auth_cert(certificates(certificate)?, private_key(key)?)
-        .map_err(|error| format!("{} is not the key of {}: {error}", key.display(), certificate.display()))
+    let chain = certificates(certificate)?;
+    let secret = builder.crypto_provider().key_provider.load_private_key(private_key(key)?).map_err(|_| {
+        format!("{} has a key of a kind that cannot be used: take RSA with 2048 to 4096 bits, P-256, P-384 or Ed25519", key.display())
+    })?;
+    // rustls compares the keys only in certificates of version 3. `openssl x509 -req` long made version 1, which signers accept.
+    if secret.public_key().is_some_and(|public| !chain[0].windows(public.len()).any(|part| part == &*public))
+    {
+        return Err(format!(
+            "{} is not the key of {}: name the key that the first certificate in it was made for",
+            key.display(),
+            certificate.display()
+        ));
+    }
+    Ok(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, secret)))))
 }
 
 /// Why one side refused the other's certificate, if that caused the error, and what to do.
@@ -50,6 +63,9 @@ fn describe(why: &CertificateError) -> String {
         }
         CertificateError::UnknownIssuer | CertificateError::BadSignature => UNKNOWN.to_owned(),
         why if https::is_marked_as_authority(why) => UNKNOWN.to_owned(),
+        other if format!("{other:?}").contains("UnsupportedCertVersion") => {
+            "the signer's has version 1, which cannot name a host: make one of version 3, with a subjectAltName".to_owned()
+        }
         other => format!("the signer's cannot be used: {other}"),
     }
 }

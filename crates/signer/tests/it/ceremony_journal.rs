@@ -4,7 +4,7 @@ use std::fs;
 
 use cluster::NodeKey;
 use eth::Root;
-use signer::{CeremonyJournal, Entry, Error};
+use signer::{CeremonyJournal, Entry, Error, Passphrase};
 use zeroize::Zeroizing;
 
 const CEREMONY: Root = Root([7; 32]);
@@ -21,7 +21,7 @@ fn entry(text: &str) -> Entry {
 fn entries_are_read_in_order() {
     let place = tempfile::tempdir().expect("a temporary directory");
     let path = place.path().join("journal");
-    let (mut journal, known) = CeremonyJournal::open(&path, &key(1), CEREMONY).expect("a new journal");
+    let (mut journal, known) = CeremonyJournal::open(&path, &key(1), None, CEREMONY).expect("a new journal");
     assert!(known.is_empty());
     journal.append(&[entry("first"), entry("second")]).expect("written");
     journal.append(&[entry("third")]).expect("written");
@@ -29,7 +29,7 @@ fn entries_are_read_in_order() {
     let copy = place.path().join("copy");
     fs::copy(&path, &copy).expect("copied");
     fs::copy(place.path().join("journal-wal"), place.path().join("copy-wal")).expect("copied");
-    let (_, known) = CeremonyJournal::open(&copy, &key(1), CEREMONY).expect("an open journal");
+    let (_, known) = CeremonyJournal::open(&copy, &key(1), None, CEREMONY).expect("an open journal");
     assert_eq!(known, [entry("first"), entry("second"), entry("third")]);
 }
 
@@ -38,7 +38,7 @@ fn its_entries_are_encrypted() {
     let place = tempfile::tempdir().expect("a temporary directory");
     let path = place.path().join("journal");
     let secret = "a secret nobody else may read";
-    let (mut journal, _) = CeremonyJournal::open(&path, &key(1), CEREMONY).expect("a new journal");
+    let (mut journal, _) = CeremonyJournal::open(&path, &key(1), None, CEREMONY).expect("a new journal");
     journal.append(&[entry(secret)]).expect("written");
     for file in fs::read_dir(place.path()).expect("a directory") {
         let bytes = fs::read(file.expect("a file").path()).expect("readable");
@@ -50,9 +50,9 @@ fn its_entries_are_encrypted() {
 fn another_ceremonys_and_another_nodes_journal_are_refused() {
     let place = tempfile::tempdir().expect("a temporary directory");
     let path = place.path().join("journal");
-    let (mut journal, _) = CeremonyJournal::open(&path, &key(1), CEREMONY).expect("a new journal");
+    let (mut journal, _) = CeremonyJournal::open(&path, &key(1), None, CEREMONY).expect("a new journal");
     journal.append(&[entry("mine")]).expect("written");
-    let refusal = |key: u8, ceremony| match CeremonyJournal::open(&path, &self::key(key), ceremony) {
+    let refusal = |key: u8, ceremony| match CeremonyJournal::open(&path, &self::key(key), None, ceremony) {
         Err(error @ Error::Journal { .. }) => error.to_string(),
         _ => panic!("it is refused"),
     };
@@ -66,8 +66,23 @@ fn another_ceremonys_and_another_nodes_journal_are_refused() {
 fn it_is_removed_after_the_ceremony() {
     let place = tempfile::tempdir().expect("a temporary directory");
     let path = place.path().join("journal");
-    let (mut journal, _) = CeremonyJournal::open(&path, &key(1), CEREMONY).expect("a new journal");
+    let (mut journal, _) = CeremonyJournal::open(&path, &key(1), None, CEREMONY).expect("a new journal");
     journal.append(&[entry("mine")]).expect("written");
     journal.remove().expect("removed");
     assert_eq!(fs::read_dir(place.path()).expect("a directory").count(), 0);
+}
+
+#[test]
+fn the_nodes_key_does_not_open_a_journal_that_began_with_a_passphrase() {
+    let place = tempfile::tempdir().expect("a temporary directory");
+    let passphrase = Passphrase::new("of the keystores".to_owned());
+    let open = |name: &str, passphrase| {
+        CeremonyJournal::open(&place.path().join(name), &key(1), passphrase, CEREMONY)
+    };
+    for (name, at_first) in [("with", Some(&passphrase)), ("without", None)] {
+        open(name, at_first).expect("a new journal").0.append(&[entry("mine")]).expect("written");
+        assert_eq!(open(name, Some(&passphrase)).expect("it resumes").1, [entry("mine")]);
+    }
+    let refused = open("with", None).err().expect("refused").to_string();
+    assert!(refused.contains("--validator-keys-password-file"), "{refused}");
 }

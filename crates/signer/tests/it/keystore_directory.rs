@@ -6,12 +6,13 @@ use std::sync::Mutex;
 use bls::SecretKey;
 use eth::PublicKeyBytes;
 use signer::{
-    Error, Keystore, KeystoreDirectory, KeystoreFault, Protection, load_directory, write_directory,
+    Error, Keystore, KeystoreDirectory, KeystoreFault, Passphrase, Protection, load_directory,
+    write_directory,
 };
 
 use crate::setting::fast_directory;
 
-fn secrets(count: u8) -> Vec<SecretKey> {
+pub(crate) fn secrets(count: u8) -> Vec<SecretKey> {
     (1..=count).map(|number| SecretKey::from_bytes(&[number; 32]).expect("a secret key")).collect()
 }
 
@@ -119,7 +120,8 @@ fn files_at_fault_are_told_and_the_others_decrypted() {
     fs::remove_file(path("keystore-insecure-2.txt")).expect("removes");
     fs::write(path("keystore-insecure-2.txt"), "a wrong one").expect("writes");
 
-    let (found, broken) = KeystoreDirectory::read(directory.path(), Some(&path("password"))).expect("reads");
+    let passphrase = Passphrase::read(&path("password")).expect("text");
+    let (found, broken) = KeystoreDirectory::read(directory.path(), Some(&passphrase)).expect("reads");
     let [broken] = &broken[..] else { panic!("{broken:?}") };
     assert!(broken.to_string().contains("keystore-9.json"), "{broken}");
     let public = |secret: &SecretKey| PublicKeyBytes(secret.public_key().to_bytes());

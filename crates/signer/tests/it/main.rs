@@ -3,6 +3,7 @@
 #![allow(clippy::disallowed_types, reason = "remote signers answer over sockets within a time limit")]
 
 mod ceremony_journal;
+mod conversion;
 mod damage;
 mod disk;
 mod handover;
@@ -10,6 +11,7 @@ mod key_table;
 mod keyring;
 mod keystore;
 mod keystore_directory;
+mod layouts;
 mod ledger_file;
 mod power_loss;
 mod read_back;
@@ -18,5 +20,7 @@ mod remote;
 mod remote_requests;
 mod remote_server;
 mod remote_tls;
+mod second_signer;
 mod setting;
+mod share_signer;
 mod shortcuts;

@@ -75,6 +75,12 @@ async fn each_refusal_has_its_error_and_remedy() {
         (302, "", "signer_failed", "name that one"),
         (401, "", "signer_failed", "check the user and the password"),
         (403, "", "signer_failed", "--http-host-allowlist"),
+        (
+            403,
+            r#"{"message":"Host not authorized."}"#,
+            "signer_failed",
+            "): add the host name of its address",
+        ),
         (503, "", "signer_failed", "still starting"),
         (200, "<html>", "signer_no_signature", "check that a signer is at this address"),
         (200, "{}", "signer_no_signature", "missing field `signature`"),

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use data_encoding::BASE64;
 use rcgen::{BasicConstraints, Certificate, CertificateParams, IsCa, KeyPair, date_time_ymd};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::server::WebPkiClientVerifier;
@@ -215,4 +216,31 @@ fn files_that_cannot_be_used_are_named() {
             "{refused:?}"
         );
     }
+}
+
+#[test]
+fn a_certificate_of_version_1_is_shown_like_any_other() {
+    let (files, node) = (Files::new(), of_its_own(&"long.".repeat(20)[..99]));
+    // Without the field of its version, a certificate has version 1. Both enclosing lengths have two bytes.
+    let mut der = node.certificate.der().to_vec();
+    assert_eq!(der[4..6], [0x30, 0x82]);
+    assert_eq!(der.drain(8..13).collect::<Vec<_>>(), [0xa0, 3, 2, 1, 2]);
+    for place in [2, 6] {
+        let length = u16::from_be_bytes([der[place], der[place + 1]]) - 5;
+        der[place..place + 2].copy_from_slice(&length.to_be_bytes());
+    }
+    let pem = format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", BASE64.encode(&der));
+    let with = |key: &KeyPair| {
+        let config = RemoteSignerConfig {
+            certificate_authority: Some(files.write("authority.pem", &node.certificate.pem())),
+            client_certificate: Some((
+                files.write("node.pem", &pem),
+                files.write("node.key", &key.serialize_pem()),
+            )),
+            ..config(&"https://localhost:9000".parse().expect("a URL"))
+        };
+        RemoteSigner::new(config, &lock(1), spec())
+    };
+    with(&node.key).expect("its own key");
+    assert!(with(&key()).expect_err("another key").to_string().contains("is not the key of"));
 }

@@ -1,0 +1,79 @@
+//! Reads and writes the small files of a directory of keystores, many at once.
+
+use std::fs::{File, OpenOptions};
+use std::io::{Read as _, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use zeroize::Zeroizing;
+
+use super::KeystoreFault;
+use crate::Error;
+
+/// Reads a file up to one byte more than is allowed, which is enough to refuse it.
+pub(super) fn read_limited(path: &Path, max_bytes: usize) -> Result<Zeroizing<Vec<u8>>, Error> {
+    let mut bytes = Zeroizing::new(Vec::with_capacity(max_bytes + 1));
+    File::open(path)
+        .and_then(|file| file.take(max_bytes as u64 + 1).read_to_end(&mut bytes))
+        .map_err(|error| Error::io(path, "read", error))?;
+    Ok(bytes)
+}
+
+pub(super) fn write_once(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
+    let opened = OpenOptions::new().write(true).create_new(true).mode(mode).open(path);
+    let written = opened.and_then(|mut file| file.write_all(bytes));
+    written.map_err(|error| Error::io(path, "write", error))
+}
+
+pub(super) fn sync(path: &Path) -> Result<(), Error> {
+    File::open(path).and_then(|file| file.sync_all()).map_err(|error| Error::io(path, "sync", error))
+}
+
+pub(super) fn fault_of(path: &Path, fault: KeystoreFault) -> Error {
+    Error::Keystore { path: path.to_owned(), fault: Box::new(fault) }
+}
+
+pub(super) fn processors() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+/// Works on so many items at once; stops at the first error, which is returned.
+pub(super) fn in_parallel<T: Sync, R: Send>(
+    items: &[T],
+    threads: usize,
+    work: impl Fn(usize, &T) -> Result<R, Error> + Sync,
+) -> Result<Vec<R>, Error> {
+    let (next, has_failed) = (AtomicUsize::new(0), AtomicBool::new(false));
+    let done = Mutex::new(Vec::with_capacity(items.len()));
+    std::thread::scope(|scope| {
+        for _ in 0..threads.min(items.len()) {
+            scope.spawn(|| {
+                while !has_failed.load(Ordering::Relaxed) {
+                    let index = next.fetch_add(1, Ordering::Relaxed);
+                    let Some(item) = items.get(index) else { break };
+                    let result = work(index, item);
+                    has_failed.fetch_or(result.is_err(), Ordering::Relaxed);
+                    done.lock().expect("no worker panics while it holds the lock").push((index, result));
+                }
+            });
+        }
+    });
+    let mut done = done.into_inner().expect("no worker panics while it holds the lock");
+    done.sort_by_key(|(index, _)| *index);
+    done.into_iter().map(|(_, result)| result).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_cannot_be_synced_is_named_in_the_error() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let gone = directory.path().join("keystore-0.json");
+        let failed = sync(&gone);
+        assert!(matches!(&failed, Err(Error::Io { path, .. }) if *path == gone), "{failed:?}");
+    }
+}

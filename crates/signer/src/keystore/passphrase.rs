@@ -1,0 +1,84 @@
+//! A password of keystores.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use zeroize::Zeroizing;
+
+use super::crypto::{Derived, random};
+use super::derivation::{Kdf, Key, normalized};
+use super::files::read_limited;
+use super::{KeystoreFault, Protection};
+use crate::Error;
+
+/// Bytes that a password file may have.
+const MAX_BYTES: usize = 64 * 1024;
+
+/// A password, usually the one of all keystores of a directory. It is wiped from memory with its last clone.
+#[derive(Clone)]
+pub struct Passphrase {
+    text: Arc<Zeroizing<String>>,
+    file: Option<PathBuf>,
+}
+
+impl Passphrase {
+    /// A passphrase that comes from no file.
+    pub fn new(text: String) -> Passphrase {
+        Passphrase { text: Arc::new(Zeroizing::new(text)), file: None }
+    }
+
+    /// Reads all of a file, for spaces may belong to the password. Line ends and a byte order mark do not count.
+    ///
+    /// # Errors
+    /// The file cannot be read, is too long, or is not text.
+    pub fn read(path: &Path) -> Result<Passphrase, Error> {
+        let bytes = read_limited(path, MAX_BYTES)?;
+        if bytes.len() > MAX_BYTES {
+            return Err(Error::LongPassword { path: path.to_owned(), max_bytes: MAX_BYTES });
+        }
+        let text =
+            cluster::text::decode(&bytes).map_err(|why| Error::Password { path: path.to_owned(), why })?;
+        Ok(Passphrase { file: Some(path.to_owned()), ..Passphrase::new(text.into_owned()) })
+    }
+
+    /// A fresh password: 32 hex characters, 128 bits.
+    ///
+    /// # Errors
+    /// The system gives no random bytes.
+    pub fn random() -> Result<Passphrase, KeystoreFault> {
+        Ok(Passphrase::new(const_hex::encode(Zeroizing::new(random::<16>()?).as_slice())))
+    }
+
+    /// The secret itself. It must not reach any output.
+    pub fn expose(&self) -> &str {
+        &self.text
+    }
+
+    /// The file that it was read from.
+    pub fn file(&self) -> Option<&Path> {
+        self.file.as_deref()
+    }
+
+    /// The number of its characters that count: EIP-2335 drops control characters.
+    pub fn length(&self) -> usize {
+        self.text.chars().filter(|character| !character.is_control()).count()
+    }
+
+    /// Whether both open the same keystores.
+    pub fn is_same(&self, other: &Passphrase) -> bool {
+        normalized(&self.text) == normalized(&other.text)
+    }
+
+    /// A key for other secrets than keystores, which is as costly to guess.
+    pub(crate) fn stretched(&self, salt: [u8; 32]) -> Key {
+        let derived = Derived::new(Kdf::new(Protection::Scrypt, salt), &self.text);
+        derived.expect("these parameters are valid").key
+    }
+}
+
+impl fmt::Debug for Passphrase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Passphrase").field("file", &self.file).finish_non_exhaustive()
+    }
+}

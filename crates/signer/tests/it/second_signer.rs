@@ -1,0 +1,87 @@
+//! Two remote signers with the same key shares.
+
+use std::sync::Arc;
+
+use eth::SignatureBytes;
+use serde_json::json;
+use signer::{RemoteSigner, Signer, Signers};
+
+use crate::remote::{PATIENCE, config, lock, reveals, share, spec};
+use crate::remote_server::{Received, Reply, Server, answer};
+
+fn signature(number: u8) -> Reply {
+    answer(200, &SignatureBytes([number; 96]).to_string())
+}
+
+/// A signer that lists the shares of two validators.
+async fn serve(sign: impl Fn(&Received) -> Reply + Send + Sync + 'static) -> Server {
+    Server::start(move |request| match request.head.contains("publicKeys") {
+        true => answer(200, &json!([share(1), share(2)]).to_string()),
+        false => sign(request),
+    })
+    .await
+}
+
+async fn pair(servers: [&Server; 2]) -> Signers {
+    let mut signers = Vec::<Arc<dyn Signer>>::new();
+    for server in servers {
+        let signer = RemoteSigner::new(config(&server.url), &lock(2), spec()).expect("a sound address");
+        signer.refresh().await.expect("listed");
+        signers.push(Arc::new(signer));
+    }
+    Signers::new(signers)
+}
+
+/// Which signer signed for each validator, or why none did.
+async fn sign(signers: &Signers) -> Vec<Result<u8, &'static str>> {
+    let results = signers.sign(reveals(2, PATIENCE)).await.into_iter();
+    results.map(|result| result.map(|signature| signature.0[0]).map_err(|why| why.code())).collect()
+}
+
+fn requests_for(server: &Server, validator: u8) -> usize {
+    server.received().iter().filter(|request| request.head.contains(&share(validator).to_string())).count()
+}
+
+#[tokio::test]
+async fn the_second_takes_over_however_the_first_fails_and_is_then_asked_first() {
+    let failures: [fn() -> Reply; 5] = [
+        || Reply::Close,
+        || Reply::Silence,
+        || answer(503, ""),
+        || answer(404, ""),
+        || answer(200, "<html>"),
+    ];
+    for failure in failures {
+        let (first, second) = (serve(move |_| failure()).await, serve(|_| signature(2)).await);
+        let signers = pair([&first, &second]).await;
+        assert_eq!(sign(&signers).await, [Ok(2), Ok(2)]);
+        let asked = requests_for(&first, 1);
+        assert_eq!(sign(&signers).await, [Ok(2), Ok(2)]);
+        assert!(asked > 0 && requests_for(&first, 1) == asked);
+    }
+}
+
+#[tokio::test]
+async fn what_slashing_protection_refuses_is_asked_of_no_other_signer() {
+    let refuses_one = |request: &Received| match request.head.contains(&share(1).to_string()) {
+        true => answer(412, "double vote"),
+        false => answer(500, ""),
+    };
+    let (first, second) = (serve(refuses_one).await, serve(|_| signature(2)).await);
+    let signers = pair([&first, &second]).await;
+    for _ in 0..2 {
+        assert_eq!(sign(&signers).await, [Err("signer_slashing_protection"), Ok(2)]);
+    }
+    assert_eq!(requests_for(&second, 1), 0);
+}
+
+#[tokio::test]
+async fn a_slow_signer_is_asked_again_when_the_other_is_gone() {
+    let is_warm = std::sync::atomic::AtomicBool::new(false);
+    let slow_once = move |_: &Received| match is_warm.swap(true, std::sync::atomic::Ordering::Relaxed) {
+        true => signature(1),
+        false => Reply::Silence,
+    };
+    let (first, second) = (serve(slow_once).await, serve(|_| Reply::Close).await);
+    assert_eq!(sign(&pair([&first, &second]).await).await, [Ok(1), Ok(1)]);
+}
