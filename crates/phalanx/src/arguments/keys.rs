@@ -1,0 +1,47 @@
+//! Flags of `phalanx keys`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+use super::NodeFiles;
+
+/// The commands that change how keystores are protected.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Keys {
+    /// Encrypt the keystores under one passphrase, or under another one
+    ///
+    /// Their password files are removed when the new keystores are on disk and have been decrypted again. If the command is
+    /// interrupted, either all old or all new keystores count: run it again.
+    Encrypt(KeysEncrypt),
+    /// Give each keystore a password file beside it, as validator clients and remote signers expect
+    PasswordFiles(KeysPlace),
+}
+
+/// Flags of `phalanx keys encrypt`.
+#[derive(Debug, Args)]
+pub(crate) struct KeysEncrypt {
+    /// A file with the new passphrase; otherwise it is asked for
+    ///
+    /// Keystores that all have password files get the passphrase that the node is set up with, if there is one.
+    #[arg(long)]
+    pub(crate) new_password_file: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) place: KeysPlace,
+}
+
+/// Where the keystores are, and where they go.
+#[derive(Debug, Args)]
+pub(crate) struct KeysPlace {
+    /// The directory of this node's keystores [default: validator_keys in the node's directory]
+    #[arg(long, env = "PHALANX_VALIDATOR_KEYS_DIR", default_value = "validator_keys", hide_default_value = true)]
+    pub(crate) validator_keys_dir: PathBuf,
+    /// A file with the present passphrase of the keystores
+    #[arg(long, env = "PHALANX_VALIDATOR_KEYS_PASSWORD_FILE")]
+    pub(crate) validator_keys_password_file: Option<PathBuf>,
+    /// Write the new keystores into this new directory, and leave the old ones as they are
+    #[arg(long)]
+    pub(crate) output_dir: Option<PathBuf>,
+    #[command(flatten)]
+    node: NodeFiles,
+}

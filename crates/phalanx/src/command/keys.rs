@@ -1,0 +1,99 @@
+//! `phalanx keys`: changes how keystores are protected.
+
+use std::path::Path;
+use std::process::ExitCode;
+
+use anyhow::Context;
+use indicatif::{ProgressBar, ProgressStyle};
+use signer::{KeystoreDirectory, Passphrase};
+use store::directory;
+
+use crate::arguments::Keys;
+use crate::{passphrase, signals, terminal};
+
+/// Encrypts the keystores anew.
+pub(crate) fn run(keys: Keys) -> anyhow::Result<ExitCode> {
+    let place = match &keys {
+        Keys::Encrypt(encrypt) => &encrypt.place,
+        Keys::PasswordFiles(place) => place,
+    };
+    let (from, file) = (&place.validator_keys_dir, place.validator_keys_password_file.as_deref());
+    let (found, broken) = KeystoreDirectory::read(from, None)?;
+    let none =
+        || found.declared().next().is_none().then(|| signer::Error::NoKeystores { directory: from.clone() });
+    if let Some(error) = broken.into_iter().next().or_else(none) {
+        return Err(error.into());
+    }
+    place.output_dir.as_deref().map(directory::require_free).transpose()?;
+    let old = passphrase::for_keystores(from, file)?;
+    let new = match &keys {
+        Keys::PasswordFiles(_) => None,
+        Keys::Encrypt(encrypt) => {
+            Some(new_passphrase(encrypt.new_password_file.as_deref(), old.as_ref(), &found)?)
+        }
+    };
+    let count = match &place.output_dir {
+        Some(to) => copy(from, to, old.as_ref(), new.as_ref())?,
+        None => convert(from, old.as_ref(), new.as_ref())?,
+    };
+    let to = place.output_dir.as_ref().unwrap_or(from).display();
+    let mut text = match &new {
+        None => format!("{count} keystores in {to} have their passwords beside them."),
+        Some(new) => format!(
+            "{count} keystores in {to} are encrypted under the passphrase {}. Keep a copy of it: without it these key shares are lost.\n\
+             From its next start on, the node needs it: from --validator-keys-password-file, from the systemd credential \
+             validator-keys-password, or typed. Older copies of the keystores still open with their old passwords.",
+            new.file().map_or("that you typed".to_owned(), |file| format!("in {}", file.display()))
+        ),
+    };
+    if place.output_dir.is_some() {
+        text.push_str(&format!("\nThe keystores in {} are unchanged.", from.display()));
+    }
+    terminal::say(&text)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn new_passphrase(
+    file: Option<&Path>,
+    present: Option<&Passphrase>,
+    found: &KeystoreDirectory,
+) -> anyhow::Result<Passphrase> {
+    match (file, present) {
+        (Some(file), _) => passphrase::accept_new(Passphrase::read(file)?),
+        // The node is set up with a passphrase that its keystores do not have yet, or a script repeats that conversion.
+        (None, Some(present)) if found.own_passwords().0 > 0 || !passphrase::can_ask() => {
+            passphrase::accept_new(present.clone())
+        }
+        (None, _) => passphrase::choose("--new-password-file"),
+    }
+}
+
+fn convert(directory: &Path, old: Option<&Passphrase>, new: Option<&Passphrase>) -> anyhow::Result<usize> {
+    let style = ProgressStyle::with_template("converting keystores {bar:40} {percent}%")
+        .context("the progress bar")?;
+    let bar = ProgressBar::new(1).with_style(style);
+    bar.tick();
+    let converted = signer::convert_directory(directory, old, new, |done, all| {
+        bar.set_length(all as u64);
+        bar.set_position(done as u64);
+    });
+    bar.finish_and_clear();
+    Ok(converted?)
+}
+
+fn copy(from: &Path, to: &Path, old: Option<&Passphrase>, new: Option<&Passphrase>) -> anyhow::Result<usize> {
+    let spinner = ProgressBar::new_spinner().with_message("copying keystores; each may take a second");
+    spinner.enable_steady_tick(std::time::Duration::from_millis(200));
+    let keys: Vec<_> =
+        signer::load_directory_with(from, old)?.into_iter().map(|loaded| loaded.secret).collect();
+    directory::write_new(to, &[], &keys, new, &*signals::stop_flag()?)?;
+    let again = signer::load_directory_with(to, new)?;
+    spinner.finish_and_clear();
+    let is_same = again.iter().map(|loaded| &loaded.secret).eq(&keys);
+    anyhow::ensure!(
+        is_same,
+        "the keystores in {} were not read back as they were written: check the disk",
+        to.display()
+    );
+    Ok(keys.len())
+}

@@ -1,0 +1,234 @@
+//! The one passphrase of a node's keystores: from a file, a systemd credential or the terminal, in this order.
+//!
+//! It is never in an argument, a variable or any output. What cannot be read twice is kept for the life of the process, and goes
+//! through a pipe to the program that replaces it.
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, IsTerminal, Read, Write};
+use std::os::fd::{AsRawFd, FromRawFd, IntoRawFd, RawFd};
+use std::os::unix::fs::FileTypeExt;
+use std::path::{Path, PathBuf};
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
+
+use anyhow::{Context, bail, ensure};
+use signer::{KeystoreDirectory, Passphrase};
+use zeroize::Zeroizing;
+
+/// The name of the systemd credential.
+const CREDENTIAL: &str = "validator-keys-password";
+
+/// Tells a restarted program the id of its process and the descriptor of the pipe. Its children inherit it, and have other ids.
+const PIPE: &str = "_PHALANX_PASSPHRASE_PIPE";
+
+/// The longest passphrase that is kept. A terminal takes no longer line, and any pipe holds it without a reader.
+const MAX_BYTES: usize = 4_096;
+
+/// A new passphrase with fewer characters gets a warning.
+const ADVISED_LENGTH: usize = 12;
+
+const ATTEMPTS: usize = 3;
+const CONTROL_C: u8 = 3;
+
+/// The passphrase to read the keystores of a directory. It is asked for only if none of them has a password file, so that one lost
+/// file does not leave an unattended node waiting.
+pub(crate) fn for_keystores(directory: &Path, file: Option<&Path>) -> anyhow::Result<Option<Passphrase>> {
+    if let Some(passphrase) = at_hand(file)? {
+        return Ok(Some(passphrase));
+    }
+    // Whoever reads the keystores reports what is wrong with the directory.
+    let read = |passphrase: Option<&Passphrase>| {
+        KeystoreDirectory::read(directory, passphrase).ok().map(|(found, _)| found)
+    };
+    let Some(terminal) = Terminal::open() else { return Ok(None) };
+    if !read(None).is_some_and(|found| matches!(found.own_passwords(), (0, 1..))) {
+        return Ok(None);
+    }
+    let question = format!(
+        "Passphrase of the keystores in {}: ",
+        crate::terminal::one_line(&directory.display().to_string())
+    );
+    for _ in 0..ATTEMPTS {
+        let typed = terminal.ask(&question)?;
+        if read(Some(&typed)).is_some_and(|found| found.accepts_passphrase()) {
+            return Ok(Some(keep(typed)));
+        }
+        eprintln!("This passphrase does not open them.");
+    }
+    bail!("the passphrase of the keystores in {} was wrong {ATTEMPTS} times", directory.display())
+}
+
+/// The passphrase to write keystores with; `None` if each is to get a password file. `asks` has the operator choose one.
+pub(crate) fn for_new_keystores(file: Option<&Path>, asks: bool) -> anyhow::Result<Option<Passphrase>> {
+    if let Some(source) = source(file).filter(|_| asks) {
+        bail!("--ask-passphrase: the passphrase is already in {}. Leave one of them out", source.display());
+    }
+    let passphrase = match asks {
+        true => Some(keep(choose("--validator-keys-password-file")?)),
+        false => at_hand(file)?.map(accept_new).transpose()?,
+    };
+    if passphrase.is_some() {
+        eprintln!(
+            "The keystores get no password files. Keep a copy of the passphrase: without it these key shares are lost."
+        );
+    }
+    Ok(passphrase)
+}
+
+/// The passphrase that is there without a question.
+fn at_hand(file: Option<&Path>) -> anyhow::Result<Option<Passphrase>> {
+    let known = kept().clone();
+    Ok(match source(file) {
+        Some(path) if path.is_file() => Some(Passphrase::read(&path)?),
+        // A pipe, as from a password manager, has its content only once.
+        Some(path) if known.is_none() => Some(keep(Passphrase::read(&path)?)),
+        _ => known,
+    })
+}
+
+/// Whether a person can be asked.
+pub(crate) fn can_ask() -> bool {
+    Terminal::open().is_some()
+}
+
+/// Has the operator type a new passphrase twice. `flag` is the way without a terminal.
+pub(crate) fn choose(flag: &str) -> anyhow::Result<Passphrase> {
+    let terminal = Terminal::open().with_context(|| {
+        format!("cannot ask for a passphrase without a terminal: name a file that holds it with {flag}")
+    })?;
+    for _ in 0..ATTEMPTS {
+        let typed = terminal.ask("New passphrase of the keystores: ")?;
+        if typed.length() == 0 {
+            eprintln!("It must not be empty.");
+        } else if typed.is_same(&terminal.ask("The same again: ")?) {
+            return accept_new(typed);
+        } else {
+            eprintln!("The two differ.");
+        }
+    }
+    bail!("no passphrase was chosen: nothing was done")
+}
+
+/// Refuses a new passphrase that is empty, and warns of one that is weak or may not be what was meant.
+pub(crate) fn accept_new(passphrase: Passphrase) -> anyhow::Result<Passphrase> {
+    let place = passphrase.file().map(|file| format!(" in {}", file.display())).unwrap_or_default();
+    ensure!(passphrase.length() > 0, "the passphrase{place} is empty: put one into the file");
+    let text = passphrase.expose().trim_matches(char::is_control);
+    if passphrase.length() < ADVISED_LENGTH {
+        eprintln!(
+            "warning: the passphrase{place} has fewer than {ADVISED_LENGTH} characters, and may be guessed"
+        );
+    }
+    if text.trim() != text || text.contains('\n') {
+        eprintln!(
+            "warning: the passphrase{place} has several lines, or a space at an end. All of it counts, except line ends"
+        );
+    }
+    Ok(passphrase)
+}
+
+/// Lets the program that replaces this process have a passphrase that it could not get again.
+pub(crate) fn hand_on(command: &mut std::process::Command) -> anyhow::Result<()> {
+    command.env_remove(PIPE);
+    let Some(passphrase) = kept().clone() else { return Ok(()) };
+    let failed = "cannot hand the passphrase to the restarted program; start it yourself";
+    ensure!(passphrase.expose().len() <= MAX_BYTES, "{failed}: it has more than {MAX_BYTES} bytes");
+    let (reader, mut writer) = io::pipe().context(failed)?;
+    writer.write_all(passphrase.expose().as_bytes()).context(failed)?;
+    // SAFETY: the descriptor is open, and this call touches no memory. Without flags it stays open in the next program.
+    check(unsafe { libc::fcntl(reader.as_raw_fd(), libc::F_SETFD, 0) }).context(failed)?;
+    command.env(PIPE, format!("{}:{}", std::process::id(), reader.into_raw_fd()));
+    Ok(())
+}
+
+/// The passphrase of the program that this one has replaced.
+fn handed_on(variable: String) -> Option<Passphrase> {
+    let descriptor: RawFd = variable.strip_prefix(&format!("{}:", std::process::id()))?.parse().ok()?;
+    // SAFETY: `hand_on` has left this descriptor open in this very process, and this function runs once.
+    let mut pipe = (descriptor > 2).then(|| unsafe { File::from_raw_fd(descriptor) })?;
+    if !pipe.metadata().is_ok_and(|file| file.file_type().is_fifo()) {
+        std::mem::forget(pipe);
+        return None;
+    }
+    let mut bytes = Zeroizing::new(vec![0; MAX_BYTES]);
+    let length = pipe.read(&mut bytes).ok()?;
+    Some(Passphrase::new(str::from_utf8(&bytes[..length]).ok()?.to_owned()))
+}
+
+fn kept() -> MutexGuard<'static, Option<Passphrase>> {
+    static KEPT: LazyLock<Mutex<Option<Passphrase>>> =
+        LazyLock::new(|| Mutex::new(std::env::var(PIPE).ok().and_then(handed_on)));
+    KEPT.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn keep(passphrase: Passphrase) -> Passphrase {
+    kept().insert(passphrase).clone()
+}
+
+fn source(file: Option<&Path>) -> Option<PathBuf> {
+    let credential = || Some(Path::new(&std::env::var_os("CREDENTIALS_DIRECTORY")?).join(CREDENTIAL));
+    file.map(Path::to_owned).or_else(|| credential().filter(|path| path.is_absolute() && path.exists()))
+}
+
+/// The terminal of a person who has started this program. Standard input may be an invitation or a list.
+struct Terminal(File);
+
+impl Terminal {
+    fn open() -> Option<Terminal> {
+        let is_attended = io::stdin().is_terminal() || io::stderr().is_terminal();
+        let file = is_attended.then(|| OpenOptions::new().read(true).write(true).open("/dev/tty"))?.ok()?;
+        // SAFETY: these calls touch no memory. A job in the background would be stopped at its question.
+        (unsafe { libc::tcgetpgrp(file.as_raw_fd()) == libc::getpgrp() }).then_some(Terminal(file))
+    }
+
+    /// Reads a line without showing it.
+    fn ask(&self, question: &str) -> anyhow::Result<Passphrase> {
+        let mut bytes = Zeroizing::new(vec![0; MAX_BYTES]);
+        let length = self.read_unseen(question, &mut bytes).context("cannot ask for the passphrase")?;
+        let line = bytes[..length].strip_suffix(b"\n").context("stopped: no passphrase was given")?;
+        let text = str::from_utf8(line)
+            .ok()
+            .context("the terminal does not send UTF-8: put the passphrase into a file")?;
+        Ok(Passphrase::new(text.to_owned()))
+    }
+
+    fn read_unseen(&self, question: &str, bytes: &mut [u8]) -> io::Result<usize> {
+        let (mut file, descriptor) = (&self.0, self.0.as_raw_fd());
+        // SAFETY: the structure consists of numbers, for which zero is valid.
+        let mut usual: libc::termios = unsafe { std::mem::zeroed() };
+        // SAFETY: the call writes one such structure.
+        check(unsafe { libc::tcgetattr(descriptor, &raw mut usual) })?;
+        let mut unseen = usual;
+        // Ctrl-C ends the line and not the process, which would leave the terminal without its echo.
+        unseen.c_lflag = (usual.c_lflag | libc::ICANON) & !(libc::ECHO | libc::ISIG);
+        unseen.c_cc[libc::VEOL] = CONTROL_C;
+        // SAFETY: the call reads one such structure.
+        let set = |mode: &libc::termios| check(unsafe { libc::tcsetattr(descriptor, libc::TCSANOW, mode) });
+        set(&unseen)?;
+        let length = file.write_all(question.as_bytes()).and_then(|()| file.read(bytes));
+        set(&usual)?;
+        file.write_all(b"\n").and(length)
+    }
+}
+
+fn check(result: libc::c_int) -> io::Result<()> {
+    if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_typed_passphrase_reaches_the_restarted_program_and_no_variable() {
+        keep(Passphrase::new("typed wörds".to_owned()));
+        let mut command = std::process::Command::new("phalanx");
+        hand_on(&mut command).expect("a pipe");
+        kept().take();
+        let variables: Vec<_> = command.get_envs().collect();
+        let [(_, Some(value))] = variables[..] else { panic!("{variables:?}") };
+        let value = value.to_str().expect("text");
+        assert!(!value.contains("typed") && command.get_args().next().is_none());
+        assert!(handed_on(format!("1{value}")).is_none(), "another process takes nothing");
+        assert_eq!(handed_on(value.to_owned()).expect("it arrives").expose(), "typed wörds");
+    }
+}
