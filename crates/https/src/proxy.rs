@@ -18,10 +18,11 @@ const LOOPBACK: &str = "localhost,127.0.0.0/8,::1";
 
 static ENABLED: OnceLock<Vec<Proxy>> = OnceLock::new();
 
-/// Lets each [`outward_client`](crate::outward_client) that is made from now on use the environment's proxies.
+/// Lets each [`outward_client`](crate::outward_client) that is made from now on use the environment's proxies. There may be
+/// none: a shell reads the settings of a service, but does not have its variables.
 ///
 /// # Errors
-/// No variable names a proxy, or one has an address that cannot be used. The text never contains the address.
+/// A variable has an address that cannot be used. The text never contains the address.
 pub fn enable() -> Result<(), String> {
     let proxies = read(variable)?;
     ENABLED.get_or_init(|| proxies);
@@ -30,19 +31,26 @@ pub fn enable() -> Result<(), String> {
 
 /// Whether the environment's proxies are used.
 pub fn is_enabled() -> bool {
-    ENABLED.get().is_some()
+    enabled().next().is_some()
 }
 
-/// Whether the environment's proxy is used, in words. `None` if the environment names none.
+/// Whether the environment's proxy is used, in words. `None` if none is named and none is asked for.
 pub fn describe() -> Option<String> {
-    let name = VARIABLES.as_flattened().iter().find(|name| variable(name).is_some())?;
-    Some(match is_enabled() {
-        true => format!(
-            "the proxy of {name} is used, except for this machine, the hosts of NO_PROXY, signers and peers"
-        ),
-        false => format!(
+    let name = VARIABLES.as_flattened().iter().find(|name| variable(name).is_some());
+    Some(match (name, ENABLED.get().is_some()) {
+        (None, false) => return None,
+        (Some(name), false) => format!(
             "{name} is set, but no proxy is used: add --use-proxy if a server can be reached only through it"
         ),
+        (Some(name), true) if is_enabled() => {
+            format!(
+                "the proxy of {name} is used, except for this machine, the hosts of NO_PROXY, signers and peers"
+            )
+        }
+        (_, true) => {
+            "--use-proxy has no effect: set HTTP_PROXY, HTTPS_PROXY or ALL_PROXY, and keep * out of NO_PROXY"
+                .to_owned()
+        }
     })
 }
 
@@ -83,9 +91,6 @@ fn read(variable: impl Fn(&str) -> Option<String>) -> Result<Vec<Proxy>, String>
         })?;
         proxies.push(proxy.no_proxy(NoProxy::from_string(&format!("{LOOPBACK},{exempt}"))));
     }
-    if proxies.is_empty() {
-        return Err("--use-proxy: no proxy is named. Set HTTP_PROXY, HTTPS_PROXY or ALL_PROXY".to_owned());
-    }
     // The library would exempt only names, and no IP addresses.
     if exempt.split(',').any(|host| host.trim() == "*") {
         proxies.clear();
@@ -108,7 +113,11 @@ mod tests {
     fn a_proxy_that_cannot_be_used_is_refused_without_its_password() {
         let refused = of(&[("ALL_PROXY", "socks5://user:secret@proxy:1080")]).expect_err("no SOCKS");
         assert!(refused.contains("ALL_PROXY") && !refused.contains("secret"), "{refused}");
-        assert!(of(&[("NO_PROXY", "a")]).expect_err("none is named").contains("HTTP_PROXY"));
+    }
+
+    #[test]
+    fn there_is_no_proxy_if_none_is_named_or_all_hosts_are_exempt() {
+        assert!(of(&[("NO_PROXY", "a")]).expect("valid").is_empty());
         assert!(of(&[("https_proxy", "proxy:3128"), ("NO_PROXY", "*")]).expect("valid").is_empty());
     }
 
