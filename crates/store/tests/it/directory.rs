@@ -43,7 +43,13 @@ fn write(directory: &Path, go_on: bool) -> Result<(), Error> {
     write_cluster(
         directory,
         &new_cluster(),
-        WriteOptions { history: &history, is_split: false, protection: Protection::Insecure, progress },
+        WriteOptions {
+            history: &history,
+            is_split: false,
+            protection: Protection::Insecure,
+            passphrase: None,
+            progress,
+        },
     )
 }
 
@@ -86,8 +92,13 @@ fn a_failed_run_leaves_no_files() {
     let history = empty_history();
     // Another process takes the name while the nodes are written.
     let progress = &mut |_, _| fs::write(&directory, "in the way").is_ok();
-    let writing =
-        WriteOptions { history: &history, is_split: false, protection: Protection::Insecure, progress };
+    let writing = WriteOptions {
+        history: &history,
+        is_split: false,
+        protection: Protection::Insecure,
+        passphrase: None,
+        progress,
+    };
     let error = write_cluster(&directory, &new_cluster(), writing).expect_err("the place is taken");
     assert!(matches!(error, Error::Write { .. }), "{error}");
     assert_eq!(entries(place.path()), 1, "only what was in the way");
@@ -133,6 +144,7 @@ fn a_nodes_directory_is_completed_after_a_killed_attempt() {
         shares: &cluster.nodes[0].shares,
         history: None,
         protection: Protection::Insecure,
+        passphrase: None,
     };
     // The killed attempt had moved some of its files and half written another one.
     fs::create_dir_all(real.join("validator_keys")).expect("a directory");
@@ -152,8 +164,8 @@ fn a_nodes_directory_is_completed_after_a_killed_attempt() {
 fn stopped_writing_of_keys_leaves_none() {
     let place = tempfile::tempdir().expect("a temporary directory");
     let key = bls::SecretKey::from_bytes(&[7; 32]).expect("a key");
-    let error =
-        write_new(&place.path().join("keys"), &[], &[key], &AtomicBool::new(true)).expect_err("stopped");
+    let error = write_new(&place.path().join("keys"), &[], &[key], None, &AtomicBool::new(true))
+        .expect_err("stopped");
     assert!(matches!(error, Error::Stopped { .. }), "{error}");
     assert_eq!(entries(place.path()), 0);
 }
