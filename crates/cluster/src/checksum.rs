@@ -17,6 +17,11 @@ pub fn typed_address(text: &str) -> Result<Address, Error> {
     Ok(address)
 }
 
+/// An address as wallets show it, with its checksum. People compare the two letter by letter.
+pub fn shown_address(address: Address) -> String {
+    format!("0x{}", with_checksum(address))
+}
+
 /// Whether `text`, which reads as `address`, has a wrong checksum.
 pub(crate) fn is_mistyped(text: &str, address: Address) -> bool {
     let digits = text.strip_prefix("0x").unwrap_or(text);
@@ -50,7 +55,7 @@ mod tests {
     #[test]
     fn the_examples_of_the_standard_are_right_and_without_case_there_is_no_checksum() {
         for text in GOOD {
-            assert!(typed_address(text).is_ok(), "{text}");
+            assert_eq!(shown_address(typed_address(text).expect("it is right")), text);
             assert!(typed_address(&text.to_lowercase()).is_ok(), "{text}");
         }
     }

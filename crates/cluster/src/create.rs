@@ -16,6 +16,7 @@ use define::define;
 
 pub use define::{DefinitionOptions, new_definition};
 pub use options::{DEFAULT_GAS_LIMIT, Endpoint, Options, Secrets};
+pub use timestamp::utc_time;
 
 /// A cryptographically secure random source. It fills its whole argument.
 pub type Randomness<'a> = &'a mut dyn FnMut(&mut [u8]);

@@ -36,6 +36,29 @@ impl Enr {
         Enr { public_key, ip, tcp, text }
     }
 
+    /// Finds the one record in a text as it arrives from another operator: with a label, in a chat's marks, quoted or wrapped. Its
+    /// signature shows that it is whole. Cluster files are hashed with the record's exact text, so they use [`FromStr`].
+    ///
+    /// # Errors
+    /// The text has no valid record, or several.
+    pub fn from_message(text: &str) -> Result<Enr, EnrError> {
+        if let Ok(exact) = text.parse() {
+            return Ok(exact);
+        }
+        let is_kept = |character: &char| character.is_ascii_alphanumeric() || "-_:".contains(*character);
+        let plain: String = text.chars().filter(is_kept).collect();
+        // A record is a long list, whose first byte makes a dash. A label such as "ENR:" is not followed by one.
+        let begins = plain
+            .to_ascii_lowercase()
+            .match_indices("enr:-")
+            .map(|(at, _)| at + "enr:".len())
+            .collect::<Vec<_>>();
+        let mut records =
+            begins.into_iter().map(|at| format!("enr:{}", first_record(&plain[at..])?).parse::<Enr>());
+        let first = records.next().unwrap_or_else(|| text.parse())?;
+        if records.all(|other| other.as_ref() == Ok(&first)) { Ok(first) } else { Err(EnrError::Several) }
+    }
+
     /// The record's text, as it was read.
     pub fn as_str(&self) -> &str {
         &self.text
@@ -68,6 +91,18 @@ impl fmt::Debug for Enr {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
     }
+}
+
+/// The record with which this ASCII text begins. Its first bytes tell its length.
+fn first_record(text: &str) -> Result<&str, EnrError> {
+    let head =
+        URL_SAFE_NO_PAD.decode(text.get(..4).ok_or(EnrError::Incomplete)?).map_err(|_| EnrError::Base64)?;
+    let bytes = match head[..] {
+        [0xf8, length, _] => 2 + usize::from(length),
+        [0xf9, high, low] => 3 + usize::from(u16::from_be_bytes([high, low])),
+        _ => return Err(EnrError::Structure),
+    };
+    text.get(..(4 * bytes).div_ceil(3)).ok_or(EnrError::Incomplete)
 }
 
 /// The signed part: sequence number and pairs, sorted by key.

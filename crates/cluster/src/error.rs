@@ -175,7 +175,10 @@ pub enum Error {
     #[error("{found} node addresses for {nodes} nodes; give one for each or none")]
     EndpointCount { found: usize, nodes: usize },
     /// A deposit's amount is out of range.
-    #[error("a deposit of {gwei} Gwei is refused; each must be from 1 ETH to {maximum_eth} ETH")]
+    #[error(
+        "a deposit of {gwei} Gwei is refused; each must be from 1 ETH to {maximum_eth} ETH{}",
+        if *maximum_eth == 32 && *gwei > 32_000_000_000 { ". Only validators made with --compounding hold more" } else { "" }
+    )]
     DepositAmount { gwei: u64, maximum_eth: u64 },
     /// The deposits are too small to activate a validator.
     #[error("the deposits add up to {gwei} Gwei, less than the 32 ETH a validator needs; add some")]
@@ -210,6 +213,12 @@ pub enum EnrError {
     /// The text after the prefix is not URL-safe base64.
     #[error("it is not URL-safe base64")]
     Base64,
+    /// The text ends before the record does.
+    #[error("it is incomplete: copy it again, up to its end")]
+    Incomplete,
+    /// A text that should have one record has several.
+    #[error("it has several different records: give one, and in a list put commas between them")]
+    Several,
     /// The record is longer than EIP-778 allows.
     #[error("it is longer than {ENR_BYTES_MAX} bytes")]
     TooLong,

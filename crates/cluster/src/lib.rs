@@ -26,6 +26,7 @@ pub mod hash;
 pub mod k1;
 pub mod network;
 pub mod text;
+pub mod words;
 
 mod activation;
 mod artefact;
@@ -47,8 +48,8 @@ mod workers;
 
 pub use activation::ActivationMessages;
 pub use artefact::{Artefact, deposit_files};
-pub use checksum::typed_address;
-pub use create::{DefinitionOptions, NewCluster, NewNode, Options, Secrets, create, new_definition};
+pub use checksum::{shown_address, typed_address};
+pub use create::{DefinitionOptions, NewCluster, NewNode, Options, Secrets, create, new_definition, utc_time};
 pub use definition::{
     Addresses, Creator, Definition, DefinitionCheck, OperatorEntry, ValidatorAddresses, WalletClaim,
 };

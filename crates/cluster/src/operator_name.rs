@@ -27,6 +27,11 @@ impl OperatorName {
         OperatorName::at(number.into().saturating_sub(1))
     }
 
+    /// The position, from 0.
+    pub fn position(&self) -> usize {
+        self.position
+    }
+
     /// With the nickname that its node has told, which may be empty. Only letters, digits and `-_.@'` are kept, with single spaces
     /// for the rest, so that a nickname cannot imitate the text around it.
     #[must_use]

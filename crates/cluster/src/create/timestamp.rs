@@ -1,4 +1,4 @@
-//! RFC 3339 timestamps for definitions.
+//! Timestamps for definitions and for people.
 
 const SECONDS_PER_DAY: u64 = 86_400;
 
@@ -8,6 +8,11 @@ pub(super) fn rfc3339(unix_seconds: u64) -> String {
     let second = unix_seconds % SECONDS_PER_DAY;
     let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
+}
+
+/// Formats Unix seconds as `2026-11-21 07:46:00 UTC`. Operators in different time zones read the same.
+pub fn utc_time(unix_seconds: u64) -> String {
+    rfc3339(unix_seconds).replace('T', " ").replace('Z', " UTC")
 }
 
 /// Year, month and day in the Gregorian calendar.
@@ -42,5 +47,6 @@ mod tests {
         for (seconds, expected) in moments {
             assert_eq!(rfc3339(seconds), expected);
         }
+        assert_eq!(utc_time(1_606_824_023), "2020-12-01 12:00:23 UTC");
     }
 }

@@ -119,3 +119,24 @@ fn truncated_and_corrupted_records_are_refused() {
         assert!(encode(&flipped).parse::<Enr>().is_err(), "bit {bit}");
     }
 }
+
+#[test]
+fn a_record_is_found_in_a_message_unless_it_is_cut_or_there_are_several() {
+    let record = |number| Enr::new(&NodeKey::from_bytes(&[number; 32]).expect("a key"), None, Some(3610));
+    let (line, other) = (record(1).to_string(), record(2));
+    let (one, two) = line.split_at(70);
+    for message in [
+        format!("My ENR: {line}\r\nSee you on Monday."),
+        format!("```\n{line}\n```"),
+        format!("_{line}_"),
+        format!("> {one}\n> {two}\n"),
+        format!("\u{feff}{one}\u{200b}\u{ad}{two}"),
+        format!("Enr:{}", &line[4..]),
+        format!("{line} {line}"),
+    ] {
+        assert_eq!(Enr::from_message(&message), Ok(record(1)), "{message}");
+    }
+    assert_eq!(Enr::from_message(one), Err(EnrError::Incomplete));
+    assert_eq!(Enr::from_message(&format!("{line} {other}")), Err(EnrError::Several));
+    assert_eq!(Enr::from_message("hello"), Err(EnrError::Prefix));
+}
