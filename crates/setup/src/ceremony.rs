@@ -11,12 +11,14 @@
 //! with all signatures proves that every operator has its shares. At worst, a node that missed the end needs a copy of the lock
 //! from another operator ([`Options::finished_lock`]).
 
+mod call_off;
 mod event_loop;
 mod fee_handover;
 mod invitations;
 mod journal_entry;
 mod journaled;
 mod local_jobs;
+mod operator_names;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -24,7 +26,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::{Lock, NodePublicKey};
+use cluster::{Lock, NodePublicKey, OperatorName};
 use dkg::{Plan, Stage};
 use net::RelaySource;
 use net::ceremony::Host;
@@ -38,6 +40,8 @@ use tokio_util::sync::CancellationToken;
 pub use wire::ceremony::CharonVersion;
 
 use crate::Error;
+pub use call_off::end_of_set_up;
+pub(crate) use call_off::{call_off, used_twice};
 use event_loop::CeremonyLoop;
 pub use fee_handover::FeeFiles;
 use fee_handover::FeeHandover;
@@ -47,6 +51,9 @@ use local_jobs::LocalJobs;
 
 /// How long the node stays connected at the end, so that its peers receive the last messages.
 const LINGER: Duration = Duration::from_secs(10);
+
+/// How long a node waits for other operators at one step of a set-up or a ceremony.
+pub const PATIENCE: Duration = Duration::from_secs(24 * 3600);
 
 /// What the operator sets for a ceremony.
 #[derive(Clone)]
@@ -59,6 +66,8 @@ pub struct Options {
     pub output_directory: PathBuf,
     /// How strongly keystores are encrypted.
     pub protection: Protection,
+    /// The passphrase of the keystores and the journal. Without one, each keystore gets a password file.
+    pub passphrase: Option<signer::Passphrase>,
     /// The minor version of Charon whose ceremony protocol is used. All operators must use the same.
     pub charon_version: CharonVersion,
     /// This node's name among its peers.
@@ -81,6 +90,8 @@ pub struct Options {
     pub fee_files: Option<FeeFiles>,
     /// Slots per epoch of the chain: new shares begin with an epoch.
     pub slots_per_epoch: u64,
+    /// How long to wait at one stage. After that the node stops, and can resume.
+    pub patience: Duration,
 }
 
 /// What is shown to the operator during a ceremony.
@@ -90,13 +101,18 @@ pub enum Progress {
     Waiting {
         /// The stage.
         stage: Stage,
-        /// The operators that are missing, by position and name; empty while this node works.
-        missing: Vec<String>,
+        /// The operators that are missing; empty while this node works.
+        missing: Vec<OperatorName>,
+    },
+    /// Not all operators have come, for a while now.
+    StillWaiting {
+        /// When this node stops waiting, in Unix seconds.
+        until: u64,
     },
     /// A peer refuses to take part with this node.
     Refused {
-        /// The peer, by position and name.
-        peer: String,
+        /// The peer.
+        peer: OperatorName,
         /// Its reason.
         why: String,
     },
@@ -108,8 +124,8 @@ pub enum Progress {
     GaveUp {
         /// Whether this node has the finished lock.
         is_finished: bool,
-        /// The peer, by position and name.
-        peer: String,
+        /// The peer.
+        peer: OperatorName,
         /// Its reason.
         why: String,
     },
@@ -128,37 +144,39 @@ pub async fn run(
 ) -> Result<Option<Lock>, Error> {
     let _vital = telemetry::panics::Vital::begin();
     require_free_output(&options)?;
-    if let Some(ledger) = options.ledger.as_ref().filter(|_| !options.plan.is_reshare()) {
-        ledger.require_unchanged().await?;
-    }
+    require_ledger(&options).await?;
     let fees = Arc::new(FeeHandover::begin(options.plan.running_lock(), options.fee_files.as_ref())?);
     let mut config = network(&options)?;
     if options.finished_lock.is_none() {
         require_reachable_peer(&config)?;
+        peers::require_free(&options.p2p_tcp_addresses)?;
     }
-    let (mut ceremony, first) =
-        JournaledCeremony::open(options.plan.clone(), &config, &options.journal_file)?;
+    let (mut ceremony, first) = JournaledCeremony::open(
+        options.plan.clone(),
+        &config,
+        &options.journal_file,
+        options.passphrase.as_ref(),
+    )?;
     if let Some(lock) = &options.finished_lock {
         let made = local_jobs::finish_with(lock, &ceremony, &options, &fees).await?;
         fees.warnings().into_iter().for_each(|warning| report(Progress::FeesInDoubt(warning)));
         ceremony.delete_journal()?;
         return Ok(made);
     }
-    peers::require_free(&options.p2p_tcp_addresses)?;
     let invitations = UsedInvitations::watch(&options.invitations, &mut config.host);
     let (host, events) = Host::start(config).await?;
     host.offer_registrations(&fees.offer());
     let jobs = LocalJobs::new(&options, host.clone(), Arc::clone(&fees));
-    let mut event_loop = CeremonyLoop::new(host.clone(), invitations, jobs);
+    let mut event_loop = CeremonyLoop::new(host.clone(), invitations, jobs, options.patience);
     let ended = event_loop.run(&mut ceremony, (first, events), report, stop).await;
     fees.warnings().into_iter().for_each(|warning| report(Progress::FeesInDoubt(warning)));
     // A stopped node will resume, so it does not say goodbye: its peers must wait for it.
-    let is_stopped = matches!(ended, Err(Error::CeremonyStopped));
+    let is_stopped = matches!(ended, Err(Error::CeremonyStopped | Error::CeremonyOverdue { .. }));
     host.leave(if is_stopped { Duration::ZERO } else { LINGER }).await;
     let can_delete_journal = ceremony.can_delete_journal();
     let ended = match ended {
         // The node had finished and only waited for its peers, so the stop is no failure.
-        Err(Error::CeremonyStopped) if ceremony.waiting().stage >= Stage::Done => {
+        Err(_) if is_stopped && ceremony.waiting().stage >= Stage::Done => {
             if !can_delete_journal {
                 report(Progress::LeftEarly);
             }
@@ -171,19 +189,36 @@ pub async fn run(
             return Err(Error::CeremonyUnsettled { why, journal: options.journal_file });
         }
         Ok(_) | Err(Error::CeremonyFailed { .. }) if can_delete_journal => ceremony.delete_journal()?,
+        // It would be in the way of an attempt with a corrected definition or change.
+        Err(_) if is_stopped && ceremony.is_blank() => ceremony.delete_journal()?,
         _ => {}
     }
     ended
 }
 
-/// Informs the operators that wait for this ceremony that it does not take place.
+/// Deletes the journal of a ceremony that still waits for its operators, and so has made no key material. Any other journal stays.
 ///
 /// # Errors
-/// The network cannot be started.
-pub async fn call_off(options: &Options, why: &str) -> Result<(), Error> {
-    let (host, _events) = Host::start(network(options)?).await?;
-    host.give_up(why);
-    host.leave(LINGER).await;
+/// The journal cannot be read or deleted.
+pub fn drop_journal_without_keys(options: &Options) -> Result<(), Error> {
+    if !options.journal_file.exists() {
+        return Ok(());
+    }
+    let Options { plan, journal_file, passphrase, .. } = options;
+    let (ceremony, _) =
+        JournaledCeremony::open(plan.clone(), &network(options)?, journal_file, passphrase.as_ref())?;
+    if ceremony.waiting().stage == Stage::Gathering { ceremony.delete_journal() } else { Ok(()) }
+}
+
+/// Refuses a ledger that cannot do its part. The ceremony would ask it only when all operators have come.
+async fn require_ledger(options: &Options) -> Result<(), Error> {
+    let (Some(ledger), plan) = (&options.ledger, &options.plan) else { return Ok(()) };
+    if !plan.is_reshare() {
+        ledger.require_unchanged().await?;
+    } else if plan.has_handover() && !options.journal_file.exists() {
+        // With a journal, the ledger may have made its promise already.
+        ledger.signed_up_to().await?;
+    }
     Ok(())
 }
 
@@ -202,6 +237,15 @@ fn require_reachable_peer(config: &net::ceremony::Config) -> Result<(), Error> {
 
 /// Refuses an output directory that is not free, unless an earlier run of this ceremony wrote it.
 fn require_free_output(options: &Options) -> Result<(), Error> {
+    let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
+    if absolute(&options.journal_file).starts_with(absolute(&options.output_directory)) {
+        let why = format!(
+            "{} has to be empty for the result, so it cannot hold the journal {}. Name another directory",
+            options.output_directory.display(),
+            options.journal_file.display()
+        );
+        return Err(Error::Setting { flag: "--output-dir", why });
+    }
     let written = cluster_files::load_lock(&options.output_directory.join(names::LOCK));
     let is_ours =
         |lock: Lock| lock.definition.definition_hash == options.plan.new_definition().definition_hash;
@@ -212,15 +256,30 @@ fn require_free_output(options: &Options) -> Result<(), Error> {
 }
 
 fn network(options: &Options) -> Result<net::ceremony::Config, Error> {
-    let plan = &options.plan;
+    let Options { plan, p2p_tcp_addresses, p2p_external, p2p_relays, p2p_peers, .. } = options;
+    let plain = network_of(plan, (p2p_tcp_addresses, p2p_external), p2p_relays, p2p_peers)?;
+    Ok(net::ceremony::Config {
+        charon_version: options.charon_version,
+        nickname: options.nickname.clone(),
+        ..plain
+    })
+}
+
+/// The network of a ceremony among Phalanx nodes.
+pub(crate) fn network_of(
+    plan: &Plan,
+    (listen, external): (&[SocketAddr], &[String]),
+    relays: &[RelaySource],
+    known: &[PeerAddress],
+) -> Result<net::ceremony::Config, Error> {
     let operators = plan.participants().filter_map(|peer| Some((peer, plan.operator(peer)?)));
     let host = net::HostConfig {
         key: plan.key.clone(),
         me: plan.me(),
-        peers: peers::configured(operators, &options.p2p_peers)?,
-        listen: options.p2p_tcp_addresses.iter().copied().map(net::tcp_address).collect(),
-        external: peers::external(&options.p2p_external)?,
-        relays: peers::relays(&options.p2p_relays),
+        peers: peers::configured(operators, known)?,
+        listen: listen.iter().copied().map(net::tcp_address).collect(),
+        external: peers::external(external)?,
+        relays: peers::relays(relays),
         limits: net::Limits::default(),
         refused: None,
     };
@@ -228,12 +287,7 @@ fn network(options: &Options) -> Result<net::ceremony::Config, Error> {
         host,
         definition_hash: plan.definition.definition_hash.0,
         session: plan.session().0,
-        charon_version: options.charon_version,
-        nickname: options.nickname.clone(),
+        charon_version: CharonVersion::V1_11,
+        nickname: String::new(),
     })
-}
-
-/// An operator as messages name it.
-fn name(host: &Host, peer: PeerIndex) -> String {
-    format!("operator {peer} ({})", host.peer_name(peer))
 }

@@ -1,6 +1,7 @@
 //! Errors of the work before a node runs. Each message says what failed and what to do.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// Why joining, a ceremony or a command failed.
 #[derive(Debug, thiserror::Error)]
@@ -62,6 +63,17 @@ pub enum Error {
     /// The operator stopped a ceremony.
     #[error("stopped. The ceremony is not over: run the same command again to resume it")]
     CeremonyStopped,
+    /// Other operators did not do their part of a ceremony in time.
+    #[error(
+        "waited {} in vain for {missing}. The ceremony is not over: agree on a time with them, and run the same command again",
+        cluster::words::duration(waited.as_secs())
+    )]
+    CeremonyOverdue {
+        /// The operators.
+        missing: String,
+        /// How long this node has waited.
+        waited: Duration,
+    },
     /// The network between the nodes cannot start.
     #[error("the network between nodes cannot start: {0}")]
     Network(#[from] net::Error),

@@ -23,8 +23,9 @@ mod terms;
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
 
-use cluster::{Definition, Network, NodePublicKey};
+use cluster::{Definition, Network, NodePublicKey, OperatorName};
 use net::{PeerAddress, RelaySource};
 use qbft::PeerIndex;
 use tokio::sync::oneshot;
@@ -32,12 +33,15 @@ use tokio::sync::oneshot;
 use crate::Error;
 use message::Member;
 
-pub use beacon_node::{BeaconNode, look_at};
+pub use beacon_node::BeaconNodes;
 pub use first::First;
-pub use invitation::{Invitation, InvitationError};
+pub use invitation::{Invitation, InvitationError, MAX_MESSAGE_BYTES};
 pub use message::is_usable_address;
 pub use other::Other;
 pub use terms::{Terms, fingerprint};
+
+/// How long a node goes on trying to tell the others that the set-up has ended. One of them may be restarting.
+const FAREWELL: Duration = Duration::from_secs(60);
 
 /// How this node finds the others while the cluster is set up.
 #[derive(Clone, Debug, Default)]
@@ -50,6 +54,8 @@ pub struct Connection {
     pub public_ip: Option<Ipv4Addr>,
     /// Relays through which nodes meet.
     pub relays: Vec<RelaySource>,
+    /// What the operator wants to be called; may be empty.
+    pub nickname: String,
 }
 
 /// What all operators have agreed on.
@@ -75,9 +81,11 @@ pub enum Progress {
     /// What the first operator proposes.
     Terms(Terms),
     /// These operators have not joined yet.
-    Missing(Vec<PeerIndex>),
+    Missing(Vec<OperatorName>),
     /// These operators have not confirmed yet.
-    Unconfirmed(Vec<PeerIndex>),
+    Unconfirmed(Vec<OperatorName>),
+    /// This node waits for the others until this time, in Unix seconds.
+    Until(u64),
     /// The first operator's node does not answer.
     NoAnswer(String),
     /// The set-up has ended for all, and the others are being informed.
@@ -89,17 +97,25 @@ pub trait Operator: Send {
     /// Shows progress.
     fn tell(&mut self, progress: Progress);
 
+    /// Why this machine cannot run a node on the cluster's chain, if it cannot. An invited node asks before it takes its place.
+    fn objection(&self, network: &Network) -> Option<String>;
+
     /// Shows the definition that everybody would agree on. The receiver gets the decision; if it gets none, the node stops
     /// without one.
     fn ask(&mut self, definition: &Definition) -> oneshot::Receiver<bool>;
 }
 
-/// Why a set-up ends when an invitation is used twice.
-pub(crate) fn used_twice(operator: PeerIndex) -> String {
-    format!(
-        "two nodes used the invitation of operator {operator}. Somebody else may have it: start over with new invitations, \
-         and send them another way"
-    )
+/// Operators in a sentence. Those without a nickname share the word.
+pub fn listed(operators: &[OperatorName]) -> String {
+    let are_plain =
+        operators.len() > 1 && operators.iter().all(|name| *name == OperatorName::at(name.position()));
+    let word = |name: &OperatorName| if are_plain { name.position().to_string() } else { name.to_string() };
+    let (words, head) =
+        (operators.iter().map(word).collect::<Vec<_>>(), if are_plain { "operators " } else { "" });
+    match words.split_last() {
+        Some((last, others)) if !others.is_empty() => format!("{head}{} and {last}", others.join(", ")),
+        _ => words.concat(),
+    }
 }
 
 fn failed(why: impl Into<String>) -> Error {
@@ -144,6 +160,14 @@ mod tests {
     use super::*;
 
     #[test]
+    fn operators_are_listed_with_the_nicknames_that_are_known() {
+        let [one, two, three] = [1_u8, 2, 3].map(OperatorName::at);
+        assert_eq!(listed(std::slice::from_ref(&one)), "operator 1");
+        assert_eq!(listed(&[one.clone(), two.clone(), three]), "operators 1, 2 and 3");
+        assert_eq!(listed(&[one, two.nickname("anna")]), "operator 1 and operator 2 (anna)");
+    }
+
+    #[test]
     fn only_plain_addresses_that_can_be_dialled_are_kept_of_another_operator() {
         let usable =
             ["192.0.2.1:3610", "[2001:db8::1]:3610", "node.example.org:1", "/ip4/192.0.2.1/udp/1/quic-v1"];
@@ -159,7 +183,7 @@ mod tests {
         ];
         let record = Enr::new(&NodeKey::from_bytes(&[1; 32]).expect("a key"), None, None).to_string();
         let addresses = others.iter().chain(&usable).map(ToString::to_string).collect();
-        let member = Member { record, addresses };
+        let member = Member { record, addresses, nickname: String::new() };
         assert_eq!(member.clone().read().expect("the record is valid").0.addresses, usable);
         // An invited node has the members as the first operator's node sent them.
         let peers = peer_addresses(&[member], PeerIndex(1));

@@ -26,6 +26,9 @@ pub(crate) const KEYS_SPLIT: &str = "keys-split";
 /// The node's flags.
 pub const CONFIGURATION: &str = "phalanx.toml";
 
+/// The settings with which the node last started.
+pub const LAST_START: &str = "last-start.toml";
+
 /// The directory with the deposits that are still to be made, if the deposit files beside the lock have others.
 pub const REMAINING_DEPOSITS: &str = "remaining-deposits";
 
@@ -33,6 +36,9 @@ pub const REMAINING_DEPOSITS: &str = "remaining-deposits";
 pub const FEE_OVERRIDES: &str = "builder_registrations_overrides.json";
 
 // While a cluster is set up or changed.
+
+/// The directory with all that `phalanx up` needs until the keys are made.
+pub const SET_UP: &str = ".phalanx.setup";
 
 /// What the first operator has proposed and promised while the others join.
 pub const FIRST_OPERATOR: &str = "first.json";

@@ -6,14 +6,18 @@ use cluster::Lock;
 use dkg::{Failure, Output, Stage, Waiting, is_end};
 use net::ceremony::{Event, Host};
 use qbft::PeerIndex;
+use store::clock::unix_now;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::Progress;
+use super::call_off;
 use super::invitations::UsedInvitations;
 use super::journal_entry::JournalEntry;
 use super::journaled::JournaledCeremony;
 use super::local_jobs::LocalJobs;
-use super::{Progress, name};
+use super::operator_names::OperatorNames;
 use crate::Error;
 
 /// Events that are written to disk together, at most.
@@ -25,8 +29,17 @@ const MISSING_AFTER: Duration = Duration::from_secs(2);
 /// How long a node that needs nothing more waits for its peers to leave. They may be gone already.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How long a node waits for all operators to come before it says for how long it will.
+const STILL_WAITING_AFTER: Duration = Duration::from_secs(15);
+
+/// How long a node that gives up stays at least. A peer that took this for a refusal asks again after a second.
+const ASKED_AGAIN_WITHIN: Duration = Duration::from_secs(2);
+
 pub(super) struct CeremonyLoop {
     host: Host,
+    names: OperatorNames,
+    /// How long to wait at one stage.
+    patience: Duration,
     jobs: LocalJobs,
     invitations: UsedInvitations,
     /// The progress that was last shown.
@@ -34,8 +47,20 @@ pub(super) struct CeremonyLoop {
 }
 
 impl CeremonyLoop {
-    pub(super) fn new(host: Host, invitations: UsedInvitations, jobs: LocalJobs) -> CeremonyLoop {
-        CeremonyLoop { host, jobs, invitations, shown: None }
+    pub(super) fn new(
+        host: Host,
+        invitations: UsedInvitations,
+        jobs: LocalJobs,
+        patience: Duration,
+    ) -> CeremonyLoop {
+        CeremonyLoop {
+            names: OperatorNames::new(host.clone()),
+            patience,
+            host,
+            jobs,
+            invitations,
+            shown: None,
+        }
     }
 
     /// Runs until the ceremony is over.
@@ -50,6 +75,8 @@ impl CeremonyLoop {
         let leave_timeout = tokio::time::sleep(LEAVE_TIMEOUT);
         tokio::pin!(leave_timeout);
         let mut is_leaving = ceremony.waiting().stage == Stage::Leaving;
+        let (mut stage, mut since) = (ceremony.waiting().stage, Instant::now());
+        let mut has_told_patience = false;
         loop {
             for output in outputs.drain(..) {
                 match output {
@@ -78,7 +105,10 @@ impl CeremonyLoop {
             }
             if !is_leaving && ceremony.waiting().stage == Stage::Leaving {
                 is_leaving = true;
-                leave_timeout.as_mut().reset(tokio::time::Instant::now() + LEAVE_TIMEOUT);
+                leave_timeout.as_mut().reset(Instant::now() + LEAVE_TIMEOUT);
+            }
+            if ceremony.waiting().stage != stage {
+                (stage, since) = (ceremony.waiting().stage, Instant::now());
             }
             let staying = peers_that_stay(ceremony);
             let entries = tokio::select! {
@@ -88,24 +118,33 @@ impl CeremonyLoop {
                     report(progress);
                     continue;
                 }
+                () = tokio::time::sleep_until(since + STILL_WAITING_AFTER), if stage == Stage::Gathering && !has_told_patience => {
+                    has_told_patience = true;
+                    report(Progress::StillWaiting { until: unix_now() + self.patience.saturating_sub(since.elapsed()).as_secs() });
+                    continue;
+                }
+                () = tokio::time::sleep_until(since + self.patience) => {
+                    let missing = self.listed(&ceremony.waiting().peers);
+                    return Err(Error::CeremonyOverdue { missing, waited: self.patience });
+                }
                 () = &mut leave_timeout, if !staying.is_empty() => {
                     staying.into_iter().map(JournalEntry::Left).collect()
                 }
                 why = self.invitations.used_again(), if !ceremony.has_signed() => {
-                    self.host.give_up(&why);
+                    let why = call_off::give_up(&self.host, stage, &why);
                     self.jobs.finish().await?;
+                    tokio::time::sleep(ASKED_AGAIN_WITHIN).await;
                     return Err(Error::CeremonyFailed { why });
                 }
                 entry = self.jobs.next() => vec![entry?],
-                entries = next(&self.host, &mut events, report) => entries.ok_or(Error::CeremonyStopped)?,
+                entries = next(&mut self.names, &mut events, report) => entries.ok_or(Error::CeremonyStopped)?,
             };
             let gave_up: Vec<(PeerIndex, String)> = entries.iter().filter_map(gave_up).collect();
             // Signing and checking for a thousand validators takes seconds. The network must go on meanwhile.
             outputs = tokio::task::block_in_place(|| ceremony.apply(entries))?;
             if !outputs.iter().any(is_end) {
                 let is_finished = ceremony.lock().is_some();
-                let progress =
-                    |(peer, why)| Progress::GaveUp { peer: name(&self.host, peer), why, is_finished };
+                let progress = |(peer, why)| Progress::GaveUp { peer: self.names.of(peer), why, is_finished };
                 gave_up.into_iter().map(progress).for_each(&mut *report);
             }
         }
@@ -117,10 +156,7 @@ impl CeremonyLoop {
         let waiting = ceremony.waiting();
         let is_new = !matches!(&self.shown, Some(Progress::Waiting { stage, .. }) if *stage == waiting.stage);
         let missing = waiting.peers.into_iter().filter(|_| !is_new || waiting.stage == Stage::Gathering);
-        Progress::Waiting {
-            stage: waiting.stage,
-            missing: missing.map(|peer| name(&self.host, peer)).collect(),
-        }
+        Progress::Waiting { stage: waiting.stage, missing: missing.map(|peer| self.names.of(peer)).collect() }
     }
 
     /// Whether to show the progress at once. That is done for a new stage, and for every peer that joins at the beginning.
@@ -134,11 +170,14 @@ impl CeremonyLoop {
         }
     }
 
+    fn listed(&self, peers: &[PeerIndex]) -> String {
+        peers.iter().map(|peer| self.names.of(*peer).to_string()).collect::<Vec<_>>().join(", ")
+    }
+
     fn explain(&self, failure: &Failure) -> String {
-        let culprits: Vec<String> = failure.culprits.iter().map(|peer| name(&self.host, *peer)).collect();
-        match culprits.is_empty() {
+        match failure.culprits.is_empty() {
             true => failure.cause.to_string(),
-            false => format!("{}: {}", culprits.join(", "), failure.cause),
+            false => format!("{}: {}", self.listed(&failure.culprits), failure.cause),
         }
     }
 }
@@ -153,7 +192,7 @@ fn peers_that_stay(ceremony: &JournaledCeremony) -> Vec<PeerIndex> {
 
 /// Waits for events that concern the ceremony, and returns all that have arrived. `None` if the network has stopped.
 async fn next(
-    host: &Host,
+    names: &mut OperatorNames,
     events: &mut mpsc::Receiver<Event>,
     report: &mut (dyn FnMut(Progress) + Send),
 ) -> Option<Vec<JournalEntry>> {
@@ -169,9 +208,10 @@ async fn next(
                 Event::Reached { peer, step } => entries.push(JournalEntry::Reached(peer, step)),
                 Event::Message(frame) => entries.push(JournalEntry::Frame(frame)),
                 Event::GaveUp { peer, why } => entries.push(JournalEntry::GaveUp(peer, why)),
-                Event::Refused { peer, why } => report(Progress::Refused { peer: name(host, peer), why }),
+                Event::Refused { peer, why } => report(Progress::Refused { peer: names.of(peer), why }),
                 Event::Named { peer, nickname, version } => {
-                    let peer = name(host, peer);
+                    names.learn(peer, nickname.clone());
+                    let peer = names.of(peer).to_string();
                     tracing::info!(topic = "dkg", peer, nickname, version, "an operator has connected");
                 }
             }

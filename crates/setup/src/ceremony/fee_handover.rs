@@ -15,7 +15,6 @@ use parking_lot::Mutex;
 use store::fees::{self, former};
 use store::{cluster_files, names};
 
-use super::name;
 use crate::Error;
 
 /// Where the running node keeps its changed fee recipients.
@@ -57,7 +56,7 @@ impl FeeHandover {
         let Some((lock, _)) = &self.running else { return Vec::new() };
         let ask = |peer| async move {
             let answer = host.registrations_of(peer, lock.validators.len()).await;
-            (name(host, peer), answer)
+            (cluster::OperatorName::at(peer.0).peer_name(host.peer_name(peer)).to_string(), answer)
         };
         self.answered(join_all(plan.participants().filter(|peer| *peer != plan.me()).map(ask)).await)
     }

@@ -7,7 +7,7 @@ use net::{HostConfig, PeerId};
 use qbft::PeerIndex;
 use tokio::sync::mpsc;
 
-use crate::joining;
+use super::call_off::used_twice;
 
 /// Refused connections that wait to be looked at. Whoever is refused connects again.
 const REFUSED: usize = 16;
@@ -34,7 +34,7 @@ impl UsedInvitations {
     pub(super) async fn used_again(&mut self) -> String {
         while let Some(refused) = self.refused.recv().await {
             if let Some(operator) = self.operators.get(&refused) {
-                return joining::used_twice(*operator);
+                return used_twice(*operator);
             }
         }
         std::future::pending().await

@@ -39,8 +39,9 @@ impl JournaledCeremony {
         plan: Plan,
         config: &Config,
         path: &Path,
+        passphrase: Option<&signer::Passphrase>,
     ) -> Result<(JournaledCeremony, Vec<Output>), Error> {
-        let (mut journal, entries) = CeremonyJournal::open(path, &plan.key, plan.id())?;
+        let (mut journal, entries) = CeremonyJournal::open(path, &plan.key, passphrase, plan.id())?;
         let damaged = || Error::Ceremony {
             why: format!(
                 "the journal {} is damaged, and this node's part is lost. Unless an operator has a cluster lock, all operators \
@@ -155,6 +156,11 @@ impl JournaledCeremony {
         !self.has_signed() || self.ceremony.waiting().stage == Stage::Leaving
     }
 
+    /// Whether the node has only waited so far: it has sent no message of the ceremony, and has got none.
+    pub(super) fn is_blank(&self) -> bool {
+        self.ceremony.waiting().stage == Stage::Gathering && self.received.is_empty()
+    }
+
     pub(super) fn delete_journal(self) -> Result<(), Error> {
         Ok(self.journal.remove()?)
     }
@@ -202,6 +208,7 @@ mod tests {
             journal_file: "journal".into(),
             output_directory: "output".into(),
             protection: Protection::Insecure,
+            passphrase: None,
             charon_version: CharonVersion::V1_11,
             nickname: String::new(),
             p2p_tcp_addresses: Vec::new(),
@@ -213,6 +220,7 @@ mod tests {
             ledger: None,
             fee_files: None,
             slots_per_epoch: 32,
+            patience: crate::ceremony::PATIENCE,
         }
     }
 
@@ -223,7 +231,8 @@ mod tests {
         let config = network(&options).expect("good addresses");
         let path = |name: &str| place.path().join(name);
         let (mut ceremony, _) =
-            JournaledCeremony::open(options.plan.clone(), &config, &path("journal")).expect("a new journal");
+            JournaledCeremony::open(options.plan.clone(), &config, &path("journal"), None)
+                .expect("a new journal");
         let left = JournalEntry::GaveUp(PeerIndex(2), "no space left".to_owned());
         let outputs = ceremony.apply(vec![JournalEntry::Joined(PeerIndex(1)), left]).expect("it is written");
         let failed = |outputs: &[Output]| outputs.iter().any(|output| matches!(output, Output::Failed(_)));
@@ -232,8 +241,8 @@ mod tests {
             let copied = fs::copy(path(&format!("journal{suffix}")), path(&format!("killed{suffix}")));
             copied.expect("what a killed process leaves");
         }
-        let (_, outputs) =
-            JournaledCeremony::open(options.plan.clone(), &config, &path("killed")).expect("its journal");
+        let (_, outputs) = JournaledCeremony::open(options.plan.clone(), &config, &path("killed"), None)
+            .expect("its journal");
         assert!(failed(&outputs), "{outputs:?}");
     }
 }

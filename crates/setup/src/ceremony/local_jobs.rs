@@ -182,6 +182,7 @@ fn store(
         shares: &made.shares,
         history: history.as_ref(),
         protection: *protection,
+        passphrase: options.passphrase.as_ref(),
     };
     Ok(directory::write_node_with(output_directory, &files, &fees.files(of_peers)?)?)
 }

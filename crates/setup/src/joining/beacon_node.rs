@@ -1,55 +1,93 @@
-//! What the operator's beacon node knows before there is a cluster: its chain, and this machine's public address.
+//! What the operator's beacon nodes know before there is a cluster: their chain, and this machine's public address.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use cluster::Enr;
+use beacon::client::{Client, ClientConfig};
+use cluster::{Enr, Network};
 use eth::Version;
+use futures::future::join_all;
 use https::web;
+use prometheus_client::registry::Registry;
 use serde_json::Value;
 use tokio::time::timeout;
 use url::Url;
 
-/// Longest wait. The node starts without an answer too.
-const TIMEOUT: Duration = Duration::from_secs(3);
+use crate::Error;
+use crate::chain_view::Endpoints;
+
+/// Longest wait for an answer. The set-up begins without one too.
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest answer.
 const MAX_BYTES: usize = 64 << 10;
 
-/// What a beacon node reports. Each part may be missing.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct BeaconNode {
-    /// The genesis fork version of its chain.
-    pub genesis_fork_version: Option<Version>,
-    /// The public address that its own peers see.
+/// What the beacon nodes report. Each part may be missing.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BeaconNodes {
+    /// Each one that has answered, with the genesis fork version of its chain.
+    chains: Vec<(String, Version)>,
+    /// What the operator has to mend before the node can do duties.
+    pub warnings: Vec<String>,
+    /// The public address that the first one's own peers see.
     pub public_ip: Option<Ipv4Addr>,
 }
 
-/// Asks a beacon node.
-pub async fn look_at(url: &Url) -> BeaconNode {
-    let (genesis, identity) = tokio::join!(
-        get(url, ["eth", "v1", "beacon", "genesis"]),
-        get(url, ["eth", "v1", "node", "identity"])
-    );
-    BeaconNode {
-        genesis_fork_version: genesis
-            .as_ref()
-            .and_then(|data| text(data, "genesis_fork_version")?.parse().ok()),
-        public_ip: identity
-            .as_ref()
-            .and_then(|data| text(data, "enr")?.parse::<Enr>().ok()?.ip)
-            .filter(is_public),
+impl BeaconNodes {
+    /// Asks all of them, as the running node would.
+    ///
+    /// # Errors
+    /// An address or a header cannot be used.
+    pub async fn ask(endpoints: &Endpoints) -> Result<BeaconNodes, Error> {
+        let client = |url: &Url| {
+            let (headers, timeout) = (endpoints.headers.clone(), TIMEOUT);
+            let config =
+                ClientConfig { endpoints: vec![url.clone()], headers, timeout, ..ClientConfig::default() };
+            Client::new(config, &mut Registry::default())
+        };
+        let clients = endpoints.urls.iter().map(client).collect::<Result<Vec<_>, _>>()?;
+        let ask = clients.iter().map(|client| async { tokio::join!(client.genesis(), client.syncing()) });
+        let (answers, public_ip) = tokio::join!(join_all(ask), public_ip(endpoints.urls.first()));
+        let mut told = BeaconNodes { public_ip, ..BeaconNodes::default() };
+        for (name, (genesis, syncing)) in endpoints.urls.iter().map(web::shown).zip(answers) {
+            if let Ok(syncing) = syncing
+                && syncing.is_syncing
+            {
+                let behind = cluster::words::count(syncing.sync_distance.0, "slot");
+                told.warnings.push(format!(
+                    "the beacon node {name} is syncing, {behind} behind. The keys can be made, but it serves no duty until it is synced"
+                ));
+            }
+            match genesis {
+                Ok(genesis) => told.chains.push((name, genesis.genesis_fork_version)),
+                Err(error) => {
+                    told.warnings.push(format!("the network of a beacon node cannot be checked: {error}"))
+                }
+            }
+        }
+        Ok(told)
+    }
+
+    /// Why keys for this chain would be of no use with these beacon nodes, if one of them is on another.
+    pub fn objection(&self, network: &Network) -> Option<String> {
+        let (name, other) =
+            self.chains.iter().find(|(_, version)| *version != network.genesis_fork_version)?;
+        let other = Network::from_fork_version(*other)
+            .map_or_else(|| other.to_string(), |other| other.name.into_owned());
+        Some(format!(
+            "the cluster is for {}, but the beacon node is on {other} ({name}): name another beacon node, or begin a cluster with \
+             that --network",
+            cluster::text::shown(&network.name)
+        ))
     }
 }
 
-fn text<'a>(data: &'a Value, field: &str) -> Option<&'a str> {
-    data["data"][field].as_str()
-}
-
-async fn get(base: &Url, path: [&str; 4]) -> Option<Value> {
-    let mut url = base.clone();
-    url.path_segments_mut().ok()?.pop_if_empty().extend(path);
-    let answer = timeout(TIMEOUT, web::get(&url, MAX_BYTES)).await.ok()?;
-    serde_json::from_slice(&answer.ok()?).ok()
+/// It is asked for without the headers: a beacon node that needs them is seldom on this machine.
+async fn public_ip(beacon_node: Option<&Url>) -> Option<Ipv4Addr> {
+    let mut url = beacon_node?.clone();
+    url.path_segments_mut().ok()?.pop_if_empty().extend(["eth", "v1", "node", "identity"]);
+    let answer = timeout(TIMEOUT, web::get(&url, MAX_BYTES)).await.ok()?.ok()?;
+    let identity: Value = serde_json::from_slice(&answer).ok()?;
+    identity["data"]["enr"].as_str()?.parse::<Enr>().ok()?.ip.filter(is_public)
 }
 
 fn is_public(ip: &Ipv4Addr) -> bool {

@@ -1,36 +1,23 @@
 //! The first operator's node: it invites the others, and sends each of them the terms and the nodes.
 
+mod gathering;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cluster::{Definition, Enr, NodeKey, NodePublicKey};
-use net::joining::{Host, Question as Incoming};
+use cluster::{Definition, Enr, NodeKey, NodePublicKey, OperatorName};
 use net::{HostConfig, PeerId, peers};
 use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
 use store::clock::unix_now;
 use store::names;
-use tokio::sync::{mpsc, oneshot};
-use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
+use tokio::sync::mpsc;
 
 use super::invitation::{self, Secret};
-use super::message::{Member, Request, Response};
-use super::{
-    AgreedDefinition, Connection, Invitation, Operator, Progress, Terms, decided, failed, peer_addresses,
-    places, saved, used_twice,
-};
+use super::message::Member;
+use super::{AgreedDefinition, Connection, Invitation, Terms, failed, listed, peer_addresses, saved};
 use crate::Error;
-
-/// Refused connections that wait to be looked at. Whoever is refused connects again.
-const REFUSED: usize = 64;
-
-/// How long the node goes on to answer when the set-up has ended, so that all nodes learn of the end.
-const FAREWELL: Duration = Duration::from_secs(10);
-
-/// How long the last answer may take to leave.
-const LAST_ANSWER: Duration = Duration::from_millis(500);
 
 /// The first operator's part, with all that it has promised.
 pub struct First {
@@ -54,6 +41,9 @@ struct Saved {
     is_agreed: bool,
     /// Why the set-up has ended.
     stopped: Option<String>,
+    /// The positions of the operators that know of that.
+    #[serde(default)]
+    informed: BTreeSet<u8>,
 }
 
 /// An invited operator.
@@ -86,8 +76,16 @@ impl First {
         let key = saved::node_key(directory)?;
         let valid_for = u32::try_from(valid_for.as_secs()).unwrap_or(u32::MAX);
         let others = (1..terms.nodes).map(|_| Invitee::new(valid_for)).collect();
-        let saved =
-            Saved { terms, valid_for, others, me: None, is_accepted: false, is_agreed: false, stopped: None };
+        let saved = Saved {
+            terms,
+            valid_for,
+            others,
+            me: None,
+            is_accepted: false,
+            is_agreed: false,
+            stopped: None,
+            informed: BTreeSet::new(),
+        };
         let first = First { path: directory.join(names::FIRST_OPERATOR), key, saved };
         first.save()?;
         Ok(first)
@@ -127,47 +125,34 @@ impl First {
         }))
     }
 
-    /// Invites the others, and returns when all have joined and confirmed.
-    ///
-    /// # Errors
-    /// The set-up has ended for all operators, this node was stopped, or it cannot listen or write.
-    pub async fn agree(
-        &mut self,
-        connection: &Connection,
-        operator: &mut dyn Operator,
-        stop: CancellationToken,
-    ) -> Result<AgreedDefinition, Error> {
-        let _vital = telemetry::panics::Vital::begin();
-        if !self.saved.is_agreed {
-            peers::require_free(&connection.listen)?;
-            self.renew_expired()?;
-            let me = places::of_this_node(&self.key, connection);
-            let (sender, refused) = mpsc::channel(REFUSED);
-            let (host, requests) = Host::start(self.network(connection, sender)?).await?;
-            let mut gathering = Gathering {
-                first: self,
-                me,
-                connection,
-                confirmed: BTreeSet::new(),
-                deciding: None,
-                shown: None,
-                informed: BTreeSet::new(),
-                leaving: None,
-                has_shown_end: false,
-            };
-            let ended = gathering.run(operator, (requests, refused), stop).await;
-            if ended.is_err() {
-                tokio::time::sleep(LAST_ANSWER).await;
-            }
-            host.shutdown().await;
-            ended?;
-        }
-        self.agreement(connection)?.ok_or_else(|| failed("not all operators have joined"))
-    }
-
     /// Why the set-up has ended for all, if it has.
     pub fn stopped(&self) -> Option<&str> {
         self.saved.stopped.as_deref()
+    }
+
+    /// Notes that the set-up has ended during the key ceremony, and returns what to tell this operator.
+    pub fn end(&mut self, why: &str) -> Error {
+        self.saved.stopped = Some(why.to_owned());
+        self.save().err().unwrap_or_else(|| ended(why, &[]))
+    }
+
+    /// Forgets a set-up that has ended. The node's key stays.
+    ///
+    /// # Errors
+    /// The directory cannot be written.
+    pub fn forget(self) -> Result<(), Error> {
+        saved::remove(&self.path)
+    }
+
+    /// The invited operators, by position.
+    fn invitees(&self) -> impl Iterator<Item = (PeerIndex, &Invitee)> {
+        (1..=u8::MAX).map(PeerIndex).zip(&self.saved.others)
+    }
+
+    /// An invited operator, with the nickname that its node has told.
+    fn name(&self, operator: PeerIndex) -> OperatorName {
+        let member = self.saved.others[usize::from(operator.0) - 1].member.as_ref();
+        OperatorName::at(operator.0).nickname(member.map_or("", |member| &member.nickname))
     }
 
     fn save(&self) -> Result<(), Error> {
@@ -243,6 +228,15 @@ impl First {
     }
 }
 
+/// What the first operator reads when the set-up has ended for all.
+fn ended(why: &str, uninformed: &[OperatorName]) -> Error {
+    let rest = match uninformed {
+        [] => String::new(),
+        _ => format!(" This node could not tell {}: do that yourself.", listed(uninformed)),
+    };
+    failed(format!("{why}. No keys were made.{rest} To begin again, run `phalanx up --new` with the terms"))
+}
+
 impl Invitee {
     fn new(valid_for: u32) -> Invitee {
         let mut secret = Secret::default();
@@ -262,236 +256,5 @@ impl Invitee {
 
     fn key(&self) -> Option<NodePublicKey> {
         Some(self.member.as_ref()?.record.parse::<Enr>().ok()?.public_key)
-    }
-}
-
-/// What the first operator's node makes of a node that wants to join.
-enum Admission {
-    /// It has its place.
-    Member,
-    /// It uses an invitation with which another node has joined.
-    Stranger,
-    /// It cannot join, for this reason.
-    Refused(String),
-}
-
-/// The first operator's state until all operators have confirmed.
-struct Gathering<'a> {
-    first: &'a mut First,
-    /// This node with its current addresses.
-    me: Member,
-    connection: &'a Connection,
-    /// The operators that have confirmed: their nodes connect with their own keys, for the ceremony.
-    confirmed: BTreeSet<PeerIndex>,
-    /// This operator's decision.
-    deciding: Option<oneshot::Receiver<bool>>,
-    /// The operators that were last shown as missing or unconfirmed.
-    shown: Option<(bool, Vec<PeerIndex>)>,
-    /// The operators that have received the final state: the list of all nodes, or the end of the set-up.
-    informed: BTreeSet<PeerIndex>,
-    /// Why this node leaves as soon as all are informed, and when at the latest.
-    leaving: Option<(String, Instant)>,
-    /// Whether this operator knows that the set-up has ended.
-    has_shown_end: bool,
-}
-
-impl Gathering<'_> {
-    async fn run(
-        &mut self,
-        operator: &mut dyn Operator,
-        (mut requests, mut refused): (mpsc::Receiver<Incoming>, mpsc::Receiver<PeerId>),
-        stop: CancellationToken,
-    ) -> Result<(), Error> {
-        let invitations = self.first.invitations(&self.me, self.connection)?;
-        if !invitations.is_empty() && self.first.stopped().is_none() {
-            operator.tell(Progress::Invitations(invitations));
-        }
-        loop {
-            self.advance(operator)?;
-            if let Some((why, until)) = &self.leaving
-                && (*until <= Instant::now()
-                    || self.waiting().iter().all(|operator| self.informed.contains(operator)))
-            {
-                return Err(failed(why));
-            }
-            if self.first.saved.is_agreed {
-                return Ok(());
-            }
-            let leaves = self.leaving.as_ref().map(|(_, until)| *until);
-            tokio::select! {
-                () = stop.cancelled() => return Err(Error::CeremonyStopped),
-                Some(asked) = requests.recv() => self.answer(asked)?,
-                Some(peer) = refused.recv() => self.note_confirmation(&peer),
-                is_accepted = decided(&mut self.deciding) => {
-                    match is_accepted {
-                        Ok(true) => self.first.saved.is_accepted = true,
-                        Ok(false) => self.stop("operator 0 does not accept what all would agree on".to_owned()),
-                        Err(undecided) => self.leave(undecided.to_string()),
-                    }
-                    self.first.save()?;
-                }
-                () = tokio::time::sleep_until(leaves.unwrap_or_else(Instant::now)), if leaves.is_some() => {}
-            }
-        }
-    }
-
-    /// Asks this operator when all have joined, and ends when all have confirmed.
-    fn advance(&mut self, operator: &mut dyn Operator) -> Result<(), Error> {
-        if let Some(why) = self.first.stopped().map(str::to_owned) {
-            if !self.has_shown_end {
-                self.has_shown_end = true;
-                operator.tell(Progress::Ended(why.clone()));
-            }
-            if self.leaving.is_none() {
-                self.leave(why);
-            }
-        }
-        if self.leaving.is_some() {
-            return Ok(());
-        }
-        let others = (1..=u8::MAX).map(PeerIndex).zip(&self.first.saved.others);
-        let missing: Vec<PeerIndex> =
-            others.filter(|(_, invitee)| invitee.member.is_none()).map(|(operator, _)| operator).collect();
-        if !missing.is_empty() {
-            self.show_waiting(operator, false, missing);
-            return Ok(());
-        }
-        if !self.first.saved.is_accepted {
-            if self.deciding.is_none() {
-                let (definition, _) = self.first.definition()?.expect("all have joined");
-                self.deciding = Some(operator.ask(&definition));
-            }
-            return Ok(());
-        }
-        let unconfirmed = self.waiting();
-        if unconfirmed.is_empty() {
-            self.first.saved.is_agreed = true;
-            return self.first.save();
-        }
-        self.show_waiting(operator, true, unconfirmed);
-        Ok(())
-    }
-
-    fn show_waiting(&mut self, operator: &mut dyn Operator, have_joined: bool, whom: Vec<PeerIndex>) {
-        if self.shown.as_ref() != Some(&(have_joined, whom.clone())) {
-            operator.tell(match have_joined {
-                true => Progress::Unconfirmed(whom.clone()),
-                false => Progress::Missing(whom.clone()),
-            });
-            self.shown = Some((have_joined, whom));
-        }
-    }
-
-    /// The operators that have joined and not confirmed.
-    fn waiting(&self) -> Vec<PeerIndex> {
-        let others = (1..=u8::MAX).map(PeerIndex).zip(&self.first.saved.others);
-        let joined = others.filter(|(_, invitee)| invitee.member.is_some()).map(|(operator, _)| operator);
-        joined.filter(|operator| !self.confirmed.contains(operator)).collect()
-    }
-
-    /// Ends the set-up for all operators.
-    fn stop(&mut self, why: String) {
-        self.informed.clear();
-        self.leave(why.clone());
-        self.first.saved.stopped = Some(why);
-    }
-
-    fn leave(&mut self, why: String) {
-        self.leaving = Some((why, Instant::now() + FAREWELL));
-    }
-
-    /// An operator that has confirmed connects with its node's own key.
-    fn note_confirmation(&mut self, peer: &PeerId) {
-        let is_complete = self.first.saved.me.is_some();
-        let others = (1..=u8::MAX).map(PeerIndex).zip(&self.first.saved.others);
-        let who = others
-            .filter(|_| is_complete)
-            .find(|(_, invitee)| invitee.key().is_some_and(|key| net::peer_id(&key) == *peer));
-        if let Some((operator, _)) = who {
-            self.confirmed.insert(operator);
-        }
-    }
-
-    fn answer(&mut self, asked: Incoming) -> Result<(), Error> {
-        let from = asked.from;
-        let answer = match serde_json::from_slice::<Request>(&asked.bytes) {
-            Ok(request) => {
-                let knows_terms = request.knows_terms;
-                let (is_member, refused) = match self.admit(from, request)? {
-                    Admission::Member => (true, None),
-                    Admission::Refused(why) => (false, Some(why)),
-                    Admission::Stranger => (false, None),
-                };
-                let members = std::iter::once(self.first.saved.me.clone().or_else(|| Some(self.me.clone())));
-                let others = self.first.saved.others.iter().map(|invitee| invitee.member.clone());
-                if is_member && (self.first.stopped().is_some() || self.first.saved.me.is_some()) {
-                    self.informed.insert(from);
-                }
-                Response {
-                    terms: (!knows_terms).then(|| self.first.saved.terms.text()),
-                    members: members.chain(others).collect(),
-                    stopped: self.first.saved.stopped.clone(),
-                    refused,
-                }
-            }
-            Err(_) => Response {
-                refused: Some(
-                    "the first operator's node runs another release: all need the same one".to_owned(),
-                ),
-                ..Response::default()
-            },
-        };
-        asked.answer(serde_json::to_vec(&answer).expect("it is representable in JSON"));
-        Ok(())
-    }
-
-    /// Lets a node take its place, which is on disk before the node gets its response.
-    fn admit(&mut self, from: PeerIndex, request: Request) -> Result<Admission, Error> {
-        let (member, record) = match request.member.read() {
-            Ok(read) => read,
-            Err(why) => return Ok(Admission::Refused(why)),
-        };
-        let (key, position) = (record.public_key, usize::from(from.0) - 1);
-        let keys: Vec<Option<NodePublicKey>> = self.first.saved.others.iter().map(Invitee::key).collect();
-        let is_free = keys[position].is_none();
-        if !is_free && keys[position] != Some(key) {
-            if self.first.stopped().is_none() {
-                self.stop(used_twice(from));
-                self.first.save()?;
-            }
-            return Ok(Admission::Stranger);
-        }
-        if self.first.stopped().is_some() {
-            return Ok(Admission::Member);
-        }
-        if is_free && self.first.saved.others[position].is_expired() {
-            let why = "the invitation has expired: ask the first operator for a new one";
-            return Ok(Admission::Refused(why.to_owned()));
-        }
-        if is_free && (key == self.first.key.public_key() || keys.contains(&Some(key))) {
-            let why = "another operator has the same node key: each machine needs a directory of its own";
-            return Ok(Admission::Refused(why.to_owned()));
-        }
-        let known = &mut self.first.saved.others[position].member;
-        // Once all have joined, no member changes any more, so that all operators get the same definition.
-        let is_changed = self.first.saved.me.is_none() && known.as_ref() != Some(&member);
-        if is_changed {
-            *known = Some(member);
-            if self.first.saved.others.iter().all(|invitee| invitee.member.is_some()) {
-                self.first.saved.me = Some(self.me.clone());
-            }
-        }
-        if request.declines && request.differs {
-            self.stop(format!(
-                "the terms or the nodes differ at operator {from}. Its invitation may have been changed on its way: start \
-                 over with new invitations, and send them another way"
-            ));
-        } else if request.declines {
-            self.stop(format!("operator {from} does not accept what all would agree on"));
-        }
-        if is_changed || request.declines {
-            self.first.save()?;
-        }
-        Ok(Admission::Member)
     }
 }

@@ -16,8 +16,15 @@ use zeroize::Zeroizing;
 /// How an invitation begins. The digit is the version of its format.
 const PREFIX: &str = "PHALANX1";
 
-/// Longest invitation, in characters. One with two addresses has about 200.
-pub(super) const MAX_CHARACTERS: usize = 4096;
+/// Longest text in which an invitation is looked for. One with two addresses has about 200 characters.
+pub const MAX_MESSAGE_BYTES: usize = 64 << 10;
+
+/// The bytes before the addresses: key, position, expiry, secret and the hash of the terms.
+const FIXED_BYTES: usize = 33 + 1 + 4 + 16 + 32;
+
+/// So many letters after the prefix are the same in all invitations of one node, and so many tell them apart.
+const COMMON_LETTERS: usize = 52;
+const DISTINCT_LETTERS: usize = 56;
 
 /// Addresses and relays in an invitation, at most.
 const MAX_PLACES: usize = 8;
@@ -48,18 +55,84 @@ pub struct Invitation {
 /// Why a text is no invitation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvitationError {
-    /// It begins otherwise.
+    /// Nothing in it begins as one does.
     #[error("this is no invitation: one is a line that begins with {PREFIX}")]
     Prefix,
-    /// The checksum is wrong.
+    /// The text ends before the invitation does.
+    #[error("the invitation is incomplete: copy it again, up to its end")]
+    Incomplete,
+    /// The checksum is wrong. Text after a cut invitation has that effect too.
     #[error("the invitation is damaged or incomplete: copy the whole line again")]
     Checksum,
+    /// The text has more than one.
+    #[error("the text has several different invitations, and each is for one operator: give only your own")]
+    Several,
+    /// The text is longer than [`MAX_MESSAGE_BYTES`].
+    #[error("the text is longer than {} KiB: give only the message with the invitation", MAX_MESSAGE_BYTES >> 10)]
+    TooLong,
     /// It has another structure.
     #[error("this release does not understand the invitation: all operators need the same one")]
     Structure,
 }
 
 impl Invitation {
+    /// Finds the invitation in a file or in other input, whichever system has saved it.
+    ///
+    /// # Errors
+    /// As [`FromStr`].
+    pub fn from_bytes(bytes: &[u8]) -> Result<Invitation, InvitationError> {
+        if bytes.len() > MAX_MESSAGE_BYTES {
+            return Err(InvitationError::TooLong);
+        }
+        // An invitation is ASCII, so the encoding of a greeting beside it does not matter.
+        Invitation::find(&cluster::text::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes)))
+    }
+
+    /// Looks at the letters and digits alone: the length and the checksum show where an invitation ends, and that it is whole.
+    fn find(text: &str) -> Result<Invitation, InvitationError> {
+        // A chat or a mail program may put a name or a time before each line.
+        let line_ends = text.split(['\n', '\r']).filter_map(|line| line.split_whitespace().next_back());
+        let readings = [letters(text.chars()), letters(line_ends.flat_map(str::chars))];
+        let begun = |reading: usize| readings[reading].split(PREFIX).skip(1);
+        let read: Vec<_> = begun(0).chain(begun(1)).map(Invitation::at_start_of).collect();
+        let Some(found) = read.iter().flatten().next() else {
+            let longest = begun(0).zip(read).max_by_key(|(letters, _)| base32(letters).len());
+            return longest.map_or(Err(InvitationError::Prefix), |(_, failed)| failed);
+        };
+        // A cut one counts too: it may be this operator's own, and using that of another ends the set-up for all.
+        let line = Zeroizing::new(found.to_string());
+        let own = &line[PREFIX.len()..];
+        let is_of_another = |letters: &str| {
+            letters.starts_with(&own[..COMMON_LETTERS])
+                && letters.get(..DISTINCT_LETTERS).is_some_and(|distinct| !own.starts_with(distinct))
+        };
+        let has_several = |reading| begun(reading).any(is_of_another);
+        let is_read_from = usize::from(read[..begun(0).count()].iter().all(Result::is_err));
+        if read.iter().flatten().any(|other| other != found) || has_several(is_read_from) {
+            return Err(InvitationError::Several);
+        }
+        Ok(found.clone())
+    }
+
+    /// The invitation whose letters after the prefix begin this text.
+    fn at_start_of(text: &str) -> Result<Invitation, InvitationError> {
+        let letters = base32(text);
+        // Only whole groups of eight letters can be decoded before the length is known.
+        let padded = Zeroizing::new(format!("{letters:A<0$}", letters.len().next_multiple_of(8)));
+        let bytes =
+            Zeroizing::new(BASE32_NOPAD.decode(padded.as_bytes()).map_err(|_| InvitationError::Checksum)?);
+        let length = encoded_length(&bytes)?;
+        let letters = letters.get(..BASE32_NOPAD.encode_len(length)).ok_or(InvitationError::Incomplete)?;
+        let bytes =
+            Zeroizing::new(BASE32_NOPAD.decode(letters.as_bytes()).map_err(|_| InvitationError::Checksum)?);
+        match bytes.split_last_chunk() {
+            Some((content, sum)) if *sum == checksum(content) => {
+                Invitation::decode(content).ok_or(InvitationError::Structure)
+            }
+            _ => Err(InvitationError::Checksum),
+        }
+    }
+
     /// The key with which the invited node connects until the operators have agreed. It proves that the node has the
     /// invitation.
     pub fn key(&self) -> NodeKey {
@@ -132,6 +205,28 @@ fn relay_text(relay: &RelaySource) -> Option<String> {
     }
 }
 
+/// The ASCII letters and digits, in capitals.
+fn letters(text: impl Iterator<Item = char>) -> Zeroizing<String> {
+    Zeroizing::new(
+        text.filter(char::is_ascii_alphanumeric).map(|letter| letter.to_ascii_uppercase()).collect(),
+    )
+}
+
+/// The beginning of these letters and digits that is base 32.
+fn base32(letters: &str) -> &str {
+    letters.split(['0', '1', '8', '9']).next().unwrap_or_default()
+}
+
+/// The length of the invitation with which these bytes begin, with its checksum.
+fn encoded_length(bytes: &[u8]) -> Result<usize, InvitationError> {
+    let number = |at: usize| bytes.get(at).map(|byte| usize::from(*byte)).ok_or(InvitationError::Incomplete);
+    let list_end = |at: usize| match number(at)? {
+        count @ ..=MAX_PLACES => (0..count).try_fold(at + 1, |at, _| Ok(at + 1 + number(at)?)),
+        _ => Err(InvitationError::Checksum),
+    };
+    Ok(list_end(list_end(FIXED_BYTES)?)? + 4)
+}
+
 fn checksum(bytes: &[u8]) -> [u8; 4] {
     let hash = Sha256::digest(bytes);
     [hash[0], hash[1], hash[2], hash[3]]
@@ -170,24 +265,19 @@ impl fmt::Debug for Invitation {
 impl FromStr for Invitation {
     type Err = InvitationError;
 
-    /// Reads the line, however a mail program has broken it.
+    /// Finds the one invitation in a text as it arrives: with a label or a greeting, in a chat's marks, quoted, wrapped, with
+    /// invisible characters, or in small letters.
     fn from_str(text: &str) -> Result<Invitation, InvitationError> {
-        let line: String =
-            text.chars().take(MAX_CHARACTERS).filter(|letter| !letter.is_whitespace()).collect();
-        let line = Zeroizing::new(line.to_ascii_uppercase());
-        let encoded = line.strip_prefix(PREFIX).ok_or(InvitationError::Prefix)?;
-        let bytes = BASE32_NOPAD.decode(encoded.as_bytes()).map_err(|_| InvitationError::Checksum)?;
-        let bytes = Zeroizing::new(bytes);
-        let (content, sum) = bytes.split_last_chunk().ok_or(InvitationError::Checksum)?;
-        if *sum != checksum(content) {
-            return Err(InvitationError::Checksum);
-        }
-        Invitation::decode(content).ok_or(InvitationError::Structure)
+        Invitation::from_bytes(text.as_bytes())
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+    use proptest::sample::select;
+    use proptest::test_runner::RngSeed;
+
     use super::*;
 
     fn invitation() -> Invitation {
@@ -203,26 +293,94 @@ mod tests {
     }
 
     #[test]
-    fn it_reads_back_however_it_was_broken() {
+    fn it_is_one_short_line_of_capitals_and_digits() {
         let line = invitation().to_string();
         assert!(line.len() < 300, "{}", line.len());
         assert!(line.chars().all(|letter| letter.is_ascii_uppercase() || letter.is_ascii_digit()));
-        let broken = format!(" {}\r\n  {}\n", &line[..70].to_lowercase(), &line[70..]);
         assert_eq!(line.parse(), Ok(invitation()));
-        assert_eq!(broken.parse(), Ok(invitation()));
+    }
+
+    const BEFORE: [&str; 7] = [
+        "",
+        "Operator 2:\n",
+        "Operator 2: ",
+        "`",
+        "```text\r\n",
+        "Grüße! Install Phalanx 1.0, then: \u{201c}",
+        "> **",
+    ];
+    const BREAKS: [&str; 10] =
+        ["\n", "\r\n", "\r", "\n> ", "\r\n>> ", "=\n", " ", "\u{200b}", "\u{ad}", "\u{2066}\u{a0}"];
+    const AFTER: [&str; 6] =
+        ["", "\n", "`", "\n```\n", ". See you on Monday", "\n\n-- \nAnna, +1 555 0189, Phalanx 1.0"];
+    const ENCODINGS: [fn(&str) -> Vec<u8>; 5] = [
+        |text| text.into(),
+        |text| ["\u{feff}", text].concat().into(),
+        |text| [b"Gr\xfc\xdfe\n", text.as_bytes()].concat(),
+        |text| ["\u{feff}", text].concat().encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        |text| ["\u{feff}", text].concat().encode_utf16().flat_map(u16::to_be_bytes).collect(),
+    ];
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
+
+        #[test]
+        fn it_is_found_however_it_arrives_and_never_when_it_is_cut(
+            (secret, host) in (any::<Secret>(), "[a-z]{1,40}"),
+            (before, after) in (select(&BEFORE[..]), select(&AFTER[..])),
+            (width, line_break, is_small) in (1..120_usize, select(&BREAKS[..]), any::<bool>()),
+            (encoding, lost) in (0..ENCODINGS.len(), 4..150_usize),
+        ) {
+            let sent = Invitation { secret, addresses: vec![format!("{host}:3610")], ..invitation() };
+            let arrived = |line: &str| {
+                let line = if is_small { line.to_lowercase() } else { line.to_owned() };
+                let parts: Vec<_> = line.as_bytes().chunks(width).map(String::from_utf8_lossy).collect();
+                Invitation::from_bytes(&ENCODINGS[encoding](&format!("{before}{}{after}", parts.join(line_break))))
+            };
+            let line = sent.to_string();
+            prop_assert_eq!(arrived(&line), Ok(sent));
+            let why = arrived(&line[..line.len() - lost]).expect_err("it is cut").to_string();
+            prop_assert!(why.contains("incomplete"), "{}", why);
+        }
     }
 
     #[test]
-    fn every_changed_letter_is_noticed() {
+    fn a_name_before_each_line_is_left_out() {
+        let line = invitation().to_string();
+        for mark in ["Anna> ", "&gt; ", "[12:01] anna: "] {
+            for at in [60, 70] {
+                let quoted =
+                    format!("{mark}Hello\n{mark}{}\n{mark}{}\n{mark}See you", &line[..at], &line[at..]);
+                assert_eq!(quoted.parse(), Ok(invitation()), "{quoted}");
+            }
+        }
+    }
+
+    #[test]
+    fn every_changed_letter_and_every_cut_is_noticed() {
         let line = invitation().to_string();
         for at in PREFIX.len()..line.len() {
             let mut changed = line.clone().into_bytes();
             changed[at] = if changed[at] == b'A' { b'B' } else { b'A' };
-            let changed = String::from_utf8(changed).expect("text");
-            assert_eq!(changed.parse::<Invitation>(), Err(InvitationError::Checksum), "{at}");
+            let changed = Invitation::from_bytes(&changed);
+            assert!(matches!(changed, Err(InvitationError::Checksum | InvitationError::Incomplete)), "{at}");
+            assert_eq!(line[..at].parse::<Invitation>(), Err(InvitationError::Incomplete), "{at}");
         }
-        assert_eq!(line[..line.len() - 8].parse::<Invitation>(), Err(InvitationError::Checksum));
         assert_eq!("enr:abc".parse::<Invitation>(), Err(InvitationError::Prefix));
+    }
+
+    #[test]
+    fn a_text_may_repeat_its_invitation_but_have_no_other_and_is_bounded() {
+        let (own, other) = (invitation(), Invitation { operator: PeerIndex(3), ..invitation() }.to_string());
+        assert_eq!(format!("{own}\n> {own}").parse(), Ok(invitation()));
+        assert_eq!(format!("{}\n{own}", &own.to_string()[..100]).parse(), Ok(invitation()));
+        for other in [&other[..], &other[..100]] {
+            let both = format!("Operator 2:\n{own}\nOperator 3:\n{other}");
+            assert_eq!(both.parse::<Invitation>(), Err(InvitationError::Several));
+        }
+        let long = format!("{own}{}", " ".repeat(MAX_MESSAGE_BYTES));
+        assert_eq!(long.parse::<Invitation>(), Err(InvitationError::TooLong));
+        assert_eq!(long[..MAX_MESSAGE_BYTES].parse(), Ok(invitation()));
     }
 
     #[test]

@@ -8,13 +8,19 @@ use serde::{Deserialize, Serialize};
 pub(super) const MAX_ADDRESSES: usize = 8;
 const MAX_ADDRESS: usize = 200;
 
-/// A node, as it presents itself.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The most characters of a nickname.
+const MAX_NICKNAME: usize = 32;
+
+/// A node, as it presents itself. With an empty record it takes no place, and only gets the terms.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Member {
     /// Its record, which its key has signed.
     pub(super) record: String,
     /// Where it can be reached: `host:port`, or a multiaddr.
     pub(super) addresses: Vec<String>,
+    /// What its operator wants to be called.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(super) nickname: String,
 }
 
 /// Whether an address that another operator has sent can be dialled, and can stand in a list of a flag or of a
@@ -33,6 +39,7 @@ impl Member {
             self.record.parse().map_err(|error| format!("its node record is invalid: {error}"))?;
         self.addresses.retain(|address| is_usable_address(address));
         self.addresses.truncate(MAX_ADDRESSES);
+        self.nickname = self.nickname.chars().take(MAX_NICKNAME).collect();
         Ok((self, record))
     }
 }
@@ -67,4 +74,31 @@ pub(super) struct Response {
     pub(super) stopped: Option<String>,
     /// Why this node cannot join.
     pub(super) refused: Option<String>,
+    /// For how many more seconds the first operator's node waits for the missing operators.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) expires_in: Option<u32>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fields_that_release_8878174_lacks_are_optional() {
+        let request =
+            r#"{"member":{"record":"","addresses":[]},"knows_terms":false,"declines":false,"differs":false}"#;
+        assert_eq!(
+            serde_json::from_str::<Request>(request).expect("it is read").to_bytes(),
+            request.as_bytes()
+        );
+        let earlier =
+            r#"{"terms":null,"members":[{"record":"r","addresses":[]}],"stopped":null,"refused":null}"#;
+        let mut response: Response = serde_json::from_str(earlier).expect("it is read");
+        response.expires_in = Some(5);
+        response.members[0].as_mut().expect("a member").nickname = "anna".to_owned();
+        assert_eq!(
+            serde_json::to_string(&response).expect("JSON"),
+            r#"{"terms":null,"members":[{"record":"r","addresses":[],"nickname":"anna"}],"stopped":null,"refused":null,"expires_in":5}"#
+        );
+    }
 }

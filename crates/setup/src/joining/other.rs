@@ -4,11 +4,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Enr, NodeKey};
+use cluster::{Enr, NodeKey, OperatorName, utc_time};
 use net::joining::{Host, Unanswered};
 use net::{HostConfig, PeerAddress, peers};
 use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
+use store::clock::unix_now;
 use store::names;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
@@ -16,10 +17,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::message::{Member, Request, Response, is_usable_address};
 use super::{
-    AgreedDefinition, Connection, Invitation, Operator, Progress, Terms, decided, failed, peer_addresses,
-    places, saved,
+    AgreedDefinition, Connection, FAREWELL, Invitation, Operator, Progress, Terms, decided, failed, listed,
+    peer_addresses, places, saved,
 };
 use crate::Error;
+use crate::ceremony::PATIENCE;
 
 /// The first operator's node.
 const FIRST: PeerIndex = PeerIndex(0);
@@ -30,8 +32,8 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// How long the first operator's node may be silent before that is shown to the operator.
 const SILENCE: Duration = Duration::from_secs(5);
 
-/// How long to try to inform the first operator's node that this operator declines.
-const FAREWELL: Duration = Duration::from_secs(10);
+/// How much longer than the first operator's node this one waits, in seconds. The last operator may join at the last moment.
+const GRACE: u64 = 5;
 
 /// An invited operator's part, with all that it has promised.
 pub struct Other {
@@ -44,11 +46,35 @@ pub struct Other {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Saved {
     invitation: String,
+    /// The terms, once this node has taken its place.
     terms: Option<Terms>,
     /// All nodes, when all have joined.
     members: Option<Vec<Member>>,
     /// Whether this operator has confirmed. From then on its node no longer uses the invitation.
     is_accepted: bool,
+    /// A refusal of which the first operator's node does not know yet.
+    #[serde(default)]
+    refusal: Option<Refusal>,
+}
+
+impl Saved {
+    fn new(invitation: &Invitation) -> Saved {
+        Saved {
+            invitation: invitation.to_string(),
+            terms: None,
+            members: None,
+            is_accepted: false,
+            refusal: None,
+        }
+    }
+}
+
+/// Why this node ends the set-up for all.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Refusal {
+    why: String,
+    /// Whether the first operator's node has contradicted the invitation, or itself. Otherwise this operator has said no.
+    differs: bool,
 }
 
 impl Other {
@@ -70,8 +96,7 @@ impl Other {
     /// The directory cannot be written.
     pub fn create(directory: &Path, invitation: Invitation) -> Result<Other, Error> {
         let key = saved::node_key(directory)?;
-        let saved =
-            Saved { invitation: invitation.to_string(), terms: None, members: None, is_accepted: false };
+        let saved = Saved::new(&invitation);
         let other = Other { path: directory.join(names::INVITED_OPERATOR), key, invitation, saved };
         other.save()?;
         Ok(other)
@@ -80,18 +105,25 @@ impl Other {
     /// Goes on with another invitation. One that only names other addresses of the first node keeps what was agreed.
     ///
     /// # Errors
-    /// This operator has confirmed another cluster, whose keys may exist already. Or the directory cannot be written.
+    /// This operator has confirmed another place in the same cluster, or a ceremony has left a journal, which may hold keys. Or the
+    /// directory cannot be written.
     pub fn replace_invitation(&mut self, invitation: Invitation) -> Result<(), Error> {
         let identity = |invitation: &Invitation| (invitation.key().public_key(), invitation.terms);
         if identity(&invitation) != identity(&self.invitation) {
-            if self.saved.is_accepted {
+            let journal = self.path.with_file_name(names::CEREMONY_JOURNAL);
+            if self.saved.is_accepted && invitation.terms == self.invitation.terms {
+                return Err(failed(
+                    "you have confirmed this cluster with another invitation. To go on, leave this one out",
+                ));
+            }
+            if journal.exists() {
                 return Err(failed(format!(
-                    "you have confirmed the cluster of an earlier invitation. To go on with it, leave this invitation out. If \
-                     the first operator has started over, remove {}",
-                    self.path.parent().unwrap_or(&self.path).display()
+                    "you have confirmed the cluster of an earlier invitation, and {} may hold your part of its keys. To go on with \
+                     it, leave this invitation out. To join another cluster, name another directory with --data-dir",
+                    journal.display()
                 )));
             }
-            (self.saved.terms, self.saved.members) = (None, None);
+            self.saved = Saved::new(&invitation);
         }
         self.saved.invitation = invitation.to_string();
         self.invitation = invitation;
@@ -108,11 +140,39 @@ impl Other {
         &self.key
     }
 
+    /// Whether this operator has confirmed.
+    pub fn has_confirmed(&self) -> bool {
+        self.saved.is_accepted
+    }
+
+    /// Whether others count on this node: it has taken its place, and has not refused.
+    pub fn is_member(&self) -> bool {
+        self.saved.terms.is_some() && self.saved.refusal.is_none()
+    }
+
+    /// Forgets the invitation. The node's key stays.
+    ///
+    /// # Errors
+    /// The directory cannot be written.
+    pub fn forget(&self) -> Result<(), Error> {
+        saved::remove(&self.path)
+    }
+
+    /// Forgets a set-up that has ended, and returns what to tell this operator.
+    pub fn end(&self, why: &str) -> Error {
+        let ended = || {
+            failed(format!(
+                "{why}. No keys were made. When you have a new invitation, run `phalanx up` with it"
+            ))
+        };
+        self.forget().err().unwrap_or_else(ended)
+    }
+
     /// Joins, and returns when this operator has confirmed what all agree on. The key ceremony waits for the others.
     ///
     /// # Errors
-    /// The invitation is not accepted, the set-up has ended for all operators, this node was stopped, or it cannot listen or
-    /// write.
+    /// The invitation is not accepted, the set-up has ended for all operators, others did not do their part in time, this node was
+    /// stopped, or it cannot listen or write.
     pub async fn agree(
         &mut self,
         connection: &Connection,
@@ -120,11 +180,19 @@ impl Other {
         stop: CancellationToken,
     ) -> Result<AgreedDefinition, Error> {
         let _vital = telemetry::panics::Vital::begin();
+        if let Some(terms) = self.saved.terms.as_ref().filter(|_| self.is_member()) {
+            require_no_objection(terms, operator)?;
+        }
         if !self.saved.is_accepted {
             peers::require_free(&connection.listen)?;
             let (host, _requests) = Host::start(self.network(connection)?).await?;
             let me = places::of_this_node(&self.key, connection);
+            // The first operator may have renewed the invitations of the missing operators. Its node then says so.
+            let valid_for = self.invitation.valid_for().filter(|_| self.saved.terms.is_none());
             let mut joining = Joining {
+                has_seen_terms: self.saved.terms.is_some(),
+                until: unix_now() + valid_for.unwrap_or(PATIENCE).as_secs(),
+                has_shown_until: false,
                 other: self,
                 me,
                 host: &host,
@@ -142,7 +210,11 @@ impl Other {
         self.agreement(connection)
     }
 
-    fn agreement(&self, connection: &Connection) -> Result<AgreedDefinition, Error> {
+    /// What this operator is asked to confirm.
+    ///
+    /// # Errors
+    /// Not all operators have joined.
+    pub fn agreement(&self, connection: &Connection) -> Result<AgreedDefinition, Error> {
         let agreed = self.saved.terms.as_ref().zip(self.saved.members.as_ref());
         let (terms, members) = agreed.ok_or_else(|| failed("the saved set-up is incomplete: start over"))?;
         let mut peers = peer_addresses(members, self.invitation.operator);
@@ -201,8 +273,13 @@ struct Joining<'a> {
     host: &'a Host,
     /// This operator's decision.
     deciding: Option<oneshot::Receiver<bool>>,
+    /// Whether the terms are known to suit this machine. Before that the node takes no place.
+    has_seen_terms: bool,
+    /// When this node stops waiting, in Unix seconds.
+    until: u64,
+    has_shown_until: bool,
     /// The operators that were last shown as missing.
-    missing: Option<Vec<PeerIndex>>,
+    missing: Option<Vec<OperatorName>>,
     /// When the first operator's node last answered.
     heard: Instant,
     was_answered: bool,
@@ -230,29 +307,45 @@ fn differs(how: &str) -> End {
     End::Differs(format!("the first operator's node {how}"))
 }
 
+fn require_no_objection(terms: &Terms, operator: &dyn Operator) -> Result<(), Error> {
+    operator.objection(&terms.network().map_err(failed)?).map_or(Ok(()), |why| Err(failed(why)))
+}
+
 impl Joining<'_> {
     async fn run(&mut self, operator: &mut dyn Operator, stop: CancellationToken) -> Result<(), Error> {
-        let (differs, why) = match self.ask_until_confirmed(operator, stop).await {
-            Ok(()) => return Ok(()),
-            Err(End::Failed(error)) => return Err(error),
-            Err(End::Declined) => {
-                (false, "you do not accept what all would agree on: no keys are made".to_owned())
-            }
-            Err(End::Differs(how)) => (
-                true,
-                format!(
-                    "{how}. No keys are made: tell the first operator, and ask for a new invitation another way"
-                ),
-            ),
+        let refusal = match self.other.saved.refusal.clone() {
+            Some(refusal) => refusal,
+            None => match self.ask_until_confirmed(operator, &stop).await {
+                Ok(()) => return Ok(()),
+                Err(End::Failed(error)) => return Err(error),
+                Err(End::Declined) => {
+                    Refusal { why: "you do not accept what all would agree on".to_owned(), differs: false }
+                }
+                Err(End::Differs(how)) => Refusal {
+                    why: format!("{how}. Ask the first operator to send a new invitation another way"),
+                    differs: true,
+                },
+            },
         };
-        self.end_for_all(Request { declines: true, differs, ..self.request() }).await;
-        Err(self.forget(&why))
+        self.other.saved.refusal = Some(refusal.clone());
+        self.other.save()?;
+        operator.tell(Progress::Ended(refusal.why.clone()));
+        let request =
+            Request { member: self.me.clone(), knows_terms: true, declines: true, differs: refusal.differs };
+        match stop.run_until_cancelled(tokio::time::timeout(FAREWELL, self.deliver(request))).await {
+            Some(Ok(())) => Err(self.other.end(&refusal.why)),
+            _ => Err(failed(format!(
+                "{}. No keys were made. The first operator's node could not be told, and the others may still wait: run the same \
+                 command again when that node runs",
+                refusal.why
+            ))),
+        }
     }
 
     async fn ask_until_confirmed(
         &mut self,
         operator: &mut dyn Operator,
-        stop: CancellationToken,
+        stop: &CancellationToken,
     ) -> Result<(), End> {
         if let Some(terms) = &self.other.saved.terms {
             operator.tell(Progress::Terms(terms.clone()));
@@ -281,6 +374,7 @@ impl Joining<'_> {
                         Ok(answer) => self.take(&answer, operator)?,
                         Err(why) => self.show_silence(why, operator)?,
                     }
+                    self.require_time_left()?;
                     next = Instant::now() + PAUSE;
                 }
             }
@@ -289,20 +383,48 @@ impl Joining<'_> {
 
     fn request(&self) -> Request {
         let knows_terms = self.other.saved.terms.is_some();
-        Request { member: self.me.clone(), knows_terms, declines: false, differs: false }
+        let member = if self.has_seen_terms { self.me.clone() } else { Member::default() };
+        Request { member, knows_terms, declines: false, differs: false }
     }
 
-    /// Sends the request on which the first operator's node ends the set-up for all operators.
-    async fn end_for_all(&self, request: Request) {
-        let (until, request) = (Instant::now() + FAREWELL, request.to_bytes());
-        while self.host.ask(FIRST, &request).await.is_err() && Instant::now() < until {
+    /// Repeats a request until the first operator's node has answered it.
+    async fn deliver(&self, request: Request) {
+        let request = request.to_bytes();
+        while self.host.ask(FIRST, &request).await.is_err() {
             tokio::time::sleep(PAUSE).await;
         }
     }
 
     /// Ends with this reason. The next start needs another invitation, or tries this one again.
     fn forget(&self, why: &str) -> Error {
-        saved::remove(&self.other.path).err().unwrap_or_else(|| failed(why))
+        self.other.forget().err().unwrap_or_else(|| failed(why))
+    }
+
+    /// Ends a wait that has lasted too long. The node keeps its place.
+    fn require_time_left(&self) -> Result<(), Error> {
+        if unix_now() < self.until + GRACE {
+            return Ok(());
+        }
+        let until = utc_time(self.until);
+        Err(match &self.missing {
+            _ if self.other.saved.terms.is_none() => self.expired(),
+            _ if self.deciding.is_some() => {
+                failed(format!("you have not confirmed by {until}. Run the same command again"))
+            }
+            Some(missing) => failed(format!(
+                "{} did not join before the invitations expired at {until}. When the first operator has sent new ones, run the same \
+                 command again: you keep your place",
+                listed(missing)
+            )),
+            None => failed(format!(
+                "the first operator's node has not answered by {until}. When it runs, run the same command again"
+            )),
+        })
+    }
+
+    fn expired(&self) -> Error {
+        let expired = utc_time(self.other.invitation.expires.into());
+        self.forget(&format!("the invitation expired at {expired}: ask the first operator for a new one"))
     }
 
     fn take(&mut self, answer: &Bytes, operator: &mut dyn Operator) -> Result<(), End> {
@@ -310,19 +432,30 @@ impl Joining<'_> {
             failed("the first operator's node runs another release: all operators need the same one")
         })?;
         (self.heard, self.was_answered, self.shown) = (Instant::now(), true, None);
-        if let Some(why) = answer.stopped.or(answer.refused) {
+        if let Some(why) = answer.stopped {
+            return Err(self.other.end(&cluster::text::shown(&why)).into());
+        }
+        // A request without a record is refused, and gets the terms all the same.
+        if let Some(text) = answer.terms.as_ref().filter(|_| !self.has_seen_terms) {
+            let terms = self.read_terms(text)?;
+            operator.tell(Progress::Terms(terms.clone()));
+            require_no_objection(&terms, operator)?;
+            self.has_seen_terms = true;
+            return Ok(());
+        }
+        if let Some(why) = answer.refused {
             return Err(self.forget(&cluster::text::shown(&why)).into());
         }
         if let Some(text) = &answer.terms {
-            self.take_terms(text, operator)?;
+            self.other.saved.terms = Some(self.read_terms(text)?);
+            self.other.save()?;
         }
         let Some(terms) = &self.other.saved.terms else { return Ok(()) };
         if answer.members.len() != usize::from(terms.nodes) {
             return Err(differs("names another number of nodes than its terms"));
         }
-        let places = (0..=u8::MAX).map(PeerIndex).zip(&answer.members);
-        let missing: Vec<PeerIndex> =
-            places.filter(|(_, member)| member.is_none()).map(|(operator, _)| operator).collect();
+        let free = answer.members.iter().enumerate().filter(|(_, member)| member.is_none());
+        let missing: Vec<OperatorName> = free.map(|(position, _)| OperatorName::at(position)).collect();
         if missing.is_empty() {
             let members = answer.members.into_iter().flatten().collect();
             return self.take_members(members, operator);
@@ -331,18 +464,22 @@ impl Joining<'_> {
             operator.tell(Progress::Missing(missing.clone()));
             self.missing = Some(missing);
         }
+        if let Some(left) = answer.expires_in {
+            self.until = unix_now() + u64::from(left);
+        }
+        if !std::mem::replace(&mut self.has_shown_until, true) {
+            operator.tell(Progress::Until(self.until));
+        }
         Ok(())
     }
 
-    /// Takes the terms if they are those of the invitation.
-    fn take_terms(&mut self, text: &str, operator: &mut dyn Operator) -> Result<(), End> {
+    /// The terms, if they are those of the invitation.
+    fn read_terms(&self, text: &str) -> Result<Terms, End> {
         let terms = Terms::parse(text).map_err(End::Differs)?;
         if terms.hash() != self.other.invitation.terms || terms.text() != text {
             return Err(differs("has other terms than the invitation, which was changed on its way"));
         }
-        operator.tell(Progress::Terms(terms.clone()));
-        self.other.saved.terms = Some(terms);
-        Ok(self.other.save()?)
+        Ok(terms)
     }
 
     /// Asks this operator about the definition with these nodes, once. They may not change afterwards.
@@ -366,6 +503,7 @@ impl Joining<'_> {
         }
         if self.deciding.is_none() {
             self.deciding = Some(operator.ask(&definition));
+            self.until = unix_now() + PATIENCE.as_secs();
         }
         Ok(())
     }
@@ -376,8 +514,8 @@ impl Joining<'_> {
             return Ok(());
         }
         let invitation = &self.other.invitation;
-        if !self.was_answered && invitation.valid_for().is_none() {
-            return Err(self.forget("the invitation has expired: ask the first operator for a new one"));
+        if self.other.saved.terms.is_none() && invitation.valid_for().is_none() {
+            return Err(self.expired());
         }
         let places =
             invitation.addresses.iter().cloned().chain(invitation.relays.iter().map(ToString::to_string));
@@ -389,7 +527,8 @@ impl Joining<'_> {
             ),
             _ => format!(
                 "the first operator's node does not answer ({places}). Does it run, and can its port be reached? This node \
-                 keeps trying"
+                 keeps trying until {}",
+                utc_time(self.until)
             ),
         };
         if self.shown.as_ref() != Some(&text) {

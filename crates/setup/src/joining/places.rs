@@ -22,7 +22,7 @@ pub(super) fn of_this_node(key: &NodeKey, connection: &Connection) -> Member {
         Some(SocketAddr::V4(socket)) => (Some(*socket.ip()), Some(socket.port())),
         _ => (None, None),
     };
-    Member { record: Enr::new(key, ip, port).to_string(), addresses }
+    Member { record: Enr::new(key, ip, port).to_string(), addresses, nickname: connection.nickname.clone() }
 }
 
 /// The addresses that the operator names. Otherwise those that are listened on, the public one first.
@@ -70,7 +70,7 @@ mod tests {
             listen: vec![listen.parse().expect("a socket")],
             external: external.iter().map(ToString::to_string).collect(),
             public_ip: public.map(Into::into),
-            relays: Vec::new(),
+            ..Connection::default()
         };
         let machine =
             || ["127.0.0.1", "10.0.0.5", "fe80::1", "::1"].map(|ip| ip.parse().expect("an IP")).to_vec();

@@ -1,5 +1,6 @@
 //! What a node keeps while the cluster is set up. Each file is replaced as a whole.
 
+use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
 use cluster::NodeKey;
@@ -47,8 +48,8 @@ pub(super) fn node_key(directory: &Path) -> Result<NodeKey, Error> {
         return Ok(cluster_files::load_key(&path)?);
     }
     let key = NodeKey::generate(&mut fill).map_err(|error| super::failed(error.to_string()))?;
-    std::fs::create_dir_all(directory)
-        .map_err(|cause| store::Error::Write { path: directory.to_owned(), cause })?;
+    let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(directory);
+    created.map_err(|cause| store::Error::Write { path: directory.to_owned(), cause })?;
     directory::replace_file(&path, key.to_text().as_bytes(), PRIVATE)?;
     Ok(key)
 }

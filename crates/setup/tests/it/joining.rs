@@ -1,7 +1,10 @@
 //! Operators join a new cluster with invitations, in one process. `phalanx up` does it with programs.
 
+mod ending;
+
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use cluster::{Definition, Network};
@@ -35,10 +38,16 @@ fn terms() -> Terms {
     }
 }
 
+/// The node binds its port later. The system would give an ephemeral one to another test's connection meanwhile, so these are below
+/// that range, and none is given twice.
 fn connection() -> Connection {
-    let port = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let socket: SocketAddr = port.local_addr().expect("bound");
-    Connection { listen: vec![socket], ..Connection::default() }
+    static GIVEN: AtomicU32 = AtomicU32::new(0);
+    let next = || {
+        let offset = std::process::id().wrapping_mul(97).wrapping_add(GIVEN.fetch_add(1, Ordering::Relaxed));
+        SocketAddr::from(([127, 0, 0, 1], 12_000 + (offset % 8_000) as u16))
+    };
+    let socket = std::iter::repeat_with(next).take(8_000).find(|socket| TcpListener::bind(socket).is_ok());
+    Connection { listen: vec![socket.expect("a free port")], ..Connection::default() }
 }
 
 /// An operator who decides in advance and passes on what it is told.
@@ -54,6 +63,10 @@ impl Operator for Script {
     fn tell(&mut self, progress: Progress) {
         // The test may have seen enough.
         let _ = self.told.send(progress);
+    }
+
+    fn objection(&self, _: &Network) -> Option<String> {
+        None
     }
 
     fn ask(&mut self, definition: &Definition) -> oneshot::Receiver<bool> {
@@ -84,10 +97,14 @@ impl Running {
         (Script { accepts, open: Vec::new(), told, asked }, running)
     }
 
-    fn first(mut first: First, accepts: Option<bool>) -> Running {
+    fn first(first: First, accepts: Option<bool>) -> Running {
+        Running::first_at(connection(), first, accepts)
+    }
+
+    fn first_at(connection: Connection, mut first: First, accepts: Option<bool>) -> Running {
         let ((mut script, running), stop) = (Running::script(accepts), CancellationToken::new());
         let stopped = stop.clone();
-        running(tokio::spawn(async move { first.agree(&connection(), &mut script, stopped).await }), stop)
+        running(tokio::spawn(async move { first.agree(&connection, &mut script, stopped).await }), stop)
     }
 
     fn other(mut other: Other, accepts: Option<bool>) -> Running {
@@ -103,6 +120,16 @@ impl Running {
                 _ => continue,
             }
         }
+    }
+
+    async fn has_joined(&mut self) {
+        self.tells(|progress| matches!(progress, Progress::Missing(_))).await;
+    }
+
+    async fn tells(&mut self, is_awaited: impl Fn(&Progress) -> bool) {
+        while !is_awaited(
+            &tokio::time::timeout(PATIENCE, self.told.recv()).await.expect("in time").expect("it runs"),
+        ) {}
     }
 
     async fn asked(&mut self) -> Definition {
@@ -166,7 +193,7 @@ async fn a_second_node_with_an_invitation_ends_the_set_up_for_all() {
     let mut first = Running::first(begin(&place, DAY), None);
     let invitation = first.invitations().await.into_values().next().expect("there are two");
     let mut one = Running::other(invited(&place, "one", &invitation), None);
-    while !matches!(one.told.recv().await, Some(Progress::Missing(_))) {}
+    one.has_joined().await;
     let thief = Running::other(invited(&place, "thief", &invitation), None);
     let why = ["two nodes used the invitation of operator 1"];
     tokio::join!(first.refused(&why), one.refused(&why), thief.refused(&why));
@@ -180,8 +207,10 @@ async fn an_expired_invitation_is_refused() {
     let place = tempfile::tempdir().expect("a directory");
     let mut first = Running::first(begin(&place, Duration::ZERO), None);
     let invitation = first.invitations().await.into_values().next().expect("there are two");
-    Running::other(invited(&place, "late", &invitation), None).refused(&["expired"]).await;
-    first.stop.cancel();
+    Running::other(invited(&place, "late", &invitation), None).refused(&["expired at 20"]).await;
+    first
+        .refused(&["operators 1 and 2 did not join before the invitations expired at 20", "same command"])
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -190,7 +219,7 @@ async fn terms_that_differ_at_one_operator_end_the_set_up_for_all() {
     let mut first = Running::first(begin(&place, DAY), None);
     let mut invitations: Vec<Invitation> = first.invitations().await.into_values().collect();
     let mut one = Running::other(invited(&place, "one", &invitations[0]), None);
-    while !matches!(one.told.recv().await.expect("it runs"), Progress::Missing(_)) {}
+    one.has_joined().await;
     invitations[1].terms = Root([9; 32]);
     let two = Running::other(invited(&place, "two", &invitations[1]), None);
     let why = ["differ at operator 2"];
@@ -232,7 +261,8 @@ async fn after_confirming_an_invitation_can_only_bring_new_addresses() {
     let place = tempfile::tempdir().expect("a directory");
     let mut first = Running::first(begin(&place, DAY), None);
     let mut invitations: Vec<Invitation> = first.invitations().await.into_values().collect();
-    let _two = Running::other(invited(&place, "two", &invitations[1]), None);
+    let mut two = Running::other(invited(&place, "two", &invitations[1]), None);
+    two.has_joined().await;
     Running::other(invited(&place, "one", &invitations[0]), Some(true)).end().await.expect("it confirms");
     let mut one = Other::load(&place.path().join("one")).expect("readable").expect("saved");
     let refusal = one.replace_invitation(invitations[1].clone()).expect_err("another seat");

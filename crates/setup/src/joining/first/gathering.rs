@@ -1,0 +1,391 @@
+//! The first operator's node until all operators have confirmed, or know that the set-up has ended.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cluster::{NodePublicKey, OperatorName, utc_time, words};
+use dkg::Plan;
+use net::joining::{Host, Question as Incoming};
+use net::{PeerId, peers};
+use qbft::PeerIndex;
+use store::clock::unix_now;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::{First, Invitee, ended};
+use crate::Error;
+use crate::ceremony::{self, PATIENCE, used_twice};
+use crate::joining::message::{Member, Request, Response};
+use crate::joining::{
+    AgreedDefinition, Connection, FAREWELL, Operator, Progress, decided, failed, listed, places,
+};
+
+/// Refused connections that wait to be looked at. Whoever is refused connects again.
+const REFUSED: usize = 64;
+
+/// How long a node whose operator cannot be asked goes on to answer, so that the others get the number too.
+const UNDECIDED: Duration = Duration::from_secs(10);
+
+/// How long the last answer may take to leave.
+const LAST_ANSWER: Duration = Duration::from_millis(500);
+
+/// The time in which every node that runs has asked or connected at least once.
+const ROUND: Duration = Duration::from_secs(2);
+
+/// How often the times of the set-up are looked at.
+const TICK: Duration = Duration::from_millis(250);
+
+impl First {
+    /// Invites the others, and returns when all have joined and confirmed.
+    ///
+    /// # Errors
+    /// The set-up has ended for all operators, others did not do their part in time, this node was stopped, or it cannot listen or
+    /// write.
+    pub async fn agree(
+        &mut self,
+        connection: &Connection,
+        operator: &mut dyn Operator,
+        stop: CancellationToken,
+    ) -> Result<AgreedDefinition, Error> {
+        let _vital = telemetry::panics::Vital::begin();
+        if !self.saved.is_agreed || self.stopped().is_some() {
+            peers::require_free(&connection.listen)?;
+            self.renew_expired()?;
+            let mut gathering = Gathering {
+                me: places::of_this_node(&self.key, connection),
+                connection,
+                confirmed: BTreeSet::new(),
+                deciding: None,
+                shown: None,
+                informed: BTreeSet::new(),
+                last_informed: Instant::now(),
+                called_off: self.saved.informed.iter().copied().map(PeerIndex).collect(),
+                confirmed_by: None,
+                undecided: None,
+                farewell_ends: None,
+                first: self,
+            };
+            gathering.run(operator, &stop).await?;
+        }
+        self.agreement(connection)?.ok_or_else(|| failed("not all operators have joined"))
+    }
+}
+
+/// What the first operator's node makes of a node that wants to join.
+enum Admission {
+    /// It has its place.
+    Member,
+    /// It uses an invitation with which another node has joined.
+    Stranger,
+    /// It cannot join, for this reason.
+    Refused(String),
+}
+
+/// Why the node stops answering those who join.
+enum Next {
+    /// All have confirmed.
+    Ceremony,
+    /// The set-up has ended, and these operators wait in the ceremony, whose host needs the same port.
+    CallOff(BTreeSet<PeerIndex>),
+}
+
+/// The first operator's state until all operators have confirmed.
+struct Gathering<'a> {
+    first: &'a mut First,
+    /// This node with its current addresses.
+    me: Member,
+    connection: &'a Connection,
+    /// The operators that have confirmed: their nodes connect with their own keys, for the ceremony.
+    confirmed: BTreeSet<PeerIndex>,
+    /// This operator's decision.
+    deciding: Option<oneshot::Receiver<bool>>,
+    /// The operators that were last shown as missing or unconfirmed.
+    shown: Option<(bool, Vec<PeerIndex>)>,
+    /// The operators that were answered with the final state: the list of all nodes, or the end of the set-up.
+    informed: BTreeSet<PeerIndex>,
+    last_informed: Instant,
+    /// The operators that are known to have given up.
+    called_off: BTreeSet<PeerIndex>,
+    /// When all have to have confirmed, once all have joined.
+    confirmed_by: Option<Instant>,
+    /// If this operator cannot be asked: why the node leaves as soon as all are informed, and when at the latest.
+    undecided: Option<(Error, Instant)>,
+    /// When the node stops trying to tell the others that the set-up has ended.
+    farewell_ends: Option<Instant>,
+}
+
+impl Gathering<'_> {
+    async fn run(&mut self, operator: &mut dyn Operator, stop: &CancellationToken) -> Result<(), Error> {
+        let mut invitations = self.first.invitations(&self.me, self.connection)?;
+        loop {
+            let (sender, refused) = mpsc::channel(REFUSED);
+            let (host, requests) = Host::start(self.first.network(self.connection, sender)?).await?;
+            if !invitations.is_empty() && self.first.stopped().is_none() {
+                operator.tell(Progress::Invitations(std::mem::take(&mut invitations)));
+            }
+            let next = self.serve(operator, (requests, refused), stop).await;
+            if !matches!(next, Ok(Next::Ceremony)) {
+                tokio::time::sleep(LAST_ANSWER).await;
+            }
+            host.shutdown().await;
+            match next? {
+                Next::Ceremony => return Ok(()),
+                Next::CallOff(waiting) => self.call_off(&waiting).await?,
+            }
+        }
+    }
+
+    async fn serve(
+        &mut self,
+        operator: &mut dyn Operator,
+        (mut requests, mut refused): (mpsc::Receiver<Incoming>, mpsc::Receiver<PeerId>),
+        stop: &CancellationToken,
+    ) -> Result<Next, Error> {
+        let began = Instant::now();
+        loop {
+            let next = match self.first.stopped().map(str::to_owned) {
+                Some(why) => self.take_leave(operator, &why, began, stop.is_cancelled())?,
+                None if stop.is_cancelled() => return Err(Error::CeremonyStopped),
+                None => self.advance(operator)?,
+            };
+            if let Some(next) = next {
+                return Ok(next);
+            }
+            tokio::select! {
+                Some(asked) = requests.recv() => self.answer(asked)?,
+                Some(peer) = refused.recv() => self.note_confirmation(&peer),
+                is_accepted = decided(&mut self.deciding) => {
+                    match is_accepted {
+                        Ok(true) => self.first.saved.is_accepted = true,
+                        Ok(false) => {
+                            let me = OperatorName::at(0_u8).nickname(&self.me.nickname);
+                            self.stop(format!("{me} does not accept what all would agree on"));
+                        }
+                        Err(why) => self.undecided = Some((why, Instant::now() + UNDECIDED)),
+                    }
+                    self.first.save()?;
+                }
+                () = tokio::time::sleep(TICK) => {}
+            }
+        }
+    }
+
+    /// Asks this operator when all have joined, and ends when all have confirmed or their time is over.
+    fn advance(&mut self, operator: &mut dyn Operator) -> Result<Option<Next>, Error> {
+        let unconfirmed: Vec<PeerIndex> =
+            self.members().filter(|member| !self.confirmed.contains(member)).collect();
+        if let Some((_, until)) = &self.undecided {
+            let may_leave =
+                *until <= Instant::now() || unconfirmed.iter().all(|member| self.informed.contains(member));
+            return self.undecided.take_if(|_| may_leave).map_or(Ok(None), |(why, _)| Err(why));
+        }
+        if let Some((expires, left)) = self.next_expiry() {
+            let missing = self.first.invitees().filter(|(_, invitee)| invitee.member.is_none());
+            let missing: Vec<PeerIndex> = missing.map(|(operator, _)| operator).collect();
+            if left == 0 {
+                return Err(failed(format!(
+                    "{} did not join before the invitations expired at {}. Run the same command again: it makes new ones, and \
+                     those who have joined keep their places",
+                    listed(&self.names(&missing)),
+                    utc_time(expires.into())
+                )));
+            }
+            self.show_waiting(operator, false, missing);
+            return Ok(None);
+        }
+        if *self.confirmed_by.get_or_insert_with(|| Instant::now() + PATIENCE) <= Instant::now() {
+            return Err(failed(format!(
+                "not all operators have confirmed within {}. Agree on a time with them, and run the same command again",
+                words::duration(PATIENCE.as_secs())
+            )));
+        }
+        if !self.first.saved.is_accepted {
+            if self.deciding.is_none() {
+                let (definition, _) = self.first.definition()?.expect("all have joined");
+                self.deciding = Some(operator.ask(&definition));
+            }
+            return Ok(None);
+        }
+        if unconfirmed.is_empty() {
+            self.first.saved.is_agreed = true;
+            return self.first.save().map(|()| Some(Next::Ceremony));
+        }
+        self.show_waiting(operator, true, unconfirmed);
+        Ok(None)
+    }
+
+    /// After the set-up has ended: ends as soon as all operators know. Those who join have been answered since `began`.
+    fn take_leave(
+        &mut self,
+        operator: &mut dyn Operator,
+        why: &str,
+        began: Instant,
+        is_stopped: bool,
+    ) -> Result<Option<Next>, Error> {
+        let until = *self.farewell_ends.get_or_insert_with(|| {
+            operator.tell(Progress::Ended(why.to_owned()));
+            Instant::now() + FAREWELL
+        });
+        let knows = |member: &PeerIndex| self.informed.contains(member) || self.called_off.contains(member);
+        let (informed, uninformed): (Vec<PeerIndex>, Vec<PeerIndex>) = self.members().partition(knows);
+        // An operator may have confirmed while its answer was on the way. Its node then connects for the ceremony.
+        let is_done = uninformed.is_empty() && self.last_informed.elapsed() >= ROUND;
+        if is_done || is_stopped || until <= Instant::now() {
+            self.first.saved.informed = informed.iter().map(|member| member.0).collect();
+            self.first.save()?;
+            return Err(ended(why, &self.names(&uninformed)));
+        }
+        let waiting: BTreeSet<PeerIndex> =
+            uninformed.iter().copied().filter(|member| self.confirmed.contains(member)).collect();
+        let is_their_turn = waiting.len() == uninformed.len() || began.elapsed() >= ROUND;
+        Ok((!waiting.is_empty() && is_their_turn).then_some(Next::CallOff(waiting)))
+    }
+
+    async fn call_off(&mut self, waiting: &BTreeSet<PeerIndex>) -> Result<(), Error> {
+        let agreed =
+            self.first.agreement(self.connection)?.expect("operators confirm only when all have joined");
+        let plan = Plan::new(agreed.definition, agreed.network, self.first.key.clone());
+        let plan = plan.map_err(|error| failed(error.to_string()))?;
+        let Connection { listen, external, .. } = self.connection;
+        let network = ceremony::network_of(&plan, (listen, external), &agreed.relays, &agreed.peers)?;
+        let why = self.first.stopped().unwrap_or_default().to_owned();
+        self.called_off.extend(ceremony::call_off(network, &why, waiting).await?);
+        // Whoever was away gets another turn when its node connects again.
+        self.confirmed.clear();
+        Ok(())
+    }
+
+    fn show_waiting(&mut self, operator: &mut dyn Operator, have_joined: bool, whom: Vec<PeerIndex>) {
+        if self.shown.as_ref() == Some(&(have_joined, whom.clone())) {
+            return;
+        }
+        let names = self.names(&whom);
+        operator.tell(if have_joined { Progress::Unconfirmed(names) } else { Progress::Missing(names) });
+        if let Some(until) = self.confirmed_by.filter(|_| !matches!(self.shown, Some((true, _)))) {
+            operator.tell(Progress::Until(
+                unix_now() + until.saturating_duration_since(Instant::now()).as_secs(),
+            ));
+        }
+        self.shown = Some((have_joined, whom));
+    }
+
+    /// The operators that have joined.
+    fn members(&self) -> impl Iterator<Item = PeerIndex> {
+        self.first.invitees().filter(|(_, invitee)| invitee.member.is_some()).map(|(operator, _)| operator)
+    }
+
+    fn names(&self, operators: &[PeerIndex]) -> Vec<OperatorName> {
+        operators.iter().map(|operator| self.first.name(*operator)).collect()
+    }
+
+    /// When the next unused invitation expires, and the seconds until then. `None` if all have joined.
+    fn next_expiry(&self) -> Option<(u32, u32)> {
+        let unused = self.first.saved.others.iter().filter(|invitee| invitee.member.is_none());
+        let expires = unused.map(|invitee| invitee.expires).min()?;
+        Some((expires, expires.saturating_sub(u32::try_from(unix_now()).unwrap_or(u32::MAX))))
+    }
+
+    /// Ends the set-up for all operators.
+    fn stop(&mut self, why: String) {
+        self.informed.clear();
+        self.deciding = None;
+        self.first.saved.stopped = Some(why);
+    }
+
+    /// An operator that has confirmed connects with its node's own key.
+    fn note_confirmation(&mut self, peer: &PeerId) {
+        let is_its_key = |invitee: &Invitee| invitee.key().is_some_and(|key| net::peer_id(&key) == *peer);
+        let who =
+            self.first.invitees().find(|(_, invitee)| is_its_key(invitee)).map(|(operator, _)| operator);
+        if let Some(operator) = who.filter(|_| self.first.saved.me.is_some()) {
+            self.confirmed.insert(operator);
+            self.informed.remove(&operator);
+        }
+    }
+
+    fn answer(&mut self, asked: Incoming) -> Result<(), Error> {
+        let from = asked.from;
+        let answer = match serde_json::from_slice::<Request>(&asked.bytes) {
+            Ok(request) => {
+                let knows_terms = request.knows_terms;
+                let (is_member, refused) = match self.admit(from, request)? {
+                    Admission::Member => (true, None),
+                    Admission::Refused(why) => (false, Some(why)),
+                    Admission::Stranger => (false, None),
+                };
+                let members = std::iter::once(self.first.saved.me.clone().or_else(|| Some(self.me.clone())));
+                let others = self.first.saved.others.iter().map(|invitee| invitee.member.clone());
+                let is_final = self.first.stopped().is_some() || self.first.saved.me.is_some();
+                if is_member && is_final && self.informed.insert(from) {
+                    self.last_informed = Instant::now();
+                }
+                Response {
+                    terms: (!knows_terms).then(|| self.first.saved.terms.text()),
+                    members: members.chain(others).collect(),
+                    stopped: self.first.saved.stopped.clone(),
+                    refused,
+                    expires_in: self.next_expiry().map(|(_, left)| left),
+                }
+            }
+            Err(_) => Response {
+                refused: Some(
+                    "the first operator's node runs another release: all need the same one".to_owned(),
+                ),
+                ..Response::default()
+            },
+        };
+        asked.answer(serde_json::to_vec(&answer).expect("it is representable in JSON"));
+        Ok(())
+    }
+
+    /// Lets a node take its place, which is on disk before the node gets its response.
+    fn admit(&mut self, from: PeerIndex, request: Request) -> Result<Admission, Error> {
+        let (member, record) = match request.member.read() {
+            Ok(read) => read,
+            Err(why) => return Ok(Admission::Refused(why)),
+        };
+        let (key, position) = (record.public_key, usize::from(from.0) - 1);
+        let keys: Vec<Option<NodePublicKey>> = self.first.saved.others.iter().map(Invitee::key).collect();
+        let is_free = keys[position].is_none();
+        if !is_free && keys[position] != Some(key) {
+            if self.first.stopped().is_none() {
+                self.stop(used_twice(from));
+                self.first.save()?;
+            }
+            return Ok(Admission::Stranger);
+        }
+        if self.first.stopped().is_some() {
+            return Ok(Admission::Member);
+        }
+        if is_free && self.first.saved.others[position].is_expired() {
+            let why = "the invitation has expired: ask the first operator for a new one";
+            return Ok(Admission::Refused(why.to_owned()));
+        }
+        if is_free && (key == self.first.key.public_key() || keys.contains(&Some(key))) {
+            let why = "another operator has the same node key: each machine needs a directory of its own";
+            return Ok(Admission::Refused(why.to_owned()));
+        }
+        let known = &mut self.first.saved.others[position].member;
+        // Once all have joined, no member changes any more, so that all operators get the same definition.
+        let is_changed = self.first.saved.me.is_none() && known.as_ref() != Some(&member);
+        if is_changed {
+            *known = Some(member);
+            if self.first.saved.others.iter().all(|invitee| invitee.member.is_some()) {
+                self.first.saved.me = Some(self.me.clone());
+            }
+        }
+        if request.declines && request.differs {
+            self.stop(format!(
+                "the terms or the nodes differ at operator {from}. Its invitation may have been changed on its way: start \
+                 over with new invitations, and send them another way"
+            ));
+        } else if request.declines {
+            self.stop(format!("{} does not accept what all would agree on", self.first.name(from)));
+        }
+        if is_changed || request.declines {
+            self.first.save()?;
+        }
+        Ok(Admission::Member)
+    }
+}

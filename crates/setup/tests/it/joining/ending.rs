@@ -1,0 +1,128 @@
+//! A "no" reaches every operator, and every wait has an end.
+
+use dkg::Plan;
+use setup::ceremony::{self, CharonVersion, Options};
+
+use super::*;
+
+/// Three operators that have joined. Only the first one's node runs.
+struct Joined {
+    place: TempDir,
+    connection: Connection,
+    first: Running,
+}
+
+impl Joined {
+    async fn new(first_accepts: Option<bool>) -> Joined {
+        let (place, connection) = (tempfile::tempdir().expect("a directory"), connection());
+        let mut first = Running::first_at(connection.clone(), begin(&place, DAY), first_accepts);
+        let invitations = first.invitations().await;
+        let others = ["one", "two"].into_iter().zip(invitations.values());
+        let mut others: Vec<_> = others
+            .map(|(name, invitation)| Running::other(invited(&place, name, invitation), None))
+            .collect();
+        for other in &mut others {
+            other.asked().await;
+        }
+        for other in others {
+            other.stop.cancel();
+            other.refused(&[]).await;
+        }
+        Joined { place, connection, first }
+    }
+}
+
+fn saved(place: &TempDir, name: &str) -> Other {
+    Other::load(&place.path().join(name)).expect("readable").expect("saved")
+}
+
+/// Operator 1 confirms. Returns its ceremony.
+async fn confirm(place: &TempDir) -> Options {
+    let agreed = Running::other(saved(place, "one"), Some(true)).end().await.expect("it confirms");
+    Options {
+        plan: Plan::new(agreed.definition, agreed.network, saved(place, "one").key().clone())
+            .expect("an operator's key"),
+        journal_file: place.path().join("one/ceremony-journal.sqlite"),
+        output_directory: place.path().join("one/node"),
+        protection: signer::Protection::Insecure,
+        passphrase: None,
+        charon_version: CharonVersion::V1_11,
+        nickname: String::new(),
+        p2p_tcp_addresses: Vec::new(),
+        p2p_external: Vec::new(),
+        p2p_relays: Vec::new(),
+        p2p_peers: agreed.peers,
+        invitations: BTreeMap::new(),
+        finished_lock: None,
+        ledger: None,
+        fee_files: None,
+        slots_per_epoch: 32,
+        patience: PATIENCE,
+    }
+}
+
+async fn failure_of(options: Options) -> Error {
+    ceremony::run(options, &mut drop, CancellationToken::new()).await.expect_err("no keys are made")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_no_reaches_an_operator_who_has_confirmed_and_was_away() {
+    for first_accepts in [None, Some(true)] {
+        let Joined { place, mut first, .. } = Joined::new(first_accepts).await;
+        let options = confirm(&place).await;
+        Running::other(saved(&place, "two"), Some(false)).refused(&["you do not accept"]).await;
+        first.tells(|progress| matches!(progress, Progress::Ended(_))).await;
+        let failure = failure_of(options.clone()).await;
+        assert_eq!(
+            ceremony::end_of_set_up(&failure),
+            Some("operator 2 does not accept what all would agree on"),
+            "{failure}"
+        );
+        assert!(!options.journal_file.exists());
+        first.refused(&["operator 2 does not accept", "No keys were made. To begin again"]).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_no_is_kept_until_the_first_operator_is_back() {
+    let Joined { place, connection, first } = Joined::new(None).await;
+    first.stop.cancel();
+    first.refused(&[]).await;
+    let mut two = Running::other(saved(&place, "two"), Some(false));
+    two.tells(|progress| matches!(progress, Progress::Ended(_))).await;
+    two.stop.cancel();
+    two.refused(&["could not be told"]).await;
+
+    let first = First::load(&place.path().join("first-86400")).expect("readable").expect("saved");
+    let first = Running::first_at(connection, first, None);
+    let (one, two) =
+        (Running::other(saved(&place, "one"), None), Running::other(saved(&place, "two"), Some(true)));
+    let why = ["operator 2 does not accept"];
+    tokio::join!(first.refused(&why), one.refused(&why), two.refused(&["you do not accept"]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_ceremony_stops_waiting_and_names_who_is_missing() {
+    let Joined { place, first: _running, .. } = Joined::new(None).await;
+    let options = Options { patience: Duration::from_secs(1), ..confirm(&place).await };
+    let why = failure_of(options).await.to_string();
+    assert!(
+        why.starts_with("waited 1 second in vain for operator 0 (") && why.contains(", operator 2 ("),
+        "{why}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_journal_is_never_given_up_for_another_invitation() {
+    let Joined { place, first: _running, .. } = Joined::new(None).await;
+    let journal = confirm(&place).await.journal_file;
+    let mut one = saved(&place, "one");
+    let mut newer = one.invitation().clone();
+    newer.terms = Root([9; 32]);
+    std::fs::write(&journal, "it may hold keys").expect("written");
+    let refusal = one.replace_invitation(newer.clone()).expect_err("it has a journal");
+    assert!(refusal.to_string().contains("may hold your part of its keys"), "{refusal}");
+    std::fs::remove_file(journal).expect("it is still there");
+    one.replace_invitation(newer).expect("nothing is lost");
+    assert!(!saved(&place, "one").has_confirmed());
+}
