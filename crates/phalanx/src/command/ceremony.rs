@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use cluster::{Lock, Network};
+use cluster::{Lock, Network, OperatorName, utc_time};
 use dkg::{Plan, Stage};
 use indicatif::{ProgressBar, ProgressStyle};
 use setup::ceremony::{self, Options, Progress};
@@ -36,7 +36,8 @@ pub(crate) fn take_part_until(
     let runtime = runtime()?;
     let address = keymanager.keymanager_address.clone().zip(keymanager.keymanager_auth_token.clone());
     let manager = address.map(|(address, token)| KeyManager { address: address.0, token: token.0.into() });
-    let keystores = options.output_directory.join(names::KEYSTORES);
+    let (keystores, passphrase) =
+        (options.output_directory.join(names::KEYSTORES), options.passphrase.clone());
     runtime.block_on(async {
         if let Some(manager) = &manager {
             if manager.is_unencrypted() {
@@ -61,7 +62,7 @@ pub(crate) fn take_part_until(
         display.end();
         let lock = done?;
         if let Some(manager) = manager.filter(|_| lock.is_some()) {
-            manager.import(&keystores).await.with_context(|| {
+            manager.import(&keystores, passphrase.as_ref()).await.with_context(|| {
                 format!(
                     "the ceremony is complete, but the import of its keystores failed. Import {} yourself",
                     keystores.display()
@@ -94,9 +95,7 @@ pub(crate) fn options(
     output_directory: PathBuf,
     flags: &CeremonyFlags,
 ) -> anyhow::Result<Options> {
-    if flags.insecure_keys && plan.network.name == "mainnet" {
-        bail!("--insecure-keys: keystores on mainnet are always encrypted fully");
-    }
+    require_safe_keys(flags.insecure_keys, &plan.network)?;
     check_nickname(&flags.nickname)?;
     let PeerFlags { p2p_tcp_address, p2p_external_ip, p2p_external_hostname, p2p_relays, p2p_peers } =
         flags.peers.clone();
@@ -105,6 +104,7 @@ pub(crate) fn options(
         journal_file: flags.journal_file.clone().unwrap_or(journal_file),
         output_directory,
         protection: if flags.insecure_keys { Protection::Insecure } else { Protection::Scrypt },
+        passphrase: None,
         charon_version: match flags.charon_version {
             CharonVersion::V1_10 => ceremony::CharonVersion::V1_10,
             CharonVersion::V1_11 => ceremony::CharonVersion::V1_11,
@@ -119,7 +119,16 @@ pub(crate) fn options(
         ledger: None,
         fee_files: None,
         slots_per_epoch: 32,
+        patience: ceremony::PATIENCE,
     })
+}
+
+/// Refuses weak encryption for keys that hold real money.
+pub(super) fn require_safe_keys(has_insecure_keys: bool, network: &Network) -> anyhow::Result<()> {
+    if has_insecure_keys && network.name == "mainnet" {
+        bail!("--insecure-keys: keystores on mainnet are always encrypted fully");
+    }
+    Ok(())
 }
 
 /// Shows the progress: as one changing line on a terminal, otherwise as a line for each change.
@@ -132,6 +141,8 @@ impl ProgressDisplay {
         let style = ProgressStyle::with_template("{spinner} {bar:16} {wide_msg}")
             .unwrap_or(ProgressStyle::default_bar());
         let bar = std::io::stderr().is_terminal().then(|| ProgressBar::new(8).with_style(style));
+        // A terminal that cannot move its cursor gets no bar, and would show nothing at all.
+        let bar = bar.filter(|bar| !bar.is_hidden());
         if let Some(bar) = &bar {
             bar.enable_steady_tick(Duration::from_millis(200));
         }
@@ -145,13 +156,7 @@ impl ProgressDisplay {
                 bar.set_position(stage.step());
                 bar.set_message(text);
             }
-            (
-                Some(bar),
-                Progress::Refused { .. }
-                | Progress::GaveUp { .. }
-                | Progress::LeftEarly
-                | Progress::FeesInDoubt(_),
-            ) => bar.println(text),
+            (Some(bar), _) => bar.println(text),
             (None, _) => eprintln!("{text}"),
         }
     }
@@ -164,14 +169,21 @@ impl ProgressDisplay {
 }
 
 fn in_words(progress: &Progress) -> String {
+    let listed =
+        |operators: &[OperatorName]| operators.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     match progress {
         Progress::Waiting { stage, missing } if missing.is_empty() => stage.to_string(),
         // After a late restart the node cannot know whether its peers are done or only missing.
         Progress::Waiting { stage: stage @ Stage::Done, missing } => {
-            let missing = missing.join(", ");
+            let missing = listed(missing);
             format!("{stage}: {missing} missing. This node needs nothing more: stop it if they are done")
         }
-        Progress::Waiting { stage, missing } => format!("{stage}: {} missing", missing.join(", ")),
+        Progress::Waiting { stage, missing } => format!("{stage}: {} missing", listed(missing)),
+        Progress::StillWaiting { until } => format!(
+            "this node waits until {}. Ask the missing operators what their programs say. If they have started over, stop this \
+             node, and start it with the new invitation or definition",
+            utc_time(*until)
+        ),
         Progress::Refused { peer, why } => format!("{peer} refuses this node: {why}"),
         Progress::FeesInDoubt(warning) => format!("warning: {warning}"),
         Progress::LeftEarly => {
@@ -200,6 +212,11 @@ pub(super) fn node_flags(place: &Path, keymanager: &KeymanagerFlags) -> String {
     flags
 }
 
+/// The flag that names the passphrase's file, if there is one.
+pub(super) fn passphrase_flag(file: Option<&Path>) -> String {
+    file.map(|file| format!(" --validator-keys-password-file {}", file.display())).unwrap_or_default()
+}
+
 /// When to leave out a flag of [`node_flags`].
 pub(super) fn signing_hint(keymanager: &KeymanagerFlags) -> &'static str {
     match keymanager.keymanager_address {
@@ -215,8 +232,10 @@ mod tests {
 
     #[test]
     fn a_node_that_needs_nothing_more_may_be_stopped() {
-        let waiting =
-            |stage| Progress::Waiting { stage, missing: vec!["operator 2 (calm-otter)".to_owned()] };
+        let waiting = |stage| Progress::Waiting {
+            stage,
+            missing: vec![OperatorName::at(2_u8).peer_name("calm-otter")],
+        };
         assert_eq!(in_words(&waiting(Stage::Keys)), "making keys: operator 2 (calm-otter) missing");
         assert_eq!(
             in_words(&waiting(Stage::Done)),

@@ -9,7 +9,7 @@ use dkg::Plan;
 use setup::ceremony::Options;
 use store::{cluster_files, names};
 
-use crate::arguments::{CeremonyFlags, Dkg, PeerFlags};
+use crate::arguments::{Dkg, PeerFlags};
 use crate::command::ceremony;
 use crate::command::cluster_files::{recipients, require_signed, runtime};
 use crate::command::deposit::advice::NOT_YET;
@@ -22,7 +22,7 @@ pub(crate) fn run(arguments: Dkg) -> anyhow::Result<ExitCode> {
     start_log(&terminal_log(&arguments.log))?;
     let output = arguments.output_dir.clone();
     let lock = ceremony::take_part(options(&arguments)?, &arguments.ceremony.keymanager)?;
-    print_result(&lock.context("a new cluster has a lock")?, &output, &arguments.ceremony)?;
+    print_result(&lock.context("a new cluster has a lock")?, &output, &arguments)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -40,10 +40,11 @@ fn options(arguments: &Dkg) -> anyhow::Result<Options> {
     }
     let network = ceremony::network(definition.fork_version, &arguments.wallets.testnet)?;
     let key = cluster_files::load_key(&arguments.data_dir.join(names::PRIVATE_KEY))?;
-    eprintln!("{}", recipients(&definition));
+    eprintln!("The cluster is for {}.\n{}", terminal::one_line(&network.name), recipients(&definition));
     let plan = Plan::new(definition, network, key).context("this node cannot take part in the ceremony")?;
     let journal = arguments.data_dir.join(names::CEREMONY_JOURNAL);
-    ceremony::options(plan, journal, arguments.output_dir.clone(), &arguments.ceremony)
+    let options = ceremony::options(plan, journal, arguments.output_dir.clone(), &arguments.ceremony)?;
+    Ok(Options { passphrase: arguments.keystores.passphrase()?, ..options })
 }
 
 fn definition(source: &str, arguments: &Dkg) -> anyhow::Result<Definition> {
@@ -58,8 +59,8 @@ fn definition(source: &str, arguments: &Dkg) -> anyhow::Result<Definition> {
     Ok(definition)
 }
 
-fn print_result(lock: &Lock, directory: &Path, common: &CeremonyFlags) -> anyhow::Result<()> {
-    let definition = &lock.definition;
+fn print_result(lock: &Lock, directory: &Path, arguments: &Dkg) -> anyhow::Result<()> {
+    let (definition, common) = (&lock.definition, &arguments.ceremony);
     let (place, nodes) = (directory.display(), definition.operators.len());
     let mut lines = vec![
         format!("cluster {} is made; this node's part is in {place}", lock.lock_hash),
@@ -74,8 +75,9 @@ fn print_result(lock: &Lock, directory: &Path, common: &CeremonyFlags) -> anyhow
         ceremony::signing_hint(&common.keymanager)
     ));
     lines.push(format!(
-        "  phalanx run{} --beacon-node-endpoints http://…{}",
+        "  phalanx run{}{} --beacon-node-endpoints http://…{}",
         ceremony::node_flags(directory, &common.keymanager),
+        ceremony::passphrase_flag(arguments.keystores.validator_keys_password_file.as_deref()),
         peer_flags(&common.peers)
     ));
     terminal::say(&lines.join("\n"))

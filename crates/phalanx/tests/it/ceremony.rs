@@ -274,6 +274,27 @@ fn nodes_with_different_definitions_refuse_each_other() {
     let (code, said) = honest.end("INT");
     assert_eq!(code, Some(1));
     assert!(said.contains("run the same command again to resume"), "{said}");
+    // It had only waited, so nothing is in the way of the other definition.
+    fs::copy(&other, operators.directory(1).join("cluster-definition.json")).expect("copied");
+    Running::start(&mut operators.dkg(1)).wait_for("waiting for all operators");
+}
+
+#[test]
+fn a_ceremony_that_could_not_end_here_is_refused_before_any_other_operator_has_come() {
+    let operators = Operators::new(1);
+    let used = std::net::TcpListener::bind(&operators.addresses[0]).expect("it is free");
+    finish(&mut operators.dkg(0)).refused(&["cannot listen", "--p2p-tcp-address"]);
+    assert!(!operators.directory(0).join("ceremony-journal.sqlite").exists());
+    drop(used);
+    finish(operators.dkg(0).arg("--journal-file").arg(operators.result(0).join("journal")))
+        .refused(&["cannot hold the journal"]);
+
+    // No node has run, so there is no ledger that could promise an end of the old shares.
+    let mut reshare = phalanx();
+    reshare.args(["edit", "reshare", "--insecure-keys", "--p2p-tcp-address", &operators.addresses[0]]);
+    reshare.arg("--lock-file").arg(operators.directory(0).join("cluster-lock.json"));
+    reshare.arg("--private-key-file").arg(operators.directory(0).join("charon-enr-private-key"));
+    finish(reshare.arg("--output-dir").arg(operators.result(0))).refused(&["ledger"]);
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! `phalanx up`: four programs, from nothing to running nodes.
 
+mod start;
+
 use std::fs::{self, File};
 use std::io::Write;
 use std::net::SocketAddr;
@@ -68,12 +70,16 @@ impl Machines {
         for machine in 0..4 {
             assert_eq!(lock(machine), first);
             assert!(!self.place.path().join(format!("node{machine}-setup")).exists());
+            assert!(!self.data(machine).join(".phalanx.setup").exists());
             let keys =
                 signer::load_directory(&self.data(machine).join("validator_keys")).expect("they decrypt");
             assert_eq!(keys[0].secret.public_key().to_bytes(), first.validators[0].shares[machine].0.0);
         }
     }
 }
+
+/// The last line of what the first operator reads with the invitations.
+const INSTRUCTION: &str = "  phalanx up --beacon-node http://…";
 
 /// Waits for a file, and returns its text.
 fn written(path: &Path, is_complete: impl Fn(&str) -> bool) -> String {
@@ -112,7 +118,7 @@ fn operators_compare_a_number_before_keys_are_made() {
     let machines = Machines::new();
     let page = machines.place.path().join("page");
     let first = machines.first(&[]).stdout(File::create(&page).expect("a file")).spawn().expect("it starts");
-    let told = written(&page, |text| text.contains("--accept-terms") && text.ends_with('\n'));
+    let told = written(&page, |text| text.contains(INSTRUCTION));
     let invitations: Vec<&str> = told.lines().filter(|line| line.starts_with("PHALANX1")).collect();
     assert_eq!(invitations.len(), 3, "{told}");
     assert!(told.contains("take all other places and own the keys"), "{told}");
@@ -141,7 +147,8 @@ fn operators_compare_a_number_before_keys_are_made() {
     let mut nodes = vec![Running::start(&mut machines.first(&accept))];
     nodes.extend((1..3).map(|machine| Running::start(&mut machines.up(machine, &accept))));
     // The hash of the terms confirms too, with a warning.
-    let hash = told.split_whitespace().last().expect("the hash");
+    let hash =
+        told.split_whitespace().skip_while(|word| *word != "--accept-terms:").nth(1).expect("the hash");
     nodes.push(Running::start(&mut machines.up(3, &["--accept-terms", hash])));
     nodes[3].wait_for("take all other places and own the keys");
     machines.check(&mut nodes);
@@ -175,7 +182,7 @@ impl Terminal {
     }
 
     fn invitations(&self) -> Vec<String> {
-        let screen = self.shows("The hash of the terms");
+        let screen = self.shows(INSTRUCTION);
         screen.lines().filter(|line| line.starts_with("PHALANX1")).map(str::to_owned).collect()
     }
 
@@ -187,7 +194,7 @@ impl Terminal {
 
 /// The dark modules of the QR code below a line, on a dark terminal and without the quiet zone.
 fn modules_below(line: &str, screen: &str, width: usize) -> Vec<bool> {
-    let picture = screen.lines().skip_while(|shown| *shown != line).skip(2);
+    let picture = screen.lines().skip_while(|shown| *shown != line).skip(1);
     let rows = picture.flat_map(|row| ['▀', '▄'].map(|half| (row, half))).skip(4).take(width);
     rows.flat_map(|(row, half)| row.chars().skip(4).take(width).map(move |lit| lit != '█' && lit != half))
         .collect()
@@ -202,7 +209,8 @@ fn operators_at_terminals_get_qr_codes_paste_them_and_type_yes() {
             qrcode::QrCode::with_error_correction_level(invitation, qrcode::EcLevel::L).expect("it fits");
         let dark: Vec<bool> =
             code.to_colors().into_iter().map(|color| color == qrcode::Color::Dark).collect();
-        assert_eq!(modules_below(invitation, &terminals[0].shows(invitation), code.width()), dark);
+        let heading = format!("The invitation of operator {machine} as a picture:");
+        assert_eq!(modules_below(&heading, &terminals[0].shows(invitation), code.width()), dark);
         assert!(code.width() + 8 <= 80, "it fits a terminal");
         terminals.push(Terminal::start(&machines.up(machine, &[])));
         terminals[machine].answer("Paste the invitation", invitation);
@@ -212,7 +220,10 @@ fn operators_at_terminals_get_qr_codes_paste_them_and_type_yes() {
     written(terminals[3].screen.path(), |text| text.matches(question).count() == 2);
     terminals[..3].iter_mut().for_each(|terminal| terminal.answer(question, "yes"));
     terminals[0].shows("waiting for operator 3 to confirm");
-    assert!(!machines.data(0).exists(), "no key is made before all have confirmed");
+    assert!(
+        !machines.data(0).join(".phalanx.setup/node").exists(),
+        "no key is made before all have confirmed"
+    );
     terminals[3].answer(question, "yes");
     for terminal in &terminals {
         terminal.shows("All 4 nodes run and are connected");
@@ -234,7 +245,7 @@ fn corrected_terms_and_newer_invitations_count_until_somebody_relies_on_the_earl
     const OTHER: &str = "--withdrawal-address=0x1111111111111111111111111111111111111111";
     let machines = Machines::new();
     finish(&mut machines.up(0, &["--new", "--network=sepolia", OTHER])).refused(&["beacon node is on hoodi"]);
-    assert!(!machines.place.path().join("node0-setup").exists(), "terms of another chain are not saved");
+    assert!(!machines.data(0).exists(), "terms of another chain are not saved");
     let unsure = Terminal::start(&machines.up(3, &[]));
     unsure.shows("Paste the invitation");
     unsure.stop();
@@ -248,10 +259,10 @@ fn corrected_terms_and_newer_invitations_count_until_somebody_relies_on_the_earl
     let newer = first.invitations();
     for machine in [1, 2] {
         let refused = Running::start(&mut machines.up(machine, &[&earlier[machine - 1]]));
-        written(&machines.place.path().join(format!("node{machine}-setup/invited.json")), |_| true);
+        written(&machines.data(machine).join(".phalanx.setup/invited.json"), |_| true);
         refused.end("KILL");
     }
-    finish(&mut machines.up(1, &[&newer[0][..100]])).refused(&["damaged"]);
+    finish(&mut machines.up(1, &[&newer[0][..100]])).refused(&["is incomplete"]);
     Running::start(&mut machines.up(1, &[&newer[0]])).wait_for("waiting for operators 2 and 3");
     let piped = machines.place.path().join("piped");
     fs::write(&piped, &newer[1]).expect("written");
@@ -275,7 +286,7 @@ impl Machines {
             format!("--p2p-addresses={}", addresses.join(",")),
         ]);
         let said = crate::program::run(create).well().stdout;
-        assert!(said.contains("Make no deposit yet") && said.contains(ADDRESS), "{said}");
+        assert!(said.contains("Make no deposit yet") && said.to_lowercase().contains(ADDRESS), "{said}");
     }
 
     /// `phalanx deposit check` on the first machine.

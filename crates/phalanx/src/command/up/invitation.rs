@@ -1,33 +1,37 @@
-//! Reads the invitation that an operator gives: from a file, the command line, or standard input.
+//! Reads the invitation that an operator gives: from a file, the command line, standard input, or the terminal.
 
-use std::fs;
-use std::io::{IsTerminal, Read, stdin};
+use std::fs::File;
+use std::io::{self, IsTerminal, Read, stdin};
+use std::os::fd::{AsFd, AsRawFd};
 use std::path::Path;
-use std::sync::mpsc;
 use std::time::Duration;
 
 use anyhow::Context;
-use setup::joining::{Invitation, InvitationError};
+use setup::joining::{Invitation, InvitationError, MAX_MESSAGE_BYTES};
 
 use crate::arguments::{Secret, Up};
 use crate::terminal;
 
-/// Longest file with an invitation.
-const MAX_INVITATION_BYTES: u64 = 64 << 10;
+/// The silence after which a pipe counts as ended. A supervisor may keep it open and never write.
+const PIPE_SILENCE: Duration = Duration::from_secs(2);
 
-/// Longest wait for standard input where the node can do without. A supervisor may keep it open and never write.
-const PIPE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Longest wait for a pipe that has to bring the invitation. A program before it may ask for a password first.
+const PIPE_PATIENCE: Duration = Duration::from_secs(300);
+
+/// The silence after which all that was pasted has arrived.
+const PASTE_SILENCE: Duration = Duration::from_millis(300);
 
 /// The invitation of a node that has none yet.
 pub(super) fn required(arguments: &Up) -> anyhow::Result<Invitation> {
-    let given =
-        named(arguments).or_else(|| if stdin().is_terminal() { pasted() } else { piped() }.transpose());
+    let given = named(arguments)
+        .or_else(|| if stdin().is_terminal() { pasted() } else { piped_at_last() }.transpose());
     given.context("there is no invitation: give it as an argument, or add --new to begin a new cluster")?
 }
 
-/// The invitation that is given to a node that has saved one. Nobody is asked.
+/// The invitation that is given to a node that has a role already. Nobody is asked.
 pub(super) fn offered(arguments: &Up) -> anyhow::Result<Option<Invitation>> {
-    match named(arguments).or_else(piped_in_time).transpose() {
+    let from_pipe = || (!stdin().is_terminal()).then(|| piped(PIPE_SILENCE).transpose())?;
+    match named(arguments).or_else(from_pipe).transpose() {
         // Its file may have been deleted after use, and the same command has to go on.
         Err(error)
             if error.downcast_ref::<InvitationError>().is_none_or(|why| *why == InvitationError::Prefix) =>
@@ -41,54 +45,94 @@ pub(super) fn offered(arguments: &Up) -> anyhow::Result<Option<Invitation>> {
 
 /// The invitation that the command line names.
 pub(super) fn named(arguments: &Up) -> Option<anyhow::Result<Invitation>> {
-    let from_file = |path: &Path| parse(&read_file(path)?, &path.display().to_string());
     if let Some(path) = &arguments.seat {
         return Some(from_file(path));
     }
-    let Secret(given) = arguments.invitation.as_ref()?;
-    let path = Path::new(given);
-    Some(if given.len() < 256 && path.is_file() { from_file(path) } else { parse(given, "the argument") })
+    let Secret(given) = arguments.invitation.as_ref().filter(|given| given.0 != "-")?;
+    Some(match given.parse() {
+        Ok(invitation) => Ok(invitation),
+        Err(_) if Path::new(given).exists() => from_file(Path::new(given)),
+        // The message does not repeat the argument, which may be a secret.
+        Err(why) => Err(anyhow::Error::new::<InvitationError>(why).context("the argument names no file")),
+    })
 }
 
+fn from_file(path: &Path) -> anyhow::Result<Invitation> {
+    let mut bytes = Vec::new();
+    let read =
+        File::open(path).and_then(|file| file.take(MAX_MESSAGE_BYTES as u64 + 1).read_to_end(&mut bytes));
+    read.with_context(|| format!("cannot read the invitation {}", path.display()))?;
+    Invitation::from_bytes(&bytes).with_context(|| format!("cannot use {}", path.display()))
+}
+
+/// Asks until it has an invitation, or gets an empty line. It reads all that is pasted, so that no greeting answers a later question.
 fn pasted() -> anyhow::Result<Option<Invitation>> {
     eprintln!(
         "Paste the invitation that the first operator sent you. To begin a new cluster: phalanx up --new"
     );
-    let mut text = String::new();
-    // A mail program may have broken the line, and pasting has no end.
-    let is_incomplete = |text: &str| text.parse::<Invitation>() == Err(InvitationError::Checksum);
-    while stdin().read_line(&mut text).context("cannot read the invitation")? > 1 && is_incomplete(&text) {}
-    parse_input(&text)
-}
-
-fn piped() -> anyhow::Result<Option<Invitation>> {
-    let mut text = String::new();
-    let mut input = stdin().lock().take(MAX_INVITATION_BYTES);
-    input.read_to_string(&mut text).context("cannot read the invitation from standard input")?;
-    parse_input(&text)
-}
-
-fn piped_in_time() -> Option<anyhow::Result<Invitation>> {
-    if stdin().is_terminal() {
-        return None;
+    let mut all = Vec::new();
+    loop {
+        let latest = input(None, PASTE_SILENCE)?;
+        all.extend(&latest);
+        match Invitation::from_bytes(&latest).or_else(|_| Invitation::from_bytes(&all)) {
+            Ok(invitation) => return Ok(Some(invitation)),
+            Err(_) if all.trim_ascii().is_empty() => return Ok(None),
+            Err(why) if latest.trim_ascii().is_empty() || why == InvitationError::TooLong => {
+                return Err(why.into());
+            }
+            Err(why @ InvitationError::Several) => {
+                all.clear();
+                eprintln!("{why}. Paste it, and press Enter");
+            }
+            Err(why) => {
+                eprintln!("{why}. Paste the rest or all of it, and press Enter. An empty line gives up")
+            }
+        }
     }
-    let (sender, read) = mpsc::sync_channel(1);
-    std::thread::spawn(move || drop(sender.send(piped())));
-    read.recv_timeout(PIPE_TIMEOUT).ok()?.transpose()
 }
 
-fn parse_input(text: &str) -> anyhow::Result<Option<Invitation>> {
-    (!text.trim().is_empty()).then(|| parse(text, "standard input")).transpose()
+fn piped_at_last() -> anyhow::Result<Option<Invitation>> {
+    if !has_input(Some(PIPE_SILENCE))? {
+        eprintln!(
+            "waiting for the invitation on standard input, for {}",
+            cluster::words::duration(PIPE_PATIENCE.as_secs())
+        );
+    }
+    piped(PIPE_PATIENCE)
 }
 
-fn read_file(path: &Path) -> anyhow::Result<String> {
-    let cannot_read = || format!("cannot read the invitation {}", path.display());
-    let mut text = String::new();
-    let file = fs::File::open(path).with_context(cannot_read)?;
-    file.take(MAX_INVITATION_BYTES).read_to_string(&mut text).with_context(cannot_read)?;
-    Ok(text)
+fn piped(patience: Duration) -> anyhow::Result<Option<Invitation>> {
+    let bytes = input(Some(patience), PIPE_SILENCE)?;
+    let invitation = (!bytes.trim_ascii().is_empty()).then(|| Invitation::from_bytes(&bytes));
+    invitation.transpose().context("cannot use the text on standard input")
 }
 
-fn parse(text: &str, source: &str) -> anyhow::Result<Invitation> {
-    text.parse().map_err(anyhow::Error::new).with_context(|| format!("cannot use {source}"))
+/// What arrives on standard input within `patience`, and then until it ends, falls silent or is too long.
+fn input(mut patience: Option<Duration>, silence: Duration) -> anyhow::Result<Vec<u8>> {
+    let failed = "cannot read the invitation from standard input";
+    // The buffer of `stdin()` would hide input from `has_input`.
+    let mut unbuffered = File::from(stdin().as_fd().try_clone_to_owned().context(failed)?);
+    let (mut bytes, mut part) = (Vec::new(), [0; 4096]);
+    while bytes.len() <= MAX_MESSAGE_BYTES && has_input(patience).context(failed)? {
+        match unbuffered.read(&mut part).context(failed)? {
+            0 => break,
+            length => bytes.extend(&part[..length]),
+        }
+        patience = Some(silence);
+    }
+    Ok(bytes)
+}
+
+/// Whether standard input can be read, or has ended, within this time. A thread that waited instead would take later answers.
+fn has_input(within: Option<Duration>) -> io::Result<bool> {
+    let mut wanted = libc::pollfd { fd: stdin().as_raw_fd(), events: libc::POLLIN, revents: 0 };
+    let milliseconds = within.and_then(|within| i32::try_from(within.as_millis()).ok()).unwrap_or(-1);
+    loop {
+        // SAFETY: the pointer is to one entry, which outlives the call.
+        match unsafe { libc::poll(&raw mut wanted, 1, milliseconds) } {
+            ..0 if io::Error::last_os_error().kind() == io::ErrorKind::Interrupted => {}
+            ..0 => return Err(io::Error::last_os_error()),
+            ready => return Ok(ready > 0),
+        }
+    }
 }

@@ -4,10 +4,11 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, IsTerminal, stderr, stdin};
 use std::path::PathBuf;
 
-use cluster::Definition;
-use setup::joining::{Operator, Progress, fingerprint};
+use cluster::{Definition, Network, utc_time};
+use setup::joining::{Operator, Progress, fingerprint, listed};
 use tokio::sync::oneshot;
 
+use super::machine::Machine;
 use super::place::Place;
 use super::role::Role;
 use super::text;
@@ -26,6 +27,14 @@ pub(super) enum Consent {
 }
 
 impl Consent {
+    fn of(arguments: &Up) -> Consent {
+        match &arguments.accept_terms {
+            _ if arguments.seat.is_some() || arguments.terms.seats.is_some() => Consent::OwnMachines,
+            Some(hash) => Consent::To(hash.clone()),
+            None => Consent::Ask,
+        }
+    }
+
     /// Whether it was given without knowing the nodes. `terms` is the hash of the terms.
     fn accepts_any_nodes(&self, terms: &str) -> bool {
         match self {
@@ -45,13 +54,16 @@ pub(super) struct Person {
     seats: Option<PathBuf>,
     /// This operator's position.
     me: u8,
+    /// The terms in half a sentence, at the first operator.
+    summary: String,
+    machine: Machine,
 }
 
 impl Person {
-    pub(super) fn new(arguments: &Up, place: &Place, role: &Role) -> Person {
-        let (terms, me) = match role {
-            Role::First(first) => (first.terms().hash(), 0),
-            Role::Other(other) => (other.invitation().terms, other.invitation().operator.0),
+    pub(super) fn new(arguments: &Up, place: &Place, role: &Role, machine: Machine) -> Person {
+        let (terms, me, summary) = match role {
+            Role::First(first) => (first.terms().hash(), 0, text::summary(first.terms())),
+            Role::Other(other) => (other.invitation().terms, other.invitation().operator.0, String::new()),
         };
         let consent = Consent::of(arguments);
         // The first operator can leave out the warning when it passes the hash on, so it is repeated where the hash is used.
@@ -64,6 +76,8 @@ impl Person {
             terms: terms.to_string(),
             seats: arguments.terms.seats.clone(),
             me,
+            summary,
+            machine,
         }
     }
 }
@@ -73,15 +87,19 @@ impl Operator for Person {
         let said = match progress {
             Progress::Invitations(invitations) => match &self.seats {
                 Some(directory) => text::write_seats(&invitations, directory),
-                None => terminal::say(&text::invitations(&invitations, &self.terms)),
+                None => terminal::say(&text::invitations(&invitations, &self.terms, &self.summary)),
             },
             Progress::Terms(terms) => terminal::say(&text::terms(&terms)),
             Progress::Missing(operators) => {
-                eprintln!("waiting for {} to join", text::operators(&operators));
+                eprintln!("waiting for {} to join", listed(&operators));
                 Ok(())
             }
             Progress::Unconfirmed(operators) => {
-                eprintln!("waiting for {} to confirm", text::operators(&operators));
+                eprintln!("waiting for {} to confirm", listed(&operators));
+                Ok(())
+            }
+            Progress::Until(until) => {
+                eprintln!("this node waits until {}", utc_time(until));
                 Ok(())
             }
             Progress::NoAnswer(why) => {
@@ -89,13 +107,20 @@ impl Operator for Person {
                 Ok(())
             }
             Progress::Ended(why) => {
-                eprintln!("{}. The other operators are being told", terminal::one_line(&why));
+                eprintln!(
+                    "{}. The other operators are being told, which takes a minute at most",
+                    terminal::one_line(&why)
+                );
                 Ok(())
             }
         };
         if let Err(error) = said {
             eprintln!("WARNING: {}", terminal::in_full(&error));
         }
+    }
+
+    fn objection(&self, network: &Network) -> Option<String> {
+        self.machine.objection(network)
     }
 
     fn ask(&mut self, definition: &Definition) -> oneshot::Receiver<bool> {

@@ -1,30 +1,35 @@
-//! The two directories of a node: one while it is set up, and one with the result.
+//! The directory of a node, and the one within it that holds the set-up until the keys are made.
 
-use std::fs;
+use std::fs::{self, File, TryLockError};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use cluster::Definition;
 use store::{cluster_files, directory, names};
 
-use crate::arguments::Run;
+/// In the directory of the set-up: what the ceremony writes, and the same while it is moved into the node's directory.
+const OUTPUT: &str = "node";
+const MOVING: &str = "node-moving";
 
 /// Where a node's files are.
 #[derive(Clone, Debug)]
 pub(super) struct Place {
     data: PathBuf,
     setup: PathBuf,
-    /// The directory of the set-up while it is removed.
-    rest: PathBuf,
 }
 
 impl Place {
     pub(super) fn new(data: &Path) -> anyhow::Result<Place> {
-        let name = data.file_name().with_context(|| {
-            format!("--data-dir: {} has no name; name a directory that does not exist yet", data.display())
-        })?;
-        let beside = |end: &str| data.with_file_name(format!("{}-{end}", name.to_string_lossy()));
-        Ok(Place { data: data.to_owned(), setup: beside("setup"), rest: beside("setup-removed") })
+        let inside = data.join(names::SET_UP);
+        // Earlier releases kept the set-up beside the directory. One that they began goes on there.
+        let beside =
+            data.file_name().map(|name| data.with_file_name(format!("{}-setup", name.to_string_lossy())));
+        let is_begun = |setup: &PathBuf| {
+            [names::FIRST_OPERATOR, names::INVITED_OPERATOR].iter().any(|name| setup.join(name).exists())
+        };
+        let setup = if exists(&inside)? { inside } else { beside.filter(is_begun).unwrap_or(inside) };
+        Ok(Place { data: data.to_owned(), setup })
     }
 
     pub(super) fn data(&self) -> &Path {
@@ -34,6 +39,18 @@ impl Place {
     /// The directory with everything until the keys are made. `phalanx dkg --data-dir` could go on with it.
     pub(super) fn setup(&self) -> &Path {
         &self.setup
+    }
+
+    /// Where the ceremony writes its result.
+    pub(super) fn output(&self) -> PathBuf {
+        if self.setup.ends_with(names::SET_UP) { self.setup.join(OUTPUT) } else { self.data.clone() }
+    }
+
+    /// The directory of the set-up while it is removed.
+    fn rest(&self) -> PathBuf {
+        let mut path = self.setup.clone().into_os_string();
+        path.push("-removed");
+        path.into()
     }
 
     pub(super) fn journal(&self) -> PathBuf {
@@ -49,37 +66,71 @@ impl Place {
         self.setup.join(names::CONFIGURATION)
     }
 
-    /// Has the node use the files of this place.
-    pub(super) fn adopt(&self, run: &mut Run) -> anyhow::Result<()> {
-        if names_files(run) {
+    /// Keeps other programs from setting up a node here while the file is open. `None` if no set-up has begun.
+    pub(super) fn claim(&self) -> anyhow::Result<Option<File>> {
+        let Ok(directory) = File::open(&self.setup) else { return Ok(None) };
+        // Some file systems have no locks.
+        if let Err(TryLockError::WouldBlock) = directory.try_lock() {
             bail!(
-                "--lock-file and --private-key-file are for `phalanx run`: here --data-dir says where the files are"
+                "another `phalanx up` sets up a node in {}: stop it, or name another directory with --data-dir",
+                self.data.display()
             );
         }
-        run.lock_file = self.data.join(names::LOCK);
-        run.private_key_file = self.data.join(names::PRIVATE_KEY);
-        if run.validator_keys_dir.is_none() {
-            run.validator_keys_dir = Some(self.data.join(names::KEYSTORES));
+        Ok(Some(directory))
+    }
+
+    /// Refuses a directory that could not take the keys. At the beginning it may hold only settings and the `named` files.
+    pub(super) fn require_usable(&self, named: &[&Path]) -> anyhow::Result<()> {
+        let (data, output) = (self.data.display(), self.output());
+        if !exists(&output.join(names::LOCK))? {
+            directory::require_free_for_node(&output)
+                .with_context(|| format!("--data-dir: {data} cannot take the keys"))?;
         }
-        if run.p2p_tcp_address.is_empty() {
-            run.p2p_tcp_address = vec![([0, 0, 0, 0], crate::command::run::P2P_PORT).into()];
+        let Some(entries) = fs::read_dir(&self.data).ok().filter(|_| output != self.data) else {
+            return Ok(());
+        };
+        let named: Vec<PathBuf> = named.iter().filter_map(|path| path.canonicalize().ok()).collect();
+        let has_begun = exists(&self.setup)?;
+        let is_in_the_way = |path: &PathBuf| {
+            let is_of_a_node = [names::LOCK, names::PRIVATE_KEY, names::KEYSTORES, names::LEDGER]
+                .iter()
+                .any(|name| path.ends_with(name));
+            let has_settings =
+                path.extension().is_some_and(|end| ["toml", "yaml", "yml"].iter().any(|known| end == *known));
+            let is_named =
+                path.canonicalize().is_ok_and(|path| named.iter().any(|named| named.starts_with(&path)));
+            is_of_a_node || !(has_begun || has_settings || is_named || path.ends_with("lost+found"))
+        };
+        match entries.flatten().map(|entry| entry.path()).filter(is_in_the_way).min() {
+            Some(_) if self.data.join(names::KEYSTORES).exists() && !self.data.join(names::LOCK).exists() => {
+                bail!(
+                    "--data-dir: {data} is not empty: it has key shares, but no {}. To run their node, put a copy of the lock there. \
+                 For a new cluster, name another directory",
+                    names::LOCK
+                )
+            }
+            Some(found) => bail!(
+                "--data-dir: {data} is not empty, and nothing in it is ever overwritten. Name another directory, or move away {} and \
+                 whatever else is there",
+                found.display()
+            ),
+            None => Ok(()),
         }
-        if run.p2p_tcp_address.iter().any(|address| address.port() == 0) {
-            bail!("--p2p-tcp-address: the other nodes have to know the port, so it cannot be 0");
-        }
-        Ok(())
     }
 
     /// Whether nothing is left to do but to run the node.
     pub(super) fn is_set_up(&self) -> anyhow::Result<bool> {
         // A killed run may have left it.
-        let _ = fs::remove_dir_all(&self.rest);
+        let _ = fs::remove_dir_all(self.rest());
         Ok(exists(&self.data.join(names::LOCK))? && !exists(&self.setup)?)
     }
 
     /// Whether the node has its keys, and the others do not need it any more.
     pub(super) fn has_keys(&self) -> anyhow::Result<bool> {
-        let path = self.data.join(names::LOCK);
+        if exists(&self.setup.join(MOVING))? {
+            return Ok(true);
+        }
+        let path = self.output().join(names::LOCK);
         if !exists(&path)? || exists(&self.journal())? {
             return Ok(false);
         }
@@ -99,24 +150,91 @@ impl Place {
         Ok(directory::replace_file(&self.setup.join(names::DEFINITION), &definition.to_json(), 0o644)?)
     }
 
-    /// Removes what only the set-up needed.
+    /// Moves the result into the node's directory, and removes what only the set-up needed. After a crash it is called again.
     pub(super) fn finish(&self) -> anyhow::Result<()> {
-        let prepared =
-            fs::read(self.prepared_configuration()).context("cannot read the node's configuration")?;
-        directory::replace_file(&self.configuration(), &prepared, 0o600)?;
+        if self.output() != self.data {
+            self.move_result().with_context(|| {
+                format!(
+                    "cannot move the node's files out of {}. Mend that, and run the same command again",
+                    self.setup.display()
+                )
+            })?;
+        }
+        self.complete_configuration().context("cannot write the node's configuration")?;
         // A half removed directory would be neither set up nor finished.
         let cannot_remove = || format!("cannot remove {}", self.setup.display());
-        fs::rename(&self.setup, &self.rest).with_context(cannot_remove)?;
-        fs::remove_dir_all(&self.rest).with_context(cannot_remove)
+        fs::rename(&self.setup, self.rest()).with_context(cannot_remove)?;
+        fs::remove_dir_all(self.rest()).with_context(cannot_remove)
     }
-}
 
-/// Whether the flags say where the lock or the node's key is.
-pub(super) fn names_files(run: &Run) -> bool {
-    let default = Path::new(".charon");
-    run.lock_file != default.join(names::LOCK) || run.private_key_file != default.join(names::PRIVATE_KEY)
+    /// The lock goes last: where there is one, all other files are there too.
+    fn move_result(&self) -> anyhow::Result<()> {
+        let moving = self.setup.join(MOVING);
+        if !exists(&moving)? {
+            fs::rename(self.output(), &moving)?;
+            File::open(&self.setup)?.sync_all()?;
+        }
+        // If another user owns the directory, the permissions of the files have to suffice.
+        let _ = fs::set_permissions(&self.data, fs::Permissions::from_mode(0o700));
+        let mut files = fs::read_dir(&moving)?
+            .map(|entry| Ok(entry?.file_name()))
+            .collect::<std::io::Result<Vec<_>>>()?;
+        files.sort_by_key(|name| name == names::LOCK);
+        for name in files {
+            let target = self.data.join(&name);
+            if target.symlink_metadata().is_ok() {
+                bail!("{} is in the way", target.display());
+            }
+            fs::rename(moving.join(&name), target)?;
+            File::open(&self.data)?.sync_all()?;
+        }
+        Ok(())
+    }
+
+    /// Adds the prepared settings to those that the operator has put into the directory, which count where both have one.
+    fn complete_configuration(&self) -> anyhow::Result<()> {
+        let (path, prepared) = (self.configuration(), fs::read_to_string(self.prepared_configuration())?);
+        let own = if exists(&path)? { fs::read(&path)? } else { Vec::new() };
+        let own = cluster::text::decode(&own)?;
+        let key = |line: &str| {
+            line.split('=').next().unwrap_or_default().trim().trim_matches(['"', '\'']).replace('_', "-")
+        };
+        let new = prepared.split_inclusive('\n').filter(|line| own.lines().all(|own| key(own) != key(line)));
+        Ok(directory::replace_file(&path, new.chain([&*own]).collect::<String>().as_bytes(), 0o600)?)
+    }
 }
 
 fn exists(path: &Path) -> anyhow::Result<bool> {
     path.try_exists().with_context(|| format!("cannot look for {}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_move_that_was_interrupted_goes_on_and_overwrites_nothing() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let place = Place::new(directory.path()).expect("it can be read");
+        let write = |path: PathBuf, text: &str| fs::write(path, text).expect("written");
+        let read = |name: &str| fs::read_to_string(place.data().join(name)).ok();
+        fs::create_dir_all(place.output()).expect("made");
+        [names::LOCK, names::PRIVATE_KEY]
+            .into_iter()
+            .for_each(|name| write(place.output().join(name), "new"));
+        write(place.journal(), "");
+        write(place.prepared_configuration(), "# Head\np2p-peers = [\"1=a:1\"]\np2p-relays = []\n");
+        write(place.configuration(), "p2p_relays = [\"https://own\"]");
+        write(place.data().join(names::PRIVATE_KEY), "old");
+        assert!(place.finish().is_err());
+        assert_eq!((read(names::PRIVATE_KEY).as_deref(), read(names::LOCK)), (Some("old"), None));
+        assert!(place.has_keys().expect("it can be read"));
+
+        fs::remove_file(place.data().join(names::PRIVATE_KEY)).expect("removed");
+        place.finish().expect("it goes on");
+        assert_eq!(read(names::PRIVATE_KEY).as_deref(), Some("new"));
+        let configuration = "# Head\np2p-peers = [\"1=a:1\"]\np2p_relays = [\"https://own\"]";
+        assert_eq!(read(names::CONFIGURATION).as_deref(), Some(configuration));
+        assert!(place.is_set_up().expect("it can be read"));
+    }
 }

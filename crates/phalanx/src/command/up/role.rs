@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 
 use anyhow::bail;
-use cluster::Network;
-use setup::joining::{BeaconNode, First, Other, Terms};
+use setup::joining::{First, Other, Terms};
 use store::cluster_files;
 
+use super::machine::Machine;
 use super::place::Place;
 use super::{invitation, text};
 use crate::arguments::{TermsFlags, Up};
@@ -21,16 +21,47 @@ pub(super) enum Role {
 }
 
 impl Role {
-    /// Goes on with what is on disk, or begins with what the operator gives.
-    pub(super) fn take(arguments: &Up, place: &Place, beacon_node: BeaconNode) -> anyhow::Result<Role> {
+    /// Goes on with what is on disk, or begins with what the operator gives. `drop_journal` deletes the journal of an invited node
+    /// if it holds no key material.
+    pub(super) fn take(
+        arguments: &Up,
+        place: &Place,
+        machine: &Machine,
+        drop_journal: &dyn Fn(&Other) -> anyhow::Result<()>,
+    ) -> anyhow::Result<Role> {
         if let Some(first) = First::load(place.setup())? {
-            return resume_first(first, arguments, place, beacon_node).map(Role::First);
+            let has_ended = first.stopped().is_some() && !place.journal().exists();
+            if has_ended && arguments.new {
+                return begin(arguments, place, machine).map(Role::First);
+            }
+            let may_join = !arguments.new && (has_ended || !first.has_members());
+            if may_join && let Some(invitation) = invitation::offered(arguments)? {
+                if invitation.first == first.key().public_key() {
+                    bail!(
+                        "this invitation is one of this node's own: it is for another operator's machine and directory"
+                    );
+                }
+                first.forget()?;
+                return Ok(Role::Other(Other::create(place.setup(), invitation)?));
+            }
+            return resume_first(first, arguments, place, machine).map(Role::First);
         }
         if let Some(other) = Other::load(place.setup())? {
-            return resume_other(other, arguments, place).map(Role::Other);
+            if !arguments.new {
+                return resume_other(other, arguments, place, drop_journal).map(Role::Other);
+            }
+            if other.is_member() {
+                bail!(
+                    "this node is joining the cluster of an invitation. To begin a new one instead, {}",
+                    start_over(place)
+                );
+            }
+            let first = begin(arguments, place, machine)?;
+            other.forget()?;
+            return Ok(Role::First(first));
         }
         if arguments.new {
-            return begin(arguments, place, beacon_node).map(Role::First);
+            return begin(arguments, place, machine).map(Role::First);
         }
         if !arguments.terms.withdrawal_addresses.is_empty() {
             bail!("add --new to begin a new cluster, or leave out --withdrawal-addresses to join one");
@@ -39,50 +70,57 @@ impl Role {
     }
 }
 
-fn begin(arguments: &Up, place: &Place, beacon_node: BeaconNode) -> anyhow::Result<First> {
+/// How to leave a set-up on which others count. One with a journal may hold this node's part of the keys.
+fn start_over(place: &Place) -> String {
+    match place.journal().exists() {
+        true => "name another directory with --data-dir".to_owned(),
+        false => format!("remove {}", place.setup().display()),
+    }
+}
+
+fn begin(arguments: &Up, place: &Place, machine: &Machine) -> anyhow::Result<First> {
     let terms = terms(arguments)?;
-    require_same_chain(beacon_node, &terms.network().map_err(anyhow::Error::msg)?)?;
+    require_usable_chain(machine, &terms)?;
     Ok(First::create(place.setup(), terms, arguments.terms.invitation_validity)?)
 }
 
-fn resume_first(
-    first: First,
-    arguments: &Up,
-    place: &Place,
-    beacon_node: BeaconNode,
-) -> anyhow::Result<First> {
+fn resume_first(first: First, arguments: &Up, place: &Place, machine: &Machine) -> anyhow::Result<First> {
     let (setup, saved) = (place.setup().display(), first.terms());
     if arguments.invitation.is_some() || arguments.seat.is_some() {
-        bail!("this node has begun a cluster of its own. To join another one instead, remove {setup}");
+        bail!("this node has begun a cluster of its own. To join another one instead, {}", start_over(place));
     }
     // Without a withdrawal address the flags state no terms: a service is started that way.
     let states_terms = !arguments.terms.withdrawal_addresses.is_empty();
     let changed = if states_terms { changed_flags(saved, &terms(arguments)?) } else { String::new() };
     if changed.is_empty() {
-        require_same_chain(beacon_node, &saved.network().map_err(anyhow::Error::msg)?)?;
+        require_usable_chain(machine, saved)?;
         eprintln!("going on with the terms in {setup}: {}", text::summary(saved));
         return Ok(first);
     }
     if first.has_members() || !arguments.new {
         bail!(
-            "operators were invited with other terms ({changed}). To go on, give the earlier flags. To start over, remove \
-             {setup}, and send new invitations"
+            "operators were invited with other terms ({changed}). To go on, give the earlier flags. To start over, {}, and send \
+             new invitations",
+            start_over(place)
         );
     }
-    let first = begin(arguments, place, beacon_node)?;
+    let first = begin(arguments, place, machine)?;
     eprintln!("the terms have changed ({changed}): the earlier invitations do not work any more");
     Ok(first)
 }
 
-fn resume_other(mut other: Other, arguments: &Up, place: &Place) -> anyhow::Result<Other> {
+fn resume_other(
+    mut other: Other,
+    arguments: &Up,
+    place: &Place,
+    drop_journal: &dyn Fn(&Other) -> anyhow::Result<()>,
+) -> anyhow::Result<Other> {
     let setup = place.setup().display();
-    if arguments.new {
-        bail!(
-            "this node is joining the cluster of an invitation. To begin a new one instead, remove {setup}"
-        );
-    }
     match invitation::offered(arguments)?.filter(|given| given != other.invitation()) {
         Some(newer) => {
+            if other.has_confirmed() && newer.terms != other.invitation().terms {
+                drop_journal(&other)?;
+            }
             other.replace_invitation(newer)?;
             eprintln!("this invitation replaces the earlier one");
         }
@@ -101,7 +139,7 @@ pub(super) fn warn_of_another_cluster(arguments: &Up) {
         return;
     }
     // The node itself reports a lock that cannot be read.
-    let Ok(lock) = cluster_files::load_lock(&arguments.run.lock_file) else { return };
+    let Ok(lock) = cluster_files::load_lock(&arguments.run.node.lock_file) else { return };
     let paid = (0..lock.validators.len())
         .filter_map(|validator| lock.definition.addresses_of(validator)?.withdrawal.address());
     let ignored = if invitation.is_some_and(|invitation| lock.share_index(&invitation.first).is_err()) {
@@ -114,7 +152,7 @@ pub(super) fn warn_of_another_cluster(arguments: &Up) {
     eprintln!(
         "WARNING: {ignored} has no effect: {} has the keys and deposits of a cluster with other terms. For a new cluster, name \
          another directory with --data-dir",
-        arguments.data_dir.display()
+        arguments.run.node.data_dir.display()
     );
 }
 
@@ -164,14 +202,9 @@ fn terms(arguments: &Up) -> anyhow::Result<Terms> {
     })
 }
 
-/// Refuses to make keys for another chain than that of the beacon node.
-pub(super) fn require_same_chain(beacon_node: BeaconNode, network: &Network) -> anyhow::Result<()> {
-    let other = beacon_node.genesis_fork_version.filter(|version| *version != network.genesis_fork_version);
-    let Some(other) = other else { return Ok(()) };
-    let name = Network::from_fork_version(other)
-        .map_or_else(|| other.to_string(), |network| network.name.into_owned());
-    bail!(
-        "the cluster is for {}, but the beacon node is on {name}: name another beacon node, or begin a cluster with that --network",
-        network.name
-    )
+/// Refuses terms for a chain on which this machine could not make keys or run a node.
+fn require_usable_chain(machine: &Machine, terms: &Terms) -> anyhow::Result<()> {
+    machine
+        .objection(&terms.network().map_err(anyhow::Error::msg)?)
+        .map_or(Ok(()), |why| Err(anyhow::Error::msg(why)))
 }

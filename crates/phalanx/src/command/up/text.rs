@@ -6,7 +6,7 @@ use std::io::IsTerminal;
 use std::path::Path;
 
 use anyhow::Context;
-use cluster::{Definition, Lock};
+use cluster::{Definition, Lock, OperatorName, utc_time, words};
 use qbft::PeerIndex;
 use qrcode::render::unicode::Dense1x2;
 use qrcode::{EcLevel, QrCode};
@@ -25,33 +25,36 @@ pub(super) const UNCOMPARED: &str = "WARNING: whoever confirms with the hash of 
     operator can then take all other places and own the keys. Do so only if all machines have one owner. Otherwise compare the \
     number with the other operators before anybody makes a deposit.";
 
-/// Operators by their positions.
-pub(super) fn operators(operators: &[PeerIndex]) -> String {
-    let numbers: Vec<String> = operators.iter().map(ToString::to_string).collect();
-    match numbers.split_last() {
-        Some((last, others)) if !others.is_empty() => format!("operators {} and {last}", others.join(", ")),
-        _ => format!("operator {}", numbers.join("")),
+/// The invitations, for people to pass on. What the operator needs comes last, where it does not scroll away.
+pub(super) fn invitations(
+    invitations: &BTreeMap<PeerIndex, Invitation>,
+    terms: &str,
+    summary: &str,
+) -> String {
+    let mut lines = Vec::new();
+    for (operator, invitation) in invitations.iter().filter(|_| std::io::stdout().is_terminal()) {
+        let picture = qr_code(&invitation.to_string());
+        lines.extend(picture.map(|picture| {
+            format!("The invitation of {} as a picture:\n{picture}", OperatorName::at(operator.0))
+        }));
     }
+    lines.push(format!("{UNCOMPARED}\nThe hash of the terms, for --accept-terms: {terms}\n"));
+    lines.extend(
+        invitations.iter().map(|(operator, invitation)| format!("Operator {operator}:\n{invitation}")),
+    );
+    lines.push(format!(
+        "\nYou are operator 0 of a cluster of {summary}.\nSend each operator its own invitation, in a way that nobody else reads.\n\
+         They expire at {}.\nKeep this node running. Each operator pastes the invitation into:\n  phalanx up --beacon-node http://…",
+        expiry(invitations)
+    ));
+    lines.join("\n")
 }
 
-/// The invitations, for people to pass on.
-pub(super) fn invitations(invitations: &BTreeMap<PeerIndex, Invitation>, terms: &str) -> String {
-    let hours = invitations.values().filter_map(Invitation::valid_for).min().unwrap_or_default();
-    let hours = hours.as_secs().div_ceil(3600);
-    let mut lines = vec![format!(
-        "Send each of the other operators one of these invitations, in a way that nobody else reads.\nEach is good for one \
-         node, for {hours} hours. The operator runs this, and pastes the invitation:\n\n  phalanx up --beacon-node http://…\n"
-    )];
-    for (operator, invitation) in invitations {
-        let line = invitation.to_string();
-        lines.push(format!("Operator {operator}:\n{line}\n"));
-        if std::io::stdout().is_terminal() {
-            lines.extend(qr_code(&line));
-        }
-    }
-    lines.push(UNCOMPARED.to_owned());
-    lines.push(format!("The hash of the terms, for --accept-terms: {terms}"));
-    lines.join("\n")
+/// When the first of them expires.
+fn expiry(invitations: &BTreeMap<PeerIndex, Invitation>) -> String {
+    let expires =
+        invitations.values().map(|invitation| u64::from(invitation.expires)).min().unwrap_or_default();
+    format!("{}, in {}", utc_time(expires), words::duration(expires.saturating_sub(store::clock::unix_now())))
 }
 
 /// The line as a picture of characters. Light on dark, as most terminals are.
@@ -71,6 +74,7 @@ pub(super) fn write_seats(invitations: &BTreeMap<PeerIndex, Invitation>, place: 
         lines.push(format!("  phalanx up --seat {name} --beacon-node http://…"));
     }
     lines.push(format!("They are in {}. Who has one can take the machine's place.", place.display()));
+    lines.push(format!("They expire at {}.", expiry(invitations)));
     terminal::say(&lines.join("\n"))
 }
 
@@ -82,10 +86,9 @@ pub(super) fn terms(terms: &Terms) -> String {
 /// The terms in half a sentence.
 pub(super) fn summary(terms: &Terms) -> String {
     let network = terms.network().map_or_else(|why| why, |network| network.name.into_owned());
-    let count = terms.validators;
     format!(
-        "{count} validator{} on {} with {} nodes",
-        if count == 1 { "" } else { "s" },
+        "{} on {} with {} nodes",
+        words::count(terms.validators, "validator"),
         terminal::one_line(&network),
         terms.nodes
     )
@@ -112,7 +115,8 @@ pub(super) fn agreement(definition: &Definition, number: &str, me: u8) -> String
     ];
     lines.push(format!(
         "\nThis number stands for all of it and for the keys of all nodes. Compare it with the other operators,\nby phone or \
-         face to face and not the way that the invitation came:\n\n    {number}\n\nYou are operator {me}."
+         face to face and not the way that the invitation came:\n\n    {number}\n\nYou are {}.",
+        OperatorName::at(me)
     ));
     lines.join("\n")
 }

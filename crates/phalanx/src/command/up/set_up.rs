@@ -1,0 +1,182 @@
+//! The set-up of a node: what is checked before any other operator is involved, the agreement, and the key ceremony.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::net::TcpListener;
+use std::path::Path;
+
+use anyhow::Context;
+use cluster::NodeKey;
+use dkg::{Plan, Stage};
+use net::peers::ListenError;
+use setup::ceremony::{self, Progress};
+use setup::joining::{AgreedDefinition, BeaconNodes, Connection, Other};
+use signer::Passphrase;
+use tokio_util::sync::CancellationToken;
+
+use super::machine::Machine;
+use super::person::Person;
+use super::place::Place;
+use super::role::Role;
+use super::{configuration, text};
+use crate::arguments::{CeremonyFlags, CharonVersion, KeymanagerFlags, PeerFlags, Run, Secret, Up};
+use crate::command::ceremony::{options, take_part_until};
+use crate::command::cluster_files::runtime;
+use crate::command::run::{check_nickname, external_addresses};
+use crate::signals::StopSignals;
+use crate::{passphrase, terminal};
+
+/// What a node needs to meet the others.
+pub(super) struct Prepared {
+    role: Role,
+    connection: Connection,
+    machine: Machine,
+    passphrase: Option<Passphrase>,
+    /// Keeps a second program out of the directory.
+    _claim: Option<File>,
+}
+
+/// Refuses all that would fail later, when the others have done their part. Then takes up this operator's role. `network` is
+/// the one that an operator who joins has named.
+pub(super) fn prepare(arguments: &Up, place: &Place, network: Option<String>) -> anyhow::Result<Prepared> {
+    let run = &arguments.run;
+    let claim = place.claim()?;
+    place.require_usable(&named_files(arguments))?;
+    check_nickname(&run.nickname)?;
+    require_free_ports(run)?;
+    let beacon_nodes = runtime()?.block_on(BeaconNodes::ask(&run.beacon.endpoints()))?;
+    for warning in &beacon_nodes.warnings {
+        eprintln!("WARNING: {}", terminal::one_line(warning));
+    }
+    let connection = Connection {
+        listen: run.p2p_tcp_address.clone(),
+        external: external_addresses(
+            &run.p2p_tcp_address,
+            run.p2p_external_ip,
+            run.p2p_external_hostname.clone(),
+        ),
+        public_ip: beacon_nodes.public_ip,
+        relays: Secret::all(run.p2p_relays.clone()),
+        nickname: run.nickname.clone(),
+    };
+    let passphrase = passphrase::for_new_keystores(
+        run.signing.validator_keys_password_file.as_deref(),
+        arguments.ask_passphrase,
+    )?;
+    let drop_journal = |other: &Other| {
+        let agreed = (other.agreement(&connection)?, other.key().clone());
+        Ok(ceremony::drop_journal_without_keys(&ceremony_options(
+            arguments,
+            place,
+            agreed,
+            passphrase.clone(),
+        )?)?)
+    };
+    let machine = Machine { beacon_nodes, network, has_insecure_keys: arguments.insecure_keys };
+    let role = Role::take(arguments, place, &machine, &drop_journal)?;
+    let _claim = if claim.is_some() { claim } else { place.claim()? };
+    Ok(Prepared { role, connection, machine, passphrase, _claim })
+}
+
+/// The files that this command reads or writes for its operator. In a container they may have no other place than the data directory.
+fn named_files(arguments: &Up) -> Vec<&Path> {
+    let Up { invitation, seat, terms, run, .. } = arguments;
+    let flags = [seat, &terms.seats, &run.log.log_output_path, &run.signing.validator_keys_password_file];
+    let others =
+        invitation.iter().map(|given| given.0.as_str()).chain(["/dev/stdin", "/dev/stdout", "/dev/stderr"]);
+    flags.into_iter().filter_map(Option::as_deref).chain(others.map(Path::new)).collect()
+}
+
+/// Tries all ports of the node at once, also those that it needs only when it runs.
+fn require_free_ports(run: &Run) -> Result<(), ListenError> {
+    let mut ports: Vec<_> =
+        run.p2p_tcp_address.iter().map(|address| ("peers", "--p2p-tcp-address", *address)).collect();
+    ports.push(("monitoring", "--monitoring-address", run.monitoring_address));
+    if let Some(address) = run.validator_api.address() {
+        ports.push(("the validator API", "--validator-api-address", address));
+    }
+    let mut held = Vec::new();
+    for (what, flag, address) in ports {
+        let bound = TcpListener::bind(address).map_err(|cause| ListenError { what, flag, address, cause })?;
+        // A socket of IPv6 takes the port of IPv4 too, which the node's socket for peers does not.
+        if address.is_ipv4() && run.p2p_tcp_address.iter().all(|peers| peers.is_ipv4()) {
+            held.push(bound);
+        }
+    }
+    Ok(())
+}
+
+/// Agrees with the others on a definition, then makes the keys with them.
+pub(super) fn make_keys(arguments: &Up, place: &Place, prepared: Prepared) -> anyhow::Result<()> {
+    let Prepared { mut role, connection, machine, passphrase, _claim } = prepared;
+    let runtime = runtime()?;
+    let agreed = runtime.block_on(async {
+        let stop = CancellationToken::new();
+        tokio::spawn(StopSignals::listen()?.cancel(stop.clone()));
+        let mut person = Person::new(arguments, place, &role, machine);
+        anyhow::Ok(match &mut role {
+            Role::First(first) => (first.agree(&connection, &mut person, stop).await?, first.key().clone()),
+            Role::Other(other) => (other.agree(&connection, &mut person, stop).await?, other.key().clone()),
+        })
+    });
+    runtime.shutdown_background();
+    let (agreement, key) = agreed?;
+    place.write_definition(&agreement.definition)?;
+    configuration::write(place, &agreement.peers, &agreement.relays, &arguments.run)?;
+    let options = ceremony_options(arguments, place, (agreement, key), passphrase)?;
+    let made = take_part_until(options, &no_client(), needs_nothing_more()).map_err(|error| {
+        match (error.downcast_ref().and_then(ceremony::end_of_set_up), &mut role) {
+            (Some(why), Role::First(first)) => first.end(why).into(),
+            (Some(why), Role::Other(other)) => other.end(why).into(),
+            (None, _) => error,
+        }
+    });
+    terminal::say(&text::made(&made?.context("a new cluster has a lock")?, place))
+}
+
+fn ceremony_options(
+    arguments: &Up,
+    place: &Place,
+    (agreement, key): (AgreedDefinition, NodeKey),
+    passphrase: Option<Passphrase>,
+) -> anyhow::Result<ceremony::Options> {
+    let run = &arguments.run;
+    let flags = CeremonyFlags {
+        nickname: run.nickname.clone(),
+        charon_version: CharonVersion::V1_11,
+        insecure_keys: arguments.insecure_keys,
+        journal_file: None,
+        finished_lock_file: None,
+        peers: PeerFlags {
+            p2p_tcp_address: run.p2p_tcp_address.clone(),
+            p2p_external_ip: run.p2p_external_ip,
+            p2p_external_hostname: run.p2p_external_hostname.clone(),
+            p2p_relays: agreement.relays.into_iter().map(Secret).collect(),
+            p2p_peers: agreement.peers,
+        },
+        keymanager: no_client(),
+    };
+    let plan = Plan::new(agreement.definition, agreement.network, key)
+        .context("this node cannot take part in the ceremony")?;
+    let options = options(plan, place.journal(), place.output(), &flags)?;
+    Ok(ceremony::Options { invitations: agreement.invitations, passphrase, ..options })
+}
+
+fn no_client() -> KeymanagerFlags {
+    KeymanagerFlags { keymanager_address: None, keymanager_auth_token: None }
+}
+
+/// Whether this node may leave the ceremony: it has its keys, and all others that it does not see have left too. A node that
+/// was away at the end would wait for them in vain.
+fn needs_nothing_more() -> impl FnMut(&Progress) -> bool + Send {
+    let (mut gone, mut missing) = (BTreeSet::new(), Vec::new());
+    move |progress| {
+        match progress {
+            Progress::Refused { peer, .. } => drop(gone.insert(peer.position())),
+            Progress::Waiting { stage: Stage::Done, missing: others } => missing.clone_from(others),
+            Progress::Waiting { .. } => gone.clear(),
+            _ => {}
+        }
+        !missing.is_empty() && missing.iter().all(|peer| gone.contains(&peer.position()))
+    }
+}
