@@ -19,12 +19,19 @@ pub(crate) fn of_validators(text: Option<&str>, lock: &Lock) -> Result<BTreeMap<
     if texts.len() == lock.validators.len() {
         return keys().zip(texts).map(|(key, text)| Ok((key, bytes(text)?))).collect();
     }
+    if texts.len() > 1 && lock.validators.len() > 1 {
+        let (parts, validators) = (texts.len(), lock.validators.len());
+        tracing::warn!(
+            topic = "app",
+            "--graffiti has {parts} parts for {validators} validators, so it counts as one text for all"
+        );
+    }
     let graffiti = bytes(&text)?;
     Ok(keys().map(|key| (key, graffiti)).collect())
 }
 
 /// Pads the text to 32 bytes.
-fn bytes(text: &str) -> Result<Graffiti, Error> {
+pub(crate) fn bytes(text: &str) -> Result<Graffiti, Error> {
     let mut bytes = [0; 32];
     let Some(place) = bytes.get_mut(..text.len()) else {
         let why = format!("\"{}\" has {} bytes, but graffiti has at most 32", shown(text), text.len());

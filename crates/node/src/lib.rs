@@ -47,3 +47,4 @@ pub use config::Config;
 pub use error::Error;
 pub use restart::RestartReason;
 pub use start::run;
+pub use start::trial::{check_settings, check_start};

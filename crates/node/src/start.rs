@@ -3,6 +3,7 @@
 
 mod node;
 mod settings;
+pub(crate) mod trial;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -34,21 +35,27 @@ const BEACON_PAUSE: Duration = Duration::from_secs(1);
 /// The pause between two log lines about a beacon node that does not answer yet.
 const BEACON_REMINDER: Duration = Duration::from_secs(60);
 
-/// Runs a node until the shutdown.
+/// Runs a node until the shutdown. `prepared` is called when it has read its files and has its ports.
 ///
 /// # Errors
 /// The node cannot start, or has lost a part; or it has shut down to be restarted ([`Error::RestartNeeded`]).
-pub async fn run(config: Config, stop: CancellationToken) -> Result<(), Error> {
+pub async fn run(config: Config, stop: CancellationToken, prepared: impl FnOnce()) -> Result<(), Error> {
     let _vital = telemetry::panics::Vital::begin();
     // Cancelled with `stop`, by parts of the node that have to end it, and when the start fails.
     let shutdown = stop.child_token();
     let _ends_all_parts = shutdown.clone().drop_guard();
-    let setup = Setup::prepare(&config, &shutdown).await?;
+    let setup = Setup::prepare(&config, false, &shutdown).await?;
+    match https::proxy::describe() {
+        Some(text) if https::proxy::is_enabled() => tracing::info!(topic = "app", "{text}"),
+        Some(text) => tracing::warn!(topic = "app", "{text}"),
+        None => {}
+    }
     let membership = &setup.membership;
     let mut registry = settings::registry(membership, &config);
     let file = ChainFile::beside(&config.ledger_file);
     let known = file.known(membership.lock.definition.fork_version)?;
     let client = Client::new(settings::client(&config, membership, known.clone()), &mut registry)?;
+    prepared();
     let beacon_nodes = BeaconNodes { client, main: config.beacon_node_endpoints.len(), file };
 
     let registrations = membership.registrations(&shutdown);
@@ -81,14 +88,18 @@ struct Setup {
 }
 
 impl Setup {
-    async fn prepare(config: &Config, shutdown: &CancellationToken) -> Result<Setup, Error> {
+    /// A trial writes nothing.
+    async fn prepare(config: &Config, is_trial: bool, shutdown: &CancellationToken) -> Result<Setup, Error> {
         let membership = Membership::load(&config.membership())?;
         let graffiti = graffiti::of_validators(config.graffiti.as_deref(), &membership.lock)?;
         let (ledger, history) = (&config.ledger_file, &config.signing_history_file);
-        if config.is_after_charon && ledger_setup::trace_of_phalanx(ledger, history)?.is_none() {
+        let begins = config.is_after_charon && ledger_setup::trace_of_phalanx(ledger, history)?.is_none();
+        if begins && !is_trial {
             ledger_setup::declare_after_charon(ledger, history)?;
         }
-        ledger_setup::require(ledger, history)?;
+        if !(begins && is_trial) {
+            ledger_setup::require(ledger, history)?;
+        }
         let operators = settings::operators(config, &membership)?;
         let mut peers = peers::configured((0..).map(PeerIndex).zip(&operators), &config.p2p_peers)?;
         peers::name(&mut peers, &config.peer_names)?;
@@ -97,7 +108,7 @@ impl Setup {
         peers::require_free(&config.p2p_tcp_addresses)?;
         let tls = config.validator_api_tls.clone().map(Tls::load).transpose()?;
         let keystores = config.validator_keys_dir.as_deref().map(|directory| {
-            Keystores::read(directory, config.validator_keys_password_file.as_deref(), &membership)
+            Keystores::read(directory, config.validator_keys_passphrase.as_ref(), &membership)
         });
         let keystores = keystores.transpose()?;
 

@@ -19,6 +19,14 @@ const COPY: &str = "ledger";
 /// How often the ledger is copied if a running node writes to it meanwhile.
 const ATTEMPTS: usize = 5;
 
+/// Why a node would not start with its ledger, as far as that shows without a beacon node.
+pub fn ledger_problem(config: &Config, lock: &Lock) -> Option<String> {
+    let known =
+        store::chain_file::ChainFile::beside(&config.files.ledger_file).known(lock.definition.fork_version);
+    let finding = check(config, lock, known.ok().flatten().map(|known| known.spec).as_ref(), None);
+    (finding.verdict == Verdict::Wrong).then_some(finding.text)
+}
+
 pub(super) fn check(
     config: &Config,
     lock: &Lock,

@@ -24,7 +24,7 @@ async fn end_after(act: impl AsyncFnOnce(&Node, &CancellationToken)) -> Result<(
         genesis_fork_version: cluster.lock.definition.fork_version,
     };
     let (mut registry, shutdown) = (Registry::default(), CancellationToken::new());
-    let setup = Setup::prepare(&config, &shutdown).await?;
+    let setup = Setup::prepare(&config, false, &shutdown).await?;
     let client = Client::new(settings::client(&config, &setup.membership, None), &mut registry)?;
     let spec = Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu);
     let file = store::chain_file::ChainFile::beside(&config.ledger_file);
