@@ -9,17 +9,19 @@ mod dkg;
 mod edit;
 mod exit;
 mod fee_recipient;
+pub(crate) mod help;
+mod keys;
 #[cfg(test)]
 mod page;
 mod relay;
 mod secret;
+mod shared;
 mod slashing;
 mod up;
 mod values;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use net::PeerAddress;
@@ -34,90 +36,97 @@ pub(crate) use deposit::{Deposit, DepositCheck, DepositCombine, DepositSign};
 pub(crate) use devnet::{Devnet, DevnetSigner, PresetName};
 pub(crate) use dkg::{CeremonyFlags, CharonVersion, Dkg, KeymanagerFlags, PeerFlags};
 pub(crate) use edit::{Edit, EditFlags};
-pub(crate) use exit::{BeaconNodes, Exit, ExitBroadcast, ExitList, ExitSign};
-pub(crate) use fee_recipient::{FeeRecipient, FeeRecipientApply, FeeRecipientList, FeeRecipientSign};
+pub(crate) use exit::{Exit, ExitBroadcast, ExitList, ExitSign};
+pub(crate) use fee_recipient::{FeeRecipient, FeeRecipientApply, FeeRecipientSign};
+pub(crate) use keys::Keys;
 pub(crate) use relay::Relay;
 pub(crate) use secret::{Secret, without_stray_word};
+pub(crate) use shared::{BeaconNodes, NewKeystores, NodeFiles, P2P_PORT, Signing, ValidatorApi};
 pub(crate) use slashing::{
-    LedgerFile, Slashing, SlashingExport, SlashingImport, SlashingInit, SlashingResume, SlashingShow,
-    ledger_beside,
+    Slashing, SlashingExport, SlashingImport, SlashingInit, SlashingResume, SlashingShow,
 };
 pub(crate) use up::{TermsFlags, Up};
-pub(crate) use values::unquoted;
-use values::{address, duration, item, listen_address};
+pub(crate) use values::{GAS_LIMITS, bare, duration, unquoted};
+use values::{address, gwei, item, listen_address, whole_eth};
 
 /// A distributed validator client for Ethereum: one validator, several nodes, no single point of failure.
 #[derive(Debug, Parser)]
 #[command(name = "phalanx", version, max_term_width = 110, arg_required_else_help = true)]
 pub(crate) struct Arguments {
     /// A configuration file: TOML, with the names of flags as keys [default: phalanx.toml, if there is one]
-    // `config_file` reads it before the other arguments.
     #[arg(long, env = "PHALANX_CONFIG_FILE", value_name = "FILE", global = true)]
     pub(crate) config_file: Option<PathBuf>,
+    /// Reach beacon nodes, execution nodes and relay URLs through the proxy of HTTP_PROXY, HTTPS_PROXY or ALL_PROXY
+    #[arg(long, env = "PHALANX_USE_PROXY", global = true, num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
+    pub(crate) use_proxy: bool,
     #[command(subcommand)]
     pub(crate) command: Command,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run a node from nothing: set up a cluster with invitations, make its keys, and run
+    /// Set up a cluster with invitations, and run its node
     ///
     /// The first operator adds --new and sends the others the invitations that it prints. They run it without, and paste
     /// theirs. After a stop the same command goes on where the node was. It also takes the flags of `phalanx run`.
     Up(Box<Up>),
     /// Run one node of a cluster.
     Run(Box<Run>),
-    /// Examine what a node needs: its files, disk and clock, the beacon nodes, what signs, and the peers
+    /// Examine what a node needs
     ///
+    /// That is its files, disk and clock, the beacon nodes, what signs, and the peers.
     /// It takes the flags of `phalanx run` and changes nothing. It works before a cluster is joined, and tells most while the
     /// node runs. The exit code is 1 if something is wrong.
     Check(Box<Check>),
-    /// Show the state of a running node: the duties of the last epochs and its peers
+    /// Show the recent duties and the peers of a running node
     ///
     /// The exit code is 1 if the node is not ready.
     Status(StatusOf),
     /// Create a cluster, or the identity of a node.
     #[command(subcommand, arg_required_else_help = true)]
     Create(Create),
-    /// Take part in a key ceremony: the operators make the validators' keys together, and no machine ever holds a
-    /// whole key
+    /// Take part in a key ceremony
     ///
+    /// The operators make the validators' keys together, and no machine ever holds a whole key.
     /// All operators run this at the same time, with the same definition. A node that is stopped or killed resumes
     /// when it is started again.
     Dkg(Box<Dkg>),
-    /// Change a running cluster: more validators, new key shares or other operators. Its validators continue
-    /// meanwhile
+    /// Change the validators, key shares or operators of a cluster
     ///
+    /// Its validators continue meanwhile.
     /// All operators that take part run this at the same time, with the same arguments except for their own files.
     #[command(subcommand, arg_required_else_help = true)]
     Edit(Edit),
-    /// Relay between nodes that cannot connect directly, for your own clusters or for everyone
+    /// Relay between nodes that cannot connect directly
     Relay(Box<Relay>),
     /// Show the record (ENR) of a node.
-    Enr(Enr),
+    Enr(NodeFiles),
+    /// Change how this node's keystores are protected
+    #[command(subcommand, arg_required_else_help = true)]
+    Keys(Keys),
     /// Show, verify and sign cluster files
     #[command(subcommand, arg_required_else_help = true)]
     Cluster(Cluster),
     /// Manage the slashing ledger of a node.
     #[command(subcommand, arg_required_else_help = true)]
     Slashing(Slashing),
-    /// Exit validators from the chain, when enough operators sign
+    /// Exit validators, when enough operators sign
     #[command(subcommand, arg_required_else_help = true)]
     Exit(Exit),
     /// See which deposits are missing, or sign further ones
     #[command(subcommand, arg_required_else_help = true)]
     Deposit(Deposit),
-    /// Change the fee recipients and gas limits of the cluster's validators
+    /// Change fee recipients and gas limits
     #[command(subcommand, arg_required_else_help = true)]
     FeeRecipient(FeeRecipient),
-    /// Recover the validators' whole keys from the shares of enough nodes, to end a cluster
+    /// Recover the validators' whole keys, to end a cluster
     ///
     /// This ends the protection of the cluster: whoever gets these keystores controls the validators. Never use them
     /// while the cluster runs, or the validators are slashed.
     Combine(Combine),
-    /// Replay a recording of a node, to see why a duty was missed
+    /// Replay a recording, to see why a duty was missed
     Replay(Replay),
-    /// Run a complete cluster with its validator clients on an embedded chain, and report.
+    /// Run a complete cluster on an embedded chain, and report
     ///
     /// The run covers all duties: blocks, attestations, aggregates, sync committee messages and contributions,
     /// builder registrations and exits. The exit code is 0 only if no duty was missed and all checks passed.
@@ -125,14 +134,27 @@ pub(crate) enum Command {
     /// Look at the configuration
     #[command(subcommand, arg_required_else_help = true)]
     Config(Config),
+    /// Print the completions for a shell
+    Completions {
+        /// The shell
+        shell: clap_complete::Shell,
+    },
+    /// Write the manual pages
+    Manual {
+        /// The directory for them
+        directory: PathBuf,
+    },
     /// Print the version.
     Version,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Config {
-    /// Show the settings that `phalanx run` would take from variables and configuration files, and from where
-    Check,
+    /// Show the settings that `phalanx run` would take, and from where, and fail where it would
+    ///
+    /// It takes the flags of `phalanx run` and changes nothing, so it works beside a running node. It asks no beacon node and no
+    /// signer: `phalanx check` does.
+    Check(Box<Run>),
 }
 
 #[derive(Debug, Subcommand)]
@@ -189,6 +211,8 @@ pub(crate) struct StatusOf {
     /// Print JSON
     #[arg(long)]
     pub(crate) json: bool,
+    #[command(flatten)]
+    node: NodeFiles,
 }
 
 /// Flags of `phalanx check`.
@@ -197,9 +221,6 @@ pub(crate) struct Check {
     /// Print JSON
     #[arg(long)]
     pub(crate) json: bool,
-    /// The node's directory, as for `phalanx up`. It has no effect with --lock-file or --private-key-file
-    #[arg(long, env = "PHALANX_DATA_DIR", default_value = ".charon")]
-    pub(crate) data_dir: PathBuf,
     /// This machine's uplink in Mbit/s, as a speed test shows it, to estimate whether blocks will be in time
     #[arg(long, value_name = "MBIT", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) uplink_mbit: Option<u32>,
@@ -209,15 +230,6 @@ pub(crate) struct Check {
 
 #[derive(Debug, Args)]
 pub(crate) struct Run {
-    /// The cluster lock.
-    #[arg(long, env = "PHALANX_LOCK_FILE", default_value = ".charon/cluster-lock.json")]
-    pub(crate) lock_file: PathBuf,
-    /// The node's private key.
-    #[arg(long, env = "PHALANX_PRIVATE_KEY_FILE", default_value = ".charon/charon-enr-private-key")]
-    pub(crate) private_key_file: PathBuf,
-    /// The slashing ledger [default: slashing-ledger.sqlite next to the lock].
-    #[arg(long, env = "PHALANX_SLASHING_LEDGER_FILE")]
-    pub(crate) slashing_ledger_file: Option<PathBuf>,
     /// Confirm that the slashing ledger is the one that this node wrote last: start signing without asking the peers
     #[arg(long, env = "PHALANX_TRUST_LEDGER", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) trust_ledger: bool,
@@ -240,46 +252,16 @@ pub(crate) struct Run {
     #[command(flatten)]
     pub(crate) wallets: Wallets,
 
-    /// Beacon nodes, in order of preference.
-    #[arg(
-        long,
-        alias = "beacon-node",
-        env = "PHALANX_BEACON_NODE_ENDPOINTS",
-        value_delimiter = ',',
-        required = true,
-        help_heading = "Beacon node"
-    )]
-    pub(crate) beacon_node_endpoints: Vec<Secret<Url>>,
-    /// Beacon nodes to use when the others fail.
-    #[arg(
-        long,
-        env = "PHALANX_FALLBACK_BEACON_NODE_ENDPOINTS",
-        value_delimiter = ',',
-        help_heading = "Beacon node"
-    )]
-    pub(crate) fallback_beacon_node_endpoints: Vec<Secret<Url>>,
-    /// Longest wait for a beacon node's answer.
-    #[arg(long, env = "PHALANX_BEACON_NODE_TIMEOUT", default_value = "2s", value_parser = duration, help_heading = "Beacon node")]
-    pub(crate) beacon_node_timeout: Duration,
-    /// Longest wait for a beacon node to accept a submission. A block is different: the node waits until the duty is
-    /// over, and sends the block again after this time.
-    #[arg(long, env = "PHALANX_BEACON_NODE_SUBMIT_TIMEOUT", default_value = "2s", value_parser = duration, help_heading = "Beacon node")]
-    pub(crate) beacon_node_submit_timeout: Duration,
-    /// Headers for every request to a beacon node: name=value, or "name: value" as for curl.
-    #[arg(long, env = "PHALANX_BEACON_NODE_HEADERS", value_delimiter = ',', help_heading = "Beacon node")]
-    pub(crate) beacon_node_headers: Vec<Secret<(String, String)>>,
+    #[command(flatten)]
+    pub(crate) node: NodeFiles,
+    #[command(flatten)]
+    pub(crate) beacon: BeaconNodes,
     /// Accept blocks from builders.
-    #[arg(long, env = "PHALANX_BUILDER_API", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Beacon node")]
+    #[arg(long, env = "PHALANX_BUILDER_API", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) builder_api: bool,
     /// The weight of a builder's bid relative to the beacon node's own block, in percent; with 0 a bid is taken only
     /// if there is no such block [default: any bid wins; 100 from Gloas on].
-    #[arg(
-        long,
-        env = "PHALANX_BUILDER_BOOST_FACTOR",
-        value_name = "PERCENT",
-        requires = "builder_api",
-        help_heading = "Beacon node"
-    )]
+    #[arg(long, env = "PHALANX_BUILDER_BOOST_FACTOR", value_name = "PERCENT", requires = "builder_api")]
     pub(crate) builder_boost_factor: Option<u64>,
     /// Builders that proposers ask for a payload from Gloas on, besides those that bid by themselves. Only those count that a
     /// threshold of the operators name.
@@ -288,128 +270,31 @@ pub(crate) struct Run {
         env = "PHALANX_BUILDER_URLS",
         value_name = "URL",
         value_delimiter = ',',
-        requires = "builder_api",
-        help_heading = "Beacon node"
+        requires = "builder_api"
     )]
     pub(crate) builder_urls: Vec<Secret<Url>>,
     /// The least that a builder has to bid from Gloas on, in Gwei, also in the blocks of other leaders.
-    #[arg(
-        long,
-        env = "PHALANX_BUILDER_MIN_BID",
-        value_name = "GWEI",
-        default_value_t = 0,
-        requires = "builder_api",
-        help_heading = "Beacon node"
-    )]
+    #[arg(long, env = "PHALANX_BUILDER_MIN_BID", value_name = "GWEI", value_parser = gwei, default_value_t = 0, requires = "builder_api")]
     pub(crate) builder_min_bid: u64,
     /// The graffiti of blocks, 32 bytes at most; or one for each validator, comma separated.
-    #[arg(long, env = "PHALANX_GRAFFITI", help_heading = "Beacon node")]
+    #[arg(long, env = "PHALANX_GRAFFITI")]
     pub(crate) graffiti: Option<String>,
 
-    /// The file with changed fee recipients and gas limits [default: builder_registrations_overrides.json next to the lock]
-    #[arg(long, env = "PHALANX_OVERRIDES_FILE", value_name = "FILE", help_heading = "Beacon node")]
-    pub(crate) overrides_file: Option<PathBuf>,
-
-    /// Sign with the keystores of this directory, without a validator client
-    #[arg(long, env = "PHALANX_VALIDATOR_KEYS_DIR", value_name = "DIRECTORY", help_heading = "Signing")]
-    pub(crate) validator_keys_dir: Option<PathBuf>,
-    /// The password of all keystores that have no password file (keystore-*.txt) beside them
-    #[arg(
-        long,
-        env = "PHALANX_VALIDATOR_KEYS_PASSWORD_FILE",
-        value_name = "FILE",
-        requires = "validator_keys_dir",
-        help_heading = "Signing"
-    )]
-    pub(crate) validator_keys_password_file: Option<PathBuf>,
-
-    /// Sign with the key shares in a remote signer that speaks the remote signing API, as Web3Signer does. May be repeated
-    #[arg(
-        long,
-        env = "PHALANX_WEB3SIGNER_URL",
-        value_name = "URL",
-        value_delimiter = ',',
-        help_heading = "Signing"
-    )]
-    pub(crate) web3signer_url: Vec<Secret<Url>>,
-    /// The certificate of the remote signers, or of their authority, PEM [default: the system's authorities]
-    #[arg(
-        long,
-        env = "PHALANX_WEB3SIGNER_CA_FILE",
-        value_name = "FILE",
-        requires = "web3signer_url",
-        help_heading = "Signing"
-    )]
-    pub(crate) web3signer_ca_file: Option<PathBuf>,
-    /// The certificate that the node shows to remote signers, PEM
-    #[arg(
-        long,
-        env = "PHALANX_WEB3SIGNER_CERT_FILE",
-        value_name = "FILE",
-        requires = "web3signer_key_file",
-        help_heading = "Signing"
-    )]
-    pub(crate) web3signer_cert_file: Option<PathBuf>,
-    /// The private key of that certificate, PEM
-    #[arg(
-        long,
-        env = "PHALANX_WEB3SIGNER_KEY_FILE",
-        value_name = "FILE",
-        requires = "web3signer_cert_file",
-        help_heading = "Signing"
-    )]
-    pub(crate) web3signer_key_file: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) signing: Signing,
     /// For how many epochs to watch whether another client still votes, when a cluster with split keys that have signed before
     /// starts for the first time; 0 signs at once
-    #[arg(
-        long,
-        env = "PHALANX_DOPPELGANGER_EPOCHS",
-        value_name = "EPOCHS",
-        default_value_t = 2,
-        value_parser = clap::value_parser!(u64).range(0..=100),
-        help_heading = "Signing"
-    )]
+    #[arg(long, env = "PHALANX_DOPPELGANGER_EPOCHS", value_name = "EPOCHS", default_value_t = 2, value_parser = clap::value_parser!(u64).range(0..=100))]
     pub(crate) doppelganger_epochs: u64,
 
-    /// The address of the validator API.
-    #[arg(long, env = "PHALANX_VALIDATOR_API_ADDRESS", value_parser = listen_address, default_value = "127.0.0.1:3600", help_heading = "Services")]
-    pub(crate) validator_api_address: SocketAddr,
-    /// Do not listen for validator clients: the node signs with its keystores or a remote signer
-    #[arg(long, env = "PHALANX_NO_VALIDATOR_API", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Services")]
-    pub(crate) no_validator_api: bool,
+    #[command(flatten)]
+    pub(crate) validator_api: ValidatorApi,
     /// For a validator client that refuses blinded blocks. It makes the whole cluster send full blocks with their blobs, which
     /// slow uplinks deliver too late
-    #[arg(long, env = "PHALANX_FULL_BLOCKS", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Services")]
+    #[arg(long, env = "PHALANX_FULL_BLOCKS", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) full_blocks: bool,
-    /// The certificate of the validator API, PEM. With it the API accepts only TLS
-    #[arg(
-        long,
-        env = "PHALANX_VC_TLS_CERT_FILE",
-        value_name = "FILE",
-        requires = "vc_tls_key_file",
-        help_heading = "Services"
-    )]
-    pub(crate) vc_tls_cert_file: Option<PathBuf>,
-    /// The private key of the certificate, PEM
-    #[arg(
-        long,
-        env = "PHALANX_VC_TLS_KEY_FILE",
-        value_name = "FILE",
-        requires = "vc_tls_cert_file",
-        help_heading = "Services"
-    )]
-    pub(crate) vc_tls_key_file: Option<PathBuf>,
-    /// The authorities whose clients may use the validator API, PEM; without it all clients may
-    #[arg(
-        long,
-        env = "PHALANX_VC_TLS_CLIENT_CA_FILE",
-        value_name = "FILE",
-        requires = "vc_tls_cert_file",
-        help_heading = "Services"
-    )]
-    pub(crate) vc_tls_client_ca_file: Option<PathBuf>,
     /// The address of metrics and health.
-    #[arg(long, env = "PHALANX_MONITORING_ADDRESS", value_parser = listen_address, default_value = "127.0.0.1:3620", help_heading = "Services")]
+    #[arg(long, env = "PHALANX_MONITORING_ADDRESS", value_parser = listen_address, default_value = "127.0.0.1:3620")]
     pub(crate) monitoring_address: SocketAddr,
 
     /// The addresses to listen on for peers; without it the node only makes outgoing connections.
@@ -462,7 +347,7 @@ pub(crate) struct CreateCluster {
     #[arg(long, env = "PHALANX_NETWORK", default_value = "mainnet")]
     pub(crate) network: String,
     /// The deposits to sign, in whole ETH, comma separated [default: 1 and 32; compounding: 1, 8, 32 and 256].
-    #[arg(long, value_parser = item::<u64>, env = "PHALANX_DEPOSIT_AMOUNTS", value_delimiter = ',')]
+    #[arg(long, value_parser = whole_eth, value_name = "ETH", env = "PHALANX_DEPOSIT_AMOUNTS", value_delimiter = ',')]
     pub(crate) deposit_amounts: Vec<u64>,
     /// The gas limit of builder registrations.
     #[arg(long, env = "PHALANX_TARGET_GAS_LIMIT", default_value_t = cluster::create::DEFAULT_GAS_LIMIT)]
@@ -499,6 +384,8 @@ pub(crate) struct CreateCluster {
     #[arg(long, help_heading = "Existing keys")]
     pub(crate) no_signing_history: bool,
 
+    #[command(flatten)]
+    pub(crate) keystores: NewKeystores,
     #[command(flatten)]
     pub(crate) testnet: Testnet,
 }
@@ -559,20 +446,22 @@ pub(crate) struct Enr {
 /// Flags of `phalanx replay`.
 #[derive(Debug, Args)]
 pub(crate) struct Replay {
-    /// A recording, or the directory of recordings (`record` next to the slashing ledger)
-    pub(crate) path: PathBuf,
+    /// A recording, or the directory of recordings (`record` next to the slashing ledger) [default: the node's]
+    pub(crate) path: Option<PathBuf>,
     /// Show only this duty: SLOT/KIND, for instance 1234/attester
     #[arg(long, value_name = "SLOT/KIND")]
     pub(crate) duty: Option<String>,
     /// Show only missed duties, with the step that failed, the missing peers, and what to do
     #[arg(long)]
     pub(crate) missed: bool,
+    #[command(flatten)]
+    pub(crate) node: NodeFiles,
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
     fn the_command_line_is_well_formed() {
-        crate::environment::command().debug_assert();
+        [true, false].into_iter().for_each(|is_short| super::help::command(is_short).debug_assert());
     }
 }

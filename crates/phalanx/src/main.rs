@@ -28,51 +28,82 @@
 
 mod arguments;
 mod command;
-mod config_file;
-mod environment;
+mod passphrase;
+mod settings;
 mod signals;
 mod terminal;
 
 use std::process::ExitCode;
 
-use clap::FromArgMatches;
+use clap::error::ErrorKind;
+use telemetry::logging::{self, Format};
 
-use arguments::{
-    Arguments, Cluster, Command, Config, Create, Deposit, Exit, FeeRecipient, Slashing, without_stray_word,
-};
+use arguments::{Cluster, Command, Config, Create, Deposit, Exit, FeeRecipient, Slashing};
+use settings::Settings;
 
 fn main() -> ExitCode {
-    environment::tidy();
     if let Err(error) = node::process::prepare() {
         eprintln!(
             "warning: a core dump of this process could contain keys ({error}): allow the system call prctl"
         );
     }
     rustls::crypto::ring::default_provider().install_default().ok();
-    if let Err(error) = config_file::load(environment::is_flag) {
-        eprintln!("error: {}", terminal::in_full(&error));
-        return ExitCode::FAILURE;
-    }
-    let matches =
-        environment::command().try_get_matches().unwrap_or_else(|error| without_stray_word(error).exit());
-    let arguments = match Arguments::from_arg_matches(&matches) {
-        Ok(arguments) => arguments,
-        Err(error) => error.exit(),
+    let mut settings = Settings::new();
+    let error = match run(&mut settings) {
+        Ok(code) => {
+            logging::flush();
+            return code;
+        }
+        Err(error) => error,
     };
+    // They may explain the error.
+    settings.print_warnings();
+    let (text, code) = match error.downcast_ref::<clap::Error>() {
+        None => (format!("error: {}", terminal::in_full(&error)), 1),
+        Some(help) if !help.use_stderr() => help.exit(),
+        Some(usage) if settings.command == "config check" && usage.kind() != ErrorKind::UnknownArgument => (
+            format!(
+                "error: `phalanx run` would not start with this configuration: {}",
+                settings::in_short(usage)
+            ),
+            1,
+        ),
+        Some(usage) => (usage.to_string().trim_end().to_owned(), 2),
+    };
+    logging::last_words(&text);
+    ExitCode::from(code)
+}
+
+fn run(settings: &mut Settings) -> anyhow::Result<ExitCode> {
+    let resolved = settings.resolve(std::env::args_os().collect());
+    if settings.is_one_of(&["run", "up", "relay"]) {
+        signals::outlive_hangups()?;
+        let format = match settings.text("log-format") {
+            Some("json") => Format::Json,
+            Some("logfmt") => Format::Logfmt,
+            _ => Format::Console,
+        };
+        settings.path("log-output-path").inspect(|path| logging::name_file(path, format));
+    }
+    let arguments = resolved?;
+    // A node puts them into its log.
+    if !settings.is_one_of(&["run", "up"]) {
+        settings.print_warnings();
+    }
+    if arguments.use_proxy {
+        https::proxy::enable().map_err(anyhow::Error::msg)?;
+    }
     // The devnet has to outlive a panic, to stop the nodes that it has started.
     if !matches!(arguments.command, Command::Devnet(_)) {
         telemetry::panics::end_the_process();
     }
-    let done = match arguments.command {
-        Command::Up(up) => command::up::up(*up),
-        Command::Run(run) => command::run::run(*run, &environment::ignored_in(&matches)),
-        Command::Check(check) => command::check::check(*check),
+    match arguments.command {
+        Command::Up(up) => command::up::up(*up, settings),
+        Command::Run(run) => command::run::run(*run, settings),
+        Command::Check(check) => command::check::check(*check, settings),
         Command::Status(status) => command::status::status(&status),
         Command::Create(Create::Cluster(create)) => command::create_cluster::run(*create),
-        Command::Create(Create::Dkg(create)) => {
-            environment::ignored_in(&matches).iter().for_each(|what| eprintln!("warning: {what}"));
-            command::create_dkg::run(*create)
-        }
+        Command::Create(Create::Dkg(create)) => command::create_dkg::run(*create),
         Command::Create(Create::Enr(enr)) => command::enr::create(&enr),
         Command::Dkg(dkg) => command::dkg::run(*dkg),
         Command::Edit(edit) => command::edit::run(edit),
@@ -110,17 +141,10 @@ fn main() -> ExitCode {
         Command::Combine(combine) => command::combine::run(&combine),
         Command::Replay(replay) => command::replay::run(&replay),
         Command::Devnet(devnet) => command::devnet::run(*devnet),
-        Command::Config(Config::Check) => command::config::check(),
+        Command::Keys(keys) => command::keys::run(keys),
+        Command::Config(Config::Check(run)) => command::config::check(*run, settings),
+        Command::Completions { shell } => command::manual::completions(shell),
+        Command::Manual { directory } => command::manual::write(&directory),
         Command::Version => command::version::run(),
-    };
-    match done {
-        Ok(code) => {
-            telemetry::logging::flush();
-            code
-        }
-        Err(error) => {
-            telemetry::logging::last_words(&format!("error: {}", terminal::in_full(&error)));
-            ExitCode::FAILURE
-        }
     }
 }

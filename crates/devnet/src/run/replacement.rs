@@ -115,6 +115,7 @@ async fn run_ceremony(
         command.args(["edit", "replace-operator", "--insecure-keys"]);
         command.args(["--old-operator-enr", leaving, "--new-operator-enr", &joining]);
         command.arg("--lock-file").arg(lock_file).arg("--private-key-file").arg(key_file);
+        command.arg("--validator-keys-dir").arg(directory.join(names::KEYSTORES));
         command.arg("--output-dir").arg(place.join(format!("node{node}")));
         command.arg(format!("--testnet-fork-version={}", lock.definition.fork_version));
         command.arg(format!("--testnet-slots-per-epoch={slots_per_epoch}"));

@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use url::Url;
 
 use super::values::address;
-use super::{Secret, Testnet};
+use super::{NodeFiles, Secret, Testnet};
 
 /// The commands for cluster files.
 #[derive(Debug, Subcommand)]
@@ -32,22 +32,26 @@ pub(crate) enum Cluster {
 /// Flags of `phalanx cluster show`.
 #[derive(Debug, Args)]
 pub(crate) struct ClusterShow {
-    /// The file, or its http(s) address
+    /// The file, or its http(s) address [default: the node's cluster lock]
     #[arg(value_name = "FILE|URL")]
-    pub(crate) source: Secret<String>,
+    pub(crate) source: Option<Secret<String>>,
     /// Print the file itself
     #[arg(long)]
     pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) node: NodeFiles,
 }
 
 /// Flags of `phalanx cluster verify`.
 #[derive(Debug, Args)]
 pub(crate) struct ClusterVerify {
-    /// The file, or its http(s) address
+    /// The file, or its http(s) address [default: the node's cluster lock]
     #[arg(value_name = "FILE|URL")]
-    pub(crate) source: Secret<String>,
+    pub(crate) source: Option<Secret<String>>,
     #[command(flatten)]
     pub(crate) wallets: Wallets,
+    #[command(flatten)]
+    pub(crate) node: NodeFiles,
 }
 
 /// What is needed to verify the signatures of wallets.

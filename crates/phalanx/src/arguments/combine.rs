@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use super::NewKeystores;
+
 /// Flags of `phalanx combine`.
 #[derive(Debug, Args)]
 pub(crate) struct Combine {
@@ -25,4 +27,6 @@ pub(crate) struct Combine {
     /// Do not ask for a confirmation
     #[arg(long)]
     pub(crate) yes: bool,
+    #[command(flatten)]
+    pub(crate) keystores: NewKeystores,
 }

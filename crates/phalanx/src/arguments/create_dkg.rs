@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 
 use super::Testnet;
-use super::values::{address, item};
+use super::values::{address, whole_eth};
 
 /// Flags of `phalanx create dkg`.
 #[derive(Debug, Args)]
@@ -17,7 +17,7 @@ pub(crate) struct CreateDkg {
     #[arg(long, env = "PHALANX_NAME", default_value = "")]
     pub(crate) name: String,
     /// The operators' node records, in their order. Each operator gets one with `phalanx create enr`
-    #[arg(long, value_parser = item::<cluster::Enr>, env = "PHALANX_OPERATOR_ENRS", value_delimiter = ',', required = true, value_name = "ENR")]
+    #[arg(long, value_parser = cluster::Enr::from_message, env = "PHALANX_OPERATOR_ENRS", value_delimiter = ',', required = true, value_name = "ENR")]
     pub(crate) operator_enrs: Vec<cluster::Enr>,
     /// The number of validators
     #[arg(long, env = "PHALANX_NUM_VALIDATORS", default_value_t = 1)]
@@ -35,7 +35,7 @@ pub(crate) struct CreateDkg {
     #[arg(long, env = "PHALANX_NETWORK", default_value = "mainnet")]
     pub(crate) network: String,
     /// The deposits to sign, in whole ETH, comma separated [default: 1 and 32; compounding: 1, 8, 32 and 256]
-    #[arg(long, value_parser = item::<u64>, env = "PHALANX_DEPOSIT_AMOUNTS", value_delimiter = ',')]
+    #[arg(long, value_parser = whole_eth, env = "PHALANX_DEPOSIT_AMOUNTS", value_delimiter = ',')]
     pub(crate) deposit_amounts: Vec<u64>,
     /// Create compounding validators (0x02 withdrawal credentials)
     #[arg(long, env = "PHALANX_COMPOUNDING", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
@@ -58,14 +58,7 @@ pub(crate) struct CreateDkg {
     #[arg(long, env = "PHALANX_CREATOR_ADDRESS", value_parser = address, value_name = "ADDRESS", help_heading = "Wallets")]
     pub(crate) creator_address: Option<eth::Address>,
     /// The operators' wallets, in their order, which then have to sign the definition; needs --creator-address
-    #[arg(
-        long,
-        value_parser = address,
-        env = "PHALANX_OPERATOR_ADDRESSES",
-        value_delimiter = ',',
-        value_name = "ADDRESS",
-        help_heading = "Wallets"
-    )]
+    #[arg(long, value_parser = address, env = "PHALANX_OPERATOR_ADDRESSES", value_delimiter = ',', value_name = "ADDRESS", help_heading = "Wallets")]
     pub(crate) operator_addresses: Vec<eth::Address>,
 
     #[command(flatten)]

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::values::{address, item, listen_address};
-use super::{BeaconNodes, Testnet};
+use super::values::{address, item, listen_address, whole_eth};
+use super::{BeaconNodes, NodeFiles, Signing, Testnet};
 
 /// The commands for deposits.
 #[derive(Debug, Subcommand)]
@@ -22,20 +22,19 @@ pub(crate) enum Deposit {
     /// threshold make the deposits complete: see `phalanx deposit combine`.
     Sign(Box<DepositSign>),
     /// Combine the operators' files into complete deposits
-    Combine(DepositCombine),
+    Combine(Box<DepositCombine>),
 }
 
 /// Flags of `phalanx deposit check`.
 #[derive(Debug, Args)]
 pub(crate) struct DepositCheck {
-    /// The cluster lock
-    #[arg(long, env = "PHALANX_LOCK_FILE", default_value = ".charon/cluster-lock.json")]
-    pub(crate) lock_file: PathBuf,
     /// The address of metrics and health of the node
     #[arg(long, env = "PHALANX_MONITORING_ADDRESS", value_parser = listen_address, default_value = "127.0.0.1:3620")]
     pub(crate) monitoring_address: SocketAddr,
     #[command(flatten)]
     pub(crate) beacon: BeaconNodes,
+    #[command(flatten)]
+    pub(crate) node: NodeFiles,
 }
 
 /// Flags of `phalanx deposit sign`.
@@ -43,25 +42,13 @@ pub(crate) struct DepositCheck {
 #[command(group = clap::ArgGroup::new("validators").required(true))]
 pub(crate) struct DepositSign {
     /// The public keys of the validators
-    #[arg(
-        long, value_parser = item::<eth::PublicKeyBytes>,
-        env = "PHALANX_VALIDATOR_PUBLIC_KEYS",
-        value_delimiter = ',',
-        group = "validators",
-        value_name = "KEY"
-    )]
+    #[arg(long, value_parser = item::<eth::PublicKeyBytes>, env = "PHALANX_VALIDATOR_PUBLIC_KEYS", value_delimiter = ',', group = "validators", value_name = "KEY")]
     pub(crate) validator_public_keys: Vec<eth::PublicKeyBytes>,
     /// All validators of the cluster
     #[arg(long, group = "validators")]
     pub(crate) all: bool,
     /// The deposits for each validator, in whole ETH, comma separated
-    #[arg(
-        long, value_parser = item::<u64>,
-        env = "PHALANX_DEPOSIT_AMOUNTS",
-        value_delimiter = ',',
-        default_value = "32",
-        value_name = "ETH"
-    )]
+    #[arg(long, value_parser = whole_eth, env = "PHALANX_DEPOSIT_AMOUNTS", value_delimiter = ',', default_value = "32", value_name = "ETH")]
     pub(crate) deposit_amounts: Vec<u64>,
     /// Who receives the stake after an exit: one address, or one for each validator [default: as the cluster lock
     /// says]
@@ -70,15 +57,13 @@ pub(crate) struct DepositSign {
     /// Whether the validators are compounding, with deposits of up to 2048 ETH [default: as the cluster lock says]
     #[arg(long, env = "PHALANX_COMPOUNDING", num_args = 0..=1, default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) compounding: Option<bool>,
-    /// The cluster lock
-    #[arg(long, env = "PHALANX_LOCK_FILE", default_value = ".charon/cluster-lock.json")]
-    pub(crate) lock_file: PathBuf,
-    /// The directory of this node's keystores
-    #[arg(long, env = "PHALANX_VALIDATOR_KEYS_DIR", default_value = ".charon/validator_keys")]
-    pub(crate) validator_keys_dir: PathBuf,
     /// The file to write, which must not exist [default: deposits-share<k>.json]
     #[arg(long, value_name = "FILE")]
     pub(crate) output: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) node: NodeFiles,
+    #[command(flatten)]
+    pub(crate) signing: Signing,
 }
 
 /// Flags of `phalanx deposit combine`.
@@ -87,12 +72,11 @@ pub(crate) struct DepositCombine {
     /// The operators' files
     #[arg(required = true)]
     pub(crate) files: Vec<PathBuf>,
-    /// The cluster lock
-    #[arg(long, env = "PHALANX_LOCK_FILE", default_value = ".charon/cluster-lock.json")]
-    pub(crate) lock_file: PathBuf,
     /// The directory for the launchpad's files. It must not exist, or be empty
     #[arg(long, env = "PHALANX_DEPOSIT_DATA_DIR", default_value = "deposits", value_name = "DIR")]
     pub(crate) output_dir: PathBuf,
     #[command(flatten)]
     pub(crate) testnet: Testnet,
+    #[command(flatten)]
+    pub(crate) node: NodeFiles,
 }

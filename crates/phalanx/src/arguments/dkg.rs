@@ -8,7 +8,7 @@ use net::PeerAddress;
 use url::Url;
 
 use super::values::{item, listen_address};
-use super::{Log, Secret, Wallets};
+use super::{Log, NewKeystores, Secret, Wallets};
 
 #[derive(Debug, Args)]
 pub(crate) struct Dkg {
@@ -32,6 +32,8 @@ pub(crate) struct Dkg {
     pub(crate) wallets: Wallets,
     #[command(flatten)]
     pub(crate) log: Log,
+    #[command(flatten)]
+    pub(crate) keystores: NewKeystores,
 }
 
 /// Flags that all ceremonies share.

@@ -1,13 +1,12 @@
 //! The arguments of `phalanx exit`.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use url::Url;
 
-use super::Secret;
-use super::values::{duration, item};
+use super::values::item;
+use super::{BeaconNodes, NodeFiles, Secret, Signing, ValidatorApi};
 
 /// The commands for exits.
 #[derive(Debug, Subcommand)]
@@ -23,21 +22,6 @@ pub(crate) enum Exit {
     Broadcast(Box<ExitBroadcast>),
     /// List the cluster's validators and their partial exits
     List(Box<ExitList>),
-}
-
-/// The beacon nodes of a single command.
-#[derive(Clone, Debug, Args)]
-#[command(next_help_heading = "Beacon node")]
-pub(crate) struct BeaconNodes {
-    /// Beacon nodes, in order of preference
-    #[arg(long, env = "PHALANX_BEACON_NODE_ENDPOINTS", value_delimiter = ',', required = true)]
-    pub(crate) beacon_node_endpoints: Vec<Secret<Url>>,
-    /// Longest wait for a beacon node's answer
-    #[arg(long, env = "PHALANX_BEACON_NODE_TIMEOUT", default_value = "30s", value_parser = duration)]
-    pub(crate) beacon_node_timeout: Duration,
-    /// Headers for every request to a beacon node: name=value, or "name: value" as for curl
-    #[arg(long, env = "PHALANX_BEACON_NODE_HEADERS", value_delimiter = ',')]
-    pub(crate) beacon_node_headers: Vec<Secret<(String, String)>>,
 }
 
 /// Flags of `phalanx exit sign`.
@@ -56,15 +40,9 @@ pub(crate) struct ExitSign {
     /// The epoch from which the exit is valid. All operators must use the same [default: the current one]
     #[arg(long, env = "PHALANX_EXIT_EPOCH", value_name = "EPOCH")]
     pub(crate) exit_epoch: Option<u64>,
-    /// The cluster lock
-    #[arg(long, env = "PHALANX_LOCK_FILE", default_value = ".charon/cluster-lock.json")]
-    pub(crate) lock_file: PathBuf,
-    /// The directory of this node's keystores
-    #[arg(long, env = "PHALANX_VALIDATOR_KEYS_DIR", default_value = ".charon/validator_keys")]
-    pub(crate) validator_keys_dir: PathBuf,
-    /// The validator API of this operator's node, which gets the signature
-    #[arg(long, env = "PHALANX_NODE", default_value = "http://127.0.0.1:3600", value_name = "URL")]
-    pub(crate) node: Secret<Url>,
+    /// The validator API of this operator's node, which gets the signature [default: at --validator-api-address]
+    #[arg(long = "node", env = "PHALANX_NODE", value_name = "URL")]
+    pub(crate) node_url: Option<Secret<Url>>,
     /// Write the partial exits into this directory instead of sending them to the node
     #[arg(long, env = "PHALANX_OUTPUT_DIR", value_name = "DIR")]
     pub(crate) output_dir: Option<PathBuf>,
@@ -73,6 +51,12 @@ pub(crate) struct ExitSign {
     pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) beacon: BeaconNodes,
+    #[command(flatten)]
+    pub(crate) node: NodeFiles,
+    #[command(flatten)]
+    pub(crate) signing: Signing,
+    #[command(flatten)]
+    pub(crate) validator_api: ValidatorApi,
 }
 
 /// Flags of `phalanx exit broadcast`.
@@ -84,9 +68,6 @@ pub(crate) struct ExitBroadcast {
     /// A directory with such files: every exit-*-share*.json in it
     #[arg(long, value_name = "DIR")]
     pub(crate) from_dir: Option<PathBuf>,
-    /// The cluster lock
-    #[arg(long, env = "PHALANX_LOCK_FILE", default_value = ".charon/cluster-lock.json")]
-    pub(crate) lock_file: PathBuf,
     /// Verify and combine, but publish nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
@@ -95,14 +76,13 @@ pub(crate) struct ExitBroadcast {
     pub(crate) output_dir: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) beacon: BeaconNodes,
+    #[command(flatten)]
+    pub(crate) node: NodeFiles,
 }
 
 /// Flags of `phalanx exit list`.
 #[derive(Debug, Args)]
 pub(crate) struct ExitList {
-    /// The cluster lock
-    #[arg(long, env = "PHALANX_LOCK_FILE", default_value = ".charon/cluster-lock.json")]
-    pub(crate) lock_file: PathBuf,
     /// A directory with partial exits: every exit-*-share*.json in it
     #[arg(long, value_name = "DIR")]
     pub(crate) from_dir: Option<PathBuf>,
@@ -111,4 +91,6 @@ pub(crate) struct ExitList {
     pub(crate) json: bool,
     #[command(flatten)]
     pub(crate) beacon: BeaconNodes,
+    #[command(flatten)]
+    pub(crate) node: NodeFiles,
 }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use super::values::{address, item};
+use super::{NodeFiles, Signing};
 
 /// The commands for fee recipients.
 #[derive(Debug, Subcommand)]
@@ -19,7 +20,7 @@ pub(crate) enum FeeRecipient {
     /// As many files as the threshold are needed. One operator runs this: that node tells the other Phalanx nodes.
     Apply(FeeRecipientApply),
     /// List the validators with their fee recipients and gas limits
-    List(FeeRecipientList),
+    List(NodeFiles),
 }
 
 /// Flags of `phalanx fee-recipient sign`.
@@ -30,13 +31,7 @@ pub(crate) struct FeeRecipientSign {
     #[arg(group = "wanted", conflicts_with_all = ["fee_recipient", "gas_limit"])]
     pub(crate) file: Option<PathBuf>,
     /// The public keys of the validators
-    #[arg(
-        long, value_parser = item::<eth::PublicKeyBytes>,
-        env = "PHALANX_VALIDATOR_PUBLIC_KEYS",
-        value_delimiter = ',',
-        group = "wanted",
-        value_name = "KEY"
-    )]
+    #[arg(long, value_parser = item::<eth::PublicKeyBytes>, env = "PHALANX_VALIDATOR_PUBLIC_KEYS", value_delimiter = ',', group = "wanted", value_name = "KEY")]
     pub(crate) validator_public_keys: Vec<eth::PublicKeyBytes>,
     /// All validators of the cluster
     #[arg(long, group = "wanted")]
@@ -47,26 +42,17 @@ pub(crate) struct FeeRecipientSign {
     /// The gas limit asked of builders. From Gloas on, 60000000 follows the network's schedule [default: as now]
     #[arg(long, env = "PHALANX_GAS_LIMIT", value_name = "GAS")]
     pub(crate) gas_limit: Option<u64>,
-    /// The cluster lock
-    #[arg(long, env = "PHALANX_LOCK_FILE", default_value = ".charon/cluster-lock.json")]
-    pub(crate) lock_file: PathBuf,
-    /// The directory of this node's keystores
-    #[arg(long, env = "PHALANX_VALIDATOR_KEYS_DIR", default_value = ".charon/validator_keys")]
-    pub(crate) validator_keys_dir: PathBuf,
     /// The file to write, which must not exist [default: fee-recipients-share<k>.json]
     #[arg(long, value_name = "FILE")]
     pub(crate) output: Option<PathBuf>,
-    /// The file with the changed registrations [default: builder_registrations_overrides.json next to the lock]
-    #[arg(long, env = "PHALANX_OVERRIDES_FILE", value_name = "FILE")]
-    pub(crate) overrides_file: Option<PathBuf>,
-    /// The node's slashing ledger, beside which it notes the fee recipients that it pays [default: slashing-ledger.sqlite next
-    /// to the lock]
-    #[arg(long, env = "PHALANX_SLASHING_LEDGER_FILE")]
-    pub(crate) slashing_ledger_file: Option<PathBuf>,
     /// Do not ask for a confirmation. Without a terminal only a file that changes the gas limit and returns to a former fee
     /// recipient needs this
     #[arg(long)]
     pub(crate) yes: bool,
+    #[command(flatten)]
+    pub(crate) node: NodeFiles,
+    #[command(flatten)]
+    pub(crate) signing: Signing,
 }
 
 /// Flags of `phalanx fee-recipient apply`.
@@ -75,25 +61,6 @@ pub(crate) struct FeeRecipientApply {
     /// The operators' files
     #[arg(required = true)]
     pub(crate) files: Vec<PathBuf>,
-    /// The cluster lock
-    #[arg(long, env = "PHALANX_LOCK_FILE", default_value = ".charon/cluster-lock.json")]
-    pub(crate) lock_file: PathBuf,
-    /// The file with the changed registrations [default: builder_registrations_overrides.json next to the lock]
-    #[arg(long, env = "PHALANX_OVERRIDES_FILE", value_name = "FILE")]
-    pub(crate) overrides_file: Option<PathBuf>,
-    /// The node's slashing ledger, beside which it notes the fee recipients that it pays [default: slashing-ledger.sqlite next
-    /// to the lock]
-    #[arg(long, env = "PHALANX_SLASHING_LEDGER_FILE")]
-    pub(crate) slashing_ledger_file: Option<PathBuf>,
-}
-
-/// Flags of `phalanx fee-recipient list`.
-#[derive(Debug, Args)]
-pub(crate) struct FeeRecipientList {
-    /// The cluster lock
-    #[arg(long, env = "PHALANX_LOCK_FILE", default_value = ".charon/cluster-lock.json")]
-    pub(crate) lock_file: PathBuf,
-    /// The file with the changed registrations [default: builder_registrations_overrides.json next to the lock]
-    #[arg(long, env = "PHALANX_OVERRIDES_FILE", value_name = "FILE")]
-    pub(crate) overrides_file: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) node: NodeFiles,
 }

@@ -34,7 +34,12 @@ pub(crate) struct KeysEncrypt {
 #[derive(Debug, Args)]
 pub(crate) struct KeysPlace {
     /// The directory of this node's keystores [default: validator_keys in the node's directory]
-    #[arg(long, env = "PHALANX_VALIDATOR_KEYS_DIR", default_value = "validator_keys", hide_default_value = true)]
+    #[arg(
+        long,
+        env = "PHALANX_VALIDATOR_KEYS_DIR",
+        default_value = "validator_keys",
+        hide_default_value = true
+    )]
     pub(crate) validator_keys_dir: PathBuf,
     /// A file with the present passphrase of the keystores
     #[arg(long, env = "PHALANX_VALIDATOR_KEYS_PASSWORD_FILE")]

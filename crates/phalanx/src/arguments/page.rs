@@ -5,9 +5,10 @@ use std::fmt::Write;
 use clap::{Arg, Args, Command, CommandFactory};
 
 use super::{
-    Arguments, BeaconNodes, CeremonyFlags, EditFlags, KeymanagerFlags, Log, PeerFlags, Run, Testnet,
+    Arguments, BeaconNodes, CeremonyFlags, EditFlags, KeymanagerFlags, Log, NewKeystores, NodeFiles,
+    PeerFlags, Run, Signing, Testnet, ValidatorApi,
 };
-use crate::environment::IGNORED;
+use crate::settings::unused::IGNORED;
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operate/flags.md");
 
@@ -16,14 +17,8 @@ const INTRODUCTION: &str = "\
 
 Made by `cargo xtask flags`. `phalanx COMMAND --help` says the same. `phalanx devnet --help` lists the flags of the devnet.
 
-- **Variables.** Most flags are also environment variables, which `--help` names: `PHALANX_` and the flag's name in
-  capitals with underscores. Where that is not set or empty, `CHARON_` with the same name counts. A flag on the command
-  line wins over both.
-- **Configuration files.** `phalanx.toml` in the current directory, or the file that `--config-file` names, has flags as
-  keys: `beacon-node-endpoints = [\"http://127.0.0.1:5052\"]`. Without `--config-file`, Charon's `charon.yaml` is read as
-  well. Flags and variables win over files. `phalanx config check` shows what `phalanx run` takes from where.
-- **Values.** Lists are comma separated. Quotes around a variable's value, as `docker --env-file` passes them on, and
-  spaces and quotes around a list's items are no part of it.
+- **Variables and files.** Most flags are also environment variables, which `--help` names, and keys of `phalanx.toml`.
+  [Settings](settings.md) says which source wins, and how values are read.
 - **Addresses.** In a user or password, write `#` as `%23`, `/` as `%2F`, `:` as `%3A`, `?` as `%3F`, `@` as `%40` and `%`
   as `%25`. Addresses with passwords, headers and tokens appear in no message and no log.
 - **Files.** Text files (keystores, passwords, private keys, cluster files, exits, deposits) may be UTF-8, or UTF-16 with
@@ -42,6 +37,8 @@ const GUIDES: &[(&str, &str)] = &[
     ("edit", "changing-clusters.md"),
     ("relay", "network.md#run-a-relay"),
     ("cluster", "cluster-files.md"),
+    ("keys", "keys.md"),
+    ("config", "settings.md"),
     ("slashing", "slashing-ledger.md"),
     ("exit", "exits-and-deposits.md#exits"),
     ("deposit", "exits-and-deposits.md#deposits"),
@@ -58,7 +55,11 @@ type Adds = fn(Command) -> Command;
 const SHARED: &[(&str, &str, Adds)] = &[
     ("Log", "Log", Log::augment_args),
     ("Testnet", "Custom networks", Testnet::augment_args),
-    ("BeaconNodes", "Beacon nodes of exits and deposits", BeaconNodes::augment_args),
+    ("NodeFiles", "Files of a node", NodeFiles::augment_args),
+    ("BeaconNodes", "Beacon nodes", BeaconNodes::augment_args),
+    ("Signing", "Signing", Signing::augment_args),
+    ("ValidatorApi", "Validator API", ValidatorApi::augment_args),
+    ("NewKeystores", "New keystores", NewKeystores::augment_args),
     ("PeerFlags", "Peers in a ceremony", PeerFlags::augment_args),
     ("KeymanagerFlags", "Importing keystores", KeymanagerFlags::augment_args),
     ("CeremonyFlags", "Ceremonies", CeremonyFlags::augment_args),
@@ -104,7 +105,7 @@ fn collect<'a>(command: &'a Command, name: &str, found: &mut Vec<(String, &'a Co
 
 fn write_command(name: &str, command: &Command, page: &mut String) {
     let has = |group: &str| command.get_groups().any(|known| known.get_id().as_str() == group);
-    let takes_all_of_run = ["check", "up"].contains(&name);
+    let takes_all_of_run = ["check", "up", "config check"].contains(&name);
     let shared: Vec<usize> =
         (0..SHARED.len()).filter(|index| !takes_all_of_run && has(SHARED[*index].0)).collect();
     let mut elsewhere: Vec<Arg> = shared.iter().flat_map(|index| members(*index)).collect();
@@ -143,7 +144,9 @@ fn members(index: usize) -> Vec<Arg> {
     let flags = |(_, _, augment): &(&str, &str, fn(Command) -> Command)| {
         augment(Command::new("none")).get_arguments().cloned().collect::<Vec<_>>()
     };
-    let inner: Vec<Arg> = SHARED[..index].iter().flat_map(flags).collect();
+    let whole = SHARED[index].2(Command::new("none"));
+    let is_inner = |(name, ..): &&(&str, &str, Adds)| whole.get_groups().any(|group| group.get_id() == name);
+    let inner: Vec<Arg> = SHARED[..index].iter().filter(is_inner).flat_map(flags).collect();
     let is_own = |flag: &Arg| !inner.iter().any(|other| other.get_id() == flag.get_id());
     flags(&SHARED[index]).into_iter().filter(is_own).collect()
 }
@@ -159,8 +162,11 @@ fn row(flag: &Arg) -> String {
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     let (text, told) = text.split_once(" [default: ").unwrap_or((&text, ""));
     let given: Vec<_> = flag.get_default_values().iter().map(|value| value.to_string_lossy()).collect();
-    let default =
-        if given.is_empty() { told.trim_end_matches(['.', ']']).to_owned() } else { given.join(",") };
+    let default = if given.is_empty() || flag.is_hide_default_value_set() {
+        told.trim_end_matches(['.', ']']).to_owned()
+    } else {
+        given.join(",")
+    };
     let cells = [default, text.trim_end_matches('.').to_owned()]
         .map(|cell| cell.replace('|', "\\|").replace('<', "\\<"));
     format!("| {name} | {} | {} |\n", cells[0], cells[1])

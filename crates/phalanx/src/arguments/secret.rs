@@ -84,9 +84,10 @@ pub(crate) fn without_stray_word(error: Error) -> Error {
 impl Readable for Url {
     fn read(text: &str) -> Result<Url, String> {
         let text = bare(text);
-        let url = Url::parse(text).map_err(|why| match text.contains('@') {
-            true => format!("{why}. {ESCAPES}"),
-            false => why.to_string(),
+        let url = Url::parse(text).map_err(|why| match () {
+            () if !text.contains("://") => "begin the address with http:// or https://".to_owned(),
+            () if text.contains('@') => format!("{why}. {ESCAPES}"),
+            () => why.to_string(),
         })?;
         // `http://user:12#3@host` is a valid address too, but of a host named `user`.
         let is_cut = |rest: Option<&str>| rest.is_some_and(|rest| rest.contains('@') && !rest.contains('='));
@@ -132,7 +133,7 @@ mod tests {
     /// The error about this value of a flag. `None` if the flag accepts it.
     fn complaint(path: &[String], flag: &str, value: &str) -> Option<String> {
         let typed = path.iter().cloned().chain([format!("--{flag}={value}")]);
-        let error = crate::environment::command().try_get_matches_from(typed).err()?;
+        let error = crate::arguments::help::command(false).try_get_matches_from(typed).err()?;
         let is_about_it = matches!(error.kind(), ErrorKind::ValueValidation | ErrorKind::InvalidValue);
         is_about_it.then(|| error.to_string())
     }
@@ -158,7 +159,7 @@ mod tests {
             "Hunter2",
         ];
         let mut refused = 0;
-        for (path, arg) in flags(&crate::environment::command(), &[]) {
+        for (path, arg) in flags(&crate::arguments::help::command(false), &[]) {
             let flag = arg.get_long().expect("they have one");
             if !secrets.iter().any(|secret| complaint(&path, flag, secret).is_none()) {
                 continue;
@@ -185,7 +186,7 @@ mod tests {
             "32",
         ];
         let mut lists = 0;
-        for (path, arg) in flags(&crate::environment::command(), &[]) {
+        for (path, arg) in flags(&crate::arguments::help::command(false), &[]) {
             let flag = arg.get_long().expect("they have one");
             if arg.get_value_delimiter().is_none() {
                 continue;

@@ -1,8 +1,10 @@
 //! The arguments of `phalanx slashing`.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+
+use super::NodeFiles;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Slashing {
@@ -21,32 +23,8 @@ pub(crate) enum Slashing {
     Resume(SlashingResume),
 }
 
-/// The flags that name a ledger.
-#[derive(Clone, Debug, Args)]
-pub(crate) struct LedgerFile {
-    /// The cluster lock that the node runs.
-    #[arg(long, env = "PHALANX_LOCK_FILE", default_value = ".charon/cluster-lock.json")]
-    pub(crate) lock_file: PathBuf,
-    /// The slashing ledger [default: slashing-ledger.sqlite next to the lock].
-    #[arg(long, env = "PHALANX_SLASHING_LEDGER_FILE")]
-    pub(crate) slashing_ledger_file: Option<PathBuf>,
-}
-
-impl LedgerFile {
-    pub(crate) fn ledger(&self) -> PathBuf {
-        ledger_beside(&self.lock_file, self.slashing_ledger_file.as_ref())
-    }
-}
-
-/// The path of the ledger: as given, or next to the lock.
-pub(crate) fn ledger_beside(lock: &Path, told: Option<&PathBuf>) -> PathBuf {
-    told.cloned().unwrap_or_else(|| lock.with_file_name(store::names::LEDGER))
-}
-
 #[derive(Debug, Args)]
 pub(crate) struct SlashingInit {
-    #[command(flatten)]
-    pub(crate) file: LedgerFile,
     /// Confirm that none of the validators has ever signed anything.
     #[arg(long, required_unless_present = "after_charon", conflicts_with = "after_charon")]
     pub(crate) no_signing_history: bool,
@@ -54,6 +32,8 @@ pub(crate) struct SlashingInit {
     /// Charon can have signed: blocks after a slot or two, attestations from the next epoch on.
     #[arg(long)]
     pub(crate) after_charon: bool,
+    #[command(flatten)]
+    pub(crate) node: NodeFiles,
 }
 
 #[derive(Debug, Args)]
@@ -68,14 +48,14 @@ pub(crate) struct SlashingImport {
     /// Confirm that validators without a signature in these files and in the ledger have never signed anything.
     #[arg(long)]
     pub(crate) others_never_signed: bool,
-    #[command(flatten)]
-    pub(crate) file: LedgerFile,
     /// Keep only the highest epochs and slots. The node signs nothing below them.
     #[arg(long)]
     pub(crate) minimal: bool,
     /// Import signatures that lie far in the future, too. Their validators sign nothing until then.
     #[arg(long)]
     pub(crate) accept_future: bool,
+    #[command(flatten)]
+    pub(crate) node: NodeFiles,
 }
 
 #[derive(Debug, Args)]
@@ -83,24 +63,24 @@ pub(crate) struct SlashingExport {
     /// The file to write, which must not exist; - prints to the terminal.
     pub(crate) output: PathBuf,
     #[command(flatten)]
-    pub(crate) file: LedgerFile,
+    pub(crate) node: NodeFiles,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct SlashingShow {
-    #[command(flatten)]
-    pub(crate) file: LedgerFile,
     /// Print JSON.
     #[arg(long)]
     pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) node: NodeFiles,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct SlashingResume {
-    #[command(flatten)]
-    pub(crate) file: LedgerFile,
     /// Confirm that no operator has the cluster lock of that change. Otherwise old and new shares sign at the same
     /// time, and the validators are slashed.
     #[arg(long, required = true)]
     pub(crate) no_new_shares: bool,
+    #[command(flatten)]
+    pub(crate) node: NodeFiles,
 }

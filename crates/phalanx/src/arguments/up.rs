@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::values::{address, duration, item};
+use super::values::{address, duration, whole_eth};
 use super::{Run, Secret};
 
 /// Flags of `phalanx up`.
@@ -14,10 +14,6 @@ pub(crate) struct Up {
     /// The invitation of the first operator, or a file with it [default: standard input]
     #[arg(value_name = "INVITATION|FILE")]
     pub(crate) invitation: Option<Secret<String>>,
-    /// The node's directory. It appears when the keys are made; until then the node keeps what it needs in a directory
-    /// beside it, whose name ends in -setup
-    #[arg(long, env = "PHALANX_DATA_DIR", default_value = ".charon")]
-    pub(crate) data_dir: PathBuf,
     /// Confirm without being asked: the number that all operators have compared. The hash of the terms works too, but lets
     /// the first operator take all other places and so own the keys
     #[arg(long, env = "PHALANX_ACCEPT_TERMS", value_name = "HASH")]
@@ -28,6 +24,9 @@ pub(crate) struct Up {
     /// Encrypt the keystores weakly. For tests; refused on mainnet
     #[arg(long, env = "PHALANX_INSECURE_KEYS", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) insecure_keys: bool,
+    /// Ask for a passphrase for the new keystores, instead of writing password files beside them
+    #[arg(long)]
+    pub(crate) ask_passphrase: bool,
 
     #[command(flatten)]
     pub(crate) run: Run,
@@ -65,7 +64,7 @@ pub(crate) struct TermsFlags {
     #[arg(long, env = "PHALANX_NAME", default_value = "")]
     pub(crate) name: String,
     /// The deposits to sign, in whole ETH, comma separated [default: 1 and 32; compounding: 1, 8, 32 and 256]
-    #[arg(long, value_parser = item::<u64>, env = "PHALANX_DEPOSIT_AMOUNTS", value_delimiter = ',')]
+    #[arg(long, value_parser = whole_eth, env = "PHALANX_DEPOSIT_AMOUNTS", value_delimiter = ',')]
     pub(crate) deposit_amounts: Vec<u64>,
     /// Create compounding validators (0x02 withdrawal credentials)
     #[arg(long, env = "PHALANX_COMPOUNDING", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]

@@ -1,11 +1,28 @@
 //! Parsers for the values of flags.
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::time::Duration;
 
+/// Gas limits that a network can have. Others are in another unit, or mistyped.
+pub(crate) const GAS_LIMITS: RangeInclusive<u64> = 1_000_000..=10_000_000_000;
+
+/// A thousand years in seconds. A longer time could not be added to that of the clock.
+const MAX_SECONDS: f64 = 3.2e10;
+
+/// Parses the amount of a deposit. The cluster's rules say which amounts can be paid.
+pub(super) fn whole_eth(text: &str) -> Result<u64, &'static str> {
+    let amount = bare(text).parse().ok().filter(|amount| *amount < 1_000_000);
+    amount.ok_or("amounts are whole ETH, such as 32: no fraction, no Gwei and no unit")
+}
+
+pub(super) fn gwei(text: &str) -> Result<u64, &'static str> {
+    bare(text).parse().map_err(|_| "write a whole number of Gwei: 0.01 ETH is 10000000")
+}
+
 /// Parses a positive duration: `2s`, `500ms`, `1.5m`, `1m30s`.
-pub(super) fn duration(text: &str) -> Result<Duration, String> {
+pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let expected = || format!("{text:?} is not a duration like 2s, 500ms or 1m30s");
     let mut rest = text;
     let mut seconds = 0.0;
@@ -19,6 +36,7 @@ pub(super) fn duration(text: &str) -> Result<Duration, String> {
         rest = after;
     }
     let duration = Duration::try_from_secs_f64(seconds).map_err(|_| expected())?;
+    let duration = duration.min(Duration::from_secs_f64(MAX_SECONDS));
     if duration.is_zero() { Err(format!("{text:?}: a duration must not be zero")) } else { Ok(duration) }
 }
 
@@ -58,7 +76,7 @@ pub(crate) fn unquoted(text: &str) -> &str {
 }
 
 /// An item of a list without surrounding spaces and quotes.
-pub(super) fn bare(text: &str) -> &str {
+pub(crate) fn bare(text: &str) -> &str {
     unquoted(text).trim()
 }
 

@@ -6,31 +6,17 @@ use setup::check::{Finding, Verdict};
 
 use crate::arguments::Check;
 use crate::command::cluster_files::runtime;
+use crate::settings::Settings;
 use crate::terminal;
 
 /// Examines everything that the node needs. The exit code is 0 if nothing is wrong.
-pub(crate) fn check(mut arguments: Check) -> anyhow::Result<ExitCode> {
-    let has_yet_to_join = super::up::complete_flags(&arguments.data_dir, &mut arguments.run)?;
-    let config = super::run::config(arguments.run, telemetry::logging::Counters::default())?;
-    let config = setup::check::Config {
-        files: config.membership(),
-        signing_history_file: config.signing_history_file,
-        beacon_node_endpoints: config.beacon_node_endpoints,
-        fallback_beacon_node_endpoints: config.fallback_beacon_node_endpoints,
-        beacon_node_headers: config.beacon_node_headers,
-        beacon_node_timeout: config.beacon_node_timeout,
-        validator_keys_dir: config.validator_keys_dir,
-        validator_keys_password_file: config.validator_keys_password_file,
-        remote_signers: config.remote_signers,
-        monitoring_address: config.monitoring_address,
-        p2p_tcp_addresses: config.p2p_tcp_addresses,
-        p2p_udp_addresses: config.p2p_udp_addresses,
-        p2p_peers: config.p2p_peers,
-        builder_api: config.builder_api,
-        builder_urls: config.builder_urls,
-        peer_names: config.peer_names,
-        uplink_mbit: arguments.uplink_mbit,
-    };
+pub(crate) fn check(arguments: Check, settings: &Settings) -> anyhow::Result<ExitCode> {
+    let node = &arguments.run.node;
+    let has_yet_to_join = settings.given("lock-file").or(settings.given("private-key-file")).is_none()
+        && matches!(node.lock_file.try_exists(), Ok(false))
+        && !node.data_dir.join(store::names::CONFIGURATION).exists();
+    let config = super::run::config(&arguments.run, telemetry::logging::Counters::default())?;
+    let config = of_node(config, arguments.uplink_mbit);
     let findings = match has_yet_to_join {
         true => runtime()?.block_on(setup::check::check_before_joining(&config)),
         false => runtime()?.block_on(setup::check::check(&config)),
@@ -41,6 +27,29 @@ pub(crate) fn check(mut arguments: Check) -> anyhow::Result<ExitCode> {
     }
     let is_wrong = findings.iter().any(|finding| finding.verdict == Verdict::Wrong);
     Ok(if is_wrong { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+}
+
+/// What is examined of a node with this configuration.
+pub(super) fn of_node(config: node::Config, uplink_mbit: Option<u32>) -> setup::check::Config {
+    setup::check::Config {
+        files: config.membership(),
+        signing_history_file: config.signing_history_file,
+        beacon_node_endpoints: config.beacon_node_endpoints,
+        fallback_beacon_node_endpoints: config.fallback_beacon_node_endpoints,
+        beacon_node_headers: config.beacon_node_headers,
+        beacon_node_timeout: config.beacon_node_timeout,
+        validator_keys_dir: config.validator_keys_dir,
+        validator_keys_passphrase: config.validator_keys_passphrase,
+        remote_signers: config.remote_signers,
+        monitoring_address: config.monitoring_address,
+        p2p_tcp_addresses: config.p2p_tcp_addresses,
+        p2p_udp_addresses: config.p2p_udp_addresses,
+        p2p_peers: config.p2p_peers,
+        builder_api: config.builder_api,
+        builder_urls: config.builder_urls,
+        peer_names: config.peer_names,
+        uplink_mbit,
+    }
 }
 
 fn line(Finding { subject, verdict, text }: &Finding) -> String {

@@ -12,7 +12,7 @@ use cluster::ClusterFile;
 use store::cluster_files;
 use tokio::runtime::Runtime;
 
-use crate::arguments::ClusterShow;
+use crate::arguments::{ClusterShow, NodeFiles, Secret};
 use crate::terminal;
 
 pub(crate) use sign::{merge, sign, typed_data};
@@ -22,13 +22,27 @@ pub(super) use wallets::{network, require_signed};
 
 /// Prints the content of a cluster file.
 pub(crate) fn show(arguments: &ClusterShow) -> anyhow::Result<ExitCode> {
-    let file = runtime()?.block_on(cluster_files::load_cluster_file(&arguments.source.0))?;
+    let file = runtime()?
+        .block_on(cluster_files::load_cluster_file(&source(arguments.source.as_ref(), &arguments.node)))?;
     if arguments.json {
         terminal::say(&String::from_utf8_lossy(&file.to_json()))?;
     } else {
         terminal::say(&text(&file))?;
+        let changes = arguments.source.as_ref().map(|source| store::fees::beside(source.0.as_ref()));
+        if matches!(file, ClusterFile::Lock(_))
+            && changes.unwrap_or_else(|| arguments.node.overrides()).exists()
+        {
+            terminal::say(
+                "These are the fee recipients of the lock. `phalanx fee-recipient list` shows the changes since",
+            )?;
+        }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// The file that is named, or the node's lock.
+fn source(named: Option<&Secret<String>>, node: &NodeFiles) -> String {
+    named.map_or_else(|| node.lock_file.display().to_string(), |source| source.0.clone())
 }
 
 fn text(file: &ClusterFile) -> String {

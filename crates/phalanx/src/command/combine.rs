@@ -13,9 +13,8 @@ use cluster::{Artefact, GroupKey, Lock, Validator};
 use store::{cluster_files, directory, names};
 use zeroize::Zeroizing;
 
-use super::shares;
 use crate::arguments::Combine;
-use crate::{signals, terminal};
+use crate::{passphrase, signals, terminal};
 
 /// The secret shares of one validator.
 type Shares = BTreeMap<ShareIndex, SecretKey>;
@@ -31,12 +30,13 @@ pub(crate) fn run(arguments: &Combine) -> anyhow::Result<ExitCode> {
     if !arguments.yes {
         terminal::confirm("Put the keys together?", "combine")?;
     }
-    let keys = recover(&lock, &nodes)?;
+    let keys = recover(&lock, &nodes, arguments.keystores.validator_keys_password_file.as_deref())?;
+    let passphrase = arguments.keystores.passphrase()?;
     let history = history::of_nodes(&lock, &nodes)?;
     let files: Vec<Artefact> = history.iter().map(history_file).collect();
     // Until here nothing is on disk, and the first signal simply ends the program.
     let is_stopped = signals::stop_flag()?;
-    directory::write_new(&arguments.output_dir, &files, &keys, &is_stopped)?;
+    directory::write_new(&arguments.output_dir, &files, &keys, passphrase.as_ref(), &is_stopped)?;
     print_result(&arguments.output_dir, keys.len(), history.as_ref())?;
     Ok(ExitCode::SUCCESS)
 }
@@ -86,19 +86,26 @@ fn common_lock(nodes: &[PathBuf]) -> anyhow::Result<Lock> {
 }
 
 fn warn(lock: &Lock) {
-    let count = lock.validators.len();
+    let count = cluster::words::count(lock.validators.len(), "validator");
     eprintln!(
-        "WARNING: this ends the protection of the cluster. The whole keys of {count} validators will be in one \
+        "WARNING: this ends the protection of the cluster. The whole keys of {count} will be in one \
          place, and whoever gets them can have the validators slashed or exited.\nWARNING: first stop every node and \
          every validator client of the cluster, for good. If a whole key signs while the cluster runs, its validator \
          is slashed."
     );
 }
 
-fn recover(lock: &Lock, nodes: &[PathBuf]) -> anyhow::Result<Vec<SecretKey>> {
+fn recover(lock: &Lock, nodes: &[PathBuf], password_file: Option<&Path>) -> anyhow::Result<Vec<SecretKey>> {
     let mut gathered: BTreeMap<GroupKey, Shares> = BTreeMap::new();
     for node in nodes {
-        for share in shares::load(&node.join(names::KEYSTORES), lock, LEAVE_IT_OUT)? {
+        let keystores = node.join(names::KEYSTORES);
+        let passphrase = passphrase::for_keystores(&keystores, password_file)?;
+        let sources = signer::ShareSources { keystores: Some(keystores), passphrase, ..Default::default() };
+        let shares = sources.secrets(lock, "putting keys together").map_err(|error| match error {
+            signer::Error::ForeignKeystore { .. } => anyhow::anyhow!("{error}. {LEAVE_IT_OUT}"),
+            error => error.into(),
+        });
+        for share in shares? {
             gathered.entry(share.validator).or_default().insert(share.index, share.secret);
         }
     }
@@ -149,5 +156,6 @@ fn print_result(place: &Path, count: usize, history: Option<&slashing::Interchan
              signs anything."
         ),
     };
-    terminal::say(&format!("the whole keys of {count} validators are in {}\n{history}", place.display()))
+    let count = cluster::words::count(count, "validator");
+    terminal::say(&format!("the whole keys of {count} are in {}\n{history}", place.display()))
 }

@@ -1,58 +1,65 @@
 //! `phalanx config check`.
 
-use std::fmt::Write;
-use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::bail;
-use clap::parser::ValueSource;
-use clap::{Arg, ArgMatches};
+use anyhow::{Context, ensure};
+use clap::ArgMatches;
 use net::RelaySource;
 use url::Url;
 
-use crate::arguments::Secret;
-use crate::{config_file, terminal};
+use super::cluster_files::runtime;
+use super::run::{config, start_log, verify_wallets};
+use crate::arguments::{Log, Run, Secret};
+use crate::settings::Settings;
+use crate::terminal;
 
-/// Shows the settings of `phalanx run` that are not defaults, and where each comes from.
-pub(crate) fn check() -> anyhow::Result<ExitCode> {
-    let command = crate::environment::command();
-    let run = command.find_subcommand("run").expect("there is `phalanx run`").clone();
-    let arguments: Vec<Arg> =
-        run.get_arguments().filter(|argument| !argument.is_hide_set()).cloned().collect();
-    let matches = match run.try_get_matches_from(["phalanx run"]) {
-        Ok(matches) => matches,
-        Err(error) => {
-            let why = error.to_string();
-            let why = why.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ");
-            let why = why.split_whitespace().collect::<Vec<_>>().join(" ");
-            bail!("`phalanx run` would not start with this configuration: {why}");
-        }
-    };
-    let mut page = String::new();
-    for argument in &arguments {
-        if let Some(line) = line(argument, &matches) {
-            writeln!(page, "{line}")?;
-        }
+/// Shows the settings of `phalanx run` that are not defaults and where each comes from, then tries its start.
+pub(crate) fn check(arguments: Run, settings: &Settings) -> anyhow::Result<ExitCode> {
+    let given = settings.taken.iter().filter_map(|setting| settings.given(&setting.name));
+    let mut lines: Vec<String> = Vec::new();
+    for setting in given.filter(|setting| setting.name != "config-file") {
+        let values = shown(&setting.name.replace('-', "_"), &settings.matches).unwrap_or_default();
+        lines.push(terminal::one_line(&format!(
+            "--{} {}    from {}",
+            setting.name,
+            values.join(","),
+            setting.origin
+        )));
     }
-    if page.is_empty() {
-        page.push_str("all settings have their defaults\n");
+    lines.sort();
+    lines.dedup();
+    terminal::say(&lines.join("\n"))?;
+    let is_named = settings.given("lock-file").is_some();
+    let has_cluster = is_named || !matches!(arguments.node.lock_file.try_exists(), Ok(false));
+    try_start(&arguments, has_cluster).context("`phalanx run` would not start with this configuration")?;
+    if !has_cluster {
+        eprintln!(
+            "There is no {} yet, which `phalanx run` needs and `phalanx up` makes. All that does not depend on it is right",
+            arguments.node.lock_file.display()
+        );
     }
-    terminal::say(page.trim_end())?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// The flag with its value and source; `None` for defaults.
-fn line(argument: &Arg, matches: &ArgMatches) -> Option<String> {
-    let (id, flag) = (argument.get_id().as_str(), argument.get_long()?);
-    if matches.value_source(id)? != ValueSource::EnvVariable {
-        return None;
+fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<()> {
+    // A log file that this user made could keep the node's user from writing it.
+    if let Some(path) = &arguments.log.log_output_path {
+        let has_place =
+            std::path::absolute(path)?.parent().is_some_and(std::path::Path::is_dir) && !path.is_dir();
+        ensure!(has_place, "--log-output-path: {} is no file in a directory that exists", path.display());
     }
-    let variable = argument.get_env()?.to_string_lossy().into_owned();
-    let values = shown(id, matches)?;
-    let from_file = config_file::from_files().iter().find(|(name, _)| *name == variable);
-    let source =
-        from_file.map_or(variable.clone(), |(_, path): &(String, PathBuf)| path.display().to_string());
-    Some(terminal::one_line(&format!("--{flag} {}    from {source}", values.join(","))))
+    let config = config(arguments, start_log(&Log { log_output_path: None, ..arguments.log.clone() })?)?;
+    runtime()?.block_on(async {
+        if !has_cluster {
+            return Ok(node::check_settings(&config)?);
+        }
+        let config = node::Config { wallets_verified: verify_wallets(arguments).await?.is_some(), ..config };
+        node::check_start(&config).await?;
+        let is_new = config.is_after_charon && !config.ledger_file.exists();
+        let problem =
+            setup::check::ledger_problem(&super::check::of_node(config, None), &arguments.node.lock()?);
+        problem.filter(|_| !is_new).map_or(Ok(()), |problem| Err(anyhow::Error::msg(problem)))
+    })
 }
 
 /// The values without secrets. Their type says what they are: the text may have quotes, or lack a scheme.

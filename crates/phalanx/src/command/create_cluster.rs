@@ -19,7 +19,7 @@ use super::cluster_files::{GWEI, recipients};
 use super::deposit::advice::NOT_YET;
 use super::histories;
 use crate::arguments::{CreateCluster, Testnet};
-use crate::{signals, terminal};
+use crate::{passphrase, signals, terminal};
 
 /// Longest file that is examined as a keystore. A keystore has about a thousand bytes.
 const MAX_KEYSTORE_BYTES: u64 = 64 << 10;
@@ -33,6 +33,7 @@ pub(crate) fn run(arguments: CreateCluster) -> anyhow::Result<ExitCode> {
     }
     directory::require_free(&arguments.cluster_dir)?;
     let secrets = secrets(&arguments)?;
+    let passphrase = arguments.keystores.passphrase()?;
     let options = options(&arguments, network)?;
     let mut randomness = randomness();
     let cluster = cluster::create(&options, secrets, &mut randomness)?;
@@ -46,6 +47,7 @@ pub(crate) fn run(arguments: CreateCluster) -> anyhow::Result<ExitCode> {
         &cluster,
         WriteOptions {
             history: &history,
+            passphrase: passphrase.as_ref(),
             is_split: arguments.split_existing_keys,
             protection: if arguments.insecure_keys { Protection::Insecure } else { Protection::Pbkdf2 },
             progress: &mut |done, _| {
@@ -103,7 +105,7 @@ fn secrets(arguments: &CreateCluster) -> anyhow::Result<Secrets> {
              --signing-history. Only for keys that have never signed anything, use --no-signing-history"
         );
     }
-    let keys = load_keys(directory)?;
+    let keys = load_keys(directory, arguments.keystores.validator_keys_password_file.as_deref())?;
     if keys.is_empty() {
         bail!("there are no keystores (keystore-*.json) in {}", directory.display());
     }
@@ -130,8 +132,11 @@ fn refuse_lone_flags(arguments: &CreateCluster) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn load_keys(directory: &Path) -> anyhow::Result<Vec<bls::SecretKey>> {
-    let loaded = signer::load_directory(directory)?;
+fn load_keys(directory: &Path, password_file: Option<&Path>) -> anyhow::Result<Vec<bls::SecretKey>> {
+    let loaded = signer::load_directory_with(
+        directory,
+        passphrase::for_keystores(directory, password_file)?.as_ref(),
+    )?;
     warn_of_others(directory, &loaded)?;
     Ok(loaded.into_iter().map(|found| found.secret).collect())
 }

@@ -15,15 +15,15 @@ use store::clock::EpochClock;
 use store::ledger_control::LedgerControl;
 use store::{cluster_files, names};
 
-use crate::arguments::{Edit, EditFlags, PeerFlags, ledger_beside};
+use crate::arguments::{Edit, EditFlags, PeerFlags};
 use crate::command::ceremony;
 use crate::command::cluster_files::recipients;
 use crate::command::deposit::advice::NOT_YET;
 use crate::command::devnet::terminal_log;
 use crate::command::dkg::peer_flags;
-use crate::command::fee_recipient::{self, overrides_file};
+use crate::command::fee_recipient;
 use crate::command::run::start_log;
-use crate::terminal;
+use crate::{passphrase, terminal};
 
 /// Takes part in a change.
 pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
@@ -35,9 +35,9 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
         Edit::RemoveOperators(edit) => &edit.common,
     };
     start_log(&terminal_log(&common.log))?;
-    let lock = cluster_files::load_lock(&common.lock_file)?;
+    let lock = common.node.lock()?;
     lock.verify_all_but_wallets()
-        .with_context(|| format!("the cluster lock {}", common.lock_file.display()))?;
+        .with_context(|| format!("the cluster lock {}", common.node.lock_file.display()))?;
     let change = change(&edit, &lock)?;
     let options = options(common, lock, change)?;
     let plan = options.plan.clone();
@@ -61,7 +61,7 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
 
 /// Brings the chain's stored constants into the new directory, whose node would otherwise take them from a beacon node anew.
 fn keep_chain(lock: &Lock, common: &EditFlags) -> Result<(), Box<store::Error>> {
-    let old = ChainFile::beside(&ledger_beside(&common.lock_file, common.slashing_ledger_file.as_ref()));
+    let old = ChainFile::beside(&common.node.ledger());
     if let Some(known) = old.known(lock.definition.fork_version)?.filter(|_| old.path().exists()) {
         ChainFile::beside(&common.output_dir.join(names::LOCK)).write(&known)?;
     }
@@ -119,16 +119,16 @@ fn position(lock: &Lock, record: &Enr) -> anyhow::Result<PeerIndex> {
 
 fn options(common: &EditFlags, lock: Lock, change: Change) -> anyhow::Result<Options> {
     let network = ceremony::network(lock.definition.fork_version, &common.testnet)?;
-    let key = cluster_files::load_key(&common.private_key_file)?;
-    let ledger = ledger_beside(&common.lock_file, common.slashing_ledger_file.as_ref());
+    let key = cluster_files::load_key(&common.node.private_key_file)?;
+    let ledger = common.node.ledger();
     let known = ChainFile::beside(&ledger).known(lock.definition.fork_version)?;
     let clock = known.map(|known| EpochClock::of(&known.spec)).or_else(|| EpochClock::of_network(&network));
     let slots_per_epoch = clock.map_or(common.testnet_slots_per_epoch, |clock| clock.slots_per_epoch);
-    let is_operator = lock.share_index(&key.public_key()).is_ok();
-    let shares = if is_operator { shares(common, &lock)? } else { Vec::new() };
-    let overrides_file = overrides_file(&common.lock_file, common.overrides_file.as_ref());
+    let own = lock.share_index(&key.public_key()).ok();
+    let shares = own.map_or(Ok(Vec::new()), |own| shares(common, &lock, own))?;
+    let overrides_file = common.node.overrides();
     let fee_files = Some(FeeFiles { overrides_file, ledger_file: ledger.clone() });
-    let ledger = is_operator.then_some(LedgerControl {
+    let ledger = own.is_some().then_some(LedgerControl {
         ledger,
         lock_hash: lock.lock_hash,
         clock,
@@ -137,28 +137,30 @@ fn options(common: &EditFlags, lock: Lock, change: Change) -> anyhow::Result<Opt
     let compatibility =
         if common.with_charon_nodes { Compatibility::WithCharon } else { Compatibility::PhalanxOnly };
     let plan = Plan::change(RunningCluster { lock, shares, network, key }, change, compatibility)?;
-    let journal = common.private_key_file.with_file_name(names::CHANGE_JOURNAL);
+    let journal = common.node.private_key_file.with_file_name(names::CHANGE_JOURNAL);
     let options = ceremony::options(plan, journal, common.output_dir.clone(), &common.ceremony)?;
-    Ok(Options { ledger, fee_files, slots_per_epoch, ..options })
+    let passphrase = passphrase::for_new_keystores(
+        common.signing.validator_keys_password_file.as_deref(),
+        common.ask_passphrase,
+    )?;
+    Ok(Options { ledger, fee_files, passphrase, slots_per_epoch, ..options })
 }
 
 /// This node's shares in the lock's order. The numbers of its keystores do not matter.
-fn shares(common: &EditFlags, lock: &Lock) -> anyhow::Result<Vec<bls::SecretKey>> {
-    let given = common.validator_keys_dir.clone();
-    let directory = given.unwrap_or_else(|| common.lock_file.with_file_name(names::KEYSTORES));
-    let held = signer::load_directory(&directory)?.into_iter();
-    let held: BTreeMap<[u8; 48], bls::SecretKey> =
-        held.map(|found| (found.secret.public_key().to_bytes(), found.secret)).collect();
+fn shares(common: &EditFlags, lock: &Lock, own: bls::ShareIndex) -> anyhow::Result<Vec<bls::SecretKey>> {
+    let held = common.signing.sources(&common.node, lock)?.secrets(lock, "a change of the cluster");
+    let mut held: BTreeMap<_, _> = held?
+        .into_iter()
+        .filter(|share| share.index == own)
+        .map(|share| (share.validator, share.secret))
+        .collect();
     let share = |validator: &cluster::Validator| {
-        validator.shares.iter().find_map(|share| held.get(&share.0.0)).cloned()
+        let key = validator.group_key;
+        held.remove(&key).with_context(|| {
+            format!("--validator-keys-dir lacks this node's key share of {key}: restore its keystore")
+        })
     };
-    let shares = lock.validators.iter().map(share).collect::<Option<Vec<_>>>();
-    shares.with_context(|| {
-        format!(
-            "{} lacks this node's key share of a validator in the cluster lock: restore its keystore",
-            directory.display()
-        )
-    })
+    lock.validators.iter().map(share).collect()
 }
 
 fn print_result(made: Option<&Lock>, plan: &Plan, common: &EditFlags) -> anyhow::Result<()> {
@@ -184,7 +186,7 @@ fn print_result(made: Option<&Lock>, plan: &Plan, common: &EditFlags) -> anyhow:
             "Its old validators keep their ledger. Stop the node and its validator client, move {} into {place}, and \
              start them there. Give the node the same flags as before, except for these{}. Restart one node after the \
              other, so that the cluster continues.\n {}",
-            ledger_beside(&common.lock_file, common.slashing_ledger_file.as_ref()).display(),
+            common.node.ledger().display(),
             ceremony::signing_hint(&common.ceremony.keymanager),
             ceremony::node_flags(&common.output_dir, &common.ceremony.keymanager)
         ));
@@ -199,8 +201,9 @@ fn print_result(made: Option<&Lock>, plan: &Plan, common: &EditFlags) -> anyhow:
         String::new()
     };
     lines.push(format!(
-        "  phalanx run{} --beacon-node-endpoints http://…{more}",
-        ceremony::node_flags(&common.output_dir, &common.ceremony.keymanager)
+        "  phalanx run{}{} --beacon-node-endpoints http://…{more}",
+        ceremony::node_flags(&common.output_dir, &common.ceremony.keymanager),
+        ceremony::passphrase_flag(common.signing.validator_keys_password_file.as_deref())
     ));
     terminal::say(&lines.join("\n"))
 }

@@ -34,9 +34,8 @@ pub(super) fn create_key(data_dir: &Path) -> anyhow::Result<NodeKey> {
 }
 
 /// Prints the record of a node.
-pub(crate) fn show(arguments: &arguments::Enr) -> anyhow::Result<ExitCode> {
-    let path = arguments.data_dir.join(names::PRIVATE_KEY);
-    let key = store::cluster_files::load_key(&path)?;
+pub(crate) fn show(node: &arguments::NodeFiles) -> anyhow::Result<ExitCode> {
+    let key = store::cluster_files::load_key(&node.private_key_file)?;
     terminal::say(&Enr::new(&key, None, None).to_string())?;
     Ok(ExitCode::SUCCESS)
 }

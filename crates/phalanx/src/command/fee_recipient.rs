@@ -14,22 +14,19 @@ use eth::{PublicKeyBytes, SignedValidatorRegistration, ValidatorRegistration, Ve
 use serde::{Deserialize, Serialize};
 use store::cluster_files;
 
-use crate::arguments::FeeRecipientList;
+use crate::arguments::NodeFiles;
 use crate::command::partials;
 use crate::terminal;
 use holding::Holding;
 
 pub(super) use after_edit::report_after_edit;
 pub(crate) use apply::apply;
-pub(super) use holding::overrides_file;
 pub(crate) use sign::sign;
 
 /// Prints a line for each validator.
-pub(crate) fn list(arguments: &FeeRecipientList) -> anyhow::Result<ExitCode> {
-    let lock = cluster_files::load_lock(&arguments.lock_file)?;
-    let keys = cluster_files::key_table(&lock, &arguments.lock_file)?;
-    let holding =
-        Holding::read(&lock, &keys, overrides_file(&arguments.lock_file, arguments.overrides_file.as_ref()))?;
+pub(crate) fn list(node: &NodeFiles) -> anyhow::Result<ExitCode> {
+    let lock = node.lock()?;
+    let holding = Holding::read(&lock, &cluster_files::key_table(&lock, &node.lock_file)?, node.overrides())?;
     holding.warn();
     for (key, registration) in holding.registrations {
         let ValidatorRegistration { fee_recipient, gas_limit, .. } = registration;

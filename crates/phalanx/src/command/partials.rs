@@ -7,16 +7,35 @@ use std::path::Path;
 
 use anyhow::{Context, bail};
 use bls::ShareIndex;
-use cluster::GroupKey;
+use cluster::words::count;
+use cluster::{GroupKey, Lock, OperatorName};
 use duty::{Combine, Verify};
 use eth::{Root, SignatureBytes};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use signer::KeyTable;
+use signer::{KeyTable, ShareSigner};
 use store::directory;
+
+use crate::arguments::{NodeFiles, Signing};
 
 /// The signatures for each message, by share.
 pub(super) type Gathered<M> = BTreeMap<M, BTreeMap<ShareIndex, SignatureBytes>>;
+
+/// Whatever signs for the node, if it can sign for all these validators.
+pub(super) async fn signer(
+    node: &NodeFiles,
+    signing: &Signing,
+    lock: &Lock,
+    wanted: &[GroupKey],
+) -> anyhow::Result<ShareSigner> {
+    let signer = ShareSigner::open(&signing.sources(node, lock)?, lock, wanted).await?;
+    warn_of(&signer);
+    Ok(signer)
+}
+
+pub(super) fn warn_of(signer: &ShareSigner) {
+    signer.warnings().iter().for_each(|warning| eprintln!("warning: {}", crate::terminal::one_line(warning)));
+}
 
 /// Writes an operator's file. It must not exist.
 pub(super) fn write_new(path: &Path, content: &impl Serialize) -> anyhow::Result<()> {
@@ -54,9 +73,9 @@ pub(super) fn gather<M: Ord>(
     let verdicts = keys.verify(&signed.iter().map(claim).collect::<Vec<_>>());
     if let Some(((message, _), _)) = signed.iter().zip(verdicts).find(|(_, is_good)| !is_good) {
         bail!(
-            "{}: the signature is not by share {share} of {}. That operator must sign again with the key shares of this \
-             cluster",
+            "{}: the signature is not by {} for {}. That operator must sign again with the key shares of this cluster",
             path.display(),
+            OperatorName::of_share(share.number()),
             to_sign(message).0
         );
     }
@@ -69,8 +88,9 @@ pub(super) fn gather<M: Ord>(
 /// Which signatures are missing, in words.
 pub(super) fn missing(partials: &BTreeMap<ShareIndex, SignatureBytes>, threshold: usize) -> Option<String> {
     let missing = threshold.checked_sub(partials.len()).filter(|missing| *missing > 0)?;
-    let shares: Vec<String> = partials.keys().map(ToString::to_string).collect();
-    Some(format!("{missing} more operators must sign; shares {} of {threshold} are here", shares.join(", ")))
+    let signed: Vec<String> =
+        partials.keys().map(|share| OperatorName::of_share(share.number()).to_string()).collect();
+    Some(format!("{} must sign, after {}", count(missing, "more operator"), signed.join(", ")))
 }
 
 /// Combines the signatures of each message, of which none may be [`missing`].

@@ -21,12 +21,13 @@ struct Filter {
 /// Steps through recordings.
 pub(crate) fn run(arguments: &Replay) -> anyhow::Result<ExitCode> {
     let filter = Filter { duty: arguments.duty.as_deref().map(duty).transpose()?, missed: arguments.missed };
-    let files = files(&arguments.path)?;
+    let path = arguments
+        .path
+        .clone()
+        .unwrap_or_else(|| arguments.node.ledger().with_file_name(store::names::RECORD));
+    let files = files(&path)?;
     if files.is_empty() {
-        bail!(
-            "{} holds no recording; a node makes them unless --record-minutes is 0",
-            arguments.path.display()
-        );
+        bail!("{} holds no recording; a node makes them unless --record-minutes is 0", path.display());
     }
     let mut others = files.len() - 1;
     let mut steps = 0_u64;

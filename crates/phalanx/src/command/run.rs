@@ -1,45 +1,49 @@
 //! `phalanx run`: runs a node, and restarts the program if the node asks for it.
 
-use std::ffi::OsStr;
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use anyhow::{Context, bail};
 use tokio_util::sync::CancellationToken;
 use url::Url;
 
-use crate::arguments::{Log, LogColor, LogFormat, Run, Secret, ledger_beside};
+use crate::arguments::{Log, LogColor, LogFormat, P2P_PORT, Run, Secret};
 use crate::command::cluster_files::{require_signed, runtime};
-use crate::config_file;
+use crate::settings::Settings;
 use crate::signals::{self, StopSignals};
-
-/// The usual port for peers.
-pub(super) const P2P_PORT: u16 = 3610;
+use crate::{passphrase, terminal};
 
 /// Tells a restarted process which lock has verified wallets. The execution node may be offline at that moment.
 const VERIFIED_LOCK: &str = "PHALANX_JUDGED_LOCK";
 
+/// Tells a restarted process not to trust the ledger. The operator's confirmation was about the ledger at the start: if the clock
+/// has jumped, the machine and its disk may have been reset to an earlier snapshot.
+const CLOCK_JUMPED: &str = "_PHALANX_CLOCK_JUMPED";
+
 /// Runs a node until it is stopped.
-pub(crate) fn run(arguments: Run, ignored: &[String]) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(arguments: Run, settings: &mut Settings) -> anyhow::Result<ExitCode> {
     // Read now: an update may replace the file while the node runs.
     let program = std::env::current_exe().context("cannot find this program")?;
     let log_counters = start_log(&arguments.log)?;
-    for flag in ignored {
-        tracing::warn!(topic = "cmd", "{flag}");
+    for warning in settings.warnings.drain(..) {
+        tracing::warn!(topic = "cmd", "{}", terminal::one_line(&warning));
     }
+    let config = config(&arguments, log_counters)?;
     let runtime = runtime()?;
     let verified = runtime.block_on(verify_wallets(&arguments))?;
-    let config = node::Config { wallets_verified: verified.is_some(), ..config(arguments, log_counters)? };
+    let config = node::Config { wallets_verified: verified.is_some(), ..config };
     let shutdown = CancellationToken::new();
     let ended = runtime.block_on(async {
         tokio::spawn(StopSignals::listen()?.cancel(shutdown.clone()));
-        node::run(config, shutdown).await.map_err(anyhow::Error::from)
+        // Not earlier: a second process with mistaken flags must not speak for the node that runs.
+        node::run(config, shutdown, || settings.save()).await.map_err(anyhow::Error::from)
     });
     let stopped = signals::stop_flag()?;
-    runtime.shutdown_timeout(std::time::Duration::from_secs(2));
+    runtime.shutdown_timeout(Duration::from_secs(2));
     if let Err(error) = &ended
         && let Some(node::Error::RestartNeeded { reason }) = error.downcast_ref()
     {
@@ -65,41 +69,30 @@ fn restart(
     verified: Option<eth::Root>,
 ) -> anyhow::Error {
     let mut command = std::process::Command::new(program);
-    command.args(
-        std::env::args_os()
-            .skip(1)
-            .filter(|argument| reason != Some(node::RestartReason::Clock) || !vouches(argument)),
-    );
+    command.args(std::env::args_os().skip(1));
     if reason == Some(node::RestartReason::Clock) {
-        command.env_remove("PHALANX_TRUST_LEDGER").env_remove("CHARON_TRUST_LEDGER");
+        command.env(CLOCK_JUMPED, "1");
     }
-    // The files are read again, and may have changed.
-    for (variable, _) in config_file::from_files() {
-        command.env_remove(variable);
+    if let Err(error) = passphrase::hand_on(&mut command) {
+        return error;
     }
     if let Some(lock_hash) = verified {
         command.env(VERIFIED_LOCK, lock_hash.to_string());
     }
     telemetry::logging::flush();
+    node::process::ignore_hangups();
     anyhow::Error::new(command.exec()).context("cannot restart this program; start it yourself")
-}
-
-/// Whether this argument confirms that the ledger is the latest. The confirmation was about the ledger at the start:
-/// if the clock has jumped, the machine and its disk may have been reset to an earlier snapshot.
-fn vouches(argument: &OsStr) -> bool {
-    let text = argument.to_string_lossy();
-    text == "--trust-ledger" || text.starts_with("--trust-ledger=")
 }
 
 /// Verifies the wallets of the lock if an execution node or a custom network is given. Otherwise the node verifies
 /// them itself. Returns the hash of the verified lock.
-async fn verify_wallets(arguments: &Run) -> anyhow::Result<Option<eth::Root>> {
+pub(super) async fn verify_wallets(arguments: &Run) -> anyhow::Result<Option<eth::Root>> {
     let wallets = &arguments.wallets;
     let has_means = wallets.execution_client_rpc_endpoint.is_some() || wallets.testnet.network().is_some();
     if arguments.no_verify || !has_means {
         return Ok(None);
     }
-    let lock = store::cluster_files::load_lock(&arguments.lock_file)?;
+    let lock = arguments.node.lock()?;
     if std::env::var(VERIFIED_LOCK).ok() != Some(lock.lock_hash.to_string()) {
         require_signed(&lock.definition, wallets).await?;
     }
@@ -126,62 +119,52 @@ pub(crate) fn start_log(log: &Log) -> anyhow::Result<telemetry::logging::Counter
 
 /// The configuration of a node with these arguments.
 pub(super) fn config(
-    arguments: Run,
+    arguments: &Run,
     log_counters: telemetry::logging::Counters,
 ) -> anyhow::Result<node::Config> {
     check_nickname(&arguments.nickname)?;
-    let ledger_file = ledger_beside(&arguments.lock_file, arguments.slashing_ledger_file.as_ref());
-    let (ip, host) = (arguments.p2p_external_ip, arguments.p2p_external_hostname);
+    let Run { node, beacon, signing, validator_api, .. } = arguments;
+    let (ip, host) = (arguments.p2p_external_ip, arguments.p2p_external_hostname.clone());
     Ok(node::Config {
-        signing_history_file: arguments.lock_file.with_file_name(store::names::SIGNING_HISTORY),
-        lock_file: arguments.lock_file,
-        private_key_file: arguments.private_key_file,
-        ledger_file,
-        beacon_node_endpoints: Secret::all(arguments.beacon_node_endpoints),
-        fallback_beacon_node_endpoints: Secret::all(arguments.fallback_beacon_node_endpoints),
-        beacon_node_headers: Secret::all(arguments.beacon_node_headers),
-        beacon_node_timeout: arguments.beacon_node_timeout,
-        beacon_node_submit_timeout: arguments.beacon_node_submit_timeout,
-        overrides_file: arguments.overrides_file,
-        validator_keys_dir: arguments.validator_keys_dir,
-        validator_keys_password_file: arguments.validator_keys_password_file,
-        remote_signers: remote_signers(
-            arguments.web3signer_url,
-            arguments.web3signer_ca_file,
-            arguments.web3signer_cert_file.zip(arguments.web3signer_key_file),
-        ),
+        signing_history_file: node.lock_file.with_file_name(store::names::SIGNING_HISTORY),
+        lock_file: node.lock_file.clone(),
+        private_key_file: node.private_key_file.clone(),
+        ledger_file: node.ledger(),
+        overrides_file: node.overrides_file.clone(),
+        beacon_node_endpoints: Secret::all(beacon.beacon_node_endpoints.clone()),
+        fallback_beacon_node_endpoints: Secret::all(beacon.fallback_beacon_node_endpoints.clone()),
+        beacon_node_headers: Secret::all(beacon.beacon_node_headers.clone()),
+        beacon_node_timeout: beacon.beacon_node_timeout.unwrap_or(Duration::from_secs(2)),
+        beacon_node_submit_timeout: beacon.beacon_node_submit_timeout,
+        validator_keys_dir: signing.validator_keys_dir.clone(),
+        validator_keys_passphrase: signing.passphrase()?,
+        remote_signers: signing.remote_signers(),
         doppelganger_epochs: arguments.doppelganger_epochs,
-        validator_api_address: (!arguments.no_validator_api).then_some(arguments.validator_api_address),
-        validator_api_tls: arguments.vc_tls_cert_file.zip(arguments.vc_tls_key_file).map(
-            |(certificate, key)| node::TlsFiles {
-                certificate,
-                key,
-                client_authority: arguments.vc_tls_client_ca_file,
-            },
-        ),
+        validator_api_address: validator_api.address(),
+        validator_api_tls: validator_api.tls(),
         full_blocks: arguments.full_blocks,
         monitoring_address: arguments.monitoring_address,
         p2p_external: external_addresses(&arguments.p2p_tcp_address, ip, host),
-        p2p_tcp_addresses: arguments.p2p_tcp_address,
-        p2p_udp_addresses: arguments.p2p_udp_address,
-        p2p_relays: Secret::all(arguments.p2p_relays),
-        p2p_peers: arguments.p2p_peers,
+        p2p_tcp_addresses: arguments.p2p_tcp_address.clone(),
+        p2p_udp_addresses: arguments.p2p_udp_address.clone(),
+        p2p_relays: Secret::all(arguments.p2p_relays.clone()),
+        p2p_peers: arguments.p2p_peers.clone(),
         builder_api: arguments.builder_api,
         builder_boost_factor: arguments.builder_boost_factor,
-        builder_urls: builder_urls(Secret::all(arguments.builder_urls))?,
+        builder_urls: builder_urls(Secret::all(arguments.builder_urls.clone()))?,
         builder_min_bid: arguments.builder_min_bid,
-        graffiti: arguments.graffiti,
+        graffiti: arguments.graffiti.clone(),
         record_minutes: arguments.record_minutes,
-        nickname: arguments.nickname,
-        peer_names: arguments.peer_names,
+        nickname: arguments.nickname.clone(),
+        peer_names: arguments.peer_names.clone(),
         is_after_charon: arguments.after_charon,
-        trusts_ledger: arguments.trust_ledger,
+        trusts_ledger: arguments.trust_ledger && std::env::var_os(CLOCK_JUMPED).is_none(),
         wallets_verified: false,
         no_verify: arguments.no_verify,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         // Whoever builds a release names its commit.
         git_hash: option_env!("PHALANX_GIT_COMMIT").unwrap_or("unknown").chars().take(7).collect(),
-        execution_node: arguments.wallets.execution_client_rpc_endpoint.map(|url| url.0),
+        execution_node: arguments.wallets.execution_client_rpc_endpoint.clone().map(|url| url.0),
         log_counters,
     })
 }
@@ -202,27 +185,6 @@ fn builder_urls(urls: Vec<Url>) -> anyhow::Result<Vec<Url>> {
         );
     }
     Ok(urls)
-}
-
-/// All remote signers behind TLS are trusted alike. Those without it take no certificates, unless there are no others: then the
-/// flags are a mistake, and the node says so.
-fn remote_signers(
-    urls: Vec<Secret<Url>>,
-    certificate_authority: Option<PathBuf>,
-    client_certificate: Option<(PathBuf, PathBuf)>,
-) -> Vec<signer::RemoteSignerConfig> {
-    let urls = Secret::all(urls);
-    let has_tls = |url: &Url| url.scheme() == "https";
-    let some_have_tls = urls.iter().any(has_tls);
-    let config = |url: Url| {
-        let takes_certificates = has_tls(&url) || !some_have_tls;
-        signer::RemoteSignerConfig {
-            certificate_authority: certificate_authority.clone().filter(|_| takes_certificates),
-            client_certificate: client_certificate.clone().filter(|_| takes_certificates),
-            url,
-        }
-    };
-    urls.into_iter().map(config).collect()
 }
 
 /// Limits the nickname, since peers show it in their logs.
@@ -247,18 +209,16 @@ pub(crate) fn external_addresses(
 
 #[cfg(test)]
 mod tests {
-    use clap::FromArgMatches;
-
     use super::*;
     use crate::arguments::{Arguments, Command};
 
     fn configured(flags: &[&str]) -> Option<node::Config> {
         let needed = ["phalanx", "run", "--beacon-node-endpoints=http://127.0.0.1:5052"];
-        let matches = crate::environment::command().try_get_matches_from(needed.iter().chain(flags)).ok()?;
-        let Ok(Arguments { command: Command::Run(run), .. }) = Arguments::from_arg_matches(&matches) else {
+        let words = needed.iter().chain(flags).map(Into::into).collect();
+        let Ok(Arguments { command: Command::Run(run), .. }) = Settings::new().resolve(words) else {
             return None;
         };
-        Some(config(*run, telemetry::logging::Counters::default()).expect("sound"))
+        Some(config(&run, telemetry::logging::Counters::default()).expect("sound"))
     }
 
     fn boost(flags: &[&str]) -> Option<Option<u64>> {
@@ -279,12 +239,6 @@ mod tests {
         };
         assert_eq!(with_authority(&["http://127.0.0.1:9000", "https://signer:9000"]), [false, true]);
         assert_eq!(with_authority(&["http://127.0.0.1:9000"]), [true], "the node refuses the flag");
-    }
-
-    #[test]
-    fn a_restart_after_a_clock_jump_does_not_trust_the_ledger() {
-        let given = ["--trust-ledger", "--trust-ledger=true", "--trust", "--lock-file=--trust-ledger"];
-        assert_eq!(given.map(|argument| vouches(argument.as_ref())), [true, true, false, false]);
     }
 
     #[test]

@@ -5,26 +5,27 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
+use cluster::words::count;
 use cluster::{GroupKey, Lock, Network};
 use eth::{Epoch, KnownChain, Root};
 use signer::{Owner, SqliteStore};
 use slashing::{Interchange, Ledger, Strategy, Watermark};
 use store::chain_file::ChainFile;
 use store::clock::EpochClock;
-use store::{cluster_files, directory, ledger_setup, names};
+use store::{directory, ledger_setup, names};
 
 use super::histories;
 use crate::arguments::{
-    LedgerFile, SlashingExport, SlashingImport, SlashingInit, SlashingResume, SlashingShow,
+    NodeFiles, SlashingExport, SlashingImport, SlashingInit, SlashingResume, SlashingShow,
 };
 use crate::terminal;
 
 /// Declares that validators have never signed. The first start creates the ledger, because the node then knows the
 /// network.
 pub(crate) fn init(arguments: &SlashingInit) -> anyhow::Result<ExitCode> {
-    let (ledger, place) = (arguments.file.ledger(), declaration(&arguments.file));
+    let (ledger, place) = (arguments.node.ledger(), declaration(&arguments.node));
     if arguments.after_charon {
-        return init_after_charon(&arguments.file, &ledger, &place);
+        return init_after_charon(&arguments.node, &ledger, &place);
     }
     let declared = ledger_setup::declared(&ledger, &place)?;
     if let Some((file, declared)) = &declared
@@ -32,8 +33,8 @@ pub(crate) fn init(arguments: &SlashingInit) -> anyhow::Result<ExitCode> {
     {
         bail!("{} declares that already, and the next start imports it", file.display());
     }
-    let lock = cluster_files::load_lock(&arguments.file.lock_file)?;
-    let mut undeclared = undeclared(&arguments.file, &lock)?;
+    let lock = arguments.node.lock()?;
+    let mut undeclared = undeclared(&arguments.node, &lock)?;
     if let Some((_, declared)) = &declared {
         let named = declared.keys();
         undeclared.retain(|key| !named.contains(&key.0));
@@ -45,7 +46,7 @@ pub(crate) fn init(arguments: &SlashingInit) -> anyhow::Result<ExitCode> {
             ledger.display()
         );
     }
-    let count = undeclared.len();
+    let count = count(undeclared.len(), "validator");
     // A declaration without validators means all of them. It would be wrong next to another declaration, and next to
     // a ledger, which may be lost before the next start.
     let mut whole = declared.map_or_else(directory::empty_history, |(_, declared)| declared);
@@ -53,15 +54,13 @@ pub(crate) fn init(arguments: &SlashingInit) -> anyhow::Result<ExitCode> {
         whole.add_never_signed(undeclared.into_iter().map(|key| key.0));
     }
     ledger_setup::declare(&ledger, &place, &whole)?;
-    terminal::say(&format!(
-        "declared: {count} validators that have never signed. The next start imports it"
-    ))?;
+    terminal::say(&format!("declared: {count} that never signed. The next start imports it"))?;
     Ok(ExitCode::SUCCESS)
 }
 
 /// Declares that a ledger begins where Charon has signed until now.
-fn init_after_charon(file: &LedgerFile, ledger: &Path, place: &Path) -> anyhow::Result<ExitCode> {
-    let lock = cluster_files::load_lock(&file.lock_file)?;
+fn init_after_charon(file: &NodeFiles, ledger: &Path, place: &Path) -> anyhow::Result<ExitCode> {
+    let lock = file.lock()?;
     if let Some(trace) = ledger_setup::trace_of_phalanx(ledger, place)? {
         bail!(
             "{} shows that Phalanx has run here, so this is not a directory of Charon. If the slashing ledger was lost, see \
@@ -71,15 +70,15 @@ fn init_after_charon(file: &LedgerFile, ledger: &Path, place: &Path) -> anyhow::
     }
     ledger_setup::declare_after_charon(ledger, place)?;
     terminal::say(&format!(
-        "declared: {} validators that signed with Charon until now. The next start creates the ledger. It signs blocks after a \
+        "declared: {} that signed with Charon until now. The next start creates the ledger. It signs blocks after a \
          slot or two and attestations from the next epoch on, in a cluster of three after two epochs",
-        lock.validators.len()
+        count(lock.validators.len(), "validator")
     ))?;
     Ok(ExitCode::SUCCESS)
 }
 
 /// The lock's validators that the ledger does not know.
-fn undeclared(file: &LedgerFile, lock: &Lock) -> anyhow::Result<Vec<GroupKey>> {
+fn undeclared(file: &NodeFiles, lock: &Lock) -> anyhow::Result<Vec<GroupKey>> {
     let all = lock.validators.iter().map(|validator| validator.group_key);
     if !exists(&file.ledger())? {
         return Ok(all.collect());
@@ -90,18 +89,18 @@ fn undeclared(file: &LedgerFile, lock: &Lock) -> anyhow::Result<Vec<GroupKey>> {
 
 /// Imports signing histories into the ledger.
 pub(crate) fn import(arguments: &SlashingImport) -> anyhow::Result<ExitCode> {
-    let lock = cluster_files::load_lock(&arguments.file.lock_file)?;
+    let lock = arguments.node.lock()?;
     let files = [arguments.history.as_slice(), &arguments.signing_history].concat();
     let history = by_group_key(histories::read(&files)?, &lock);
     let validators = || lock.validators.iter().map(|validator| validator.group_key);
     for key in history.keys().into_iter().filter(|key| validators().all(|known| known.0 != *key)) {
         eprintln!("warning: {key} is not in this cluster; its history was left out");
     }
-    let path = arguments.file.ledger();
-    let genesis_validators_root = network(&arguments.file, &lock, &history)?;
+    let path = arguments.node.ledger();
+    let genesis_validators_root = network(&arguments.node, &lock, &history)?;
     let owner =
         Owner { genesis_validators_root, lock_hash: lock.lock_hash, validators: validators().collect() };
-    let place = declaration(&arguments.file);
+    let place = declaration(&arguments.node);
     let history = complete(arguments, &place, &owner, history)?;
     let cannot_import = || format!("cannot import {}", histories::names(&files));
     if !arguments.accept_future
@@ -116,7 +115,7 @@ pub(crate) fn import(arguments: &SlashingImport) -> anyhow::Result<ExitCode> {
     let outcome =
         ledger_setup::import(&path, &place, &owner, &history, strategy).with_context(cannot_import)?;
     histories::warn_of(&outcome.imported.conflicts);
-    let count = outcome.imported.validators.len();
+    let count = count(outcome.imported.validators.len(), "validator");
     if !outcome.missing.is_empty() {
         eprintln!(
             "warning: the signing history of these validators is still unknown:\n{}\nThe node starts when it is \
@@ -125,7 +124,7 @@ pub(crate) fn import(arguments: &SlashingImport) -> anyhow::Result<ExitCode> {
              signed anything, run `phalanx slashing init --no-signing-history`",
             histories::list(&outcome.missing)
         );
-        terminal::say(&format!("{count} validators' histories are kept for {}", path.display()))?;
+        terminal::say(&format!("the history of {count} is kept for {}", path.display()))?;
         return Ok(ExitCode::SUCCESS);
     }
     if is_new {
@@ -136,7 +135,7 @@ pub(crate) fn import(arguments: &SlashingImport) -> anyhow::Result<ExitCode> {
         );
     }
     let made = if is_new { ", newly made" } else { "" };
-    terminal::say(&format!("{count} validators' histories are in {}{made}", path.display()))?;
+    terminal::say(&format!("the history of {count} is in {}{made}", path.display()))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -168,7 +167,7 @@ fn require_past(history: &Interchange, lock: &Lock, ledger: &Path) -> anyhow::Re
 
 /// The network of the ledger, if there is one, or of the lock. For an unknown network, the one that the history
 /// names.
-fn network(file: &LedgerFile, lock: &Lock, history: &Interchange) -> anyhow::Result<Root> {
+fn network(file: &NodeFiles, lock: &Lock, history: &Interchange) -> anyhow::Result<Root> {
     if exists(&file.ledger())? {
         return Ok(open(file)?.genesis_validators_root());
     }
@@ -202,7 +201,7 @@ fn complete(
         // Another history may be about the other validators.
         return Ok(history);
     }
-    let path = arguments.file.ledger();
+    let path = arguments.node.ledger();
     let mut silent = ledger_setup::unknown_validators(&path, owner)?;
     match ledger_setup::declared(&path, declaration)? {
         Some((_, declared)) if directory::is_empty_history(&declared) => silent.clear(),
@@ -234,7 +233,7 @@ fn by_group_key(mut history: Interchange, lock: &Lock) -> Interchange {
 
 /// Exports the ledger as an EIP-3076 file.
 pub(crate) fn export(arguments: &SlashingExport) -> anyhow::Result<ExitCode> {
-    let json = open(&arguments.file)?.export().to_json();
+    let json = open(&arguments.node)?.export().to_json();
     if arguments.output == Path::new("-") {
         terminal::say(&json)?;
         return Ok(ExitCode::SUCCESS);
@@ -250,7 +249,7 @@ pub(crate) fn export(arguments: &SlashingExport) -> anyhow::Result<ExitCode> {
 
 /// Prints the content of the ledger.
 pub(crate) fn show(arguments: &SlashingShow) -> anyhow::Result<ExitCode> {
-    let ledger = open(&arguments.file)?;
+    let ledger = open(&arguments.node)?;
     let validators: Vec<(GroupKey, Watermark)> =
         ledger.validators().map(|key| (*key, ledger.watermark(key).unwrap_or_default())).collect();
     if arguments.json {
@@ -263,8 +262,8 @@ pub(crate) fn show(arguments: &SlashingShow) -> anyhow::Result<ExitCode> {
 
 /// Cancels the expiry of this ledger's key shares.
 pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
-    let mut ledger = open(&arguments.file)?;
-    let path = arguments.file.ledger();
+    let mut ledger = open(&arguments.node)?;
+    let path = arguments.node.ledger();
     let Some(handover) = ledger.handover() else {
         bail!("the key shares of {} do not expire, so there is nothing to cancel", path.display());
     };
@@ -324,11 +323,11 @@ fn as_json(ledger: &Ledger<SqliteStore>, validators: &[(GroupKey, Watermark)]) -
     )
 }
 
-fn open(file: &LedgerFile) -> anyhow::Result<Ledger<SqliteStore>> {
+fn open(file: &NodeFiles) -> anyhow::Result<Ledger<SqliteStore>> {
     Ok(Ledger::open(SqliteStore::open_unowned(&file.ledger())?)?)
 }
 
-fn declaration(file: &LedgerFile) -> PathBuf {
+fn declaration(file: &NodeFiles) -> PathBuf {
     file.lock_file.with_file_name(names::SIGNING_HISTORY)
 }
 

@@ -70,17 +70,15 @@ fn three_of_four_operators_make_further_deposits_by_files() {
     let scene = Scene::new();
     for node in [0, 1, 3] {
         let said = scene.sign(node, &["--all", "--deposit-amounts=8,32"]).well();
-        assert!(
-            said.stdout.contains(&format!("4 deposits signed with share {}", node + 1)),
-            "{}",
-            said.stdout
-        );
+        assert!(said.stdout.contains(&format!("4 deposits signed by operator {node}")), "{}", said.stdout);
     }
     let said = scene.combine(&[0, 1, 3]).well();
     assert_eq!(said.stdout.lines().count(), 2, "{}", said.stdout);
-    for part in
-        [&format!("{}  2 validators", crate::program::ADDRESS), "phalanx deposit check", "the largest last"]
-    {
+    for part in [
+        "0x00000000219ab540356cBB839Cbe05303d7705Fa  2 validators",
+        "phalanx deposit check",
+        "the largest last",
+    ] {
         assert!(said.stderr.contains(part) && !said.stderr.contains("WARNING"), "{}", said.stderr);
     }
     for (name, amount) in
@@ -111,9 +109,13 @@ fn too_few_or_differing_signatures_make_no_deposit() {
     let only = format!("--validator-public-keys={validator}");
     scene.sign(0, &[&only]).well();
     scene.sign(1, &[&only]).well();
-    scene.combine(&[0, 1]).refused(&[&validator, "1 more operators must sign", "shares 1, 2 of 3"]);
+    scene.combine(&[0, 1]).refused(&[
+        &validator,
+        "1 more operator must sign",
+        "after operator 0, operator 1",
+    ]);
     scene.sign(2, &[&only, "--deposit-amounts=16"]).well();
-    scene.combine(&[0, 1, 2]).refused(&["more operators must sign", "the same amount"]);
+    scene.combine(&[0, 1, 2]).refused(&["must sign, after", "the same amount"]);
     assert!(!scene.output().exists());
 }
 
@@ -125,7 +127,7 @@ fn a_wrong_share_is_named_by_its_file() {
     let mut wrong = read_json(&scene.file(1));
     wrong["share_index"] = json!(4);
     fs::write(scene.file(1), wrong.to_string()).expect("written");
-    scene.combine(&[0, 1, 2]).refused(&["from-1.json", "not by share 4", "must sign again"]);
+    scene.combine(&[0, 1, 2]).refused(&["from-1.json", "not by operator 3", "must sign again"]);
     fs::write(scene.file(1), "{}").expect("written");
     scene.combine(&[0, 1, 2]).refused(&["from-1.json", "is no file of `phalanx deposit sign`"]);
     assert!(!scene.output().exists());

@@ -31,6 +31,7 @@ fn every_flag_in_the_guides_exists() {
         "exits-and-deposits.md",
         "keys.md",
         "monitoring.md",
+        "settings.md",
         "signing.md",
         "slashing-ledger.md",
         "start.md",

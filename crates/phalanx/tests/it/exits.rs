@@ -122,7 +122,11 @@ fn the_number_of_missing_operators_is_reported() {
     let scene = Scene::new();
     scene.sign(0, &["--validator-index=1001", "--yes"]).well();
     scene.sign(1, &["--validator-index=1001", "--yes"]).well();
-    scene.broadcast(&[]).refused(&[&scene.validators[1], "1 more operators must sign", "shares 1, 2 of 3"]);
+    scene.broadcast(&[]).refused(&[
+        &scene.validators[1],
+        "1 more operator must sign",
+        "after operator 0, operator 1",
+    ]);
     assert_eq!(scene.given(), [] as [Value; 0]);
 }
 
@@ -156,7 +160,7 @@ fn a_wrong_signature_is_named_by_its_file() {
     let mut wrong = json(&scene.file(0, 2));
     wrong["signed_exit"]["signature"] = json(&scene.file(0, 3))["signed_exit"]["signature"].clone();
     fs::write(scene.file(0, 2), wrong.to_string()).expect("written");
-    scene.broadcast(&[]).refused(&["share2.json", "the signature is not by share 2"]);
+    scene.broadcast(&[]).refused(&["share2.json", "the signature is not by operator 1"]);
     assert_eq!(scene.given(), [] as [Value; 0]);
 }
 
@@ -195,7 +199,7 @@ fn all_selects_the_validators_that_can_exit_and_lists_the_others() {
     // No node listens at the address of --node.
     let to_nobody = format!("--node={}", nowhere());
     let said =
-        sign(&["--all", &to_nobody]).refused(&["6 validators are left out", "did not accept the exit"]);
+        sign(&["--all", &to_nobody]).refused(&["6 validators cannot exit now", "did not accept the exit"]);
     for ((_, _, why), key) in validators.iter().zip(&keys).take(5) {
         assert!(said.stderr.contains(&format!("  {key} {why}")), "{why}: {}", said.stderr);
     }
@@ -206,7 +210,7 @@ fn all_selects_the_validators_that_can_exit_and_lists_the_others() {
     // A file can wait until the chain accepts the exit.
     let files = place.path().join("exits");
     let said = sign(&["--all", &format!("--output-dir={}", files.display())]).well();
-    assert!(said.stderr.contains("5 validators are left out"), "{}", said.stderr);
+    assert!(said.stderr.contains("5 validators cannot exit now"), "{}", said.stderr);
     assert_eq!(fs::read_dir(files).expect("a directory").count(), 2);
 }
 
@@ -241,9 +245,9 @@ fn the_list_shows_the_status_and_the_signers() {
     assert_eq!(
         run(["exit", "list", &scene.lock(), &scene.beacon(), &from]).well().stdout,
         format!(
-            "     index  status                signed by shares    validator\n\
-             \x20     1000  active_ongoing        2 (1 of 3)          {first}\n\
-             \x20     1001  active_ongoing        2,4 (2 of 3)        {second}\n"
+            "     index  status                signed by operator  validator\n\
+             \x20     1000  active_ongoing        1 (1 of 3)          {first}\n\
+             \x20     1001  active_ongoing        1,3 (2 of 3)        {second}\n"
         )
     );
     let rows: Value = serde_json::from_str(&list("--json")).expect("JSON");

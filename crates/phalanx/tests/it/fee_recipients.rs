@@ -77,7 +77,7 @@ fn a_threshold_of_operators_changes_a_fee_recipient() {
     for node in [2, 3] {
         scene.sign(node, &[&scene.file(0)]).well();
     }
-    scene.apply(&[0, 3]).refused(&["1 more operators must sign", "shares 1, 4 of 3"]);
+    scene.apply(&[0, 3]).refused(&["1 more operator must sign", "after operator 0, operator 3"]);
     assert_eq!(scene.list(), before);
     scene.apply(&[0, 2, 3]).well();
     let (changed, same): (Vec<&str>, Vec<&str>) = {
@@ -133,7 +133,7 @@ fn what_cannot_be_signed_is_refused_in_words() {
     let mut forged = json(scene.file(0).as_ref());
     forged["share_index"] = 2.into();
     std::fs::write(scene.file(1), forged.to_string()).expect("written");
-    scene.apply(&[0, 1]).refused(&["from-1.json", "not by share 2"]);
+    scene.apply(&[0, 1]).refused(&["from-1.json", "not by operator 1"]);
 }
 
 #[test]

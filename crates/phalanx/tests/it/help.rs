@@ -3,7 +3,7 @@
 use crate::program::{phalanx, run};
 
 /// The commands with their arguments.
-pub(crate) const COMMANDS: [&[&str]; 39] = [
+pub(crate) const COMMANDS: [&[&str]; 43] = [
     &["up"],
     &["run"],
     &["dkg"],
@@ -42,6 +42,10 @@ pub(crate) const COMMANDS: [&[&str]; 39] = [
     &["relay"],
     &["combine"],
     &["devnet"],
+    &["keys", "encrypt"],
+    &["keys", "password-files"],
+    &["completions"],
+    &["manual"],
     &["version"],
 ];
 
@@ -69,6 +73,8 @@ fn every_command_has_a_help() {
 #[test]
 fn the_flags_of_run_are_these() {
     let expected = [
+        "data-dir",
+        "use-proxy",
         "lock-file",
         "private-key-file",
         "slashing-ledger-file",
@@ -170,6 +176,7 @@ fn the_flags_of_devnet_are_these() {
         "slow-node",
         "switch",
         "uplink-mbit",
+        "use-proxy",
         "validators",
     ];
     let found: std::collections::BTreeSet<String> = flags(&["devnet"]).into_iter().collect();

@@ -24,6 +24,7 @@ mod environment;
 mod exits;
 mod fee_recipients;
 mod help;
+mod keys;
 mod mounts;
 mod packaging;
 mod process;
@@ -33,6 +34,9 @@ mod released;
 mod run_ends;
 mod run_refuses;
 mod secrets;
+#[cfg(target_os = "linux")]
+mod service;
+mod settings;
 mod slashing_ledger;
 mod split_keys;
 mod up;

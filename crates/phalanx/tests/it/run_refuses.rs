@@ -190,7 +190,7 @@ fn a_validator_the_ledger_does_not_know() {
         finish(&mut run_in(place.path(), &url)).refused(&[&unknown, "slashing import", "slashing init"]);
     }
     let said = slashing(place.path(), &["init", "--no-signing-history"]).well();
-    assert!(said.stdout.starts_with("declared: 1 validators"), "{}", said.stdout);
+    assert!(said.stdout.starts_with("declared: 1 validator "), "{}", said.stdout);
 }
 
 #[test]

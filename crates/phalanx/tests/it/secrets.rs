@@ -66,7 +66,7 @@ fn the_configuration_is_shown_without_its_secrets() {
         p2p-relays = "https://e.example/Hunter2?key=Hunter2"
         lock-file = "a/b.json"
     "#;
-    let page = shown(file).well().stdout;
+    let page = shown(file).refused(&["would not start"]).stdout;
     for part in [
         "https://a.example/…,http://b.example/ (with a secret)",
         "Authorization=…",

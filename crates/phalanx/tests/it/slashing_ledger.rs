@@ -55,7 +55,7 @@ fn a_validator_clients_history_is_exported_with_the_validators_keys() {
     let place = undeclared_directory();
     let path = write(place.path(), &by_share_keys(place.path()));
     let said = slashing(place.path(), &["import", &path]).well();
-    assert!(said.stdout.starts_with("2 validators' histories are in"), "{}", said.stdout);
+    assert!(said.stdout.starts_with("the history of 2 validators is in"), "{}", said.stdout);
     assert!(said.stdout.trim_end().ends_with("newly made"), "{}", said.stdout);
 
     let output = place.path().join("export.json").display().to_string();
@@ -148,7 +148,7 @@ fn histories_of_two_clients_are_merged_into_a_ledger() {
     let (one, other) = both(place.path());
     for _ in 0..2 {
         let said = slashing(place.path(), &["import", &one]).well();
-        assert!(said.stdout.starts_with("1 validators' histories are kept"), "{}", said.stdout);
+        assert!(said.stdout.starts_with("the history of 1 validator is kept"), "{}", said.stdout);
         assert!(said.stderr.contains(&keys(place.path(), 1).0), "{}", said.stderr);
         assert!(!ledger(place.path()).exists());
     }
@@ -181,7 +181,7 @@ fn the_answer_of_a_keymanager_is_a_history() {
     let answer = json!({ "data": [{ "status": "deleted", "message": "" }], "slashing_protection": inside });
     let path = write(place.path(), &answer);
     let said = slashing(place.path(), &["import", &path]).well();
-    assert!(said.stdout.starts_with("2 validators' histories are in"), "{}", said.stdout);
+    assert!(said.stdout.starts_with("the history of 2 validators is in"), "{}", said.stdout);
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn an_export_and_a_declaration_create_a_ledger_together() {
     let said = slashing(place.path(), &["import", &path]).well();
     assert!(said.stderr.contains(&other) && said.stderr.contains("--no-signing-history"), "{}", said.stderr);
     let said = slashing(place.path(), &["init", "--no-signing-history"]).well();
-    assert!(said.stdout.contains("declared: 1 validators"), "{}", said.stdout);
+    assert!(said.stdout.contains("declared: 1 validator "), "{}", said.stdout);
     let mut running =
         Running::start(&mut run_in(place.path(), &crate::beacon_node::start(crate::beacon_node::HOODI)));
     running.wait_for("the node is running");
@@ -223,7 +223,7 @@ fn a_declaration_of_some_validators_can_be_completed() {
     let declaration = place.path().join("signing-history.json");
     fs::write(&declaration, of_new.to_string()).expect("a file");
     let said = slashing(place.path(), &["init", "--no-signing-history"]).well();
-    assert!(said.stdout.contains("declared: 1 validators"), "{}", said.stdout);
+    assert!(said.stdout.contains("declared: 1 validator "), "{}", said.stdout);
     slashing(place.path(), &["init", "--no-signing-history"]).refused(&["nothing to declare"]);
     fs::write(&declaration, of_new.to_string()).expect("a file");
     let path = write(place.path(), &history(&[&group], &GENESIS_VALIDATORS_ROOT.to_string()));

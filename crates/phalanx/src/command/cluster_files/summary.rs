@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use cluster::{AddressText, Addresses, Definition, Lock, OperatorEntry, ValidatorAddresses};
+use cluster::{AddressText, Addresses, Definition, Lock, OperatorEntry, OperatorName, ValidatorAddresses};
 use eth::Address;
 
 /// One ETH in Gwei.
@@ -32,7 +32,7 @@ pub(super) fn of_lock(lock: &Lock) -> String {
     let mut lines = head("cluster lock", &lock.definition);
     lines.push(row("lock hash", lock.lock_hash));
     lines.extend(operators(&lock.definition));
-    lines.push(format!("{} validators", lock.validators.len()));
+    lines.push(cluster::words::count(lock.validators.len(), "validator"));
     for (position, validator) in lock.validators.iter().enumerate().take(MAX_LISTED) {
         lines.push(format!("  {position}  {}", validator.group_key));
         lines.extend(
@@ -69,12 +69,17 @@ fn head(kind: &str, definition: &Definition) -> Vec<String> {
 
 fn operators(definition: &Definition) -> Vec<String> {
     let heading = format!("{} operators", definition.operators.len());
+    // The records of a definition may be missing yet.
+    let peer_names = net::peers::names(&definition.nodes().unwrap_or_default(), &[]);
+    let name = |position: usize| {
+        OperatorName::at(position).peer_name(peer_names.get(position).map_or("", String::as_str))
+    };
     let entries = definition.operators.iter().enumerate();
-    std::iter::once(heading).chain(entries.flat_map(|(position, it)| operator(position, it))).collect()
+    std::iter::once(heading).chain(entries.flat_map(|(position, it)| operator(&name(position), it))).collect()
 }
 
-fn operator(position: usize, operator: &OperatorEntry) -> Vec<String> {
-    let mut lines = vec![format!("  {position}  {}", printable(&operator.enr))];
+fn operator(name: &OperatorName, operator: &OperatorEntry) -> Vec<String> {
+    let mut lines = vec![format!("  {name}  {}", printable(&operator.enr))];
     if let Some(wallet) = operator.address.address() {
         let signatures = [operator.config_signature.as_slice(), &operator.enr_signature];
         let least = signatures.into_iter().min_by_key(|signature| signature.len()).unwrap_or_default();
@@ -90,7 +95,7 @@ fn signed(signature: &[u8]) -> &'static str {
 
 fn paid(addresses: &ValidatorAddresses) -> String {
     let text = |address: &AddressText| {
-        address.address().map_or_else(|| "no address".to_owned(), |it| it.to_string())
+        address.address().map_or_else(|| "no address".to_owned(), cluster::shown_address)
     };
     format!("fees to {}, stake to {}", text(&addresses.fee_recipient), text(&addresses.withdrawal))
 }
@@ -165,7 +170,7 @@ fn listed(
     let count = distinct.len();
     let mut lines = vec![format!("{heading} {count} {}:", if count == 1 { one } else { many })];
     lines.extend(distinct.into_iter().map(|(address, validators)| {
-        let address = address.map_or_else(|| "no address".to_owned(), |address| address.to_string());
+        let address = address.map_or_else(|| "no address".to_owned(), cluster::shown_address);
         format!("  {address}  {validators} validator{}", if validators == 1 { "" } else { "s" })
     }));
     if count > 1 {

@@ -18,7 +18,10 @@ type Finding = (String, Result<(), String>);
 /// Runs all checks and prints their results.
 pub(crate) fn verify(arguments: &ClusterVerify) -> anyhow::Result<ExitCode> {
     let runtime = super::runtime()?;
-    let file = match runtime.block_on(cluster_files::load_cluster_file(&arguments.source.0)) {
+    let file = match runtime.block_on(cluster_files::load_cluster_file(&super::source(
+        arguments.source.as_ref(),
+        &arguments.node,
+    ))) {
         Ok(file) => file,
         Err(error) => {
             eprintln!("error: {}", terminal::one_line(&error.to_string()));

@@ -1,29 +1,26 @@
 //! `phalanx deposit check`.
 
-use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::Context;
 use cluster::funding;
 use setup::deposits::ClusterView;
-use store::cluster_files;
 
 use super::advice::{self, Reader};
 use crate::arguments::DepositCheck;
 use crate::command::cluster_files::runtime;
-use crate::command::exit::endpoints;
 use crate::terminal;
 
 /// Says what has to be paid. Fails if nobody should pay now.
 pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
-    let lock = cluster_files::load_lock(&arguments.lock_file)?;
+    let lock = arguments.node.lock()?;
     lock.verify_all_but_wallets()
-        .with_context(|| format!("the cluster lock {}", arguments.lock_file.display()))?;
-    let data = arguments.lock_file.parent().unwrap_or(Path::new(""));
+        .with_context(|| format!("the cluster lock {}", arguments.node.lock_file.display()))?;
+    let data = &arguments.node.data_dir;
     advice::remove_remaining(data);
     let runtime = runtime()?;
     let view = runtime.block_on(ClusterView::fetch(arguments.monitoring_address))?;
-    let chain = runtime.block_on(view.observe_chain(&endpoints(&arguments.beacon), &lock));
+    let chain = runtime.block_on(view.observe_chain(&arguments.beacon.endpoints(), &lock));
     let nodes = view.nodes(&lock);
     match funding::advise(&lock, &nodes, &chain.observations) {
         Ok(advice) => {

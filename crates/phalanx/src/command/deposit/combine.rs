@@ -20,12 +20,12 @@ use crate::terminal;
 /// Combines the operators' files into complete deposits for the launchpad.
 pub(crate) fn combine(arguments: &DepositCombine) -> anyhow::Result<ExitCode> {
     directory::require_free(&arguments.output_dir)?;
-    let lock = cluster_files::load_lock(&arguments.lock_file)?;
-    let keys = cluster_files::key_table(&lock, &arguments.lock_file)?;
+    let lock = arguments.node.lock()?;
+    let keys = cluster_files::key_table(&lock, &arguments.node.lock_file)?;
     let network = network(&lock.definition, &arguments.testnet)?;
     let deposits = complete(&lock, &keys, &network, gather(&arguments.files, &keys, &network)?)?;
     let files = cluster::deposit_files(&deposits, &network);
-    directory::write_new(&arguments.output_dir, &files, &[], &AtomicBool::new(false))?;
+    directory::write_new(&arguments.output_dir, &files, &[], None, &AtomicBool::new(false))?;
     let paths = files.iter().map(|file| arguments.output_dir.join(&file.path).display().to_string());
     terminal::say(&paths.collect::<Vec<_>>().join("\n"))?;
     eprintln!("{}", before_paying(&lock, &deposits));

@@ -4,28 +4,28 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
-use cluster::{GroupKey, Lock};
-use eth::{Address, Container, DepositMessage, deposit_domain, signing_root};
-use store::cluster_files;
+use cluster::words::count;
+use cluster::{GroupKey, Lock, OperatorName};
+use eth::{Address, DepositMessage};
 
 use super::PartialDeposits;
 use crate::arguments::DepositSign;
-use crate::command::cluster_files::{GWEI, stakes};
-use crate::command::{partials, shares};
+use crate::command::cluster_files::{GWEI, runtime, stakes};
+use crate::command::partials;
 use crate::terminal;
 
 /// Signs deposits with this node's shares and writes the file for the other operators.
 pub(crate) fn sign(arguments: &DepositSign) -> anyhow::Result<ExitCode> {
-    let lock = cluster_files::load_lock(&arguments.lock_file)?;
+    let lock = arguments.node.lock()?;
     let messages = messages(arguments, &lock)?;
-    let shares = shares::load(&arguments.validator_keys_dir, &lock, shares::NAME_THEIR_PLACE)?;
-    let signed = |message: &DepositMessage| {
-        let root = signing_root(message.root(), deposit_domain(lock.definition.fork_version));
-        let signature = shares::sign(&shares, &arguments.validator_keys_dir, message.pubkey, root)?;
-        Ok(message.sign(signature))
-    };
-    let deposits = messages.iter().map(signed).collect::<anyhow::Result<Vec<_>>>()?;
-    let index = shares::index(&shares, &arguments.validator_keys_dir)?;
+    let mut keys: Vec<GroupKey> = messages.iter().map(|message| GroupKey(message.pubkey)).collect();
+    keys.dedup();
+    let runtime = runtime()?;
+    let signer = runtime.block_on(partials::signer(&arguments.node, &arguments.signing, &lock, &keys))?;
+    let signatures = runtime.block_on(signer.deposits(&messages))?;
+    let deposits =
+        messages.iter().zip(signatures).map(|(message, signature)| message.sign(signature)).collect();
+    let index = signer.index();
     let partial =
         PartialDeposits { share_index: index.number(), fork_version: lock.definition.fork_version, deposits };
     let path =
@@ -85,9 +85,9 @@ fn withdrawals(
         [one] => vec![*one; wanted.len()],
         each if each.len() == wanted.len() => each.to_vec(),
         each => bail!(
-            "--withdrawal-addresses: {} addresses for {} validators. Name one for all, or one for each",
+            "--withdrawal-addresses: {} addresses for {}. Name one for all, or one for each",
             each.len(),
-            wanted.len()
+            count(wanted.len(), "validator")
         ),
     };
     for (validator, address) in wanted.iter().zip(&told) {
@@ -106,9 +106,10 @@ fn withdrawals(
 }
 
 fn print_result(path: &std::path::Path, lock: &Lock, partial: &PartialDeposits) -> anyhow::Result<()> {
-    let (count, share, threshold) = (partial.deposits.len(), partial.share_index, lock.definition.threshold);
+    let (count, threshold) = (count(partial.deposits.len(), "deposit"), lock.definition.threshold);
+    let operator = OperatorName::of_share(partial.share_index);
     terminal::say(&format!(
-        "{}: {count} deposits signed with share {share}\nFiles of {threshold} operators make them complete: `phalanx \
+        "{}: {count} signed by {operator}\nFiles of {threshold} operators make them complete: `phalanx \
          deposit combine`",
         path.display()
     ))

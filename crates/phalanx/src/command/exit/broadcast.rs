@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use bls::ShareIndex;
-use cluster::{GroupKey, Lock};
+use cluster::{GroupKey, Lock, OperatorName};
 use duty::{Combine, Signed, Verify};
 use eth::{SignedVoluntaryExit, VoluntaryExit};
 use setup::chain_view::ChainView;
@@ -24,15 +24,15 @@ type Gathered = Vec<(PathBuf, PartialExit)>;
 
 /// Combines partial exits and publishes the complete ones.
 pub(crate) fn broadcast(arguments: ExitBroadcast) -> anyhow::Result<ExitCode> {
-    let lock = cluster_files::load_lock(&arguments.lock_file)?;
-    let keys = cluster_files::key_table(&lock, &arguments.lock_file)?;
+    let lock = arguments.node.lock()?;
+    let keys = cluster_files::key_table(&lock, &arguments.node.lock_file)?;
     let partials = file::read_all(&arguments.from, arguments.from_dir.as_deref())?;
     if partials.is_empty() {
         bail!("there is no partial exit. `phalanx exit sign --output-dir DIR` makes one at each operator");
     }
     let runtime = runtime()?;
     runtime.block_on(async {
-        let chain = ChainView::fetch(super::endpoints(&arguments.beacon), &lock, &arguments.lock_file).await?;
+        let chain = ChainView::fetch(arguments.beacon.endpoints(), &lock, &arguments.node.lock_file).await?;
         // Combine all exits before publishing the first, so that a wrong file stops the command in time.
         let complete: Vec<_> = by_validator(partials)
             .into_iter()
@@ -83,7 +83,11 @@ fn combine(
         let signature = partial.signed_exit.signature;
         let claim = Verify { key, share: Some(share), signing_root: root, signature };
         if keys.verify(&[claim]) != [true] {
-            bail!("{}: the signature is not by share {share} of {key}", path.display());
+            bail!(
+                "{}: the signature is not by {} for {key}",
+                path.display(),
+                OperatorName::of_share(share.number())
+            );
         }
         partials.insert(share, signature);
     }

@@ -3,28 +3,33 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
+use cluster::words::count;
 use cluster::{GroupKey, Lock};
-use duty::Signed;
-use eth::{Epoch, SignatureBytes, SignedVoluntaryExit, ValidatorIndex, VoluntaryExit};
+use eth::{Epoch, SignedVoluntaryExit, ValidatorIndex, VoluntaryExit};
 use setup::chain_view::{ChainView, Endpoints, Validator, ValidatorStatus, submit_exit_to_node};
-use store::cluster_files;
+use signer::ShareSigner;
+use url::Url;
 
 use super::file::PartialExit;
 use crate::arguments::ExitSign;
 use crate::command::cluster_files::runtime;
-use crate::command::shares::{self, Share};
+use crate::command::partials;
 use crate::terminal;
 
 /// Signs exits and submits them to this operator's node, or writes them into files.
 pub(crate) fn sign(arguments: ExitSign) -> anyhow::Result<ExitCode> {
-    let lock = cluster_files::load_lock(&arguments.lock_file)?;
+    let lock = arguments.node.lock()?;
     let runtime = runtime()?;
     runtime.block_on(sign_all(&arguments, &lock))?;
     Ok(ExitCode::SUCCESS)
 }
 
 async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
-    let chain = ChainView::fetch(super::endpoints(&arguments.beacon), lock, &arguments.lock_file).await?;
+    let node = arguments.node_url.clone().map(|url| url.0).or_else(|| arguments.validator_api.url());
+    if node.is_none() && arguments.output_dir.is_none() {
+        bail!("the node runs with --no-validator-api, so it takes no exit: write a file with --output-dir");
+    }
+    let chain = ChainView::fetch(arguments.beacon.endpoints(), lock, &arguments.node.lock_file).await?;
     let wanted = wanted(arguments, lock, &chain)?;
     let epoch = match arguments.exit_epoch.map(Epoch) {
         Some(epoch) if epoch > chain.epoch() => {
@@ -36,24 +41,19 @@ async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
         Some(epoch) => epoch,
         None => chain.epoch(),
     };
-    let shares = shares::load(&arguments.validator_keys_dir, lock, shares::NAME_THEIR_PLACE)?;
-    let missing: Vec<String> = wanted
-        .iter()
-        .filter(|(key, _)| !shares.iter().any(|share| share.validator == *key))
-        .map(|(key, _)| key.to_string())
-        .collect();
-    if !missing.is_empty() {
-        let directory = arguments.validator_keys_dir.display();
-        bail!(
-            "{directory} has no key share of {}. Name the node's keystores with --validator-keys-dir",
-            missing.join(", ")
-        );
-    }
+    let exits: Vec<_> =
+        wanted.iter().map(|(key, index)| (*key, VoluntaryExit { epoch, validator_index: *index })).collect();
+    let keys: Vec<GroupKey> = wanted.iter().map(|(key, _)| *key).collect();
+    let sources = arguments.signing.sources(&arguments.node, lock)?;
+    let signers = ShareSigner::open_each(&sources, lock, &keys).await?;
+    signers.iter().for_each(partials::warn_of);
     confirm(arguments, &wanted, epoch)?;
-    for (key, index) in wanted {
-        for share in shares.iter().filter(|share| share.validator == key) {
-            let partial = signed(&chain, share, index, epoch);
-            hand_over(arguments, lock, &partial).await?;
+    for signer in signers {
+        for ((key, message), signature) in exits.iter().zip(signer.exits(&exits, &chain.spec).await?) {
+            let signed_exit = SignedVoluntaryExit { message: *message, signature };
+            let partial =
+                PartialExit { public_key: key.0, share_index: signer.index().number(), signed_exit };
+            hand_over(arguments, node.iter().cloned().collect(), lock, &partial).await?;
         }
     }
     if arguments.output_dir.is_none() {
@@ -87,14 +87,15 @@ fn wanted(
         }
     }
     if able.is_empty() && left_out.is_empty() {
-        let count = lock.validators.len();
-        bail!("none of the cluster's {count} validators matches; `phalanx exit list` shows them");
+        let count = count(lock.validators.len(), "validator");
+        bail!("none of the cluster's {count} matches; `phalanx exit list` shows them");
     }
     if able.is_empty() {
-        bail!("there is nothing to sign:\n{}", left_out.join("\n"));
+        eprintln!("{}", left_out.join("\n"));
+        bail!("there is nothing to sign");
     }
     if !left_out.is_empty() {
-        eprintln!("{} validators are left out:\n{}", left_out.len(), left_out.join("\n"));
+        eprintln!("{} cannot exit now:\n{}", count(left_out.len(), "validator"), left_out.join("\n"));
     }
     Ok(able)
 }
@@ -132,28 +133,22 @@ fn confirm(arguments: &ExitSign, wanted: &[(GroupKey, ValidatorIndex)], epoch: E
     if arguments.yes { Ok(()) } else { terminal::confirm("Sign?", "exit") }
 }
 
-fn signed(chain: &ChainView, share: &Share, validator_index: ValidatorIndex, epoch: Epoch) -> PartialExit {
-    let message = VoluntaryExit { epoch, validator_index };
-    let root = Signed::Exit(message).signing_root(&chain.spec);
-    let signature = SignatureBytes(share.secret.sign(root.as_bytes()).to_bytes());
-    PartialExit {
-        public_key: share.validator.0,
-        share_index: share.index.number(),
-        signed_exit: SignedVoluntaryExit { message, signature },
-    }
-}
-
-async fn hand_over(arguments: &ExitSign, lock: &Lock, partial: &PartialExit) -> anyhow::Result<()> {
+async fn hand_over(
+    arguments: &ExitSign,
+    urls: Vec<Url>,
+    lock: &Lock,
+    partial: &PartialExit,
+) -> anyhow::Result<()> {
     if let Some(directory) = &arguments.output_dir {
         let path = partial.write(directory)?;
         return terminal::say(&path.display().to_string());
     }
     // The headers may contain access keys of the beacon nodes.
-    let beacon = super::endpoints(&arguments.beacon);
-    let node = Endpoints { urls: vec![arguments.node.0.clone()], headers: Vec::new(), ..beacon };
+    let beacon = arguments.beacon.endpoints();
+    let node = Endpoints { urls, headers: Vec::new(), ..beacon };
     let taken = submit_exit_to_node(node, lock, &partial.signed_exit).await;
     taken.context(
-        "the node named by --node did not accept the exit. Is it running? Or write a file with --output-dir",
+        "this operator's node did not accept the exit. Start it, name it with --node, or write a file with --output-dir",
     )?;
     let index = partial.signed_exit.message.validator_index;
     terminal::say(&format!("validator {index}: the node has this operator's signature"))

@@ -6,9 +6,8 @@ use cluster::Lock;
 use eth::Address;
 use store::{cluster_files, fees, names};
 
-use super::changes::validators;
 use super::holding::Holding;
-use crate::arguments::{EditFlags, ledger_beside};
+use crate::arguments::EditFlags;
 use crate::terminal;
 
 /// Prints the fee recipients of the new directory, and warns if they may not be those of the cluster. A file that the operator
@@ -20,10 +19,10 @@ pub(crate) fn report_after_edit(lock: &Lock, flags: &EditFlags) -> anyhow::Resul
     let mut counts: BTreeMap<Address, usize> = BTreeMap::new();
     holding.registrations.values().for_each(|one| *counts.entry(one.fee_recipient).or_default() += 1);
     for (address, count) in counts {
-        terminal::say(&format!("the fees of {} go to {address}", validators(count)))?;
+        terminal::say(&format!("the fees of {} go to {address}", cluster::words::count(count, "validator")))?;
     }
     let changed = fees::read(&holding.file)?;
-    let ledger = ledger_beside(&flags.lock_file, flags.slashing_ledger_file.as_ref());
+    let ledger = flags.node.ledger();
     if let Some((key, address)) = holding.missing_changes(&fees::last_paid(&ledger)).first_key_value() {
         eprintln!(
             "warning: this node has paid the fees of {key} to {address}, but no operator's file had that change. Copy the \
@@ -38,7 +37,7 @@ pub(crate) fn report_after_edit(lock: &Lock, flags: &EditFlags) -> anyhow::Resul
         ))?;
     }
     // A node that keeps its flags or its configuration goes on reading the named file.
-    if let Some(named) = &flags.overrides_file {
+    if let Some(named) = &flags.node.overrides_file {
         let known: BTreeSet<_> = fees::read(named)?.into_iter().collect();
         if !changed.iter().all(|one| known.contains(one)) {
             fees::add(named, &changed)?;

@@ -12,20 +12,20 @@ use store::{cluster_files, fees};
 
 use super::PartialRegistrations;
 use super::changes::{require_kept_recipients, require_sound};
-use super::holding::{Holding, overrides_file};
-use crate::arguments::{FeeRecipientApply, ledger_beside};
+use super::holding::Holding;
+use crate::arguments::FeeRecipientApply;
 use crate::command::partials::{self, Gathered};
 use crate::terminal;
 
 /// Combines the operators' files and writes the complete registrations where the node reads them.
 pub(crate) fn apply(arguments: &FeeRecipientApply) -> anyhow::Result<ExitCode> {
-    let lock = cluster_files::load_lock(&arguments.lock_file)?;
-    let keys = cluster_files::key_table(&lock, &arguments.lock_file)?;
+    let lock = arguments.node.lock()?;
+    let keys = cluster_files::key_table(&lock, &arguments.node.lock_file)?;
     let (gathered, as_of) = gather(&arguments.files, &keys, &lock)?;
     let registrations = complete(&lock, &keys, gathered)?;
     let messages: Vec<_> = registrations.iter().map(|one| one.message).collect();
     require_sound(&messages, store::clock::unix_now())?;
-    let path = overrides_file(&arguments.lock_file, arguments.overrides_file.as_ref());
+    let path = arguments.node.overrides();
     let before = Holding::read(&lock, &keys, path.clone())?;
     if let Some((message, known)) = before.first_outdated(&messages) {
         bail!(
@@ -37,7 +37,7 @@ pub(crate) fn apply(arguments: &FeeRecipientApply) -> anyhow::Result<ExitCode> {
         );
     }
     // The fee recipient may have changed since the operators signed.
-    let ledger = ledger_beside(&arguments.lock_file, arguments.slashing_ledger_file.as_ref());
+    let ledger = arguments.node.ledger();
     require_kept_recipients(&messages, &as_of, &before, &fees::last_paid(&ledger))?;
     fees::add(&path, &registrations)?;
     let after = Holding::read(&lock, &keys, path.clone())?;

@@ -53,7 +53,7 @@ pub(super) fn in_words(pairs: &[(ValidatorRegistration, ValidatorRegistration)])
     for ((recipients, gas_limits), keys) in changes {
         lines.push(format!(
             "{}: fee recipient {}, gas limit {}",
-            validators(keys.len()),
+            cluster::words::count(keys.len(), "validator"),
             step(recipients),
             step(gas_limits)
         ));
@@ -66,11 +66,6 @@ pub(super) fn in_words(pairs: &[(ValidatorRegistration, ValidatorRegistration)])
 
 fn step<T: PartialEq + std::fmt::Display>((old, new): (T, T)) -> String {
     if old == new { format!("stays {old}") } else { format!("{old} → {new}") }
-}
-
-/// A number of validators, in words.
-pub(super) fn validators(count: usize) -> String {
-    if count == 1 { "1 validator".to_owned() } else { format!("{count} validators") }
 }
 
 /// Refuses a change of the gas limit alone that would undo a change of the fee recipient. `as_of` is the operators' files'

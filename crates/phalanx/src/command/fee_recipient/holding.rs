@@ -1,18 +1,13 @@
 //! The registrations that hold, as the lock and the operator's file say.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::Context;
 use cluster::{GroupKey, Lock};
 use eth::{Address, PublicKeyBytes, ValidatorRegistration};
 use signer::KeyTable;
 use store::fees::{self, LastPaid};
-
-/// The file with changed registrations: the named one, or the one beside the lock.
-pub(crate) fn overrides_file(lock_file: &Path, named: Option<&PathBuf>) -> PathBuf {
-    named.cloned().unwrap_or_else(|| fees::beside(lock_file))
-}
 
 pub(super) struct Holding {
     /// What holds for each validator, or will within the tolerance of clocks.

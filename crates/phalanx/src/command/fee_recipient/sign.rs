@@ -7,15 +7,16 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 use cluster::create::DEFAULT_GAS_LIMIT;
-use cluster::{GroupKey, Lock};
+use cluster::{GroupKey, Lock, OperatorName};
 use eth::{PublicKeyBytes, SignedValidatorRegistration, ValidatorRegistration};
 use store::{cluster_files, fees};
 
 use super::PartialRegistrations;
 use super::changes::{first_return, in_words, require_kept_recipients, require_sound};
-use super::holding::{Holding, overrides_file};
-use crate::arguments::{FeeRecipientSign, ledger_beside};
-use crate::command::{partials, shares};
+use super::holding::Holding;
+use crate::arguments::{FeeRecipientSign, GAS_LIMITS};
+use crate::command::cluster_files::runtime;
+use crate::command::partials;
 use crate::terminal;
 
 /// What is to be signed. It must be the same at all operators.
@@ -27,43 +28,49 @@ struct Change {
 
 /// Signs registrations with this node's shares and writes the file for the other operators.
 pub(crate) fn sign(arguments: &FeeRecipientSign) -> anyhow::Result<ExitCode> {
-    let lock = cluster_files::load_lock(&arguments.lock_file)?;
-    let keys = cluster_files::key_table(&lock, &arguments.lock_file)?;
-    let holding =
-        Holding::read(&lock, &keys, overrides_file(&arguments.lock_file, arguments.overrides_file.as_ref()))?;
+    let lock = arguments.node.lock()?;
+    let keys = cluster_files::key_table(&lock, &arguments.node.lock_file)?;
+    let holding = Holding::read(&lock, &keys, arguments.node.overrides())?;
     holding.warn();
     let change = match &arguments.file {
         Some(path) => from_file(path, &lock)?,
         None => from_flags(arguments, &holding)?,
     };
     require_sound(&change.messages, store::clock::unix_now())?;
-    let ledger = ledger_beside(&arguments.lock_file, arguments.slashing_ledger_file.as_ref());
+    let ledger = arguments.node.ledger();
     let paid = fees::last_paid(&ledger);
     require_kept_recipients(&change.messages, &change.fee_recipients_as_of, &holding, &paid)?;
     // An operator that names the address means it.
     let returning =
         first_return(&change.messages, &lock, &holding, &paid).filter(|_| arguments.fee_recipient.is_none());
+    let wanted: Vec<GroupKey> = change.messages.iter().map(|message| GroupKey(message.pubkey)).collect();
+    let runtime = runtime()?;
+    for message in &change.messages {
+        let gas_limit = message.gas_limit;
+        if gas_limit != holding.known(message.pubkey)?.gas_limit && !GAS_LIMITS.contains(&gas_limit) {
+            bail!(
+                "no network has a gas limit of {gas_limit}: begin again with --gas-limit in gas, such as {DEFAULT_GAS_LIMIT}"
+            );
+        }
+    }
+    let signer = runtime.block_on(partials::signer(&arguments.node, &arguments.signing, &lock, &wanted))?;
     confirm(&change.messages, &holding, returning, arguments.yes)?;
-    let shares = shares::load(&arguments.validator_keys_dir, &lock, shares::NAME_THEIR_PLACE)?;
-    let index = shares::index(&shares, &arguments.validator_keys_dir)?;
-    let signed = |message: &ValidatorRegistration| {
-        let root = fees::root(message, lock.definition.fork_version);
-        let signature = shares::sign(&shares, &arguments.validator_keys_dir, message.pubkey, root)?;
-        Ok(SignedValidatorRegistration { message: *message, signature })
-    };
+    let (index, signatures) = (signer.index(), runtime.block_on(signer.registrations(&change.messages))?);
+    let signed = |(message, signature)| SignedValidatorRegistration { message, signature };
     let partial = PartialRegistrations {
         share_index: index.number(),
         fork_version: lock.definition.fork_version,
-        registrations: change.messages.iter().map(signed).collect::<anyhow::Result<_>>()?,
+        registrations: change.messages.into_iter().zip(signatures).map(signed).collect(),
         fee_recipients_as_of: change.fee_recipients_as_of,
     };
     let path = arguments.output.clone();
     let path = path.unwrap_or_else(|| PathBuf::from(format!("fee-recipients-share{index}.json")));
     partials::write_new(&path, &partial)?;
     terminal::say(&format!(
-        "{}: signed with share {index}\nThe other operators sign the same with this file: `phalanx fee-recipient sign FILE`. Files \
+        "{}: signed by {}\nThe other operators sign the same with this file: `phalanx fee-recipient sign FILE`. Files \
          of {} operators make the change complete: `phalanx fee-recipient apply`",
         path.display(),
+        OperatorName::of_share(index.number()),
         lock.definition.threshold
     ))?;
     Ok(ExitCode::SUCCESS)

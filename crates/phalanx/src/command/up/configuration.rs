@@ -2,14 +2,11 @@
 
 use std::path::Path;
 
-use anyhow::Context;
 use net::{PeerAddress, RelaySource};
 
 use super::place::Place;
-use crate::arguments::{Run, Secret};
-use crate::config_file;
-
-const HEAD: &str = "# Made by `phalanx up`. `phalanx run --config-file` takes it too.\n";
+use crate::arguments::Run;
+use crate::settings::{MADE_BY_UP, quoted};
 
 /// Writes the file into the directory of the set-up.
 pub(super) fn write(
@@ -28,11 +25,11 @@ pub(super) fn write(
         RelaySource::Url(url) => url.to_string(),
         RelaySource::Address(address) => address.to_string(),
     };
-    let keystores = run.validator_keys_dir.as_deref().map(|path| one("validator-keys-dir", path));
+    let keystores = run.signing.validator_keys_dir.as_deref().map(|path| one("validator-keys-dir", path));
     let text = [
-        HEAD.to_owned(),
-        one("lock-file", &run.lock_file),
-        one("private-key-file", &run.private_key_file),
+        format!("{MADE_BY_UP} Every command reads it, so you may add settings.\n"),
+        one("lock-file", &run.node.lock_file),
+        one("private-key-file", &run.node.private_key_file),
         keystores.unwrap_or_default(),
         list("p2p-tcp-address", run.p2p_tcp_address.iter().map(ToString::to_string).collect()),
         list("p2p-peers", peers.collect()),
@@ -41,52 +38,23 @@ pub(super) fn write(
     Ok(store::directory::replace_file(&place.prepared_configuration(), text.concat().as_bytes(), 0o600)?)
 }
 
-/// Uses the file where the operator says nothing else.
-pub(super) fn apply(place: &Place, run: &mut Run) -> anyhow::Result<()> {
-    let path = place.configuration();
-    if !path.is_file() {
-        return Ok(());
-    }
-    for (key, values) in config_file::read_toml(&path)? {
-        let unusable = || format!("{}: {key} has a value that cannot be used", path.display());
-        let values = values.split(',').map(str::trim).filter(|value| !value.is_empty());
-        match key.as_str() {
-            "p2p-peers" if run.p2p_peers.is_empty() => {
-                run.p2p_peers =
-                    values.map(str::parse).collect::<Result<_, _>>().ok().with_context(unusable)?;
-            }
-            "p2p-tcp-address" if run.p2p_tcp_address.is_empty() => {
-                run.p2p_tcp_address =
-                    values.map(str::parse).collect::<Result<_, _>>().ok().with_context(unusable)?;
-            }
-            "p2p-relays" if run.p2p_relays.is_empty() => {
-                let relays = values.map(|relay| relay.parse().map(Secret));
-                run.p2p_relays = relays.collect::<Result<_, _>>().ok().with_context(unusable)?;
-            }
-            _ => {}
-        }
-    }
-    Ok(())
-}
-
-/// A string of TOML. It is one of JSON, in which one more character has to be escaped.
-fn quoted(text: &str) -> String {
-    serde_json::Value::from(text).to_string().replace('\u{7f}', "\\u007f")
-}
-
 #[cfg(test)]
 mod tests {
     use std::fs;
 
-    use clap::{Args, FromArgMatches};
     use setup::joining::is_usable_address;
 
     use super::*;
+    use crate::arguments::{Command, Secret};
+    use crate::settings::Settings;
 
-    fn flags() -> Run {
-        let command = Run::augment_args(clap::Command::new("up"));
-        let matches = command.get_matches_from(["up", "--beacon-node-endpoints=http://127.0.0.1:1"]);
-        Run::from_arg_matches(&matches).expect("the flags are valid")
+    fn flags(place: &Place) -> Run {
+        let words = ["phalanx", "up", "--beacon-node=http://127.0.0.1:1", "--data-dir"].map(Into::into);
+        let words = words.into_iter().chain([place.data().into()]).collect();
+        let Command::Up(up) = Settings::new().resolve(words).expect("the node starts").command else {
+            panic!("it is up")
+        };
+        up.run
     }
 
     /// Addresses with each ASCII character and some others, in each place where a multiaddr has free text.
@@ -112,12 +80,10 @@ mod tests {
         let directory = tempfile::tempdir().expect("a directory");
         let place = Place::new(&directory.path().join("node")).expect("it has a name");
         [place.data(), place.setup()].into_iter().try_for_each(fs::create_dir).expect("they are made");
-        write(&place, peers, relays, &flags()).expect("written");
+        write(&place, peers, relays, &flags(&place)).expect("written");
         let text = fs::read_to_string(place.prepared_configuration()).expect("it is there");
         fs::write(place.configuration(), edit(text)).expect("written");
-        let mut run = flags();
-        apply(&place, &mut run).expect("the node starts");
-        run
+        flags(&place)
     }
 
     #[test]

@@ -1,96 +1,98 @@
-//! Configuration files: a third source of flags, after the command line and the environment.
-//!
-//! A key has the name of a flag. `phalanx.toml` is Phalanx's own; `charon.yaml` (or `.yml`, `.toml`, `.json`) is read where
-//! Charon reads it, in the current directory, so that a directory of Charon just works. If another file is named, it is the
-//! only one. The values become environment variables, unless these are set.
+//! Configuration files. A key has the name of a flag. Charon's file is read where Charon reads it, so that its directory just works.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
 
 use anyhow::{Context, bail};
 use net::{PeerAddress, RelaySource};
 use saphyr_parser::{Event, Parser};
 use store::names;
 
-use crate::environment::says_something;
-
-/// The flag and the variable that name another file than `phalanx.toml`.
-pub(crate) const FLAG: &str = "--config-file";
-pub(crate) const VARIABLE: &str = "PHALANX_CONFIG_FILE";
+use super::{Origin, Setting, Settings};
+use crate::terminal;
 
 /// The files that Charon reads, of which the first counts.
-const CHARONS: [(&str, Reader); 4] = [
-    ("charon.json", read_yaml),
-    ("charon.toml", read_toml),
-    ("charon.yaml", read_yaml),
-    ("charon.yml", read_yaml),
-];
+pub(super) const OF_CHARON: [&str; 4] = ["charon.json", "charon.toml", "charon.yaml", "charon.yml"];
 
-/// Reads the settings of a file.
-type Reader = fn(&Path) -> anyhow::Result<Vec<(String, String)>>;
+/// Files that look as if they were read.
+pub(super) const MISNAMED: [&str; 3] = ["phalanx.json", "phalanx.yaml", "phalanx.yml"];
+
+/// How the file begins that `phalanx up` writes into the node's directory.
+pub(crate) const MADE_BY_UP: &str = "# Made by `phalanx up`.";
 
 /// Longest configuration file.
 const MAX_BYTES: u64 = 1 << 20;
 
-/// The variables that were set from files, each with its file.
-static FROM_FILES: OnceLock<Vec<(String, PathBuf)>> = OnceLock::new();
+/// Most settings in one file.
+const MAX_SETTINGS: usize = 1_000;
 
-/// Reads the configuration files and sets variables from them. `is_flag` tells whether a command has such a flag.
-///
-/// # Errors
-/// A file cannot be read, is no flat list of flags, or names a flag that does not exist.
-pub(crate) fn load(is_flag: impl Fn(&str) -> bool) -> anyhow::Result<()> {
-    let mut loaded = Vec::new();
-    let named = named_file(std::env::args());
-    let ours =
-        named.clone().or_else(|| Some(PathBuf::from(names::CONFIGURATION)).filter(|path| path.is_file()));
-    if let Some(path) = ours {
-        let settings = read_toml(&path)?;
-        if let Some((key, _)) = settings.iter().find(|(key, _)| !is_flag(key)) {
-            bail!("{}: there is no flag --{key}; `phalanx run --help` lists them", path.display());
+/// Keys with their values, in the order of the file. Lists are comma separated.
+type Pairs = Vec<(String, String)>;
+
+impl Settings {
+    pub(super) fn read_file(&mut self, origin: Origin) -> anyhow::Result<()> {
+        let (Origin::File(path) | Origin::CharonFile(path) | Origin::NodeFile(path)) = &origin else {
+            return Ok(());
+        };
+        let is_yaml = origin.is_charons() && path.extension().is_none_or(|end| end != "toml");
+        let mut pairs = match if is_yaml { read_yaml(path) } else { read_toml(path, &mut self.warnings) } {
+            // Only `up` and `check` have always needed this file.
+            Err(error) if origin.node_file().is_some() && !self.is_one_of(&["up", "check"]) => {
+                self.warnings.push(terminal::in_full(&error));
+                return Ok(());
+            }
+            read => read?,
+        };
+        if pairs.len() > MAX_SETTINGS {
+            bail!(
+                "{} has {} settings; a configuration file has at most {MAX_SETTINGS}",
+                path.display(),
+                pairs.len()
+            );
         }
-        set("PHALANX", settings, &path, &mut loaded);
+        self.files.push(path.clone());
+        if origin.node_file().is_some() {
+            self.has_keystores_of_up |= remove_own_paths(&mut pairs);
+            for (key, _) in pairs.iter().filter(|(key, _)| ["data-dir", "lock-file"].contains(&key.as_str()))
+            {
+                self.warnings.push(format!(
+                    "{key} in {origin} has no effect: the file is in the node's directory already"
+                ));
+            }
+        }
+        self.offer(pairs.iter().map(|(key, value)| Setting::new(key, value, origin.clone())).collect())
     }
-    let charons = CHARONS.into_iter().find(|(name, _)| named.is_none() && Path::new(name).is_file());
-    if let Some((name, read)) = charons {
-        let path = PathBuf::from(name);
-        set("CHARON", read(&path)?, &path, &mut loaded);
-    }
-    // Only this function sets it, and it is called once.
-    let _ = FROM_FILES.set(loaded);
-    Ok(())
 }
 
-/// The variables that were set from files, each with its file.
-pub(crate) fn from_files() -> &'static [(String, PathBuf)] {
-    FROM_FILES.get().map_or(&[], Vec::as_slice)
+/// Removes the paths with which `phalanx up` names the directory of the file itself. They start where it ran, and lead to the
+/// original from a copy. Returns whether the keystores were among them.
+fn remove_own_paths(pairs: &mut Pairs) -> bool {
+    let lock =
+        pairs.iter().find(|(key, value)| key == "lock-file" && Path::new(value).ends_with(names::LOCK));
+    let Some(lock) = lock.map(|(_, value)| PathBuf::from(value)) else { return false };
+    let mut remove = |flag: &str, name: &str| {
+        let count = pairs.len();
+        pairs.retain(|(key, value)| key != flag || *Path::new(value) != lock.with_file_name(name));
+        pairs.len() < count
+    };
+    remove("lock-file", names::LOCK);
+    remove("private-key-file", names::PRIVATE_KEY);
+    remove("validator-keys-dir", names::KEYSTORES)
 }
 
-/// The file that the command line or the environment names.
-fn named_file(arguments: impl Iterator<Item = String>) -> Option<PathBuf> {
-    let mut arguments = arguments.skip(1);
-    while let Some(argument) = arguments.next() {
-        match argument.strip_prefix(FLAG) {
-            Some("") => return arguments.next().map(PathBuf::from),
-            Some(value) if value.starts_with('=') => return Some(PathBuf::from(&value[1..])),
-            _ => {}
-        }
-    }
-    std::env::var_os(VARIABLE).filter(|value| !value.is_empty()).map(PathBuf::from)
+/// The node's directory, if this is the file that `phalanx up` wrote there.
+pub(super) fn directory_of_up(path: &Path) -> Option<PathBuf> {
+    let is_of_up = path.with_file_name(names::LOCK).exists() && read(path).ok()?.starts_with(MADE_BY_UP);
+    Some(std::path::absolute(path).ok()?.parent()?.to_owned()).filter(|_| is_of_up)
 }
 
-/// Sets variables that are not set. A variable of either prefix wins over the file.
-fn set(prefix: &str, settings: Vec<(String, String)>, path: &Path, loaded: &mut Vec<(String, PathBuf)>) {
-    for (key, value) in settings {
-        let name = key.to_uppercase().replace('-', "_");
-        let is_set = ["PHALANX", "CHARON"].iter().any(|prefix| says_something(&format!("{prefix}_{name}")));
-        if !is_set && !value.is_empty() {
-            let variable = format!("{prefix}_{name}");
-            // SAFETY: `main` calls this before it starts any thread, so no other thread can read the environment.
-            unsafe { std::env::set_var(&variable, value) };
-            loaded.push((variable, path.to_owned()));
-        }
-    }
+pub(super) fn is_same(one: &Path, other: &Path) -> bool {
+    one == other || one.canonicalize().is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
+}
+
+/// A string of TOML. It is one of JSON, in which one more character has to be escaped.
+pub(crate) fn quoted(text: &str) -> String {
+    serde_json::Value::from(text).to_string().replace('\u{7f}', "\\u007f")
 }
 
 fn read(path: &Path) -> anyhow::Result<String> {
@@ -103,21 +105,23 @@ fn read(path: &Path) -> anyhow::Result<String> {
     Ok(cluster::text::decode(&bytes).with_context(cannot_read)?.into_owned())
 }
 
-/// The settings of a file, each with its value; lists are comma separated.
-pub(crate) fn read_toml(path: &Path) -> anyhow::Result<Vec<(String, String)>> {
+pub(super) fn read_toml(path: &Path, warnings: &mut Vec<String>) -> anyhow::Result<Pairs> {
     // TOML wants this character escaped, which `phalanx up` has not always done in the addresses of other operators.
     let text = read(path)?.replace('\u{7f}', "\\u007f");
     // The parser's own text quotes the line, which may have a secret.
-    let table: toml::Table = text.parse().map_err(|error: toml::de::Error| {
+    let table: BTreeMap<toml::Spanned<String>, toml::Value> = toml::from_str(&text).map_err(|error| {
         let before = text.bytes().take(error.span().map_or(0, |span| span.start));
         let line = before.filter(|byte| *byte == b'\n').count() + 1;
         anyhow::anyhow!("{} is not valid TOML: line {line}: {}", path.display(), error.message())
     })?;
-    let setting = |(key, value): (String, toml::Value)| {
+    let mut table: Vec<_> = table.into_iter().collect();
+    table.sort_by_key(|(key, _)| key.span().start);
+    let setting = |(key, value): (toml::Spanned<String>, toml::Value)| {
+        let key = key.into_inner();
         let value = match value {
             toml::Value::Array(items) => {
                 let items = items.into_iter().map(toml_scalar).collect::<Option<Vec<_>>>();
-                items.map(|items| joined(path, &flag_name(&key), items))
+                items.map(|items| joined(path, &flag_name(&key), items, warnings))
             }
             value => toml_scalar(value),
         };
@@ -133,7 +137,7 @@ pub(crate) fn read_toml(path: &Path) -> anyhow::Result<Vec<(String, String)>> {
 
 /// The items of a list, comma separated. An address that would not come out of such a list as it went in is left out: another
 /// operator may have sent it to `phalanx up`, and must not keep this node from starting.
-fn joined(path: &Path, flag: &str, mut items: Vec<String>) -> String {
+fn joined(path: &Path, flag: &str, mut items: Vec<String>, warnings: &mut Vec<String>) -> String {
     let is_odd = |character: char| character == ',' || character.is_control() || character.is_whitespace();
     let is_relay = |text: &str| text.parse::<RelaySource>().is_ok();
     let breaks_list = |item: &str| match flag {
@@ -149,10 +153,10 @@ fn joined(path: &Path, flag: &str, mut items: Vec<String>) -> String {
     let count = items.len();
     items.retain(|item| !breaks_list(item));
     if items.len() < count {
-        eprintln!(
-            "warning: {}: {flag} has an address with a comma, a space or a control character, which is not used. Remove it",
+        warnings.push(format!(
+            "{}: {flag} has an address with a comma, a space or a control character, which is not used. Remove it",
             path.display()
-        );
+        ));
     }
     items.join(",")
 }
@@ -168,10 +172,11 @@ fn toml_scalar(value: toml::Value) -> Option<String> {
 }
 
 /// Reads values as they are written, since YAML takes an address without quotes for a number.
-fn read_yaml(path: &Path) -> anyhow::Result<Vec<(String, String)>> {
+fn read_yaml(path: &Path) -> anyhow::Result<Pairs> {
     let text = read(path)?;
     let flat = || format!("{}: a flag has a value or a list of values", path.display());
     let (mut settings, mut key, mut list) = (Vec::new(), None::<String>, None::<Vec<String>>);
+    let is_null = |value: &str| ["~", "null", "Null", "NULL"].contains(&value);
     let mut depth = 0;
     for event in Parser::new_from_str(&text) {
         let (event, _) = event.with_context(|| format!("{} is not valid YAML", path.display()))?;
@@ -179,9 +184,10 @@ fn read_yaml(path: &Path) -> anyhow::Result<Vec<(String, String)>> {
             Event::MappingStart(..) if depth == 0 => depth = 1,
             Event::Scalar(value, ..) if depth == 1 => match (&mut list, key.take()) {
                 (Some(items), known) => {
-                    items.push(value.into_owned());
+                    items.extend((!is_null(&value)).then(|| value.into_owned()));
                     key = known;
                 }
+                (None, Some(key)) if is_null(&value) => settings.push((flag_name(&key), String::new())),
                 (None, Some(key)) => settings.push((flag_name(&key), value.into_owned())),
                 (None, None) => key = Some(value.into_owned()),
             },
@@ -192,7 +198,7 @@ fn read_yaml(path: &Path) -> anyhow::Result<Vec<(String, String)>> {
             }
             Event::MappingStart(..) | Event::SequenceStart(..) | Event::Alias(_) => bail!(flat()),
             // An empty file, or one with comments only.
-            Event::Scalar(value, ..) if value.is_empty() || value == "~" => {}
+            Event::Scalar(value, ..) if value.is_empty() || is_null(&value) => {}
             Event::Scalar(..) => bail!(flat()),
             _ => {}
         }
@@ -208,7 +214,11 @@ fn flag_name(key: &str) -> String {
 mod tests {
     use super::*;
 
-    fn settings(read: Reader, text: &str) -> Result<String, String> {
+    fn read_toml(path: &Path) -> anyhow::Result<Pairs> {
+        super::read_toml(path, &mut Vec::new())
+    }
+
+    fn settings(read: fn(&Path) -> anyhow::Result<Pairs>, text: &str) -> Result<String, String> {
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(file.path(), text).expect("written");
         let settings = read(file.path()).map_err(|error| format!("{error:#}"))?;
@@ -221,7 +231,7 @@ mod tests {
             "builder-api = true\nrecord_minutes = 5\nbeacon-node-endpoints = [\"http://a\", \"http://b\"]\n";
         assert_eq!(
             settings(read_toml, toml).expect("valid"),
-            "beacon-node-endpoints=http://a,http://b builder-api=true record-minutes=5"
+            "builder-api=true record-minutes=5 beacon-node-endpoints=http://a,http://b"
         );
         let yaml = "# node 1\nbuilder-api: true\nfee: 0x00000000219ab540356cbb839cbe05303d7705fa\nlist:\n  - a\n  - 2\nflow: [b, c]\nempty:\n";
         assert_eq!(
@@ -265,14 +275,5 @@ mod tests {
         }
         let long = format!("a: {}", "x".repeat(MAX_BYTES as usize));
         assert!(settings(read_yaml, &long).expect_err("too long").contains("at most"));
-    }
-
-    #[test]
-    fn the_flag_names_the_file() {
-        let file = |arguments: &[&str]| {
-            named_file(["phalanx", "run"].iter().chain(arguments).map(ToString::to_string))
-        };
-        assert_eq!(file(&["--config-file", "a.toml"]), Some("a.toml".into()));
-        assert_eq!(file(&["--builder-api", "--config-file=b.toml"]), Some("b.toml".into()));
     }
 }

@@ -1,0 +1,123 @@
+//! The help: `-h` fits one screen and shows what most operators need, `--help` shows everything.
+
+use clap::{Arg, Command, CommandFactory};
+
+use super::Arguments;
+
+/// Each command, the flags of its short help, and an example. The help of a group has the first example of its commands.
+#[rustfmt::skip]
+const SHORT: &[(&str, &str, &str)] = &[
+    ("up", "beacon-node-endpoints data-dir new network withdrawal-addresses nodes",
+        "--new --network hoodi --withdrawal-addresses 0x… \\\n    --beacon-node http://127.0.0.1:5052"),
+    ("run", "beacon-node-endpoints data-dir builder-api validator-keys-dir p2p-tcp-address p2p-peers",
+        "--beacon-node http://127.0.0.1:5052"),
+    ("check", "beacon-node-endpoints data-dir uplink-mbit json", "--uplink-mbit 25"),
+    ("status", "data-dir monitoring-address json", "--json"),
+    ("create cluster", "network nodes num-validators withdrawal-addresses fee-recipient-addresses cluster-dir",
+        "--network hoodi \\\n    --withdrawal-addresses 0x… --fee-recipient-addresses 0x…"),
+    ("create dkg", "operator-enrs network num-validators withdrawal-addresses fee-recipient-addresses",
+        "--network hoodi --operator-enrs enr:…,enr:… \\\n    --withdrawal-addresses 0x… --fee-recipient-addresses 0x…"),
+    ("create enr", "data-dir", "--data-dir .charon"),
+    ("dkg", "data-dir definition-file output-dir p2p-tcp-address p2p-peers p2p-relays",
+        "--p2p-relays https://relay.example"),
+    ("edit add-validators", "num-validators withdrawal-addresses fee-recipient-addresses data-dir p2p-tcp-address p2p-peers",
+        "--p2p-relays https://relay.example \\\n    --withdrawal-addresses 0x… --fee-recipient-addresses 0x…"),
+    ("edit reshare", "data-dir output-dir p2p-tcp-address p2p-peers p2p-relays", "--p2p-relays https://relay.example"),
+    ("edit replace-operator", "old-operator-enr new-operator-enr data-dir p2p-tcp-address p2p-peers",
+        "--p2p-relays https://relay.example \\\n    --old-operator-enr enr:… --new-operator-enr enr:…"),
+    ("edit add-operators", "new-operator-enrs data-dir p2p-tcp-address p2p-peers",
+        "--p2p-relays https://relay.example \\\n    --new-operator-enrs enr:…"),
+    ("edit remove-operators", "operator-enrs-to-remove data-dir p2p-tcp-address p2p-peers",
+        "--p2p-relays https://relay.example \\\n    --operator-enrs-to-remove enr:…"),
+    ("relay", "data-dir http-address p2p-tcp-address p2p-external-hostname",
+        "--http-address 0.0.0.0:3640 --p2p-external-ip 192.0.2.1"),
+    ("enr", "data-dir", "--data-dir node0"),
+    ("keys encrypt", "data-dir new-password-file validator-keys-password-file",
+        "--new-password-file /etc/phalanx/passphrase"),
+    ("keys password-files", "data-dir validator-keys-password-file output-dir", "--output-dir for-the-signer"),
+    ("cluster show", "data-dir json", "cluster-definition.json"),
+    ("cluster verify", "data-dir execution-client-rpc-endpoint", "cluster-lock.json"),
+    ("cluster sign", "wallet-key-file signature", "cluster-definition.json --wallet-key-file wallet.key"),
+    ("cluster typed-data", "address", "cluster-definition.json --address 0x…"),
+    ("cluster merge", "", "cluster-definition.json from-anna.json"),
+    ("slashing show", "data-dir json", "--json"),
+    ("slashing init", "data-dir no-signing-history after-charon", "--after-charon"),
+    ("slashing import", "data-dir others-never-signed minimal", "history.json"),
+    ("slashing export", "data-dir", "history.json"),
+    ("slashing resume", "data-dir no-new-shares", "--no-new-shares"),
+    ("exit sign", "validator-index validator-public-key all exit-epoch output-dir data-dir",
+        "--validator-index 1234567 --exit-epoch 310000"),
+    ("exit broadcast", "from from-dir dry-run data-dir beacon-node-endpoints", "--from-dir signed-exits"),
+    ("exit list", "from-dir json data-dir beacon-node-endpoints", "--from-dir signed-exits"),
+    ("deposit check", "data-dir beacon-node-endpoints", "--data-dir node0"),
+    ("deposit sign", "validator-public-keys all deposit-amounts output data-dir", "--all --deposit-amounts 8"),
+    ("deposit combine", "output-dir data-dir", "deposits-share*.json"),
+    ("fee-recipient sign", "all validator-public-keys fee-recipient gas-limit data-dir", "--all --fee-recipient 0x…"),
+    ("fee-recipient apply", "data-dir", "fee-recipients-share*.json"),
+    ("fee-recipient list", "data-dir", "--data-dir node0"),
+    ("combine", "cluster-dir node-dir output-dir ask-passphrase", "--node-dir node0 --node-dir node1 --node-dir node2"),
+    ("replay", "duty missed data-dir", "--missed"),
+    ("devnet", "nodes validators slots kill slot-ms json", "--nodes 4 --kill 2@10"),
+    ("config check", "data-dir beacon-node-endpoints", "--config-file /etc/phalanx/phalanx.toml"),
+    ("completions", "", "bash > ~/.local/share/bash-completion/completions/phalanx"),
+    ("manual", "", "~/.local/share/man/man1"),
+    ("version", "", ""),
+];
+
+/// The command line with its help. It shows no value of a variable, which may be a secret.
+pub(crate) fn command(is_short: bool) -> Command {
+    let flag = |flag: Arg| match flag.is_global_set() {
+        true => flag.hide_env_values(true).hide_short_help(is_short),
+        false => flag.hide_env_values(true),
+    };
+    with_help(each_flag(Arguments::command(), &flag), "", is_short)
+}
+
+/// Changes the flags of the command and of all below it.
+pub(crate) fn each_flag(command: Command, change: &dyn Fn(Arg) -> Arg) -> Command {
+    command.mut_args(change).mut_subcommands(|inner| each_flag(inner, change))
+}
+
+fn with_help(mut command: Command, path: &str, is_short: bool) -> Command {
+    let is_below = |name: &str| path.is_empty() || name == path || name.starts_with(&format!("{path} "));
+    let Some((name, flags, example)) = SHORT.iter().find(|(name, ..)| is_below(name)) else { return command };
+    command = command.after_help(format!("Example:\n  phalanx {name} {example}").trim_end().to_owned());
+    if is_short {
+        command = command.term_width(80);
+    }
+    if is_short && !command.has_subcommands() {
+        let usage = format!(
+            "phalanx {path} [OPTIONS]{}",
+            if command.get_positionals().count() > 0 { " [ARGUMENTS]" } else { "" }
+        );
+        command = command.override_usage(usage).mut_args(|flag| {
+            let is_shown = flag.get_long().is_none_or(|long| flags.split(' ').any(|shown| shown == long));
+            flag.hide_short_help(!is_shown).hide_env(true).help_heading(None::<&str>)
+        });
+    }
+    command.mut_subcommands(|inner| {
+        let path = format!("{path} {}", inner.get_name());
+        with_help(inner, path.trim_start(), is_short)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_short_help_and_the_examples_name_only_flags_of_their_command() {
+        let mut program = Arguments::command();
+        program.build();
+        for (name, flags, example) in SHORT {
+            let command =
+                name.split(' ').fold(&program, |outer, name| outer.find_subcommand(name).expect(name));
+            let in_example = example.split(' ').filter_map(|word| word.strip_prefix("--"));
+            for flag in flags.split_whitespace().chain(in_example) {
+                let mut names =
+                    command.get_arguments().filter_map(Arg::get_long_and_visible_aliases).flatten();
+                assert!(names.any(|name| name == flag), "{name} has no --{flag}");
+            }
+        }
+    }
+}

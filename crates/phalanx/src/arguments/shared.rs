@@ -1,0 +1,224 @@
+//! The flags that describe a node, in groups that all commands share. `settings` fills in what follows from the node's directory.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use setup::chain_view::Endpoints;
+use signer::{Passphrase, RemoteSignerConfig, ShareSources};
+use store::names;
+use url::Url;
+
+use super::Secret;
+use super::values::{duration, listen_address};
+use crate::passphrase;
+
+/// The usual port for peers.
+pub(crate) const P2P_PORT: u16 = 3610;
+
+/// Where a node's files are.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Node")]
+pub(crate) struct NodeFiles {
+    /// The node's directory [default: .charon, or the current one if it has the cluster lock]
+    #[arg(
+        long,
+        env = "PHALANX_DATA_DIR",
+        value_name = "DIR",
+        default_value = ".charon",
+        hide_default_value = true
+    )]
+    pub(crate) data_dir: PathBuf,
+    /// The cluster lock. Its directory is the node's [default: cluster-lock.json in the node's directory]
+    #[arg(long, env = "PHALANX_LOCK_FILE", value_name = "FILE", default_value = names::LOCK, hide_default_value = true)]
+    pub(crate) lock_file: PathBuf,
+    /// The node's private key [default: charon-enr-private-key in the node's directory]
+    #[arg(long, env = "PHALANX_PRIVATE_KEY_FILE", value_name = "FILE", default_value = names::PRIVATE_KEY, hide_default_value = true)]
+    pub(crate) private_key_file: PathBuf,
+    /// The slashing ledger [default: slashing-ledger.sqlite next to the lock]
+    #[arg(long, env = "PHALANX_SLASHING_LEDGER_FILE", value_name = "FILE")]
+    slashing_ledger_file: Option<PathBuf>,
+    /// The file with changed fee recipients and gas limits [default: builder_registrations_overrides.json next to the lock]
+    #[arg(long, env = "PHALANX_OVERRIDES_FILE", value_name = "FILE")]
+    pub(crate) overrides_file: Option<PathBuf>,
+}
+
+impl NodeFiles {
+    pub(crate) fn ledger(&self) -> PathBuf {
+        self.slashing_ledger_file.clone().unwrap_or_else(|| self.lock_file.with_file_name(names::LEDGER))
+    }
+
+    pub(crate) fn overrides(&self) -> PathBuf {
+        self.overrides_file.clone().unwrap_or_else(|| store::fees::beside(&self.lock_file))
+    }
+
+    pub(crate) fn lock(&self) -> anyhow::Result<cluster::Lock> {
+        Ok(store::cluster_files::load_lock(&self.lock_file)?)
+    }
+}
+
+/// What signs for a node.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Signing")]
+pub(crate) struct Signing {
+    /// The keystores of the node's key shares. With it `phalanx run` signs without a validator client [default: validator_keys
+    /// in the node's directory, except for `phalanx run`]
+    #[arg(long, env = "PHALANX_VALIDATOR_KEYS_DIR", value_name = "DIR")]
+    pub(crate) validator_keys_dir: Option<PathBuf>,
+    /// The passphrase of all keystores that have no password file beside them, and of new ones
+    #[arg(long, env = "PHALANX_VALIDATOR_KEYS_PASSWORD_FILE", value_name = "FILE")]
+    pub(crate) validator_keys_password_file: Option<PathBuf>,
+    /// Sign with the key shares in a remote signer that speaks the remote signing API, as Web3Signer does. May be repeated
+    #[arg(long, env = "PHALANX_WEB3SIGNER_URL", value_name = "URL", value_delimiter = ',')]
+    web3signer_url: Vec<Secret<Url>>,
+    /// The certificate of the remote signers, or of their authority, PEM [default: the system's authorities]
+    #[arg(long, env = "PHALANX_WEB3SIGNER_CA_FILE", value_name = "FILE", requires = "web3signer_url")]
+    web3signer_ca_file: Option<PathBuf>,
+    /// The certificate that is shown to remote signers, PEM
+    #[arg(long, env = "PHALANX_WEB3SIGNER_CERT_FILE", value_name = "FILE", requires = "web3signer_key_file")]
+    web3signer_cert_file: Option<PathBuf>,
+    /// The private key of that certificate, PEM
+    #[arg(long, env = "PHALANX_WEB3SIGNER_KEY_FILE", value_name = "FILE", requires = "web3signer_cert_file")]
+    web3signer_key_file: Option<PathBuf>,
+}
+
+impl Signing {
+    /// The passphrase of the keystores, if they need one. It may ask the operator.
+    pub(crate) fn passphrase(&self) -> anyhow::Result<Option<Passphrase>> {
+        let Some(keystores) = &self.validator_keys_dir else { return Ok(None) };
+        passphrase::for_keystores(keystores, self.validator_keys_password_file.as_deref())
+    }
+
+    /// All remote signers behind TLS are trusted alike. Those without it take no certificates, unless there are no others: then
+    /// the flags are a mistake, and the signer says so.
+    pub(crate) fn remote_signers(&self) -> Vec<RemoteSignerConfig> {
+        let client_certificate = self.web3signer_cert_file.clone().zip(self.web3signer_key_file.clone());
+        let some_have_tls = self.web3signer_url.iter().any(|Secret(url)| url.scheme() == "https");
+        let config = |Secret(url): &Secret<Url>| {
+            let takes_certificates = url.scheme() == "https" || !some_have_tls;
+            RemoteSignerConfig {
+                certificate_authority: self.web3signer_ca_file.clone().filter(|_| takes_certificates),
+                client_certificate: client_certificate.clone().filter(|_| takes_certificates),
+                url: url.clone(),
+            }
+        };
+        self.web3signer_url.iter().map(config).collect()
+    }
+
+    /// Where a command finds the node's key shares. It needs no private key, which only tells them from those of other nodes.
+    pub(crate) fn sources(&self, node: &NodeFiles, lock: &cluster::Lock) -> anyhow::Result<ShareSources> {
+        let key = store::cluster_files::load_key(&node.private_key_file).ok();
+        Ok(ShareSources {
+            keystores: self.validator_keys_dir.clone(),
+            passphrase: self.passphrase()?,
+            remote_signers: self.remote_signers(),
+            share: key.and_then(|key| lock.share_index(&key.public_key()).ok()),
+        })
+    }
+}
+
+/// How a command without a node protects the keystores that it writes.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Passphrase")]
+pub(crate) struct NewKeystores {
+    /// The passphrase of the new keystores, and of those that are read and have no password file [default: a password file
+    /// beside each new keystore]
+    #[arg(long, env = "PHALANX_VALIDATOR_KEYS_PASSWORD_FILE", value_name = "FILE")]
+    pub(crate) validator_keys_password_file: Option<PathBuf>,
+    /// Ask for a passphrase for the new keystores
+    #[arg(long)]
+    ask_passphrase: bool,
+}
+
+impl NewKeystores {
+    pub(crate) fn passphrase(&self) -> anyhow::Result<Option<Passphrase>> {
+        passphrase::for_new_keystores(self.validator_keys_password_file.as_deref(), self.ask_passphrase)
+    }
+}
+
+/// A node's beacon nodes.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Beacon node")]
+pub(crate) struct BeaconNodes {
+    /// Beacon nodes, in order of preference [default: those of the node's last start]
+    #[arg(
+        long,
+        visible_alias = "beacon-node",
+        env = "PHALANX_BEACON_NODE_ENDPOINTS",
+        value_name = "URL",
+        value_delimiter = ',',
+        required = true
+    )]
+    pub(crate) beacon_node_endpoints: Vec<Secret<Url>>,
+    /// Beacon nodes to use when the others fail
+    #[arg(long, env = "PHALANX_FALLBACK_BEACON_NODE_ENDPOINTS", value_name = "URL", value_delimiter = ',')]
+    pub(crate) fallback_beacon_node_endpoints: Vec<Secret<Url>>,
+    /// Longest wait for a beacon node's answer [default: 2s for a node, 30s for other commands]
+    #[arg(long, env = "PHALANX_BEACON_NODE_TIMEOUT", value_name = "TIME", value_parser = duration)]
+    pub(crate) beacon_node_timeout: Option<Duration>,
+    /// Longest wait for a beacon node to accept a submission. A block is different: the node waits until the duty is
+    /// over, and sends the block again after this time
+    #[arg(long, env = "PHALANX_BEACON_NODE_SUBMIT_TIMEOUT", value_name = "TIME", default_value = "2s", value_parser = duration)]
+    pub(crate) beacon_node_submit_timeout: Duration,
+    /// Headers for every request to a beacon node: name=value, or "name: value" as for curl
+    #[arg(long, env = "PHALANX_BEACON_NODE_HEADERS", value_name = "HEADER", value_delimiter = ',')]
+    pub(crate) beacon_node_headers: Vec<Secret<(String, String)>>,
+}
+
+impl BeaconNodes {
+    /// The beacon nodes for a command, which has no duty to be in time for.
+    pub(crate) fn endpoints(&self) -> Endpoints {
+        let urls = self.beacon_node_endpoints.iter().chain(&self.fallback_beacon_node_endpoints);
+        Endpoints {
+            urls: Secret::all(urls.cloned().collect()),
+            headers: Secret::all(self.beacon_node_headers.clone()),
+            timeout: self.beacon_node_timeout.unwrap_or(Duration::from_secs(30)),
+        }
+    }
+}
+
+/// Where a node listens for validator clients.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Services")]
+pub(crate) struct ValidatorApi {
+    /// The address of the validator API
+    #[arg(long, env = "PHALANX_VALIDATOR_API_ADDRESS", value_name = "IP:PORT", value_parser = listen_address, default_value = "127.0.0.1:3600")]
+    validator_api_address: SocketAddr,
+    /// The node does not listen for validator clients: it signs with its keystores or a remote signer
+    #[arg(long, env = "PHALANX_NO_VALIDATOR_API", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
+    no_validator_api: bool,
+    /// The certificate of the validator API, PEM. With it the API accepts only TLS
+    #[arg(long, env = "PHALANX_VC_TLS_CERT_FILE", value_name = "FILE", requires = "vc_tls_key_file")]
+    vc_tls_cert_file: Option<PathBuf>,
+    /// The private key of the certificate, PEM
+    #[arg(long, env = "PHALANX_VC_TLS_KEY_FILE", value_name = "FILE", requires = "vc_tls_cert_file")]
+    vc_tls_key_file: Option<PathBuf>,
+    /// The authorities whose clients may use the validator API, PEM; without it all clients may
+    #[arg(long, env = "PHALANX_VC_TLS_CLIENT_CA_FILE", value_name = "FILE", requires = "vc_tls_cert_file")]
+    vc_tls_client_ca_file: Option<PathBuf>,
+}
+
+impl ValidatorApi {
+    pub(crate) fn address(&self) -> Option<SocketAddr> {
+        (!self.no_validator_api).then_some(self.validator_api_address)
+    }
+
+    pub(crate) fn tls(&self) -> Option<node::TlsFiles> {
+        let (certificate, key) = self.vc_tls_cert_file.clone().zip(self.vc_tls_key_file.clone())?;
+        Some(node::TlsFiles { certificate, key, client_authority: self.vc_tls_client_ca_file.clone() })
+    }
+
+    /// Where a command on the node's machine reaches it.
+    pub(crate) fn url(&self) -> Option<Url> {
+        let mut address = self.address()?;
+        if address.ip().is_unspecified() {
+            address.set_ip(if address.is_ipv4() {
+                Ipv4Addr::LOCALHOST.into()
+            } else {
+                std::net::Ipv6Addr::LOCALHOST.into()
+            });
+        }
+        format!("{}://{address}", if self.tls().is_some() { "https" } else { "http" }).parse().ok()
+    }
+}

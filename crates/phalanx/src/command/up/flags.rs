@@ -1,0 +1,99 @@
+//! Flags of `phalanx up` that cannot be used, or that have no effect at the stage where the node is.
+
+use std::collections::BTreeSet;
+
+use anyhow::ensure;
+use store::names;
+
+use super::invitation;
+use crate::arguments::{Run, Up};
+use crate::settings::Settings;
+
+/// The flags that only the first operator's proposal has, besides the withdrawal addresses and the network.
+const TERMS: [&str; 8] = [
+    "nodes",
+    "threshold",
+    "num-validators",
+    "name",
+    "fee-recipient-addresses",
+    "target-gas-limit",
+    "compounding",
+    "deposit-amounts",
+];
+
+pub(super) fn require_usable(Run { node, p2p_tcp_address, .. }: &Run) -> anyhow::Result<()> {
+    let is_inside = |path: &std::path::Path, name| {
+        std::path::absolute(path).ok() == std::path::absolute(node.data_dir.join(name)).ok()
+    };
+    ensure!(
+        is_inside(&node.lock_file, names::LOCK) && is_inside(&node.private_key_file, names::PRIVATE_KEY),
+        "--lock-file and --private-key-file are for `phalanx run`: here --data-dir says where the files are"
+    );
+    let has_ports = p2p_tcp_address.iter().all(|address| address.port() != 0);
+    ensure!(has_ports, "--p2p-tcp-address: the other nodes have to know the port, so it cannot be 0");
+    Ok(())
+}
+
+/// For an operator who joins.
+pub(super) fn warn_of_foreign_terms(arguments: &Up, settings: &mut Settings) {
+    if !arguments.new && arguments.terms.withdrawal_addresses.is_empty() {
+        let given = TERMS.iter().filter_map(|flag| settings.given(flag));
+        let warnings: Vec<_> = given
+            .map(|flag| format!("{flag} has no effect without --new: the first operator sets the terms"))
+            .collect();
+        settings.warnings.extend(warnings);
+    }
+}
+
+/// For a node that has its keys. It starts anyway, because it may have duties. The command that set it up gets no warning.
+pub(super) fn warn_of_late(arguments: &Up, settings: &mut Settings) {
+    // The word is not repeated: it may be a secret, or a part of one.
+    if arguments.invitation.is_some() && invitation::named(arguments).is_some_and(|named| named.is_err()) {
+        let warning = "an argument that belongs to no flag has no effect: the node needs no invitation any more. Separate the items \
+                       of a list with commas, and put quotes around values with spaces";
+        settings.warnings.push(warning.to_owned());
+    }
+    if TERMS.iter().chain(&["network"]).all(|flag| settings.given(flag).is_none()) {
+        return;
+    }
+    // The node itself reports a lock that cannot be read.
+    let Ok(lock) = arguments.run.node.lock() else { return };
+    let (terms, made) = (&arguments.terms, &lock.definition);
+    let paid: BTreeSet<_> = (0..lock.validators.len())
+        .filter_map(|one| made.addresses_of(one)?.fee_recipient.address())
+        .collect();
+    let amounts = made.deposits_to_sign().unwrap_or_default();
+    for (flag, differs, remedy) in [
+        (
+            "fee-recipient-addresses",
+            paid != terms.fee_recipient_addresses.iter().copied().collect(),
+            "phalanx fee-recipient",
+        ),
+        ("target-gas-limit", terms.target_gas_limit != made.target_gas_limit, "phalanx fee-recipient"),
+        ("num-validators", terms.num_validators != lock.validators.len(), "phalanx edit"),
+        ("nodes", usize::from(terms.nodes) != made.operators.len(), "phalanx edit"),
+        (
+            "threshold",
+            terms.threshold.is_some_and(|threshold| u64::from(threshold) != made.threshold),
+            "phalanx edit",
+        ),
+        (
+            "deposit-amounts",
+            terms.deposit_amounts.iter().any(|eth| !amounts.contains(&(eth * 1_000_000_000))),
+            "phalanx deposit",
+        ),
+        ("compounding", terms.compounding != made.compounding, "phalanx cluster show"),
+        ("name", terms.name != made.name, "phalanx cluster show"),
+        (
+            "network",
+            made.network().is_some_and(|network| Some(&*network.name) != settings.text("network")),
+            "phalanx cluster show",
+        ),
+    ] {
+        if let Some(flag) = settings.given(flag).filter(|_| differs) {
+            let warning =
+                format!("{flag} has no effect: the cluster was made with another value. See `{remedy}`");
+            settings.warnings.push(warning);
+        }
+    }
+}

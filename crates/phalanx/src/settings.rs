@@ -1,0 +1,308 @@
+//! The one place where settings are read. For each flag of the command, the first of these that has a value counts:
+//!
+//! ```text
+//!   command line ─► PHALANX_* ─► CHARON_* ─► --config-file, or ./phalanx.toml and ./charon.yaml
+//!                ─► phalanx.toml in the node's directory ─► last-start.toml there ─► defaults
+//! ```
+//!
+//! The result is one command line, which clap turns into [`Arguments`]. What is given and does not count leaves a warning.
+
+mod directory;
+mod file;
+mod last_start;
+#[cfg(test)]
+mod tests;
+pub(crate) mod unused;
+mod value;
+mod words;
+
+use std::ffi::OsString;
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use clap::error::ErrorKind;
+use clap::{Arg, ArgMatches, Command, CommandFactory, FromArgMatches};
+use store::names;
+
+pub(crate) use self::file::{MADE_BY_UP, quoted};
+use crate::arguments::{Arguments, help, unquoted, without_stray_word};
+
+/// Where a setting comes from.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    Flag,
+    Variable(String),
+    /// The named configuration file, or `phalanx.toml` in the current directory.
+    File(PathBuf),
+    CharonFile(PathBuf),
+    /// `phalanx.toml` in the node's directory.
+    NodeFile(PathBuf),
+    LastStart(PathBuf),
+    Default,
+}
+
+impl Origin {
+    /// The file, if it is one of the node's directory. Earlier releases did not read these, so nothing in them stops a command.
+    fn node_file(&self) -> Option<&Path> {
+        match self {
+            Origin::NodeFile(path) | Origin::LastStart(path) => Some(path),
+            _ => None,
+        }
+    }
+
+    fn is_charons(&self) -> bool {
+        matches!(self, Origin::CharonFile(_))
+            || matches!(self, Origin::Variable(name) if name.starts_with("CHARON_"))
+    }
+}
+
+impl fmt::Display for Origin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Origin::Flag => f.write_str("the command line"),
+            Origin::Variable(name) => f.write_str(name),
+            Origin::File(path)
+            | Origin::CharonFile(path)
+            | Origin::NodeFile(path)
+            | Origin::LastStart(path) => path.display().fmt(f),
+            Origin::Default => f.write_str("the node's directory"),
+        }
+    }
+}
+
+/// A flag's name with its value. A list is comma separated. It has no `Debug`, because the value may be a secret.
+#[derive(Clone)]
+pub(crate) struct Setting {
+    pub(crate) name: String,
+    value: OsString,
+    pub(crate) origin: Origin,
+}
+
+impl Setting {
+    fn new(name: &str, value: impl Into<OsString>, origin: Origin) -> Setting {
+        Setting { name: name.to_owned(), value: value.into(), origin }
+    }
+
+    fn word(&self) -> OsString {
+        [format!("--{}=", self.name).as_ref(), self.value.as_os_str()].into_iter().collect()
+    }
+}
+
+/// Names the setting as the operator wrote it, without its value.
+impl fmt::Display for Setting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.origin {
+            Origin::Flag | Origin::Default => write!(f, "--{}", self.name),
+            Origin::Variable(name) => f.write_str(name),
+            file => write!(f, "{} in {file}", self.name),
+        }
+    }
+}
+
+/// The settings of one command.
+pub(crate) struct Settings {
+    program: Command,
+    /// The names of the command and its parents, such as `exit sign`.
+    pub(crate) command: String,
+    flags: Vec<Arg>,
+    /// The settings that count.
+    pub(crate) taken: Vec<Setting>,
+    /// Flags that were given empty. They hide what variables and files say.
+    emptied: Vec<String>,
+    /// Switches and positional arguments.
+    other_words: Vec<OsString>,
+    /// The configuration files that were read.
+    files: Vec<PathBuf>,
+    /// Whether the file that `phalanx up` made has the node sign with its own keystores.
+    has_keystores_of_up: bool,
+    pub(crate) warnings: Vec<String>,
+    /// The command's values with their types.
+    pub(crate) matches: ArgMatches,
+}
+
+impl Settings {
+    pub(crate) fn new() -> Settings {
+        Settings {
+            program: Arguments::command(),
+            command: String::new(),
+            flags: Vec::new(),
+            taken: Vec::new(),
+            emptied: Vec::new(),
+            other_words: Vec::new(),
+            files: Vec::new(),
+            has_keystores_of_up: false,
+            warnings: Vec::new(),
+            matches: ArgMatches::default(),
+        }
+    }
+
+    /// Reads all sources. `words` is the command line with the program's name. Wrong usage and help are a [`clap::Error`].
+    pub(crate) fn resolve(&mut self, words: Vec<OsString>) -> anyhow::Result<Arguments> {
+        let is_short = words.iter().any(|word| word == "-h");
+        let wants_help = is_short || words.iter().any(|word| word == "--help");
+        let Some(given) = self.read_words(&words).filter(|_| !wants_help) else {
+            let matches = help::command(is_short).try_get_matches_from(words).map_err(without_stray_word)?;
+            return Ok(Arguments::from_arg_matches(&matches)?);
+        };
+        given.into_iter().try_for_each(|setting| self.take(setting))?;
+        if self.flags.iter().any(|flag| flag.get_env().is_some() && !flag.is_global_set()) {
+            self.offer(variables("PHALANX_"))?;
+            self.offer(variables("CHARON_"))?;
+            self.read_files()?;
+            if self.flag("lock-file").is_some() {
+                self.read_directory()?;
+            }
+            self.warn_of_lone_settings();
+        }
+        let names = std::iter::once("phalanx").chain(self.command.split(' ')).map(OsString::from);
+        let words = names.chain(self.taken.iter().map(Setting::word)).chain(self.other_words.iter().cloned());
+        let parser = help::each_flag(self.program.clone(), &|flag| flag.env(None::<&str>));
+        let matches = parser.try_get_matches_from(words).map_err(without_stray_word)?;
+        let innermost = std::iter::successors(Some(&matches), |outer| Some(outer.subcommand()?.1)).last();
+        self.matches = innermost.cloned().unwrap_or_default();
+        Ok(Arguments::from_arg_matches(&matches)?)
+    }
+
+    pub(crate) fn print_warnings(&mut self) {
+        self.warnings
+            .drain(..)
+            .for_each(|warning| eprintln!("warning: {}", crate::terminal::one_line(&warning)));
+    }
+
+    fn read_files(&mut self) -> anyhow::Result<()> {
+        if let Some(named) = self.path("config-file") {
+            let Some(directory) = file::directory_of_up(&named) else {
+                return self.read_file(Origin::File(named));
+            };
+            if self.flag("lock-file").is_some() {
+                self.offer(vec![Setting::new("data-dir", directory, Origin::File(named.clone()))])?;
+            }
+            return self.read_file(Origin::NodeFile(named));
+        }
+        let ours = Path::new(names::CONFIGURATION);
+        if ours.is_file() && file::directory_of_up(ours).is_none() {
+            self.read_file(Origin::File(ours.into()))?;
+        }
+        let mut others =
+            file::OF_CHARON.iter().chain(&file::MISNAMED).filter(|name| Path::new(name).is_file()).peekable();
+        if let Some(charons) = others.next_if(|name| file::OF_CHARON.contains(name)) {
+            self.read_file(Origin::CharonFile(charons.into()))?;
+        }
+        let unread = |name| format!("{name} is not read: move its settings into {}", names::CONFIGURATION);
+        self.warnings.extend(others.map(unread));
+        Ok(())
+    }
+
+    /// Takes the settings of one source, unless an earlier source has them.
+    fn offer(&mut self, source: Vec<Setting>) -> anyhow::Result<()> {
+        let names: Vec<String> = source.iter().map(|setting| setting.name.clone()).collect();
+        for (position, mut setting) in source.into_iter().enumerate() {
+            let proper = self.flag(&setting.name).and_then(Arg::get_long).unwrap_or(&setting.name).to_owned();
+            if proper != setting.name && names.contains(&proper) {
+                self.warnings
+                    .push(format!("{setting} has no effect: it is another name of {proper}, which counts"));
+                continue;
+            }
+            if names[position + 1..].contains(&setting.name) {
+                self.warnings.push(format!("{setting} is there more than once: the last one counts"));
+                continue;
+            }
+            let variable = format!("PHALANX_{}", proper.to_uppercase().replace('-', "_"));
+            let flag = self.flags.iter().find(|flag| flag.get_env().is_some_and(|name| *name == *variable));
+            match flag.and_then(Arg::get_long).filter(|_| self.may_come_from(&setting)) {
+                Some(name) if self.get(name).is_some() || self.emptied.iter().any(|empty| empty == name) => {}
+                Some(name) => {
+                    setting.name = name.to_owned();
+                    self.take(setting)?;
+                }
+                None => self.report_unused(&setting)?,
+            }
+        }
+        Ok(())
+    }
+
+    fn may_come_from(&self, Setting { name, origin, .. }: &Setting) -> bool {
+        // Compose files set these for other commands, and they must not make a node sign beside its validator client.
+        if origin.is_charons() && name.starts_with("validator-keys-") {
+            return !self.is_one_of(&["run", "config check"]);
+        }
+        // A ceremony runs beside the node, so it needs ports and a log of its own.
+        let is_shared = || self.is_of_run(name) && !name.starts_with("p2p-") && !name.starts_with("log-");
+        match origin {
+            _ if name == "config-file" => *origin == Origin::Variable("PHALANX_CONFIG_FILE".to_owned()),
+            Origin::NodeFile(_) | Origin::LastStart(_) => self.describes_node() || is_shared(),
+            _ => true,
+        }
+    }
+
+    /// The command's flag with this name or alias.
+    fn flag(&self, name: &str) -> Option<&Arg> {
+        self.flags.iter().find(|flag| is_named(flag, name))
+    }
+
+    fn is_of_run(&self, name: &str) -> bool {
+        let run = self.program.find_subcommand("run").into_iter().flat_map(Command::get_arguments);
+        run.chain(self.program.get_arguments()).any(|flag| is_named(flag, name))
+    }
+
+    /// Whether the command takes all flags of `phalanx run`.
+    fn describes_node(&self) -> bool {
+        self.flag("trust-ledger").is_some()
+    }
+
+    pub(crate) fn is_one_of(&self, commands: &[&str]) -> bool {
+        commands.contains(&self.command.as_str())
+    }
+
+    fn get(&self, name: &str) -> Option<&Setting> {
+        self.taken.iter().find(|setting| setting.name == name)
+    }
+
+    /// The setting, unless it has its default.
+    pub(crate) fn given(&self, name: &str) -> Option<&Setting> {
+        self.get(name).filter(|setting| setting.origin != Origin::Default)
+    }
+
+    pub(crate) fn text(&self, name: &str) -> Option<&str> {
+        self.get(name)?.value.to_str()
+    }
+
+    pub(crate) fn path(&self, name: &str) -> Option<PathBuf> {
+        self.get(name).map(|setting| PathBuf::from(&setting.value))
+    }
+
+    /// A repetition of the flag stays, for clap to refuse.
+    fn remove(&mut self, name: &str) {
+        if let Some(at) = self.taken.iter().position(|setting| setting.name == name) {
+            self.taken.remove(at);
+        }
+    }
+}
+
+fn is_named(flag: &Arg, name: &str) -> bool {
+    flag.get_long() == Some(name) || flag.get_all_aliases().is_some_and(|aliases| aliases.contains(&name))
+}
+
+/// The variables with this prefix. `docker --env-file` passes on the quotes of `KEY="value"`, lines of Windows files may end in
+/// CR, and compose files pass an empty text for what their `.env` lacks.
+fn variables(prefix: &str) -> Vec<Setting> {
+    let setting = |(variable, value): (OsString, OsString)| {
+        // A node that restarts sets this one for itself.
+        let variable = variable.into_string().ok().filter(|variable| variable != "PHALANX_JUDGED_LOCK")?;
+        let name = variable.strip_prefix(prefix)?.to_lowercase().replace('_', "-");
+        let value = value.to_str().map_or(value.clone(), |text| unquoted(text).into());
+        (!value.is_empty()).then_some(Setting { name, value, origin: Origin::Variable(variable) })
+    };
+    std::env::vars_os().filter_map(setting).collect()
+}
+
+/// An error of clap as one line, without its usage.
+pub(crate) fn in_short(error: &clap::Error) -> String {
+    let text = error.to_string();
+    let first = text.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ");
+    first.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+fn wrong_usage(why: &str) -> anyhow::Error {
+    clap::Error::raw(ErrorKind::ValueValidation, format!("{why}\n")).into()
+}

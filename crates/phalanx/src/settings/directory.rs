@@ -1,0 +1,127 @@
+//! Finds the node's directory, and completes the settings with what is there.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use store::names;
+
+use super::file::is_same;
+use super::{Origin, Setting, Settings};
+use crate::arguments::P2P_PORT;
+
+/// The node's directory in its parent, as Charon names it.
+const DEFAULT: &str = ".charon";
+
+impl Settings {
+    pub(super) fn read_directory(&mut self) -> anyhow::Result<()> {
+        self.prefer_named_directory();
+        let names_files = self.get("lock-file").or(self.get("private-key-file")).is_some();
+        let directory = self.directory()?;
+        let (named, own) = (self.path("data-dir"), directory.join(names::CONFIGURATION));
+        // Earlier releases looked in the default directory for every file that was not named.
+        let default =
+            Some(PathBuf::from(DEFAULT)).filter(|_| named.is_none() || self.get("lock-file").is_some());
+        let is_chosen =
+            named.is_some() || self.get("config-file").is_some_and(|file| is_same(file.value.as_ref(), &own));
+        let is_chosen = is_chosen || is_same(&directory, Path::new("."));
+        if named.as_ref() != Some(&directory) {
+            self.remove("data-dir");
+        }
+        self.set_default("data-dir", &directory);
+        self.set_default("lock-file", &directory.join(names::LOCK));
+
+        // A cluster file that is named may be of any cluster and network.
+        if self.command.starts_with("cluster ") && !self.other_words.is_empty() {
+            return Ok(());
+        }
+        if own.is_file() && !self.files.iter().any(|read| is_same(read, &own)) {
+            self.read_file(Origin::NodeFile(own.clone()))?;
+        }
+        let repeats = self.read_last_start(&directory.join(names::LAST_START))?;
+
+        let first = |places: &[Option<PathBuf>], name: &str| {
+            let mut paths = places.iter().flatten().map(|place| place.join(name));
+            paths.find(|path| path.exists()).unwrap_or_else(|| directory.join(name))
+        };
+        self.set_default("private-key-file", &first(&[named.clone(), default.clone()], names::PRIVATE_KEY));
+        let is_of_charon = named.is_none() && directory.join(names::LOCK).exists() && !own.exists();
+        let is_like_up =
+            self.command == "up" || (self.command == "check" && !(repeats || names_files || is_of_charon));
+        if is_like_up {
+            self.set_default("p2p-tcp-address", format!("0.0.0.0:{P2P_PORT}").as_ref());
+        }
+        // `phalanx run` leaves the keystores to a validator client, unless it is pointed at a node that `phalanx up` made.
+        let keystores = match self.describes_node() {
+            true if is_like_up => Some(directory.join(names::KEYSTORES)),
+            true => Some(directory.join(names::KEYSTORES))
+                .filter(|keystores| self.has_keystores_of_up && is_chosen && !repeats && keystores.exists()),
+            false => Some(first(&[Some(directory.clone()), named, default], names::KEYSTORES)),
+        };
+        if let Some(keystores) =
+            keystores.filter(|path| self.get("web3signer-url").is_none() || signer::has_keystores(path))
+        {
+            self.set_default("validator-keys-dir", &keystores);
+        }
+        Ok(())
+    }
+
+    /// `--data-dir` on the command line wins over a lock or a key that a variable or a file names for another node.
+    fn prefer_named_directory(&mut self) {
+        let Some(named) = self.get("data-dir").cloned() else { return };
+        for (flag, name) in [("lock-file", names::LOCK), ("private-key-file", names::PRIVATE_KEY)] {
+            let Some(setting) = self.get(flag).cloned() else { continue };
+            let own = Path::new(&named.value).join(name);
+            let is_default =
+                self.is_one_of(&["up", "check"]) && setting.value == Path::new(DEFAULT).join(name);
+            if is_default || (named.origin == Origin::Flag && setting.origin != Origin::Flag && own.exists())
+            {
+                self.remove(flag);
+                if !is_same(setting.value.as_ref(), &own) {
+                    self.warnings.push(format!("{setting} has no effect beside {named}"));
+                }
+            }
+        }
+    }
+
+    fn directory(&mut self) -> anyhow::Result<PathBuf> {
+        let current = || std::env::current_dir().context("cannot find the current directory");
+        let (default, is_up) = (Path::new(DEFAULT), self.command == "up");
+        let has_lock = |directory: &Path| directory.join(names::LOCK).exists();
+        let named = self.get("data-dir").cloned();
+        if let Some(lock) = self.get("lock-file").filter(|_| !is_up || named.is_none()).cloned() {
+            let parent = Path::new(&lock.value).parent().filter(|parent| *parent != Path::new(""));
+            let parent = parent.map_or_else(current, |parent| Ok(parent.to_owned()))?;
+            if let Some(named) = named.filter(|named| !is_same(named.value.as_ref(), &parent)) {
+                self.warnings
+                    .push(format!("{named} is not the node's directory: that is where {lock} has the lock"));
+            }
+            return Ok(parent);
+        }
+        if let Some(named) = named {
+            // Earlier releases ran the other commands in the default directory, whatever the variable or the key said.
+            let always_counted = named.origin == Origin::Flag || self.is_one_of(&["up", "check", "enr"]);
+            if always_counted || has_lock(named.value.as_ref()) || !has_lock(default) {
+                return Ok(named.value.into());
+            }
+            self.warnings
+                .push(format!("{named} names a directory without a cluster lock, so {DEFAULT} is used"));
+            self.remove("data-dir");
+        }
+        // An operator who joins may have a copy of some lock lying around.
+        let may_join = is_up
+            && (!Path::new(names::PRIVATE_KEY).exists()
+                || default.exists()
+                || Path::new(".charon-setup").exists());
+        if has_lock(Path::new("")) && !has_lock(default) && !may_join {
+            current()
+        } else {
+            Ok(default.into())
+        }
+    }
+
+    fn set_default(&mut self, name: &str, value: &Path) {
+        if self.flag(name).is_some() && self.get(name).is_none() {
+            self.taken.push(Setting::new(name, value, Origin::Default));
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! The settings with which the node last started. Other commands find the node by them, and a start that names no beacon node
+//! repeats them. A start that names one reads none of them, so a flag that was taken away stays away.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::path::Path;
+
+use store::names;
+
+use super::file::{self, quoted};
+use super::value::is_path;
+use super::{Origin, Setting, Settings};
+use crate::terminal;
+
+const HEAD: &str = "# Written at each start of the node, for the other commands. Your own settings belong into phalanx.toml.\n";
+
+/// The key that lists which settings came from configuration files.
+const FROM_FILES: &str = "from-files";
+
+/// What finds this file, and confirmations that hold for one start.
+const NOT_SAVED: [&str; 6] =
+    ["config-file", "data-dir", "lock-file", "trust-ledger", "after-charon", "no-verify"];
+
+const ENDPOINTS: &str = "beacon-node-endpoints";
+
+impl Settings {
+    /// Returns whether the file was used.
+    pub(super) fn read_last_start(&mut self, path: &Path) -> anyhow::Result<bool> {
+        let starts = self.is_one_of(&["run", "up", "config check"]);
+        if !path.is_file() || (starts && self.get(ENDPOINTS).is_some()) {
+            return Ok(false);
+        }
+        let mut saved: BTreeMap<String, String> = match file::read_toml(path, &mut self.warnings) {
+            Ok(saved) => saved.into_iter().collect(),
+            Err(error) => {
+                self.warnings.push(terminal::in_full(&error));
+                return Ok(false);
+            }
+        };
+        let from_files = saved.remove(FROM_FILES).unwrap_or_default();
+        // The operator may have removed them from the file since.
+        if starts
+            && self.files.iter().any(|read| !file::is_same(read, &path.with_file_name(names::CONFIGURATION)))
+        {
+            saved.retain(|name, _| !from_files.split(',').any(|listed| listed == name));
+        }
+        // Headers have access keys, which must not go to another beacon node.
+        if self.get(ENDPOINTS).is_some()
+            && saved.get(ENDPOINTS).map(String::as_str) != Some(&self.joined(ENDPOINTS))
+        {
+            saved.retain(|name, _| !name.contains("beacon-node"));
+        }
+        let saved = saved.iter().filter(|(name, _)| !NOT_SAVED.contains(&name.as_str()));
+        self.offer(
+            saved.map(|(name, value)| Setting::new(name, value, Origin::LastStart(path.into()))).collect(),
+        )?;
+        Ok(true)
+    }
+
+    /// Writes the file. Only its owner can read it, because addresses and headers may have secrets. A node runs without it too.
+    pub(crate) fn save(&self) {
+        let Some(directory) = self.path("data-dir") else { return };
+        let path = directory.join(names::LAST_START);
+        if let Some(Origin::LastStart(_)) = self.get(ENDPOINTS).map(|setting| &setting.origin) {
+            tracing::info!(
+                topic = "cmd",
+                "no beacon node is named, so the settings in {} are used",
+                path.display()
+            );
+        }
+        if let Err(error) =
+            store::directory::replace_file(&path, self.saved_text(&directory).as_bytes(), 0o600)
+        {
+            tracing::info!(topic = "cmd", %error, "other commands cannot learn this start's settings, and need its flags");
+        }
+    }
+
+    fn saved_text(&self, directory: &Path) -> String {
+        let whole = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.into());
+        let (mut values, mut from_files) = (BTreeMap::new(), Vec::new());
+        for Setting { name, value, origin } in &self.taken {
+            if matches!(origin, Origin::NodeFile(_))
+                || !self.is_of_run(name)
+                || NOT_SAVED.contains(&name.as_str())
+            {
+                continue;
+            }
+            if self.flag(name).is_some_and(is_path) {
+                // What is inside the directory moves with it.
+                let value = whole(value.as_ref());
+                let inside = value.strip_prefix(whole(directory)).map(|inside| Path::new(".").join(inside));
+                values.insert(name, inside.unwrap_or(value).display().to_string());
+            } else {
+                values.insert(name, self.joined(name));
+            }
+            from_files
+                .extend(matches!(origin, Origin::File(_) | Origin::CharonFile(_)).then(|| quoted(name)));
+        }
+        let mut text = format!("{HEAD}{FROM_FILES} = [{}]\n", from_files.join(", "));
+        for (name, value) in values {
+            writeln!(text, "{name} = {}", quoted(&value)).expect("a string takes all");
+        }
+        text
+    }
+
+    /// The values of a flag that may have been repeated, as one list.
+    fn joined(&self, name: &str) -> String {
+        let all = self.taken.iter().filter(|setting| setting.name == name);
+        all.map(|setting| setting.value.to_string_lossy()).collect::<Vec<_>>().join(",")
+    }
+}

@@ -1,0 +1,296 @@
+//! What holds for every command and every flag. The tests walk the command line's definition, so they cover new ones too.
+
+use std::fs;
+
+use tempfile::TempDir;
+
+use super::value::is_path;
+use super::*;
+
+/// All commands, each with its full name.
+fn commands() -> Vec<(String, Command)> {
+    fn below(outer: &Command, path: &str) -> Vec<(String, Command)> {
+        if !outer.has_subcommands() {
+            return vec![(path.trim_start().to_owned(), outer.clone())];
+        }
+        outer
+            .get_subcommands()
+            .flat_map(|inner| below(inner, &format!("{path} {}", inner.get_name())))
+            .collect()
+    }
+    below(&Arguments::command(), "")
+}
+
+/// All flags of this kind, each with its command and its name.
+fn flags(is_wanted: impl Fn(&Arg) -> bool) -> Vec<(String, String, Arg)> {
+    let mut found = Vec::new();
+    for (name, command) in commands() {
+        let wanted = command.get_arguments().filter(|flag| is_wanted(flag));
+        found.extend(
+            wanted.filter_map(|flag| Some((name.clone(), flag.get_long()?.to_owned(), flag.clone()))),
+        );
+    }
+    assert!(found.len() > 10);
+    found
+}
+
+/// The settings, also if the command lacks other arguments, and the error.
+fn resolved(command: &str, words: &[&str]) -> (Settings, String) {
+    let mut settings = Settings::new();
+    let words = ["phalanx"].into_iter().chain(command.split(' ')).chain(words.iter().copied());
+    let error = settings.resolve(words.map(Into::into).collect()).err();
+    (settings, error.map(|error| error.to_string()).unwrap_or_default())
+}
+
+fn with_file(command: &str, text: &str) -> (Settings, String) {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    fs::write(file.path(), text).expect("written");
+    resolved(command, &["--config-file", &file.path().display().to_string()])
+}
+
+fn warns(settings: &Settings, part: &str) -> bool {
+    settings.warnings.iter().any(|warning| warning.contains(part))
+}
+
+/// A node's directory with these files, and the flag that names it.
+fn directory(files: &[(&str, &str)]) -> (TempDir, String) {
+    let place = tempfile::tempdir().expect("a directory");
+    for (name, text) in files.iter().chain(&[(names::LOCK, "")]) {
+        fs::write(place.path().join(name), text).expect("written");
+    }
+    let flag = format!("--data-dir={}", place.path().display());
+    (place, flag)
+}
+
+#[test]
+fn every_command_flag_and_variable_of_the_releases_is_still_accepted() {
+    let samples = [
+        include_str!("../../tests/samples/b3f0f0c-flags.txt"),
+        include_str!("../../tests/samples/8878174-flags.txt"),
+    ];
+    assert_eq!(samples.map(|sample| sample.lines().count()), [30, 38]);
+    for line in samples.iter().flat_map(|sample| sample.lines()) {
+        let (names, flags): (Vec<&str>, Vec<&str>) = line.split(' ').partition(|word| !word.starts_with('-'));
+        let (settings, _) = resolved(&names.join(" "), &[]);
+        assert!(commands().iter().any(|(name, _)| *name == names.join(" ")), "{names:?}");
+        for word in flags {
+            let (word, variable) =
+                word.split_once(':').map_or((word, None), |(word, variable)| (word, Some(variable)));
+            let name = word.trim_start_matches('-');
+            let by_letter = || {
+                settings
+                    .flags
+                    .iter()
+                    .find(|flag| flag.get_short().is_some_and(|letter| letter.to_string() == name))
+            };
+            let flag = settings.flag(name).or_else(by_letter);
+            assert!(flag.is_some() || settings.ignores(name).is_some(), "{names:?} {word}");
+            if let Some(variable) = variable {
+                assert_eq!(flag.and_then(Arg::get_env), Some(variable.as_ref()), "{names:?} {word}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_key_of_a_commands_flag_counts_or_is_named() {
+    for (command, name, _) in flags(|_| true) {
+        let (settings, error) = with_file(&command, &format!("{name} = \"1\""));
+        assert!(
+            settings.given(&name).is_some() || warns(&settings, &name) || error.contains(&name),
+            "{command} {name}: {error}"
+        );
+    }
+}
+
+#[test]
+fn a_node_names_every_key_of_other_commands() {
+    let all: std::collections::BTreeSet<String> =
+        flags(|_| true).into_iter().map(|(_, name, _)| name).collect();
+    for command in ["run", "up", "check", "config check"] {
+        let (own, _) = resolved(command, &[]);
+        let foreign: Vec<&String> = all.iter().filter(|name| own.flag(name).is_none()).collect();
+        let (settings, _) =
+            with_file(command, &foreign.iter().map(|name| format!("{name} = 1\n")).collect::<String>());
+        for name in foreign {
+            assert!(warns(&settings, &format!("{name} in ")), "{command} {name}");
+        }
+    }
+}
+
+#[test]
+fn a_word_after_any_switch_is_its_value() {
+    for (command, name, _) in flags(Arg::is_require_equals_set) {
+        for (words, meant) in [(&["false"][..], "false"), (&["Off"], "Off"), (&[], "true")] {
+            let (settings, _) = resolved(&command, &[&[format!("--{name}").as_str()], words].concat());
+            assert_eq!(
+                (settings.text(&name), settings.other_words.len()),
+                (Some(meant), 0),
+                "{command} {name}"
+            );
+        }
+    }
+}
+
+#[test]
+fn every_path_may_begin_at_the_home_directory() {
+    let home = std::env::home_dir().expect("a home directory");
+    for (command, name, _) in flags(|flag| is_path(flag) && flag.get_num_args().is_none()) {
+        let (settings, _) = resolved(&command, &[&format!("--{name}=~/no such place/file")]);
+        assert_eq!(settings.path(&name), Some(home.join("no such place/file")), "{command} {name}");
+    }
+}
+
+#[test]
+fn no_empty_value_passes_in_silence() {
+    for (command, name, _) in flags(|flag| flag.get_env().is_some() && flag.get_long() != Some("output-dir"))
+    {
+        let (settings, error) = resolved(&command, &[&format!("--{name}=")]);
+        let is_named = warns(&settings, &format!("--{name} has no value"))
+            || error.contains(&format!("--{name} has no value"));
+        assert!(is_named || settings.text(&name) == Some(""), "{command} {name}");
+        let (settings, _) = with_file(&command, &format!("{name} = \"null\""));
+        assert!(settings.given(&name).is_none() && warns(&settings, "has no value"), "{command} {name}");
+    }
+    assert!(
+        resolved("exit sign", &["--all", "--output-dir="]).1.contains("has no value"),
+        "the exit would be sent"
+    );
+}
+
+#[test]
+fn what_the_first_release_ignored_still_starts() {
+    for name in value::ONCE_IGNORED {
+        for word in [format!("--{name}"), format!("--{name}=")] {
+            let (settings, error) = resolved("run", &[&word, "--beacon-node=http://a"]);
+            assert!(error.is_empty() && warns(&settings, name), "{word}: {error}");
+        }
+    }
+    let (settings, error) = resolved("run", &["--p2p-udp-address=node0:3630", "--beacon-node=http://a"]);
+    assert!(error.is_empty() && warns(&settings, "--p2p-udp-address is not used"), "{error}");
+}
+
+#[test]
+fn values_in_another_unit_or_form_are_named() {
+    for (command, word, part) in [
+        ("run", "--builder-min-bid=0.05", "whole number of Gwei"),
+        ("run", "--builder-min-bid=50000000000000000", "it is in Gwei"),
+        ("run", "--builder-boost-factor=1", "in percent"),
+        ("run", "--beacon-node-timeout=2ms", "a few seconds"),
+        ("run", "--execution-client-rpc-endpoint=nethermind:8545", "without http://"),
+        ("run", "--fallback-beacon-node-endpoints=127.0.0.1:5052", "begin the address with http://"),
+        ("create cluster", "--target-gas-limit=60", "it is in gas"),
+        ("deposit sign", "--deposit-amounts=1.5", "whole ETH"),
+        ("create dkg", "--deposit-amounts=32000000000", "no Gwei"),
+    ] {
+        let (settings, error) = resolved(command, &[word]);
+        assert!(warns(&settings, part) || error.contains(part), "{word}: {error}");
+    }
+}
+
+/// The format of the file, which later releases have to read.
+const LAST_START: &str = r#"# Written at each start of the node, for the other commands. Your own settings belong into phalanx.toml.
+from-files = []
+beacon-node-endpoints = "http://a,http://b"
+beacon-node-headers = "Key=secret"
+monitoring-address = "127.0.0.1:1"
+overrides-file = "/volume/overrides.json"
+p2p-tcp-address = "127.0.0.1:2"
+private-key-file = "./charon-enr-private-key"
+slashing-ledger-file = "./ledger"
+web3signer-url = "http://signer"
+"#;
+
+#[test]
+fn every_command_of_a_node_knows_its_last_start() {
+    let (place, data_dir) = directory(&[]);
+    let ledger = format!("--slashing-ledger-file={}/ledger", place.path().display());
+    let words = "--beacon-node http://a --beacon-node http://b --beacon-node-headers Key=secret --monitoring-address 127.0.0.1:1 \
+                 --overrides-file /volume/overrides.json --p2p-tcp-address 127.0.0.1:2 --web3signer-url http://signer --trust-ledger";
+    resolved("run", &words.split(' ').chain([data_dir.as_str(), &ledger]).collect::<Vec<_>>()).0.save();
+    assert_eq!(fs::read_to_string(place.path().join(names::LAST_START)).expect("written"), LAST_START);
+
+    // These run where no node is, or not yet.
+    let without_node = ["create", "dkg", "relay", "combine", "devnet", "version", "completions", "manual"];
+    let of_definitions = ["cluster sign", "cluster typed-data", "cluster merge"];
+    for (command, _) in commands() {
+        if command.split(' ').next().is_some_and(|first| without_node.contains(&first))
+            || of_definitions.contains(&&*command)
+        {
+            continue;
+        }
+        let (settings, _) = resolved(&command, &[&data_dir]);
+        assert_eq!(settings.path("lock-file"), Some(place.path().join(names::LOCK)), "{command}");
+        assert_eq!(settings.path("slashing-ledger-file"), Some(place.path().join("ledger")), "{command}");
+        for name in [
+            "beacon-node-endpoints",
+            "beacon-node-headers",
+            "monitoring-address",
+            "overrides-file",
+            "web3signer-url",
+        ] {
+            assert_eq!(settings.given(name).is_some(), settings.flag(name).is_some(), "{command} {name}");
+        }
+        assert_eq!(
+            settings.given("p2p-tcp-address").is_some(),
+            settings.describes_node(),
+            "{command}: the node has that port"
+        );
+        assert!(settings.get("trust-ledger").is_none(), "{command}");
+    }
+}
+
+#[test]
+fn another_beacon_node_gets_no_saved_header_and_a_start_with_one_nothing_saved() {
+    let (_place, data_dir) = directory(&[(names::LAST_START, LAST_START)]);
+    let has = |command, nodes: &str, name| {
+        resolved(command, &[&data_dir, "--beacon-node", nodes]).0.get(name).is_some()
+    };
+    assert!(has("exit list", "http://a,http://b", "beacon-node-headers"));
+    assert!(
+        !has("exit list", "http://c", "beacon-node-headers")
+            && has("exit list", "http://c", "overrides-file")
+    );
+    assert!(!has("up", "http://a,http://b", "web3signer-url") && !has("run", "http://c", "overrides-file"));
+}
+
+#[test]
+fn the_file_of_up_means_its_own_directory_and_stops_no_node() {
+    let text = "# Made by `phalanx up`. `phalanx run --config-file` takes it too.\nlock-file = \".charon/cluster-lock.json\"\n\
+                private-key-file = \".charon/charon-enr-private-key\"\nvalidator-keys-dir = \".charon/validator_keys\"\n\
+                builder-apy = true\nrecord-minutes = \"all\"\nbuilder-min-bid = 10000000\nfull-blocks = true\n";
+    let (place, data_dir) = directory(&[(names::CONFIGURATION, text), (names::KEYSTORES, "")]);
+    let named = format!("--config-file={}", place.path().join(names::CONFIGURATION).display());
+    for (command, word) in [("up", &data_dir), ("run", &data_dir), ("run", &named)] {
+        let (settings, error) = resolved(command, &[word, "--beacon-node=http://a"]);
+        assert_eq!((error.as_str(), settings.text("full-blocks")), ("", Some("true")));
+        assert_eq!(
+            settings.path("validator-keys-dir"),
+            Some(place.path().join(names::KEYSTORES)),
+            "{command} {word}"
+        );
+        assert!(["builder-apy", "record-minutes", "builder-min-bid"].iter().all(|key| warns(&settings, key)));
+    }
+    let lock = format!("--lock-file={}", place.path().join(names::LOCK).display());
+    assert!(
+        resolved("run", &[&lock]).0.get("validator-keys-dir").is_none(),
+        "a validator client signs, as before"
+    );
+}
+
+#[test]
+fn the_short_help_of_every_command_fits_a_screen_and_has_an_example() {
+    let mut names: Vec<String> = commands().into_iter().map(|(name, _)| name).collect();
+    names.extend(Arguments::command().get_subcommands().map(|group| group.get_name().to_owned()));
+    for name in names.iter().map(String::as_str).chain(["-h"]) {
+        let (_, help) = resolved(name, &["-h"]);
+        let lines: usize = help.lines().map(|line| line.chars().count().div_ceil(80).max(1)).sum();
+        let example = format!("Example:\n  phalanx {}", name.trim_start_matches("-h"));
+        assert!(lines <= 40 && help.contains(&example), "{name} has {lines} lines:\n{help}");
+    }
+    for (command, name, _) in
+        flags(|flag| flag.get_long() == Some("lock-file") || flag.get_long() == Some("log-level"))
+    {
+        assert!(resolved(&command, &["--help"]).1.contains(&format!("--{name} ")), "{command}");
+    }
+}

@@ -1,0 +1,150 @@
+//! Names the settings that have no effect, with the reason.
+
+use anyhow::bail;
+use clap::Command;
+
+use super::value::switch;
+use super::{Origin, Setting, Settings, is_named};
+
+const NO_TRACES: &str = "there are no traces: phalanx replay shows each step of a duty";
+
+/// Flags of Charon's `run` that Phalanx accepts and ignores, so that existing compose files still work.
+pub(crate) const IGNORED: &[(&str, &str)] = &[
+    ("p2p-disable-reuseport", "outgoing connections have ports of their own"),
+    ("private-key-file-lock", "the slashing ledger's own lock keeps a second node out"),
+    ("manifest-file", "only the cluster lock is read: see --lock-file"),
+    ("debug-address", "there is no debug endpoint: phalanx replay shows what a node did"),
+    ("consensus-protocol", "there is only qbft"),
+    ("feature-set", "there are no feature sets"),
+    ("feature-set-enable", "there are no feature sets"),
+    ("feature-set-disable", "there are no feature sets"),
+    ("loki-addresses", "collect the log with --log-format=logfmt instead"),
+    ("loki-service", "collect the log with --log-format=logfmt instead"),
+    ("otlp-address", NO_TRACES),
+    ("otlp-service-name", NO_TRACES),
+    ("otlp-headers", NO_TRACES),
+    ("otlp-insecure", NO_TRACES),
+    ("jaeger-address", NO_TRACES),
+    ("jaeger-service", NO_TRACES),
+    ("fetch-feerecipient-updates", "there is no central service: see phalanx fee-recipient"),
+    ("publish-address", "there is no central service"),
+    ("publish-timeout", "there is no central service"),
+    ("graffiti-disable-client-append", "nothing is appended to the graffiti"),
+    ("proc-directory", "phalanx check examines what the node needs"),
+    ("synthetic-block-proposals", "there are no synthetic duties: see phalanx devnet"),
+    ("simnet-slot-duration", "there is no simnet: see phalanx devnet"),
+    ("simnet-validator-keys-dir", "there is no simnet: see phalanx devnet"),
+    ("simnet-beacon-mock", "there is no simnet: see phalanx devnet"),
+    ("simnet-beacon-mock-fuzz", "there is no simnet: see phalanx devnet"),
+    ("simnet-validator-mock", "there is no simnet: see phalanx devnet"),
+];
+
+/// The same for Charon's `create dkg`.
+const IGNORED_BY_DKG: &[(&str, &str)] = &[
+    ("publish", "there is no central service: send the definition to the operators"),
+    ("publish-address", "there is no central service"),
+    ("execution-client-rpc-endpoint", "wallets sign afterwards, see phalanx cluster sign"),
+];
+
+/// Settings of a node, each with the one that it needs.
+const NEEDS: [(&str, &str); 5] = [
+    ("builder-boost-factor", "builder-api"),
+    ("builder-urls", "builder-api"),
+    ("builder-min-bid", "builder-api"),
+    ("validator-keys-password-file", "validator-keys-dir"),
+    ("web3signer-ca-file", "web3signer-url"),
+];
+
+impl Settings {
+    /// Why the command ignores this flag of Charon.
+    pub(super) fn ignores(&self, name: &str) -> Option<&'static str> {
+        let table = match self.command.as_str() {
+            "create dkg" => IGNORED_BY_DKG,
+            _ if self.describes_node() => IGNORED,
+            _ => &[],
+        };
+        table.iter().find(|(ignored, _)| *ignored == name).map(|(_, why)| *why)
+    }
+
+    /// Reports a setting that the command does not take. All commands share the files and variables, so only a node names those
+    /// of other commands: it runs for months on what its operator believes to be set.
+    pub(super) fn report_unused(&mut self, setting: &Setting) -> anyhow::Result<()> {
+        let (name, origin) = (setting.name.as_str(), &setting.origin);
+        let warning = match (self.ignores(name), command_with(&self.program, name)) {
+            (Some(why), _) => format!("{setting} is ignored: {why}"),
+            _ if matches!(origin, Origin::LastStart(_)) => return Ok(()),
+            _ if !self.describes_node() && (origin.is_charons() || origin.node_file().is_some()) => {
+                return Ok(());
+            }
+            _ if IGNORED.iter().any(|(ignored, _)| *ignored == name) => return Ok(()),
+            (_, None) if matches!(origin, Origin::File(_)) => {
+                bail!("{origin}: there is no flag --{name}; `phalanx run --help` lists them")
+            }
+            (_, None) => format!("{setting} has no effect: there is no flag --{name}"),
+            _ if self.flag(name).is_some() => {
+                format!("{setting} has no effect here: give --{name} on the command line")
+            }
+            (_, Some(other)) if self.describes_node() => {
+                format!("{setting} has no effect on `phalanx {}`: it is a flag of `{other}`", self.command)
+            }
+            _ => return Ok(()),
+        };
+        if !self.warnings.contains(&warning) {
+            self.warnings.push(warning);
+        }
+        Ok(())
+    }
+
+    pub(super) fn warn_of_lone_settings(&mut self) {
+        for (name, needed) in NEEDS {
+            let is_on = self.get(needed).is_some_and(|setting| switch(&setting.value) != Some(false));
+            let Some(setting) = self.get(name).filter(|_| self.describes_node() && !is_on).cloned() else {
+                continue;
+            };
+            self.warnings.push(format!("{setting} has no effect on the node without --{needed}"));
+            if setting.origin.node_file().is_some() {
+                self.remove(name);
+            }
+        }
+    }
+}
+
+/// The first command that has a flag or a variable of this name.
+fn command_with(command: &Command, name: &str) -> Option<String> {
+    let variable = format!("PHALANX_{}", name.to_uppercase().replace('-', "_"));
+    if command.get_arguments().any(|flag| is_named(flag, name) || flag.get_env() == Some(variable.as_ref())) {
+        return Some(command.get_name().to_owned());
+    }
+    let inner = command.get_subcommands().find_map(|inner| command_with(inner, name))?;
+    Some(format!("{} {inner}", command.get_name()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The flags of `charon run` in v1.11.
+    const OF_CHARON: &str = "beacon-node-endpoints beacon-node-headers beacon-node-submit-timeout beacon-node-timeout \
+        builder-api consensus-protocol debug-address execution-client-rpc-endpoint fallback-beacon-node-endpoints \
+        feature-set feature-set-disable feature-set-enable fetch-feerecipient-updates graffiti \
+        graffiti-disable-client-append jaeger-address jaeger-service lock-file log-color log-format log-level \
+        log-output-path loki-addresses loki-service manifest-file monitoring-address nickname no-verify otlp-address \
+        otlp-headers otlp-insecure otlp-service-name overrides-file p2p-disable-reuseport p2p-external-hostname \
+        p2p-external-ip p2p-relays p2p-tcp-address p2p-udp-address private-key-file private-key-file-lock \
+        proc-directory publish-address publish-timeout simnet-beacon-mock simnet-beacon-mock-fuzz \
+        simnet-slot-duration simnet-validator-keys-dir simnet-validator-mock synthetic-block-proposals \
+        testnet-capella-hard-fork testnet-chain-id testnet-fork-version testnet-genesis-timestamp testnet-name \
+        validator-api-address vc-tls-cert-file vc-tls-key-file";
+
+    #[test]
+    fn every_flag_of_charons_run_is_taken_or_ignored_with_a_word() {
+        let command = Settings::new().program;
+        let run = command.find_subcommand("run").expect("there is such a command");
+        for flag in OF_CHARON.split_whitespace() {
+            let argument = run.get_arguments().find(|argument| argument.get_long() == Some(flag));
+            let ignored = IGNORED.iter().find(|(name, _)| *name == flag);
+            let works = argument.is_some_and(|argument| argument.get_env().is_some());
+            assert!(works != ignored.is_some(), "--{flag} works, or is ignored with a reason");
+        }
+    }
+}

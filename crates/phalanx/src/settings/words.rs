@@ -1,0 +1,75 @@
+//! Finds the command and its flags on the command line. What is wrong there is left for clap to report.
+
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt;
+
+use clap::Arg;
+
+use super::value::{ONCE_IGNORED, switch};
+use super::{Origin, Setting, Settings};
+
+impl Settings {
+    /// Returns the flags that have a value. `None` if the words name no complete command.
+    pub(super) fn read_words(&mut self, words: &[OsString]) -> Option<Vec<Setting>> {
+        let (mut command, mut given) = (self.program.clone(), Vec::new());
+        self.flags = command.get_arguments().cloned().collect();
+        let mut words = words.iter().skip(1).peekable();
+        while let Some(word) = words.next() {
+            if let Some(inner) = command.find_subcommand(word).cloned() {
+                self.command = format!("{} {}", self.command, inner.get_name()).trim_start().to_owned();
+                self.flags.extend(inner.get_arguments().cloned());
+                command = inner;
+                continue;
+            }
+            let (name, attached) = self.split(word).unwrap_or_default();
+            let is_value = |next: &&OsString| *next == "-" || !next.as_bytes().starts_with(b"-");
+            let flag = self.flag(&name).filter(|flag| has_one_value(flag));
+            let value = match flag {
+                Some(_) if attached.is_some() => attached,
+                // `--builder-api false` must not turn builders on.
+                Some(flag) if flag.is_require_equals_set() => Some(
+                    words.next_if(|next| switch(next).is_some()).cloned().unwrap_or_else(|| "true".into()),
+                ),
+                Some(_) => words
+                    .next_if(is_value)
+                    .cloned()
+                    .or_else(|| ONCE_IGNORED.contains(&name.as_str()).then(OsString::new)),
+                None if self.command != "up" && self.ignores(&name).is_some() => {
+                    words.next_if(|next| attached.is_none() && is_value(next));
+                    self.report_unused(&Setting::new(&name, "", Origin::Flag)).ok()?;
+                    continue;
+                }
+                None => None,
+            };
+            match flag.and_then(Arg::get_long).zip(value) {
+                Some((name, value)) => given.push(Setting::new(name, value, Origin::Flag)),
+                None if command.has_subcommands() => return None,
+                None if word == "--" => {
+                    self.other_words.extend(std::iter::once(word).chain(&mut words).cloned())
+                }
+                None => self.other_words.push(word.clone()),
+            }
+        }
+        (!command.has_subcommands()).then_some(given)
+    }
+
+    /// The name and the attached value in `--name`, `--name=value`, `-n`, `-nvalue` or `-n=value`.
+    fn split(&self, word: &OsStr) -> Option<(String, Option<OsString>)> {
+        let owned = |bytes: &[u8]| OsStr::from_bytes(bytes).to_owned();
+        if let Some(long) = word.as_bytes().strip_prefix(b"--") {
+            let mut parts = long.splitn(2, |byte| *byte == b'=');
+            return Some((String::from_utf8_lossy(parts.next()?).into_owned(), parts.next().map(owned)));
+        }
+        let (letter, rest) = word.as_bytes().strip_prefix(b"-")?.split_first()?;
+        let flag = self.flags.iter().find(|flag| flag.get_short() == Some(char::from(*letter)))?;
+        Some((
+            flag.get_long()?.to_owned(),
+            (!rest.is_empty()).then(|| owned(rest.strip_prefix(b"=").unwrap_or(rest))),
+        ))
+    }
+}
+
+fn has_one_value(flag: &Arg) -> bool {
+    let has_few = flag.get_num_args().is_none_or(|count| count.max_values() == 1);
+    flag.is_require_equals_set() || (flag.get_action().takes_values() && has_few)
+}

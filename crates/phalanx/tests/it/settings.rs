@@ -1,0 +1,156 @@
+//! Every command knows the node: from its directory, from the parent, and with `--data-dir`.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::Command;
+
+use store::names;
+
+use crate::beacon_node::{self, HOODI};
+use crate::program::{Running, create, finish, keys, node_directory, phalanx};
+use crate::run_ends::free_address;
+
+fn typed(place: &Path, words: &str) -> Command {
+    let mut command = phalanx();
+    command.current_dir(place).args(words.split(' '));
+    command
+}
+
+#[test]
+fn after_up_no_command_needs_a_flag_to_find_files_password_and_beacon_node() {
+    let (place, cluster) = create(&[]);
+    let (parent, node) = (place.path(), place.path().join(".charon"));
+    fs::rename(cluster.join("node0"), &node).expect("moved");
+    fs::rename(node.join("validator_keys/keystore-insecure-0.txt"), parent.join("password")).expect("moved");
+    let (beacon_node, _) = beacon_node::start_with(HOODI, vec![keys(&node, 0).0]);
+    let words = format!(
+        "up --beacon-node {beacon_node} --beacon-node-headers Key=Hunter2 --validator-keys-password-file password --builder-api false \
+         --p2p-tcp-address {} --monitoring-address {} --validator-api-address 127.0.0.1:0 stray",
+        free_address(),
+        free_address()
+    );
+    let mut running = Running::start(&mut typed(parent, &words));
+    running.wait_for("belongs to no flag");
+    running.wait_for("the node is running");
+    assert_eq!(
+        fs::metadata(node.join(names::LAST_START)).expect("saved").permissions().mode() & 0o777,
+        0o600
+    );
+
+    for (here, more) in [(parent, ""), (&node, ""), (&cluster, " --data-dir ../.charon")] {
+        for words in [
+            "config check",
+            "enr",
+            "cluster verify",
+            "exit list",
+            "exit sign --all --yes --output-dir signed-exits",
+            "deposit sign --all",
+            "fee-recipient sign --all --gas-limit 45000000",
+            "fee-recipient list",
+        ] {
+            let said = finish(&mut typed(here, &format!("{words}{more}"))).well();
+            assert!(
+                !said.stdout.contains("Hunter2") && !said.stderr.contains("warning"),
+                "{words}: {}",
+                said.stderr
+            );
+        }
+        assert!(finish(&mut typed(here, &format!("status{more}"))).stdout.contains("Operators"));
+    }
+    running.end("TERM");
+    Running::start(&mut typed(&node, "up")).wait_for("the node is running");
+}
+
+#[test]
+fn config_check_fails_where_run_does_and_changes_nothing() {
+    let place = node_directory();
+    let endpoints = format!("beacon-node-endpoints = \"{}\"\n", beacon_node::nowhere());
+    let ports = "monitoring-address = \"127.0.0.1:0\"\nvalidator-api-address = \"127.0.0.1:0\"\n";
+    let write = |line: &str| {
+        fs::write(place.path().join("phalanx.toml"), [&endpoints, ports, line].concat()).expect("written")
+    };
+    for (line, part) in [
+        ("graffiti = \"forty bytes are eight more than it takes\"", "--graffiti"),
+        ("log-level = \"loud\"", "--log-level"),
+        ("log-output-path = \"/nowhere/log\"", "--log-output-path"),
+        ("p2p-peers = \"9=127.0.0.1:1\"", "no operator 9"),
+        ("peer-names = \"a,b\"", "--peer-names"),
+        ("fallback-beacon-node-endpoints = \"localhost:5052\"", "http://"),
+        ("validator-keys-dir = \"nowhere\"", "nowhere"),
+        ("private-key-file = \"nowhere\"", "nowhere"),
+        ("lock-file = \"nowhere.json\"", "nowhere.json"),
+    ] {
+        write(line);
+        finish(&mut typed(place.path(), "run")).refused(&[part]);
+        finish(&mut typed(place.path(), "config check")).refused(&["would not start", part]);
+    }
+    write("");
+    let files = || fs::read_dir(place.path()).expect("readable").count();
+    let before = files();
+    finish(&mut typed(place.path(), "config check")).well();
+    assert_eq!(files(), before);
+    fs::write(place.path().join(names::LEDGER), "x".repeat(8192)).expect("written");
+    finish(&mut typed(place.path(), "config check")).refused(&[names::LEDGER]);
+}
+
+#[test]
+fn lines_and_variables_that_do_not_count_are_named() {
+    let place = tempfile::tempdir().expect("a directory");
+    let yaml = "beacon-node-endpoints: http://a/ http://b/\nbuilder-api: false\nbuilder_api: true\nbuilder-apy: true\ngraffiti: null\n\
+                fee-recipient: 0x1111111111111111111111111111111111111111\n";
+    fs::write(place.path().join("charon.yaml"), yaml).expect("written");
+    let said = finish(typed(place.path(), "config check").env("PHALANX_NICKNAM", "a")).well();
+    assert_eq!(said.stdout.lines().count(), 2, "{}", said.stdout);
+    assert!(
+        said.stdout.contains("--builder-api true") && said.stdout.contains(",http://b"),
+        "{}",
+        said.stdout
+    );
+    for part in [
+        "more than once",
+        "no flag --builder-apy",
+        "graffiti in",
+        "phalanx fee-recipient sign",
+        "PHALANX_NICKNAM has no effect",
+    ] {
+        assert!(said.stderr.contains(part), "{part}: {}", said.stderr);
+    }
+}
+
+#[test]
+fn a_restart_after_a_clock_jump_does_not_trust_the_ledger() {
+    // After Charon the node reports a confirmation that it gets, since it does not follow it.
+    for (has_jumped, is_confirmed) in [("OTHER", true), ("_PHALANX_CLOCK_JUMPED", false)] {
+        let place = node_directory();
+        fs::remove_file(place.path().join(names::SIGNING_HISTORY)).expect("it was there");
+        let mut command = crate::program::run_in(place.path(), &beacon_node::start(HOODI));
+        let mut running =
+            Running::start(command.args(["--after-charon", "--trust-ledger", "true"]).env(has_jumped, "1"));
+        running.wait_for("the node is running");
+        assert_eq!(running.end("TERM").1.contains("ignoring --trust-ledger"), is_confirmed);
+    }
+}
+
+#[test]
+fn a_gas_limit_in_millions_is_not_signed() {
+    let (_place, cluster) = create(&[]);
+    finish(&mut typed(&cluster.join("node0"), "fee-recipient sign --all --gas-limit 45"))
+        .refused(&["gas limit of 45", "60000000"]);
+}
+
+#[test]
+fn completions_and_manual_pages_know_the_commands() {
+    let place = tempfile::tempdir().expect("a directory");
+    for shell in ["bash", "zsh", "fish"] {
+        let script = finish(&mut typed(place.path(), &format!("completions {shell}"))).well().stdout;
+        assert!(script.contains("fee-recipient") && script.contains("data-dir"), "{shell}");
+    }
+    finish(&mut typed(place.path(), "manual man1")).well();
+    assert!(place.path().join("man1/phalanx.1").is_file());
+    assert!(
+        fs::read_to_string(place.path().join("man1/phalanx-exit-sign.1"))
+            .expect("a page")
+            .contains("Example")
+    );
+}
