@@ -6,6 +6,7 @@
 
 mod archive;
 mod debian;
+mod help;
 mod licences;
 mod program;
 mod sbom;
@@ -93,9 +94,10 @@ fn pack(root: &Path, asked: &Asked) -> Result<Vec<PathBuf>, String> {
     remake(&release.directory)?;
     let parts = licences::parts(&release)?;
     let licences = licences::collect(&parts)?;
+    let help = help::collect(&release, &program)?;
     let mut files = vec![
-        debian::pack(&release, &program, &licences)?,
-        archive::pack(&release, &program, &licences)?,
+        debian::pack(&release, &program, &licences, &help)?,
+        archive::pack(&release, &program, &licences, &help)?,
         sbom::pack(&release, &parts)?,
     ];
     files.push(checksums(&release, &files)?);
@@ -220,9 +222,10 @@ mod tests {
         write(&program, b"#!/bin/sh\n", 0o700).expect("written");
         remake(&release.directory).expect("a directory");
         let licences = b"licences".to_vec();
+        let help = [("man/man1/phalanx.1".to_owned(), b"page".to_vec())];
         let files = vec![
-            debian::pack(&release, &program, &licences).expect("a Debian package"),
-            archive::pack(&release, &program, &licences).expect("an archive"),
+            debian::pack(&release, &program, &licences, &help).expect("a Debian package"),
+            archive::pack(&release, &program, &licences, &help).expect("an archive"),
         ];
         (release, files)
     }
@@ -244,6 +247,7 @@ mod tests {
             "-rwxr-xr-x root/root        10 2023-11-14 22:13 ./usr/bin/phalanx",
             "./usr/lib/systemd/system/phalanx.service",
             "./etc/phalanx/phalanx.toml",
+            "./usr/share/man/man1/phalanx.1",
             "./usr/share/phalanx/alerts.yml",
             "./usr/share/phalanx/dashboard.json",
         ] {

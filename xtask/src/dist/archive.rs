@@ -15,13 +15,19 @@ const FILES: [(&str, &str); 6] = [
 ];
 
 /// Packs `phalanx-VERSION-linux-ARCHITECTURE.tar.gz`.
-pub(super) fn pack(release: &Release, program: &Path, licences: &[u8]) -> Result<PathBuf, String> {
+pub(super) fn pack(
+    release: &Release,
+    program: &Path,
+    licences: &[u8],
+    help: &[(String, Vec<u8>)],
+) -> Result<PathBuf, String> {
     let name = format!("phalanx-{}-linux-{}", release.version, release.architecture);
     let tree = release.directory.join(&name);
     remake(&tree)?;
     let content = std::fs::read(program).map_err(|error| format!("{}: {error}", program.display()))?;
     write(&tree.join("phalanx"), &content, 0o755)?;
     write(&tree.join("third-party-licences.txt"), licences, 0o644)?;
+    help.iter().try_for_each(|(path, content)| write(&tree.join("share").join(path), content, 0o644))?;
     for (to, from) in FILES {
         release.place(from, &tree.join(to), 0o644)?;
     }

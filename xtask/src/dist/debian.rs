@@ -21,12 +21,18 @@ const FILES: [(&str, &str, u32); 7] = [
 const SCRIPTS: [&str; 3] = ["postinst", "prerm", "postrm"];
 
 /// Packs `phalanx_VERSION_ARCHITECTURE.deb`.
-pub(super) fn pack(release: &Release, program: &Path, licences: &[u8]) -> Result<PathBuf, String> {
+pub(super) fn pack(
+    release: &Release,
+    program: &Path,
+    licences: &[u8],
+    help: &[(String, Vec<u8>)],
+) -> Result<PathBuf, String> {
     let tree = release.directory.join("debian");
     remake(&tree)?;
     let content = fs::read(program).map_err(|error| format!("{}: {error}", program.display()))?;
     write(&tree.join("usr/bin/phalanx"), &content, 0o755)?;
     write(&tree.join("usr/share/doc/phalanx/third-party-licences.txt"), licences, 0o644)?;
+    help.iter().try_for_each(|(path, content)| write(&tree.join("usr/share").join(path), content, 0o644))?;
     for (to, from, mode) in FILES {
         release.place(from, &tree.join(to), mode)?;
     }
