@@ -16,7 +16,7 @@ const SHORT: &[(&str, &str, &str)] = &[
     ("create cluster", "network nodes num-validators withdrawal-addresses fee-recipient-addresses cluster-dir",
         "--network hoodi \\\n    --withdrawal-addresses 0x… --fee-recipient-addresses 0x…"),
     ("create dkg", "operator-enrs network num-validators withdrawal-addresses fee-recipient-addresses",
-        "--network hoodi --operator-enrs enr:…,enr:… \\\n    --withdrawal-addresses 0x… --fee-recipient-addresses 0x…"),
+        "--network hoodi --operator-enrs enr:…,enr:…,… \\\n    --withdrawal-addresses 0x… --fee-recipient-addresses 0x…"),
     ("create enr", "data-dir", "--data-dir .charon"),
     ("dkg", "data-dir definition-file output-dir p2p-tcp-address p2p-peers p2p-relays",
         "--p2p-relays https://relay.example"),

@@ -11,7 +11,7 @@ use setup::deposits::ClusterView;
 use store::{cluster_files, names};
 
 use super::place::Place;
-use crate::arguments::{Run, Secret};
+use crate::arguments::Run;
 use crate::command::cluster_files::runtime;
 use crate::command::deposit::advice::{self, Reader};
 use crate::terminal;
@@ -32,12 +32,7 @@ pub(super) fn announce(place: &Place, run: &Run) {
     if monitoring.port() == 0 {
         return;
     }
-    let urls = run.beacon_node_endpoints.iter().chain(&run.fallback_beacon_node_endpoints);
-    let endpoints = Endpoints {
-        urls: Secret::all(urls.cloned().collect()),
-        headers: Secret::all(run.beacon_node_headers.clone()),
-        timeout: run.beacon_node_timeout,
-    };
+    let endpoints = run.beacon.endpoints();
     std::thread::spawn(move || {
         if let Err(error) =
             wait_for_advice(&data, monitoring, &endpoints).and_then(|text| terminal::say(&text))
