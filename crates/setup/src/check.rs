@@ -13,12 +13,14 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use cluster::words::count;
 use net::PeerAddress;
 use signer::RemoteSignerConfig;
 use store::cluster_files::{Membership, MembershipConfig};
 use telemetry::status::Readiness;
 use url::Url;
 
+pub use self::ledger::ledger_problem;
 use self::running::RunningNode;
 
 /// The part of a node's configuration that is examined.
@@ -39,8 +41,8 @@ pub struct Config {
     pub beacon_node_timeout: Duration,
     /// The directory of this node's keystores, if the node signs with its own key shares.
     pub validator_keys_dir: Option<PathBuf>,
-    /// The password of keystores that have no password file beside them.
-    pub validator_keys_password_file: Option<PathBuf>,
+    /// The passphrase of keystores that have no password file.
+    pub validator_keys_passphrase: Option<signer::Passphrase>,
     /// Remote signers that have this node's key shares, or a part of them.
     pub remote_signers: Vec<RemoteSignerConfig>,
     /// The address of metrics and health.
@@ -117,10 +119,15 @@ pub async fn check(config: &Config) -> Vec<Finding> {
     findings.extend(disk::check(&config.files.ledger_file));
     let (lock, me) = (&membership.lock, membership.me);
     let (validators, operators) = (lock.validators.len(), lock.definition.operators.len());
-    let text = format!("{validators} validators, {operators} operators; this is operator {me}");
+    let text = format!(
+        "{}, {}; this is operator {me}",
+        count(validators, "validator"),
+        count(operators, "operator")
+    );
     findings.push(Finding::good("cluster files", text));
     let (spec, upstream) = upstream::check(config, Some(lock.definition.fork_version)).await;
     findings.push(ledger::check(config, lock, spec.as_ref(), node));
+    findings.extend(network::proxy());
     findings.extend(upstream);
     findings.extend(builders::check(config, node).await);
     findings.extend(signers::check(config, &membership, spec.as_ref()).await);
@@ -145,6 +152,7 @@ async fn without_cluster(config: &Config, verdict: Verdict, why: String) -> Vec<
     let mut findings = vec![clock(None)];
     findings.extend(disk::check_nearest(&config.files.ledger_file));
     findings.push(Finding::new("cluster files", verdict, why));
+    findings.extend(network::proxy());
     findings.extend(upstream::check(config, None).await.1);
     findings.extend(builders::check(config, None).await);
     findings.push(network::port(config, None));

@@ -55,9 +55,9 @@ fn each_part_of_a_node_is_examined_by_itself() {
     );
     report.says("cluster files", "good", "operator 0").says("slashing ledger", "good", "first start");
     report
-        .says("peer 1", "good", "round trip")
-        .says("peer 2", "poor", "--p2p-peers")
-        .says("peer 3", "poor", "firewall");
+        .says("operator 1", "good", "round trip")
+        .says("operator 2", "poor", "--p2p-peers")
+        .says("operator 3", "poor", "firewall");
     report.says(&format!("builder {open}"), "good", "ms").says(
         &format!("builder {nowhere}/…"),
         "poor",
@@ -65,7 +65,7 @@ fn each_part_of_a_node_is_examined_by_itself() {
     );
     report.says("blocks", "good", "give --uplink-mbit");
     Report::of_node(place.path(), &[&peers, "--uplink-mbit=25"]).says("blocks", "good", "at 25 Mbit/s");
-    assert!(report.about("peer 0").is_none() && place.path().join("signing-history.json").exists());
+    assert!(report.about("operator 0").is_none() && place.path().join("signing-history.json").exists());
 
     let report = Report::of_node(place.path(), &["--beacon-node", &nowhere]);
     report.says(&format!("beacon node {nowhere}"), "wrong", "").says("cluster files", "good", "");
