@@ -160,6 +160,11 @@ fn first_deposits(advice: &Advice, lock: &Lock, reader: Reader, data: &Path) -> 
     let (place, count) = (provide_files(advice, lock, data)?, advice.unpaid.len());
     let file = |gwei: u64| place.join(cluster::deposit_file_name(gwei)).display().to_string();
     let network = lock.definition.network().map_or_else(|| "the chain".into(), |network| network.name);
+    let launchpad = match &*network {
+        "mainnet" => " (https://launchpad.ethereum.org)",
+        "hoodi" => " (https://hoodi.launchpad.ethereum.org)",
+        _ => "",
+    };
     let who = match reader {
         Reader::FirstOperator => {
             "Unless you have just sent them, you, operator 0, make the deposits now, once"
@@ -168,7 +173,7 @@ fn first_deposits(advice: &Advice, lock: &Lock, reader: Reader, data: &Path) -> 
     };
     let (first, further) = advice.amounts.split_first().context("no deposit activates a validator")?;
     let mut lines = vec![format!(
-        "\n{who}:\ngive {} to the launchpad of {network}.\nIt pays {} ETH for each of {count} validators.",
+        "\n{who}:\ngive {} to the launchpad of {network}{launchpad}.\nIt pays {} ETH for each of {count} validators.",
         file(*first),
         eth(*first)
     )];
@@ -345,7 +350,7 @@ mod tests {
             "All 4 nodes run and are connected, with the same cluster lock.\n\
              The stake goes to 1 withdrawal address:\n  0x0202020202020202020202020202020202020202  2 validators\n\n\
              Unless you have just sent them, you, operator 0, make the deposits now, once:\n\
-             give ./deposit-data.json to the launchpad of hoodi.\nIt pays 32 ETH for each of 2 validators.\n\
+             give ./deposit-data.json to the launchpad of hoodi (https://hoodi.launchpad.ethereum.org).\nIt pays 32 ETH for each of 2 validators.\n\
              Pay no other deposit file.\nThe other operators have nothing to do."
         );
         assert!(!unpaid_text(&lock, &READY, Reader::OtherOperator, data.path()).contains(".json"));
