@@ -8,12 +8,6 @@ pub enum Error {
     /// The TLS files of the validator API cannot be used.
     #[error("{0}")]
     Tls(#[from] beacon::server::TlsError),
-    /// A directory has no keystores.
-    #[error("there are no keystores (keystore-*.json) in {}. Name this node's with --validator-keys-dir", directory.display())]
-    NoKeystores {
-        /// The directory.
-        directory: PathBuf,
-    },
     /// A flag has an invalid value.
     #[error("{flag}: {why}")]
     Setting {

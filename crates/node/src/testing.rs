@@ -29,7 +29,7 @@ pub(crate) fn config(place: &Path, cluster: &NewCluster, json: &[u8]) -> Config 
         beacon_node_submit_timeout: Duration::ZERO,
         overrides_file: None,
         validator_keys_dir: None,
-        validator_keys_password_file: None,
+        validator_keys_passphrase: None,
         remote_signers: Vec::new(),
         doppelganger_epochs: 2,
         validator_api_address: Some(anywhere),

@@ -275,7 +275,7 @@ fn show_describes_a_lock() {
     let said = cluster("show", &node.path().join("cluster-lock.json"), &[]).well();
     let (validator, _) = crate::program::keys(node.path(), 1);
     for part in
-        ["cluster lock v1.10.0: proof", "hoodi", "4 operators", "2 validators", "1, 32 ETH each", &validator]
+        ["cluster lock v1.10.0: proof", "hoodi", "4 operators", "  operator 3 (", "2 validators", "1, 32 ETH each", &validator]
     {
         assert!(said.stdout.contains(part), "{part}: {}", said.stdout);
     }
@@ -295,6 +295,6 @@ fn whoever_signs_a_definition_sees_the_address_that_only_its_last_validator_has(
     ];
     for screen in screens {
         assert!(screen.contains(&format!("{hidden}  1 validator\n")), "{screen}");
-        assert!(screen.contains(&format!("{}  100 validators", wallet(1))), "{screen}");
+        assert!(screen.to_lowercase().contains(&format!("{}  100 validators", wallet(1))), "{screen}");
     }
 }
