@@ -49,7 +49,9 @@ mod workers;
 pub use activation::ActivationMessages;
 pub use artefact::{Artefact, deposit_files};
 pub use checksum::{shown_address, typed_address};
-pub use create::{DefinitionOptions, NewCluster, NewNode, Options, Secrets, create, new_definition, utc_time};
+pub use create::{
+    DefinitionOptions, NewCluster, NewNode, Options, Secrets, create, new_definition, utc_time,
+};
 pub use definition::{
     Addresses, Creator, Definition, DefinitionCheck, OperatorEntry, ValidatorAddresses, WalletClaim,
 };

@@ -54,10 +54,11 @@ fn each_part_of_a_node_is_examined_by_itself() {
         &[&peers, "--builder-api", &format!("--builder-urls={open},{nowhere}/key")],
     );
     report.says("cluster files", "good", "operator 0").says("slashing ledger", "good", "first start");
-    report
-        .says("operator 1", "good", "round trip")
-        .says("operator 2", "poor", "--p2p-peers")
-        .says("operator 3", "poor", "firewall");
+    report.says("operator 1", "good", "round trip").says("operator 2", "poor", "--p2p-peers").says(
+        "operator 3",
+        "poor",
+        "firewall",
+    );
     report.says(&format!("builder {open}"), "good", "ms").says(
         &format!("builder {nowhere}/…"),
         "poor",

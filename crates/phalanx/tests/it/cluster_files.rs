@@ -274,9 +274,15 @@ fn show_describes_a_lock() {
     let node = node_directory();
     let said = cluster("show", &node.path().join("cluster-lock.json"), &[]).well();
     let (validator, _) = crate::program::keys(node.path(), 1);
-    for part in
-        ["cluster lock v1.10.0: proof", "hoodi", "4 operators", "  operator 3 (", "2 validators", "1, 32 ETH each", &validator]
-    {
+    for part in [
+        "cluster lock v1.10.0: proof",
+        "hoodi",
+        "4 operators",
+        "  operator 3 (",
+        "2 validators",
+        "1, 32 ETH each",
+        &validator,
+    ] {
         assert!(said.stdout.contains(part), "{part}: {}", said.stdout);
     }
 }
