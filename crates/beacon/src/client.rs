@@ -25,6 +25,7 @@ mod metrics;
 mod names;
 mod network;
 mod observation;
+mod parts;
 mod payload_attestations;
 mod proposers;
 mod publication;

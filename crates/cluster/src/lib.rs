@@ -26,6 +26,7 @@ pub mod hash;
 pub mod k1;
 pub mod network;
 pub mod text;
+pub mod words;
 
 mod activation;
 mod artefact;
@@ -41,13 +42,16 @@ mod json;
 mod keys;
 mod lock;
 mod operator;
+mod operator_name;
 mod version;
 mod workers;
 
 pub use activation::ActivationMessages;
 pub use artefact::{Artefact, deposit_files};
-pub use checksum::typed_address;
-pub use create::{DefinitionOptions, NewCluster, NewNode, Options, Secrets, create, new_definition};
+pub use checksum::{shown_address, typed_address};
+pub use create::{
+    DefinitionOptions, NewCluster, NewNode, Options, Secrets, create, new_definition, utc_time,
+};
 pub use definition::{
     Addresses, Creator, Definition, DefinitionCheck, OperatorEntry, ValidatorAddresses, WalletClaim,
 };
@@ -65,5 +69,6 @@ pub use keys::{GroupKey, ShareKey};
 pub use lock::{BatchContext, CHECKS, Check, Lock, Validator, ValidatorKeys};
 pub use network::Network;
 pub use operator::Operator;
+pub use operator_name::OperatorName;
 pub use version::FormatVersion;
 pub use workers::{Sequential, Workers};

@@ -125,7 +125,7 @@ impl Client {
     }
 
     async fn send_to(&self, endpoint: &Endpoint, call: &Call, refusal: Refusal) -> Result<(), Problem> {
-        let result = match self.exchange(endpoint, call, &|_| Ok(())).await {
+        let result = match self.submit_in_parts(endpoint, call, &|_| Ok(())).await {
             Err(problem) if problem.is_duplicate() => Ok(()),
             result => result,
         };

@@ -72,7 +72,7 @@ impl Client {
     }
 
     async fn submit_to(&self, endpoint: &Endpoint, call: &Call) -> Result<(), Problem> {
-        let result = self.exchange(endpoint, call, &accepted).await;
+        let result = self.submit_in_parts(endpoint, call, &accepted).await;
         self.note_submission(endpoint, &result);
         let problem = result.as_ref().err().filter(|problem| !problem.is_duplicate());
         self.log_result(endpoint, call.name, problem);

@@ -10,26 +10,19 @@ use super::secret::Secret;
 use super::values::item;
 
 #[derive(Debug, Args)]
+#[command(next_help_heading = "Beacon node")]
 pub(crate) struct SeveralBeaconNodes {
-    /// Beacon nodes with a rate limit. They get all submissions, and are asked only while no other one is healthy.
-    #[arg(
-        long,
-        env = "PHALANX_SPARE_BEACON_NODE_ENDPOINTS",
-        value_delimiter = ',',
-        help_heading = "Beacon node"
-    )]
-    spare_beacon_node_endpoints: Vec<Secret<Url>>,
     /// How many beacon nodes must have an attestation's source and target, also while others are down [default: most of those that
     /// answer].
-    #[arg(long, env = "PHALANX_BEACON_NODE_QUORUM", value_name = "N", help_heading = "Beacon node")]
+    #[arg(long, env = "PHALANX_BEACON_NODE_QUORUM", value_name = "N")]
     beacon_node_quorum: Option<usize>,
     /// Accept a source and target only if two different consensus clients and two different execution clients have them, here or at
     /// peers.
-    #[arg(long, env = "PHALANX_TWO_CLIENT_RULE", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Beacon node")]
+    #[arg(long, env = "PHALANX_TWO_CLIENT_RULE", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     two_client_rule: bool,
     /// The clients behind the beacon nodes, in their order with fallbacks and spares last, as in lighthouse+geth,teku+besu. Any name may
     /// be left out [default: what the beacon nodes say].
-    #[arg(long, env = "PHALANX_BEACON_NODE_CLIENTS", value_parser = item::<String>, value_delimiter = ',', value_name = "CONSENSUS+EXECUTION", help_heading = "Beacon node")]
+    #[arg(long, env = "PHALANX_BEACON_NODE_CLIENTS", value_parser = item::<String>, value_delimiter = ',', value_name = "CONSENSUS+EXECUTION")]
     beacon_node_clients: Vec<String>,
 }
 
@@ -52,9 +45,13 @@ impl Run {
         let mut chosen =
             ChosenBeaconNodes { two_clients: flags.two_client_rule, ..ChosenBeaconNodes::default() };
         let lists = [
-            ("--beacon-node-endpoints", &self.beacon_node_endpoints, &mut chosen.main),
-            ("--fallback-beacon-node-endpoints", &self.fallback_beacon_node_endpoints, &mut chosen.fallbacks),
-            ("--spare-beacon-node-endpoints", &flags.spare_beacon_node_endpoints, &mut chosen.spares),
+            ("--beacon-node-endpoints", &self.beacon.beacon_node_endpoints, &mut chosen.main),
+            (
+                "--fallback-beacon-node-endpoints",
+                &self.beacon.fallback_beacon_node_endpoints,
+                &mut chosen.fallbacks,
+            ),
+            ("--spare-beacon-node-endpoints", &self.beacon.spare_beacon_node_endpoints, &mut chosen.spares),
         ];
         let (names, given) =
             (flags.beacon_node_clients.len(), lists.iter().map(|list| list.1.len()).sum::<usize>());
