@@ -89,6 +89,7 @@ impl Cluster {
                 peers: NODES.into(),
                 threshold: 3,
                 rules: duty::ConsensusRules::CHARON,
+                beacon_nodes: duty::beacon_nodes::BeaconRules::default(),
                 validators: keys.clone(),
                 takes_builders: false,
                 min_bid_gwei: 0,

@@ -299,8 +299,8 @@ impl Engine {
         let earliest =
             self.schedule.next_event(&self.window, now).min(self.rollback.deadline(now, &self.window));
         let earliest = earliest.min(self.duties.deadline(&self.window));
-        let others =
-            [self.selections.deadline(), self.announced.next_at, self.beacon.deadline(now, &self.window)];
+        let watch = self.beacon.deadline(now.max(self.now), &self.window);
+        let others = [self.selections.deadline(), self.announced.next_at, watch];
         others.into_iter().flatten().fold(earliest, Time::min)
     }
 
@@ -354,11 +354,13 @@ impl Engine {
         self.advance_rollback_check(out);
         self.advance_doppelganger_check(out);
         self.announce_if_due(out);
+        // The review can make timers due. The survey comes after them, so that it leaves out the beacon nodes that they ask.
+        self.review_if_due(out);
         if !self.duties.is_quiet(now, &self.window) {
             self.fire_timers(out);
             self.expire_requests(out);
         }
-        self.watch_beacon_nodes(out);
+        self.survey_if_due(out);
         self.expire_selections(out);
         let slot = self.window.slot_at(now);
         if slot != self.swept {

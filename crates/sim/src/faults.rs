@@ -7,7 +7,7 @@ use crate::world::beacon::{Beacon, Builds, InvalidData, SeenBlock};
 use crate::world::client::Client;
 use crate::world::clock::Clock;
 use crate::world::lies::Lie;
-use crate::world::{Disk, World};
+use crate::world::{Disk, EndpointFault, World};
 
 /// A fault, or its end, of one node or of the whole world.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ pub enum Fault {
     Heal,
     /// The beacon node does not answer.
     BeaconDown,
-    /// The beacon node works again.
+    /// The beacon nodes work again.
     BeaconUp,
     /// The beacon node takes so many milliseconds to answer.
     BeaconSlow(i64),
@@ -74,8 +74,10 @@ pub enum Fault {
     AnswersWhileOptimistic,
     /// The beacon node reports a validator as slashed.
     ReportsSlashing,
-    /// The operator adds a healthy fallback beacon node.
+    /// The operator adds a healthy fallback beacon node, which the node uses from its next start.
     Fallback,
+    /// The beacon node at that position has that fault. The other faults of beacon nodes are those of the first.
+    Endpoint(usize, EndpointFault),
     /// The beacon node's blocks have a foreign fee recipient.
     ForeignFees,
     /// The beacon node answers with invalid data.
@@ -152,6 +154,8 @@ impl Fault {
             Fault::AnswersWhileOptimistic => "answers while optimistic",
             Fault::ReportsSlashing => "reports a slashing",
             Fault::Fallback => "fallback",
+            Fault::Endpoint(_, EndpointFault::InvalidFork) => "invalid fork",
+            Fault::Endpoint(..) => "one of the beacons",
             Fault::ForeignFees => "foreign fees",
             Fault::InvalidData(_) => "invalid data",
             Fault::Sees(_) => "sees no payload",
@@ -226,7 +230,9 @@ impl World {
             Fault::LateBlocks { first_ms, spread_ms } => {
                 for place in 0..nodes {
                     let block_ms = first_ms + spread_ms * place as i64 / (nodes as i64 - 1).max(1);
-                    self.nodes[(node + place) % nodes].beacon.block_ms = Some(block_ms);
+                    self.nodes[(node + place) % nodes]
+                        .beacons_mut()
+                        .for_each(|beacon| beacon.block_ms = Some(block_ms));
                 }
             }
             Fault::Backup => {
@@ -246,6 +252,8 @@ impl World {
             Fault::OneWayLoss => self.drop_silently(node, (node + 1) % nodes),
             Fault::ReceivesNothing => (0..nodes).for_each(|other| self.drop_silently(other, node)),
             Fault::Heal => self.heal(),
+            Fault::Fallback => return self.nodes[node].endpoints.add_fallback(),
+            Fault::Endpoint(position, fault) => return self.break_endpoint(node, position, fault),
             Fault::Reorganisation => {
                 let epoch = self.spec.epoch_of(self.slot());
                 let shuffling = self.chain.shuffling() + 1;
@@ -297,7 +305,6 @@ impl World {
                 (it.beacon.unverified, it.beacon.answers_while_optimistic) = (Some(it.beacon.head), true);
             }
             Fault::ReportsSlashing => it.beacon.reports_slashing = true,
-            Fault::Fallback => it.fallback = Some(Beacon::default()),
             Fault::ForeignFees => it.beacon.fee_recipient = Address([0xbb; 20]),
             Fault::InvalidData(invalid_data) => it.beacon.invalid_data = Some(invalid_data),
             Fault::Sees(seen) => it.beacon.seen = seen,
@@ -312,7 +319,7 @@ impl World {
     }
 
     fn repair_beacon(&mut self, node: usize) {
-        self.nodes[node].beacon = Beacon::default();
+        self.nodes[node].beacons_mut().for_each(|beacon| *beacon = Beacon::default());
         self.tell_beacon_the_recipient(node);
     }
 

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use duty::{BlockStatus, Duty, Input, Output, PeerMessage, Time};
+use duty::{BlockStatus, Duty, Input, Notice, Output, PeerMessage, Time};
 use qbft::Message;
 
 /// The log of a world.
@@ -101,7 +101,7 @@ fn of_input(input: &Input) -> (&'static str, Option<Duty>, u64) {
         Input::ResolveFailed(epoch) => ("resolve failed", None, epoch.0),
         Input::Head { head, .. } => ("head", None, first(&head.root.0)),
         Input::Fetched { duty, value, .. } => ("fetched", Some(*duty), first(&value.hash.0)),
-        Input::FetchFailed { duty } => ("fetch failed", Some(*duty), 0),
+        Input::FetchFailed { duty, .. } => ("fetch failed", Some(*duty), 0),
         Input::BlockChecked { duty, status, .. } => ("block", Some(*duty), number_of(*status)),
         Input::Published { duty, accepted, .. } => ("was published", Some(*duty), u64::from(*accepted)),
         Input::Consensus { message, .. } => ("consensus", Some(message.duty), of_message(&message.message)),
@@ -109,7 +109,11 @@ fn of_input(input: &Input) -> (&'static str, Option<Duty>, u64) {
         Input::Message { from, message } => (name_of_message(message), message.duty(), u64::from(from.0)),
         Input::Connected(peer) => ("connected", None, u64::from(peer.0)),
         Input::Disconnected(peer) => ("disconnected", None, u64::from(peer.0)),
-        Input::HeadSlot { slot, .. } => ("head slot", None, slot.0),
+        Input::SyncStatus { status, .. } => {
+            ("sync status", None, status.map_or(u64::MAX, |status| status.head_slot.0))
+        }
+        Input::Clients { source, .. } => ("clients", None, source.0.into()),
+        Input::Surveyed { data, .. } => ("surveyed", None, data.map_or(0, |data| first(&data.target.root.0))),
         Input::Liveness { live, .. } => {
             ("liveness", None, live.as_ref().map_or(u64::MAX, |live| live.len() as u64))
         }
@@ -147,6 +151,9 @@ fn of_output(output: &Output) -> (&'static str, Option<Duty>, u64) {
     match output {
         Output::Resolve(epoch) => ("resolve", None, epoch.0),
         Output::Fetch { duty, .. } => ("fetch", Some(*duty), 0),
+        Output::Survey { source, .. } => ("survey", None, source.0.into()),
+        Output::RankBeaconNodes(ranking) => ("rank", None, ranking.preferred.len() as u64),
+        Output::FollowHead { head, .. } => ("follow head", None, first(&head.root.0)),
         Output::Register(epoch) => ("register", None, epoch.0),
         Output::Subscribe(aggregators) => ("subscribe", None, aggregators.len() as u64),
         Output::CheckBlock { duty, .. } => ("check block", Some(*duty), 0),
@@ -182,6 +189,7 @@ fn of_output(output: &Output) -> (&'static str, Option<Duty>, u64) {
 fn name_of_message(message: &PeerMessage) -> &'static str {
     match message {
         PeerMessage::Status(_) => "status",
+        PeerMessage::BeaconNodes(_) => "beacon report",
         PeerMessage::Skip { .. } => "skip",
         PeerMessage::ValueRequest { .. } => "value request",
         PeerMessage::Value { .. } => "value",
@@ -197,7 +205,10 @@ fn shown_message(message: &PeerMessage) -> String {
         PeerMessage::SyncHead { head, .. } => {
             format!(" {:08x} of slot {:?}", first(&head.root.0[..4]), head.slot)
         }
-        PeerMessage::Status(_) | PeerMessage::Value { .. } | PeerMessage::Payload(_) => String::new(),
+        PeerMessage::Status(_)
+        | PeerMessage::BeaconNodes(_)
+        | PeerMessage::Value { .. }
+        | PeerMessage::Payload(_) => String::new(),
     }
 }
 
@@ -218,7 +229,13 @@ fn shown_input(input: &Input) -> String {
         }
         Input::Partials { from, set } => format!(" of {} validators from {from}", set.partials.len()),
         Input::Message { from, message } => format!("{} from {from}", shown_message(message)),
-        Input::Fetched { value, .. } => format!(" {}", shown_value(Some(&value.hash))),
+        Input::Fetched { value, info, .. } => {
+            format!(" {} from beacon node {}", shown_value(Some(&value.hash)), info.source.0)
+        }
+        Input::Head { source, .. }
+        | Input::SyncStatus { source, .. }
+        | Input::Surveyed { source, .. }
+        | Input::FetchFailed { source: Some(source), .. } => format!(" from beacon node {}", source.0),
         Input::Connected(peer) | Input::Disconnected(peer) => format!(" {peer}"),
         Input::Consulted { refused, .. } => format!(", {} refused", refused.len()),
         Input::Permitted { permit, .. } => match permit {
@@ -244,6 +261,13 @@ fn shown_output(output: &Output) -> String {
         Output::SendPartials { to, set } => format!(" of {} validators to {to:?}", set.partials.len()),
         Output::SendMessage { to, message } => format!("{} to {to:?}", shown_message(message)),
         Output::Answer { answer, .. } => format!(" {}", name_of(&format!("{answer:?}"))),
+        Output::Fetch { source: Some(source), .. }
+        | Output::Survey { source, .. }
+        | Output::FollowHead { source, .. } => {
+            format!(" of beacon node {}", source.0)
+        }
+        Output::RankBeaconNodes(ranking) => format!(" {ranking:?}"),
+        Output::Notice(Notice::BeaconNodes(_)) => " BeaconNodes".to_owned(),
         Output::Notice(notice) => format!(" {notice:?}"),
         _ => String::new(),
     }

@@ -63,7 +63,7 @@ pub struct Comparison {
 
 /// The plan of a seed under the new rules: 4 to 13 nodes, of which one to f lie all the time. The seed selects the kind of liar.
 pub fn plan(seed: u64) -> Plan {
-    let mut plan = Plan::new(seed, SLOTS + QUIET_SLOTS);
+    let mut plan = Plan::of_single_beacon_nodes(seed, SLOTS + QUIET_SLOTS);
     let mut random = Random::new(seed ^ 0x0a17_ed00);
     let settings = &mut plan.settings;
     (settings.nodes, settings.rules) = (settings.nodes.max(4), ConsensusRules::FAST);

@@ -1,5 +1,6 @@
 //! Plans: the settings and faults of a world, drawn from its seed.
 
+mod beacon_nodes;
 mod releases;
 
 use duty::Time;
@@ -119,6 +120,13 @@ const REMEDIES: &[Draw] = &[|_| Fault::Start, |_| Fault::Heal, |_| Fault::Beacon
 impl Plan {
     /// The plan of a seed for a world of so many slots. The last [`QUIET_SLOTS`] are without faults.
     pub fn new(seed: u64, slots: u64) -> Plan {
+        let mut plan = Plan::of_single_beacon_nodes(seed, slots);
+        plan.draw_beacon_nodes(variant(seed, 0));
+        plan
+    }
+
+    /// The same plan before further beacon nodes and their faults are drawn.
+    pub fn of_single_beacon_nodes(seed: u64, slots: u64) -> Plan {
         let mut plan = Plan::of_old_nodes(seed, slots);
         plan.draw_releases(variant(seed, 0));
         plan

@@ -18,6 +18,7 @@ pub mod clock;
 pub mod cryptography;
 mod disk;
 mod doppelganger;
+mod endpoints;
 pub mod fake;
 mod fees;
 pub mod gloas;
@@ -29,6 +30,7 @@ mod observed;
 mod outputs;
 mod priorities;
 mod queue;
+mod requests;
 mod rollback;
 mod settings;
 mod shorthand;
@@ -68,8 +70,9 @@ use crate::trouble::Trouble;
 
 pub use self::disk::Disk;
 pub use self::doppelganger::SplitKeys;
+pub use self::endpoints::{EndpointFault, Endpoints};
 pub use self::rollback::{RollbackCheck, watermarks};
-pub use self::settings::Settings;
+pub use self::settings::{BeaconSetup, Settings};
 pub use self::shorthand::{attesting, from_signer, head_event, head_slot, index, leader, of_kind, proposing};
 pub use self::stage::Stage;
 
@@ -98,6 +101,8 @@ pub struct World {
     /// How signatures are made.
     pub(crate) cryptography: Cryptography,
     pub(crate) random: Random,
+    /// The stream for watching the beacon nodes, which leaves the other choices of a seed as they are.
+    watch_random: Random,
     network: Network,
     /// None if messages take no time to send.
     uplinks: Option<Uplinks>,
@@ -129,10 +134,10 @@ pub struct Node {
     pub wall_ahead_ns: i64,
     /// Whether a comparison of the two clocks is scheduled.
     compares_wall_time: bool,
-    /// Its beacon node.
+    /// Its first beacon node.
     pub beacon: Beacon,
-    /// A second beacon node, which is asked for attestation data and block headers.
-    pub fallback: Option<Beacon>,
+    /// Its further beacon nodes, and how it uses all of them.
+    pub endpoints: Endpoints,
     /// Whether its disk has the marker of a doppelganger check.
     pub has_doppelganger_marker: bool,
     /// How its validator client behaves.
@@ -177,7 +182,7 @@ pub struct Node {
     pub resolves: Vec<(Time, Epoch)>,
     /// The consensus messages that it sent.
     pub votes: Vec<(Duty, Kind)>,
-    /// The other messages of the fast protocol that it sent, without its statuses.
+    /// The other messages of the fast protocol that it sent, without its statuses and reports.
     pub messages: Vec<(To, duty::PeerMessage)>,
     /// The partial signatures that it sent.
     pub sent_partials: Vec<(To, PartialSet)>,
@@ -201,7 +206,7 @@ enum Event {
     /// A slot begins.
     Slot(Slot),
     /// A beacon node that sees blocks late gets the block of the slot.
-    BlockArrives(usize, Slot),
+    BlockArrives(usize, usize, Slot),
     /// The nodes look on the chain for a block that they have not published themselves.
     SearchBlock(Slot),
     /// The timer of an engine fires.
@@ -243,6 +248,7 @@ impl World {
         };
         let mut world = World {
             random: Random::new(settings.seed ^ settings.paired.unwrap_or_default() << 48),
+            watch_random: Random::new(settings.seed ^ 0x0bea_c025),
             chain: Chain::new(spec.clone(), &settings, cryptography.clone()),
             checks: Checker::new(settings.nodes, cryptography.clone()),
             cryptography,
@@ -350,7 +356,8 @@ impl World {
             spec: self.spec.clone(),
             me: self.peer(node),
             peers: self.settings.nodes,
-            threshold: qbft::quorum(self.settings.nodes),
+            threshold: self.settings.threshold(),
+            beacon_nodes: self.nodes[node].endpoints.start(),
             rules: self.nodes[node].rules,
             validators: keys(self.settings.validators).map(|key| (key, validator.clone())).collect(),
             takes_builders: self.settings.takes_builders,
@@ -365,6 +372,7 @@ impl World {
         it.engine = Some(engine.remembering(it.rollback_check.memory.clone()));
         it.stage = Stage::Idle;
         self.step(node, Input::Tick);
+        self.name_clients(node);
         self.learn_fee_changes(node);
         self.tell_beacon_the_recipient(node);
         for peer in self.peers_of(node) {
@@ -380,13 +388,9 @@ impl World {
         self.spec.slot_at_ns(self.now.0)
     }
 
-    /// The chain as the node's beacon node sees it.
+    /// The chain as the node's best beacon node sees it.
     pub fn chain_of(&self, node: usize) -> Chain {
-        let mut chain = self.chain.clone();
-        if let Some(shuffling) = self.nodes[node].beacon.shuffling {
-            chain.reorganise(Epoch(0), shuffling);
-        }
-        chain
+        self.chain.seen_by(self.nodes[node].best_beacon())
     }
 
     /// The operator of a node.
@@ -418,7 +422,7 @@ impl World {
     fn handle(&mut self, event: Event) {
         match event {
             Event::Slot(slot) => self.slot_begins(slot),
-            Event::BlockArrives(node, slot) => self.block_arrives(node, slot),
+            Event::BlockArrives(node, position, slot) => self.block_arrives(node, position, slot),
             Event::SearchBlock(slot) => self.search_block(slot),
             Event::Wake(node) if self.nodes[node].wake == Some(self.now) => self.step(node, Input::Tick),
             Event::Wake(_) => {}
@@ -452,10 +456,7 @@ impl World {
         for node in 0..self.nodes.len() {
             self.node_begins_slot(node);
             self.tell_beacon_the_recipient(node);
-            if self.nodes[node].beacon.is_up {
-                self.input_in(node, 300, head_slot(slot.0.saturating_sub(1)));
-            }
-            self.plan_block(node, slot);
+            self.endpoints_begin_slot(node, slot);
             self.client_begins_slot(node, slot);
         }
         self.plan_to_search_block(slot);
@@ -507,6 +508,7 @@ impl World {
         }
         self.checks.check_lifetime(node, output, self.nodes[node].stepped_at, &self.spec);
         match &mut self.nodes[node].crashes_after {
+            _ if endpoints::is_of_watch(output) => true,
             Some(0) => false,
             Some(outputs) => {
                 *outputs -= 1;
@@ -531,11 +533,6 @@ impl World {
 }
 
 impl Node {
-    /// Its beacon nodes, the fallback last.
-    fn beacons(&self) -> Vec<&Beacon> {
-        std::iter::once(&self.beacon).chain(&self.fallback).collect()
-    }
-
     fn new(peer: usize, spec: &Spec, settings: &Settings) -> Node {
         Node {
             peer,
@@ -545,7 +542,7 @@ impl Node {
             wall_ahead_ns: 0,
             compares_wall_time: false,
             beacon: Beacon::default(),
-            fallback: None,
+            endpoints: Endpoints::new(settings.beacon_nodes_of(peer)),
             has_doppelganger_marker: true,
             client: Client::Honest,
             memory: Memory::default(),

@@ -111,3 +111,50 @@ pub(super) fn are_diverse(all: impl Iterator<Item = Clients> + Clone) -> bool {
         codes.next().is_some_and(|first| codes.any(|code| code != first))
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn real_version_strings_name_their_clients() {
+        for (layer, text, name) in [
+            (Layer::Consensus, "Prysm/Unknown-Local b (linux amd64)", "Prysm"),
+            (Layer::Consensus, "Lodestar/dev", "Lodestar"),
+            (Layer::Consensus, "Lighthouse/v1.5.1-67da032+/x86_64-linux", "Lighthouse"),
+            (Layer::Consensus, "teku/vUNKNOWN+g20fcf48/linux-x86_64", "Teku"),
+            (Layer::Consensus, "Nimbus/v26.7.0-4110bc-stateofus", "Nimbus"),
+            (Layer::Consensus, "Grandine/2.0.5-70a5c7ea/x86_64-linux", "Grandine"),
+            (Layer::Consensus, "Caplin/v3.0.15 linux/amd64", "Caplin"),
+            (Layer::Execution, "go-ethereum", "Geth"),
+            (Layer::Execution, " geth ", "Geth"),
+        ] {
+            assert_eq!(ClientCode::named(layer, text).map(|code| code.to_string()).as_deref(), Some(name));
+        }
+    }
+
+    #[test]
+    fn other_texts_and_letters_name_no_client() {
+        for text in ["", "/", "Geth", "Lighthouses/v1", "proxy/Teku", "\u{1f4a5}"] {
+            assert_eq!(ClientCode::named(Layer::Consensus, text), None, "{text}");
+        }
+        assert_eq!([*b"XX", *b"lh", *b"A\n", [0; 2]].map(ClientCode::new), [None; 4]);
+        assert_eq!(ClientCode::new(*b"ZZ").map(|code| code.to_string()).as_deref(), Some("ZZ"));
+    }
+
+    #[test]
+    fn diversity_needs_two_known_clients_in_each_layer() {
+        let of = |[consensus, execution]: [u8; 2]| Clients {
+            consensus: ClientCode::new([consensus; 2]),
+            execution: ClientCode::new([execution; 2]),
+        };
+        let diverse = |all: &[&[u8; 2]]| are_diverse(all.iter().map(|letters| of(**letters)));
+        assert!(diverse(&[b"AA", b"BB"]) && diverse(&[b"AA", b"AB", b"BX"]));
+        assert!(
+            !diverse(&[])
+                && !diverse(&[b"AA", b"AB"])
+                && !diverse(&[b"AA", b"BA"])
+                && !diverse(&[b"AA", b"XX"])
+        );
+    }
+}

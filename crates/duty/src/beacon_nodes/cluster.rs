@@ -133,3 +133,54 @@ impl ClusterBeaconNodes {
         sides
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use eth::{Checkpoint, Root};
+
+    use super::*;
+
+    /// Each node reports the target with its letter, and the cluster is reviewed. Returns the nodes of each side if there is news.
+    fn review(cluster: &mut ClusterBeaconNodes, epoch: u64, targets: &str) -> Option<Vec<Vec<u8>>> {
+        for (node, letter) in (0..).map(PeerIndex).zip(targets.bytes()) {
+            let target = Checkpoint { epoch: Epoch(epoch), root: Root([letter; 32]) };
+            let confirmed = Some(Checkpoints { source: Checkpoint::default(), target });
+            cluster.hear(node, BeaconReport { confirmed, ..BeaconReport::default() });
+        }
+        let nodes = |side: &Side| side.nodes.iter().map(|node| node.0).collect();
+        cluster.review(Epoch(epoch)).then(|| cluster.split().iter().map(nodes).collect())
+    }
+
+    #[test]
+    fn a_split_is_news_in_its_second_slot_when_a_node_changes_sides_and_at_its_end() {
+        let mut cluster = ClusterBeaconNodes::new(4);
+        let news =
+            ["ABBB", "ABBB", "ABBB", "AABA", "AAAA", "AAAA"].map(|targets| review(&mut cluster, 1, targets));
+        let sides = |most: [u8; 3], rest: u8| Some(vec![most.to_vec(), vec![rest]]);
+        assert_eq!(news, [None, sides([1, 2, 3], 0), None, sides([0, 1, 3], 2), None, Some(vec![])]);
+    }
+
+    #[test]
+    fn late_blocks_and_reports_of_past_epochs_are_no_split() {
+        let mut cluster = ClusterBeaconNodes::new(4);
+        for (epoch, targets) in [(1, "AABB"), (1, "BBBB"), (2, "CCD"), (2, "DDD"), (2, "DDD"), (2, "DDD")] {
+            assert_eq!(review(&mut cluster, epoch, targets), None, "{targets}");
+        }
+    }
+
+    #[test]
+    fn f_peers_cannot_raise_the_head_that_is_expected() {
+        let mut cluster = ClusterBeaconNodes::new(4);
+        let mut after = |node, slot| {
+            cluster.hear(
+                PeerIndex(node),
+                BeaconReport { head_slot: Some(Slot(slot)), ..BeaconReport::default() },
+            );
+            cluster.peers_head_slot(PeerIndex(0)).map(|slot| slot.0)
+        };
+        assert_eq!(
+            [after(0, 99), after(1, u64::MAX), after(9, 99), after(2, 7)],
+            [None, None, None, Some(7)]
+        );
+    }
+}

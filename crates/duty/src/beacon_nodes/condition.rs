@@ -114,3 +114,55 @@ impl Steady {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::Condition::{Behind, Down, Healthy};
+    use super::*;
+
+    /// The changes of the condition, each with the number of the observation that has caused it.
+    fn changes(observations: impl IntoIterator<Item = Condition>) -> Vec<(usize, Condition)> {
+        let mut steady = Steady::new(Healthy);
+        let change = |(number, seen)| {
+            let before = steady.condition;
+            steady.observe(seen);
+            (steady.condition != before).then_some((number, steady.condition))
+        };
+        observations.into_iter().enumerate().filter_map(change).collect()
+    }
+
+    fn repeated(pattern: &[Condition], slots: usize) -> impl Iterator<Item = Condition> {
+        pattern.iter().copied().cycle().take(slots)
+    }
+
+    #[test]
+    fn trouble_counts_in_two_of_four_slots_and_ends_after_two_good_ones() {
+        assert_eq!(changes(repeated(&[Down, Healthy, Healthy, Healthy], 100)), []);
+        assert_eq!(changes([Down, Healthy, Healthy, Down, Healthy, Healthy]), [(3, Down), (5, Healthy)]);
+    }
+
+    #[test]
+    fn another_trouble_replaces_the_first_after_three_slots_in_a_row() {
+        assert_eq!(changes(repeated(&[Down, Down, Behind, Behind], 100)), [(1, Down)]);
+        assert_eq!(changes([Down, Down, Behind, Behind, Behind]), [(1, Down), (4, Behind)]);
+    }
+
+    #[test]
+    fn flapping_at_any_pace_causes_few_changes() {
+        for (bad, good) in (1..6).flat_map(|bad| (1..32).map(move |good| (bad, good))) {
+            let pattern = [vec![Down; bad], vec![Healthy; good]].concat();
+            let changes = changes(repeated(&pattern, 2_000));
+            assert!(changes.len() <= 9, "{bad} bad and {good} good slots: {changes:?}");
+        }
+    }
+
+    #[test]
+    fn relapses_are_forgiven_after_a_long_healthy_time() {
+        let recovery_after = |healthy| {
+            let outage = |healthy| [vec![Down; 2], vec![Healthy; healthy]].concat();
+            let changes = changes([outage(healthy), outage(10)].concat());
+            changes[3].0 - changes[2].0
+        };
+        assert_eq!([recovery_after(10), recovery_after(64)], [4, 2]);
+    }
+}

@@ -14,7 +14,7 @@ use crate::{BeaconNodeId, Head};
 /// How many announced heads are remembered. A beacon node that is further behind gives no attestation data.
 const REMEMBERED_HEADS: usize = 64;
 
-/// For so many slots a beacon node keeps its vote through errors, and its last sign of life counts as recent.
+/// For so many slots a vote, a block and a sign of life count as recent.
 const GRACE_SLOTS: u64 = 2;
 
 /// For so many epochs a block shows that its beacon node follows a live fork.
@@ -26,6 +26,8 @@ pub(super) struct Endpoint {
     pub(super) role: Role,
     pub(super) clients: Clients,
     pub(super) steady: Steady,
+    /// The first slot whose events the node has listened for. That a spare has not announced earlier blocks says nothing.
+    pub(super) listened_from: Slot,
     /// The heads that it has announced, the latest first.
     heads: VecDeque<Head>,
     pub(super) tip: Option<Tip>,
@@ -76,6 +78,7 @@ impl Endpoint {
             role,
             clients: Clients::default(),
             steady: Steady::new(if role == Role::Spare { Condition::Idle } else { Condition::Healthy }),
+            listened_from: Slot(0),
             heads: VecDeque::new(),
             tip: None,
             status: None,
@@ -198,19 +201,20 @@ impl Endpoint {
         self.votes.values().next_back()
     }
 
+    /// A response counts too, since a request that names no beacon node may have gone to this one.
     pub(super) fn was_asked_for(&self, slot: Slot) -> bool {
-        self.asked.is_some_and(|(asked, _)| asked >= slot)
+        self.asked.map(|(asked, _)| asked).max(self.latest_vote().map(|vote| vote.slot)) >= Some(slot)
     }
 
     fn was_asked_after(&self, slot: Slot) -> bool {
         self.asked.is_some_and(|(asked, _)| asked > slot)
     }
 
-    /// Whether attestation data can be expected of it. A slow beacon node is told from a hung one by any sign of life within a slot.
+    /// Whether attestation data can be expected of it. After a slot a slow beacon node is told from a hung one by its signs of life.
     pub(super) fn answers(&self, now: Time, window: &Window) -> bool {
-        let silent_since = self.waiting_since.map(|since| self.heard_at.map_or(since, |at| at.max(since)));
+        let is_overdue = |since: Time| now.0.saturating_sub(since.0) >= window.slot_ns();
         self.failing_since.is_none()
-            && silent_since.is_none_or(|since| now.0.saturating_sub(since.0) < window.slot_ns())
+            && (!self.waiting_since.is_some_and(is_overdue) || is_within_patience(self.heard_at, now, window))
     }
 
     /// Whether it has a vote on the epoch's checkpoints. Errors do not take that from a beacon node that lives, at first or for as long as
@@ -229,7 +233,7 @@ impl Endpoint {
             |vote: &AttestationData| is_recent(vote.slot) || epoch < window.spec().epoch_of(present);
         self.answers(now, window)
             || self.vote(epoch).is_some_and(has_said)
-            || (is_recently(self.failing_since) && !self.has_no_status)
+            || (is_within_patience(self.failing_since, now, window) && !self.has_no_status)
             || (is_recently(self.heard_at) && insists())
     }
 
@@ -243,7 +247,7 @@ impl Endpoint {
     ) -> bool {
         let oldest = window.slot_at(now).0.saturating_sub(FORK_EPOCHS * window.spec().slots_per_epoch);
         let reached = other.head().map(|head| head.slot).max(other.status.map(|status| status.head_slot));
-        let is_passed = |slot: Slot| oldest <= slot.0 && Some(slot) <= reached;
+        let is_passed = |slot: Slot| oldest.max(other.listened_from.0) <= slot.0 && Some(slot) <= reached;
         if self.head().is_some_and(|head| head.is_optimistic && other.has_had(head.root)) {
             return false;
         }
@@ -278,4 +282,10 @@ impl Endpoint {
     pub(super) fn is_unreliable(&self) -> bool {
         self.failing_since.is_some() || self.is_unserved
     }
+}
+
+/// Whether that was less than a slot and a half ago. This is longer than the gap between two sync statuses, which varies around a slot.
+/// And an attestation that has waited so long since it was due is still in time for its validator client.
+fn is_within_patience(since: Option<Time>, now: Time, window: &Window) -> bool {
+    since.is_some_and(|since| now.0.saturating_sub(since.0) < window.slot_ns() / 2 * 3)
 }

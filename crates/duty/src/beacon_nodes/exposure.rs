@@ -125,3 +125,100 @@ fn risk(
     let advised = nodes[nodes.len().saturating_sub(too_many)..].to_vec();
     Some(ClientRisk { layer, client, harm, nodes, advised, instead })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::clients::Clients;
+    use super::super::condition::Condition;
+    use super::*;
+
+    const FAULTY: [u8; 2] = *b"GE";
+
+    /// Each word is a node, and each letter a beacon node: `G` has Geth, `?` unknown clients, and `O` clients that no other one has. Small
+    /// letters are fallbacks.
+    fn reports(words: &str, change: impl Fn(&mut BeaconReport)) -> Vec<Option<BeaconReport>> {
+        let report = |(node, word): (u8, &str)| {
+            let endpoint = |(position, letter): (u8, char)| {
+                let own = ClientCode::new([node, position]).filter(|_| letter != '?');
+                let execution = if letter.eq_ignore_ascii_case(&'G') { ClientCode::new(FAULTY) } else { own };
+                EndpointReport {
+                    role: if letter.is_lowercase() { Role::Fallback } else { Role::Main },
+                    clients: Clients { consensus: own, execution },
+                    condition: Condition::Healthy,
+                    checkpoints: None,
+                    is_trailing: false,
+                }
+            };
+            let endpoints = (b'U'..).zip(word.chars()).map(endpoint).collect();
+            let mut report = BeaconReport { endpoints, ..BeaconReport::default() };
+            change(&mut report);
+            (word != "old").then_some(report)
+        };
+        (b'A'..).zip(words.split_whitespace()).map(report).collect()
+    }
+
+    /// The harm that Geth can do, and how many operators are advised to change.
+    fn of_geth(reports: &[Option<BeaconReport>], threshold: usize) -> (Harm, usize) {
+        let risks = Exposure::of(reports, threshold).risks;
+        let risk = risks.iter().find(|risk| risk.client.letters() == FAULTY);
+        risk.map_or((Harm::Nothing, 0), |risk| (risk.harm, risk.advised.len()))
+    }
+
+    #[test]
+    fn the_harm_follows_from_the_number_of_misled_nodes_and_the_advice_just_lessens_it() {
+        for nodes in 3..=13 {
+            for (threshold, misled) in
+                (qbft::quorum(nodes)..=nodes).flat_map(|it| (0..=nodes).map(move |k| (it, k)))
+            {
+                let words = ["G ".repeat(misled), "O ".repeat(nodes - misled)].concat();
+                let expected = match misled {
+                    _ if misled >= threshold => (Harm::WrongFork, misled + 1 - threshold),
+                    _ if nodes - misled < threshold => (Harm::Stop, threshold + misled - nodes),
+                    _ => (Harm::Nothing, 0),
+                };
+                assert_eq!(
+                    of_geth(&reports(&words, |_| ()), threshold),
+                    expected,
+                    "{words} with {threshold}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn each_node_counts_by_its_own_rule() {
+        let harm = |word: &str, quorum| {
+            of_geth(&reports(&format!("{word} ").repeat(4), |it| it.quorum = quorum), 3).0
+        };
+        assert_eq!(["GOO", "OG", "Ogg"].map(|word| harm(word, None)), [Harm::Nothing; 3]);
+        assert_eq!(["OGG", "GO", "Goo"].map(|word| harm(word, None)), [Harm::WrongFork; 3]);
+        let with_quorum = ["GOO", "GO", "OG", "Goo", "GGO"].map(|word| harm(word, Some(2)));
+        assert_eq!(with_quorum, [Harm::Nothing, Harm::Stop, Harm::Stop, Harm::Stop, Harm::WrongFork]);
+    }
+
+    #[test]
+    fn the_two_client_rule_binds_once_more_than_f_nodes_set_it() {
+        let harm = |setting: usize| {
+            let mut all = reports("G G G Go", |_| ());
+            all.iter_mut().flatten().take(setting).for_each(|report| report.two_clients = true);
+            of_geth(&all, 3).0
+        };
+        assert_eq!([0, 1, 2, 4].map(harm), [Harm::WrongFork, Harm::WrongFork, Harm::Stop, Harm::Stop]);
+    }
+
+    #[test]
+    fn under_the_two_client_rule_the_only_second_client_can_stop_the_cluster() {
+        let exposure = |words| Exposure::of(&reports(words, |it| it.two_clients = true), 3);
+        assert!(exposure("G G G G").lacks_second_client && !exposure("G G G O").lacks_second_client);
+        let risks = exposure("G G G O").risks;
+        let stopping = risks.iter().filter(|risk| risk.layer == Layer::Execution && risk.harm == Harm::Stop);
+        assert_eq!(stopping.count(), 2, "{risks:?}");
+    }
+
+    #[test]
+    fn unknown_clients_are_named_and_count_as_different() {
+        let exposure = Exposure::of(&reports("G ? old G?", |_| ()), 3);
+        assert_eq!((exposure.harm(), exposure.unknown), (Harm::Stop, [1, 2, 3].map(PeerIndex).into()));
+        assert_eq!(Exposure::of(&reports("? ? ? ?", |_| ()), 3).harm(), Harm::Nothing);
+    }
+}

@@ -135,7 +135,8 @@ impl LocalBeaconNodes {
     /// Takes a head event. True if the node follows this head from now on.
     pub(crate) fn note_head(&mut self, id: BeaconNodeId, head: Head, now: Time) -> bool {
         let is_alone = self.len() <= 1;
-        if !is_alone && head.slot > self.window.slot_at(now.plus_ms(CLOCK_DISPARITY_MS)) {
+        let is_early = head.slot > self.window.slot_at(now.plus_ms(CLOCK_DISPARITY_MS));
+        if !is_alone && (is_early || self.get(id).is_none()) {
             return false;
         }
         self.update(id, |endpoint, window| endpoint.note_head(head, now, window));
@@ -163,9 +164,12 @@ impl LocalBeaconNodes {
         support(present.root) == 0 || rank(head) > rank(&present)
     }
 
-    /// Whether the beacon node's heads count. One that is in doubt is believed only for want of a better one.
+    /// Whether the beacon node's heads count. One that is in doubt is believed only for want of a better one, and one that the others
+    /// contradict not even then: beside its heads, those on a chain with few blocks would look behind for good.
     pub(crate) fn is_believed(&self, id: BeaconNodeId) -> bool {
-        self.get(id).is_none_or(|endpoint| !endpoint.is_suspect()) || !self.others(id).any(Endpoint::is_sound)
+        self.get(id).filter(|endpoint| endpoint.is_suspect()).is_none_or(|suspect| {
+            suspect.steady.seen != Condition::OtherFork && !self.others(id).any(Endpoint::is_sound)
+        })
     }
 
     /// The head that the beacon node has announced last.
@@ -299,13 +303,13 @@ impl LocalBeaconNodes {
                 endpoint.steady.observe(seen);
             }
         }
-        self.call_spares();
+        self.call_spares(self.window.slot_at(now));
         let conditions = self.all().map(|(id, endpoint)| (id, endpoint.steady.condition));
         conditions.zip(before).filter(|((_, now), before)| now != before).map(|(change, _)| change).collect()
     }
 
-    /// The beacon nodes that the others contradict, in their checkpoints or in a block of their own. One that only trails contradicts
-    /// nobody, and is contradicted by nobody.
+    /// The beacon nodes that the others contradict, in their checkpoints, in a block of their own or in one that they have passed by. One
+    /// that only trails contradicts nobody, and is contradicted by nobody.
     fn contradicted(&self, epoch: Epoch, now: Time) -> Vec<BeaconNodeId> {
         let is_abreast = |id: BeaconNodeId| !self.is_trailing(id, now);
         let of = |endpoint: &Endpoint| endpoint.vote(epoch).map(Checkpoints::from);
@@ -321,14 +325,24 @@ impl LocalBeaconNodes {
                     .tip
                     .is_some_and(|tip| tip.root != head && self.slot_of(head) >= self.slot_of(tip.root))
             };
+            let has_passed_by = |(other, holder): (BeaconNodeId, &Endpoint)| {
+                holder
+                    .tip
+                    .is_some_and(|tip| Some(tip.root) == head && !endpoint.may_lack_verdict_on(tip.root))
+                    && other != *id
+                    && !holder.is_unserved
+                    && holder.is_apart_from((*id, endpoint), now, &self.window)
+            };
             let dissents = of(endpoint).zip(confirmed).is_some_and(|(own, confirmed)| own != confirmed);
-            is_abreast(*id) && (dissents || (self.has_own_branch(*id, now) && head.is_some_and(is_outvoted)))
+            let is_on_other_branch = (self.has_own_branch(*id, now) && head.is_some_and(is_outvoted))
+                || self.all().any(has_passed_by);
+            is_abreast(*id) && (dissents || is_on_other_branch)
         };
         self.all().filter(is_contradicted).map(|(id, _)| id).collect()
     }
 
     /// Has the spares stand in while too few other beacon nodes are healthy.
-    fn call_spares(&mut self) {
+    fn call_spares(&mut self, slot: Slot) {
         let is_healthy = |endpoint: &&Endpoint| {
             endpoint.role != Role::Spare && endpoint.steady.condition == Condition::Healthy
         };
@@ -337,7 +351,7 @@ impl LocalBeaconNodes {
         if needs_spares != std::mem::replace(&mut self.needs_spares, needs_spares) {
             for spare in self.endpoints.iter_mut().filter(|endpoint| endpoint.role == Role::Spare) {
                 spare.steady = Steady::new(if needs_spares { Condition::Healthy } else { Condition::Idle });
-                spare.status = None;
+                (spare.status, spare.listened_from) = (None, Slot(slot.0.saturating_add(1)));
             }
         }
     }
@@ -401,3 +415,6 @@ impl LocalBeaconNodes {
 fn lag(slot: Option<Slot>, newest: Option<Slot>) -> u64 {
     slot.zip(newest).map_or(0, |(slot, newest)| newest.0.saturating_sub(slot.0))
 }
+
+#[cfg(test)]
+mod tests;

@@ -40,3 +40,46 @@ pub(crate) fn best_block(candidates: &[Candidate], head: Option<Root>) -> Option
     };
     on(parent).map(credible_value).rev().max_by_key(|(_, value)| *value).map(|(place, _)| place)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn block(parent: u8, gwei: u64) -> Candidate {
+        Candidate {
+            parent: Root([parent; 32]),
+            is_from_builder: false,
+            payload_gwei: Some(gwei),
+            consensus_gwei: None,
+        }
+    }
+
+    #[test]
+    fn the_highest_sum_of_both_values_wins_and_a_tie_goes_to_the_first() {
+        let unreported = Candidate { payload_gwei: None, ..block(1, 0) };
+        assert_eq!(best_block(&[], None), None);
+        assert_eq!(best_block(&[unreported, block(1, 7), block(1, 7)], None), Some(1));
+        assert_eq!(
+            best_block(&[block(1, 7), Candidate { consensus_gwei: Some(3), ..block(1, 5) }], None),
+            Some(1)
+        );
+    }
+
+    #[test]
+    fn the_most_common_parent_wins_then_the_followed_head_then_the_first() {
+        let head = Some(Root([2; 32]));
+        assert_eq!(best_block(&[block(2, 9), block(1, 1), block(1, 2)], head), Some(2));
+        assert_eq!(best_block(&[block(1, 9), block(2, 1)], head), Some(1));
+        assert_eq!(best_block(&[block(1, 1), block(3, 9)], head), Some(0));
+    }
+
+    #[test]
+    fn an_incredible_value_loses_but_its_block_is_better_than_none() {
+        let from_builder = |gwei| Candidate { is_from_builder: true, ..block(1, gwei) };
+        let overflowing = Candidate { consensus_gwei: Some(u64::MAX), ..block(1, u64::MAX) };
+        let against_five = |other| best_block(&[other, block(1, 5)], None);
+        assert_eq!([block(1, 5_000), from_builder(6_000)].map(against_five), [Some(0); 2]);
+        assert_eq!([block(1, 6_000), from_builder(ABSURD_GWEI), overflowing].map(against_five), [Some(1); 3]);
+        assert_eq!(best_block(&[overflowing], None), Some(0));
+    }
+}

@@ -211,17 +211,17 @@ impl Engine {
         }
     }
 
-    /// Requests the checkpoints, and reviews the beacon nodes, when these are due.
-    pub(super) fn watch_beacon_nodes(&mut self, out: &mut Vec<Output>) {
-        let (now, slot) = (self.now, self.slot_at(self.now));
-        if self.beacon.deadline(now, &self.window).is_none_or(|at| now < at) {
-            return;
-        }
-        if now >= self.beacon.survey_at(now, &self.window) {
+    pub(super) fn survey_if_due(&mut self, out: &mut Vec<Output>) {
+        if self.beacon.local.len() > 0 && self.now >= self.beacon.survey_at(self.now, &self.window) {
+            let slot = self.slot_at(self.now);
             self.beacon.next_survey = Slot(slot.0.saturating_add(1));
             self.survey(slot, out);
         }
-        if now >= self.beacon.review_at(now, &self.window) {
+    }
+
+    pub(super) fn review_if_due(&mut self, out: &mut Vec<Output>) {
+        if self.beacon.local.len() > 0 && self.now >= self.beacon.review_at(self.now, &self.window) {
+            let slot = self.slot_at(self.now);
             self.beacon.next_review = Slot(slot.0.saturating_add(1));
             self.review_beacon_nodes(slot, out);
         }

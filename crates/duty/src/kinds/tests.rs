@@ -42,6 +42,7 @@ impl Node {
             peers: 4,
             threshold: 3,
             rules: crate::ConsensusRules::CHARON,
+            beacon_nodes: crate::beacon_nodes::BeaconRules::default(),
             validators: [key(1), key(2)].into_iter().map(|key| (key, validator.clone())).collect(),
             takes_builders: false,
             min_bid_gwei: 0,

@@ -224,9 +224,9 @@ fn a_beacon_node_that_fails_is_asked_again_with_growing_pauses() {
     node.wake_until(node.time(11, 0), is_fetch).expect("it begins");
     let mut asked = vec![node.now];
     while asked.len() < 26 {
-        let failed = node.step(Input::FetchFailed { duty: DUTY });
+        let failed = node.step(Input::FetchFailed { duty: DUTY, source: None });
         assert!(failed.fetched().is_empty(), "not at once");
-        node.step(Input::FetchFailed { duty: DUTY });
+        node.step(Input::FetchFailed { duty: DUTY, source: None });
         node.wake_until(node.time(17, 0), is_fetch).expect("it asks again");
         asked.push(node.now);
     }
@@ -242,7 +242,7 @@ fn a_beacon_node_that_fails_is_asked_again_with_growing_pauses() {
 fn a_new_head_has_the_beacon_node_asked_at_once() {
     let mut node = Node::before(10);
     node.at(10, 4_000);
-    node.step(Input::FetchFailed { duty: DUTY });
+    node.step(Input::FetchFailed { duty: DUTY, source: None });
     node.now = node.time(10, 4_010);
     let head = node.chain.head(Slot(10), &Beacon::default());
     let outputs = node.step(sim::world::head_event(head));

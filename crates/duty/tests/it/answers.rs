@@ -1,13 +1,14 @@
 //! Which answers of beacon nodes count, and what the engine does about wrong clocks and at the end of an epoch.
 
 use cluster::GroupKey;
+use duty::beacon_nodes::Role;
 use duty::{BeaconNodeId, Duty, DutyKind, FetchInfo, Head, Input, Notice, Output, PartialSet, Signed};
 use eth::Slot;
 use qbft::PeerIndex;
 use sim::world::beacon::{Beacon, SeenBlock};
 use sim::world::chain::{block_root, validator_index};
 use sim::world::fake::key;
-use sim::world::{Settings, World, attesting, leader};
+use sim::world::{BeaconSetup, Settings, World, attesting, leader};
 
 use crate::node::{Node, data};
 
@@ -51,11 +52,10 @@ fn nothing_slashable_is_signed_while_all_beacon_nodes_answer_on_an_optimistic_he
 #[test]
 fn a_fallback_with_the_announced_head_is_preferred_to_a_beacon_node_with_another() {
     for (has_fallback, head) in [(false, 2), (true, 3)] {
-        let mut world = World::new(Settings { gloas_from: Some(0), ..Settings::default() });
-        for node in &mut world.nodes {
-            node.beacon.seen = SeenBlock::Missing;
-            node.fallback = has_fallback.then(Beacon::default);
-        }
+        let roles = &[Role::Main, Role::Fallback][..=usize::from(has_fallback)];
+        let beacon_nodes = vec![BeaconSetup::of(roles); 4];
+        let mut world = World::new(Settings { gloas_from: Some(0), beacon_nodes, ..Settings::default() });
+        world.nodes.iter_mut().for_each(|node| node.beacon.seen = SeenBlock::Missing);
         world.run_until_slot(4);
         let (_, set) = world.nodes[0]
             .sent_partials

@@ -1,10 +1,11 @@
 //! The first round without a leader, skipped rounds, and votes without their values.
 
+use duty::beacon_nodes::Role;
 use duty::{Content, Duty, Input, Notice, PeerMessage, Reason, SkipCause, To, Value};
 use eth::Fork;
 use qbft::{Hash, Kind, PeerIndex, Round};
 use sim::world::beacon::{Beacon, value};
-use sim::world::{attesting, head_event};
+use sim::world::{BeaconSetup, attesting, head_event};
 use slashing::Refusal;
 
 use crate::homes::{fast_node, homes, messages, running, tell};
@@ -133,8 +134,9 @@ fn a_decided_value_is_requested_from_one_voter_after_the_other() {
 
 #[test]
 fn equal_views_decide_in_the_first_round_whichever_beacon_node_has_answered() {
-    let mut world = running(homes(4), 1);
-    (world.nodes[0].beacon.is_up, world.nodes[0].fallback) = (false, Some(Beacon::default()));
+    let beacon_nodes = vec![BeaconSetup::of(&[Role::Main, Role::Fallback])];
+    let mut world = running(sim::world::Settings { beacon_nodes, ..homes(4) }, 1);
+    world.nodes[0].beacon.is_up = false;
     world.run_until_slot(3);
     assert_eq!(world.decided_in(0, attesting(2)), Some(1));
 }

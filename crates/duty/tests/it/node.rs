@@ -68,6 +68,7 @@ impl Node {
             peers: 4,
             threshold: 3,
             rules: duty::ConsensusRules::CHARON,
+            beacon_nodes: duty::beacon_nodes::BeaconRules::default(),
             validators: keys(settings.validators).map(|key| (key, validator.clone())).collect(),
             takes_builders: false,
             min_bid_gwei: 0,

@@ -99,7 +99,7 @@ fn nobody_votes_and_nobody_misses_a_duty_where_there_is_no_block() {
     let begun = node.at(12, 6_000);
     assert!(!begun.notices().iter().any(|notice| matches!(notice, Notice::Expected { duty: VOTING, .. })));
     node.at(12, 9_500);
-    assert_eq!(node.step(Input::FetchFailed { duty: VOTING }).refusals(), [Reason::NoBlock]);
+    assert_eq!(node.step(Input::FetchFailed { duty: VOTING, source: None }).refusals(), [Reason::NoBlock]);
     assert_eq!(node.ask(Question::PayloadAttestationData { slot: SLOT }).refusals(), [Reason::NoBlock]);
     let end = node.time(15, 0);
     let over = node.wake_through(end);
@@ -121,7 +121,7 @@ fn the_data_is_requested_until_it_is_final_or_the_attestations_are_due() {
             assert_eq!(node.now, node.time(12, 6_000 + 250 * made as i64));
             let answered = match answers[made.min(answers.len() - 1)] {
                 Some(data) => node.fetched(VOTING, &votes(&members, data)),
-                None => node.step(Input::FetchFailed { duty: VOTING }),
+                None => node.step(Input::FetchFailed { duty: VOTING, source: None }),
             };
             (made, has_begun) = (made + 1, answered.has(&Notice::Started(VOTING)));
             outputs = node
@@ -136,7 +136,7 @@ fn the_data_is_requested_until_it_is_final_or_the_attestations_are_due() {
 fn a_node_without_the_block_joins_peers_that_have_it() {
     let (mut node, members) = before();
     node.at(12, 6_000);
-    node.step(Input::FetchFailed { duty: VOTING });
+    node.step(Input::FetchFailed { duty: VOTING, source: None });
     let value = votes(&members, SEEN);
     let joined = node.proposed(VOTING, 1, &value);
     assert_eq!(asked(&joined), 1, "its beacon node may have it by now");

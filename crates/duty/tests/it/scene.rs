@@ -115,7 +115,7 @@ impl Scene {
                 Some(value) if self.beacon.is_up => {
                     Input::Fetched { duty: *duty, value, info: duty::FetchInfo::default() }
                 }
-                _ => Input::FetchFailed { duty: *duty },
+                _ => Input::FetchFailed { duty: *duty, source: None },
             },
             Output::CheckBlock { duty, block } => self.node.chain.check_block(*duty, *block, &[&self.beacon]),
             Output::FastForward(seen) => {

@@ -1,12 +1,13 @@
 //! Tells each peer something else of itself: that it is ready or not, that it is next door or far away, and that it has another head.
 
+use duty::beacon_nodes::{BeaconReport, ClientCode, Clients};
 use duty::{Duty, DutyKind, PeerMessage, PeerStatus, SyncHead, Time};
 use eth::{Root, Slot};
 
 use super::{Context, Delivery, Program};
 use crate::world::network::Packet;
 
-/// Falsifies its statuses and heads.
+/// Falsifies its statuses, heads and reports.
 #[derive(Debug)]
 pub(super) struct FalseStatus;
 
@@ -21,6 +22,7 @@ impl Program for FalseStatus {
                     slot: [None, Some(Slot(0)), Some(Slot(u64::MAX))][context.random.below(3)],
                 };
             }
+            Packet::Message(PeerMessage::BeaconNodes(report)) => falsify_report(context, report),
             _ => {}
         }
         out.push(Delivery { to, after_ms: 0, packet });
@@ -35,4 +37,14 @@ fn falsify(context: &mut Context<'_>, status: &mut PeerStatus) {
     status.votes_from = [None, Some(Slot(0)), Some(Slot(u64::MAX))][context.random.below(3)];
     let kinds = [DutyKind::Attester, DutyKind::Proposer, DutyKind::Aggregator];
     status.failed = kinds[context.random.below(4)..].iter().map(|kind| Duty::new(slot, *kind)).collect();
+}
+
+/// Claims that ever other clients confirm its checkpoints, and a head far behind or ahead.
+fn falsify_report(context: &mut Context<'_>, report: &mut BeaconReport) {
+    report.head_slot = [None, Some(Slot(0)), Some(Slot(u64::MAX))][context.random.below(3)];
+    report.endpoints = report.endpoints.iter().cycle().take(context.random.below(20)).copied().collect();
+    for endpoint in &mut report.endpoints {
+        let client = ClientCode::new([b'A' + context.random.below(26) as u8; 2]);
+        endpoint.clients = Clients { consensus: client, execution: client };
+    }
 }

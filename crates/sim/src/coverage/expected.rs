@@ -30,6 +30,8 @@ const WIRE: Expected = Expected::Unreached("the wire refuses it, and worlds deco
 const FIRST: Expected = Expected::Unreached("the engine refuses it before it asks the ledger");
 const LIARS: Expected = Expected::Unreached("needs a quorum for a value that honest nodes refuse");
 const SMALL: Expected = Expected::Unreached("in the small sync committees of worlds all members aggregate");
+const THRESHOLD: Expected =
+    Expected::Unreached("needs a threshold above the quorum, which only scenarios have");
 const OTHER_CLIENTS: Expected = Expected::Unreached("needs a cluster with nodes of other clients");
 
 /// Whether worlds are expected to reach the case. Cases that are not named must be reached.
@@ -90,6 +92,8 @@ const fn of_reason(reason: Reason) -> [Expected; 7] {
         Reason::WrongSlot => [YES, YES, YES, YES, LIARS, LIARS, FEW],
         Reason::WrongEpoch => [YES, NOT, NOT, NOT, LIARS, LIARS, LIARS],
         Reason::CheckpointsDiffer => [YES, NOT, NOT, NOT, NOT, NOT, NOT],
+        Reason::CheckpointsUnconfirmed => [NOT, NOT, NOT, NOT, YES, NOT, YES],
+        Reason::SourceContradicted => [NOT, NOT, NOT, NOT, THRESHOLD, THRESHOLD, THRESHOLD],
         Reason::DutiesUnknown => [NOT, NOT, NOT, NOT, YES, YES, FEW],
         Reason::OwnViewMissing => [NOT, NOT, NOT, NOT, NOT, NOT, NOT],
         Reason::WrongProposer => [NOT, YES, NOT, NOT, NOT, NOT, NOT],

@@ -195,11 +195,10 @@ impl World {
 
     /// The client gets the head, if the beacon node answers. A node of the fast protocol chooses it, unless the client follows events.
     pub(super) fn client_asks_for_the_head(&mut self, node: usize, slot: Slot) {
-        let beacon = &self.nodes[node].beacon;
-        if !beacon.is_up {
+        if !self.nodes[node].has_beacon() {
             return;
         }
-        let local = block_root(beacon.head_slot(slot), beacon.head);
+        let local = self.chain.head_root(slot, self.nodes[node].best_beacon());
         match self.speaks_fast(node) && !self.settings.event_driven_nodes.contains(&self.nodes[node].peer) {
             true => self.put(node, Asked::SyncMessages(slot), Question::SyncHead { slot, local }),
             false => {

@@ -13,7 +13,7 @@ use eth::{
 };
 use qbft::Hash;
 
-use super::chain::{Chain, block_root};
+use super::chain::Chain;
 use super::fake::hash;
 
 pub use self::state::{Beacon, Builds, FEE_RECIPIENT, InvalidData, PAYLOAD_GWEI, SeenBlock};
@@ -22,23 +22,15 @@ impl Chain {
     /// The value that the beacon node proposes for a duty. None if it has none.
     pub fn value(&self, duty: Duty, what: &Fetch, beacon: &Beacon) -> Option<Value> {
         let content = match what {
-            // It answers 503, as the Beacon API says.
-            Fetch::Attestation(_) | Fetch::Block { .. }
-                if beacon.unverified == Some(beacon.head) && !beacon.answers_while_optimistic =>
-            {
-                return None;
-            }
             Fetch::Attestation(duties) => {
-                let mut data = self.attestation_data(duty.slot, beacon);
-                if let Some(invalid_data) = beacon.invalid_data {
-                    invalid_data.apply(&mut data);
-                }
+                let data = self.served_data(duty.slot, beacon)?;
                 let datum =
                     |duty: &AttesterDuty| (GroupKey(duty.pubkey), AttesterDatum { data, duty: *duty });
                 Content::Attester(duties.iter().map(datum).collect())
             }
+            Fetch::Block { .. } if !beacon.serves_duties() => return None,
             Fetch::Block { key, randao_reveal, .. } => {
-                let parent = block_root(Slot(duty.slot.0.saturating_sub(1 + beacon.skips)), beacon.head);
+                let parent = self.head_root(Slot(duty.slot.0.saturating_sub(1 + beacon.skips)), beacon);
                 let block =
                     self.built(duty.slot, *randao_reveal, parent, (beacon.fee_recipient, beacon.builds));
                 Content::Proposer { key: *key, proposal: Arc::new(block) }
@@ -66,6 +58,15 @@ impl Chain {
             }
         };
         Some(value(content))
+    }
+
+    /// The attestation data with which the beacon node responds, right or wrong.
+    pub(super) fn served_data(&self, slot: Slot, beacon: &Beacon) -> Option<AttestationData> {
+        let mut data = self.attestation_data(slot, beacon);
+        if let Some(invalid_data) = beacon.invalid_data {
+            invalid_data.apply(&mut data);
+        }
+        beacon.serves_duties().then_some(data)
     }
 
     /// The attestation data with that root, on any branch.

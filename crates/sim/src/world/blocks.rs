@@ -1,17 +1,18 @@
-//! Blocks: when beacon nodes see them, who has built the cluster's own, and which of these the chain takes.
+//! The cluster's blocks: who has built them, and which of them the chain takes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use duty::chain::block_to_propose;
 use duty::{
-    Content, Duty, DutyKind, Fetch, Input, PartialSet, PeerMessage, Publication, Seat, Signed, Value,
+    BeaconNodeId, Content, Duty, DutyKind, Fetch, Input, PartialSet, PeerMessage, Publication, Seat, Signed,
+    Value,
 };
 use eth::{Address, Fork, Proposal, Root, Slot};
 
 use super::beacon::value;
 use super::chain::BUILDER;
-use super::{Event, World, head_event, proposing};
+use super::{Event, World, proposing};
 use crate::checker::Invariant;
 
 /// When in its slot nodes look for a block on the chain.
@@ -59,46 +60,23 @@ impl Blocks {
 }
 
 impl World {
-    /// Plans when the node's beacon node gets the block of the slot, and announces it.
-    pub(super) fn plan_block(&mut self, node: usize, slot: Slot) {
-        let beacon = &mut self.nodes[node].beacon;
-        beacon.lacks_block = beacon.block_ms.map(|_| slot);
-        if let Some(block_ms) = beacon.block_ms {
-            return self.schedule(self.now.plus_ms(block_ms), Event::BlockArrives(node, slot));
-        }
-        let Some(head_ms) = self.settings.head_ms.filter(|_| beacon.is_up) else { return };
-        self.plan_alike((node, slot, 0), |world| {
-            let after_ms = head_ms + world.random.between(0, 200);
-            world.announce_head(node, slot, after_ms);
-        });
-    }
-
-    pub(super) fn block_arrives(&mut self, node: usize, slot: Slot) {
-        let beacon = &mut self.nodes[node].beacon;
-        beacon.lacks_block.take_if(|lacked| *lacked == slot);
-        if beacon.is_up && self.settings.head_ms.is_some() {
-            self.announce_head(node, slot, 0);
-        }
-    }
-
-    fn announce_head(&mut self, node: usize, slot: Slot, after_ms: i64) {
-        let head = self.chain_of(node).head(slot, &self.nodes[node].beacon);
-        self.input_in(node, after_ms, head_event(head));
-    }
-
     /// The value that a node makes of its beacon node's, and the whole block if it blinds one. Each node that blinds has built another
-    /// block, so that no other node has its payload by chance.
+    /// block, so that no other node has its payload by chance. So has each beacon node of one node.
     pub(super) fn blind_if_asked(
         &mut self,
-        node: usize,
+        (node, source): (usize, BeaconNodeId),
         duty: Duty,
         what: &Fetch,
         built: Value,
     ) -> (Value, Option<Arc<Proposal>>) {
-        let Fetch::Block { blind: true, .. } = what else { return (built, None) };
+        let Fetch::Block { blind, .. } = *what else { return (built, None) };
         let mut chain = self.chain.clone();
-        chain.graffiti[0] = 1 + node as u8;
-        let own = chain.value(duty, what, &self.nodes[node].beacon).unwrap_or(built);
+        chain.graffiti[..2].copy_from_slice(&[if blind { 1 + node as u8 } else { 0 }, source.0]);
+        let beacon = self.nodes[node].beacon_at(source.0.into());
+        let own = (blind || source.0 > 0).then(|| chain.value(duty, what, beacon)).flatten().unwrap_or(built);
+        if !blind {
+            return (own, None);
+        }
         let Content::Proposer { key, proposal } = own.content else { return (own, None) };
         let (proposal, whole) = block_to_propose(Arc::unwrap_or_clone(proposal), true);
         self.blocks.builders.insert(proposal.block_root(), node);
@@ -136,7 +114,7 @@ impl World {
         let it = &self.nodes[node];
         let honest = self.reachable_from(node).into_iter().filter(|peer| self.is_honest(*peer));
         let runs = it.engine.is_some() && it.suspended_until <= self.now && !it.workers_are_lost;
-        runs && it.beacon.is_up && 1 + honest.count() >= qbft::quorum(self.settings.nodes)
+        runs && it.has_beacon() && 1 + honest.count() >= self.settings.threshold()
     }
 
     /// Whether the chain has the block or payload, whoever has published it.
@@ -169,7 +147,7 @@ impl World {
         let duty = proposing(slot.0);
         for node in 0..self.nodes.len() {
             let it = &self.nodes[node];
-            let finds = self.speaks_fast(node) && it.beacon.is_up && self.is_on_chain(duty);
+            let finds = self.speaks_fast(node) && it.has_beacon() && self.is_on_chain(duty);
             let Some(engine) = it.engine.as_ref().filter(|_| finds) else { continue };
             if let Some(open) = engine.open_duties().into_iter().find(|open| open.duty == duty) {
                 let seats = open.keys.into_iter().map(Seat::from).collect();

@@ -38,6 +38,19 @@ pub struct Chain {
     pub exited: BTreeSet<u8>,
     /// The last epoch that is justified, if justification has stopped.
     pub last_justified: Option<Epoch>,
+    /// The slots in which the valid chain has no block.
+    pub empty_slots: BTreeSet<Slot>,
+    /// The fork that misled beacon nodes follow.
+    pub invalid_fork: Option<InvalidFork>,
+}
+
+/// A fork that begins with an invalid block, and has a block in every slot.
+#[derive(Clone, Copy, Debug)]
+pub struct InvalidFork {
+    /// The slot of the invalid block.
+    pub from: Slot,
+    /// Whether it goes on justifying epochs while the valid chain does not, and so gets a later source.
+    pub justifies: bool,
 }
 
 impl Chain {
@@ -57,7 +70,49 @@ impl Chain {
             graffiti: [0; 32],
             exited: BTreeSet::new(),
             last_justified: None,
+            empty_slots: BTreeSet::new(),
+            invalid_fork: None,
         }
+    }
+
+    /// The chain with the duties that the beacon node reports.
+    pub(super) fn seen_by(&self, beacon: &Beacon) -> Chain {
+        let mut chain = self.clone();
+        if let Some(shuffling) = beacon.shuffling {
+            chain.reorganise(Epoch(0), shuffling);
+        }
+        chain
+    }
+
+    /// The slot and branch of the beacon node's latest block up to that slot.
+    pub(super) fn tip(&self, slot: Slot, beacon: &Beacon) -> (Slot, u8) {
+        self.latest_block(beacon.head_slot(slot), if beacon.is_misled { INVALID } else { beacon.head })
+    }
+
+    /// The slot and branch of the latest block up to that slot that the branch has or descends from.
+    pub(super) fn latest_block(&self, slot: Slot, branch: u8) -> (Slot, u8) {
+        if branch == INVALID && self.invalid_fork.is_some_and(|fork| fork.from <= slot) {
+            return (slot, INVALID);
+        }
+        let filled = (0..=slot.0).rev().map(Slot).find(|slot| !self.empty_slots.contains(slot));
+        (filled.unwrap_or_default(), if branch == INVALID { 0 } else { branch })
+    }
+
+    /// The root of the beacon node's latest block up to that slot.
+    pub fn head_root(&self, slot: Slot, beacon: &Beacon) -> Root {
+        let (slot, branch) = self.tip(slot, beacon);
+        block_root(slot, branch)
+    }
+
+    /// Lets an invalid fork begin in that slot. It goes on justifying epochs, and the valid chain does not.
+    pub fn fork_at(&mut self, from: Slot) {
+        self.invalid_fork = Some(InvalidFork { from, justifies: true });
+        self.last_justified = Some(self.spec.epoch_of(from));
+    }
+
+    /// Whether the checkpoint is a block of the invalid fork.
+    pub fn is_invalid(&self, checkpoint: Checkpoint) -> bool {
+        checkpoint.root == block_root(self.spec.first_slot(checkpoint.epoch), INVALID)
     }
 
     fn shuffling_of(&self, epoch: Epoch) -> u64 {
@@ -189,10 +244,10 @@ impl Chain {
         let epoch = self.spec.epoch_of(slot);
         Head {
             slot,
-            root: block_root(slot, beacon.head),
+            root: self.head_root(slot, &Beacon { lacks_block: None, ..beacon.clone() }),
             previous_dependent_root: self.dependent_root(epoch),
             current_dependent_root: self.dependent_root(Epoch(epoch.0 + 1)),
-            is_optimistic: beacon.unverified == Some(beacon.head),
+            is_optimistic: beacon.is_optimistic(),
         }
     }
 
@@ -200,23 +255,27 @@ impl Chain {
     pub fn attestation_data(&self, slot: Slot, beacon: &Beacon) -> AttestationData {
         let target = self.spec.epoch_of(slot);
         // Without the block of an epoch's first slot, the block before is the checkpoint.
-        let checkpoint = |epoch: Epoch| match beacon.head_slot(slot) {
-            head if head < self.spec.first_slot(epoch) => {
-                Checkpoint { epoch, root: block_root(head, beacon.head) }
+        let checkpoint = |epoch: Epoch| match self.tip(self.spec.first_slot(epoch), beacon) {
+            (block, branch) if block < self.spec.first_slot(epoch) || branch == INVALID => {
+                Checkpoint { epoch, root: block_root(block, branch) }
             }
             _ => Checkpoint {
                 epoch,
                 root: Root(hash(&[b"checkpoint", &epoch.0.to_le_bytes(), &[beacon.fork]])),
             },
         };
+        let justifies = beacon.is_misled && self.invalid_fork.is_some_and(|fork| fork.justifies);
+        let limits = [
+            self.last_justified.filter(|_| !justifies),
+            beacon.stalled_at.map(|slot| self.spec.epoch_of(slot)),
+        ];
+        let justified = limits.into_iter().flatten().fold(Epoch(target.0.saturating_sub(1)), Epoch::min);
         let (head, index) = self.voted_head(slot, beacon);
         AttestationData {
             slot,
             index: CommitteeIndex(index),
             beacon_block_root: head,
-            source: checkpoint(
-                self.last_justified.unwrap_or(Epoch(u64::MAX)).min(Epoch(target.0.saturating_sub(1))),
-            ),
+            source: checkpoint(justified),
             target: checkpoint(target),
         }
     }
@@ -302,6 +361,9 @@ pub(super) const TRANSACTION: [u8; 1] = [2];
 /// The branch that a reorganisation has cut off before the epoch's checkpoint. Beacon nodes know it, and none follows it.
 pub const ORPHANED: u8 = 3;
 
+/// The branch of the [`InvalidFork`]. Only misled beacon nodes know its blocks.
+pub const INVALID: u8 = 4;
+
 /// Adds blobs, each with its commitment and the proofs of its 128 cells.
 fn add_blobs(contents: &mut BlockContents, count: usize) {
     contents.block.body.blob_kzg_commitments =
@@ -328,6 +390,6 @@ pub fn block_root(slot: Slot, branch: u8) -> Root {
 /// The slot and branch of a recent block.
 pub fn block(root: Root, until: Slot) -> Option<(Slot, u8)> {
     let recent = until.0.saturating_sub(8)..=until.0;
-    let mut blocks = recent.flat_map(|slot| (0..=ORPHANED).map(move |branch| (Slot(slot), branch)));
+    let mut blocks = recent.flat_map(|slot| (0..=INVALID).map(move |branch| (Slot(slot), branch)));
     blocks.find(|(slot, branch)| block_root(*slot, *branch) == root)
 }

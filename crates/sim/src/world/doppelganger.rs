@@ -28,7 +28,7 @@ impl World {
         if self.has_other_client(epoch) {
             live.extend(keys(self.settings.validators));
         }
-        let live = self.nodes[node].beacon.is_up.then_some(live);
+        let live = self.nodes[node].has_beacon().then_some(live);
         self.input_from_beacon(node, Input::Liveness { epoch, live });
     }
 

@@ -63,14 +63,16 @@ impl World {
     pub(crate) fn tell_beacon_the_recipient(&mut self, node: usize) {
         let epoch = self.spec.epoch_of(self.slot());
         let it = &mut self.nodes[node];
-        let paid = it.beacon.fee_recipient;
-        let is_ours =
-            paid == it.fee_recipient || self.fee_changes.iter().any(|(address, _)| *address == paid);
         let delay = node as u64 % (GRACE_EPOCHS + 1);
-        let told = self.fee_changes.iter().rfind(|(_, changed)| changed.0 + delay < epoch.0);
-        if let Some((address, _)) = told.filter(|_| is_ours) {
-            it.beacon.fee_recipient = *address;
-        }
+        let Some((told, _)) = self.fee_changes.iter().rfind(|(_, changed)| changed.0 + delay < epoch.0)
+        else {
+            return;
+        };
+        let first = it.fee_recipient;
+        let is_ours = |paid| paid == first || self.fee_changes.iter().any(|(address, _)| *address == paid);
+        it.beacons_mut()
+            .filter(|beacon| is_ours(beacon.fee_recipient))
+            .for_each(|beacon| beacon.fee_recipient = *told);
     }
 
     /// Whether the node may sign that the proposer of the slot is paid at that address.

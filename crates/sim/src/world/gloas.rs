@@ -42,12 +42,14 @@ impl Chain {
 
     /// The head that a beacon node votes for since Gloas, and whether it says that the payload is there.
     pub(super) fn voted_head(&self, slot: Slot, beacon: &Beacon) -> (Root, u64) {
-        let before = || block_root(Slot(slot.0.saturating_sub(1)), beacon.head);
+        let before = || self.head_root(Slot(slot.0.saturating_sub(1)), beacon);
+        let (head_slot, branch) = self.tip(slot, beacon);
+        let head = block_root(head_slot, branch);
         match beacon.seen {
-            _ if beacon.head_slot(slot) < slot => (before(), self.is_gloas(slot).into()),
-            _ if !self.is_gloas(slot) => (block_root(slot, beacon.head), 0),
-            SeenBlock::Full | SeenBlock::Empty => (block_root(slot, beacon.head), 0),
-            SeenBlock::TooEarly => (block_root(slot, beacon.head), 1),
+            _ if head_slot < slot => (head, self.is_gloas(slot).into()),
+            _ if !self.is_gloas(slot) => (head, 0),
+            SeenBlock::Full | SeenBlock::Empty => (head, 0),
+            SeenBlock::TooEarly => (head, 1),
             SeenBlock::Missing => (before(), 1),
             SeenBlock::MissingAfterEmpty => (before(), 0),
         }
@@ -56,8 +58,8 @@ impl Chain {
     /// What a beacon node votes on the payload of a slot; none without a block.
     pub(super) fn payload_vote(&self, slot: Slot, beacon: &Beacon) -> Option<PayloadAttestationData> {
         let is_there = beacon.seen != SeenBlock::Empty;
-        (!beacon.seen.is_missing() && beacon.head_slot(slot) == slot).then(|| PayloadAttestationData {
-            beacon_block_root: block_root(slot, beacon.head),
+        (!beacon.seen.is_missing() && self.tip(slot, beacon).0 == slot).then(|| PayloadAttestationData {
+            beacon_block_root: self.head_root(slot, beacon),
             slot,
             payload_present: is_there,
             blob_data_available: is_there,
@@ -183,7 +185,7 @@ impl World {
     pub(super) fn client_prefers(&mut self, node: usize, slot: Slot) {
         let chain = self.chain_of(node);
         let Some(proposer) = chain.proposer(slot) else { return };
-        if !self.nodes[node].beacon.is_up || !self.client_has_key(node, slot, proposer.validator) {
+        if !self.nodes[node].has_beacon() || !self.client_has_key(node, slot, proposer.validator) {
             return;
         }
         let message = ProposerPreferences {

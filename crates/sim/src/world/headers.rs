@@ -1,4 +1,4 @@
-//! The block headers that beacon nodes report. The simulated chain has a block in every slot on each of its branches.
+//! The block headers that beacon nodes report.
 
 use std::ops::ControlFlow;
 
@@ -10,12 +10,12 @@ use super::beacon::Beacon;
 use super::chain::{self, Chain, block_root};
 
 /// The first answer that is preferred, or else the first answer, with the beacon node that gave it.
-pub(super) fn choose<T>(
+fn choose<T>(
     beacons: &[&Beacon],
     request: impl Fn(&Beacon) -> Option<T>,
     is_preferred: impl Fn(&T) -> bool,
 ) -> Option<(BeaconNodeId, T)> {
-    let running = (0..).map(BeaconNodeId).zip(beacons).filter(|(_, beacon)| beacon.is_up);
+    let running = (0..).map(BeaconNodeId).zip(beacons).filter(|(_, beacon)| beacon.responds());
     let answers = running.filter_map(|(source, beacon)| Some((source, request(beacon)?)));
     answers.min_by_key(|(_, answer)| !is_preferred(answer))
 }
@@ -51,12 +51,14 @@ impl Chain {
     fn header_at(&self, query: HeaderQuery, now: Slot, beacon: &Beacon) -> Option<BlockHeader> {
         let (slot, branch) = match query {
             HeaderQuery::Root(root) => chain::block(root, now).filter(|_| beacon.knows_parents)?,
-            HeaderQuery::Slot(slot) => (slot, beacon.head),
-            HeaderQuery::Head => (Slot(now.0.saturating_sub(1 + beacon.skips)), beacon.head),
+            HeaderQuery::Slot(slot) => Some(self.tip(slot, beacon)).filter(|(found, _)| *found == slot)?,
+            HeaderQuery::Head => self.tip(Slot(now.0.saturating_sub(1 + beacon.skips)), beacon),
         };
-        if beacon.lacks_block == Some(slot) {
+        let is_rejected = branch == chain::INVALID && !beacon.is_misled;
+        if beacon.head_slot(slot) < slot || self.latest_block(slot, branch) != (slot, branch) || is_rejected {
             return None;
         }
+        let (parent_slot, parent_branch) = self.latest_block(Slot(slot.0.saturating_sub(1)), branch);
         // All branches but the orphaned one descend from the epoch's checkpoint, which has a root of its own in this chain.
         let is_checkpoint =
             branch != chain::ORPHANED && slot <= self.spec.first_slot(self.spec.epoch_of(now));
@@ -67,8 +69,9 @@ impl Chain {
                 block_root(slot, branch)
             },
             slot,
-            parent_root: block_root(Slot(slot.0.saturating_sub(1)), branch),
-            is_optimistic: beacon.unverified == Some(branch),
+            parent_root: block_root(parent_slot, parent_branch),
+            is_optimistic: beacon.unverified == Some(branch)
+                || (branch == chain::INVALID && beacon.is_optimistic()),
         })
     }
 }

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use cluster::GroupKey;
-use duty::{Duty, DutyKind, Notice, Reason, Seat, Time};
-use eth::Slot;
+use duty::{Duty, DutyKind, Notice, Reason, Seat, Signed, Time};
+use eth::{AttestationData, Root, Slot};
 use qbft::PeerIndex;
 
-use super::World;
+use super::beacon::Beacon;
+use super::{Node, World, attesting};
 use crate::checker::{Invariant, Verdict, ensure};
 use crate::trouble::Trouble;
 
@@ -252,6 +253,32 @@ impl World {
     /// Whether the node sent partial signatures for the duty.
     pub fn has_signed(&self, node: usize, duty: Duty) -> bool {
         self.nodes[node].sent_partials.iter().any(|(_, set)| set.duty == duty)
+    }
+
+    /// What the cluster has attested to in the slot, if it has published that.
+    pub fn vote_in(&self, slot: u64) -> Option<AttestationData> {
+        self.checks.published_seats(attesting(slot)).first()?;
+        let honest = self.nodes.iter().filter(|node| node.program.is_none());
+        honest.filter_map(|node| node.memory.attested.get(&Slot(slot))).next().copied()
+    }
+
+    /// The slots in which honest nodes have asked their ledgers to permit checkpoints of the invalid fork, each with the node.
+    pub fn invalid_permits(&self) -> Vec<(u64, usize)> {
+        let is_invalid = |node: &Node, slot: Slot, root: Root| {
+            let misled = self.chain.attestation_data(slot, &Beacon { is_misled: true, ..Beacon::default() });
+            let signed = Signed::Attestation { data: misled, validator: None, committee: Default::default() };
+            // A liar may have proposed another head with these checkpoints.
+            let shown =
+                node.memory.attested.get(&slot).is_some_and(|data| self.chain.is_invalid(data.target));
+            shown || (self.chain.is_invalid(misled.target) && signed.signing_root(&self.spec) == root)
+        };
+        let mut all = Vec::new();
+        for (number, node) in self.nodes.iter().enumerate().filter(|(number, _)| self.is_honest(*number)) {
+            let votes = node.endpoints.permits.iter().filter(|(duty, _)| duty.kind == DutyKind::Attester);
+            let invalid = votes.filter(|(duty, root)| is_invalid(node, duty.slot, *root));
+            all.extend(invalid.map(|(duty, _)| (duty.slot.0, number)));
+        }
+        all
     }
 
     /// The reasons for which a node refused values for the duty.

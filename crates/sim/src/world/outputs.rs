@@ -2,17 +2,15 @@
 
 use std::sync::Arc;
 
-use duty::chain::{HeaderQuery, block_to_verify, prefers_attestation_data};
 use duty::{
-    ConsensusMessage, Content, Duty, DutyFault, DutyKind, Fetch, FetchInfo, Head, Input, Marker, Notice,
-    Output, PartialSet, PeerMessage, Publication, Seat, To, Value,
+    ConsensusMessage, Duty, DutyFault, DutyKind, Input, Marker, Notice, Output, PartialSet, PeerMessage,
+    Publication, Seat, To, Value,
 };
-use eth::{AttestationData, Epoch, SignedProposal};
+use eth::SignedProposal;
 use qbft::{Draft, Hash};
 use slashing::{Refusal, Request};
 
 use super::disk::is_durable;
-use super::headers::choose;
 use super::network::Packet;
 use super::{Event, World};
 use crate::checker::Invariant;
@@ -23,11 +21,18 @@ impl World {
         self.reaches_stage(node, &output);
         match output {
             Output::Resolve(epoch) => self.resolve(node, epoch),
-            Output::Fetch { duty, what, head } => self.fetch(node, duty, &what, head.as_ref()),
-            Output::CheckBlock { duty, block } => {
-                let checked = self.chain.check_block(duty, block, &self.nodes[node].beacons());
-                self.input_from_beacon(node, checked);
+            Output::Fetch { duty, what, head, source } => {
+                self.fetch((node, source), duty, &what, head.as_ref())
             }
+            Output::Survey { source, slot } => self.survey(node, source, slot),
+            Output::RankBeaconNodes(ranking) => self.nodes[node].endpoints.ranking = ranking,
+            Output::FollowHead { source, head } => {
+                self.nodes[node]
+                    .endpoints
+                    .followed
+                    .extend(self.settings.is_observed.then_some((self.now, source, head)));
+            }
+            Output::CheckBlock { duty, block } => self.check_block(node, duty, block),
             Output::CheckLiveness(epoch) => self.check_liveness(node, epoch),
             Output::ExchangePriorities { slot, patience_ns } => {
                 self.exchange_priorities(node, slot, patience_ns)
@@ -61,7 +66,7 @@ impl World {
                 self.input_soon(node, Input::Verified { job, good });
             }
             Output::Combine { job, items } => {
-                let threshold = qbft::quorum(self.settings.nodes);
+                let threshold = self.settings.threshold();
                 let outcomes = items.iter().map(|item| self.cryptography.combine(item, threshold)).collect();
                 self.input_soon(node, Input::Combined { job, outcomes });
             }
@@ -114,52 +119,8 @@ impl World {
         self.input_in(node, after_ms, input);
     }
 
-    pub(super) fn input_from_beacon(&mut self, node: usize, input: Input) {
-        let after_ms = self.nodes[node].beacon.delay_ms + self.random.between(0, 20);
-        self.input_in(node, after_ms, input);
-    }
-
-    fn resolve(&mut self, node: usize, epoch: Epoch) {
-        if self.settings.is_observed {
-            self.nodes[node].resolves.push((self.now, epoch));
-        }
-        let input = match self.nodes[node].beacon.is_up {
-            true => Input::Resolved(self.chain_of(node).duties(epoch)),
-            false => Input::ResolveFailed(epoch),
-        };
-        self.input_from_beacon(node, input);
-    }
-
-    fn fetch(&mut self, node: usize, duty: Duty, what: &Fetch, head: Option<&Head>) {
-        if self.settings.is_observed {
-            self.nodes[node].fetches.push((self.now, duty));
-        }
-        let beacons = self.nodes[node].beacons();
-        let asked = if duty.kind == DutyKind::Attester { &beacons[..] } else { &beacons[..1] };
-        let is_preferred =
-            |value: &Value| attestation_data(value).is_none_or(|data| prefers_attestation_data(&data, head));
-        let Some((source, value)) =
-            choose(asked, |beacon| self.chain.value(duty, what, beacon), is_preferred)
-        else {
-            return self.input_from_beacon(node, Input::FetchFailed { duty });
-        };
-        let header = block_to_verify(&value.content, head)
-            .and_then(|block| self.chain.header(HeaderQuery::Root(block), duty.slot, &beacons));
-        let builder = Some(beacons[0]).filter(|_| duty.kind == DutyKind::Proposer);
-        let payload_gwei = builder.and_then(|beacon| beacon.builds.reported_gwei());
-        let busy_ms = beacons[0].delay_ms + builder.map_or(0, |beacon| beacon.build_ms);
-        let is_optimistic = header.is_some_and(|(_, header)| header.is_optimistic);
-        let (value, whole_block) = self.blind_if_asked(node, duty, what, value);
-        let info = FetchInfo { source, payload_gwei, is_optimistic, whole_block };
-        if let Some(data) = attestation_data(&value).filter(|_| self.is_honest(node)) {
-            self.checks.reported(&data);
-        }
-        let after_ms = busy_ms + self.random.between(0, 20);
-        self.input_in(node, after_ms, Input::Fetched { duty, value, info });
-    }
-
     pub(super) fn publish(&mut self, node: usize, duty: Duty, seats: Vec<Seat>, what: Publication) {
-        if self.nodes[node].beacon.is_up && self.chain_takes(duty, &what) {
+        if self.nodes[node].has_beacon() && self.chain_takes(duty, &what) {
             if let Publication::Block(block) = &what
                 && self.settings.is_observed
             {
@@ -211,10 +172,14 @@ impl World {
 
     fn send_message(&mut self, node: usize, to: To, message: PeerMessage) {
         message.duty().into_iter().for_each(|duty| self.meter.sent_other(duty));
-        if self.settings.is_observed && !matches!(message, PeerMessage::Status(_)) {
+        if self.settings.is_observed
+            && !matches!(message, PeerMessage::Status(_) | PeerMessage::BeaconNodes(_))
+        {
             self.nodes[node].messages.push((to, message.clone()));
         }
-        self.send_packet(node, to, Packet::Message(message), false);
+        let is_report = matches!(message, PeerMessage::BeaconNodes(_));
+        let send = |world: &mut World| world.send_packet(node, to, Packet::Message(message), false);
+        if is_report { self.watching(send) } else { send(self) }
     }
 
     /// Sends the invalid values to the peers by turns.
@@ -292,6 +257,12 @@ impl World {
             self.checks.decided(node, duty, &request);
             self.check_ledger_covers_answers(node, duty);
         }
+        if self.settings.is_observed {
+            self.nodes[node]
+                .endpoints
+                .permits
+                .extend(request.items.first().map(|item| (duty, item.signing_root)));
+        }
         let permit = match self.open_ledger(node) {
             Some(ledger) => ledger.permit(request),
             None => Err(Refusal::LedgerClosed),
@@ -300,12 +271,5 @@ impl World {
             self.checks.permitted(self.nodes[node].peer, permit);
         }
         self.input_soon(node, Input::Permitted { duty, permit });
-    }
-}
-
-fn attestation_data(value: &Value) -> Option<AttestationData> {
-    match &value.content {
-        Content::Attester(set) => set.values().next().map(|datum| datum.data),
-        _ => None,
     }
 }

@@ -1,5 +1,6 @@
 //! The settings of a world.
 
+use duty::beacon_nodes::{BeaconRules, Clients, Role};
 use duty::{ConsensusRules, Protocol};
 
 use super::doppelganger::SplitKeys;
@@ -11,6 +12,10 @@ pub struct Settings {
     pub seed: u64,
     /// Number of operators.
     pub nodes: usize,
+    /// Partial signatures that make a group signature. None for the quorum.
+    pub threshold: Option<usize>,
+    /// The beacon nodes of each operator. Those that are not listed have one.
+    pub beacon_nodes: Vec<BeaconSetup>,
     /// The rules of consensus with which the nodes begin.
     pub rules: ConsensusRules,
     /// The nodes that begin as old ones instead, and speak only Charon's protocol.
@@ -62,7 +67,36 @@ pub struct Settings {
     pub split_keys: Option<SplitKeys>,
 }
 
+/// How an operator has set up its beacon nodes.
+#[derive(Clone, Debug)]
+pub struct BeaconSetup {
+    /// Their roles, and what the node demands of them.
+    pub rules: BeaconRules,
+    /// The clients of the first ones. The others name none.
+    pub clients: Vec<Clients>,
+}
+
+impl BeaconSetup {
+    /// Beacon nodes with these roles, without further demands.
+    pub fn of(roles: &[Role]) -> BeaconSetup {
+        BeaconSetup {
+            rules: BeaconRules { roles: roles.to_vec(), ..BeaconRules::default() },
+            clients: Vec::new(),
+        }
+    }
+}
+
 impl Settings {
+    /// Partial signatures that make a group signature.
+    pub fn threshold(&self) -> usize {
+        self.threshold.unwrap_or(qbft::quorum(self.nodes))
+    }
+
+    /// The beacon nodes with which an operator begins.
+    pub(super) fn beacon_nodes_of(&self, peer: usize) -> BeaconSetup {
+        self.beacon_nodes.get(peer).cloned().unwrap_or_else(|| BeaconSetup::of(&[Role::Main]))
+    }
+
     /// The rules with which an operator's node begins.
     pub(super) fn rules_of(&self, peer: usize) -> ConsensusRules {
         let protocol = if self.old_nodes.contains(&peer) { Protocol::Charon } else { self.rules.protocol };
@@ -75,6 +109,8 @@ impl Default for Settings {
         Settings {
             seed: 1,
             nodes: 4,
+            threshold: None,
+            beacon_nodes: Vec::new(),
             rules: ConsensusRules::CHARON,
             old_nodes: Vec::new(),
             full_block_nodes: Vec::new(),

@@ -1,5 +1,6 @@
 //! Short ways to name duties, leaders and inputs in tests.
 
+use duty::beacon_nodes::SyncStatus;
 use duty::{BeaconNodeId, ConsensusMessage, Duty, DutyKind, Head, Input};
 use eth::Slot;
 use qbft::PeerIndex;
@@ -41,5 +42,6 @@ pub fn head_event(head: Head) -> Input {
 
 /// The input of the first beacon node's sync status.
 pub fn head_slot(slot: u64) -> Input {
-    Input::HeadSlot { source: BeaconNodeId(0), slot: Slot(slot) }
+    let status = SyncStatus { head_slot: Slot(slot), ..SyncStatus::default() };
+    Input::SyncStatus { source: BeaconNodeId(0), status: Some(status) }
 }

@@ -2,6 +2,8 @@
 
 mod ceremonies;
 mod determinism;
+mod endpoint_pairs;
+mod invalid_forks;
 mod lasting_faults;
 mod liars;
 mod pairs;

@@ -263,6 +263,11 @@ fn of_duty() -> Vec<Case> {
             test(payloads::votes_are_due_earlier_since_the_fork),
             Told("a quarter of the slot"),
         ),
+        of(
+            "duty::TheQuickestAnswerConfirms",
+            test(ledgers::a_quick_fallback_on_an_invalid_fork_binds_no_ledger),
+            Told("the main beacon nodes reject that fork"),
+        ),
     ]
 }
 

@@ -2,9 +2,11 @@
 
 use cluster::GroupKey;
 use duty::Reason;
+use duty::beacon_nodes::Role;
 use eth::{Epoch, Root, Slot};
 use sim::world::client::{Asked, Client};
 use sim::world::fake::key;
+use sim::world::{BeaconSetup, Settings, World};
 use slashing::{DutyId, Item, Kind, Ledger, MemoryStore, Request, Signable};
 
 use crate::{SLOT, duty, quiet};
@@ -77,4 +79,18 @@ pub(crate) fn a_client_that_signs_another_value_is_refused() {
     };
     assert!(world.nodes[1].received.iter().any(is_refused));
     world.assert_no_vote_missed(SLOT..SLOT + 1);
+}
+
+#[test]
+pub(crate) fn a_quick_fallback_on_an_invalid_fork_binds_no_ledger() {
+    let beacon_nodes = vec![BeaconSetup::of(&[Role::Main, Role::Fallback]); 4];
+    let mut world = World::new(Settings { beacon_nodes, ..quiet(4, 8).settings });
+    world.chain.fork_at(eth::Slot(4));
+    for node in &mut world.nodes {
+        node.beacon.delay_ms = 700;
+        node.beacon_at_mut(1).is_misled = true;
+    }
+    world.run_until_slot(SLOT + 2);
+    assert_eq!(world.invalid_permits(), [], "the main beacon nodes reject that fork");
+    world.assert_no_vote_missed(8..SLOT + 1);
 }

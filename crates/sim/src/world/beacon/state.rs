@@ -10,6 +10,18 @@ pub const FEE_RECIPIENT: Address = Address([0xfe; 20]);
 pub struct Beacon {
     /// Whether it answers.
     pub is_up: bool,
+    /// Whether it takes requests and never responds.
+    pub is_hung: bool,
+    /// Whether it is down in every other slot.
+    pub flaps: bool,
+    /// Whether it calls itself syncing, and gives no attestation data and no blocks.
+    pub is_syncing: bool,
+    /// The last slot whose block it has imported, if it has stopped without saying so.
+    pub stalled_at: Option<Slot>,
+    /// Whether it announces blocks that do not exist in place of the real ones.
+    pub announces_phantoms: bool,
+    /// Whether its client accepts the chain's invalid fork.
+    pub is_misled: bool,
     /// How long it takes to answer.
     pub delay_ms: i64,
     /// How much longer it takes to build a block.
@@ -115,9 +127,25 @@ impl InvalidData {
 }
 
 impl Beacon {
-    /// The slot of its head in this slot.
+    /// The last slot up to this one whose block it would have, if there is one.
     pub(in crate::world) fn head_slot(&self, slot: Slot) -> Slot {
-        Slot(slot.0.saturating_sub((self.lacks_block == Some(slot)).into()))
+        let arrived = Slot(slot.0.saturating_sub((self.lacks_block == Some(slot)).into()));
+        self.stalled_at.map_or(arrived, |stalled_at| arrived.min(stalled_at))
+    }
+
+    /// Whether it responds to requests and sends events.
+    pub(in crate::world) fn responds(&self) -> bool {
+        self.is_up && !self.is_hung
+    }
+
+    /// Whether its execution client has not verified its head.
+    pub(in crate::world) fn is_optimistic(&self) -> bool {
+        self.unverified == Some(self.head)
+    }
+
+    /// Whether it gives attestation data and blocks. Otherwise it answers 503, as the Beacon API says.
+    pub(in crate::world) fn serves_duties(&self) -> bool {
+        !self.is_syncing && (!self.is_optimistic() || self.answers_while_optimistic)
     }
 }
 
@@ -125,6 +153,12 @@ impl Default for Beacon {
     fn default() -> Beacon {
         Beacon {
             is_up: true,
+            is_hung: false,
+            flaps: false,
+            is_syncing: false,
+            stalled_at: None,
+            announces_phantoms: false,
+            is_misled: false,
             delay_ms: 20,
             build_ms: 0,
             block_ms: None,
