@@ -350,7 +350,7 @@ pub(crate) struct CreateCluster {
     #[arg(long, value_parser = whole_eth, value_name = "ETH", env = "PHALANX_DEPOSIT_AMOUNTS", value_delimiter = ',')]
     pub(crate) deposit_amounts: Vec<u64>,
     /// The gas limit of builder registrations.
-    #[arg(long, env = "PHALANX_TARGET_GAS_LIMIT", default_value_t = cluster::create::DEFAULT_GAS_LIMIT)]
+    #[arg(long, env = "PHALANX_TARGET_GAS_LIMIT", value_parser = values::gas, default_value_t = cluster::create::DEFAULT_GAS_LIMIT)]
     pub(crate) target_gas_limit: u64,
     /// Create compounding validators (0x02 withdrawal credentials).
     #[arg(long, env = "PHALANX_COMPOUNDING", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]

@@ -70,7 +70,8 @@ fn main() -> ExitCode {
         ),
         Some(usage) => (usage.to_string().trim_end().to_owned(), 2),
     };
-    logging::last_words(&text);
+    let remedy = settings.remedy(&text).map(|remedy| format!("\n{}", terminal::one_line(&remedy)));
+    logging::last_words(&(text + &remedy.unwrap_or_default()));
     ExitCode::from(code)
 }
 

@@ -156,11 +156,42 @@ impl Settings {
         }
         let names = std::iter::once("phalanx").chain(self.command.split(' ')).map(OsString::from);
         let words = names.chain(self.taken.iter().map(Setting::word)).chain(self.other_words.iter().cloned());
-        let parser = help::each_flag(self.program.clone(), &|flag| flag.env(None::<&str>));
+        let parser = self.parser(self.program.clone(), &self.command.split(' ').collect::<Vec<_>>());
         let matches = parser.try_get_matches_from(words).map_err(without_stray_word)?;
         let innermost = std::iter::successors(Some(&matches), |outer| Some(outer.subcommand()?.1)).last();
         self.matches = innermost.cloned().unwrap_or_default();
         Ok(Arguments::from_arg_matches(&matches)?)
+    }
+
+    /// The parser of the completed command line. Its usage does not list the flags that were filled in, as if they were needed.
+    fn parser(&self, command: Command, below: &[&str]) -> Command {
+        let command = command.mut_args(|flag| flag.env(None::<&str>));
+        match below.split_first() {
+            Some((name, rest)) => command.mut_subcommand(name, |inner| self.parser(inner, rest)),
+            None => help::with_short_usage(command, &self.command),
+        }
+    }
+
+    /// What to do if an error comes from a command that has found no node, or one that has never started.
+    pub(crate) fn remedy(&self, error: &str) -> Option<String> {
+        let directory = self.path("data-dir").filter(|_| self.command != "up")?.display().to_string();
+        let has_node = self.path("lock-file")?.exists();
+        let lacks_beacon_node =
+            error.contains("not provided") && error.contains("--beacon-node-endpoints <URL>");
+        if has_node && lacks_beacon_node {
+            Some(format!(
+                "No start of the node is saved in {directory}, so name its beacon node with --beacon-node"
+            ))
+        } else if !has_node
+            && self.given("lock-file").is_none()
+            && (lacks_beacon_node || error.contains(&format!("{directory}/")))
+        {
+            Some(format!(
+                "There is no node in {directory}: go into the node's directory, or name it with --data-dir"
+            ))
+        } else {
+            None
+        }
     }
 
     pub(crate) fn print_warnings(&mut self) {

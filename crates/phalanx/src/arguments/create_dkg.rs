@@ -41,7 +41,7 @@ pub(crate) struct CreateDkg {
     #[arg(long, env = "PHALANX_COMPOUNDING", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) compounding: bool,
     /// The gas limit of builder registrations
-    #[arg(long, env = "PHALANX_TARGET_GAS_LIMIT", default_value_t = cluster::create::DEFAULT_GAS_LIMIT)]
+    #[arg(long, env = "PHALANX_TARGET_GAS_LIMIT", value_parser = super::values::gas, default_value_t = cluster::create::DEFAULT_GAS_LIMIT)]
     pub(crate) target_gas_limit: u64,
     /// The preferred consensus protocol; there is only qbft
     #[arg(long, env = "PHALANX_CONSENSUS_PROTOCOL", default_value = "")]

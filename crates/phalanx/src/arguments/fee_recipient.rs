@@ -40,7 +40,7 @@ pub(crate) struct FeeRecipientSign {
     #[arg(long, env = "PHALANX_FEE_RECIPIENT", value_parser = address, value_name = "ADDRESS")]
     pub(crate) fee_recipient: Option<eth::Address>,
     /// The gas limit asked of builders. From Gloas on, 60000000 follows the network's schedule [default: as now]
-    #[arg(long, env = "PHALANX_GAS_LIMIT", value_name = "GAS")]
+    #[arg(long, env = "PHALANX_GAS_LIMIT", value_name = "GAS", value_parser = super::values::gas)]
     pub(crate) gas_limit: Option<u64>,
     /// The file to write, which must not exist [default: fee-recipients-share<k>.json]
     #[arg(long, value_name = "FILE")]

@@ -74,8 +74,14 @@ pub(crate) fn command(is_short: bool) -> Command {
 }
 
 /// Changes the flags of the command and of all below it.
-pub(crate) fn each_flag(command: Command, change: &dyn Fn(Arg) -> Arg) -> Command {
+fn each_flag(command: Command, change: &dyn Fn(Arg) -> Arg) -> Command {
     command.mut_args(change).mut_subcommands(|inner| each_flag(inner, change))
+}
+
+/// Gives the command a line of usage that lists no flags. `path` is its full name.
+pub(crate) fn with_short_usage(command: Command, path: &str) -> Command {
+    let arguments = if command.get_positionals().count() > 0 { " [ARGUMENTS]" } else { "" };
+    command.override_usage(format!("phalanx {path} [OPTIONS]{arguments}"))
 }
 
 fn with_help(mut command: Command, path: &str, is_short: bool) -> Command {
@@ -86,11 +92,7 @@ fn with_help(mut command: Command, path: &str, is_short: bool) -> Command {
         command = command.term_width(80);
     }
     if is_short && !command.has_subcommands() {
-        let usage = format!(
-            "phalanx {path} [OPTIONS]{}",
-            if command.get_positionals().count() > 0 { " [ARGUMENTS]" } else { "" }
-        );
-        command = command.override_usage(usage).mut_args(|flag| {
+        command = with_short_usage(command, path).mut_args(|flag| {
             let is_shown = flag.get_long().is_none_or(|long| flags.split(' ').any(|shown| shown == long));
             flag.hide_short_help(!is_shown).hide_env(true).help_heading(None::<&str>)
         });

@@ -24,7 +24,7 @@ pub(crate) struct KeysEncrypt {
     /// A file with the new passphrase; otherwise it is asked for
     ///
     /// Keystores that all have password files get the passphrase that the node is set up with, if there is one.
-    #[arg(long)]
+    #[arg(long, value_name = "FILE")]
     pub(crate) new_password_file: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) place: KeysPlace,
@@ -42,10 +42,10 @@ pub(crate) struct KeysPlace {
     )]
     pub(crate) validator_keys_dir: PathBuf,
     /// A file with the present passphrase of the keystores
-    #[arg(long, env = "PHALANX_VALIDATOR_KEYS_PASSWORD_FILE")]
+    #[arg(long, env = "PHALANX_VALIDATOR_KEYS_PASSWORD_FILE", value_name = "FILE")]
     pub(crate) validator_keys_password_file: Option<PathBuf>,
     /// Write the new keystores into this new directory, and leave the old ones as they are
-    #[arg(long)]
+    #[arg(long, value_name = "DIR")]
     pub(crate) output_dir: Option<PathBuf>,
     #[command(flatten)]
     node: NodeFiles,

@@ -126,14 +126,17 @@ impl Readable for String {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::RefCell;
+
     use super::*;
 
     const SECRET: &str = "Hunter2";
 
     /// The error about this value of a flag. `None` if the flag accepts it.
     fn complaint(path: &[String], flag: &str, value: &str) -> Option<String> {
+        thread_local!(static PROGRAM: RefCell<Command> = RefCell::new(crate::arguments::help::command(false)));
         let typed = path.iter().cloned().chain([format!("--{flag}={value}")]);
-        let error = crate::arguments::help::command(false).try_get_matches_from(typed).err()?;
+        let error = PROGRAM.with_borrow_mut(|program| program.try_get_matches_from_mut(typed)).err()?;
         let is_about_it = matches!(error.kind(), ErrorKind::ValueValidation | ErrorKind::InvalidValue);
         is_about_it.then(|| error.to_string())
     }

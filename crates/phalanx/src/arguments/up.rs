@@ -70,7 +70,7 @@ pub(crate) struct TermsFlags {
     #[arg(long, env = "PHALANX_COMPOUNDING", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) compounding: bool,
     /// The gas limit of builder registrations
-    #[arg(long, env = "PHALANX_TARGET_GAS_LIMIT", default_value_t = cluster::create::DEFAULT_GAS_LIMIT)]
+    #[arg(long, env = "PHALANX_TARGET_GAS_LIMIT", value_parser = super::values::gas, default_value_t = cluster::create::DEFAULT_GAS_LIMIT)]
     pub(crate) target_gas_limit: u64,
     /// How long an invitation is valid
     #[arg(long, env = "PHALANX_INVITATION_VALIDITY", default_value = "24h", value_parser = duration)]

@@ -17,6 +17,10 @@ pub(super) fn whole_eth(text: &str) -> Result<u64, &'static str> {
     amount.ok_or("amounts are whole ETH, such as 32: no fraction, no Gwei and no unit")
 }
 
+pub(super) fn gas(text: &str) -> Result<u64, &'static str> {
+    bare(text).parse().map_err(|_| "write a whole number of gas, such as 60000000")
+}
+
 pub(super) fn gwei(text: &str) -> Result<u64, &'static str> {
     bare(text).parse().map_err(|_| "write a whole number of Gwei: 0.01 ETH is 10000000")
 }

@@ -55,11 +55,25 @@ fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<()> {
         }
         let config = node::Config { wallets_verified: verify_wallets(arguments).await?.is_some(), ..config };
         node::check_start(&config).await?;
+        warn_of_locked_keystores(&config);
         let is_new = config.is_after_charon && !config.ledger_file.exists();
         let problem =
             setup::check::ledger_problem(&super::check::of_node(config, None), &arguments.node.lock()?);
         problem.filter(|_| !is_new).map_or(Ok(()), |problem| Err(anyhow::Error::msg(problem)))
     })
+}
+
+/// The node starts without its passphrase too, since a validator client may sign for it.
+fn warn_of_locked_keystores(config: &node::Config) {
+    let Some(directory) = &config.validator_keys_dir else { return };
+    let read = signer::KeystoreDirectory::read(directory, config.validator_keys_passphrase.as_ref());
+    if read.is_ok_and(|(found, _)| !found.accepts_passphrase()) {
+        eprintln!(
+            "warning: the node would start, but not sign with the keystores in {}: their passphrase is missing or wrong. Name its \
+             file with --validator-keys-password-file",
+            terminal::one_line(&directory.display().to_string())
+        );
+    }
 }
 
 /// The values without secrets. Their type says what they are: the text may have quotes, or lack a scheme.

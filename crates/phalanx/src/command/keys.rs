@@ -38,11 +38,12 @@ pub(crate) fn run(keys: Keys) -> anyhow::Result<ExitCode> {
     };
     let to = place.output_dir.as_ref().unwrap_or(from).display();
     let mut text = match &new {
-        None => format!("{count} keystores in {to} have their passwords beside them."),
+        None => format!("The keystores in {to} ({count} in all) have their passwords beside them."),
         Some(new) => format!(
-            "{count} keystores in {to} are encrypted under the passphrase {}. Keep a copy of it: without it these key shares are lost.\n\
-             From its next start on, the node needs it: from --validator-keys-password-file, from the systemd credential \
-             validator-keys-password, or typed. Older copies of the keystores still open with their old passwords.",
+            "The keystores in {to} ({count} in all) are encrypted under the passphrase {}. Keep a copy of it: without it these key \
+             shares are lost.\nFrom its next start on, the node needs it: from --validator-keys-password-file, from the systemd \
+             credential validator-keys-password, or typed. With validator-keys-password-file in the node's phalanx.toml, every \
+             command has it. Older copies of the keystores still open with their old passwords.",
             new.file().map_or("that you typed".to_owned(), |file| format!("in {}", file.display()))
         ),
     };

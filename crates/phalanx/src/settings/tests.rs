@@ -180,6 +180,7 @@ fn values_in_another_unit_or_form_are_named() {
         ("run", "--execution-client-rpc-endpoint=nethermind:8545", "without http://"),
         ("run", "--fallback-beacon-node-endpoints=127.0.0.1:5052", "begin the address with http://"),
         ("create cluster", "--target-gas-limit=60", "it is in gas"),
+        ("fee-recipient sign", "--gas-limit=45M", "whole number of gas"),
         ("deposit sign", "--deposit-amounts=1.5", "whole ETH"),
         ("create dkg", "--deposit-amounts=32000000000", "no Gwei"),
     ] {

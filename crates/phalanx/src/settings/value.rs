@@ -108,7 +108,7 @@ impl Settings {
             return Ok(home.ok_or_else(no_home)?.join(rest));
         }
         let Some(file) = setting.origin.node_file() else { return Ok(path) };
-        let beside = file.with_file_name("").join(&path);
+        let beside: PathBuf = file.with_file_name("").join(&path).components().collect();
         let is_from_here = matches!(setting.origin, Origin::NodeFile(_)) && path.exists() && !beside.exists();
         Ok(if is_from_here { path } else { beside })
     }

@@ -95,6 +95,53 @@ fn config_check_fails_where_run_does_and_changes_nothing() {
 }
 
 #[test]
+fn config_check_warns_of_keystores_that_would_stay_locked() {
+    let (_place, cluster) = create(&[]);
+    let node = cluster.join("node0");
+    fs::rename(node.join("validator_keys/keystore-insecure-0.txt"), node.join("right")).expect("moved");
+    fs::write(node.join("wrong"), "another one").expect("written");
+    let check =
+        format!("config check --validator-keys-dir validator_keys --beacon-node {}", beacon_node::nowhere());
+    for (more, is_locked) in [
+        ("", true),
+        (" --validator-keys-password-file wrong", true),
+        (" --validator-keys-password-file right", false),
+    ] {
+        let said = finish(&mut typed(&node, &format!("{check}{more}"))).well();
+        assert_eq!(
+            said.stderr.contains("passphrase is missing or wrong"),
+            is_locked,
+            "{more}: {}",
+            said.stderr
+        );
+    }
+}
+
+#[test]
+fn a_command_that_finds_no_node_or_no_start_says_how_to_name_it() {
+    let (place, cluster) = create(&[]);
+    for words in [
+        "enr",
+        "cluster show",
+        "keys encrypt",
+        "slashing show",
+        "fee-recipient list",
+        "exit list",
+        "check",
+        "run",
+    ] {
+        let said = finish(&mut typed(place.path(), words)).stderr;
+        assert!(
+            said.contains("There is no node in .charon") && !said.contains("--lock-file <"),
+            "{words}: {said}"
+        );
+    }
+    let said = finish(&mut typed(&cluster, "exit list --data-dir node0"));
+    assert!(said.stderr.contains("No start of the node is saved in node0"), "{}", said.stderr);
+    assert_eq!(said.code, Some(2));
+}
+
+#[test]
 fn lines_and_variables_that_do_not_count_are_named() {
     let place = tempfile::tempdir().expect("a directory");
     let yaml = "beacon-node-endpoints: http://a/ http://b/\nbuilder-api: false\nbuilder_api: true\nbuilder-apy: true\ngraffiti: null\n\
