@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use store::names;
 
 use super::file::is_same;
@@ -98,6 +98,11 @@ impl Settings {
             return Ok(parent);
         }
         if let Some(named) = named {
+            // These go on without a lock, and would report on another node, or on none.
+            if named.origin == Origin::Flag && self.is_one_of(&["status", "config check"]) {
+                let path = Path::new(&named.value);
+                ensure!(path.is_dir(), "--data-dir: there is no directory {}", path.display());
+            }
             // Earlier releases ran the other commands in the default directory, whatever the variable or the key said.
             let always_counted = named.origin == Origin::Flag || self.is_one_of(&["up", "check", "enr"]);
             if always_counted || has_lock(named.value.as_ref()) || !has_lock(default) {

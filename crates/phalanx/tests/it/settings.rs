@@ -139,6 +139,9 @@ fn a_command_that_finds_no_node_or_no_start_says_how_to_name_it() {
     let said = finish(&mut typed(&cluster, "exit list --data-dir node0"));
     assert!(said.stderr.contains("No start of the node is saved in node0"), "{}", said.stderr);
     assert_eq!(said.code, Some(2));
+    for words in ["status", "config check --beacon-node http://127.0.0.1:1"] {
+        finish(&mut typed(&cluster, &format!("{words} --data-dir nod0"))).refused(&["no directory nod0"]);
+    }
 }
 
 #[test]
