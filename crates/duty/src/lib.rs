@@ -52,6 +52,7 @@ mod input;
 mod judge;
 mod kinds;
 mod missed;
+mod notice;
 mod output;
 mod partial;
 mod partials;
@@ -80,10 +81,8 @@ pub use input::{
     Answer, BeaconNodeId, BlockPosition, BlockStatus, Combination, EpochDuties, FetchInfo, Head, Input,
     JobId, PayloadMember, ProposerSlot, Question, RequestId, Submission, SyncMember,
 };
-pub use output::{
-    Combine, DutyFault, DutyReport, Fetch, Marker, Notice, Output, Publication, SkipCause, Tally, To, Verify,
-    WantedContribution,
-};
+pub use notice::{DutyFault, DutyReport, Notice, SkipCause, Tally};
+pub use output::{Combine, Fetch, Marker, Output, Publication, To, Verify, WantedContribution};
 pub use partial::{Partial, PartialSet, Seat, Signed};
 pub use partials::BUILDERS_MAX;
 pub use peer_message::{ClusterProtocol, PeerMessage, PeerStatus, SyncHead};

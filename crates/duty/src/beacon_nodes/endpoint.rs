@@ -43,6 +43,8 @@ pub(super) struct Endpoint {
     waiting_since: Option<Time>,
     /// Since when its requests for attestation data fail.
     failing_since: Option<Time>,
+    /// The first and the last slot of these failures.
+    failed_slots: (Slot, Slot),
     /// Whether its latest event or status was optimistic.
     is_optimistic: bool,
     /// Whether its latest attestation data lacked the head that it had announced.
@@ -87,6 +89,7 @@ impl Endpoint {
             asked: None,
             waiting_since: None,
             failing_since: None,
+            failed_slots: (Slot(0), Slot(0)),
             is_optimistic: false,
             is_unserved: false,
             heard_at: None,
@@ -118,6 +121,13 @@ impl Endpoint {
         }
     }
 
+    /// Begins or ends the use of a spare. What it has announced before a pause says nothing of the blocks in that pause.
+    pub(super) fn call(&mut self, is_needed: bool) {
+        self.steady = Steady::new(if is_needed { Condition::Healthy } else { Condition::Idle });
+        (self.status, self.tip) = (None, None);
+        self.heads.clear();
+    }
+
     /// Whether it may not have verified the block. No event says that an optimistic head has been verified; the next status does.
     pub(super) fn may_lack_verdict_on(&self, block: Root) -> bool {
         self.is_optimistic && self.announced(block).is_none_or(|head| head.is_optimistic)
@@ -147,6 +157,7 @@ impl Endpoint {
         };
         let Some(data) = data.filter(is_of_slot) else {
             if latest < Some(slot) {
+                self.failed_slots = (self.failing_since.map_or(slot, |_| self.failed_slots.0), slot);
                 self.failing_since.get_or_insert(since.unwrap_or(now));
             }
             return;
@@ -213,7 +224,9 @@ impl Endpoint {
     /// Whether attestation data can be expected of it. After a slot a slow beacon node is told from a hung one by its signs of life.
     pub(super) fn answers(&self, now: Time, window: &Window) -> bool {
         let is_overdue = |since: Time| now.0.saturating_sub(since.0) >= window.slot_ns();
-        self.failing_since.is_none()
+        // The errors of one slot do not end the wait for the next request.
+        let has_second_chance = self.failed_slots.0 == self.failed_slots.1 && self.waiting_since.is_some();
+        (self.failing_since.is_none() || (has_second_chance && !self.has_no_status))
             && (!self.waiting_since.is_some_and(is_overdue) || is_within_patience(self.heard_at, now, window))
     }
 
@@ -238,28 +251,33 @@ impl Endpoint {
     }
 
     /// Whether it has a recent verified block that the other one has passed by. Without an event of that block, the slot of its head
-    /// shows one if the other has announced blocks around that slot and none in it.
+    /// shows one if the other has announced blocks around that slot and none in it. `in_doubt` is the answer if the other one was not
+    /// listened to at the time.
     pub(super) fn is_apart_from(
         &self,
         (id, other): (BeaconNodeId, &Endpoint),
+        in_doubt: bool,
         now: Time,
         window: &Window,
     ) -> bool {
         let oldest = window.slot_at(now).0.saturating_sub(FORK_EPOCHS * window.spec().slots_per_epoch);
         let reached = other.head().map(|head| head.slot).max(other.status.map(|status| status.head_slot));
         let is_passed = |slot: Slot| oldest.max(other.listened_from.0) <= slot.0 && Some(slot) <= reached;
+        let was_heard = |slot: Slot| other.heads.iter().any(|head| head.slot < slot);
         if self.head().is_some_and(|head| head.is_optimistic && other.has_had(head.root)) {
             return false;
         }
         if let Some((tip, slot)) = self.tip.and_then(|tip| Some((tip, tip.timely_slot?))) {
-            return is_passed(slot) && !tip.is_shared_with(id);
+            return is_passed(slot) && !tip.is_shared_with(id) && (in_doubt || was_heard(slot));
         }
         let told = self.status.filter(|status| !status.lacks_execution).map(|status| status.head_slot);
         told.is_some_and(|slot| {
-            is_passed(slot)
-                && other.heads.iter().any(|head| head.slot < slot)
-                && other.heads.iter().all(|head| head.slot != slot)
+            is_passed(slot) && was_heard(slot) && other.heads.iter().all(|head| head.slot != slot)
         })
+    }
+
+    pub(super) fn lacks_execution(&self) -> bool {
+        self.status.is_some_and(|status| status.lacks_execution)
     }
 
     /// Whether its announcements are in doubt.

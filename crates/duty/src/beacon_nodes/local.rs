@@ -4,7 +4,7 @@ use eth::{AttestationData, Epoch, Root, Slot};
 use qbft::Time;
 
 use super::clients::Clients;
-use super::condition::{Condition, Steady};
+use super::condition::Condition;
 use super::election::{Ballot, elect};
 use super::endpoint::Endpoint;
 use super::report::{BeaconReport, BeaconRules, Checkpoints, EndpointReport, Role, SyncStatus};
@@ -31,6 +31,8 @@ pub struct Ranking {
     /// Those that are asked only when all preferred ones have failed, the best first. That a preferred one does not know a block is no
     /// failure.
     pub reserve: Vec<BeaconNodeId>,
+    /// Those of the reserve that are on another fork. They get submissions, and no request about the chain.
+    pub contradicted: Vec<BeaconNodeId>,
     /// Whether spares are listened to and polled like the others.
     pub needs_spares: bool,
 }
@@ -149,7 +151,9 @@ impl LocalBeaconNodes {
 
     /// The first beacon node that has a newer block is followed. Among blocks of one slot, that of more beacon nodes is.
     fn is_better(&self, id: BeaconNodeId, head: &Head) -> bool {
-        if head.is_optimistic && self.others(id).any(Endpoint::is_sound) {
+        let may_verify =
+            |other: &Endpoint| other.is_sound() && other.head().is_some_and(|own| own.root != head.root);
+        if head.is_optimistic && self.others(id).any(may_verify) {
             return false;
         }
         let Some((source, present)) = self.followed else { return true };
@@ -220,7 +224,10 @@ impl LocalBeaconNodes {
         now: Time,
         choice: impl Fn(&Endpoint) -> Option<T>,
     ) -> impl Iterator<Item = (BeaconNodeId, Ballot<T>)> {
-        let insists = move |id: BeaconNodeId| self.has_own_branch(id, now);
+        // Beside a spare that has just been called, a beacon node that can verify blocks may be the one that is right.
+        let insists = move |id: BeaconNodeId| {
+            self.is_apart(id, self.get(id).is_some_and(|endpoint| !endpoint.lacks_execution()), now)
+        };
         let counting = self
             .all()
             .filter(move |(id, endpoint)| endpoint.counts(epoch, || insists(*id), now, &self.window));
@@ -233,8 +240,12 @@ impl LocalBeaconNodes {
 
     /// Whether the beacon node has a recent block that another one has passed by.
     fn has_own_branch(&self, id: BeaconNodeId, now: Time) -> bool {
+        self.is_apart(id, false, now)
+    }
+
+    fn is_apart(&self, id: BeaconNodeId, in_doubt: bool, now: Time) -> bool {
         let is_apart = |other: (BeaconNodeId, &Endpoint)| {
-            self.get(id).is_some_and(|endpoint| endpoint.is_apart_from(other, now, &self.window))
+            self.get(id).is_some_and(|endpoint| endpoint.is_apart_from(other, in_doubt, now, &self.window))
         };
         self.all().filter(|(other, endpoint)| *other != id && !endpoint.is_unserved).any(is_apart)
     }
@@ -331,7 +342,7 @@ impl LocalBeaconNodes {
                     .is_some_and(|tip| Some(tip.root) == head && !endpoint.may_lack_verdict_on(tip.root))
                     && other != *id
                     && !holder.is_unserved
-                    && holder.is_apart_from((*id, endpoint), now, &self.window)
+                    && holder.is_apart_from((*id, endpoint), false, now, &self.window)
             };
             let dissents = of(endpoint).zip(confirmed).is_some_and(|(own, confirmed)| own != confirmed);
             let is_on_other_branch = (self.has_own_branch(*id, now) && head.is_some_and(is_outvoted))
@@ -350,27 +361,35 @@ impl LocalBeaconNodes {
             self.endpoints.iter().filter(is_healthy).count() < self.rules.quorum.map_or(1, usize::from);
         if needs_spares != std::mem::replace(&mut self.needs_spares, needs_spares) {
             for spare in self.endpoints.iter_mut().filter(|endpoint| endpoint.role == Role::Spare) {
-                spare.steady = Steady::new(if needs_spares { Condition::Healthy } else { Condition::Idle });
-                (spare.status, spare.listened_from) = (None, Slot(slot.0.saturating_add(1)));
+                spare.call(needs_spares);
             }
         }
     }
 
-    /// The beacon nodes in the best condition are preferred, and among them those that have the followed head.
+    /// The beacon nodes in the best condition are preferred, and among them those that have the followed head. One that has recovered is
+    /// on probation only beside a healthy one.
     pub(crate) fn ranking(&self) -> Ranking {
         let quickest = self.endpoints.iter().filter_map(|endpoint| endpoint.latency_ns).min().unwrap_or(0);
         let followed = self.followed.map(|(_, head)| head.root);
+        let has_healthy =
+            self.endpoints.iter().any(|endpoint| endpoint.steady.condition == Condition::Healthy);
         let rank = |(id, endpoint): (BeaconNodeId, &Endpoint)| {
             let lacks_head = endpoint.head().map(|head| head.root) != followed;
             let is_slow = endpoint.latency_ns > Some(quickest.saturating_mul(2).saturating_add(SLOW_NS));
-            (endpoint.steady.condition, (!endpoint.is_sound(), lacks_head, endpoint.role, is_slow), id)
+            let is_steady = has_healthy && endpoint.steady.seen != Condition::OtherFork;
+            let condition = if is_steady { endpoint.steady.condition } else { endpoint.steady.seen };
+            (condition, (!endpoint.is_sound(), lacks_head, endpoint.role, is_slow), id)
         };
         let mut ranked: Vec<_> = self.all().map(rank).collect();
         ranked.sort_unstable();
         let preferred = ranked.iter().take_while(|(condition, ..)| *condition == ranked[0].0).count();
         let mut preferred_ids: Vec<BeaconNodeId> = ranked.iter().map(|(.., id)| *id).collect();
         let reserve = preferred_ids.split_off(preferred);
-        Ranking { preferred: preferred_ids, reserve, needs_spares: self.needs_spares }
+        let is_contradicted = |id: &BeaconNodeId| {
+            self.get(*id).is_some_and(|endpoint| endpoint.steady.seen == Condition::OtherFork)
+        };
+        let contradicted = reserve.iter().copied().filter(is_contradicted).collect();
+        Ranking { preferred: preferred_ids, reserve, contradicted, needs_spares: self.needs_spares }
     }
 
     fn endpoint_report(&self, (id, endpoint): (BeaconNodeId, &Endpoint), now: Time) -> EndpointReport {

@@ -224,9 +224,11 @@ impl Engine {
         if let Some(chosen) = choose(&fit).or_else(|| choose(&unfit)) {
             return chosen;
         }
-        // One after the other, so that a beacon node on another fork does not win by being quick.
+        // One after the other, so that a worse beacon node does not win by being quick.
+        let mut reserve = unasked(&ranking.reserve);
+        reserve.retain(|id| !ranking.contradicted.contains(id));
         let latest = inquiry.running().map(|(_, asked_at)| asked_at.plus_ms(LAST_RESORT_MS)).max();
-        match (latest.filter(|until| now < *until), unasked(&ranking.reserve).first()) {
+        match (latest.filter(|until| now < *until), reserve.first()) {
             (Some(until), _) => Next::WaitUntil(until),
             (None, Some(next)) => Next::Ask(vec![*next]),
             (None, None) if latest.is_some() => Next::WaitUntil(now.plus_ms(PAUSE_MS)),

@@ -157,7 +157,7 @@ fn line(output: &Output, is_fast: bool) -> Option<String> {
         Output::FollowHead { source, head } => {
             format!("follow the head of slot {} of beacon node {}", head.slot, source.0)
         }
-        Output::RankBeaconNodes(Ranking { preferred, reserve, needs_spares }) => {
+        Output::RankBeaconNodes(Ranking { preferred, reserve, needs_spares, .. }) => {
             let numbers = |ids: &[BeaconNodeId]| ids.iter().map(|id| id.0).collect::<Vec<_>>();
             let spares = if *needs_spares { "; the spares are needed" } else { "" };
             format!(
@@ -346,6 +346,7 @@ mod tests {
             Output::RankBeaconNodes(Ranking {
                 preferred: vec![BeaconNodeId(0)],
                 reserve: vec![source],
+                contradicted: Vec::new(),
                 needs_spares: true,
             }),
             Output::Notice(Notice::BeaconNodes(Default::default())),

@@ -81,7 +81,7 @@ impl Endpoints {
         let roles = &self.setup.rules.roles;
         let ids = (0..).map(BeaconNodeId).take(roles.len());
         let (preferred, reserve) = ids.partition(|id| roles[usize::from(id.0)] != Role::Spare);
-        (self.known, self.ranking) = (roles.len(), Ranking { preferred, reserve, needs_spares: false });
+        (self.known, self.ranking) = (roles.len(), Ranking { preferred, reserve, ..Ranking::default() });
         self.setup.rules.clone()
     }
 
@@ -127,8 +127,9 @@ impl Node {
 
     /// The beacon nodes that respond, by their ranks.
     pub(super) fn ranked(&self) -> impl Iterator<Item = (BeaconNodeId, &Beacon)> {
-        let Ranking { preferred, reserve, .. } = &self.endpoints.ranking;
-        self.responding(preferred).chain(self.responding(reserve))
+        let Ranking { preferred, reserve, contradicted, .. } = &self.endpoints.ranking;
+        self.responding(preferred)
+            .chain(self.responding(reserve).filter(|(id, _)| !contradicted.contains(id)))
     }
 
     /// Whether any of its beacon nodes responds.

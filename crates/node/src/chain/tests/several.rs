@@ -210,10 +210,20 @@ async fn a_spare_is_listened_to_and_polled_only_while_it_is_needed() {
     until(async || main.count(SYNCING) > 2).await;
     assert_eq!(chain.config.client.specs().await.len(), 1);
     assert_eq!(*spare.asked.lock(), [""; 0]);
-    chain.rank(&Ranking { preferred: vec![id(1)], reserve: vec![id(0)], needs_spares: true });
+    chain.rank(&Ranking {
+        preferred: vec![id(1)],
+        reserve: vec![id(0)],
+        contradicted: Vec::new(),
+        needs_spares: true,
+    });
     watched.gets(is_head(1, 5)).await;
     watched.gets(is_status(1, true)).await;
-    chain.rank(&Ranking { preferred: vec![id(0)], reserve: vec![id(1)], needs_spares: false });
+    chain.rank(&Ranking {
+        preferred: vec![id(0)],
+        reserve: vec![id(1)],
+        contradicted: Vec::new(),
+        needs_spares: false,
+    });
     let (of_main, of_spare) = (main.count(SYNCING), watched.count(is_status(1, true)));
     until(async || main.count(SYNCING) > of_main + 10).await;
     assert!(watched.count(is_status(1, true)) <= of_spare + 2, "only polls that had begun have ended");
