@@ -128,6 +128,8 @@ pub enum Problem {
     Demoted,
     /// Its answer is valid, but the caller would prefer another.
     SecondBest,
+    /// It has accepted a publication that no preferred endpoint has.
+    AcceptedInReserve,
     /// Its answers to the parts of one query are of different branches of the chain.
     Reorganised,
     /// It has seen no block of the slot.
@@ -170,6 +172,12 @@ impl Error {
         matches!(self, Error::Failed { failures, .. } if failures.iter().any(refuses))
     }
 
+    /// Whether a publication has reached only endpoints that may not pass it on. That counts once there is no time for another try.
+    pub fn is_accepted_in_reserve(&self) -> bool {
+        let has_accepted = |failure: &EndpointFailure| failure.problem == Problem::AcceptedInReserve;
+        matches!(self, Error::Failed { failures, .. } if failures.iter().any(has_accepted))
+    }
+
     /// Whether an endpoint has the block that was asked for, but has not verified it.
     pub fn is_unverified(&self) -> bool {
         let is_unverified = |failure: &EndpointFailure| failure.problem == Problem::Unverified;
@@ -198,6 +206,11 @@ impl Problem {
     /// Whether the endpoint follows another chain than the cluster.
     pub(crate) fn is_other_chain(&self) -> bool {
         matches!(self, Problem::WrongNetwork { .. } | Problem::OtherChain(_))
+    }
+
+    /// Whether no beacon node of the cluster's chain can be reached at the address.
+    pub(crate) fn is_absence(&self) -> bool {
+        self.is_other_chain() || matches!(self, Problem::Unreachable(_) | Problem::Certificate(_))
     }
 
     /// Whether it refuses the content of the request. Another path or encoding may work.
@@ -234,6 +247,7 @@ impl Problem {
             | Problem::Unverified
             | Problem::Demoted
             | Problem::SecondBest
+            | Problem::AcceptedInReserve
             | Problem::NoBlock
             | Problem::NotImported(_) => false,
             _ => true,
@@ -267,6 +281,7 @@ impl Problem {
             Problem::TooLarge { .. } | Problem::Malformed(_) => "check that the URL is a beacon node's",
             Problem::UnsupportedFork(_) => "update this program",
             Problem::Reorganised => "the node asks again",
+            Problem::AcceptedInReserve => "check the preferred beacon nodes",
             Problem::Syncing { .. } | Problem::Demoted | Problem::SecondBest | Problem::NoBlock => {
                 "wait until it has caught up"
             }
@@ -305,6 +320,7 @@ impl fmt::Display for Problem {
             }
             Problem::Demoted => write!(f, "is in a worse condition than another beacon node"),
             Problem::SecondBest => write!(f, "gave an answer that another beacon node may improve on"),
+            Problem::AcceptedInReserve => write!(f, "has accepted it, but is in reserve or lacks the head"),
             Problem::Reorganised => write!(f, "changed its chain between the parts of the query"),
             Problem::NoBlock => write!(f, "has seen no block of the slot"),
             Problem::WrongNetwork { expected, found } => {

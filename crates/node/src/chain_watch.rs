@@ -42,13 +42,17 @@ pub(crate) enum NoChain {
 impl BeaconNodes {
     /// Asks the beacon nodes once. If that yields a chain, the client follows it from then on.
     pub(crate) async fn find_chain(&self, known: Option<&KnownChain>) -> Result<KnownChain, NoChain> {
-        let chosen = |told: &[Option<&Spec>]| choose(known, &told[..self.main], &told[self.main..]);
-        // A hung beacon node does not delay the start. But the known schedule is changed only when all have had their time, as in `watch`.
-        let keeps_schedule = |chain: KnownChain| {
-            known.is_none_or(|known| known.spec.require_same(&chain.spec, FAR_FUTURE_EPOCH).is_ok())
+        // A hung beacon node does not delay the start once a main one confirms the known schedule. Anything else is decided only when
+        // all have had their time, as in `watch`, or by the first main one if nothing is known.
+        let is_enough = |told: &[Option<&Spec>]| match known {
+            Some(known) => known
+                .follow_at_start(&told[..self.main], present(&known.spec))
+                .is_some_and(|spec| known.spec.require_same(&spec, FAR_FUTURE_EPOCH).is_ok()),
+            None => told[0].is_some(),
         };
-        let told = self.client.specs_until(|told| chosen(told).is_some_and(keeps_schedule)).await;
-        let Some(mut chain) = chosen(&answers(&told)) else {
+        let told = self.client.specs_until(is_enough).await;
+        let Some(mut chain) = choose(known, &answers(&told[..self.main]), &answers(&told[self.main..]))
+        else {
             return Err(self.explain(known, told));
         };
         self.client.follow(&chain.spec);
@@ -119,19 +123,29 @@ impl BeaconNodes {
         let mut ticks = tokio::time::interval(Duration::from_millis(chain.spec.slot_duration_ms));
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let (mut changed, mut warned, mut settled_in) = (0, BTreeMap::new(), present(&chain.spec));
+        let mut reported = chain.spec.clone();
         loop {
             ticks.tick().await;
             let told = self.client.specs().await;
             let epoch = present(&chain.spec);
+            if chain.spec.fork_at(epoch) != chain.spec.fork_at(settled_in) {
+                self.client.recheck_idle_spares();
+            }
             // A restart is due exactly when a start would choose another schedule.
-            let followed = chain.follow_at_start(&answers(&told[..self.main]), epoch);
+            let main = answers(&told[..self.main]);
+            let followed = chain.follow_at_start(&main, epoch);
             if let Some(spec) =
                 followed.filter(|spec| chain.spec.require_same(spec, FAR_FUTURE_EPOCH).is_err())
             {
-                changed += 1;
+                changed =
+                    if reported.require_same(&spec, FAR_FUTURE_EPOCH).is_ok() { changed + 1 } else { 1 };
+                reported = spec.clone();
                 if changed == ANSWERS {
-                    // The next start may not wait for the beacon node that has this schedule.
-                    self.store(KnownChain { spec, settled: chain.settled }).await;
+                    // The next start may not wait for this schedule if a main one confirms the old one. Otherwise it waits for all, and
+                    // one that is away now keeps its say.
+                    if main.iter().flatten().any(|told| chain.spec.require_same(told, epoch).is_ok()) {
+                        self.store(KnownChain { spec, settled: chain.settled }).await;
+                    }
                     restart.request(RestartReason::Forks);
                 }
                 continue;

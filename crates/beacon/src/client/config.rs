@@ -77,6 +77,13 @@ impl fmt::Debug for ClientConfig {
 /// The endpoint without secrets, for logs and errors: no user, password or query, and no path, because some providers
 /// put access keys there.
 pub(crate) fn redacted(url: &Url) -> String {
+    if !url.origin().is_tuple() {
+        // `host:5052` and `user:password@host` are read as a scheme and a path.
+        return match url.path().parse::<u16>() {
+            Ok(port) => format!("{}:{port}", url.scheme()),
+            Err(_) => "without http://".to_owned(),
+        };
+    }
     let origin = url.origin().ascii_serialization();
     if url.path().trim_matches('/').is_empty() { origin } else { format!("{origin}/…") }
 }

@@ -44,7 +44,12 @@ impl Endpoint {
         let raw = http_client(config, tls, false)?;
         let headers = configured_headers(config)?;
         let build = |(position, url): (usize, &Url)| {
-            Endpoint::new(position, url, headers.clone(), http.clone(), raw.clone()).map(Arc::new)
+            let mut endpoint = Endpoint::new(position, url, headers.clone(), http.clone(), raw.clone())?;
+            // Addresses may differ only in their secrets.
+            if config.endpoints[..position].iter().any(|other| redacted(other) == endpoint.name) {
+                endpoint.name = format!("{}#{}", endpoint.name, position + 1);
+            }
+            Ok(Arc::new(endpoint))
         };
         config.endpoints.iter().enumerate().map(build).collect()
     }
@@ -191,6 +196,31 @@ mod tests {
         assert_eq!(url.host_str(), Some("host"), "no authority, just an empty segment");
         for path in ["/../admin", "/eth/%2e%2E/admin", "/eth/..\\admin", "eth", ""] {
             assert!(leaves_base_path(path), "{path}");
+        }
+    }
+
+    fn names(urls: &[&str]) -> Result<Vec<String>, String> {
+        crate::install_crypto();
+        let endpoints = urls.iter().map(|url| url.parse().expect("a URL")).collect();
+        let all = Endpoint::all_of(&ClientConfig { endpoints, ..ClientConfig::default() });
+        Ok(all.map_err(|error| error.to_string())?.iter().map(|endpoint| endpoint.name.clone()).collect())
+    }
+
+    #[test]
+    fn endpoints_that_differ_only_in_their_paths_have_different_names() {
+        assert_eq!(
+            names(&["http://host/a", "http://host/b"]).expect("usable"),
+            ["http://host/…", "http://host/…#2"]
+        );
+    }
+
+    #[test]
+    fn an_address_without_http_is_refused_as_such_and_shows_no_credentials() {
+        for (url, shown) in
+            [("localhost:5052", "localhost:5052"), ("me:hunter2@host:5052", "without http://")]
+        {
+            let why = "it must begin with http:// or https:// and name a host";
+            assert_eq!(names(&[url]), Err(format!("beacon node endpoint {shown} cannot be used: {why}")));
         }
     }
 }

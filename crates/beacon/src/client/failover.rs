@@ -140,7 +140,13 @@ impl Client {
         let mut running = FuturesUnordered::new();
         let mut failures = Vec::new();
         loop {
+            // Beside an endpoint with the followed head, another one is asked only once it has announced that head too.
+            let needs_head = call.needs_head && asked.iter().any(|endpoint| self.has_head(endpoint));
+            if needs_head {
+                waiting.make_contiguous().sort_by_cached_key(|endpoint| !self.has_head(endpoint));
+            }
             if can_hedge(&waiting, &asked, call)
+                && (!needs_head || self.has_head(&waiting[0]))
                 && let Some(endpoint) = waiting.pop_front()
             {
                 asked.push(endpoint.clone());

@@ -2,7 +2,6 @@
 //! events of that head alone, and queries about the head go to the endpoints that have it.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
 use std::time::Instant;
 
 use eth::Root;
@@ -32,6 +31,7 @@ pub(crate) struct Heads {
 }
 
 struct Announcement {
+    position: usize,
     head: Head,
     topic: String,
     data: String,
@@ -42,8 +42,8 @@ struct Followed {
     /// The endpoint whose announcement is followed.
     source: usize,
     since: Instant,
-    /// The data that validator clients have got for it, by topic.
-    sent: BTreeMap<String, String>,
+    /// By topic, whose event validator clients have got for it, and its data.
+    sent: BTreeMap<String, (usize, String)>,
 }
 
 impl Heads {
@@ -63,16 +63,18 @@ impl Heads {
 
 impl Followed {
     /// Passes on the first event of each topic for this head. Any endpoint's will do, since the source may lack a topic. With
-    /// `may_update` a changed event passes too: from Gloas on the head is announced again when its payload arrives.
+    /// `may_update` a changed event of that endpoint or the source passes too: from Gloas on the head is announced again with its payload.
     fn offer(
         &mut self,
         event: &Announcement,
         may_update: bool,
         listeners: &broadcast::Sender<(String, String)>,
     ) {
-        let is_new = self.sent.get(&event.topic).is_none_or(|sent| may_update && *sent != event.data);
+        let is_new = self.sent.get(&event.topic).is_none_or(|(sender, sent)| {
+            may_update && [*sender, self.source].contains(&event.position) && *sent != event.data
+        });
         if event.head == self.head && is_new {
-            self.sent.insert(event.topic.clone(), event.data.clone());
+            self.sent.insert(event.topic.clone(), (event.position, event.data.clone()));
             // No validator client may be listening.
             let _ = listeners.send((event.topic.clone(), event.data.clone()));
         }
@@ -82,10 +84,10 @@ impl Followed {
 impl Client {
     /// Notes a head event of the endpoint at this position: its topic, its data, and what that says.
     pub fn note_head(&self, position: usize, topic: String, data: String, head: &HeadEvent) {
-        let event = Announcement { head: (head.block, head.execution_optimistic), topic, data };
+        let event = Announcement { position, head: (head.block, head.execution_optimistic), topic, data };
         let Heads { announced, followed, listeners } = &mut *self.inner.heads.lock();
         if let Some(followed) = followed {
-            followed.offer(&event, followed.source == position, listeners);
+            followed.offer(&event, true, listeners);
         }
         announced[position].push_front(event);
         announced[position].truncate(KEPT_EVENTS);
@@ -123,16 +125,22 @@ impl Client {
         self.inner.heads.lock().is_followed_at(position) == Some(false)
     }
 
-    /// The order in which only endpoints with the followed head are preferred. That holds for a slot, because an endpoint whose events
-    /// do not arrive may have a newer head by then.
+    /// Whether the endpoint answers and has the followed head. That holds for a slot, because an endpoint whose events do not arrive
+    /// may have a newer head by then.
+    pub(super) fn has_head(&self, endpoint: &Endpoint) -> bool {
+        let (slot, is_silent) = (self.slot_duration(), endpoint.is_silent());
+        let heads = self.inner.heads.lock();
+        let is_fresh = heads.followed.as_ref().is_some_and(|followed| followed.since.elapsed() < slot);
+        is_fresh && !is_silent && heads.is_followed_at(endpoint.position) == Some(true)
+    }
+
+    /// The order in which those of the reserve that have the followed head are preferred too.
     pub(super) fn order_by_head(&self) -> Order {
-        let (ranked, slot) = (self.ranked(), self.slot_duration());
-        let (preferred, reserve): (Vec<_>, Vec<_>) = {
-            let heads = self.inner.heads.lock();
-            let is_fresh = heads.followed.as_ref().is_some_and(|followed| followed.since.elapsed() < slot);
-            let has_it = |endpoint: &Arc<Endpoint>| heads.is_followed_at(endpoint.position) == Some(true);
-            ranked.into_iter().partition(|endpoint| is_fresh && has_it(endpoint) && !endpoint.is_silent())
-        };
-        if preferred.is_empty() { self.order() } else { Order { preferred, reserve } }
+        let Order { mut preferred, reserve } = self.order();
+        let (with_head, reserve): (Vec<_>, Vec<_>) =
+            reserve.into_iter().partition(|endpoint| self.has_head(endpoint));
+        preferred.extend(with_head);
+        preferred.sort_by_cached_key(|endpoint| !self.has_head(endpoint));
+        Order { preferred, reserve }
     }
 }

@@ -14,6 +14,7 @@ pub(crate) struct Health {
     pub(crate) behind: Option<Problem>,
     /// Its latest problem, also if it has answered since.
     latest: Option<(Instant, Problem)>,
+    answered_at: Option<Instant>,
     may_have_restarted: bool,
     /// How often it has returned from a failure in which it may have restarted.
     recoveries: u64,
@@ -56,7 +57,7 @@ impl Health {
     /// slow or busy one is still the same, and checking its network again would add load.
     pub(crate) fn note(&mut self, problem: Option<&Problem>, now: Instant) -> bool {
         let Some(problem) = problem.filter(|problem| !problem.is_behind()) else {
-            self.failure = None;
+            (self.failure, self.answered_at) = (None, Some(now));
             self.behind = problem.cloned().or(self.behind.take());
             self.recoveries += u64::from(std::mem::take(&mut self.may_have_restarted));
             return false;
@@ -71,6 +72,11 @@ impl Health {
             other => other.is_other_chain(),
         };
         self.latest = Some((now, problem.clone()));
+        // A request that began before the latest answer says nothing of the endpoint's present state.
+        if matches!(problem, Problem::TimedOut(limit) if self.answered_at.is_some_and(|at| now.duration_since(at) < *limit))
+        {
+            return false;
+        }
         if problem.is_endpoints_fault() {
             self.failure = Some(problem.clone());
         }
@@ -151,5 +157,15 @@ mod tests {
         assert_eq!([60, 600].map(|at| fails(&mut warnings, at)), [false, false]);
         warnings.is_unwell = false;
         assert!(fails(&mut warnings, 612), "nothing else explains the failure any more");
+    }
+
+    #[test]
+    fn a_timeout_counts_only_if_the_endpoint_has_not_answered_since_the_request_began() {
+        let (mut health, start, limit) = (Health::default(), Instant::now(), Duration::from_secs(30));
+        health.note(None, start);
+        for (seconds, is_silent) in [(29, false), (31, true)] {
+            health.note(Some(&Problem::TimedOut(limit)), start + Duration::from_secs(seconds));
+            assert_eq!((health.is_silent(), health.may_have_restarted), (is_silent, is_silent));
+        }
     }
 }

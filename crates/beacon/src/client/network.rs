@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use eth::{Epoch, Genesis, Slot, Spec};
 use serde_json::Value;
@@ -13,6 +12,7 @@ use super::call::{Answer, Call, Limits};
 use super::endpoint::Endpoint;
 use super::gather::gather;
 use super::health::State;
+use super::reporting::now_s;
 use super::{Client, Inner, read};
 use crate::error::{EndpointFailure, Problem};
 
@@ -25,15 +25,10 @@ impl Client {
     }
 
     /// Asks the endpoints for their configurations, and returns the answers in the configured order, also those that differ from the
-    /// chain's. An endpoint that differs is not used until it agrees again. Idle spares are left out, and endpoints that are known to
-    /// be silent are waited for only briefly.
+    /// chain's. An endpoint that differs is not used until it agrees again. Idle spares are left out.
     pub async fn specs(&self) -> Vec<Result<Spec, EndpointFailure>> {
         let in_use = (0..self.inner.endpoints.len()).filter(|position| !self.is_idle(*position)).count();
-        let endpoints = &self.inner.endpoints[..in_use];
-        let is_enough = |answers: &[Option<Result<Spec, Problem>>]| {
-            endpoints.iter().zip(answers).all(|(endpoint, answer)| answer.is_some() || endpoint.is_silent())
-        };
-        self.specs_of(endpoints, is_enough).await
+        self.specs_of(&self.inner.endpoints[..in_use], |_| false).await
     }
 
     /// Like [`Client::specs`], of all endpoints. Once the configurations so far are enough, the others are waited for only briefly.
@@ -166,7 +161,6 @@ pub(super) fn read_spec(answer: &Answer, genesis: Genesis) -> Result<Spec, Probl
 
 /// The running epoch, by wall time.
 fn present(spec: &Spec) -> Epoch {
-    let now_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    let since_genesis_ms = now_s.saturating_sub(spec.genesis.genesis_time).saturating_mul(1000);
+    let since_genesis_ms = now_s().saturating_sub(spec.genesis.genesis_time).saturating_mul(1000);
     spec.epoch_of(Slot(since_genesis_ms / spec.slot_duration_ms))
 }

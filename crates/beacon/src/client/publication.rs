@@ -1,8 +1,8 @@
 //! Publishes blocks, and since Gloas their payloads. A late one is lost.
 //!
 //! All endpoints get the block in parallel, and each has the whole time of the duty to accept it: some beacon nodes ask
-//! builders before they answer, and stop when the connection closes. Failed endpoints are retried until one has the
-//! block.
+//! builders before they answer, and stop when the connection closes. Failed endpoints are retried until a preferred one
+//! has the block.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -49,8 +49,10 @@ struct Publication {
     json: LazyLock<Call, Box<dyn FnOnce() -> Call + Send>>,
     /// The end of the duty.
     until: Instant,
-    /// Cancelled when an endpoint has the block.
+    /// Cancelled when one of the judges has the block.
     done: CancellationToken,
+    /// Cancelled when any endpoint has the block.
+    taken: CancellationToken,
 }
 
 /// What is published, by the root of the block.
@@ -79,9 +81,7 @@ impl Client {
     /// # Errors
     /// When no endpoint accepts or has the block by then.
     pub async fn submit_block(&self, block: &SignedProposal, until: Instant) -> Result<(), Error> {
-        self.publish(self.block(block, until)).await?;
-        self.inner.published_block.send_replace(block.block_root());
-        Ok(())
+        self.publish(self.block(block, until)).await
     }
 
     /// Submits the signed payload of a block of Gloas as [`Client::submit_block`] does the block, and after it. Without its
@@ -134,12 +134,15 @@ impl Client {
     }
 
     async fn publish(&self, publication: Publication) -> Result<(), Error> {
-        let publication = Arc::new(publication);
+        let (publication, judges) = (Arc::new(publication), self.judges());
         let submit = |client: Client, endpoint: Arc<Endpoint>| {
-            let publication = publication.clone();
-            async move { client.publish_until_accepted(&endpoint, &publication).await }
+            let (publication, is_judge) = (publication.clone(), judges.contains(&endpoint.position));
+            async move { client.publish_until_accepted(&endpoint, is_judge, &publication).await }
         };
-        self.submit_each(publication.ssz.name, submit).await
+        match self.submit_each(publication.ssz.name, &judges, submit).await {
+            Err(error) if error.is_accepted_in_reserve() => Ok(()),
+            result => result,
+        }
     }
 
     fn block(&self, block: &SignedProposal, until: Instant) -> Publication {
@@ -168,10 +171,11 @@ impl Client {
         builders.iter().find(|builder| builder.block == block).map(|builder| builder.url.clone())
     }
 
-    /// Retries until the endpoint has the block, another one has accepted it, or the duty is over.
+    /// Retries until the endpoint has the block, a judge has accepted it, or the duty is over.
     async fn publish_until_accepted(
         &self,
         endpoint: &Arc<Endpoint>,
+        is_judge: bool,
         publication: &Arc<Publication>,
     ) -> Result<(), Problem> {
         let mut pause = FIRST_PAUSE;
@@ -179,7 +183,13 @@ impl Client {
             let result = self.try_publish(endpoint, publication).await;
             self.log_result(endpoint, publication.ssz.name, result.as_ref().err());
             let Err(problem) = result else {
-                publication.done.cancel();
+                if let Published::Block(root) = publication.published {
+                    self.inner.published_block.send_replace(root);
+                }
+                publication.taken.cancel();
+                if is_judge {
+                    publication.done.cancel();
+                }
                 return Ok(());
             };
             let left = publication.until.saturating_duration_since(Instant::now());
@@ -187,9 +197,11 @@ impl Client {
             if asked >= left {
                 return Err(problem);
             }
+            let enough =
+                if is_judge && !problem.is_absence() { &publication.done } else { &publication.taken };
             tokio::select! {
                 () = sleep(asked) => pause = (2 * pause).min(LONGEST_PAUSE),
-                () = publication.done.cancelled() => return Err(problem),
+                () = enough.cancelled() => return Err(problem),
             }
         }
     }
@@ -312,7 +324,7 @@ impl Publication {
     ) -> Publication {
         let call = ssz.clone();
         let in_json = move || Call { body: Some((MediaType::Json, json().into())), ..call };
-        let done = CancellationToken::new();
-        Publication { published, ssz, json: LazyLock::new(Box::new(in_json)), until, done }
+        let (done, taken) = (CancellationToken::new(), CancellationToken::new());
+        Publication { published, ssz, json: LazyLock::new(Box::new(in_json)), until, done, taken }
     }
 }

@@ -14,6 +14,8 @@ pub struct Ranking {
     pub preferred: Vec<usize>,
     /// Those that are asked only when all preferred ones have failed by their own fault.
     pub reserve: Vec<usize>,
+    /// Those of the reserve that are on another fork. They get submissions, and only the queries that name them.
+    pub contradicted: Vec<usize>,
     /// Whether the spares are used like the others.
     pub needs_spares: bool,
 }
@@ -25,6 +27,7 @@ impl Ranking {
         Ranking {
             preferred: (0..spare).collect(),
             reserve: (spare..config.endpoints.len()).collect(),
+            contradicted: Vec::new(),
             needs_spares: false,
         }
     }
@@ -56,14 +59,26 @@ impl Client {
         let mut named = [ranking.preferred.as_slice(), &ranking.reserve].concat();
         named.sort_unstable();
         if !ranking.preferred.is_empty() && named.into_iter().eq(0..self.inner.endpoints.len()) {
+            if ranking.needs_spares {
+                self.recheck_idle_spares();
+            }
             self.inner.ranking.send_replace(ranking);
             self.show_use_of_first();
         }
     }
 
-    /// The positions of the endpoints in the order in which they are asked now.
+    /// Has the chain of each idle spare checked before its next request. Nothing else would show that it has missed a fork.
+    pub fn recheck_idle_spares(&self) {
+        let idle = self.inner.endpoints.iter().filter(|endpoint| self.is_idle(endpoint.position));
+        idle.for_each(|spare| spare.forget_network());
+    }
+
+    /// The positions of the endpoints in the order in which they are asked now, and last the contradicted ones.
     pub fn positions(&self) -> Vec<usize> {
-        self.ranked().iter().map(|endpoint| endpoint.position).collect()
+        let mut positions: Vec<usize> = self.ranked().iter().map(|endpoint| endpoint.position).collect();
+        let rest = self.receivers().into_iter().map(|endpoint| endpoint.position);
+        positions.extend(rest.filter(|at| !positions.contains(at)).collect::<Vec<_>>());
+        positions
     }
 
     /// Whether the endpoint is a spare that is not needed.
@@ -97,10 +112,12 @@ impl Client {
             return Order { preferred: by_health(&[only]), reserve: Vec::new() };
         }
         let ranking = self.inner.ranking.borrow();
-        Order { preferred: by_health(&ranking.preferred), reserve: by_health(&ranking.reserve) }
+        let mut reserve = by_health(&ranking.reserve);
+        reserve.retain(|endpoint| !ranking.contradicted.contains(&endpoint.position));
+        Order { preferred: by_health(&ranking.preferred), reserve }
     }
 
-    /// All endpoints in the order in which to ask them.
+    /// All endpoints but the contradicted ones, in the order in which to ask them.
     pub(crate) fn ranked(&self) -> Vec<Arc<Endpoint>> {
         let Order { preferred, reserve } = self.order();
         [preferred, reserve].concat()
@@ -110,6 +127,13 @@ impl Client {
     pub(super) fn receivers(&self) -> Vec<Arc<Endpoint>> {
         let is_meant = |endpoint: &&Arc<Endpoint>| self.only.is_none_or(|only| only == endpoint.position);
         self.inner.endpoints.iter().filter(is_meant).cloned().collect()
+    }
+
+    /// The positions of the endpoints whose answer to a publication is final. One that lacks the head may accept what it cannot check.
+    pub(super) fn judges(&self) -> Vec<usize> {
+        let preferred = self.order().preferred.into_iter().map(|endpoint| endpoint.position);
+        let (behind, current): (Vec<_>, Vec<_>) = preferred.partition(|at| self.lacks_head(*at));
+        if current.is_empty() { behind } else { current }
     }
 
     /// Shows in the metrics whether the first configured endpoint is out of use. A caller that watches the endpoints decides that alone,

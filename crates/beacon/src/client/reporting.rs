@@ -4,7 +4,7 @@
 //! explains: a kind of submission that a healthy endpoint keeps refusing. Without such a caller it warns once of each kind of trouble.
 
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use super::Client;
 use super::endpoint::Endpoint;
@@ -82,7 +82,9 @@ impl Client {
         if may_be_another {
             endpoint.forget_network();
         }
-        if self.is_watched() || state == before {
+        // The caller judges once a slot, and so not before genesis.
+        let has_begun = || self.inner.genesis.read().is_none_or(|genesis| genesis.genesis_time <= now_s());
+        if state == before || (self.is_watched() && has_begun()) {
             return;
         }
         self.show_use_of_first();
@@ -111,6 +113,40 @@ impl Client {
         };
         if !(has_failed && (0..self.inner.endpoints.len()).any(works)) {
             self.inner.metrics.finished(request, started.elapsed(), has_failed);
+        }
+    }
+}
+
+pub(super) fn now_s() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
+}
+
+#[cfg(test)]
+mod tests {
+    use eth::{Genesis, Root, Version};
+
+    use super::*;
+    use crate::ClientConfig;
+
+    #[test]
+    fn the_client_itself_warns_of_a_watched_endpoint_only_before_genesis() {
+        for (genesis_time, warns) in [(0, false), (u64::MAX, true)] {
+            let config = ClientConfig {
+                endpoints: vec!["http://host".parse().expect("a URL")],
+                ..ClientConfig::default()
+            };
+            let client =
+                Client::new(config, &mut prometheus_client::registry::Registry::default()).expect("a client");
+            let genesis = Genesis {
+                genesis_time,
+                genesis_validators_root: Root::ZERO,
+                genesis_fork_version: Version([0; 4]),
+            };
+            *client.inner.genesis.write() = Some(genesis);
+            client.set_watched();
+            let endpoint = &client.inner.endpoints[0];
+            client.note::<()>(endpoint, &Err(Problem::TimedOut(Duration::ZERO)));
+            assert_eq!(endpoint.warnings.lock().states.contains(&State::Failing), warns);
         }
     }
 }

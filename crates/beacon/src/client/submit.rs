@@ -1,4 +1,5 @@
 //! Submissions go to every endpoint, because each reaches other peers. One success is enough, also for each item of a list.
+//! For what depends on the head, it must be that of a judge (`Client::judges`) as long as one can be reached and does not refuse.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,18 +21,23 @@ impl Client {
     /// Submits `call` to all endpoints in parallel. Returns at the first success; the others continue in the
     /// background.
     pub(crate) async fn submit_to_all(&self, call: Call) -> Result<(), Error> {
+        self.submit_judged(call, &self.positions()).await
+    }
+
+    async fn submit_judged(&self, call: Call, judges: &[usize]) -> Result<(), Error> {
         let (request, call) = (call.name, Arc::new(call));
         let submit = |client: Client, endpoint: Arc<Endpoint>| {
             let call = call.clone();
             async move { client.submit_to(&endpoint, &call).await }
         };
-        self.submit_each(request, submit).await
+        self.submit_each(request, judges, submit).await
     }
 
     /// Like `submit_to_all`, with a given function for the submission to one endpoint.
     pub(crate) async fn submit_each<F>(
         &self,
         request: &'static str,
+        judges: &[usize],
         submit: impl Fn(Client, Arc<Endpoint>) -> F,
     ) -> Result<(), Error>
     where
@@ -39,13 +45,14 @@ impl Client {
     {
         let started = Instant::now();
         self.inner.metrics.request(request);
-        let result = self.first_success(submit).await;
+        let result = self.first_success(judges, submit).await;
         self.inner.metrics.finished(request, started.elapsed(), result.is_err());
         result.map_err(|failures| Error::Failed { request, failures })
     }
 
     async fn first_success<F>(
         &self,
+        judges: &[usize],
         submit: impl Fn(Client, Arc<Endpoint>) -> F,
     ) -> Result<(), Vec<EndpointFailure>>
     where
@@ -61,13 +68,28 @@ impl Client {
             });
         }
         drop(sender);
-        let mut failures = Vec::new();
+        let (mut failures, mut of_others) = (Vec::new(), Vec::new());
+        let (mut is_accepted, mut is_refused, mut may_recover) = (false, false, false);
         while let Some((endpoint, result)) = results.recv().await {
-            match result {
-                Ok(()) => return Ok(()),
-                Err(problem) => failures.push(endpoint.failure(problem)),
+            match (judges.contains(&endpoint.position), result) {
+                (true, Ok(())) => return Ok(()),
+                (true, Err(problem)) => {
+                    is_refused |= problem.is_refusal();
+                    may_recover |= !problem.is_absence();
+                    failures.push(endpoint.failure(problem));
+                }
+                (false, result) => {
+                    is_accepted |= result.is_ok();
+                    of_others.push(endpoint.failure(result.err().unwrap_or(Problem::AcceptedInReserve)));
+                }
+            }
+            if is_accepted && failures.len() == judges.len() && (is_refused || !may_recover) {
+                return Ok(());
             }
         }
+        // An endpoint that lacks the block refuses sound items, so it rejects nothing by itself.
+        let is_judged = failures.iter().any(|failure| refused(&failure.problem).is_some());
+        failures.extend(of_others.into_iter().filter(|other| is_judged || refused(&other.problem).is_none()));
         Err(failures)
     }
 
@@ -123,7 +145,7 @@ impl Client {
             return Ok(());
         }
         let call = Call::submit(&self.inner.config, name, path, MediaType::Json, json_body(&items));
-        match self.submit_to_all(Call { fork, ..call }).await {
+        match self.submit_judged(Call { fork, ..call }, &self.judges()).await {
             Err(Error::Failed { request, failures }) => verdict(request, failures),
             result => result,
         }

@@ -14,7 +14,7 @@ use serde_json::json;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::node::{Node, client, client_with, config};
+use crate::node::{Node, client, client_with, config, ranking, unused_address};
 use crate::samples::proposal;
 
 const PATH: &str = "/eth/v2/beacon/blocks";
@@ -168,4 +168,21 @@ async fn the_strictest_requested_validation_is_sent_to_the_beacon_node() {
     let levels = ["gossip", "consensus", "consensus_and_equivocation", "consensus_and_more"];
     let levels = levels.map(|name| BroadcastValidation::of_name(name).name());
     assert_eq!(levels, ["gossip", "consensus", "consensus_and_equivocation", "consensus_and_equivocation"]);
+}
+
+#[tokio::test]
+async fn a_block_that_the_reserve_has_is_sent_again_to_a_preferred_endpoint_unless_that_is_unreachable() {
+    let busy =
+        Node::start(answering(vec![(StatusCode::SERVICE_UNAVAILABLE, "busy"), (StatusCode::OK, "")])).await;
+    let reserve = Node::start(answering(vec![(StatusCode::OK, "")])).await;
+    for preferred in [busy.url(), unused_address().await] {
+        let (client, block) = (client([preferred, reserve.url()]), block());
+        client.rank(ranking(&[0], &[1]));
+        let published = client.submit_block(&block, Instant::now() + Duration::from_secs(3_600));
+        tokio::time::timeout_at(soon(), published)
+            .await
+            .expect("the duty's end is not awaited")
+            .expect("one has it");
+    }
+    assert_eq!(busy.asked().iter().filter(|line| line.ends_with(PATH)).count(), 2);
 }

@@ -191,3 +191,47 @@ async fn clients_are_named_by_the_second_version_of_the_request_or_else_by_the_f
         assert_eq!((names.consensus.name.as_str(), names.consensus.code.as_deref(), execution), expected);
     }
 }
+
+#[tokio::test]
+async fn a_contradicted_endpoint_gets_only_the_queries_that_name_it() {
+    let (failing, forked) =
+        (Node::start(Router::new().fallback(StatusCode::BAD_GATEWAY)).await, named("forked").await);
+    let client = client([failing.url(), forked.url()]);
+    client.rank(beacon::client::Ranking { contradicted: vec![1], ..ranking(&[0], &[1]) });
+    client.head_root().await.expect_err("the preferred one fails");
+    let api = crate::backend::Api::start(client.clone()).await;
+    assert_eq!(api.get("/eth/v1/beacon/states/head/finality_checkpoints").await.status(), 502);
+    assert_eq!(forked.asked(), [""; 0]);
+    assert_eq!(client.at(1).version().await.expect("an answer"), "forked");
+    assert_eq!(client.positions(), [0, 1], "it still gets fee recipients");
+}
+
+#[tokio::test]
+async fn duties_come_from_an_endpoint_with_the_head_also_if_it_announces_that_during_the_request() {
+    let duties = json!({ "dependent_root": eth::Root::ZERO, "execution_optimistic": false, "data": [] });
+    let with_duties = || serving("/eth/v2/validator/duties/proposer/1", get(Json(duties.clone())));
+    let (stale, hung, late) = (with_duties().await, hung().await, with_duties().await);
+    let endpoints = config([stale.url(), hung.url(), late.url()]);
+    let client =
+        client_with(ClientConfig { hedge_delay: Duration::from_millis(10), timeout: NEVER, ..endpoints });
+    crate::server_heads::announce(&client, 1, "head", 1, "");
+    client.follow_head(1, eth::Root([1; 32]), false);
+    let announce = async {
+        while hung.asked().is_empty() {
+            tokio::task::yield_now().await;
+        }
+        crate::server_heads::announce(&client, 2, "head", 1, "");
+    };
+    soon(async { tokio::join!(client.proposer_duties(Epoch(1)), announce) }).await.0.expect("duties");
+    assert_eq!((stale.asked().len(), late.asked().len()), (0, 1));
+}
+
+#[tokio::test]
+async fn the_chain_of_a_spare_is_checked_again_when_it_is_called() {
+    let (main, spare) = (named("main").await, named("spare").await);
+    let client = client_with(ClientConfig { spares: 1, ..config([main.url(), spare.url()]) });
+    client.at(1).version().await.expect("an answer");
+    client.rank(beacon::client::Ranking { needs_spares: true, ..ranking(&[1], &[0]) });
+    client.version().await.expect("an answer");
+    assert_eq!(spare.checks(), 2);
+}

@@ -8,7 +8,7 @@ use beacon::client::Subscription;
 use eth::{CommitteeIndex, Epoch, Fork, SingleAttestation, Slot, SyncCommitteePosition, ValidatorIndex};
 use serde_json::{Value, json};
 
-use crate::node::{Node, client, unused_address};
+use crate::node::{Node, client, ranking, unused_address};
 
 const POOL: &str = "/eth/v2/beacon/pool/attestations";
 
@@ -131,4 +131,18 @@ async fn subscriptions_are_sent_as_the_api_defines_and_never_as_an_empty_list() 
         sent(1),
         json!([{ "validator_index": "12", "sync_committee_indices": ["3"], "until_epoch": "8" }])
     );
+}
+
+#[tokio::test]
+async fn the_reserve_ends_a_submission_only_by_accepting_it_while_no_preferred_endpoint_is_reachable() {
+    let (busy, stale) = (Node::start(unsent(json!([]))).await, Node::start(accepting()).await);
+    let forked = Node::start(refusing(json!([{ "index": 1, "message": "unknown head block" }]))).await;
+    let submit = async |preferred, reserve: &Node| {
+        let client = client([preferred, reserve.url()]);
+        client.rank(ranking(&[0], &[1]));
+        client.submit_attestations(Fork::Fulu, &attestations()).await
+    };
+    assert!(submit(busy.url(), &stale).await.expect_err("it is sent again").is_accepted_in_reserve());
+    assert!(matches!(submit(busy.url(), &forked).await, Err(Error::Failed { .. })));
+    submit(unused_address().await, &stale).await.expect("there is no other");
 }

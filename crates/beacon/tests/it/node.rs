@@ -72,6 +72,12 @@ impl Node {
         self.requests().into_iter().map(|asked| asked.line).collect()
     }
 
+    /// How often it was asked for its genesis.
+    pub(crate) fn checks(&self) -> usize {
+        let all = self.log.lock().expect("no panic while recording").len();
+        all - self.requests().len()
+    }
+
     pub(crate) fn requests(&self) -> Vec<Asked> {
         let log = self.log.lock().expect("no panic while recording");
         log.iter().filter(|asked| !asked.line.ends_with("/beacon/genesis")).cloned().collect()
@@ -124,5 +130,10 @@ pub(crate) fn client_with(config: ClientConfig) -> Client {
 }
 
 pub(crate) fn ranking(preferred: &[usize], reserve: &[usize]) -> beacon::client::Ranking {
-    beacon::client::Ranking { preferred: preferred.to_vec(), reserve: reserve.to_vec(), needs_spares: false }
+    beacon::client::Ranking {
+        preferred: preferred.to_vec(),
+        reserve: reserve.to_vec(),
+        contradicted: Vec::new(),
+        needs_spares: false,
+    }
 }

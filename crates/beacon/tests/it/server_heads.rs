@@ -35,6 +35,7 @@ async fn only_followed_heads_are_sent_each_once_and_in_the_words_of_their_announ
     announce(&client, 0, "head", 3, "a fork");
     announce(&client, 1, "head_v2", 4, "next");
     client.follow_head(1, Root([4; 32]), false);
+    announce(&client, 0, "head", 4, "of another");
     announce(&client, 0, "head", 4, "last");
     let mut text = String::new();
     while !text.ends_with("last\n\n") {
@@ -46,6 +47,7 @@ async fn only_followed_heads_are_sent_each_once_and_in_the_words_of_their_announ
         ("head", "old format"),
         ("head_v2", "full"),
         ("head_v2", "next"),
+        ("head", "of another"),
         ("head", "last"),
     ];
     assert_eq!(text, expected.map(|(topic, data)| format!("event: {topic}\ndata: {data}\n\n")).concat());

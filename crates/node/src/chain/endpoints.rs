@@ -5,6 +5,8 @@
 //! | sync status | each slot, and at least every six seconds |
 //! | peer count | once an epoch, and with each sync status while it is zero |
 //! | client names and version | at the start, after a reconnect, and every 16 epochs; each epoch while the answer lacks a name |
+//!
+//! With slots below twelve seconds the last two take longer than an epoch, see [`rare_pauses`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -71,6 +73,12 @@ impl ChainClient {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
+            // The only beacon node is not ready without peers anyway, so the requests for their count replace every other poll.
+            if !self.config.client.has_several()
+                && self.state.endpoints.lock().peers.get(&position) == Some(&0)
+            {
+                ticks.tick().await;
+            }
             let told = self.config.client.syncing_at(position).await.ok();
             let status = told.as_ref().map(|told| SyncStatus {
                 head_slot: told.head_slot,
@@ -89,6 +97,7 @@ impl ChainClient {
     async fn poll_rarely(&self, position: usize, inputs: &mpsc::Sender<Input>, answered: &Notify) {
         let (client, spec) = (&self.config.client, &self.config.spec);
         let epoch = Duration::from_millis(spec.slot_duration_ms.saturating_mul(spec.slots_per_epoch));
+        let (between_peers, between_names) = rare_pauses(Duration::from_millis(spec.slot_duration_ms), epoch);
         let (mut peers_at, mut names_at, mut connections) = (Instant::now(), Instant::now(), 1);
         loop {
             answered.notified().await;
@@ -98,14 +107,14 @@ impl ChainClient {
             let now = Instant::now();
             if is_reconnected || now >= peers_at {
                 let peers = client.at(position).peer_count().await.ok().map(|count| count.connected);
-                peers_at = if peers == Some(0) { now } else { now + epoch };
+                peers_at = if peers == Some(0) { now } else { now + between_peers };
                 self.find(|findings| match peers {
                     Some(peers) => _ = findings.peers.insert(position, peers),
                     None => _ = findings.peers.remove(&position),
                 });
             }
             if is_reconnected || now >= names_at {
-                names_at = now + epoch;
+                names_at = now + between_names;
                 let Ok(names) = client.clients_at(position).await else { continue };
                 let named = self.config.named_clients.get(position).copied().unwrap_or_default();
                 let clients = named.or(clients_of(&names));
@@ -147,6 +156,7 @@ impl ChainClient {
         self.config.client.rank(beacon::client::Ranking {
             preferred: positions(&ranking.preferred),
             reserve: positions(&ranking.reserve),
+            contradicted: positions(&ranking.contradicted),
             needs_spares: ranking.needs_spares,
         });
         self.find(|_| {});
@@ -174,6 +184,12 @@ impl ChainClient {
     }
 }
 
+/// The pauses between peer counts, and between requests for a missing name. With short slots the sync status and the attestation data
+/// take two requests a slot, and these add at most one an epoch.
+fn rare_pauses(slot: Duration, epoch: Duration) -> (Duration, Duration) {
+    if slot < 2 * BETWEEN_POLLS { (2 * epoch, 4 * epoch) } else { (epoch, epoch) }
+}
+
 /// The clients that a beacon node has named: by their names, or else by their codes.
 fn clients_of(names: &ClientNames) -> Clients {
     let code = |layer, client: &ClientName| {
@@ -183,5 +199,22 @@ fn clients_of(names: &ClientNames) -> Clients {
     Clients {
         consensus: code(Layer::Consensus, &names.consensus),
         execution: names.execution.as_ref().and_then(|client| code(Layer::Execution, client)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The budget is two requests for each poll, and one an epoch.
+    #[test]
+    fn polls_and_surveys_stay_within_their_budget_at_any_slot_length() {
+        for slot in (1..=240).map(|tenths| Duration::from_millis(100 * tenths)) {
+            let (epoch, poll) = (8 * slot, slot.min(BETWEEN_POLLS));
+            let each = |pause: Duration| epoch.div_duration_f64(pause);
+            let (peers, names) = rare_pauses(slot, epoch);
+            let asked = each(poll) + each(slot) + each(peers) + 2.0 * each(names);
+            assert!(asked <= 2.0 * each(poll) + 1.0 + 1e-9, "{asked} requests an epoch at {slot:?}");
+        }
     }
 }

@@ -84,7 +84,7 @@ impl ChainClient {
             let now = self.config.clock.now();
             let read = match item {
                 Some(EventItem::Event { name, data }) if block_events::TOPICS.contains(&name.as_str()) => {
-                    blocks.event(&endpoint, (&name, &data), now, spec).map_err(|error| error.to_string())
+                    blocks.event(&endpoint, (&name, &data), now, spec).map_err(cut)
                 }
                 Some(EventItem::Event { name, data }) => {
                     announcement(name, data).map(|event| pacer.push(event))
@@ -145,8 +145,13 @@ fn announcement(topic: String, data: String) -> Result<Announcement, String> {
     if data.len() > Limits::SMALL {
         return Err(format!("a head event has more than {} bytes", Limits::SMALL));
     }
-    let head = HeadEvent::read(&topic, &data).map_err(|error| format!("{:.256}", error.to_string()))?;
+    let head = HeadEvent::read(&topic, &data).map_err(cut)?;
     Ok((topic, data, head))
+}
+
+/// An error may quote the whole event.
+fn cut(error: impl ToString) -> String {
+    format!("{:.256}", error.to_string())
 }
 
 fn head(event: HeadEvent) -> Head {
@@ -203,5 +208,11 @@ mod tests {
         let (_, data, _) = of_slot(5);
         assert!(announcement("tails".to_owned(), data.clone()).is_err());
         assert!(announcement("head".to_owned(), data + &" ".repeat(Limits::SMALL)).is_err());
+    }
+
+    #[test]
+    fn the_error_about_an_unreadable_event_is_short() {
+        let error = announcement("head".to_owned(), format!("{:?}", "x".repeat(1_000))).expect_err("no head");
+        assert!(error.chars().count() <= 256, "{error}");
     }
 }

@@ -14,7 +14,7 @@ const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(4);
 
 impl ChainClient {
-    /// Publishes until a beacon node accepts the signatures or refuses some of them, or until they are useless.
+    /// Publishes until a preferred beacon node accepts the signatures or refuses some of them, or until they are useless.
     pub(crate) async fn publish(
         self,
         duty: Duty,
@@ -24,13 +24,10 @@ impl ChainClient {
     ) -> Input {
         let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
         let is_exit = matches!(what, Publication::Exit(_));
+        let mut is_in_reserve = false;
         loop {
             match self.submit(duty.slot, &seats, &what, until).await {
-                Ok(()) => {
-                    self.count(duty);
-                    self.await_inclusion(duty, &what, &[]);
-                    return Input::Published { duty, seats, accepted: true };
-                }
+                Ok(()) => break,
                 Err(beacon::Error::Rejected { failures, request }) => {
                     let refused: Vec<u64> = failures.iter().map(|failure| failure.index as u64).collect();
                     tracing::error!(topic = "bcast", %duty, request, ?failures, "the beacon node refused signatures");
@@ -46,6 +43,10 @@ impl ChainClient {
                 Err(error) => {
                     let left = until.saturating_duration_since(Instant::now());
                     let asked = error.pause(backoff.pause(), left);
+                    is_in_reserve |= error.is_accepted_in_reserve();
+                    if asked >= left && is_in_reserve {
+                        break;
+                    }
                     // An exit never expires, so a refusal has to end the attempts.
                     if asked >= left || is_exit && error.is_refusal() {
                         tracing::error!(topic = "bcast", %duty, %error, "cannot publish signatures; giving up");
@@ -58,6 +59,9 @@ impl ChainClient {
                 }
             }
         }
+        self.count(duty);
+        self.await_inclusion(duty, &what, &[]);
+        Input::Published { duty, seats, accepted: true }
     }
 
     async fn submit(

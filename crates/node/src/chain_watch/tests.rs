@@ -292,11 +292,12 @@ async fn a_hung_main_beacon_node_does_not_hold_up_the_start() {
     let client = Client::new(config, &mut Registry::default()).expect("usable endpoints");
     let nodes = BeaconNodes { client, main: 2, file: scene.file() };
     let unsettled = KnownChain { spec: truth(), settled: Epoch(0) };
-    for known in [None, Some(&unsettled)] {
-        let found =
-            tokio::time::timeout(Duration::from_secs(60), nodes.find_chain(known)).await.expect("it starts");
-        assert_eq!(found.ok().as_ref(), Some(&unsettled), "nothing is settled while a main one may disagree");
-    }
+    let found = tokio::time::timeout(Duration::from_secs(60), nodes.find_chain(Some(&unsettled))).await;
+    assert_eq!(
+        found.expect("it starts").ok().as_ref(),
+        Some(&unsettled),
+        "nothing is settled while a main one may disagree"
+    );
 }
 
 #[tokio::test]
@@ -307,4 +308,36 @@ async fn a_new_schedule_survives_the_restart_although_its_beacon_node_is_not_hea
     scene.first.is_heard(&node.shutdown).await;
     scene.first.tell(None);
     assert_eq!(scene.start().await.chain.spec, gloas_at(ahead()));
+}
+
+#[tokio::test]
+async fn the_first_start_waits_for_the_first_main_beacon_node() {
+    let [.., former_network] = lies();
+    let scene = Scene::new(Some(truth()), Some(former_network), 2).await;
+    let late = async |state: State<Mock>, uri: Uri| {
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        answer(state, uri).await
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let url = format!("http://{}", listener.local_addr().expect("an address")).parse().expect("a URL");
+    tokio::spawn(
+        axum::serve(listener, Router::new().fallback(late).with_state(scene.first.clone())).into_future(),
+    );
+    let (endpoints, timeout) = (vec![url, scene.second.url.clone()], Duration::from_secs(30));
+    let config = ClientConfig { endpoints, timeout, hedge_delay: Duration::ZERO, ..ClientConfig::default() };
+    let client = Client::new(config, &mut Registry::default()).expect("usable endpoints");
+    let found = BeaconNodes { client, main: 2, file: scene.file() }.find_chain(None).await;
+    assert_eq!(found.ok().map(|chain| chain.spec), Some(truth()));
+}
+
+#[tokio::test]
+async fn a_main_beacon_node_that_was_away_keeps_its_say_on_the_past_at_the_restart() {
+    let scene = Scene::new(Some(truth()), Some(truth()), 2).await;
+    let node = scene.start().await;
+    scene.first.tell(None);
+    scene.second.tell(Some(gloas_at(Epoch(600))));
+    scene.second.is_heard(&node.shutdown).await;
+    assert!(node.shutdown.is_cancelled());
+    scene.first.tell(Some(truth()));
+    assert_eq!(scene.start().await.chain.spec, truth());
 }

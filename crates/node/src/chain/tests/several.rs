@@ -328,3 +328,13 @@ async fn a_beacon_node_that_calls_itself_synced_is_not_ready_behind_the_peers() 
     assert_eq!(readiness_with(Condition::Behind, None), Readiness::Ready, "the chain may just lack blocks");
     assert_eq!(readiness_with(Condition::Healthy, Some(6)), Readiness::Ready);
 }
+
+#[tokio::test]
+async fn attestations_that_only_a_spare_accepts_count_as_published_when_the_time_is_over() {
+    let busy = Endpoint::start(|_| Some(StatusCode::SERVICE_UNAVAILABLE.into_response())).await;
+    let spare = Endpoint::start(|_| Some(StatusCode::OK.into_response())).await;
+    let what = Publication::Attestations(vec![SingleAttestation::default(); 2]);
+    let published =
+        chain_over([&busy, &spare], 1).publish(DUTY, KEYS.map(Seat::from).to_vec(), what, Instant::now());
+    assert!(matches!(published.await, Input::Published { accepted: true, .. }));
+}
