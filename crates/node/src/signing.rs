@@ -54,7 +54,8 @@ impl OwnSigning {
         let own = keystores.iter().map(|keystores| Arc::new(keystores.signer()) as Arc<dyn Signer>);
         let remote = remote_signers.iter().map(|signer| Arc::clone(signer) as Arc<dyn Signer>);
         let signers = Arc::new(Signers::new(own.chain(remote).collect()));
-        chain.config.status.set_signers(Arc::clone(&signers));
+        let status = Arc::clone(&chain.config.status);
+        status.set_signers(Arc::clone(&signers));
         let client = Client::new(Parts {
             node: backend,
             signer: Arc::<Signers>::clone(&signers),
@@ -80,7 +81,10 @@ impl OwnSigning {
         );
         if let Some(keystores) = keystores {
             let signers = Arc::clone(&signers);
-            let decrypt = move || keystores.decrypt(|| signers.assign(), more);
+            let decrypt = move || {
+                let are_open = keystores.decrypt(|| signers.assign(), more);
+                status.update(|state| state.are_keystores_locked = !are_open);
+            };
             let thread = std::thread::Builder::new().name("keystores".to_owned());
             thread.spawn(decrypt).expect("the system has threads");
         }

@@ -35,7 +35,8 @@ const BEACON_PAUSE: Duration = Duration::from_secs(1);
 /// The pause between two log lines about a beacon node that does not answer yet.
 const BEACON_REMINDER: Duration = Duration::from_secs(60);
 
-/// Runs a node until the shutdown. `prepared` is called when it has read its files and has its ports.
+/// Runs a node until the shutdown. `prepared` is called when it has read its files and has its ports, unless another
+/// process has its ledger.
 ///
 /// # Errors
 /// The node cannot start, or has lost a part; or it has shut down to be restarted ([`Error::RestartNeeded`]).
@@ -55,7 +56,10 @@ pub async fn run(config: Config, stop: CancellationToken, prepared: impl FnOnce(
     let file = ChainFile::beside(&config.ledger_file);
     let known = file.known(membership.lock.definition.fork_version)?;
     let client = Client::new(settings::client(&config, membership, known.clone()), &mut registry)?;
-    prepared();
+    let mut prepared = Some(prepared);
+    if let Some(prepared) = prepared.take_if(|_| !signer::SqliteStore::is_in_use(&config.ledger_file)) {
+        prepared();
+    }
     let beacon_nodes = BeaconNodes { client, main: config.beacon_node_endpoints.len(), file };
 
     let registrations = membership.registrations(&shutdown);
@@ -66,6 +70,9 @@ pub async fn run(config: Config, stop: CancellationToken, prepared: impl FnOnce(
     let restart = RestartRequest::new(shutdown.clone());
     let chain = Chain { known, beacon_nodes, registrations: registrations.clone() };
     let node = Node::start(&config, setup, chain, registry, (&restart, &shutdown)).await?;
+    if let Some(prepared) = prepared {
+        prepared();
+    }
     node.run(shutdown).await?;
     tracing::info!(topic = "app", "the node has stopped");
     if stop.is_cancelled() {

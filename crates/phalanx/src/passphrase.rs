@@ -57,6 +57,20 @@ pub(crate) fn for_keystores(directory: &Path, file: Option<&Path>) -> anyhow::Re
     bail!("the passphrase of the keystores in {} was wrong {ATTEMPTS} times", directory.display())
 }
 
+/// The same for one of several directories: a passphrase that was typed for another one counts only if it opens this one too.
+pub(crate) fn for_further_keystores(
+    directory: &Path,
+    file: Option<&Path>,
+) -> anyhow::Result<Option<Passphrase>> {
+    let is_wrong = |typed: &mut Passphrase| {
+        source(file).is_none()
+            && KeystoreDirectory::read(directory, Some(typed))
+                .is_ok_and(|(found, _)| !found.accepts_passphrase())
+    };
+    kept().take_if(is_wrong);
+    for_keystores(directory, file)
+}
+
 /// The passphrase to write keystores with; `None` if each is to get a password file. `asks` has the operator choose one.
 pub(crate) fn for_new_keystores(file: Option<&Path>, asks: bool) -> anyhow::Result<Option<Passphrase>> {
     if let Some(source) = source(file).filter(|_| asks) {

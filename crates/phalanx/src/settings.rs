@@ -7,6 +7,7 @@
 //!
 //! The result is one command line, which clap turns into [`Arguments`]. What is given and does not count leaves a warning.
 
+mod beacon_nodes;
 mod directory;
 mod file;
 mod last_start;
@@ -42,7 +43,7 @@ pub(crate) enum Origin {
 }
 
 impl Origin {
-    /// The file, if it is one of the node's directory. Earlier releases did not read these, so nothing in them stops a command.
+    /// The file, if it is one of the node's directory. Earlier releases did not read these unasked, so nothing in them stops a command.
     fn node_file(&self) -> Option<&Path> {
         match self {
             Origin::NodeFile(path) | Origin::LastStart(path) => Some(path),
@@ -202,16 +203,11 @@ impl Settings {
 
     fn read_files(&mut self) -> anyhow::Result<()> {
         if let Some(named) = self.path("config-file") {
-            let Some(directory) = file::directory_of_up(&named) else {
-                return self.read_file(Origin::File(named));
-            };
-            if self.flag("lock-file").is_some() {
-                self.offer(vec![Setting::new("data-dir", directory, Origin::File(named.clone()))])?;
-            }
-            return self.read_file(Origin::NodeFile(named));
+            return self.read_file(Origin::File(named));
         }
+        // The file of `phalanx up` is read later, and only if the command is about its node.
         let ours = Path::new(names::CONFIGURATION);
-        if ours.is_file() && file::directory_of_up(ours).is_none() {
+        if ours.is_file() && !self.is_of_up(ours) {
             self.read_file(Origin::File(ours.into()))?;
         }
         let mut others =
@@ -225,7 +221,8 @@ impl Settings {
     }
 
     /// Takes the settings of one source, unless an earlier source has them.
-    fn offer(&mut self, source: Vec<Setting>) -> anyhow::Result<()> {
+    fn offer(&mut self, mut source: Vec<Setting>) -> anyhow::Result<()> {
+        self.leave_out_for_other_beacon_nodes(&mut source);
         let names: Vec<String> = source.iter().map(|setting| setting.name.clone()).collect();
         for (position, mut setting) in source.into_iter().enumerate() {
             let proper = self.flag(&setting.name).and_then(Arg::get_long).unwrap_or(&setting.name).to_owned();
@@ -241,7 +238,7 @@ impl Settings {
             let variable = format!("PHALANX_{}", proper.to_uppercase().replace('-', "_"));
             let flag = self.flags.iter().find(|flag| flag.get_env().is_some_and(|name| *name == *variable));
             match flag.and_then(Arg::get_long).filter(|_| self.may_come_from(&setting)) {
-                Some(name) if self.get(name).is_some() || self.emptied.iter().any(|empty| empty == name) => {}
+                Some(name) if self.is_settled(name) => {}
                 Some(name) => {
                     setting.name = name.to_owned();
                     self.take(setting)?;
@@ -287,6 +284,17 @@ impl Settings {
 
     fn get(&self, name: &str) -> Option<&Setting> {
         self.taken.iter().find(|setting| setting.name == name)
+    }
+
+    /// Whether an earlier source has the last word on the flag.
+    fn is_settled(&self, name: &str) -> bool {
+        self.get(name).is_some() || self.emptied.iter().any(|empty| empty == name)
+    }
+
+    /// The values of a flag that may have been repeated, as one list.
+    fn joined(&self, name: &str) -> String {
+        let all = self.taken.iter().filter(|setting| setting.name == name);
+        all.map(|setting| setting.value.to_string_lossy()).collect::<Vec<_>>().join(",")
     }
 
     /// The setting, unless it has its default.

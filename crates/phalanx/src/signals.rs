@@ -1,11 +1,15 @@
-//! Handles the signals that end a process, Ctrl-C and SIGTERM, and SIGHUP, which does not end a service.
+//! Handles the signals that end a process, Ctrl-C and SIGTERM, and SIGHUP, which ends a service only with its terminal.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use anyhow::Context;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
+
+/// Whether the process was started at a terminal, and not with `nohup`.
+static ENDS_WITH_TERMINAL: AtomicBool = AtomicBool::new(false);
 
 /// The signals that end a process.
 pub(crate) struct StopSignals {
@@ -55,18 +59,42 @@ pub(crate) fn stop_flag() -> anyhow::Result<Arc<AtomicBool>> {
 }
 
 /// Lets a service go on after SIGHUP, which programs send when they have rotated its log. The log follows its file's name by itself.
+/// If the signal says that its terminal has gone, it stops as with SIGTERM: a node must not go on signing unseen.
 pub(crate) fn outlive_hangups() -> anyhow::Result<()> {
+    // SAFETY: no handler is installed, and the call touches no memory.
+    let was_ignored = unsafe { libc::signal(libc::SIGHUP, libc::SIG_IGN) } == libc::SIG_IGN;
+    let ends_with_terminal = !was_ignored && has_terminal();
+    ENDS_WITH_TERMINAL.store(ends_with_terminal, Ordering::Relaxed);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.context("cannot start the runtime")?;
     let hangups = runtime.block_on(async { signal(SignalKind::hangup()) });
     let mut hangups = hangups.context("cannot listen to signals")?;
     std::thread::spawn(move || {
         while runtime.block_on(hangups.recv()).is_some() {
-            tracing::info!(
-                topic = "signal",
-                "received SIGHUP and went on; settings are read only at a start"
-            );
+            tracing::info!(topic = "signal", "received SIGHUP; settings are read only at a start");
+            // A terminal may send the signal a moment before it closes.
+            let is_gone = |_| {
+                std::thread::sleep(Duration::from_millis(100));
+                !has_terminal()
+            };
+            if ends_with_terminal && (0..20).any(is_gone) {
+                tracing::warn!(topic = "signal", "stopping, because the terminal is closed");
+                // SAFETY: these calls touch no memory.
+                unsafe { libc::kill(libc::getpid(), libc::SIGTERM) };
+                return;
+            }
         }
     });
     Ok(())
+}
+
+/// Lets the program that replaces this process treat SIGHUP as this one does.
+pub(crate) fn hand_on() {
+    if !ENDS_WITH_TERMINAL.load(Ordering::Relaxed) {
+        node::process::ignore_hangups();
+    }
+}
+
+fn has_terminal() -> bool {
+    std::fs::File::open("/dev/tty").is_ok()
 }

@@ -189,6 +189,12 @@ pub enum Error {
         /// Why not.
         why: String,
     },
+    /// A validator client has a keystore switched off.
+    #[error("{} is disabled in validator_definitions.yml, so its key may sign elsewhere: enable it, or move it away", path.display())]
+    Disabled {
+        /// The keystore.
+        path: PathBuf,
+    },
     /// A directory has no keystores.
     #[error(
         "there are no keystores in {} or below it. Name this node's with --validator-keys-dir, or its remote signer with \

@@ -101,6 +101,11 @@ impl SqliteStore {
         open::open(path, None)
     }
 
+    /// Whether a process has the ledger open now.
+    pub fn is_in_use(path: &Path) -> bool {
+        access::beside(path, ".lock").exists() && matches!(Lock::take(path), Err(Error::LedgerInUse { .. }))
+    }
+
     /// The file.
     pub fn path(&self) -> &Path {
         &self.path

@@ -2,6 +2,8 @@
 
 mod peers;
 mod signing;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -23,6 +25,10 @@ pub use signing::SigningCoverage;
 
 /// How long a quorum of peers may be missing, in slots. A peer that restarts must cause no alert.
 const PEERLESS_SLOTS: i64 = 6;
+
+/// What is wrong when none of the node's keystores opens.
+pub const KEYSTORES_LOCKED: &str = "none of this node's keystores opens: their passphrase is missing or wrong. Name its file with \
+                                    --validator-keys-password-file, and restart the node";
 
 /// Whether the node is ready, and why not. The numbers are the values of `app_monitoring_readyz`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,7 +93,7 @@ impl Readiness {
                 "another node runs with this node's key and was started earlier: stop one of the two"
             }
             Readiness::LedgerUnwitnessed => {
-                "too few peers have reported yet which signatures it has seen of this node, so nothing slashable is signed"
+                "too few peers have reported yet which signatures they have seen of this node, so nothing slashable is signed"
             }
             Readiness::LedgerClosed => {
                 "the slashing ledger cannot be written, so nothing slashable is signed: see the log, and check its \
@@ -150,6 +156,8 @@ pub struct State {
     pub start_check: Option<StartCheck>,
     /// Whether the latest write to the slashing ledger failed.
     pub is_ledger_closed: bool,
+    /// Whether the node has keystores, and none has opened.
+    pub are_keystores_locked: bool,
     /// Whether duties of the current epoch are missing.
     pub are_duties_unknown: bool,
     /// Whether the node still watches if another client signs with its validators' keys.
@@ -202,6 +210,7 @@ impl Status {
                 withheld: None,
                 start_check: None,
                 is_ledger_closed: false,
+                are_keystores_locked: false,
                 are_duties_unknown: false,
                 is_checking_for_doppelgangers: false,
                 is_clock_wrong: false,
@@ -279,8 +288,11 @@ impl Status {
 
     /// The state in words, with what to do. If nothing signs for some validators, it names them and what should.
     pub(crate) fn explain(&self, readiness: Readiness, now: Time, spec: &Spec) -> String {
-        let check = self.state.lock().start_check;
-        if let Some(check) = check.filter(|_| readiness == Readiness::LedgerUnwitnessed) {
+        let state = *self.state.lock();
+        if readiness == Readiness::KeysMissing && self.is_locked_out(&state) {
+            return KEYSTORES_LOCKED.to_owned();
+        }
+        if let Some(check) = state.start_check.filter(|_| readiness == Readiness::LedgerUnwitnessed) {
             return start_check_text(&check);
         }
         let unsigned = self.unsigned(now, spec);
@@ -333,6 +345,11 @@ impl Status {
         self.readiness_with(&state, state.withheld == Some(Reason::LedgerUnwitnessed), now, spec)
     }
 
+    /// Whether the keystores stay locked, and no remote signer stands in.
+    fn is_locked_out(&self, state: &State) -> bool {
+        state.are_keystores_locked && self.signers.get().is_none_or(|signers| signers.validators().is_empty())
+    }
+
     fn readiness_with(&self, state: &State, is_unwitnessed: bool, now: Time, spec: &Spec) -> Readiness {
         let slot_ns = spec.slot_duration_ns();
         let epoch_ns = slot_ns.saturating_mul(spec.slots_per_epoch as i64);
@@ -346,6 +363,7 @@ impl Status {
             () if state.last_epoch.is_some_and(|last| epoch > last) => Readiness::SharesExpired,
             () if spec.check_known(epoch).is_err() => Readiness::ForkUnknown,
             () if state.is_ledger_closed => Readiness::LedgerClosed,
+            () if self.is_locked_out(state) => Readiness::KeysMissing,
             () if state.beacon == BeaconNode::Down => Readiness::BeaconNodeDown,
             () if matches!(state.beacon, BeaconNode::Up { behind, .. } if behind > 320) => {
                 Readiness::BeaconNodeFarBehind
@@ -394,206 +412,4 @@ pub fn start_check_text(check: &StartCheck) -> String {
         "{told}. Until then this node signs blocks from slot {blocks_from} on and attestations from epoch {votes_from} \
          on{without_finality}"
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use eth::{Fork, Genesis, Preset};
-
-    fn spec() -> Spec {
-        let genesis = Genesis {
-            genesis_time: 0,
-            genesis_validators_root: eth::Root::ZERO,
-            genesis_fork_version: eth::Version([0, 0, 0, 1]),
-        };
-        Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu)
-    }
-
-    fn slots(count: i64) -> Time {
-        Time(count * 12_000_000_000)
-    }
-
-    #[test]
-    fn a_node_without_a_quorum_of_peers_is_given_six_slots() {
-        let status = Status::new(2, slots(0));
-        assert_eq!(status.readiness(slots(6), &spec()), Readiness::Ready);
-        assert_eq!(status.readiness(slots(7), &spec()), Readiness::TooFewPeers);
-        status.set_connected(2, slots(7));
-        assert_eq!(status.readiness(slots(7), &spec()), Readiness::Ready);
-    }
-
-    #[test]
-    fn the_six_slots_begin_when_the_quorum_is_lost() {
-        let status = Status::new(2, slots(0));
-        status.set_connected(2, slots(1));
-        status.update(|state| state.client_heard_at = slots(15));
-        status.set_connected(1, slots(15));
-        assert_eq!(status.readiness(slots(21), &spec()), Readiness::Ready);
-        assert_eq!(status.readiness(slots(22), &spec()), Readiness::TooFewPeers);
-    }
-
-    #[test]
-    fn a_node_without_requests_of_a_validator_client_is_not_ready() {
-        let status = Status::new(0, slots(0));
-        assert_eq!(status.readiness(slots(17), &spec()), Readiness::ValidatorClientSilent);
-        status.update(|state| state.client_heard_at = slots(17));
-        assert_eq!(status.readiness(slots(18), &spec()), Readiness::Ready);
-    }
-
-    #[test]
-    fn a_node_that_may_not_sign_is_not_ready() {
-        let status = Status::new(0, slots(0));
-        for (why, readiness) in [
-            (Some(Reason::LedgerUnwitnessed), Readiness::LedgerUnwitnessed),
-            (Some(Reason::RunTwice), Readiness::RunsTwice),
-            (None, Readiness::Ready),
-        ] {
-            status.update(|state| state.withheld = why);
-            assert_eq!(status.readiness(slots(0), &spec()), readiness);
-        }
-    }
-
-    #[test]
-    fn a_node_without_a_ledger_is_not_ready_until_the_ledger_is_written_again() {
-        let status = Status::new(0, slots(0));
-        for (is_open, readiness) in [(false, Readiness::LedgerClosed), (true, Readiness::Ready)] {
-            status.update(|state| state.is_ledger_closed = !is_open);
-            assert_eq!(status.readiness(slots(0), &spec()), readiness);
-        }
-    }
-
-    #[test]
-    fn a_node_without_its_duties_is_not_ready() {
-        let status = Status::new(0, slots(0));
-        for (are_unknown, readiness) in [(true, Readiness::DutiesUnknown), (false, Readiness::Ready)] {
-            status.update(|state| state.are_duties_unknown = are_unknown);
-            assert_eq!(status.readiness(slots(0), &spec()), readiness);
-        }
-    }
-
-    #[test]
-    fn a_node_whose_key_shares_have_expired_is_not_ready() {
-        let status = Status::new(0, slots(16));
-        status.update(|state| state.last_epoch = Some(Epoch(1)));
-        assert_eq!(status.readiness(slots(15), &spec()), Readiness::Ready);
-        assert_eq!(status.readiness(slots(16), &spec()), Readiness::SharesExpired);
-        status.update(|state| state.last_epoch = None);
-        assert_eq!(status.readiness(slots(16), &spec()), Readiness::Ready);
-    }
-
-    #[test]
-    fn a_release_that_is_older_than_the_fork_is_not_ready() {
-        let status = Status::new(0, slots(16));
-        let newer = eth::NewerFork { epoch: Epoch(2), name: "heze".to_owned() };
-        let spec = Spec { newer_fork: Some(newer), ..spec() };
-        assert_eq!(status.readiness(slots(15), &spec), Readiness::ForkAhead);
-        assert_eq!(status.readiness(slots(16), &spec), Readiness::ForkUnknown);
-    }
-
-    #[test]
-    fn a_node_stays_ready_until_a_scheduled_fork_begins() {
-        let status = Status::new(0, slots(0));
-        let mut spec = spec();
-        spec.newer_fork = Some(eth::NewerFork { epoch: Epoch(1), name: "heze".to_owned() });
-        let before = status.readiness(slots(7), &spec);
-        assert_eq!((before, before.is_ready()), (Readiness::ForkAhead, true));
-        let after = status.readiness(slots(8), &spec);
-        assert_eq!((after, after.is_ready()), (Readiness::ForkUnknown, false), "every block is missed");
-        status.update(|state| state.beacon = BeaconNode::Down);
-        assert_eq!(
-            status.readiness(slots(7), &spec),
-            Readiness::BeaconNodeDown,
-            "the warning does not hide problems"
-        );
-    }
-
-    #[test]
-    fn problems_of_the_beacon_node_come_first() {
-        let status = Status::new(2, slots(0));
-        status.update(|state| state.beacon = BeaconNode::Down);
-        assert_eq!(status.readiness(slots(100), &spec()), Readiness::BeaconNodeDown);
-        status.update(|state| state.beacon = BeaconNode::Up { syncing: true, behind: 400, peers: Some(3) });
-        assert_eq!(status.readiness(slots(0), &spec()), Readiness::BeaconNodeFarBehind);
-        status.update(|state| state.beacon = BeaconNode::Up { syncing: false, behind: 0, peers: Some(0) });
-        assert_eq!(status.readiness(slots(0), &spec()), Readiness::BeaconNodeAlone);
-    }
-
-    #[test]
-    fn a_node_that_signs_itself_is_able_only_with_all_key_shares() {
-        let status = Status::new(0, Time(0));
-        let is_able = |validators| status.is_able(Time(0), &spec(), validators);
-        assert_eq!(is_able(2), None, "a validator client may never have run");
-        let secret = bls::SecretKey::from_bytes(&[1; 32]).expect("a secret key");
-        let keyring = Arc::new(signer::Keyring::of_whole_keys([secret]));
-        status.set_signers(Arc::new(Signers::new(vec![Arc::new(keyring)])));
-        assert_eq!((is_able(1), is_able(2)), (Some(true), Some(false)));
-        status.update(|state| state.beacon = BeaconNode::Down);
-        assert_eq!(is_able(1), Some(false));
-    }
-
-    #[test]
-    fn a_node_that_has_just_started_is_able_as_soon_as_its_wait_has_an_end() {
-        let status = Status::new(0, Time(0));
-        status.update(|state| state.withheld = Some(Reason::LedgerUnwitnessed));
-        for is_time_confirmed in [false, true] {
-            let (blocks_from, votes_from, all_from) = (Slot(1), Epoch(1), Epoch(2));
-            status.update(|state| {
-                state.start_check = Some(StartCheck {
-                    answered: 0,
-                    needed: 2,
-                    is_time_confirmed,
-                    blocks_from,
-                    votes_from,
-                    all_from,
-                })
-            });
-            assert_eq!(status.is_able(Time(0), &spec(), 1), (!is_time_confirmed).then_some(false));
-        }
-        status.update(|state| state.is_checking_for_doppelgangers = true);
-        assert_eq!(status.is_able(Time(0), &spec(), 1), Some(false), "the wait hides no other problem");
-    }
-
-    #[test]
-    fn the_only_signer_is_named_when_it_signs_nothing() {
-        let (spec, status) = (spec(), Status::new(0, Time(0)));
-        let secret = bls::SecretKey::from_bytes(&[1; 32]).expect("a secret key");
-        let key = GroupKey(eth::PublicKeyBytes(secret.public_key().to_bytes()));
-        let keyring = Arc::new(signer::Keyring::of_whole_keys([secret]));
-        status.set_signers(Arc::new(Signers::new(vec![Arc::new(keyring)])));
-        (1..=2).for_each(|epoch| status.signing.permitted(Epoch(epoch), [key]));
-        let now = Time(spec.slot_start_ns(spec.first_slot(Epoch(3))));
-        // The node itself goes on asking what to sign.
-        status.update(|state| state.client_heard_at = now);
-        assert_eq!(status.readiness(now, &spec), Readiness::KeysMissing);
-        let text = status.explain(Readiness::KeysMissing, now, &spec);
-        let expected =
-            format!("nobody signs for these validators: this node's keystores should sign for {key}.");
-        assert!(text.starts_with(&expected), "{text}");
-    }
-
-    #[test]
-    fn the_operator_reads_what_is_waited_for_and_until_when() {
-        let check = StartCheck {
-            answered: 0,
-            needed: 2,
-            is_time_confirmed: false,
-            blocks_from: Slot(100),
-            votes_from: Epoch(4),
-            all_from: Epoch(5),
-        };
-        let text = start_check_text(&check);
-        assert!(text.contains("0 of 2 reports") && text.contains("confirm the time"), "{text}");
-        let text = start_check_text(&StartCheck { answered: 1, is_time_confirmed: true, ..check });
-        for part in ["1 of 2 reports", "slot 100", "epoch 4", "epoch 5"] {
-            assert!(text.contains(part), "{text}");
-        }
-        let text = start_check_text(&StartCheck {
-            answered: 3,
-            is_time_confirmed: true,
-            all_from: Epoch(4),
-            ..check
-        });
-        assert!(text.starts_with("enough peers") && text.ends_with("attestations from epoch 4 on"), "{text}");
-    }
 }

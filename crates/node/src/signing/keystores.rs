@@ -58,6 +58,19 @@ impl Keystores {
             let none = || SignerFileError::NoKeystores { directory: directory.to_owned() };
             return Err(useless.into_iter().next().unwrap_or_else(none).into());
         }
+        // Earlier releases found only these, and started whether they opened or not.
+        let was_found = |path: &Path| {
+            path.parent() == Some(directory)
+                && path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("keystore-"))
+        };
+        if !found.declared().any(|(path, _)| was_found(path))
+            && found.own_passwords().0 == 0
+            && !found.accepts_passphrase()
+        {
+            let why =
+                format!("the passphrase of the keystores in {} is missing or wrong", directory.display());
+            return Err(Error::Setting { flag: "--validator-keys-password-file", why });
+        }
         useless.iter().for_each(|why| tracing::error!(topic = "sign", %why, "a keystore is not used"));
         let signer = TrustedKeyring {
             keyring: Arc::new(keyring),
@@ -73,8 +86,8 @@ impl Keystores {
     }
 
     /// Decrypts the keystores. Leaves a processor to the node's duties. `usable` is called as key shares become ready; `more`,
-    /// which may be expensive, with each report of the progress and at the end.
-    pub(crate) fn decrypt(self, usable: impl Fn() + Sync, more: impl Fn() + Sync) {
+    /// which may be expensive, with each report of the progress and at the end. Returns whether any has opened.
+    pub(crate) fn decrypt(self, usable: impl Fn() + Sync, more: impl Fn() + Sync) -> bool {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let (ready, began) = (AtomicUsize::new(0), Instant::now());
         let reported = parking_lot::Mutex::new(began);
@@ -112,6 +125,7 @@ impl Keystores {
         let missing = self.signer.keyring.missing().len();
         match missing {
             0 => tracing::info!(topic = "sign", ready, took_ms, "this node signs with its own key shares"),
+            _ if ready == 0 => tracing::error!(topic = "sign", "{}", telemetry::status::KEYSTORES_LOCKED),
             _ => tracing::warn!(
                 topic = "sign",
                 ready,
@@ -122,5 +136,6 @@ impl Keystores {
             ),
         }
         more();
+        ready > 0
     }
 }

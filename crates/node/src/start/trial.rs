@@ -48,8 +48,12 @@ pub fn check_settings(config: &Config) -> Result<(), Error> {
         .try_for_each(|part| graffiti::bytes(part).map(drop))?;
     peers::external(&config.p2p_external)?;
     config.validator_api_tls.clone().map(Tls::load).transpose()?;
-    let endpoints =
-        [config.beacon_node_endpoints.as_slice(), &config.fallback_beacon_node_endpoints].concat();
+    let endpoints = [
+        config.beacon_node_endpoints.as_slice(),
+        &config.fallback_beacon_node_endpoints,
+        &config.spare_beacon_node_endpoints,
+    ]
+    .concat();
     let client =
         ClientConfig { endpoints, headers: config.beacon_node_headers.clone(), ..ClientConfig::default() };
     Client::new(client, &mut Registry::default())?;

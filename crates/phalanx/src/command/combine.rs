@@ -32,6 +32,9 @@ pub(crate) fn run(arguments: &Combine) -> anyhow::Result<ExitCode> {
     }
     let keys = recover(&lock, &nodes, arguments.keystores.validator_keys_password_file.as_deref())?;
     let passphrase = arguments.keystores.passphrase()?;
+    if passphrase.as_ref().is_some_and(|passphrase| passphrase.file().is_none()) {
+        eprintln!("The whole keys are encrypted under the passphrase that was given last.");
+    }
     let history = history::of_nodes(&lock, &nodes)?;
     let files: Vec<Artefact> = history.iter().map(history_file).collect();
     // Until here nothing is on disk, and the first signal simply ends the program.
@@ -99,7 +102,7 @@ fn recover(lock: &Lock, nodes: &[PathBuf], password_file: Option<&Path>) -> anyh
     let mut gathered: BTreeMap<GroupKey, Shares> = BTreeMap::new();
     for node in nodes {
         let keystores = node.join(names::KEYSTORES);
-        let passphrase = passphrase::for_keystores(&keystores, password_file)?;
+        let passphrase = passphrase::for_further_keystores(&keystores, password_file)?;
         let sources = signer::ShareSources { keystores: Some(keystores), passphrase, ..Default::default() };
         let shares = sources.secrets(lock, "putting keys together").map_err(|error| match error {
             signer::Error::ForeignKeystore { .. } => anyhow::anyhow!("{error}. {LEAVE_IT_OUT}"),

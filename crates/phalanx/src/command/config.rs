@@ -31,7 +31,9 @@ pub(crate) fn check(arguments: Run, settings: &Settings) -> anyhow::Result<ExitC
     terminal::say(&lines.join("\n"))?;
     let is_named = settings.given("lock-file").is_some();
     let has_cluster = is_named || !matches!(arguments.node.lock_file.try_exists(), Ok(false));
-    try_start(&arguments, has_cluster).context("`phalanx run` would not start with this configuration")?;
+    let config = try_start(&arguments, has_cluster)
+        .context("`phalanx run` would not start with this configuration")?;
+    require_open_keystores(&config)?;
     if !has_cluster {
         eprintln!(
             "There is no {} yet, which `phalanx run` needs and `phalanx up` makes. All that does not depend on it is right",
@@ -41,7 +43,7 @@ pub(crate) fn check(arguments: Run, settings: &Settings) -> anyhow::Result<ExitC
     Ok(ExitCode::SUCCESS)
 }
 
-fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<()> {
+fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<node::Config> {
     // A log file that this user made could keep the node's user from writing it.
     if let Some(path) = &arguments.log.log_output_path {
         let has_place =
@@ -51,29 +53,35 @@ fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<()> {
     let config = config(arguments, start_log(&Log { log_output_path: None, ..arguments.log.clone() })?)?;
     runtime()?.block_on(async {
         if !has_cluster {
-            return Ok(node::check_settings(&config)?);
+            node::check_settings(&config)?;
+            return Ok(config);
         }
         let config = node::Config { wallets_verified: verify_wallets(arguments).await?.is_some(), ..config };
         node::check_start(&config).await?;
-        warn_of_locked_keystores(&config);
         let is_new = config.is_after_charon && !config.ledger_file.exists();
+        let (examined, lock) = (super::check::of_node(config.clone(), None), arguments.node.lock()?);
+        // The log would tell of what happens to the copy as if it were the ledger.
+        let no_log = tracing::subscriber::NoSubscriber::default();
         let problem =
-            setup::check::ledger_problem(&super::check::of_node(config, None), &arguments.node.lock()?);
-        problem.filter(|_| !is_new).map_or(Ok(()), |problem| Err(anyhow::Error::msg(problem)))
+            tracing::subscriber::with_default(no_log, || setup::check::ledger_problem(&examined, &lock));
+        problem.filter(|_| !is_new).map_or(Ok(config), |problem| Err(anyhow::Error::msg(problem)))
     })
 }
 
-/// The node starts without its passphrase too, since a validator client may sign for it.
-fn warn_of_locked_keystores(config: &node::Config) {
-    let Some(directory) = &config.validator_keys_dir else { return };
+/// The node starts without its passphrase too, as it always has, but is of no use then.
+fn require_open_keystores(config: &node::Config) -> anyhow::Result<()> {
+    let Some(directory) = &config.validator_keys_dir else { return Ok(()) };
     let read = signer::KeystoreDirectory::read(directory, config.validator_keys_passphrase.as_ref());
-    if read.is_ok_and(|(found, _)| !found.accepts_passphrase()) {
-        eprintln!(
-            "warning: the node would start, but not sign with the keystores in {}: their passphrase is missing or wrong. Name its \
-             file with --validator-keys-password-file",
-            terminal::one_line(&directory.display().to_string())
-        );
-    }
+    let Some((found, _)) = read.ok().filter(|(found, _)| !found.accepts_passphrase()) else { return Ok(()) };
+    let (open, locked) = found.own_passwords();
+    let why = format!(
+        "the node would not sign with {} in {}: the passphrase is missing or wrong. Name its file with --validator-keys-password-file",
+        cluster::words::count(locked, "keystore"),
+        terminal::one_line(&directory.display().to_string())
+    );
+    ensure!(open > 0, why);
+    eprintln!("warning: {why}");
+    Ok(())
 }
 
 /// The values without secrets. Their type says what they are: the text may have quotes, or lack a scheme.

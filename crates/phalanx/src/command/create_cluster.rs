@@ -154,8 +154,8 @@ fn warn_of_others(directory: &Path, loaded: &[signer::LoadedKeystore]) -> anyhow
             && fs::read(&path).is_ok_and(|text| text.windows(8).any(|part| part == b"\"crypto\""))
         {
             eprintln!(
-                "WARNING: {} is left out: only keystores named keystore-*.json are split. Keep its key, or rename \
-                 the file and start over",
+                "WARNING: {} is left out: it has the key of another file, or lies beside files named keystore-*.json, which \
+                 alone count. Keep its key, or rename the file and start over",
                 path.display()
             );
         }

@@ -43,7 +43,8 @@ pub(crate) fn run(keys: Keys) -> anyhow::Result<ExitCode> {
             "The keystores in {to} ({count} in all) are encrypted under the passphrase {}. Keep a copy of it: without it these key \
              shares are lost.\nFrom its next start on, the node needs it: from --validator-keys-password-file, from the systemd \
              credential validator-keys-password, or typed. With validator-keys-password-file in the node's phalanx.toml, every \
-             command has it. Older copies of the keystores still open with their old passwords.",
+             command has it. A validator client that read the password files cannot open these keystores any more. Older \
+             copies of the keystores still open with their old passwords.",
             new.file().map_or("that you typed".to_owned(), |file| format!("in {}", file.display()))
         ),
     };

@@ -80,7 +80,7 @@ fn restart(
         command.env(VERIFIED_LOCK, lock_hash.to_string());
     }
     telemetry::logging::flush();
-    node::process::ignore_hangups();
+    signals::hand_on();
     anyhow::Error::new(command.exec()).context("cannot restart this program; start it yourself")
 }
 

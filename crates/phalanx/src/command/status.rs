@@ -81,8 +81,13 @@ fn operators(peers: &[Value]) -> Vec<String> {
         None => OperatorName::at(position).peer_name(&text(&peer["name"])).to_string(),
     };
     let names: Vec<String> = peers.iter().enumerate().map(name).collect();
+    aligned(&names, peers.iter().map(conduct))
+}
+
+/// Each name with its text, and all texts in one column.
+fn aligned(names: &[String], texts: impl Iterator<Item = String>) -> Vec<String> {
     let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
-    names.iter().zip(peers).map(|(name, peer)| format!("{name:<width$}  {}", conduct(peer))).collect()
+    names.iter().zip(texts).map(|(name, text)| format!("{name:<width$}  {text}")).collect()
 }
 
 fn conduct(peer: &Value) -> String {
@@ -106,14 +111,12 @@ fn beacon_node(node: &Value) -> String {
 fn clients(nodes: &Value) -> Vec<String> {
     let of_operator = |operator: &Value| {
         let clients: Vec<String> = list(&operator["clients"]).iter().map(text).collect();
-        let clients = if clients.is_empty() { "no report".to_owned() } else { clients.join("; ") };
-        format!("{:<18} {clients}", text(&operator["name"]))
+        if clients.is_empty() { "no report".to_owned() } else { clients.join("; ") }
     };
-    list(&nodes["exposure"]["lines"])
-        .iter()
-        .map(text)
-        .chain(list(&nodes["operators"]).iter().map(of_operator))
-        .collect()
+    let operators = list(&nodes["operators"]);
+    let names: Vec<String> = operators.iter().map(|operator| text(&operator["name"])).collect();
+    let of_operators = aligned(&names, operators.iter().map(of_operator));
+    list(&nodes["exposure"]["lines"]).iter().map(text).chain(of_operators).collect()
 }
 
 fn missed(duty: &Value) -> impl Iterator<Item = String> {
@@ -162,7 +165,7 @@ mod tests {
     fn a_split_comes_first_and_the_clients_follow_the_beacon_nodes() {
         let nodes = json!({
             "own": [{ "name": "one", "line": "main, Teku + Besu, healthy" }],
-            "operators": [{ "name": "a", "clients": ["Teku + Besu", "Prysm + Geth (spare)"] }, { "name": "b", "clients": [] }],
+            "operators": [{ "name": "a", "clients": ["Teku + Besu", "Prysm + Geth (spare)"] }, { "name": "bob", "clients": [] }],
             "split": ["They have split."],
             "exposure": { "lines": ["A bug can stop it."] },
         });
@@ -170,7 +173,7 @@ mod tests {
         assert_eq!(
             page(&status),
             "a, epoch 1, slot 40: ok\n\nSplit\n  They have split.\n\nBeacon nodes\n  one: main, Teku + Besu, healthy\n\nClients\n  \
-             A bug can stop it.\n  a                  Teku + Besu; Prysm + Geth (spare)\n  b                  no report"
+             A bug can stop it.\n  a    Teku + Besu; Prysm + Geth (spare)\n  bob  no report"
         );
     }
 

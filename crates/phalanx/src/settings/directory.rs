@@ -14,16 +14,20 @@ const DEFAULT: &str = ".charon";
 
 impl Settings {
     pub(super) fn read_directory(&mut self) -> anyhow::Result<()> {
-        self.prefer_named_directory();
+        self.prefer_named_directory()?;
         let names_files = self.get("lock-file").or(self.get("private-key-file")).is_some();
         let directory = self.directory()?;
         let (named, own) = (self.path("data-dir"), directory.join(names::CONFIGURATION));
         // Earlier releases looked in the default directory for every file that was not named.
         let default =
             Some(PathBuf::from(DEFAULT)).filter(|_| named.is_none() || self.get("lock-file").is_some());
-        let is_chosen =
-            named.is_some() || self.get("config-file").is_some_and(|file| is_same(file.value.as_ref(), &own));
-        let is_chosen = is_chosen || is_same(&directory, Path::new("."));
+        let is_here = is_same(&directory, Path::new("."));
+        // Earlier releases of `phalanx run` ignored a variable or a key, which is often there for other commands.
+        let is_only_way = self.get("lock-file").is_none() && !is_same(&directory, Path::new(DEFAULT));
+        let is_chosen = is_here
+            || self.get("data-dir").is_some_and(|named| {
+                is_same(named.value.as_ref(), &directory) && (named.origin == Origin::Flag || is_only_way)
+            });
         if named.as_ref() != Some(&directory) {
             self.remove("data-dir");
         }
@@ -35,7 +39,12 @@ impl Settings {
             return Ok(());
         }
         if own.is_file() && !self.files.iter().any(|read| is_same(read, &own)) {
-            self.read_file(Origin::NodeFile(own.clone()))?;
+            let is_asked_for = is_here && self.get("config-file").is_none();
+            self.read_file(if is_asked_for {
+                Origin::File(own.clone())
+            } else {
+                Origin::NodeFile(own.clone())
+            })?;
         }
         let repeats = self.read_last_start(&directory.join(names::LAST_START))?;
 
@@ -53,8 +62,9 @@ impl Settings {
         // `phalanx run` leaves the keystores to a validator client, unless it is pointed at a node that `phalanx up` made.
         let keystores = match self.describes_node() {
             true if is_like_up => Some(directory.join(names::KEYSTORES)),
-            true => Some(directory.join(names::KEYSTORES))
-                .filter(|keystores| self.has_keystores_of_up && is_chosen && !repeats && keystores.exists()),
+            true => Some(directory.join(names::KEYSTORES)).filter(|_| {
+                self.has_keystores_of_up && is_chosen && !repeats && !self.is_settled("validator-keys-dir")
+            }),
             false => Some(first(&[Some(directory.clone()), named, default], names::KEYSTORES)),
         };
         if let Some(keystores) =
@@ -65,22 +75,40 @@ impl Settings {
         Ok(())
     }
 
-    /// `--data-dir` on the command line wins over a lock or a key that a variable or a file names for another node.
-    fn prefer_named_directory(&mut self) {
-        let Some(named) = self.get("data-dir").cloned() else { return };
+    /// `--data-dir` on the command line never gets the files that a variable or a file names for another node.
+    fn prefer_named_directory(&mut self) -> anyhow::Result<()> {
+        let Some(named) = self.get("data-dir").cloned() else { return Ok(()) };
+        let is_overruled = |setting: &Setting| named.origin == Origin::Flag && setting.origin != Origin::Flag;
+        let had_flag = self.is_one_of(&["up", "check", "enr"]);
+        if let Some(lock) = self.get("lock-file").filter(|lock| !had_flag && is_overruled(lock)).cloned()
+            && !is_same(
+                &Path::new(".").join(&lock.value).with_file_name(""),
+                &Path::new(".").join(&named.value),
+            )
+        {
+            ensure!(
+                lock.value == Path::new(DEFAULT).join(names::LOCK),
+                "{lock} names the lock of another node than --data-dir does: leave one of them out"
+            );
+            let is_of_default = |setting: &mut Setting| {
+                is_overruled(setting) && Path::new(&setting.value).starts_with(DEFAULT)
+            };
+            let dropped = self.taken.extract_if(.., is_of_default);
+            self.warnings.extend(dropped.map(|setting| format!("{setting} has no effect beside {named}")));
+        }
         for (flag, name) in [("lock-file", names::LOCK), ("private-key-file", names::PRIVATE_KEY)] {
             let Some(setting) = self.get(flag).cloned() else { continue };
             let own = Path::new(&named.value).join(name);
             let is_default =
                 self.is_one_of(&["up", "check"]) && setting.value == Path::new(DEFAULT).join(name);
-            if is_default || (named.origin == Origin::Flag && setting.origin != Origin::Flag && own.exists())
-            {
+            if is_default || (is_overruled(&setting) && own.exists() && (had_flag || flag != "lock-file")) {
                 self.remove(flag);
                 if !is_same(setting.value.as_ref(), &own) {
                     self.warnings.push(format!("{setting} has no effect beside {named}"));
                 }
             }
         }
+        Ok(())
     }
 
     fn directory(&mut self) -> anyhow::Result<PathBuf> {
@@ -105,11 +133,18 @@ impl Settings {
             }
             // Earlier releases ran the other commands in the default directory, whatever the variable or the key said.
             let always_counted = named.origin == Origin::Flag || self.is_one_of(&["up", "check", "enr"]);
-            if always_counted || has_lock(named.value.as_ref()) || !has_lock(default) {
+            if always_counted || is_same(named.value.as_ref(), default) || !has_lock(default) {
                 return Ok(named.value.into());
             }
-            self.warnings
-                .push(format!("{named} names a directory without a cluster lock, so {DEFAULT} is used"));
+            let is_node = has_lock(named.value.as_ref());
+            ensure!(
+                !(is_node && self.command.starts_with("keys ")),
+                "{named} names one node, and {DEFAULT} is another: say with --data-dir which is meant"
+            );
+            self.warnings.push(match is_node {
+                true => format!("{named} has no effect, because {DEFAULT} has a node too, which is used. Choose with --data-dir"),
+                false => format!("{named} names a directory without a cluster lock, so {DEFAULT} is used"),
+            });
             self.remove("data-dir");
         }
         // An operator who joins may have a copy of some lock lying around.

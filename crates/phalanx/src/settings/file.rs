@@ -1,7 +1,7 @@
 //! Configuration files. A key has the name of a flag. Charon's file is read where Charon reads it, so that its directory just works.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::{Context, bail};
 use net::{PeerAddress, RelaySource};
@@ -51,39 +51,63 @@ impl Settings {
             );
         }
         self.files.push(path.clone());
-        if origin.node_file().is_some() {
-            self.has_keystores_of_up |= remove_own_paths(&mut pairs);
-            for (key, _) in pairs.iter().filter(|(key, _)| ["data-dir", "lock-file"].contains(&key.as_str()))
-            {
+        let own =
+            if origin.node_file().is_some() || self.is_of_up(path) { own_paths(&pairs) } else { Vec::new() };
+        let own_name = |key: &str| own.iter().find(|(flag, _)| *flag == key).map(|(_, name)| *name);
+        if self.path("config-file").as_ref() == Some(path) {
+            for (key, value) in &mut pairs {
+                if let Some(name) = own_name(key) {
+                    *value = std::path::absolute(path.with_file_name(name))?.display().to_string();
+                }
+            }
+        } else {
+            let is_elsewhere = names_another_lock(path, &pairs);
+            self.has_keystores_of_up |= own_name("validator-keys-dir").is_some();
+            let is_lost = |key: &str| key == "data-dir" || (key == "lock-file" && is_elsewhere);
+            for (key, _) in pairs.iter().filter(|(key, _)| origin.node_file().is_some() && is_lost(key)) {
                 self.warnings.push(format!(
-                    "{key} in {origin} has no effect: the file is in the node's directory already"
+                    "{key} in {origin} has no effect: the file is in the node's directory already. It counts with --config-file"
                 ));
             }
+            pairs.retain(|(key, _)| own_name(key).is_none());
         }
         self.offer(pairs.iter().map(|(key, value)| Setting::new(key, value, origin.clone())).collect())
     }
+
+    /// Whether the command needs a node, and this is the file that `phalanx up` wrote for the node beside it.
+    pub(super) fn is_of_up(&self, path: &Path) -> bool {
+        self.flag("lock-file").is_some()
+            && path.with_file_name(names::LOCK).exists()
+            && read(path).is_ok_and(|text| text.starts_with(MADE_BY_UP))
+            && !read_toml(path, &mut Vec::new()).is_ok_and(|pairs| names_another_lock(path, &pairs))
+    }
 }
 
-/// Removes the paths with which `phalanx up` names the directory of the file itself. They start where it ran, and lead to the
-/// original from a copy. Returns whether the keystores were among them.
-fn remove_own_paths(pairs: &mut Pairs) -> bool {
-    let lock =
-        pairs.iter().find(|(key, value)| key == "lock-file" && Path::new(value).ends_with(names::LOCK));
-    let Some(lock) = lock.map(|(_, value)| PathBuf::from(value)) else { return false };
-    let mut remove = |flag: &str, name: &str| {
-        let count = pairs.len();
-        pairs.retain(|(key, value)| key != flag || *Path::new(value) != lock.with_file_name(name));
-        pairs.len() < count
+fn lock_in(pairs: &Pairs) -> Option<&Path> {
+    pairs.iter().find(|(key, _)| key == "lock-file").map(|(_, value)| Path::new(value))
+}
+
+/// Whether the operator has pointed the file at another lock than the one beside it. A copy of a directory has the same lock.
+fn names_another_lock(file: &Path, pairs: &Pairs) -> bool {
+    let own = || std::fs::read(file.with_file_name(names::LOCK)).ok();
+    lock_in(pairs).is_some_and(|lock| {
+        !lock.ends_with(names::LOCK) || std::fs::read(lock).is_ok_and(|named| Some(named) != own())
+    })
+}
+
+/// The keys with which `phalanx up` names files beside its own, each with the file's name. Their paths start where it ran, and lead
+/// to the original from a copy.
+fn own_paths(pairs: &Pairs) -> Vec<(&'static str, &'static str)> {
+    let Some(lock) = lock_in(pairs).filter(|lock| lock.ends_with(names::LOCK)) else { return Vec::new() };
+    let all = [
+        ("lock-file", names::LOCK),
+        ("private-key-file", names::PRIVATE_KEY),
+        ("validator-keys-dir", names::KEYSTORES),
+    ];
+    let is_own = |(flag, name): &(&str, &str)| {
+        pairs.iter().any(|(key, value)| key == flag && *Path::new(value) == lock.with_file_name(name))
     };
-    remove("lock-file", names::LOCK);
-    remove("private-key-file", names::PRIVATE_KEY);
-    remove("validator-keys-dir", names::KEYSTORES)
-}
-
-/// The node's directory, if this is the file that `phalanx up` wrote there.
-pub(super) fn directory_of_up(path: &Path) -> Option<PathBuf> {
-    let is_of_up = path.with_file_name(names::LOCK).exists() && read(path).ok()?.starts_with(MADE_BY_UP);
-    Some(std::path::absolute(path).ok()?.parent()?.to_owned()).filter(|_| is_of_up)
+    all.into_iter().filter(is_own).collect()
 }
 
 pub(super) fn is_same(one: &Path, other: &Path) -> bool {
@@ -184,7 +208,7 @@ fn read_yaml(path: &Path) -> anyhow::Result<Pairs> {
             Event::MappingStart(..) if depth == 0 => depth = 1,
             Event::Scalar(value, ..) if depth == 1 => match (&mut list, key.take()) {
                 (Some(items), known) => {
-                    items.extend((!is_null(&value)).then(|| value.into_owned()));
+                    items.push(if is_null(&value) { String::new() } else { value.into_owned() });
                     key = known;
                 }
                 (None, Some(key)) if is_null(&value) => settings.push((flag_name(&key), String::new())),

@@ -3,10 +3,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use store::names;
 
+use super::beacon_nodes::ENDPOINTS;
 use super::file::{self, quoted};
 use super::value::is_path;
 use super::{Origin, Setting, Settings};
@@ -20,8 +22,6 @@ const FROM_FILES: &str = "from-files";
 /// What finds this file, and confirmations that hold for one start.
 const NOT_SAVED: [&str; 6] =
     ["config-file", "data-dir", "lock-file", "trust-ledger", "after-charon", "no-verify"];
-
-const ENDPOINTS: &str = "beacon-node-endpoints";
 
 impl Settings {
     /// Returns whether the file was used.
@@ -68,6 +68,8 @@ impl Settings {
                 path.display()
             );
         }
+        // A file that is mounted by itself is overwritten in place, and would keep its mode. Mostly there is none yet.
+        let _ = std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600));
         if let Err(error) =
             store::directory::replace_file(&path, self.saved_text(&directory).as_bytes(), 0o600)
         {
@@ -79,10 +81,18 @@ impl Settings {
         let whole = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.into());
         let (mut values, mut from_files) = (BTreeMap::new(), Vec::new());
         for Setting { name, value, origin } in &self.taken {
-            if matches!(origin, Origin::NodeFile(_))
-                || !self.is_of_run(name)
-                || NOT_SAVED.contains(&name.as_str())
-            {
+            // Every command reads the node's own file. The beacon nodes are saved to tell whose the saved headers are.
+            let is_in_directory = match origin {
+                _ if name == ENDPOINTS => false,
+                Origin::NodeFile(_) => true,
+                Origin::File(path) => {
+                    name != "validator-keys-dir" && file::is_same(path, &directory.join(names::CONFIGURATION))
+                }
+                _ => false,
+            };
+            let is_fleeting =
+                name == "validator-keys-password-file" && !is_lasting_file(&whole(value.as_ref()));
+            if is_in_directory || is_fleeting || !self.is_of_run(name) || NOT_SAVED.contains(&name.as_str()) {
                 continue;
             }
             if self.flag(name).is_some_and(is_path) {
@@ -102,10 +112,11 @@ impl Settings {
         }
         text
     }
+}
 
-    /// The values of a flag that may have been repeated, as one list.
-    fn joined(&self, name: &str) -> String {
-        let all = self.taken.iter().filter(|setting| setting.name == name);
-        all.map(|setting| setting.value.to_string_lossy()).collect::<Vec<_>>().join(",")
-    }
+/// Whether another process finds the same content there. From `/dev/stdin` it would take its own input for the passphrase.
+fn is_lasting_file(path: &Path) -> bool {
+    let is_of_process =
+        path.starts_with("/proc") || (path.starts_with("/dev") && !path.starts_with("/dev/shm"));
+    path.is_file() && !is_of_process
 }

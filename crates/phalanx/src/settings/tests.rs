@@ -261,8 +261,7 @@ fn the_file_of_up_means_its_own_directory_and_stops_no_node() {
                 private-key-file = \".charon/charon-enr-private-key\"\nvalidator-keys-dir = \".charon/validator_keys\"\n\
                 builder-apy = true\nrecord-minutes = \"all\"\nbuilder-min-bid = 10000000\nfull-blocks = true\n";
     let (place, data_dir) = directory(&[(names::CONFIGURATION, text), (names::KEYSTORES, "")]);
-    let named = format!("--config-file={}", place.path().join(names::CONFIGURATION).display());
-    for (command, word) in [("up", &data_dir), ("run", &data_dir), ("run", &named)] {
+    for (command, word) in [("up", &data_dir), ("run", &data_dir)] {
         let (settings, error) = resolved(command, &[word, "--beacon-node=http://a"]);
         assert_eq!((error.as_str(), settings.text("full-blocks")), ("", Some("true")));
         assert_eq!(
@@ -277,6 +276,137 @@ fn the_file_of_up_means_its_own_directory_and_stops_no_node() {
         resolved("run", &[&lock]).0.get("validator-keys-dir").is_none(),
         "a validator client signs, as before"
     );
+}
+
+/// The file of `phalanx up` with paths into this directory, and further lines.
+fn of_up(place: &str, more: &str) -> String {
+    format!(
+        "{MADE_BY_UP}\nlock-file = \"{place}/cluster-lock.json\"\nvalidator-keys-dir = \"{place}/validator_keys\"\n{more}"
+    )
+}
+
+fn config_file(place: &TempDir) -> String {
+    format!("--config-file={}", place.path().join(names::CONFIGURATION).display())
+}
+
+#[test]
+fn no_list_loses_an_empty_item_in_silence() {
+    for (command, name, _) in
+        flags(|flag| flag.get_value_delimiter().is_some() && flag.get_num_args().is_none())
+    {
+        let (settings, _) = resolved(&command, &[&format!("--{name}=1,")]);
+        let is_left_out = settings.is_of_run(&name) && warns(&settings, "has an empty item");
+        assert!(is_left_out || settings.text(&name) == Some("1,"), "{command} {name}");
+    }
+}
+
+#[test]
+fn no_command_mixes_the_named_directory_with_another_nodes_lock() {
+    let ((other, _), (_place, data_dir)) = (directory(&[]), directory(&[]));
+    let file = other.path().join(names::CONFIGURATION);
+    let commands = flags(|flag| flag.get_long() == Some("lock-file"));
+    for (command, ..) in
+        commands.iter().filter(|(command, ..)| !["up", "check", "enr"].contains(&command.as_str()))
+    {
+        fs::write(&file, of_up(&other.path().display().to_string(), "")).expect("written");
+        for data_dir in [data_dir.as_str(), "--data-dir=/no/such/node"] {
+            let (_, error) = resolved(command, &[data_dir, &config_file(&other)]);
+            assert!(error.contains("the lock of another node"), "{command}: {error}");
+        }
+    }
+}
+
+#[test]
+fn paths_that_were_changed_in_the_file_of_up_count_or_are_named() {
+    for (lock, is_copy) in [("", true), ("another lock", false)] {
+        let (other, _) = directory(&[]);
+        fs::write(other.path().join(names::LOCK), lock).expect("written");
+        let (place, data_dir) =
+            directory(&[(names::CONFIGURATION, &of_up(&other.path().display().to_string(), ""))]);
+        let (settings, _) = resolved("run", &[&config_file(&place)]);
+        let meant = if is_copy { place.path() } else { other.path() };
+        assert_eq!(settings.path("lock-file"), Some(meant.join(names::LOCK)));
+        assert_eq!(
+            settings.path("validator-keys-dir"),
+            Some(meant.join(names::KEYSTORES)),
+            "also if they are missing"
+        );
+        assert_eq!(warns(&resolved("run", &[&data_dir]).0, "lock-file in"), !is_copy);
+    }
+}
+
+#[test]
+fn the_file_of_up_is_like_any_other_when_it_is_named() {
+    for (line, part) in [
+        ("a = b.pem", "not valid TOML"),
+        ("builder-apy = true", "no flag"),
+        ("record-minutes = \"all\"", "invalid"),
+    ] {
+        let (place, data_dir) = directory(&[(names::CONFIGURATION, &of_up(".charon", line))]);
+        assert!(
+            resolved("run", &[&config_file(&place), "--beacon-node=http://a"]).1.contains(part),
+            "{line}"
+        );
+        assert!(warns(&resolved("run", &[&data_dir]).0, part), "{line}");
+    }
+    let (place, _) = directory(&[(names::CONFIGURATION, &of_up(".charon", "p2p-peers = \"1=a:1\""))]);
+    for (command, name, _) in flags(|flag| flag.get_long().is_some_and(|name| name.starts_with("p2p-"))) {
+        if name == "p2p-peers" {
+            assert_eq!(resolved(&command, &[&config_file(&place)]).0.text(&name), Some("1=a:1"), "{command}");
+        }
+    }
+    let (_place, data_dir) = directory(&[(names::CONFIGURATION, "overides-file = \"a\"")]);
+    assert!(warns(&resolved("fee-recipient list", &[&data_dir]).0, "no flag --overides-file"));
+}
+
+#[test]
+fn run_takes_the_keystores_only_if_it_is_pointed_at_the_directory() {
+    let (place, data_dir) = directory(&[(names::CONFIGURATION, &of_up(".charon", ""))]);
+    let shown = place.path().display();
+    let signs = |settings: Settings| settings.get("validator-keys-dir").is_some();
+    assert!(signs(resolved("run", &[&data_dir]).0));
+    assert!(!signs(resolved("run", &[&data_dir, "--validator-keys-dir="]).0));
+    for named in [shown.to_string(), "/nowhere".to_owned()] {
+        assert!(!signs(
+            with_file("run", &format!("data-dir = \"{named}\"\nlock-file = \"{shown}/{}\"", names::LOCK)).0
+        ));
+    }
+}
+
+#[test]
+fn what_was_written_for_some_beacon_nodes_does_not_go_to_others_in_silence() {
+    let text = "beacon-node-endpoints = [\"http://a\"]\nbeacon-node-headers = \"Key=secret\"\nbeacon-node-quorum = 1\n\
+                beacon-node-clients = \"teku\"\nspare-beacon-node-endpoints = \"http://s\"\n";
+    let (place, data_dir) = directory(&[(names::CONFIGURATION, text)]);
+    let all =
+        ["beacon-node-headers", "spare-beacon-node-endpoints", "beacon-node-quorum", "beacon-node-clients"];
+    for (source, word, kept) in [
+        (&data_dir, "--beacon-node=http://a", 4),
+        (&data_dir, "--beacon-node=http://b", 0),
+        (&data_dir, "--fallback-beacon-node-endpoints=http://b", 2),
+        (&config_file(&place), "--beacon-node=http://b", 2),
+    ] {
+        let (settings, _) = resolved("run", &[source, word]);
+        for (position, name) in all.iter().enumerate() {
+            assert_eq!(settings.get(name).is_some(), position < kept, "{word} {name}");
+            assert!(position < kept || warns(&settings, name), "{word} {name}");
+        }
+    }
+}
+
+#[test]
+fn the_last_start_keeps_headers_and_empty_positions_and_no_pipe() {
+    let (_place, data_dir) = directory(&[(names::CONFIGURATION, "beacon-node-endpoints = \"http://a\"")]);
+    let words = [
+        "--beacon-node-headers=Key=secret",
+        "--beacon-node-clients=teku,,+besu",
+        "--validator-keys-password-file=/dev/stdin",
+    ];
+    resolved("run", &[&[data_dir.as_str()], &words[..]].concat()).0.save();
+    let (settings, _) = resolved("check", &[&data_dir]);
+    assert_eq!(settings.text("beacon-node-headers"), Some("Key=secret"));
+    assert_eq!(settings.text("beacon-node-clients"), Some("teku,,+besu"));
+    assert!(resolved("keys encrypt", &[&data_dir]).0.get("validator-keys-password-file").is_none());
 }
 
 #[test]

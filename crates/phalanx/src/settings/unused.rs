@@ -70,10 +70,12 @@ impl Settings {
     /// of other commands: it runs for months on what its operator believes to be set.
     pub(super) fn report_unused(&mut self, setting: &Setting) -> anyhow::Result<()> {
         let (name, origin) = (setting.name.as_str(), &setting.origin);
+        let lacks_address = name.starts_with("p2p-") && self.flag(name).is_some() && !self.is_settled(name);
         let warning = match (self.ignores(name), command_with(&self.program, name)) {
             (Some(why), _) => format!("{setting} is ignored: {why}"),
             _ if matches!(origin, Origin::LastStart(_)) => return Ok(()),
-            _ if !self.describes_node() && (origin.is_charons() || origin.node_file().is_some()) => {
+            _ if !self.describes_node() && origin.is_charons() => return Ok(()),
+            (_, Some(_)) if !self.describes_node() && origin.node_file().is_some() && !lacks_address => {
                 return Ok(());
             }
             _ if IGNORED.iter().any(|(ignored, _)| *ignored == name) => return Ok(()),

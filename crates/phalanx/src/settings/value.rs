@@ -15,7 +15,10 @@ use crate::arguments::{GAS_LIMITS, Secret, bare, duration};
 pub(super) const ONCE_IGNORED: [&str; 3] = ["p2p-relays", "p2p-udp-address", "overrides-file"];
 
 /// Flags whose value on the command line is any text, also an empty one.
-const TEXTS: [&str; 5] = ["graffiti", "nickname", "name", "network", "accept-terms"];
+const TEXTS: [&str; 6] = ["graffiti", "nickname", "name", "network", "accept-terms", CLIENTS];
+
+/// A list by position, whose empty items count.
+const CLIENTS: &str = "beacon-node-clients";
 
 /// The usual numbers beside zero, with durations in milliseconds. Others are most likely in another unit.
 const USUAL: [(&str, RangeInclusive<u64>, &str); 6] = [
@@ -35,11 +38,16 @@ impl Settings {
         if let Some(text) =
             setting.value.to_str().filter(|_| !(is_flag && TEXTS.contains(&setting.name.as_str())))
         {
-            let text = if flag.get_value_delimiter().is_some() {
-                list(&setting.name, text)
-            } else {
-                text.to_owned()
-            };
+            let is_list = flag.get_value_delimiter().is_some() && setting.name != CLIENTS;
+            let mut text = if is_list { list(&setting.name, text, true) } else { text.to_owned() };
+            // An empty item may be an unset shell variable. Without it, one withdrawal address could get the stakes of two.
+            if is_list && self.is_of_run(&setting.name) && setting.name != "peer-names" {
+                let full = list(&setting.name, &text, false);
+                if !full.is_empty() && text.split(',').any(str::is_empty) {
+                    self.warnings.push(format!("{setting} has an empty item, which is left out"));
+                }
+                text = full;
+            }
             if bare(&text).is_empty()
                 || (bare(&text).eq_ignore_ascii_case("null") && !Path::new(&text).exists())
             {
@@ -127,14 +135,15 @@ pub(super) fn switch(word: &OsStr) -> Option<bool> {
     }
 }
 
-/// The list with commas between all items, also where it had spaces or lines, and without empty items.
-fn list(name: &str, text: &str) -> String {
+/// The list with commas between all items, also where it had spaces or lines.
+pub(super) fn list(name: &str, text: &str, keeps_empty: bool) -> String {
     let mut items = Vec::new();
-    for item in text.split(',').map(bare).filter(|item| !item.is_empty()) {
+    for item in text.split(',').map(bare).filter(|item| keeps_empty || !item.is_empty()) {
         let pieces = item
             .split(|letter: char| letter.is_whitespace() || letter == ';')
             .filter(|piece| !piece.is_empty());
         match () {
+            () if item.is_empty() => items.push(item),
             () if pieces.clone().all(is_web_address) => items.extend(pieces),
             () if item.contains("://") || ["beacon-node-headers", "peer-names"].contains(&name) => {
                 items.push(item)
@@ -188,10 +197,10 @@ mod tests {
             ("1=a:1  2=b:2", "1=a:1,2=b:2"),
             (" , ", ""),
         ] {
-            assert_eq!(list("a-list", text), meant);
+            assert_eq!(list("a-list", text, false), meant);
         }
         assert_eq!(
-            list("beacon-node-headers", "Authorization: Bearer x, a=b,"),
+            list("beacon-node-headers", "Authorization: Bearer x, a=b,", false),
             "Authorization: Bearer x,a=b"
         );
     }

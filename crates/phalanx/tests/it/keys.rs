@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::os::fd::FromRawFd;
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
@@ -63,6 +64,8 @@ fn keystores_get_a_passphrase_from_a_file_and_open_with_a_credential() {
     );
     assert!(!said.stdout.contains(PHRASE) && !said.stderr.contains(PHRASE));
     assert_eq!(files_that_open(&of_node(&cluster), Some(PHRASE)), 1);
+    let keystore = fs::metadata(of_node(&cluster).join("keystore-insecure-0.json")).expect("it is there");
+    assert_eq!(keystore.permissions().mode() & 0o777, 0o400);
 
     assert!(passwords(&["--validator-keys-password-file=../../validator-keys-password"]).starts_with("good"));
     fs::write(cluster.join("node0/beside"), PHRASE).expect("written");
@@ -99,11 +102,10 @@ impl AtTerminal {
                 false => Ok(()),
             });
         }
-        AtTerminal {
-            child: command.spawn().expect("the program starts"),
-            terminal: copy(&terminal),
-            shown: Vec::new(),
-        }
+        // The program must not inherit our side, or closing it would not end the terminal.
+        let kept = copy(&terminal);
+        drop((terminal, side));
+        AtTerminal { child: command.spawn().expect("the program starts"), terminal: kept, shown: Vec::new() }
     }
 
     fn answer(&mut self, question: &str, typed: &str) -> &mut AtTerminal {
@@ -140,4 +142,54 @@ fn a_passphrase_is_typed_unseen_twice_when_it_is_new_and_again_when_it_is_wrong(
     assert_eq!(fs::read_dir(of_node(&cluster)).expect("a directory").count(), 1);
     assert_eq!(start("password-files").answer(present, "six owls\n").answer(present, &line).ended(), Some(0));
     assert_eq!(files_that_open(&of_node(&cluster), None), 2);
+}
+
+#[test]
+fn combine_asks_again_for_a_node_with_another_passphrase() {
+    let (place, cluster) = create(&[]);
+    for (node, passphrase) in [("node0", PHRASE), ("node1", "eight owls at dawn")] {
+        fs::write(place.path().join("new"), passphrase).expect("written");
+        finish(phalanx().current_dir(cluster.join(node)).args([
+            "keys",
+            "encrypt",
+            "--new-password-file=../../new",
+        ]))
+        .well();
+    }
+    let mut combine = phalanx();
+    combine.current_dir(place.path()).args([
+        "combine",
+        "--yes",
+        "--cluster-dir=cluster",
+        "--output-dir=whole",
+    ]);
+    let mut combine = AtTerminal::start(combine);
+    combine.answer("node0/validator_keys: ", &format!("{PHRASE}\n"));
+    assert_eq!(combine.answer("node1/validator_keys: ", "eight owls at dawn\n").ended(), Some(0));
+}
+
+#[test]
+fn a_node_at_a_terminal_outlives_sighup_and_ends_with_the_terminal() {
+    let place = crate::program::node_directory();
+    let mut command = crate::program::run_in(place.path(), &beacon_node::start(beacon_node::HOODI));
+    // SAFETY: the call may be made between fork and exec. The tests themselves may run under `nohup`.
+    unsafe {
+        command.pre_exec(|| {
+            libc::signal(libc::SIGHUP, libc::SIG_DFL);
+            Ok(())
+        });
+    }
+    let mut node = AtTerminal::start(command);
+    node.answer("the node is running", "");
+    assert!(
+        Command::new("kill")
+            .args(["-s", "HUP", &node.child.id().to_string()])
+            .status()
+            .expect("kill is there")
+            .success()
+    );
+    node.answer("received SIGHUP", "");
+    let AtTerminal { mut child, terminal, .. } = node;
+    drop(terminal);
+    crate::process::wait_until(|| child.try_wait().expect("it is ours").is_some());
 }

@@ -88,14 +88,14 @@ fn config_check_fails_where_run_does_and_changes_nothing() {
     write("");
     let files = || fs::read_dir(place.path()).expect("readable").count();
     let before = files();
-    finish(&mut typed(place.path(), "config check")).well();
+    assert!(!finish(&mut typed(place.path(), "config check")).well().stderr.contains("imported"));
     assert_eq!(files(), before);
     fs::write(place.path().join(names::LEDGER), "x".repeat(8192)).expect("written");
     finish(&mut typed(place.path(), "config check")).refused(&[names::LEDGER]);
 }
 
 #[test]
-fn config_check_warns_of_keystores_that_would_stay_locked() {
+fn config_check_refuses_keystores_that_would_stay_locked() {
     let (_place, cluster) = create(&[]);
     let node = cluster.join("node0");
     fs::rename(node.join("validator_keys/keystore-insecure-0.txt"), node.join("right")).expect("moved");
@@ -107,7 +107,8 @@ fn config_check_warns_of_keystores_that_would_stay_locked() {
         (" --validator-keys-password-file wrong", true),
         (" --validator-keys-password-file right", false),
     ] {
-        let said = finish(&mut typed(&node, &format!("{check}{more}"))).well();
+        let said = finish(&mut typed(&node, &format!("{check}{more}")));
+        assert_eq!(said.code, Some(is_locked.into()), "{more}: {}", said.stderr);
         assert_eq!(
             said.stderr.contains("passphrase is missing or wrong"),
             is_locked,
@@ -203,4 +204,45 @@ fn completions_and_manual_pages_know_the_commands() {
             .expect("a page")
             .contains("Example")
     );
+}
+
+#[test]
+fn a_second_start_leaves_the_settings_of_the_running_node() {
+    let place = node_directory();
+    let start = || crate::program::run_in(place.path(), &beacon_node::start(HOODI));
+    let mut first = Running::start(&mut start());
+    first.wait_for("the node is running");
+    let saved = || fs::read_to_string(place.path().join(names::LAST_START)).expect("saved");
+    let before = saved();
+    finish(&mut start()).refused(&[names::LEDGER]);
+    assert_eq!(saved(), before);
+}
+
+#[test]
+fn a_variable_does_not_turn_a_command_from_the_default_node_to_another() {
+    let (place, cluster) = create(&[]);
+    fs::rename(cluster.join("node0"), place.path().join(".charon")).expect("moved");
+    let other = node_directory();
+    let said = |words| finish(typed(place.path(), words).env("CHARON_DATA_DIR", other.path()));
+    let listed = said("fee-recipient list").well();
+    assert_eq!(listed.stdout, finish(&mut typed(place.path(), "fee-recipient list")).stdout);
+    assert!(listed.stderr.contains("CHARON_DATA_DIR has no effect"), "{}", listed.stderr);
+    said("keys password-files").refused(&["which is meant"]);
+}
+
+#[test]
+fn up_refuses_a_fallback_or_a_spare_of_another_network() {
+    for kind in ["fallback", "spare"] {
+        let place = tempfile::tempdir().expect("a directory");
+        let words = format!(
+            "up --new --withdrawal-addresses {} --beacon-node {} --{kind}-beacon-node-endpoints {} --p2p-tcp-address {} \
+             --monitoring-address {} --validator-api-address 127.0.0.1:0",
+            crate::program::ADDRESS,
+            beacon_node::nowhere(),
+            beacon_node::start(HOODI),
+            free_address(),
+            free_address()
+        );
+        finish(&mut typed(place.path(), &words)).refused(&["is on hoodi"]);
+    }
 }

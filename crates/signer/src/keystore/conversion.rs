@@ -125,7 +125,7 @@ fn prepare(
             encryption.encrypt(&loaded[index].secret).map_err(|fault| fault_of(path, fault))?;
         let (mut keystore, owner) = (keystore.clone(), metadata(path)?);
         keystore.json.crypto = encrypted.json.crypto;
-        let files = write_keystore(&moved(path, draft), &keystore, password.as_ref())?;
+        let files = write_keystore(&moved(path, draft), &keystore, password.as_ref(), owner.mode() & 0o777)?;
         files.iter().for_each(|file| give(file, &owner));
         step();
         Ok(files)

@@ -1,6 +1,6 @@
-//! The passwords in Lighthouse's `validator_definitions.yml`, a list with one mapping for each validator.
+//! The passwords and the disabled keys in Lighthouse's `validator_definitions.yml`, a list with one mapping for each validator.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use eth::PublicKeyBytes;
@@ -27,7 +27,11 @@ pub(super) enum OwnPassword {
 }
 
 /// Reads the passwords by their public keys. A path that does not exist here is left out: it may be one of a container.
-pub(super) fn read(path: &Path) -> Result<BTreeMap<PublicKeyBytes, OwnPassword>, Error> {
+/// Adds the keys that are switched off to `disabled`.
+pub(super) fn read(
+    path: &Path,
+    disabled: &mut BTreeSet<PublicKeyBytes>,
+) -> Result<BTreeMap<PublicKeyBytes, OwnPassword>, Error> {
     let unusable = |why: String| Error::Definitions { path: path.to_owned(), why };
     let bytes = read_limited(path, MAX_BYTES)?;
     if bytes.len() > MAX_BYTES {
@@ -42,7 +46,13 @@ pub(super) fn read(path: &Path) -> Result<BTreeMap<PublicKeyBytes, OwnPassword>,
             Event::SequenceEnd | Event::MappingEnd => {
                 depth -= 1;
                 if depth == 1 {
-                    passwords.extend(password_in(&std::mem::take(&mut entry)));
+                    let entry: BTreeMap<String, Zeroizing<String>> = std::mem::take(&mut entry);
+                    if entry.get("enabled").is_some_and(|value| value.eq_ignore_ascii_case("false")) {
+                        disabled.extend(
+                            entry.get("voting_public_key").and_then(|key| key.parse::<PublicKeyBytes>().ok()),
+                        );
+                    }
+                    passwords.extend(password_in(&entry));
                 }
             }
             Event::Scalar(value, ..) if depth == 2 => match name.take() {

@@ -34,6 +34,10 @@ const MAX_ENTRIES: usize = 100_000;
 /// Files of clients that are named like the keystore of a validator: a withdrawal key, and the address of a remote signer.
 const OTHER_KEYS: [&str; 2] = ["withdrawal-keystore.json", "remote_keystore.json"];
 
+/// The directories of those programs that lead to keystores. Any other may hold keys that were put away.
+const DIRECTORIES: [&str; 7] =
+    ["validators", "validator", "validator_keys", "keystores", "keys", "key-manager", "local"];
+
 /// A keystore where it was found.
 #[derive(Debug)]
 pub(super) struct Found {
@@ -51,12 +55,13 @@ pub(super) fn find(directory: &Path) -> Result<(Vec<Found>, Vec<Error>), Error> 
     paths.retain(|path| name(path).starts_with("keystore-") && name(path).ends_with(".json"));
     let is_searched = paths.is_empty();
     let (mut found, mut broken, mut defined) = (Vec::new(), Vec::new(), BTreeMap::new());
+    let mut disabled = BTreeSet::new();
     if is_searched {
         paths = search(root, &mut broken)?;
     }
     let beside = (!is_searched).then(|| root.join(definitions::NAME)).filter(|path| path.is_file());
     for path in paths.extract_if(.., |path| name(path) == definitions::NAME).chain(beside) {
-        match definitions::read(&path) {
+        match definitions::read(&path, &mut disabled) {
             Ok(passwords) => defined.extend(passwords),
             // The directory may not need it; a keystore that lacks its password says so.
             Err(why) => tracing::warn!(topic = "sign", %why, "passwords are not read"),
@@ -66,6 +71,11 @@ pub(super) fn find(directory: &Path) -> Result<(Vec<Found>, Vec<Error>), Error> 
     for path in paths {
         let bytes = read_limited(&path, MAX_JSON_BYTES);
         match bytes.and_then(|bytes| Keystore::from_json(&bytes).map_err(|fault| fault_of(&path, fault))) {
+            Ok(keystore)
+                if is_searched && keystore.public_key().is_some_and(|key| disabled.contains(&key)) =>
+            {
+                broken.push(Error::Disabled { path });
+            }
             Ok(keystore) => {
                 let password = password_of(root, &path, keystore.public_key(), &defined);
                 found.push(Found { path, keystore, password });
@@ -99,7 +109,7 @@ fn search(root: &Path, unreadable: &mut Vec<Error>) -> Result<Vec<PathBuf>, Erro
         left = left.checked_sub(paths.len()).ok_or_else(too_many)?;
         for path in paths.into_iter().filter(|path| !name(path).starts_with('.')) {
             let is_wanted = name(&path).ends_with(".json") || name(&path) == definitions::NAME;
-            if path.is_dir() && depth < MAX_DEPTH {
+            if path.is_dir() && depth < MAX_DEPTH && is_of_client(root, &path) {
                 waiting.push_back((path, depth + 1));
             } else if is_wanted && path.is_file() && !OTHER_KEYS.contains(&name(&path)) {
                 files.push(path);
@@ -107,6 +117,14 @@ fn search(root: &Path, unreadable: &mut Vec<Error>) -> Result<Vec<PathBuf>, Erro
         }
     }
     Ok(files)
+}
+
+fn is_of_client(root: &Path, directory: &Path) -> bool {
+    // Teku takes all that is below its keys.
+    let is_tekus = |above: &Path| name(above) == "keys" && above.with_file_name("passwords").is_dir();
+    DIRECTORIES.contains(&name(directory))
+        || name(directory).starts_with("0x")
+        || directory.ancestors().take_while(|above| above.starts_with(root)).any(is_tekus)
 }
 
 fn entries(directory: &Path, most: usize) -> Result<Vec<PathBuf>, Error> {

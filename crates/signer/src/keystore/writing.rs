@@ -83,7 +83,7 @@ pub fn write_directory_unless(
         let insecure = if protection == Protection::Insecure { "insecure-" } else { "" };
         let path = directory.join(format!("keystore-{insecure}{index}.json"));
         let (keystore, password) = encryption.encrypt(secret).map_err(|fault| fault_of(&path, fault))?;
-        write_keystore(&path, &keystore, password.as_ref()).map(Some)
+        write_keystore(&path, &keystore, password.as_ref(), 0o444).map(Some)
     })?;
     let Some(written) = written.into_iter().collect::<Option<Vec<_>>>() else { return Ok(false) };
     sync_all(directory, &written.concat()).map(|()| true)
@@ -94,8 +94,11 @@ pub(super) fn write_keystore(
     path: &Path,
     keystore: &Keystore,
     password: Option<&Passphrase>,
+    mode: u32,
 ) -> Result<Vec<PathBuf>, Error> {
-    write_once(path, keystore.to_json().as_bytes(), 0o444)?;
+    // Whoever can read a keystore can guess at a passphrase that a person has chosen.
+    let mode = if password.is_none() && mode & 0o004 != 0 { mode & 0o700 } else { mode };
+    write_once(path, keystore.to_json().as_bytes(), mode)?;
     let Some(password) = password else { return Ok(vec![path.to_owned()]) };
     let beside = path.with_extension("txt");
     write_once(&beside, password.expose().as_bytes(), 0o400)?;

@@ -76,7 +76,13 @@ fn each_clients_keystores_are_found_from_their_directory_and_from_above() {
                 ("validator/key-manager/local-passwords/KEY.txt", "PASSWORD"),
             ],
         ),
-        ("one", &[("one/keystore.json", "KEYSTORE"), ("one/keystore.txt", "pass: wo\u{308}rd")]),
+        (
+            "validator_keys",
+            &[
+                ("validator_keys/keystore.json", "KEYSTORE"),
+                ("validator_keys/keystore.txt", "pass: wo\u{308}rd"),
+            ],
+        ),
     ];
     for (directory, files) in layouts {
         let root = fast_directory();
@@ -115,7 +121,8 @@ fn backups_withdrawal_keys_and_what_is_too_deep_are_not_taken() {
         &[
             ("0xKEY/withdrawal-keystore.json", "KEYSTORE"),
             (".old/a.json", "KEYSTORE"),
-            ("1/2/3/4/5/a.json", "KEYSTORE"),
+            ("0x1/0x2/0x3/0x4/0x5/a.json", "KEYSTORE"),
+            ("moved-away/keystore-0.json", "KEYSTORE"),
         ],
     );
     assert!(!has_keystores(root.path()));
@@ -133,7 +140,8 @@ fn links_are_followed_and_a_circle_of_them_ends() {
         root.path(),
         &[("real/keystore.json", "KEYSTORE"), ("real/keystore.txt", "PASSWORD"), ("named/notes", "")],
     );
-    for (target, link) in [("real", "named/linked"), ("named", "real/back"), ("gone", "named/dangling.json")]
+    for (target, link) in
+        [("real", "named/keys"), ("named", "real/validators"), ("gone", "named/dangling.json")]
     {
         symlink(root.path().join(target), root.path().join(link)).expect("a link");
     }
@@ -146,4 +154,17 @@ fn a_damaged_keystore_below_and_an_endless_password_are_named() {
     write(root.path(), &[("0xKEY/voting-keystore.json", "{"), ("long", &"a".repeat(70_000))]);
     assert!(matches!(load_directory(root.path()), Err(Error::Keystore { .. })));
     assert!(matches!(Passphrase::read(&root.path().join("long")), Err(Error::LongPassword { .. })));
+}
+
+#[test]
+fn a_key_that_lighthouse_has_disabled_is_left_out_and_named() {
+    let root = fast_directory();
+    let definitions =
+        "- enabled: false\n  voting_public_key: 0xKEY\n  voting_keystore_password: \"PASSWORD\"\n";
+    write(
+        root.path(),
+        &[("validators/0xKEY/a.json", "KEYSTORE"), ("validators/validator_definitions.yml", definitions)],
+    );
+    let (found, left_out) = signer::KeystoreDirectory::read(root.path(), None).expect("readable");
+    assert!(found.declared().next().is_none() && matches!(left_out[..], [Error::Disabled { .. }]));
 }

@@ -1,0 +1,44 @@
+//! Settings that were written for the beacon nodes of their own source, when an earlier source names other ones.
+
+use clap::Arg;
+
+use super::value::list;
+use super::{Setting, Settings};
+
+pub(super) const ENDPOINTS: &str = "beacon-node-endpoints";
+const FALLBACKS: &str = "fallback-beacon-node-endpoints";
+const SPARES: &str = "spare-beacon-node-endpoints";
+
+impl Settings {
+    pub(super) fn leave_out_for_other_beacon_nodes(&mut self, source: &mut Vec<Setting>) {
+        let own = |name: &str| {
+            let is_it = |setting: &&Setting| self.flag(&setting.name).and_then(Arg::get_long) == Some(name);
+            source.iter().rfind(is_it).map(|setting| list(name, &setting.value.to_string_lossy(), false))
+        };
+        let is_replaced = |name: &str| {
+            // Fallbacks that are added move the spares to other positions.
+            let own =
+                own(name).or_else(|| (name == FALLBACKS).then(|| own(SPARES).map(|_| String::new()))?);
+            self.is_settled(name) && own.is_some_and(|own| own != self.joined(name))
+        };
+        let (has_other_main, has_others) =
+            (is_replaced(ENDPOINTS), [ENDPOINTS, FALLBACKS, SPARES].into_iter().any(is_replaced));
+        source.retain(|setting| {
+            let name = setting.name.as_str();
+            let counts = match name {
+                _ if self.flag(name).is_none() || self.is_settled(name) => return true,
+                "beacon-node-quorum" | "beacon-node-clients" if has_others => false,
+                // Earlier releases combined these with any beacon nodes, but did not read the node's directory.
+                "beacon-node-headers" | FALLBACKS | SPARES if has_other_main => {
+                    setting.origin.node_file().is_none()
+                }
+                _ => return true,
+            };
+            self.warnings.push(match counts {
+                true => format!("{setting} is used, although other beacon nodes replace those beside it"),
+                false => format!("{setting} is not used, because other beacon nodes replace those beside it"),
+            });
+            counts
+        });
+    }
+}

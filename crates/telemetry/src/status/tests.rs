@@ -1,0 +1,200 @@
+use super::*;
+use eth::{Fork, Genesis, Preset};
+
+fn spec() -> Spec {
+    let genesis = Genesis {
+        genesis_time: 0,
+        genesis_validators_root: eth::Root::ZERO,
+        genesis_fork_version: eth::Version([0, 0, 0, 1]),
+    };
+    Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu)
+}
+
+fn slots(count: i64) -> Time {
+    Time(count * 12_000_000_000)
+}
+
+#[test]
+fn a_node_without_a_quorum_of_peers_is_given_six_slots() {
+    let status = Status::new(2, slots(0));
+    assert_eq!(status.readiness(slots(6), &spec()), Readiness::Ready);
+    assert_eq!(status.readiness(slots(7), &spec()), Readiness::TooFewPeers);
+    status.set_connected(2, slots(7));
+    assert_eq!(status.readiness(slots(7), &spec()), Readiness::Ready);
+}
+
+#[test]
+fn the_six_slots_begin_when_the_quorum_is_lost() {
+    let status = Status::new(2, slots(0));
+    status.set_connected(2, slots(1));
+    status.update(|state| state.client_heard_at = slots(15));
+    status.set_connected(1, slots(15));
+    assert_eq!(status.readiness(slots(21), &spec()), Readiness::Ready);
+    assert_eq!(status.readiness(slots(22), &spec()), Readiness::TooFewPeers);
+}
+
+#[test]
+fn a_node_without_requests_of_a_validator_client_is_not_ready() {
+    let status = Status::new(0, slots(0));
+    assert_eq!(status.readiness(slots(17), &spec()), Readiness::ValidatorClientSilent);
+    status.update(|state| state.client_heard_at = slots(17));
+    assert_eq!(status.readiness(slots(18), &spec()), Readiness::Ready);
+}
+
+#[test]
+fn a_node_that_may_not_sign_is_not_ready() {
+    let status = Status::new(0, slots(0));
+    for (why, readiness) in [
+        (Some(Reason::LedgerUnwitnessed), Readiness::LedgerUnwitnessed),
+        (Some(Reason::RunTwice), Readiness::RunsTwice),
+        (None, Readiness::Ready),
+    ] {
+        status.update(|state| state.withheld = why);
+        assert_eq!(status.readiness(slots(0), &spec()), readiness);
+    }
+}
+
+#[test]
+fn a_node_without_a_ledger_is_not_ready_until_the_ledger_is_written_again() {
+    let status = Status::new(0, slots(0));
+    for (is_open, readiness) in [(false, Readiness::LedgerClosed), (true, Readiness::Ready)] {
+        status.update(|state| state.is_ledger_closed = !is_open);
+        assert_eq!(status.readiness(slots(0), &spec()), readiness);
+    }
+}
+
+#[test]
+fn a_node_whose_keystores_stay_locked_is_not_ready_and_says_why() {
+    let status = Status::new(0, slots(0));
+    status.update(|state| state.are_keystores_locked = true);
+    assert_eq!(status.explain(status.readiness(slots(0), &spec()), slots(0), &spec()), KEYSTORES_LOCKED);
+}
+
+#[test]
+fn a_node_without_its_duties_is_not_ready() {
+    let status = Status::new(0, slots(0));
+    for (are_unknown, readiness) in [(true, Readiness::DutiesUnknown), (false, Readiness::Ready)] {
+        status.update(|state| state.are_duties_unknown = are_unknown);
+        assert_eq!(status.readiness(slots(0), &spec()), readiness);
+    }
+}
+
+#[test]
+fn a_node_whose_key_shares_have_expired_is_not_ready() {
+    let status = Status::new(0, slots(16));
+    status.update(|state| state.last_epoch = Some(Epoch(1)));
+    assert_eq!(status.readiness(slots(15), &spec()), Readiness::Ready);
+    assert_eq!(status.readiness(slots(16), &spec()), Readiness::SharesExpired);
+    status.update(|state| state.last_epoch = None);
+    assert_eq!(status.readiness(slots(16), &spec()), Readiness::Ready);
+}
+
+#[test]
+fn a_release_that_is_older_than_the_fork_is_not_ready() {
+    let status = Status::new(0, slots(16));
+    let newer = eth::NewerFork { epoch: Epoch(2), name: "heze".to_owned() };
+    let spec = Spec { newer_fork: Some(newer), ..spec() };
+    assert_eq!(status.readiness(slots(15), &spec), Readiness::ForkAhead);
+    assert_eq!(status.readiness(slots(16), &spec), Readiness::ForkUnknown);
+}
+
+#[test]
+fn a_node_stays_ready_until_a_scheduled_fork_begins() {
+    let status = Status::new(0, slots(0));
+    let mut spec = spec();
+    spec.newer_fork = Some(eth::NewerFork { epoch: Epoch(1), name: "heze".to_owned() });
+    let before = status.readiness(slots(7), &spec);
+    assert_eq!((before, before.is_ready()), (Readiness::ForkAhead, true));
+    let after = status.readiness(slots(8), &spec);
+    assert_eq!((after, after.is_ready()), (Readiness::ForkUnknown, false), "every block is missed");
+    status.update(|state| state.beacon = BeaconNode::Down);
+    assert_eq!(
+        status.readiness(slots(7), &spec),
+        Readiness::BeaconNodeDown,
+        "the warning does not hide problems"
+    );
+}
+
+#[test]
+fn problems_of_the_beacon_node_come_first() {
+    let status = Status::new(2, slots(0));
+    status.update(|state| state.beacon = BeaconNode::Down);
+    assert_eq!(status.readiness(slots(100), &spec()), Readiness::BeaconNodeDown);
+    status.update(|state| state.beacon = BeaconNode::Up { syncing: true, behind: 400, peers: Some(3) });
+    assert_eq!(status.readiness(slots(0), &spec()), Readiness::BeaconNodeFarBehind);
+    status.update(|state| state.beacon = BeaconNode::Up { syncing: false, behind: 0, peers: Some(0) });
+    assert_eq!(status.readiness(slots(0), &spec()), Readiness::BeaconNodeAlone);
+}
+
+#[test]
+fn a_node_that_signs_itself_is_able_only_with_all_key_shares() {
+    let status = Status::new(0, Time(0));
+    let is_able = |validators| status.is_able(Time(0), &spec(), validators);
+    assert_eq!(is_able(2), None, "a validator client may never have run");
+    let secret = bls::SecretKey::from_bytes(&[1; 32]).expect("a secret key");
+    let keyring = Arc::new(signer::Keyring::of_whole_keys([secret]));
+    status.set_signers(Arc::new(Signers::new(vec![Arc::new(keyring)])));
+    assert_eq!((is_able(1), is_able(2)), (Some(true), Some(false)));
+    status.update(|state| state.beacon = BeaconNode::Down);
+    assert_eq!(is_able(1), Some(false));
+}
+
+#[test]
+fn a_node_that_has_just_started_is_able_as_soon_as_its_wait_has_an_end() {
+    let status = Status::new(0, Time(0));
+    status.update(|state| state.withheld = Some(Reason::LedgerUnwitnessed));
+    for is_time_confirmed in [false, true] {
+        let (blocks_from, votes_from, all_from) = (Slot(1), Epoch(1), Epoch(2));
+        status.update(|state| {
+            state.start_check = Some(StartCheck {
+                answered: 0,
+                needed: 2,
+                is_time_confirmed,
+                blocks_from,
+                votes_from,
+                all_from,
+            })
+        });
+        assert_eq!(status.is_able(Time(0), &spec(), 1), (!is_time_confirmed).then_some(false));
+    }
+    status.update(|state| state.is_checking_for_doppelgangers = true);
+    assert_eq!(status.is_able(Time(0), &spec(), 1), Some(false), "the wait hides no other problem");
+}
+
+#[test]
+fn the_only_signer_is_named_when_it_signs_nothing() {
+    let (spec, status) = (spec(), Status::new(0, Time(0)));
+    let secret = bls::SecretKey::from_bytes(&[1; 32]).expect("a secret key");
+    let key = GroupKey(eth::PublicKeyBytes(secret.public_key().to_bytes()));
+    let keyring = Arc::new(signer::Keyring::of_whole_keys([secret]));
+    status.set_signers(Arc::new(Signers::new(vec![Arc::new(keyring)])));
+    (1..=2).for_each(|epoch| status.signing.permitted(Epoch(epoch), [key]));
+    let now = Time(spec.slot_start_ns(spec.first_slot(Epoch(3))));
+    // The node itself goes on asking what to sign.
+    status.update(|state| state.client_heard_at = now);
+    assert_eq!(status.readiness(now, &spec), Readiness::KeysMissing);
+    let text = status.explain(Readiness::KeysMissing, now, &spec);
+    let expected = format!("nobody signs for these validators: this node's keystores should sign for {key}.");
+    assert!(text.starts_with(&expected), "{text}");
+}
+
+#[test]
+fn the_operator_reads_what_is_waited_for_and_until_when() {
+    let check = StartCheck {
+        answered: 0,
+        needed: 2,
+        is_time_confirmed: false,
+        blocks_from: Slot(100),
+        votes_from: Epoch(4),
+        all_from: Epoch(5),
+    };
+    let text = start_check_text(&check);
+    assert!(text.contains("0 of 2 reports") && text.contains("confirm the time"), "{text}");
+    let text = start_check_text(&StartCheck { answered: 1, is_time_confirmed: true, ..check });
+    for part in ["1 of 2 reports", "slot 100", "epoch 4", "epoch 5"] {
+        assert!(text.contains(part), "{text}");
+    }
+    let text =
+        start_check_text(&StartCheck { answered: 3, is_time_confirmed: true, all_from: Epoch(4), ..check });
+    assert!(text.starts_with("enough peers") && text.ends_with("attestations from epoch 4 on"), "{text}");
+}
