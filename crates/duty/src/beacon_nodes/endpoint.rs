@@ -26,8 +26,6 @@ pub(super) struct Endpoint {
     pub(super) role: Role,
     pub(super) clients: Clients,
     pub(super) steady: Steady,
-    /// The first slot whose events the node has listened for. That a spare has not announced earlier blocks says nothing.
-    pub(super) listened_from: Slot,
     /// The heads that it has announced, the latest first.
     heads: VecDeque<Head>,
     pub(super) tip: Option<Tip>,
@@ -80,7 +78,6 @@ impl Endpoint {
             role,
             clients: Clients::default(),
             steady: Steady::new(if role == Role::Spare { Condition::Idle } else { Condition::Healthy }),
-            listened_from: Slot(0),
             heads: VecDeque::new(),
             tip: None,
             status: None,
@@ -262,7 +259,7 @@ impl Endpoint {
     ) -> bool {
         let oldest = window.slot_at(now).0.saturating_sub(FORK_EPOCHS * window.spec().slots_per_epoch);
         let reached = other.head().map(|head| head.slot).max(other.status.map(|status| status.head_slot));
-        let is_passed = |slot: Slot| oldest.max(other.listened_from.0) <= slot.0 && Some(slot) <= reached;
+        let is_passed = |slot: Slot| oldest <= slot.0 && Some(slot) <= reached;
         let was_heard = |slot: Slot| other.heads.iter().any(|head| head.slot < slot);
         if self.head().is_some_and(|head| head.is_optimistic && other.has_had(head.root)) {
             return false;

@@ -314,7 +314,7 @@ impl LocalBeaconNodes {
                 endpoint.steady.observe(seen);
             }
         }
-        self.call_spares(self.window.slot_at(now));
+        self.call_spares();
         let conditions = self.all().map(|(id, endpoint)| (id, endpoint.steady.condition));
         conditions.zip(before).filter(|((_, now), before)| now != before).map(|(change, _)| change).collect()
     }
@@ -353,7 +353,7 @@ impl LocalBeaconNodes {
     }
 
     /// Has the spares stand in while too few other beacon nodes are healthy.
-    fn call_spares(&mut self, slot: Slot) {
+    fn call_spares(&mut self) {
         let is_healthy = |endpoint: &&Endpoint| {
             endpoint.role != Role::Spare && endpoint.steady.condition == Condition::Healthy
         };

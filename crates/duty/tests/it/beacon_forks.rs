@@ -42,6 +42,9 @@ fn a_dead_hung_or_syncing_main_beacon_node_is_replaced() {
         for (roles, slot) in
             [(WITH_FALLBACK, 3), (WITH_FALLBACK, 7), (WITH_SPARE, 3), (WITH_SPARE, 7), (TWO, 7)]
         {
+            if (fault, roles) == (EndpointFault::Syncing, WITH_SPARE) {
+                continue;
+            }
             let mut world = World::new(each_with(roles));
             break_after(&mut world, slot, 0, fault);
             world.run_until_slot(17);
@@ -50,6 +53,16 @@ fn a_dead_hung_or_syncing_main_beacon_node_is_replaced() {
             assert!(decided_ms(&world, 16) < 2_500, "{what}: the next epoch does not wait for it");
         }
     }
+}
+
+/// The spare was not listened to when that block came, so the main beacon node may be the one on the valid fork.
+#[test]
+fn a_spare_replaces_a_main_beacon_node_that_stops_at_a_new_block_and_refuses_when_that_is_two_epochs_old() {
+    let mut world = World::new(each_with(WITH_SPARE));
+    break_after(&mut world, 3, 0, EndpointFault::Syncing);
+    world.run_until_slot(23);
+    assert_eq!((8..18).find_map(|slot| world.vote_in(slot)), None);
+    assert_right_votes(&world, 20..23, "with the spare");
 }
 
 #[test]

@@ -155,3 +155,30 @@ fn a_clock_that_goes_back_into_an_unreviewed_slot_causes_no_busy_loop() {
     scene.jump_to(scene.node.time(SLOT, -1_000));
     assert!(scene.node.engine.deadline(scene.node.now) > scene.node.time(SLOT, 500));
 }
+
+#[test]
+fn a_spare_that_stands_in_for_a_stale_beacon_node_is_followed_and_not_blamed() {
+    let mut world = World::new(each_with(WITH_SPARE));
+    world.run_until(world.at(9, 11_000));
+    // Only the peers' heads show that it is behind.
+    world.break_endpoint(0, 0, EndpointFault::Stale);
+    world.run_until_slot(16);
+    let followed = world.nodes[0].endpoints.followed.last().map(|(_, source, head)| (source.0, head.slot.0));
+    assert_eq!(followed, Some((1, 15)));
+    assert_eq!(
+        [0, 1].map(|position| conditions(&world, position)),
+        [[Condition::Behind], [Condition::Healthy]]
+    );
+}
+
+#[test]
+fn a_beacon_node_on_probation_is_preferred_to_a_stale_one() {
+    let mut world = World::new(each_with(crate::several::WITH_FALLBACK));
+    break_after(&mut world, 0, 1, EndpointFault::Stale);
+    break_after(&mut world, 3, 0, EndpointFault::Down);
+    world.run_until(world.at(5, 11_000));
+    change_all(&mut world, 0, |beacon| beacon.is_up = true);
+    world.run_until_slot(7);
+    assert_eq!(conditions(&world, 0), [Condition::Down]);
+    assert_eq!(world.nodes[0].endpoints.ranking.preferred, [BeaconNodeId(0)]);
+}

@@ -153,3 +153,23 @@ fn data_of_another_slot_or_with_a_source_in_its_own_epoch_is_no_vote() {
         assert_eq!(local.report(at(15, 5_000)).endpoints[0].checkpoints, None, "{wrong:?}");
     }
 }
+
+#[test]
+fn an_optimistic_head_is_followed_once_no_beacon_node_is_left_to_verify_it() {
+    let mut local = with_fallback();
+    [MAIN, FALLBACK].into_iter().for_each(|id| announces(&mut local, id, (7, 7), false));
+    let followed_after = |id| {
+        announces(&mut local, id, (8, 8), true);
+        local.followed.map(|(_, head)| head.slot.0)
+    };
+    assert_eq!([MAIN, FALLBACK].map(followed_after), [Some(7), Some(8)]);
+}
+
+#[test]
+fn the_errors_of_one_slot_do_not_end_the_wait_for_a_slow_response_in_the_next() {
+    let mut local = with_fallback();
+    responds(&mut local, MAIN, 7, None);
+    local.note_request(MAIN, Slot(8), at(8, 4_000));
+    responds(&mut local, FALLBACK, 8, Some(data(8)));
+    assert_eq!(local.confirmed(Epoch(1), at(8, 11_000)), None);
+}
