@@ -1,3 +1,5 @@
+//! Tests of the readiness and its texts.
+
 use super::*;
 use eth::{Fork, Genesis, Preset};
 
