@@ -77,6 +77,8 @@ pub(crate) struct ChainState {
     fetches: Mutex<fetch_log::FetchLog>,
     /// The head that the engine follows.
     head: Mutex<Option<Head>>,
+    /// How many reorganisations the beacon nodes have announced.
+    reorganisations: AtomicU32,
     /// How many requests in a row for the current epoch's duties had no complete answer.
     incomplete_answers: AtomicU32,
     /// The slots from the current one on in which the cluster proposes.

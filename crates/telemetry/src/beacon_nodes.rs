@@ -164,11 +164,13 @@ pub fn split(overview: &Overview, name: impl Fn(PeerIndex) -> String) -> Vec<Str
         return Vec::new();
     }
     let side = |(side, number): (&Side, usize)| {
-        let endpoints = listed(side.endpoints.iter().map(|(node, id)| {
+        let mut endpoints = Vec::from_iter(side.endpoints.iter().map(|(node, id)| {
             let endpoint =
                 report_of(overview, *node).and_then(|report| report.endpoints.get(usize::from(id.0)));
             format!("{} ({})", name(*node), clients(endpoint.map(|one| one.clients).unwrap_or_default()))
         }));
+        endpoints.dedup();
+        let endpoints = listed(endpoints.into_iter());
         let seen = if endpoints.is_empty() { endpoints } else { format!(", at beacon nodes of {endpoints}") };
         let nodes = listed(side.nodes.iter().map(|node| name(*node)));
         let nodes = if nodes.is_empty() { "no operator" } else { &nodes };

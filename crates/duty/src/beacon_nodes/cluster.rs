@@ -92,6 +92,12 @@ impl ClusterBeaconNodes {
         &self.split
     }
 
+    /// Whether the two nodes are on different sides of a split.
+    pub(crate) fn are_split(&self, one: PeerIndex, other: PeerIndex) -> bool {
+        let side_of = |node: PeerIndex| self.split.iter().position(|side| side.nodes.contains(&node));
+        side_of(one).zip(side_of(other)).is_some_and(|(one, other)| one != other)
+    }
+
     /// Compares the checkpoints of the epoch, once a slot. True if a split has begun or ended, or a node has changed sides.
     pub(crate) fn review(&mut self, epoch: Epoch) -> bool {
         let mut sides = self.sides(epoch);

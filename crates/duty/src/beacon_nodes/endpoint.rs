@@ -188,6 +188,14 @@ impl Endpoint {
         self.heads.iter().find(|head| head.root == block)
     }
 
+    /// If it has announced several verified blocks of the slot: those that its attestation data does not name.
+    pub(super) fn rival_heads(&self, slot: Slot) -> impl Iterator<Item = Root> {
+        let of_slot = move || self.heads.iter().filter(move |head| head.slot == slot && !head.is_optimistic);
+        let (has_several, served) =
+            (of_slot().count() > 1, self.latest_vote().map(|vote| vote.beacon_block_root));
+        of_slot().map(|head| head.root).filter(move |root| has_several && Some(*root) != served)
+    }
+
     /// How many verified heads it has announced after the slot.
     pub(super) fn heads_after(&self, slot: Slot) -> usize {
         self.heads.iter().filter(|head| head.slot > slot && !head.is_optimistic).count()

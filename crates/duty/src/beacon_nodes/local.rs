@@ -305,7 +305,7 @@ impl LocalBeaconNodes {
             Some(status) if status.lacks_execution => Condition::NoExecution,
             Some(status) if status.is_syncing => Condition::Syncing,
             _ if lag(self.head_slot(id), expected) >= BEHIND_SLOTS => Condition::Behind,
-            _ if endpoint.is_unreliable() => Condition::Unreliable,
+            _ if endpoint.is_unreliable() || self.has_phantom(id, endpoint, now) => Condition::Unreliable,
             _ => Condition::Healthy,
         };
         let observations: Vec<Condition> = self.all().map(observe).collect();
@@ -317,6 +317,13 @@ impl LocalBeaconNodes {
         self.call_spares();
         let conditions = self.all().map(|(id, endpoint)| (id, endpoint.steady.condition));
         conditions.zip(before).filter(|((_, now), before)| now != before).map(|(change, _)| change).collect()
+    }
+
+    /// Whether the beacon node has announced, beside the slot's block, one that it has not served and that no other one has had. Its
+    /// attestation data alone does not show that, because it names the real block.
+    fn has_phantom(&self, id: BeaconNodeId, endpoint: &Endpoint, now: Time) -> bool {
+        let mut rivals = endpoint.rival_heads(self.window.slot_at(now));
+        rivals.any(|block| !self.others(id).any(|other| other.has_had(block)))
     }
 
     /// The beacon nodes that the others contradict, in their checkpoints, in a block of their own or in one that they have passed by. One

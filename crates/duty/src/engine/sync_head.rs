@@ -67,6 +67,10 @@ impl Engine {
         head: SyncHead,
         out: &mut Vec<Output>,
     ) {
+        // Across a split, that f + 1 peers have verified a block says nothing: their client may be the faulty one.
+        if self.beacon.cluster.are_split(self.config.me, from) {
+            return;
+        }
         let duty = Duty::new(slot, DutyKind::SyncMessage);
         self.duties.state(duty).sync_heads.claims.insert(from, head);
         self.pass_on_peers_head(duty, out);

@@ -25,6 +25,16 @@ fn thin_out(world: &mut World) {
 }
 
 #[test]
+fn sync_committee_members_do_not_take_over_a_head_from_the_other_side_of_a_split() {
+    let mut world = World::new(Settings { sync_members: 3, ..each_with(&[Role::Main]) });
+    world.chain.fork_at(Slot(4));
+    thin_out(&mut world);
+    (0..2).for_each(|node| world.nodes[node].beacon.is_misled = true);
+    world.run_until_slot(12);
+    assert_eq!(world.nodes[2].memory.heads[&Slot(11)], sim::world::chain::block_root(Slot(5), 0));
+}
+
+#[test]
 fn a_fallback_never_outvotes_a_slow_main_beacon_node() {
     for delay_ms in [700, 5_000, 20_000] {
         let mut world = forked(each_with(WITH_FALLBACK), 1);

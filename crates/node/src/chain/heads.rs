@@ -1,6 +1,7 @@
 //! Listens to the events of one beacon node, passes its heads to the engine, and acts on the head that the engine follows.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use beacon::api::HeadEvent;
@@ -84,6 +85,7 @@ impl ChainClient {
             let now = self.config.clock.now();
             let read = match item {
                 Some(EventItem::Event { name, data }) if block_events::TOPICS.contains(&name.as_str()) => {
+                    self.state.reorganisations.fetch_add(u32::from(name == "chain_reorg"), Ordering::Relaxed);
                     blocks.event(&endpoint, (&name, &data), now, spec).map_err(cut)
                 }
                 Some(EventItem::Event { name, data }) => {

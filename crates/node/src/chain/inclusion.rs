@@ -4,6 +4,7 @@
 //! next head has not come. What a beacon node does not report stays unknown; it never counts as left out.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use beacon::api::block::Block;
@@ -149,13 +150,15 @@ impl ChainClient {
         Ok(voters.map(|voters| voters.concat()))
     }
 
-    /// Looks for a published block in each of the next slots. Only in the last one a missing block is counted.
+    /// Looks for a published block in the next slots. Only in the last one a missing block is counted. Once another block has followed it,
+    /// it is looked for in between only after a reorganisation.
     async fn watch_block(self, duty: Duty, block: Root) {
         let slot = duty.slot;
-        let mut after = 0;
+        let (mut after, mut buried_at) = (0, None);
         while after < SLOTS {
             after = self.quiet_moment().await.0.saturating_sub(slot.0);
-            if after == 0 {
+            let reorganisations = Some(self.state.reorganisations.load(Ordering::Relaxed));
+            if after == 0 || (after < SLOTS && buried_at == reorganisations) {
                 continue;
             }
             let found = match self.config.client.block_at(slot).await {
@@ -177,6 +180,8 @@ impl ChainClient {
                     continue;
                 }
             };
+            let is_buried = found.included > 0 && self.state.head.lock().is_some_and(|head| head.slot > slot);
+            buried_at = reorganisations.filter(|_| is_buried);
             self.config.status.history.note_inclusion(duty, |inclusion| *inclusion = found);
         }
         self.watched_blocks().remove(&block);

@@ -173,3 +173,21 @@ fn the_errors_of_one_slot_do_not_end_the_wait_for_a_slow_response_in_the_next() 
     responds(&mut local, FALLBACK, 8, Some(data(8)));
     assert_eq!(local.confirmed(Epoch(1), at(8, 11_000)), None);
 }
+
+#[test]
+fn a_beacon_node_that_announces_a_phantom_before_each_real_block_is_not_followed() {
+    let mut local = with_fallback();
+    let mut first_followed = Vec::new();
+    for slot in 1..9 {
+        announces(&mut local, MAIN, (slot, 100 + slot as u8), false);
+        first_followed.extend(local.followed.map(|(_, head)| head.root.0[0]));
+        for id in [MAIN, FALLBACK] {
+            announces(&mut local, id, (slot, slot as u8), false);
+            let served = AttestationData { beacon_block_root: Root([slot as u8; 32]), ..data(slot) };
+            responds(&mut local, id, slot, Some(served));
+        }
+        local.review(None, at(slot, 9_000));
+    }
+    assert_eq!(first_followed, [101, 1, 2, 3, 4, 5, 6, 7], "only its first phantom is followed");
+    assert_eq!(local.ranking().preferred, [FALLBACK]);
+}
