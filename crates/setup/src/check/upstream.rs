@@ -108,7 +108,7 @@ async fn state(client: &Client, subject: &str) -> Finding {
         }
         () => (Verdict::Good, ""),
     };
-    let peers = peers.map_or_else(String::new, |peers| format!(", {peers} peers"));
+    let peers = peers.map_or_else(String::new, |peers| format!(", {}", cluster::words::count(peers, "peer")));
     let execution = client.clients_at(0).await.ok().and_then(|names| names.execution);
     let version = version + &execution.map(|client| format!(" with {}", client.name)).unwrap_or_default();
     Finding::new(subject, verdict, format!("{version}, answers in {} ms{peers}{remedy}", latency.as_millis()))
