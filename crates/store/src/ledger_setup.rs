@@ -30,8 +30,8 @@ use crate::{Error, directory};
 use declaration::Declaration;
 
 pub use markers::{
-    begin_doppelganger_check, declare_after_charon, may_lack_charon, remove_charon_marker,
-    remove_doppelganger_marker, trace_of_phalanx,
+    awaits_doppelganger_check, begin_doppelganger_check, declare_after_charon, has_doppelganger_marker,
+    may_lack_charon, remove_charon_marker, remove_doppelganger_marker, trace_of_phalanx,
 };
 
 /// Checks that there is a ledger, or a readable declaration to create it from. Opens and writes nothing.
@@ -114,6 +114,10 @@ pub fn import(
             checked.conflicts.extend(conflicts);
         }
         return Ok(ImportOutcome { imported: checked, missing });
+    }
+    // The node takes a start with a ledger for a later one, and would not watch.
+    if awaits_doppelganger_check(path, declaration)? {
+        markers::write_doppelganger_marker(path)?;
     }
     let (mut ledger, declared) = open_declared(path, declaration, owner)?;
     let mut imported = rules(path, ledger.import(history, strategy))?;

@@ -237,8 +237,7 @@ fn options(context: &Context, content: &Content) -> Result<Options, setup::Error
     if !succession.journal().exists() {
         paths.require_replaceable()?;
         // Newcomers do not watch, and their signatures would end the watch of the others.
-        if !content.newcomers(lock).is_empty()
-            && paths.ledger.with_file_name(store::names::KEYS_WATCHED).exists()
+        if !content.newcomers(lock).is_empty() && store::ledger_setup::has_doppelganger_marker(&paths.ledger)
         {
             return Err(cannot(&"it still watches whether another client signs with the validators' keys"));
         }

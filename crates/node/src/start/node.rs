@@ -317,7 +317,7 @@ fn doppelganger_epochs(config: &Config, spec: &Spec, has_new_shares: bool) -> Re
         return Ok(0);
     }
     // What has signed with these keys until now is the cluster itself. A check that it had not ended goes on.
-    if has_new_shares && !config.ledger_file.with_file_name(store::names::KEYS_WATCHED).exists() {
+    if has_new_shares && !ledger_setup::has_doppelganger_marker(ledger) {
         return Ok(0);
     }
     let now = EpochClock::of(spec).current_epoch();

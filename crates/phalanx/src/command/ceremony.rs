@@ -88,6 +88,11 @@ pub(crate) fn network(version: eth::Version, testnet: &Testnet) -> anyhow::Resul
     require_runnable(network)
 }
 
+/// The journal that the flags name, or else the usual one.
+pub(crate) fn journal(flags: &CeremonyFlags, usual: PathBuf) -> PathBuf {
+    flags.journal_file.clone().unwrap_or(usual)
+}
+
 /// The options that all ceremonies share. `ledger` and `fee_files` are for changes of a cluster only.
 pub(crate) fn options(
     plan: Plan,
@@ -101,7 +106,7 @@ pub(crate) fn options(
         flags.peers.clone();
     Ok(Options {
         plan,
-        journal_file: flags.journal_file.clone().unwrap_or(journal_file),
+        journal_file,
         output_directory,
         protection: if flags.insecure_keys { Protection::Insecure } else { Protection::Scrypt },
         passphrase: None,

@@ -42,7 +42,7 @@ fn options(arguments: &Dkg) -> anyhow::Result<Options> {
     let key = cluster_files::load_key(&arguments.data_dir.join(names::PRIVATE_KEY))?;
     eprintln!("The cluster is for {}.\n{}", terminal::one_line(&network.name), recipients(&definition));
     let plan = Plan::new(definition, network, key).context("this node cannot take part in the ceremony")?;
-    let journal = arguments.data_dir.join(names::CEREMONY_JOURNAL);
+    let journal = ceremony::journal(&arguments.ceremony, arguments.data_dir.join(names::CEREMONY_JOURNAL));
     let options = ceremony::options(plan, journal, arguments.output_dir.clone(), &arguments.ceremony)?;
     Ok(Options { passphrase: arguments.keystores.passphrase()?, ..options })
 }

@@ -35,12 +35,23 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
     };
     start_log(&terminal_log(&common.log))?;
     store::succession::Succession::beside(&common.node.ledger()).require_none()?;
-    // The node of the new directory would sign without that check. A ceremony that has begun must be able to end.
-    let is_begun = journal(common).exists();
+    // The node of the new directory would sign without that check. A ceremony that has begun must be able to end. The journal of
+    // another ceremony is refused when it is opened, but an empty file would become this one's.
+    let is_begun = journal(common).metadata().is_ok_and(|journal| journal.len() > 0);
     anyhow::ensure!(
-        is_begun || !common.node.ledger().with_file_name(names::KEYS_WATCHED).exists(),
+        is_begun || !store::ledger_setup::has_doppelganger_marker(&common.node.ledger()),
         "this node still watches whether another client signs with the validators' keys. Stop that client for good, let the node run \
          until it attests, and change the cluster then"
+    );
+    anyhow::ensure!(
+        is_begun
+            || !store::ledger_setup::awaits_doppelganger_check(
+                &common.node.ledger(),
+                &common.node.lock_file
+            )?,
+        "these keys were split, and this node has not watched yet whether another client signs with them. Let it run until it \
+         attests, and change the cluster then. If Charon has run with these key shares, delete the file {} beside the lock",
+        names::KEYS_SPLIT
     );
     let lock = common.node.lock()?;
     lock.verify_all_but_wallets()
@@ -125,8 +136,7 @@ fn position(lock: &Lock, record: &Enr) -> anyhow::Result<PeerIndex> {
 }
 
 fn journal(common: &EditFlags) -> PathBuf {
-    let beside_key = || common.node.private_key_file.with_file_name(names::CHANGE_JOURNAL);
-    common.ceremony.journal_file.clone().unwrap_or_else(beside_key)
+    ceremony::journal(&common.ceremony, common.node.private_key_file.with_file_name(names::CHANGE_JOURNAL))
 }
 
 fn options(common: &EditFlags, lock: Lock, change: Change) -> anyhow::Result<Options> {

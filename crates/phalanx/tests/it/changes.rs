@@ -183,6 +183,10 @@ fn edit_makes_no_directory_that_would_lack_an_unfinished_doppelganger_check() {
     let scene = Scene::new();
     std::fs::write(scene.node(0).join(names::KEYS_WATCHED), "").expect("written");
     scene.at(0, "edit reshare").refused(&["still watches", "Stop that client"]);
+    std::fs::write(scene.node(0).join(names::CHANGE_JOURNAL), "").expect("written");
+    scene.at(0, "edit reshare").refused(&["still watches"]);
+    std::fs::write(scene.node(1).join(names::KEYS_SPLIT), "").expect("written");
+    scene.at(1, "edit reshare").refused(&["has not watched yet", "Let it run"]);
 }
 
 #[test]

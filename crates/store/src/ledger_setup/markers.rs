@@ -21,18 +21,37 @@ use crate::{Error, directory, names};
 /// # Errors
 /// A declared history cannot be read, or the marker cannot be written.
 pub fn begin_doppelganger_check(ledger: &Path, declaration: &Path, now: Epoch) -> Result<bool, Error> {
-    let marker = ledger.with_file_name(names::KEYS_WATCHED);
-    if marker.exists() {
+    if has_doppelganger_marker(ledger) {
         return Ok(true);
     }
     let is_first = !exists(ledger)?;
     let declared = declared(ledger, declaration)?;
-    let is_split = declaration.with_file_name(names::KEYS_SPLIT).exists();
+    let is_split = are_keys_split(declaration);
     if !is_first || !declared.is_some_and(|(_, history)| is_split || has_signed_before(&history, now)) {
         return Ok(false);
     }
-    fs::write(&marker, "").map_err(|cause| Error::Write { path: marker, cause })?;
-    Ok(true)
+    write_doppelganger_marker(ledger).map(|()| true)
+}
+
+/// Whether the keys were split and their node has never started, so that its doppelganger check is still to come.
+///
+/// # Errors
+/// The directory cannot be read.
+pub fn awaits_doppelganger_check(ledger: &Path, next_to_lock: &Path) -> Result<bool, Error> {
+    Ok(are_keys_split(next_to_lock) && !exists(ledger)?)
+}
+
+fn are_keys_split(next_to_lock: &Path) -> bool {
+    next_to_lock.with_file_name(names::KEYS_SPLIT).exists()
+}
+
+pub(super) fn write_doppelganger_marker(ledger: &Path) -> Result<(), Error> {
+    directory::replace_file(&ledger.with_file_name(names::KEYS_WATCHED), b"", 0o644)
+}
+
+/// Whether a doppelganger check has begun and not ended.
+pub fn has_doppelganger_marker(ledger: &Path) -> bool {
+    ledger.with_file_name(names::KEYS_WATCHED).exists()
 }
 
 /// Deletes the marker of the doppelganger check, if there is one.

@@ -159,6 +159,31 @@ fn an_import_creates_a_ledger_from_a_declaration() {
 }
 
 #[test]
+fn an_import_before_the_first_start_keeps_the_doppelganger_check_of_split_keys() {
+    for is_split in [false, true] {
+        let (place, history) = (place(), history(NETWORK, &KEYS));
+        if is_split {
+            fs::write(place.declaration.with_file_name(store::names::KEYS_SPLIT), "").expect("a file");
+        }
+        let watches_after_import = || {
+            ledger_setup::import(
+                &place.ledger,
+                &place.declaration,
+                &owner(&KEYS),
+                &history,
+                Strategy::Complete,
+            )
+            .expect("it is taken in");
+            ledger_setup::begin_doppelganger_check(&place.ledger, &place.declaration, Epoch(30))
+                .expect("readable")
+        };
+        assert_eq!(watches_after_import(), is_split);
+        ledger_setup::remove_doppelganger_marker(&place.ledger).expect("removed");
+        assert!(!watches_after_import(), "the check has ended");
+    }
+}
+
+#[test]
 fn an_import_adds_to_earlier_ones() {
     let place = place();
     let first = GroupKey(PublicKeyBytes([3; 48]));
