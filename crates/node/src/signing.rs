@@ -177,14 +177,14 @@ impl Drop for OwnSigning {
     }
 }
 
-/// The node's ledger as the validator client uses it. The ledger knows nothing of the doppelganger check or the rollback check: they hold
-/// because the client signs only the data that the engine has given it.
+/// The node's ledger as the validator client uses it: it repeats the engine's permits and records nothing. So the client signs nothing
+/// that the engine has held back. And if a lagging beacon node names the wrong attesters, they keep their votes for the right slot.
 #[derive(Debug)]
 struct ClientPermits(LedgerHandle);
 
 impl Permits for ClientPermits {
     fn permit(&self, request: Request) -> futures::future::BoxFuture<'_, Result<Permit, Refusal>> {
-        Box::pin(self.0.permit(request))
+        Box::pin(self.0.permit_again(request))
     }
 }
 

@@ -175,6 +175,16 @@ impl<S: Store> Ledger<S> {
         Ok(Permit::new(duty, granted, refused))
     }
 
+    /// Grants the items that are on record, and leaves out all others without a refusal. Nothing is recorded.
+    ///
+    /// # Errors
+    /// [`Refusal::LedgerClosed`].
+    pub fn permit_again(&mut self, mut request: Request) -> Result<Permit, Refusal> {
+        let duty = request.duty;
+        request.items.retain(|item| self.judge(duty, item) == Ok(Novelty::Repeated));
+        self.permit(request)
+    }
+
     /// For each item, in their order: whether [`permit`](Ledger::permit) would grant the item alone, if its validator is not slashed.
     ///
     /// Nothing is recorded or reserved, so a later request for a permit may still be refused. A closed ledger refuses every item.

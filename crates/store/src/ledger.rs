@@ -28,6 +28,7 @@ pub struct LedgerHandle {
 enum Message {
     Check(Request, oneshot::Sender<Vec<Result<(), Refusal>>>),
     Permit(Request, oneshot::Sender<Result<Permit, Refusal>>),
+    PermitAgain(Request, oneshot::Sender<Result<Permit, Refusal>>),
     FastForward(Vec<(GroupKey, Watermark)>, oneshot::Sender<Result<Vec<Behind>, Refusal>>),
     Command(Command, EpochClock, oneshot::Sender<Reply>),
     Slashed(BTreeSet<GroupKey>),
@@ -80,6 +81,16 @@ impl LedgerHandle {
     pub async fn permit(&self, request: Request) -> Result<Permit, Refusal> {
         let (answer, answered) = oneshot::channel();
         self.requests.send(Message::Permit(request, answer)).await.map_err(|_| Refusal::LedgerClosed)?;
+        answered.await.unwrap_or(Err(Refusal::LedgerClosed))
+    }
+
+    /// Permits the items that are on record already, and leaves out the others.
+    ///
+    /// # Errors
+    /// [`Refusal::LedgerClosed`]: the disk has failed.
+    pub async fn permit_again(&self, request: Request) -> Result<Permit, Refusal> {
+        let (answer, answered) = oneshot::channel();
+        self.requests.send(Message::PermitAgain(request, answer)).await.map_err(|_| Refusal::LedgerClosed)?;
         answered.await.unwrap_or(Err(Refusal::LedgerClosed))
     }
 
@@ -212,6 +223,12 @@ impl<S: Store, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> LedgerThre
                     raise(known, item.key, Watermark::of(item.what));
                 }
                 let _ = answer.send(permit);
+            }
+            Message::PermitAgain(request, answer) => {
+                let _ = answer.send(ledger.map_or(Err(Refusal::LedgerClosed), |ledger| {
+                    ledger.set_slashed(slashed.clone());
+                    ledger.permit_again(request)
+                }));
             }
             Message::FastForward(seen, answer) => {
                 let forward = |ledger: &mut Ledger<S>| {

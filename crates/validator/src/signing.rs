@@ -15,7 +15,7 @@ use crate::{Client, Failure, Node};
 
 /// The slashing ledger as the client sees it.
 pub trait Permits: Send + Sync + fmt::Debug {
-    /// Records what is to be signed and permits it. What was permitted before is permitted again.
+    /// Permits what is on record, or can be recorded. It may leave out items without a refusal.
     fn permit(&self, request: Request) -> BoxFuture<'_, Result<Permit, Refusal>>;
 }
 
@@ -46,7 +46,7 @@ impl<N: Node> Client<N> {
         signatures.into_iter().enumerate().filter_map(good).collect()
     }
 
-    /// Asks the ledger, and has signed what it permits. What is not signed is logged.
+    /// Asks the ledger, and has signed what it permits. Refusals and failures are logged.
     pub(crate) async fn sign_permitted(
         &self,
         duty: DutyId,

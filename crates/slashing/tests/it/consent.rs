@@ -50,6 +50,17 @@ fn the_same_signing_root_is_granted_again_without_another_write() {
 }
 
 #[test]
+fn a_repeated_permit_has_only_what_is_on_record_and_uses_up_no_vote() {
+    let mut ledger = ledger_of([key(1), key(2), key(3)]);
+    let recorded = vote(key(1), 1, 2, root(1));
+    assert_eq!(permit(&mut ledger, vec![recorded, vote(key(3), 1, 2, root(3))]).granted().len(), 2);
+    let asked = [1, 2, 3].map(|number| vote(key(number), 1, 2, root(1)));
+    let again = ledger.permit_again(request(asked.to_vec())).expect("the ledger is open");
+    assert_eq!((again.granted(), again.refused()), (&[recorded][..], &[][..]));
+    assert_eq!(verdict(&mut ledger, vote(key(2), 1, 2, root(2))), "granted");
+}
+
+#[test]
 fn signatures_below_the_first_record_are_refused() {
     let mut ledger = ledger_of([key(1)]);
     assert_eq!(verdict(&mut ledger, vote(key(1), 5, 6, root(1))), "granted");
