@@ -37,14 +37,18 @@ pub(crate) struct Delays {
     pub(crate) block_late: bool,
     /// The decision left too little time to sign.
     pub(crate) decided_late: bool,
+    /// The ledger's disk left too little time to sign.
+    pub(crate) permit_late: bool,
     /// The duty is a sync committee duty, and the head of its slot was not verified.
     pub(crate) head_optimistic: bool,
     /// None of this node's beacon nodes is healthy, or they lack the block of this proposal, which those of its peers have.
     pub(crate) beacon_nodes_ail: bool,
+    /// This node's beacon nodes may have named the validator for the wrong slot: they ailed, or have named other attesters since.
+    pub(crate) duties_in_doubt: bool,
     /// Peers whose partial signature came only after the deadline.
     pub(crate) late_shares: usize,
     /// Why this node has turned away the validator client: from this duty, or from the attestation that it would aggregate.
-    pub(crate) turned_away: Option<Reason>,
+    pub(crate) turned_away: Option<MissCause<'static>>,
 }
 
 /// Why a duty was not done.
@@ -70,15 +74,25 @@ pub(crate) fn miss_cause<'a>(
     progress: Progress,
 ) -> MissCause<'a> {
     let stop = stopped_at(duty, seat, state, progress);
-    let Delays { block_late, decided_late, head_optimistic, beacon_nodes_ail, late_shares, turned_away } =
-        progress.delays;
+    let Delays {
+        block_late,
+        decided_late,
+        permit_late,
+        head_optimistic,
+        beacon_nodes_ail,
+        duties_in_doubt,
+        late_shares,
+        turned_away,
+    } = progress.delays;
     let is_unsigned = matches!(stop.reason, Reason::ValidatorClientSilent | Reason::PartialsMissing);
     let are_enough = late_shares > 0 && progress.shares + late_shares >= progress.threshold;
     match stop.reason {
-        Reason::ValidatorClientSilent if let Some(reason) = turned_away => reason.into(),
+        Reason::ValidatorClientSilent if let Some(cause) = turned_away => cause,
+        Reason::OmitsValidators if duties_in_doubt => Reason::DutiesUnknown.into(),
         Reason::Undecided if block_late => Reason::BlockLate.into(),
         _ if is_unsigned && decided_late && block_late => Reason::BlockLate.into(),
         _ if is_unsigned && decided_late => Reason::DecidedLate.into(),
+        Reason::ValidatorClientSilent if permit_late => Reason::LedgerUnavailable.into(),
         Reason::ValidatorClientSilent if head_optimistic => Reason::HeadOptimistic.into(),
         // Only its beacon nodes show a node that the leader has published a block, and its client the duties and the head.
         Reason::LeaderDidNotPublish if beacon_nodes_ail && duty.kind == DutyKind::Proposer => {
@@ -211,8 +225,10 @@ mod tests {
         delays: Delays {
             block_late: false,
             decided_late: false,
+            permit_late: false,
             head_optimistic: false,
             beacon_nodes_ail: false,
+            duties_in_doubt: false,
             late_shares: 0,
             turned_away: None,
         },

@@ -113,7 +113,7 @@ pub enum Reason {
     WrongPriorities,
     /// The numbers of blobs and proofs do not match the block's commitments.
     BlobsMissing,
-    /// The local beacon node has two blocks after the block's parent.
+    /// The local beacon node has a timely block, or two blocks, after the block's parent.
     StaleParent,
     /// The block's bid or payload pays too little.
     PaysTooLittle,

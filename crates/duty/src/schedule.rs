@@ -39,6 +39,8 @@ pub(crate) struct Schedule {
     /// When each epoch's duties were last requested. They are requested at most once a slot, whatever the beacon node responds.
     asked: BTreeMap<Epoch, Time>,
     head: Option<Head>,
+    /// The latest block that was a verified head before the attestations of its slot were due.
+    timely: Option<Root>,
     /// Whether the latest heads were optimistic when they were announced, by their slots.
     optimistic: BTreeMap<Slot, bool>,
     /// The cluster's validators on the chain, as the beacon node last reported them.
@@ -225,6 +227,18 @@ impl Schedule {
         if self.optimistic.len() > REMEMBERED_HEADS {
             self.optimistic.pop_first();
         }
+    }
+
+    /// Notes when the head has arrived.
+    pub(crate) fn time_head(&mut self, window: &Window, now: Time) {
+        let is_timely =
+            |head: &Head| !head.is_optimistic && now < window.due(Duty::new(head.slot, DutyKind::Attester));
+        self.timely = self.head.filter(is_timely).map(|head| head.root).or(self.timely);
+    }
+
+    /// Whether the head arrived in time for the attestations of its slot.
+    pub(crate) fn is_head_timely(&self) -> bool {
+        self.head.is_some_and(|head| Some(head.root) == self.timely)
     }
 
     /// Whether the block that was the head in a recent slot was announced as optimistic.

@@ -35,6 +35,8 @@ pub(crate) struct DutyState {
     pub(crate) sync_heads: SyncHeads,
     /// Why the permit was withheld until the validator client had stopped waiting, if it was requested after that.
     pub(crate) withheld_too_long: Option<Reason>,
+    /// Whether none of this node's beacon nodes was healthy when the cluster decided.
+    pub(crate) is_decided_while_ailing: bool,
     /// The seats whose signatures this node expects to be published, and whether they were.
     expected: BTreeMap<Seat, bool>,
     /// When the duty's steps ended, to explain why the duty was missed.
@@ -50,6 +52,10 @@ pub(crate) struct Times {
     pub(crate) fetched: Option<Time>,
     /// The cluster decided.
     pub(crate) decided: Option<Time>,
+    /// The permit was requested.
+    pub(crate) permit_asked: Option<Time>,
+    /// The ledger wrote the permit.
+    pub(crate) permitted: Option<Time>,
     /// A signature was complete.
     pub(crate) complete: Option<Time>,
 }

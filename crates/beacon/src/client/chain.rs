@@ -139,12 +139,13 @@ impl Client {
         }
     }
 
-    /// The head of the chain.
+    /// The head of the chain. Endpoints that have the followed head are asked first.
     ///
     /// # Errors
     /// When no endpoint answers.
     pub async fn head(&self) -> Result<BlockSummary, Error> {
-        self.first(self.get("block_header", "/eth/v1/beacon/headers/head", Limits::HEADER), summary).await
+        let call = self.get("block_header", "/eth/v1/beacon/headers/head", Limits::HEADER);
+        self.first(Call { needs_head: true, ..call }, summary).await
     }
 
     /// Root of the head block, from the first endpoint that has verified its head and is not syncing. Those that have the

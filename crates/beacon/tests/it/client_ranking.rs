@@ -227,6 +227,22 @@ async fn duties_come_from_an_endpoint_with_the_head_also_if_it_announces_that_du
 }
 
 #[tokio::test]
+async fn the_heads_header_is_requested_first_from_an_endpoint_with_the_followed_head() {
+    let (stale, fresh) = (hung().await, hung().await);
+    let endpoints = config([stale.url(), fresh.url()]);
+    let client = client_with(ClientConfig { hedge_delay: NEVER, timeout: NEVER, ..endpoints });
+    crate::server_heads::announce(&client, 1, "head", 1, "");
+    client.follow_head(1, eth::Root([1; 32]), false);
+    let asked = async {
+        while stale.asked().is_empty() && fresh.asked().is_empty() {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::select! { _ = client.head() => {}, () = asked => {} }
+    assert_eq!((stale.asked().len(), fresh.asked().len()), (0, 1));
+}
+
+#[tokio::test]
 async fn the_chain_of_a_spare_is_checked_again_when_it_is_called() {
     let (main, spare) = (named("main").await, named("spare").await);
     let client = client_with(ClientConfig { spares: 1, ..config([main.url(), spare.url()]) });

@@ -304,6 +304,7 @@ impl Engine {
 
     fn decided(&mut self, duty: Duty, value: Hash, round: Round, leader: PeerIndex, out: &mut Vec<Output>) {
         self.note_time(duty, |times| &mut times.decided);
+        self.duties.state(duty).is_decided_while_ailing = self.beacon.local.are_all_ailing();
         self.report_withheld_values(duty, value, out);
         let agreement = self.agreement(duty);
         agreement.decide(value);
@@ -381,6 +382,7 @@ impl Engine {
             state.withheld_too_long = state.turned_away();
         }
         state.phase = Phase::Decided(PermitStatus::Asked);
+        self.note_time(duty, |times| &mut times.permit_asked);
         out.push(Output::Permit { duty, request });
     }
 
@@ -412,6 +414,9 @@ impl Engine {
                     refusal: refusal.clone(),
                 }));
             }
+        }
+        if permit.is_ok() {
+            self.note_time(duty, |times| &mut times.permitted);
         }
         let outdated = permit.as_ref().map(|permit| self.outdated(permit)).unwrap_or_default();
         let mut status = PermitStatus::from_permit(permit, self.now, self.window.answer_by(duty));

@@ -39,6 +39,7 @@ impl Engine {
     pub(super) fn follow_head(&mut self, head: Head, out: &mut Vec<Output>) {
         self.clocks.set_head(head.slot);
         self.schedule.set_head(&self.window, head);
+        self.schedule.time_head(&self.window, self.now);
         // With a new head, the beacon node may now know a missing block or return other data.
         for duty in self.running_in(|duty, _| duty.slot.0 <= head.slot.0.saturating_add(1)) {
             let now = self.now;

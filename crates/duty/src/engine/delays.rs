@@ -3,7 +3,7 @@
 use qbft::{PeerIndex, Time};
 
 use super::{Engine, share_of};
-use crate::missed::Delays;
+use crate::missed::{Delays, MissCause};
 use crate::state::Times;
 use crate::{Duty, DutyKind, PartialSet, Seat};
 
@@ -29,13 +29,21 @@ impl Engine {
             DutyKind::Aggregator => self.duties.get(&Duty::new(duty.slot, DutyKind::Attester)),
             _ => Some(state),
         };
+        let turned_away = asked_for.and_then(|state| state.turned_away()).map(MissCause::from);
+        let is_off_duty = |seat: &Seat| {
+            let attesters = self.schedule.attesters(&self.window, duty.slot);
+            attesters.is_some_and(|attesters| !attesters.contains_key(&seat.key))
+        };
         Delays {
             block_late: duty.kind == DutyKind::Proposer && self.is_block_late(duty, state.times),
             decided_late: state.times.decided.is_some_and(|at| at.0 >= sign_from),
+            permit_late: self.is_permit_late(duty, state.times),
             head_optimistic: is_of_sync_committee && self.schedule.was_optimistic(duty.slot),
             beacon_nodes_ail: self.beacon.local.are_all_ailing() || lacks_block_of_peers,
+            duties_in_doubt: duty.kind == DutyKind::Attester
+                && (state.is_decided_while_ailing || seat.is_some_and(is_off_duty)),
             late_shares: seat.map_or(0, late_shares),
-            turned_away: asked_for.and_then(|state| state.turned_away()),
+            turned_away: turned_away.or_else(|| self.held_back(duty, &seat?.key)),
         }
     }
 
@@ -49,6 +57,14 @@ impl Engine {
         let asked = reveal.and_then(|state| state.times.complete).map_or(due, |at| at.max(due));
         let has_quorum = self.connected.len() + 1 >= qbft::quorum(self.config.peers);
         fetched.0 - asked.0 >= (deadline.0 - due.0) / 2 && (has_quorum || fetched >= deadline)
+    }
+
+    /// Whether the ledger was slow, and left the validator client too little time.
+    fn is_permit_late(&self, duty: Duty, times: Times) -> bool {
+        let signing_ns = self.window.slot_ns() / SIGNING_PART;
+        times.permit_asked.zip(times.permitted).is_some_and(|(asked, permitted)| {
+            permitted.0 - asked.0 >= signing_ns && permitted.0 >= self.window.answer_by(duty).0 - signing_ns
+        })
     }
 
     /// Notes that a step of the duty has ended now, unless it has before.

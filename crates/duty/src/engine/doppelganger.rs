@@ -33,25 +33,16 @@ impl Engine {
         self.doppelganger.as_ref().filter(|_| is_sign_of_life(kind)).map(DoppelgangerCheck::reason)
     }
 
-    /// The cause of a miss, with the check in place of a validator client whose signature it has held back.
-    pub(super) fn unless_held_back<'a>(
-        &self,
-        duty: Duty,
-        key: &GroupKey,
-        cause: MissCause<'a>,
-    ) -> MissCause<'a> {
+    /// The check as the cause of a miss, if it has held back the validator's signature for the duty.
+    pub(super) fn held_back(&self, duty: Duty, key: &GroupKey) -> Option<MissCause<'static>> {
         let ended =
             self.doppelganger_ended.filter(|(slot, _)| duty.slot <= *slot && is_sign_of_life(duty.kind));
         let refusal = match self.doppelganger.as_ref().map(|check| check.refusal(key)) {
             Some(Refusal::SignedElsewhere) => &Refusal::SignedElsewhere,
             _ => &Refusal::DoppelgangerCheck,
         };
-        match self.holds_back(duty.kind).or(ended.map(|(_, reason)| reason)) {
-            Some(reason) if cause.reason == Reason::ValidatorClientSilent => {
-                MissCause { reason, refusal: (reason == Reason::LedgerRefused).then_some(refusal) }
-            }
-            _ => cause,
-        }
+        let reason = self.holds_back(duty.kind).or(ended.map(|(_, reason)| reason))?;
+        Some(MissCause { reason, refusal: (reason == Reason::LedgerRefused).then_some(refusal) })
     }
 
     pub(super) fn advance_doppelganger_check(&mut self, out: &mut Vec<Output>) {

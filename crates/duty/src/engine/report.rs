@@ -21,7 +21,6 @@ impl Engine {
         let mut missed = BTreeSet::new();
         for (seat, _) in state.expected().filter(|(_, done)| !done) {
             let cause = miss_cause(duty, Some(seat), Some(state), self.progress(duty, state, seat));
-            let cause = self.unless_held_back(duty, &seat.key, cause);
             missed.insert(cause.reason);
             out.push(self.report(duty, state, *seat, Some(cause)));
         }

@@ -23,6 +23,8 @@ pub(crate) struct ProposerView<'a> {
     pub(crate) parent: Option<BlockStatus>,
     /// How many blocks the local beacon node has after that parent.
     pub(crate) later_blocks: u8,
+    /// Whether this node had its head, verified, before that slot's attestations were due.
+    pub(crate) is_head_timely: bool,
     /// The addresses that the block may pay.
     pub(crate) fee_recipients: &'a [Address],
     /// Whether the cluster takes blocks of builders.
@@ -111,12 +113,13 @@ fn compared(proposal: &Proposal, view: &ProposerView<'_>) -> Judgement {
     }
 }
 
-/// Whether the block skips two blocks of the local chain. Skipping one is allowed: beacon nodes deliberately skip a block that came
-/// late, and the leader's beacon node may not have that block yet.
+/// Whether the block skips more of the local chain than one late block, which beacon nodes skip deliberately. A timely block has its
+/// slot's attestations, so the chain would keep it and orphan the cluster's.
 fn is_stale(proposal: &Proposal, view: &ProposerView<'_>) -> bool {
     let is_own_parent =
         matches!(view.alternative, Alternative::Built(own) if own.parent == proposal.parent_root());
-    view.later_blocks >= BlockPosition::MOST_LATER_BLOCKS && !is_own_parent
+    let too_many = if view.is_head_timely { 1 } else { BlockPosition::MOST_LATER_BLOCKS };
+    view.later_blocks >= too_many && !is_own_parent
 }
 
 /// Compares what the block pays with what the local block pays. Only a bid and an empty payload show what they pay.

@@ -290,6 +290,7 @@ fn proposer_view(duty: &ProposerSlot) -> ProposerView<'_> {
         fee_recipients: &[FEES],
         takes_builders: true,
         later_blocks: 0,
+        is_head_timely: false,
         min_bid_gwei: 0,
         alternative: Alternative::Missing,
         is_lenient: false,
@@ -397,18 +398,27 @@ fn own_block(has_bid: bool, pays_gwei: Option<u64>) -> Alternative {
 }
 
 #[test]
-fn a_block_may_leave_out_one_block_but_not_two() {
+fn a_block_may_leave_out_only_one_late_block() {
     let on = |parent| block(|contents| contents.block.parent_root = Root([parent; 32]));
-    for (parent, later_blocks, is_lenient, judgement) in [
-        (2, 1, false, Judgement::Accept),
-        (2, 2, false, Judgement::Refuse(Reason::StaleParent)),
-        (2, 2, true, Judgement::Accept),
+    for (parent, later_blocks, is_head_timely, is_lenient, judgement) in [
+        (2, 0, true, false, Judgement::Accept),
+        (2, 1, false, false, Judgement::Accept),
+        (2, 1, true, false, Judgement::Refuse(Reason::StaleParent)),
+        (2, 2, false, false, Judgement::Refuse(Reason::StaleParent)),
+        (2, 2, true, true, Judgement::Accept),
         // The own beacon node builds on it too.
-        (1, 2, false, Judgement::Accept),
+        (1, 2, true, false, Judgement::Accept),
     ] {
         let alternative = own_block(false, None);
-        let view = ProposerView { later_blocks, is_lenient, alternative, ..proposer_view(&PROPOSER) };
-        assert_eq!(proposer(key(1), &on(parent), &view), judgement, "{parent} {later_blocks} {is_lenient}");
+        let view = ProposerView {
+            later_blocks,
+            is_head_timely,
+            is_lenient,
+            alternative,
+            ..proposer_view(&PROPOSER)
+        };
+        let case = format!("{parent} {later_blocks} {is_head_timely} {is_lenient}");
+        assert_eq!(proposer(key(1), &on(parent), &view), judgement, "{case}");
     }
 }
 

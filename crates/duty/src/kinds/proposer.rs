@@ -65,6 +65,7 @@ impl Steps for Proposer {
             randao_reveal: randao_reveal(view, slot, key),
             parent: parent_status(view, slot, proposed.agreement, &proposal.parent_root()),
             later_blocks: proposed.agreement.position(&proposal.parent_root()).later_blocks,
+            is_head_timely: view.schedule.is_head_timely() && !is_head_old(view, slot),
             fee_recipients: &config.recipients_in(view.spec().epoch_of(slot)),
             takes_builders: view.config.takes_builders,
             min_bid_gwei: view.config.min_bid_gwei,
@@ -138,11 +139,15 @@ impl Steps for Randao {
 /// The local beacon node's status of a block's parent. If the announced head is too old to be surely near the tip, its status is
 /// requested like that of any other block, since head events may have stopped.
 fn parent_status(view: View<'_>, slot: Slot, agreement: &Agreement, parent: &Root) -> Option<BlockStatus> {
-    let room = u64::from(BlockPosition::MOST_LATER_BLOCKS);
-    if view.schedule.head().is_some_and(|head| head.slot.0.saturating_add(room) < slot.0) {
+    if is_head_old(view, slot) {
         return agreement.own.blocks.get(parent).copied().flatten();
     }
     view.block_status(slot, agreement, parent)
+}
+
+fn is_head_old(view: View<'_>, slot: Slot) -> bool {
+    let room = u64::from(BlockPosition::MOST_LATER_BLOCKS);
+    view.schedule.head().is_some_and(|head| head.slot.0.saturating_add(room) < slot.0)
 }
 
 /// The validator's complete RANDAO reveal for a block in that slot.

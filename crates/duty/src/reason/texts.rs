@@ -42,8 +42,8 @@ impl Reason {
             ),
             Reason::LedgerUnavailable => (
                 "ledger_unavailable",
-                "The slashing ledger could not be written. Check free space and health of the disk; nothing is \
-                 signed until it works again. The node tries by itself.",
+                "The slashing ledger could not be written, or not in time. Check free space, load and health of the disk; \
+                 nothing is signed until it works again. The node tries by itself.",
             ),
             Reason::ValidatorClientSilent => (
                 "validator_client_silent",
@@ -57,7 +57,8 @@ impl Reason {
             ),
             Reason::PublicationFailed => (
                 "publication_failed",
-                "The beacon node did not take the complete signature. Its log says why.",
+                "This node's beacon nodes refused the complete signature or did not answer: see the log. The peers publish it too, \
+                 unless only this node has the block, so it may be on the chain all the same.",
             ),
             Reason::WrongSignature => (
                 "wrong_signature",
@@ -110,7 +111,7 @@ impl Reason {
             ),
             Reason::DutiesUnknown => (
                 "duties_unknown",
-                "The beacon node has not told the duties of this slot yet. Check that it is synced.",
+                "The beacon node has not told the duties of this slot yet, or has told wrong ones. Check that it is synced.",
             ),
             Reason::OwnViewMissing => (
                 "own_view_missing",
@@ -248,8 +249,8 @@ impl Reason {
             ),
             Reason::StaleParent => (
                 "stale_parent",
-                "The leader's block leaves out two or more blocks that this node's beacon node has, so the chain would \
-                 probably orphan it. The leader's beacon node may be behind: tell its operator.",
+                "The leader's block leaves out a block that this node's beacon node got in time, or two blocks, so the chain \
+                 would probably orphan it. The leader's beacon node may be behind: tell its operator.",
             ),
             Reason::PaysTooLittle => (
                 "pays_too_little",

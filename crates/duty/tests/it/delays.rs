@@ -84,6 +84,21 @@ fn signatures_that_a_late_decision_left_no_time_for_are_not_missing() {
 }
 
 #[test]
+fn a_disk_that_stalls_is_not_blamed_on_the_validator_client() {
+    for (written_ms, expected) in [
+        (3_999, Reason::ValidatorClientSilent),
+        (4_000, Reason::LedgerUnavailable),
+        (6_000, Reason::LedgerUnavailable),
+    ] {
+        let (mut node, key, block) = proposing(3, 0);
+        let decided = node.decided(DUTY, &block);
+        node.at(12, written_ms);
+        node.carry_out(&decided);
+        assert_eq!(node.at(13, 0).reported(DUTY), [(key, Some(expected))].into(), "{written_ms}");
+    }
+}
+
+#[test]
 fn peers_whose_signatures_come_after_the_deadline_are_not_absent() {
     for (in_time, late, expected, absent) in [
         (&[1][..], &[2][..], Reason::PartialsLate, &[3][..]),

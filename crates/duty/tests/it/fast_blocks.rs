@@ -120,6 +120,36 @@ fn a_node_whose_beacon_node_lacks_the_block_that_its_peers_have_does_not_blame_t
 }
 
 #[test]
+fn a_leader_whose_beacon_node_lacks_the_last_block_is_passed_over_unless_that_block_was_late() {
+    for (block_ms, parent) in [(500, 5), (5_000, 4)] {
+        let mut world = running(homes(4), 0);
+        world.nodes.iter_mut().for_each(|node| node.beacon.block_ms = Some(block_ms));
+        world.nodes[leader(proposing(6), 1, 4)].beacon.skips = 1;
+        world.run_until(world.at(6, 1_000));
+        let mut blocks = world.nodes.iter().flat_map(|node| &node.blocks);
+        let block = blocks.find(|block| block.slot() == Slot(6)).expect("it is published within a second");
+        assert_eq!(block.proposal().parent_root(), block_root(Slot(parent), 0), "{block_ms} ms");
+    }
+}
+
+#[test]
+fn a_node_with_the_duties_of_a_stalled_beacon_node_does_not_blame_the_leader() {
+    let mut world = running(homes(4), 0);
+    let beacon = &mut world.nodes[0].beacon;
+    (beacon.stalled_at, beacon.shuffling) = (Some(Slot(1)), Some(1));
+    world.run_until_slot(32);
+    let missed = world.nodes[0].notices.iter().filter_map(|(_, notice)| match notice {
+        Notice::Over(report) if report.duty.kind == DutyKind::Attester => report.missed,
+        _ => None,
+    });
+    let missed: Vec<Reason> = missed.collect();
+    assert!(
+        missed.contains(&Reason::DutiesUnknown) && !missed.contains(&Reason::OmitsValidators),
+        "{missed:?}"
+    );
+}
+
+#[test]
 fn a_blinded_block_with_another_fee_recipient_is_refused_also_where_builders_are_taken() {
     for (takes_builders, gloas_from) in [(false, None), (true, None), (true, Some(0))] {
         let (mut world, duty) =
