@@ -145,6 +145,7 @@ fn a_request_is_printed_with_the_fee_of_the_execution_node() {
         said.contains("from      any wallet") && said.contains("2000000000000000000 Wei (2 ETH)"),
         "{said}"
     );
+    assert!(said.contains("the money would be the pool's"), "{said}");
 }
 
 #[test]

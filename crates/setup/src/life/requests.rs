@@ -256,6 +256,10 @@ impl Request {
                 shown_address(one.address)
             ));
         }
+        notes.push(
+            "If that address is a pool's, the money would be the pool's: see docs/operate/pools.md."
+                .to_owned(),
+        );
         let deposits =
             validators.iter().map(|one| Transaction::top_up(contract, one.key, one.credentials, gwei));
         Ok((deposits.collect(), notes))

@@ -119,7 +119,8 @@ fn no_deposit_text(advice: &Advice, nodes: &[NodeState], problems: &[String]) ->
     lines.extend(problems_text(problems));
     lines.extend(top_ups(advice));
     let amounts: Vec<String> = advice.amounts.iter().map(|gwei| format!("{} ETH", eth(*gwei))).collect();
-    lines.push(format!("Each of these validators needs {}:", amounts.join(", then ")));
+    let pools = if advice.top_ups.is_empty() { POOLS } else { "" };
+    lines.push(format!("{pools}Each of these validators needs {}:", amounts.join(", then ")));
     lines.extend(advice.unpaid.iter().map(|key| format!("  {key}")));
     lines.push(
         "`phalanx deposit sign` and `phalanx deposit combine` make such deposits. Unless somebody has just done so, one \
@@ -429,6 +430,7 @@ mod tests {
             unsigned.contains(&format!("needs 32 ETH:\n  {new}\n")) && unsigned.contains("may pay"),
             "{unsigned}"
         );
+        assert_eq!(unsigned.matches(POOLS).count(), 1, "{unsigned}");
     }
 
     #[test]
@@ -440,6 +442,6 @@ mod tests {
         let text =
             advice_text(&advice, &lock, &READY, &[], Reader::Asker, data.path()).expect("no file is written");
         assert!(text.contains("add 2 ETH in one deposit") && text.contains("Validator actions"), "{text}");
-        assert!(!text.contains(".json"), "{text}");
+        assert!(text.contains(POOLS) && !text.contains(".json"), "{text}");
     }
 }
