@@ -171,7 +171,11 @@ pub fn split(overview: &Overview, name: impl Fn(PeerIndex) -> String) -> Vec<Str
         }));
         endpoints.dedup();
         let endpoints = listed(endpoints.into_iter());
-        let seen = if endpoints.is_empty() { endpoints } else { format!(", at beacon nodes of {endpoints}") };
+        let seen = match endpoints.is_empty() {
+            true => ", at beacon nodes that are behind or failing, so it may only lack the latest blocks"
+                .to_owned(),
+            false => format!(", at beacon nodes of {endpoints}"),
+        };
         let nodes = listed(side.nodes.iter().map(|node| name(*node)));
         let nodes = if nodes.is_empty() { "no operator" } else { &nodes };
         format!("Side {number} has {}{seen}. It is followed by {nodes}.", checkpoints(side.checkpoints))

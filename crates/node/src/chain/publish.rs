@@ -29,9 +29,9 @@ impl ChainClient {
         loop {
             match self.submit(duty.slot, &seats, &what, until).await {
                 Ok(()) => break,
-                Err(beacon::Error::Rejected { failures, request }) => {
+                Err(ref error @ beacon::Error::Rejected { ref failures, request }) => {
                     let refused: Vec<u64> = failures.iter().map(|failure| failure.index as u64).collect();
-                    tracing::error!(topic = "bcast", %duty, request, ?failures, "the beacon node refused signatures");
+                    tracing::error!(topic = "bcast", %duty, request, %error, "the beacon node refused signatures");
                     let accepted =
                         |(index, seat): (usize, Seat)| (!refused.contains(&(index as u64))).then_some(seat);
                     let seats: Vec<_> = seats.into_iter().enumerate().filter_map(accepted).collect();

@@ -136,3 +136,14 @@ fn a_split_names_who_is_on_which_side() {
     );
     assert!(split(&Overview::default(), name).is_empty());
 }
+
+#[test]
+fn a_side_without_a_beacon_node_that_is_abreast_may_only_lag() {
+    let mut overview = in_trouble();
+    overview.split[1].endpoints.clear();
+    assert_eq!(
+        split(&overview, name)[2],
+        "Side 2 has source epoch 8 (0x02020202) and target epoch 9 (0x02020202), at beacon nodes that are behind or failing, so it may \
+         only lack the latest blocks. It is followed by d."
+    );
+}
