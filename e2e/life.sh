@@ -49,20 +49,10 @@ in_terminal() { # MACHINE LOG ARGUMENT…
     on "$1" script --quiet --return --flush --command "$(printf '%q ' "$program" "${@:3}")" /dev/null >"$dir/$1/$2" 2>&1 &
 }
 
-# These commands print their JSON also where their exit code tells of trouble.
-holds() { [ "$(jq "$1")" = true ]; } # FILTER
-verdict() { { chain_verdict --json || true; } | jq "$@"; }
-chain_shows() { verdict . | holds "$1"; }
-wait_for_chain() { wait_for $(($1 * epoch)) "$2" chain_shows "$3"; } # EPOCHS WHAT FILTER
 has_come() { [ "$(present_slot)" -ge "$1" ]; }
 let_pass() { wait_for $((($1 + 2) * epoch)) "the chain going on" has_come $(($(present_slot) + epoch_slots * $1)); }
-node_shows() { { (on "$1" "$phalanx" "$2" --json) 2>/dev/null || true; } | holds "$3"; } # MACHINE COMMAND FILTER
-all_are_able() {
-  for i in "${cluster[@]}"; do
-    wait_for $((10 * epoch)) "machine $i with four able nodes" node_shows "$i" status '.verdict.margin.able == 4'
-  done
-}
-all_are_active() { wait_for_chain 40 "$validators active validators" ".validators.active_ongoing == $validators"; active_since=$(present_slot); }
+all_are_able() { for i in "${cluster[@]}"; do wait_for_able_nodes "$i"; done; }
+all_are_active() { wait_for_validators "$validators"; active_since=$(present_slot); }
 a_block_pays() {
   wait_for_chain 30 "a block that pays $fees" \
     "any(.fee_recipients[]; .address == \"$fees\" and .last_slot > $(present_slot))"
@@ -89,14 +79,7 @@ step_set-up() {
     all_are_able
     return
   fi
-  up 0 --new "${network[@]}" --num-validators "$validators" --withdrawal-addresses "$owner" --seats "$dir/sent" \
-    --beacon-node "$(beacon_nodes_of 0)"
-  for i in 1 2 3; do
-    wait_for 60 "an invitation" test -s "$dir/sent/seat$i.txt"
-    up "$i" --seat "$dir/sent/seat$i.txt" --beacon-node "$(beacon_nodes_of "$i")"
-  done
-  wait_for 300 "machine 0 asking for the deposits" grep -q "make the deposits now" "$dir/0/log"
-  pay "$dir/0/.charon/deposit-data.json" >/dev/null
+  make_cluster "$validators"
   all_are_active
 }
 

@@ -105,6 +105,27 @@ wait_for() { # SECONDS WHAT COMMAND…
   done
 }
 
+# These commands print their JSON also where their exit code tells of trouble.
+holds() { [ "$(jq "$1")" = true ]; } # FILTER
+verdict() { { chain_verdict --json || true; } | jq "$@"; }
+chain_shows() { verdict . | holds "$1"; }
+wait_for_chain() { wait_for $(($1 * epoch)) "$2" chain_shows "$3"; } # EPOCHS WHAT FILTER
+node_shows() { { (on "$1" "$phalanx" "$2" --json) 2>/dev/null || true; } | holds "$3"; } # MACHINE COMMAND FILTER
+wait_for_able_nodes() { wait_for $((10 * epoch)) "machine $1 with four able nodes" node_shows "$1" status '.verdict.margin.able == 4'; }
+wait_for_validators() { wait_for_chain 40 "$1 active validators" ".validators.active_ongoing == $1"; }
+
+# Sets up a cluster on the machines 0 to 3, and pays its deposits. The script has the function `up MACHINE ARGUMENT…`.
+make_cluster() { # VALIDATORS
+  up 0 --new "${network[@]}" --num-validators "$1" --withdrawal-addresses "$owner" --seats "$dir/sent" \
+    --beacon-node "$(beacon_nodes_of 0)"
+  for i in 1 2 3; do
+    wait_for 60 "an invitation" test -s "$dir/sent/seat$i.txt"
+    up "$i" --seat "$dir/sent/seat$i.txt" --beacon-node "$(beacon_nodes_of "$i")"
+  done
+  wait_for 600 "machine 0 asking for the deposits" grep -q "make the deposits now" "$dir/0/log"
+  pay "$dir/0/.charon/deposit-data.json" >/dev/null
+}
+
 # Both files have these, and set `slot` and `epoch` in seconds, the flags in `network`, and the `owner` of the stakes:
 #   start_chain, beacon_nodes_of MACHINE, present_slot, pay DEPOSIT_FILE, send TRANSACTIONS_FILE, chain_verdict [--json]
 if [ -n "${GETH:-}${CHAIN:-}" ]; then

@@ -13,26 +13,15 @@ for fault in "${faults[@]}"; do
 done
 RANDOM=${SEED:-1}
 
-start_node() { # MACHINE ARGUMENT…
-  on "$1" "$phalanx" up "${@:2}" --beacon-node "$(beacon_nodes_of "$1")" >>"$dir/$1/log" 2>&1 </dev/null &
+up() { # MACHINE ARGUMENT…
+  on "$1" "$phalanx" up "${@:2}" --insecure-keys >>"$dir/$1/log" 2>&1 </dev/null &
   echo $! >"$dir/$1/node.pid"
   disown
 }
-all_are_able() { [ "$({ (on 0 "$phalanx" status --json) 2>/dev/null || true; } | jq .verdict.margin.able)" = 4 ]; }
-all_are_active() { [ "$({ chain_verdict --json || true; } | jq .validators.active_ongoing)" = "$validators" ]; }
+start_node() { up "$1" --beacon-node "$(beacon_nodes_of "$1")"; }
 until_time() { # a signal ends a wait, but not a sleep
   local left=$(($1 - $(date +%s)))
   sleep $((left > 0 ? left : 0)) & wait $!
-}
-
-set_up() {
-  start_node 0 --new "${network[@]}" --num-validators "$validators" --withdrawal-addresses "$owner" --insecure-keys --seats "$dir/sent"
-  for i in 1 2 3; do
-    wait_for 60 "an invitation" test -s "$dir/sent/seat$i.txt"
-    start_node "$i" --seat "$dir/sent/seat$i.txt" --insecure-keys
-  done
-  wait_for 600 "machine 0 asking for the deposits" grep -q "make the deposits now" "$dir/0/log"
-  pay "$dir/0/.charon/deposit-data.json"
 }
 
 # A beacon node that is cut off loses its peers and still answers. An execution client loses its beacon node.
@@ -65,16 +54,16 @@ play() { # ACTION:KINDNUMBER
     cut) ip netns exec "$namespace" nft delete table inet cut ;;
   esac
   [ "$kind" = node ] || wait_for $((10 * epoch)) "site $number working again" site_works "$number"
-  wait_for $((10 * epoch)) "four able nodes again" all_are_able
+  wait_for_able_nodes 0
   echo "$began $(date +%s) $action $kind $number" >>"$dir/faults"
 }
 
 for i in 0 1 2 3; do add_machine "$i"; done
 start_chain
 echo "files and logs: $dir"
-if [ -e "$dir/0/.charon/cluster-lock.json" ]; then for i in 0 1 2 3; do start_node "$i"; done; else set_up; fi
-wait_for $((30 * epoch)) "$validators active validators" all_are_active
-wait_for $((10 * epoch)) "four able nodes" all_are_able
+if [ -e "$dir/0/.charon/cluster-lock.json" ]; then for i in 0 1 2 3; do start_node "$i"; done; else make_cluster "$validators"; fi
+wait_for_validators "$validators"
+wait_for_able_nodes 0
 
 # Nodes that have all been down wait for up to two epochs, and report what they have missed an epoch later.
 first_epoch=$(($(present_slot) / epoch_slots + 4))

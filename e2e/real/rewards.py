@@ -88,7 +88,10 @@ def main() -> None:
     stalled = {slot: ms for slot, ms in stalls.items() if first <= slot // beacon.epoch_slots <= last}
     print(f"this machine stood still, in milliseconds by slot: {stalled or 'never'}")
 
-    said = [line for log in logs for line in Path(log).read_text().splitlines() if "reason=" in line]
+    # The warning of an orphaned block names neither a duty nor a reason.
+    orphaned = r"block is not part of the chain.* slot=(\d+)"
+    logged = [re.sub(orphaned, r" \1/proposer reason=orphaned", Path(log).read_text()) for log in logs]
+    said = [line for log in logged for line in log.splitlines() if "reason=" in line]
     for epoch in epochs:
         missed = Counter((kind, when) for kind, when, _, is_done in duties(epoch, ours) if not is_done)
         for (kind, when), count in missed.items():
