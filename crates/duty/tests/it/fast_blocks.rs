@@ -138,8 +138,10 @@ fn a_node_with_the_duties_of_a_stalled_beacon_node_does_not_blame_the_leader() {
     let beacon = &mut world.nodes[0].beacon;
     (beacon.stalled_at, beacon.shuffling) = (Some(Slot(1)), Some(1));
     world.run_until_slot(32);
+    // A real beacon node knows the right duties of the epoch in which it stalls.
+    let is_later = |duty: Duty| duty.kind == DutyKind::Attester && duty.slot >= Slot(8);
     let missed = world.nodes[0].notices.iter().filter_map(|(_, notice)| match notice {
-        Notice::Over(report) if report.duty.kind == DutyKind::Attester => report.missed,
+        Notice::Over(report) if is_later(report.duty) => report.missed,
         _ => None,
     });
     let missed: Vec<Reason> = missed.collect();

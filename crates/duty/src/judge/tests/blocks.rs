@@ -1,0 +1,216 @@
+//! Judgements of blocks.
+
+use super::*;
+
+#[test]
+fn a_block_is_judged_field_by_field() {
+    type Change = fn(&mut BlockContents);
+    let every: [(Change, Judgement); 5] = [
+        (|_| {}, Judgement::Accept),
+        (|contents| contents.block.slot.0 += 1, Judgement::Refuse(Reason::WrongSlot)),
+        (|contents| contents.block.proposer_index.0 += 1, Judgement::Refuse(Reason::WrongProposer)),
+        (
+            |contents| contents.block.body.randao_reveal = SignatureBytes([5; 96]),
+            Judgement::Refuse(Reason::WrongRandao),
+        ),
+        (
+            |contents| contents.block.body.execution_payload.fee_recipient = Address::ZERO,
+            Judgement::Refuse(Reason::WrongFeeRecipient),
+        ),
+    ];
+    for (row, (change, judgement)) in every.into_iter().enumerate() {
+        assert_eq!(proposer(key(1), &block(change), &proposer_view(&PROPOSER)), judgement, "row {row}");
+    }
+    let good = block(|_| {});
+    assert_eq!(proposer(key(2), &good, &proposer_view(&PROPOSER)), Judgement::Refuse(Reason::WrongProposer));
+    let later = ProposerView { fork: Fork::Gloas, ..proposer_view(&PROPOSER) };
+    assert_eq!(
+        proposer(key(1), &good, &later),
+        Judgement::Refuse(Reason::WrongKindOfValue),
+        "another fork's"
+    );
+}
+
+#[test]
+fn a_builders_block_is_taken_only_where_it_is_wanted() {
+    let mut block =
+        BlindedBeaconBlock { slot: SLOT, proposer_index: ValidatorIndex(1), ..BlindedBeaconBlock::default() };
+    block.body.randao_reveal = REVEAL;
+    let block = Proposal::new(Fork::Fulu, &block).expect("Fulu has these containers");
+    for (takes_builders, judgement) in
+        [(true, Judgement::Accept), (false, Judgement::Refuse(Reason::BuilderNotWanted))]
+    {
+        let view = ProposerView { takes_builders, ..proposer_view(&PROPOSER) };
+        assert_eq!(proposer(key(1), &block, &view), judgement);
+    }
+}
+
+#[test]
+fn a_block_of_gloas_is_judged_by_its_bid_and_its_payload() {
+    let mut contents = gloas::BlockContents::default();
+    contents.block.slot = SLOT;
+    contents.block.proposer_index = ValidatorIndex(1);
+    contents.block.body.randao_reveal = REVEAL;
+    let envelope = &mut contents.execution_payload_envelope;
+    let bid = &mut contents.block.body.signed_execution_payload_bid.message;
+    bid.execution_requests_root = envelope.execution_requests.root();
+    (bid.builder_index, envelope.builder_index) = (SELF_BUILD, SELF_BUILD);
+    (envelope.payload.slot_number, envelope.payload.fee_recipient) = (SLOT.0, FEES);
+    envelope.beacon_block_root = contents.block.root();
+    let judge = |proposal: Result<Proposal, eth::DecodeError>, takes_builders| {
+        let view = ProposerView { fork: Fork::Gloas, takes_builders, ..proposer_view(&PROPOSER) };
+        proposer(key(1), &proposal.expect("Gloas has such blocks"), &view)
+    };
+    let own = |contents: &gloas::BlockContents| judge(Proposal::new(Fork::Gloas, contents), false);
+    assert_eq!(own(&contents), Judgement::Accept);
+    let mut changed = contents.clone();
+    changed.execution_payload_envelope.payload.fee_recipient = Address::ZERO;
+    assert_eq!(own(&changed), Judgement::Refuse(Reason::WrongFeeRecipient));
+    let mut changed = contents.clone();
+    changed.execution_payload_envelope.payload.gas_limit = 1;
+    assert_eq!(own(&changed), Judgement::Refuse(Reason::PayloadMissing), "another payload");
+
+    let mut block = contents.block;
+    let mut alone = |builder_index, fee_recipient, takes_builders| {
+        let bid = &mut block.body.signed_execution_payload_bid.message;
+        (bid.builder_index, bid.fee_recipient) = (builder_index, fee_recipient);
+        judge(Proposal::new(Fork::Gloas, &block), takes_builders)
+    };
+    assert_eq!(alone(5, FEES, true), Judgement::Accept);
+    assert_eq!(alone(5, FEES, false), Judgement::Accept, "the chain enforces the payment");
+    assert_eq!(alone(5, Address::ZERO, false), Judgement::Refuse(Reason::WrongFeeRecipient));
+    assert_eq!(alone(5, Address::ZERO, true), Judgement::Refuse(Reason::WrongFeeRecipient));
+    assert_eq!(alone(SELF_BUILD, FEES, true), Judgement::Refuse(Reason::PayloadMissing), "one node has it");
+}
+
+#[test]
+fn a_block_without_its_blobs_is_refused_however_late_it_is() {
+    let lacking = block(|contents| {
+        contents.block.body.blob_kzg_commitments.push(Default::default()).expect("there is room");
+    });
+    for is_lenient in [false, true] {
+        let view = ProposerView { is_lenient, ..proposer_view(&PROPOSER) };
+        assert_eq!(proposer(key(1), &lacking, &view), Judgement::Refuse(Reason::BlobsMissing));
+    }
+}
+
+fn own_block(has_bid: bool, pays_gwei: Option<u64>) -> Alternative {
+    Alternative::Built(OwnBlock { parent: Root([1; 32]), has_bid, pays_gwei })
+}
+
+#[test]
+fn a_block_may_leave_out_only_one_late_block() {
+    let on = |parent| block(|contents| contents.block.parent_root = Root([parent; 32]));
+    for (parent, later_blocks, is_head_timely, is_lenient, judgement) in [
+        (2, 0, true, false, Judgement::Accept),
+        (2, 1, false, false, Judgement::Accept),
+        (2, 1, true, false, Judgement::Refuse(Reason::StaleParent)),
+        (2, 2, false, false, Judgement::Refuse(Reason::StaleParent)),
+        (2, 2, true, true, Judgement::Accept),
+        // The own beacon node builds on it too.
+        (1, 2, true, false, Judgement::Accept),
+    ] {
+        let alternative = own_block(false, None);
+        let view = ProposerView {
+            later_blocks,
+            is_head_timely,
+            is_lenient,
+            alternative,
+            ..proposer_view(&PROPOSER)
+        };
+        let case = format!("{parent} {later_blocks} {is_head_timely} {is_lenient}");
+        assert_eq!(proposer(key(1), &on(parent), &view), judgement, "{case}");
+    }
+}
+
+#[test]
+fn an_empty_payload_is_refused_where_the_own_one_is_worth_a_round() {
+    let empty = block(|_| {});
+    let full = block(|contents| {
+        let transaction = vec![2].try_into().expect("it is short");
+        contents.block.body.execution_payload.transactions.push(transaction).expect("there is room");
+    });
+    for (alternative, judgement) in [
+        (Alternative::Awaited, Judgement::Wait(Reason::OwnViewMissing)),
+        (Alternative::Missing, Judgement::Accept),
+        (own_block(false, None), Judgement::Accept),
+        (own_block(false, Some(9_999_999)), Judgement::Accept),
+        (own_block(false, Some(10_000_000)), Judgement::Refuse(Reason::PaysTooLittle)),
+        (Alternative::Built(OwnBlock::of(&empty, Some(u64::MAX))), Judgement::Accept),
+    ] {
+        let view = ProposerView { alternative, ..proposer_view(&PROPOSER) };
+        assert_eq!(proposer(key(1), &empty, &view), judgement, "{alternative:?}");
+        assert_eq!(proposer(key(1), &full, &view), Judgement::Accept, "what it pays cannot be seen");
+        assert_eq!(proposer(key(1), &empty, &ProposerView { is_lenient: true, ..view }), Judgement::Accept);
+    }
+}
+
+#[test]
+fn a_bid_is_held_against_the_minimum_and_the_own_block() {
+    let with_bid = |gwei| {
+        let mut block =
+            gloas::BeaconBlock { slot: SLOT, proposer_index: ValidatorIndex(1), ..Default::default() };
+        block.body.randao_reveal = REVEAL;
+        let bid = &mut block.body.signed_execution_payload_bid.message;
+        // What the builder only promises does not count.
+        (bid.builder_index, bid.fee_recipient, bid.value, bid.execution_payment) = (5, FEES, gwei, u64::MAX);
+        Proposal::new(Fork::Gloas, &block).expect("Gloas has such blocks")
+    };
+    let own_bid = |gwei| Alternative::Built(OwnBlock::of(&with_bid(gwei), Some(u64::MAX)));
+    // Whether builders are wanted, the minimum, the own block, and the least bid that is accepted.
+    for (takes_builders, min_bid_gwei, alternative, least) in [
+        (true, 0, own_block(false, Some(100)), Some(50)),
+        (true, 70, own_block(false, Some(100)), Some(70)),
+        (true, 70, own_block(false, Some(0)), Some(70)),
+        (false, 0, own_block(false, Some(100)), Some(100)),
+        (false, 0, own_bid(100), Some(50)),
+        (true, 70, own_bid(100), Some(70)),
+        (true, 70, own_bid(40), Some(40)),
+        (true, 70, Alternative::Missing, Some(70)),
+        (false, 0, Alternative::Missing, Some(0)),
+        (true, 0, own_block(false, None), None),
+        (false, 0, own_block(false, None), None),
+    ] {
+        for gwei in 0..120 {
+            let view = || ProposerView {
+                fork: Fork::Gloas,
+                takes_builders,
+                min_bid_gwei,
+                alternative,
+                ..proposer_view(&PROPOSER)
+            };
+            let is_enough = least.is_some_and(|least| gwei >= least);
+            let expected =
+                if is_enough { Judgement::Accept } else { Judgement::Refuse(Reason::PaysTooLittle) };
+            let bid = with_bid(gwei);
+            assert_eq!(proposer(key(1), &bid, &view()), expected, "{gwei} against {alternative:?}");
+            let vouched = ProposerView { is_lenient: true, is_first_round: true, ..view() };
+            let has_none = matches!(alternative, Alternative::Missing);
+            assert_eq!(proposer(key(1), &bid, &vouched), if has_none { Judgement::Accept } else { expected });
+            assert_eq!(
+                proposer(key(1), &bid, &ProposerView { is_lenient: true, ..view() }),
+                Judgement::Accept
+            );
+        }
+    }
+}
+
+#[test]
+fn what_is_not_known_of_a_block_is_waited_for() {
+    let good = block(|_| {});
+    let judge = |view: ProposerView<'_>| proposer(key(1), &good, &view);
+    let view = || proposer_view(&PROPOSER);
+    assert_eq!(judge(ProposerView { proposer: None, ..view() }), Judgement::Wait(Reason::DutiesUnknown));
+    assert_eq!(
+        judge(ProposerView { randao_reveal: None, ..view() }),
+        Judgement::Wait(Reason::RandaoIncomplete)
+    );
+    for (parent, judgement) in [
+        (None, Judgement::Wait(Reason::ParentUnknown)),
+        (Some(BlockStatus::Unknown), Judgement::Refuse(Reason::ParentUnknown)),
+        (Some(BlockStatus::Optimistic), Judgement::Wait(Reason::BlockOptimistic)),
+        (KNOWN, Judgement::Accept),
+    ] {
+        assert_eq!(judge(ProposerView { parent, ..view() }), judgement, "{parent:?}");
+    }
+}
