@@ -256,7 +256,7 @@ fn of_duty() -> Vec<Case> {
         of(
             "duty::AnyPayloadIsSigned",
             test(payloads::only_the_decided_payload_is_signed),
-            Told("the cluster has decided another payload"),
+            Broken(Invariant::FeesGoToTheCluster),
         ),
         of(
             "duty::DueTimesOutliveTheFork",
