@@ -84,6 +84,8 @@ pub(crate) fn peer_message_seeds() -> Vec<Vec<u8>> {
         PeerMessage::Skip { duty, round: Round::FIRST.next() },
         PeerMessage::ValueRequest { duty, hash: Hash([1; 32]) },
         PeerMessage::Payload(with_payload(SLOT).into()),
+        PeerMessage::BlockRequest { slot, root: Root([1; 32]) },
+        PeerMessage::WholeBlock(with_payload(SLOT).into()),
         PeerMessage::SyncHead { slot, head: SyncHead { root: Root([1; 32]), slot: Some(slot) } },
     ];
     let reply = |(kind, value)| PeerMessage::Value { duty: Duty::new(slot, kind), value };

@@ -3,6 +3,7 @@
 mod aggregate;
 mod agree;
 mod beacon_nodes;
+mod block_copy;
 mod chain;
 mod delays;
 mod doppelganger;

@@ -80,6 +80,13 @@ pub enum Notice {
         /// The peers that have delivered votes for the value and have not answered.
         senders: Vec<PeerIndex>,
     },
+    /// Peers have not seen this node's signed block in time, so it has sent one of them the whole block to publish.
+    BlockCopied {
+        /// The proposal.
+        duty: Duty,
+        /// The peer that gets the copy.
+        to: PeerIndex,
+    },
     /// A leader's value was refused.
     ValueRefused {
         /// The duty.

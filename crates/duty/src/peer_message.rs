@@ -39,6 +39,15 @@ pub enum PeerMessage {
     },
     /// The decided block with its payload envelope, from the node that built it (Gloas). The blobs need not be sent.
     Payload(Arc<Proposal>),
+    /// The block is signed, and the sender's beacon nodes have not seen it. The node that holds its payload may send a copy.
+    BlockRequest {
+        /// The block's slot.
+        slot: Slot,
+        /// The block.
+        root: Root,
+    },
+    /// The response to requests for a block: the block with its payload and blobs (before Gloas).
+    WholeBlock(Arc<Proposal>),
     /// The head that the sender's sync committee members would sign, or have signed.
     SyncHead {
         /// The slot of their messages.
@@ -57,6 +66,8 @@ impl PeerMessage {
             | PeerMessage::ValueRequest { duty, .. }
             | PeerMessage::Value { duty, .. } => Some(*duty),
             PeerMessage::Payload(block) => Some(Duty::new(block.slot(), DutyKind::Payload)),
+            PeerMessage::BlockRequest { slot, .. } => Some(Duty::new(*slot, DutyKind::Proposer)),
+            PeerMessage::WholeBlock(block) => Some(Duty::new(block.slot(), DutyKind::Proposer)),
             PeerMessage::SyncHead { slot, .. } => Some(Duty::new(*slot, DutyKind::SyncMessage)),
         }
     }

@@ -24,7 +24,7 @@ pub(crate) struct DutyState {
     /// Requests of the validator client that wait for the decision.
     pub(crate) requests: Vec<(RequestId, Question)>,
     /// When to request the data of a payload attestation again because the last response was not final, when to look again for
-    /// the head of sync committee messages, or when to send a block's payload envelope at the latest.
+    /// the head of sync committee messages, when to send a block's payload envelope at the latest, or when to request a whole block.
     pub(crate) poll_at: Option<Time>,
     /// Of a proposal: the whole blocks that belong to blinded ones.
     pub(crate) whole_blocks: WholeBlocks,

@@ -120,7 +120,9 @@ impl Content {
                 values + ENTRY_BYTES * (1 + message.justification.len())
             }
             Content::Message(PeerMessage::Value { value, .. }) => value.bytes.len(),
-            Content::Message(PeerMessage::Payload(block)) => block.to_ssz().len(),
+            Content::Message(PeerMessage::Payload(block) | PeerMessage::WholeBlock(block)) => {
+                block.to_ssz().len()
+            }
             Content::Message(_) => ENTRY_BYTES,
             Content::Partials(set, _) => {
                 set.partials.values().map(|partial| of_signed(&partial.signed)).sum()

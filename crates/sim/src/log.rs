@@ -194,6 +194,8 @@ fn name_of_message(message: &PeerMessage) -> &'static str {
         PeerMessage::ValueRequest { .. } => "value request",
         PeerMessage::Value { .. } => "value",
         PeerMessage::Payload(_) => "payload",
+        PeerMessage::BlockRequest { .. } => "block request",
+        PeerMessage::WholeBlock(_) => "whole block",
         PeerMessage::SyncHead { .. } => "sync head",
     }
 }
@@ -208,6 +210,8 @@ fn shown_message(message: &PeerMessage) -> String {
         PeerMessage::Status(_)
         | PeerMessage::BeaconNodes(_)
         | PeerMessage::Value { .. }
+        | PeerMessage::BlockRequest { .. }
+        | PeerMessage::WholeBlock(_)
         | PeerMessage::Payload(_) => String::new(),
     }
 }

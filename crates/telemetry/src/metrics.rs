@@ -323,6 +323,7 @@ impl Metrics {
             // Not a refusal: the beacon node may verify the block within the round.
             Notice::BlockOptimistic { .. }
             | Notice::OwnValueOptimistic { .. }
+            | Notice::BlockCopied { .. }
             | Notice::DoppelgangerFound { .. }
             | Notice::DoppelgangerCheckEnded(_) => {}
             Notice::SigningRefused { duty, refusal, .. } => {

@@ -106,6 +106,11 @@ pub fn log(
                 tracing::warn!(topic = "qbft", %duty, ?peers, "peers voted for a value and did not send it on request");
             }
         }
+        Notice::BlockCopied { duty, to } => tracing::info!(
+            topic = "bcast", %duty, peer = %peer_name(*to),
+            "peers have not seen this node's block yet, so one of them gets a copy to publish. If this happens often, check the beacon \
+             node's peers and its uplink"
+        ),
         Notice::DoppelgangerFound { epoch, validators, epochs } => {
             let validator = validators.first().map(ToString::to_string);
             tracing::error!(
@@ -342,6 +347,7 @@ mod tests {
             skip(block, SkipCause::PatienceOver),
             timeout.clone(),
             Notice::ValueMissing { duty: block, value: qbft::Hash([1; 32]), senders: vec![leader] },
+            Notice::BlockCopied { duty: block, to: leader },
         ];
         assert_eq!(
             logged(&ClusterProtocol::default(), &notices),
@@ -349,6 +355,8 @@ mod tests {
                 "INFO asked the peers to skip a round topic=qbft duty=5/proposer round=1 leader=node-2 cause=patience_over",
                 "INFO round timed out topic=qbft duty=5/attester round=1 missing=Prepares",
                 "WARN peers voted for a value and did not send it on request topic=qbft duty=5/proposer peers=[node-2]",
+                "INFO peers have not seen this node's block yet, so one of them gets a copy to publish. If this happens often, check the \
+                 beacon node's peers and its uplink topic=bcast duty=5/proposer peer=node-2",
             ]
         );
         let mixed = ClusterProtocol { old_peers: vec![PeerIndex(3)], full_block_nodes: Vec::new() };

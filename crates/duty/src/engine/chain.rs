@@ -237,6 +237,7 @@ impl Engine {
                 self.choose_sync_head(duty, out);
             } else if duty.kind == DutyKind::Proposer {
                 self.send_payload(duty, out);
+                self.request_block(duty, out);
             } else if state.permit().is_none() {
                 out.extend(self.fetch_request(duty));
             }

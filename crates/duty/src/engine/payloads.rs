@@ -48,7 +48,7 @@ impl Engine {
         whole.own_payload_root().map(|_| PeerMessage::Payload(Arc::clone(whole)))
     }
 
-    fn decided_block(&self, duty: Duty) -> Option<&Arc<Proposal>> {
+    pub(super) fn decided_block(&self, duty: Duty) -> Option<&Arc<Proposal>> {
         match self.decision(duty)? {
             Content::Proposer { proposal, .. } => Some(proposal),
             _ => None,

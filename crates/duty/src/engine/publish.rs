@@ -27,7 +27,10 @@ impl Engine {
                 }
                 self.proved(duty, out);
             }
-            DutyKind::Proposer => self.send_payload(duty, out),
+            DutyKind::Proposer => {
+                self.send_payload(duty, out);
+                self.plan_to_request_block(duty);
+            }
             DutyKind::SyncMessage => self.resume(Duty::new(duty.slot, DutyKind::SyncContribution), out),
             _ => {}
         }

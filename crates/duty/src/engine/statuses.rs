@@ -47,6 +47,8 @@ impl Engine {
             PeerMessage::ValueRequest { duty, hash } => self.value_requested(from, duty, hash, out),
             PeerMessage::Value { duty, value } => self.value_arrived(duty, value, out),
             PeerMessage::Payload(block) => self.payload_arrived(from, block, out),
+            PeerMessage::BlockRequest { slot, root } => self.block_requested(from, slot, root, out),
+            PeerMessage::WholeBlock(block) => self.whole_block_arrived(from, block, out),
             PeerMessage::SyncHead { slot, head } => self.sync_head_claimed(from, slot, head, out),
         }
     }

@@ -8,6 +8,7 @@ use eth::{Proposal, Root, SignatureBytes, SignedProposal, Slot};
 
 use super::{Proposed, Steps, Submitted, View};
 use crate::agreement::Agreement;
+use crate::held_payload::needs_payload;
 use crate::judge::{self, Judgement, ProposerView};
 use crate::partials::Complete;
 use crate::priority::CommonPriorities;
@@ -33,7 +34,7 @@ impl Steps for Proposer {
     fn missing(&self, view: View<'_>, slot: Slot, _seat: Option<&Seat>) -> Option<Reason> {
         let state = view.duties.get(&Duty::new(slot, DutyKind::Proposer))?;
         let Content::Proposer { proposal, .. } = state.decision()? else { return None };
-        (needs_payload(proposal) && state.whole_blocks.own_of(proposal).is_none())
+        (needs_payload(proposal) && state.whole_blocks.whole_of(proposal).is_none())
             .then_some(Reason::LeaderDidNotPublish)
     }
 
@@ -98,8 +99,8 @@ impl Steps for Proposer {
         }
     }
 
-    /// A signature covers neither blobs nor their proofs. The decided block has the right ones, so a peer's copy is published only if
-    /// this node has no matching decision. A block whose payload another node holds is left to that node.
+    /// A signature covers neither blobs nor their proofs. The decided block has the right ones, so a peer's signed block is published only if
+    /// this node has no matching decision. A block whose payload another node holds is left to that node, or to a requested copy.
     fn publications(
         &self,
         view: View<'_>,
@@ -116,18 +117,14 @@ impl Steps for Proposer {
             let own = state.whole_blocks.own.as_ref().filter(is_signed);
             let proposal = match (decided.filter(is_signed), &signed) {
                 (Some(decided), _) if !needs_payload(decided) => decided,
+                (Some(decided), _) => state.whole_blocks.whole_of(decided)?,
                 (None, Signed::Block(of_peer)) => own.unwrap_or(of_peer),
-                _ => own?,
+                (None, _) => own?,
             };
             Some((vec![seat], Publication::Block(Box::new(Proposal::clone(proposal).sign(signature)))))
         };
         complete.into_iter().filter_map(block).collect()
     }
-}
-
-/// Whether the block can be published only with the payload that a node holds. From Gloas on a block is published without its payload.
-fn needs_payload(block: &Proposal) -> bool {
-    block.is_payload_held() && block.own_payload_root().is_none()
 }
 
 impl Steps for Randao {

@@ -13,10 +13,10 @@ use sim::world::{Settings, World, leader, of_kind, proposing};
 use crate::homes::{fast_node, homes, running};
 use crate::node::{Node, Outputs, said};
 
-const DUTY: Duty = Duty::new(Slot(12), DutyKind::Proposer);
+pub(crate) const DUTY: Duty = Duty::new(Slot(12), DutyKind::Proposer);
 
 /// A node whose beacon node has built a block, the blinded value of that block, and what peers sign of it.
-fn built() -> (Node, Value, Signed) {
+pub(crate) fn built() -> (Node, Value, Signed) {
     let mut node = fast_node(Fork::Fulu, (12, 0));
     let key = node.chain.proposer(DUTY.slot).expect("one proposes in every fourth slot").key;
     let randao = Signed::Randao { epoch: Epoch(1) };
@@ -35,7 +35,7 @@ fn built() -> (Node, Value, Signed) {
 }
 
 /// For each block that is published, whether it is whole.
-fn published(outputs: &Outputs) -> Vec<bool> {
+pub(crate) fn published(outputs: &Outputs) -> Vec<bool> {
     let block = |output: &Output| match output {
         Output::Publish { what: Publication::Block(block), .. } => Some(!block.blinded()),
         _ => None,
@@ -68,7 +68,7 @@ fn signatures_of_a_bare_root_show_the_decision() {
 }
 
 /// What each running node has reported of the duty.
-fn reports(world: &World, duty: Duty) -> Vec<Option<Reason>> {
+pub(crate) fn reports(world: &World, duty: Duty) -> Vec<Option<Reason>> {
     let running = world.nodes.iter().filter(|node| node.engine.is_some());
     let report = |(_, notice): &(_, Notice)| match notice {
         Notice::Over(report) if report.duty == duty => Some(report.missed),

@@ -10,6 +10,7 @@ mod beacon_forks;
 mod beacon_heads;
 mod beacon_watch;
 mod beacons;
+mod block_copies;
 mod blocks;
 mod builder_requests;
 mod clients;

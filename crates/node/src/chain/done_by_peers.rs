@@ -4,7 +4,7 @@
 //! accepted nothing. Such a duty is not missed. Before the engine reports the duty, it gets the same input as if this node had
 //! published it.
 //!
-//! For a block before Gloas this is the usual way, because only the node that holds its payload publishes it. The head event shows that
+//! For a block before Gloas this is the usual way, because the node that holds its payload publishes it. The head event shows that
 //! block at once. If no event does, its header is requested in the last sixth of the slot; the engine reports the duty when the slot ends.
 
 use std::collections::BTreeSet;

@@ -278,6 +278,9 @@ fn describe(notice: &Notice, is_fast: bool) -> Option<String> {
         Notice::ValueMissing { duty, senders, .. } => {
             format!("{duty}: a value has not arrived; asked in vain: {}", peers(senders))
         }
+        Notice::BlockCopied { duty, to } => {
+            format!("{duty}: peers lack the block, and peer {} gets a copy", to.0)
+        }
         Notice::DoppelgangerFound { epoch, validators, .. } => {
             format!("another client has attested for {} validators in epoch {epoch}", validators.len())
         }

@@ -13,7 +13,9 @@ pub(super) struct Withholder;
 impl Program for Withholder {
     fn send(&mut self, context: &mut Context<'_>, to: usize, mut packet: Packet, out: &mut Vec<Delivery>) {
         match &mut packet {
-            Packet::Message(PeerMessage::Value { .. } | PeerMessage::Payload(_)) => return,
+            Packet::Message(
+                PeerMessage::Value { .. } | PeerMessage::Payload(_) | PeerMessage::WholeBlock(_),
+            ) => return,
             Packet::Consensus(vote) if context.speaks_fast => {
                 let invented = Some(Hash([1 + to as u8; 32]));
                 match vote.duty.slot.0 % 3 {

@@ -18,6 +18,9 @@ use crate::checker::Invariant;
 /// When in its slot nodes look for a block on the chain.
 const SEARCH_MS: i64 = 8_000;
 
+/// How long after its publication the other nodes' beacon nodes show a block.
+const GOSSIP_MS: i64 = 400;
+
 /// What became of the cluster's blocks.
 #[derive(Debug, Default)]
 pub(super) struct Blocks {
@@ -124,7 +127,7 @@ impl World {
 
     /// Gives the chain a publication. False if the chain cannot use it: a blinded block that no builder has, or an envelope without its
     /// blobs, unless another node has published those.
-    pub(super) fn chain_takes(&mut self, duty: Duty, what: &Publication) -> bool {
+    pub(super) fn chain_takes(&mut self, node: usize, duty: Duty, what: &Publication) -> bool {
         let is_whole = match what {
             Publication::Block(block) => {
                 !block.blinded() || block.fork() >= Fork::Gloas || block.proposal().fee_recipient() == BUILDER
@@ -132,7 +135,14 @@ impl World {
             Publication::Payload(signed) => signed.payload().has_blobs() || self.is_on_chain(duty),
             _ => return true,
         };
-        self.blocks.on_chain.extend(is_whole.then_some(duty));
+        let is_passed_on = is_whole && !self.nodes[node].beacon.keeps_blocks;
+        if is_passed_on
+            && self.blocks.on_chain.insert(duty)
+            && self.is_payload_held(duty.slot)
+            && !self.chain.is_gloas(duty.slot)
+        {
+            self.schedule(self.now.plus_ms(GOSSIP_MS), Event::SearchBlock(duty.slot));
+        }
         is_whole
     }
 

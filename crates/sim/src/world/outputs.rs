@@ -120,7 +120,7 @@ impl World {
     }
 
     pub(super) fn publish(&mut self, node: usize, duty: Duty, seats: Vec<Seat>, what: Publication) {
-        if self.nodes[node].has_beacon() && self.chain_takes(duty, &what) {
+        if self.nodes[node].has_beacon() && self.chain_takes(node, duty, &what) {
             if let Publication::Block(block) = &what
                 && self.settings.is_observed
             {

@@ -51,7 +51,9 @@ pub(super) fn size_of_copy(input: &Input) -> usize {
         }
         Input::Priorities { value, .. }
         | Input::Message { message: PeerMessage::Value { value, .. }, .. } => value.bytes.len(),
-        Input::Message { message: PeerMessage::Payload(block), .. } => block.to_ssz().len(),
+        Input::Message { message: PeerMessage::Payload(block) | PeerMessage::WholeBlock(block), .. } => {
+            block.to_ssz().len()
+        }
         Input::Message { message: PeerMessage::BeaconNodes(report), .. } => {
             size_of_val(&report.endpoints[..])
         }

@@ -453,6 +453,8 @@ pub fn shown_message(message: &PeerMessage, route: &str) -> String {
         PeerMessage::ValueRequest { hash, .. } => format!("request for value {} {route}", short(hash)),
         PeerMessage::Value { value, .. } => format!("value {} {route}", short(&value.hash)),
         PeerMessage::Payload(block) => format!("payload of block {} {route}", block.block_root()),
+        PeerMessage::BlockRequest { root, .. } => format!("request for block {root} {route}"),
+        PeerMessage::WholeBlock(block) => format!("copy of block {} {route}", block.block_root()),
         PeerMessage::SyncHead { head, .. } => format!("head {} {route}", head.root),
     };
     message.duty().map(|duty| format!("{duty}: ")).unwrap_or_default() + &what

@@ -19,6 +19,8 @@ const VALUE: u8 = 5;
 const PAYLOAD: u8 = 6;
 const SYNC_HEAD: u8 = 7;
 const BEACON_NODES: u8 = 8;
+const BLOCK_REQUEST: u8 = 9;
+const WHOLE_BLOCK: u8 = 10;
 
 // The flags of a status.
 const NEEDS_FULL_BLOCKS: u8 = 1;
@@ -74,6 +76,16 @@ pub fn encode_message(message: &PeerMessage) -> Vec<u8> {
             out.push(PAYLOAD);
             put_number(block.fork().number(), &mut out);
             out.extend_from_slice(block.without_blobs().to_ssz());
+        }
+        PeerMessage::BlockRequest { slot, root } => {
+            out.push(BLOCK_REQUEST);
+            put_number(slot.0, &mut out);
+            out.extend(root.0);
+        }
+        PeerMessage::WholeBlock(block) => {
+            out.push(WHOLE_BLOCK);
+            put_number(block.fork().number(), &mut out);
+            out.extend_from_slice(block.to_ssz());
         }
         PeerMessage::SyncHead { slot, head } => {
             out.push(SYNC_HEAD);
@@ -139,6 +151,15 @@ impl Codec {
                     return Err(Reject::Malformed("payload: its fork has no envelopes"));
                 }
                 PeerMessage::Payload(Proposal::from_ssz(self.spec.preset, fork, false, reader.rest())?.into())
+            }
+            BLOCK_REQUEST => {
+                PeerMessage::BlockRequest { slot: Slot(reader.number()?), root: Root(reader.array()?) }
+            }
+            WHOLE_BLOCK => {
+                let fork = fork_of_block(reader.number()?)?;
+                PeerMessage::WholeBlock(
+                    Proposal::from_ssz(self.spec.preset, fork, false, reader.rest())?.into(),
+                )
             }
             SYNC_HEAD => PeerMessage::SyncHead {
                 slot: Slot(reader.number()?),

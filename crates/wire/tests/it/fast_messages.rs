@@ -139,7 +139,7 @@ fn a_status_with_more_than_eight_failed_duties_is_refused() {
     assert_eq!(refusal(&bytes), Reject::TooManyEntries { limit: 8 });
 }
 
-fn small_messages() -> [(PeerMessage, Vec<u8>); 4] {
+fn small_messages() -> [(PeerMessage, Vec<u8>); 5] {
     let (duty, root) = (attester(300), Root([6; 32]));
     let head = |slot| PeerMessage::SyncHead { slot: Slot(9), head: SyncHead { root, slot } };
     [
@@ -149,6 +149,7 @@ fn small_messages() -> [(PeerMessage, Vec<u8>); 4] {
             [&[4, 2, 0xac, 0x02][..], &[5; 32]].concat(),
         ),
         (head(Some(Slot(8))), [&[7, 9][..], &[6; 32], &[9]].concat()),
+        (PeerMessage::BlockRequest { slot: Slot(9), root }, [&[9, 9][..], &[6; 32]].concat()),
         (head(None), [&[7, 9][..], &[6; 32], &[0]].concat()),
     ]
 }
@@ -173,7 +174,7 @@ fn a_message_that_is_cut_off_is_refused() {
 
 #[test]
 fn unknown_types_duties_without_consensus_and_impossible_rounds_are_refused() {
-    assert_eq!(refusal(&[9, 1, 2]), Reject::FrameType(9));
+    assert_eq!(refusal(&[11, 1, 2]), Reject::FrameType(11));
     assert_eq!(refusal(&[3, 99, 9, 2]), Reject::DutyType(99));
     assert_eq!(refusal(&[3, 7, 9, 2]), Reject::UnsupportedDuty(DutyKind::Randao));
     assert!(matches!(refusal(&[3, 2, 9, 0]), Reject::Round { .. }));
@@ -197,6 +198,16 @@ fn a_payload_travels_without_its_blobs() {
     let bytes = [&[6, 7][..], bare.to_ssz()].concat();
     assert_eq!(encode_message(&PeerMessage::Payload(whole.into())), bytes);
     pin(&PeerMessage::Payload(bare.into()), &bytes);
+}
+
+#[test]
+fn a_whole_block_travels_with_its_blobs() {
+    let mut contents = eth::containers::minimal::fulu::BlockContents::default();
+    contents.blobs.push(Default::default()).expect("there is room for a blob");
+    let whole = Proposal::new(Fork::Fulu, &contents).expect("Fulu has such blocks");
+    let bytes = [&[10, 6][..], whole.to_ssz()].concat();
+    assert!(bytes.len() > 128 << 10);
+    pin(&PeerMessage::WholeBlock(whole.into()), &bytes);
 }
 
 #[test]

@@ -18,6 +18,8 @@ pub struct Beacon {
     pub is_syncing: bool,
     /// The last slot whose block it has imported, if it has stopped without saying so.
     pub stalled_at: Option<Slot>,
+    /// Whether it accepts the cluster's blocks and passes them on to nobody.
+    pub keeps_blocks: bool,
     /// Whether it announces blocks that do not exist in place of the real ones.
     pub announces_phantoms: bool,
     /// Whether its client accepts the chain's invalid fork.
@@ -157,6 +159,7 @@ impl Default for Beacon {
             flaps: false,
             is_syncing: false,
             stalled_at: None,
+            keeps_blocks: false,
             announces_phantoms: false,
             is_misled: false,
             delay_ms: 20,

@@ -1,0 +1,87 @@
+//! The copy of a blinded block that does not appear on the chain. A beacon node that has lost its peers still accepts a block, so only the
+//! other nodes can tell. They request the whole block, and one of them publishes it (docs/protocol/fast-protocol.md, rule 2).
+
+use std::sync::Arc;
+
+use eth::{Proposal, Root, Slot};
+use qbft::{PeerIndex, Time};
+
+use super::Engine;
+use crate::held_payload::needs_payload;
+use crate::{Duty, DutyFault, DutyKind, Notice, Output, PeerMessage, To};
+
+/// The part of a slot that a signed block gets to reach this node's beacon nodes.
+const SPREADING_PART: i64 = 12;
+
+/// A block is not requested before this part of its slot has passed. A copy can still be published in time then, and an earlier one would
+/// more often compete with a publication that is under way.
+const EARLIEST_PART: i64 = 6;
+
+impl Engine {
+    /// Plans when to request the block whose signature is complete, if only another node can publish it.
+    pub(super) fn plan_to_request_block(&mut self, duty: Duty) {
+        if self.unseen_block(duty).is_some() {
+            let after = |time: Time, part: i64| Time(time.0.saturating_add(self.window.slot_ns() / part));
+            let at =
+                after(self.now, SPREADING_PART).max(after(self.window.slot_start(duty.slot), EARLIEST_PART));
+            self.duties.state(duty).poll_at = Some(at);
+        }
+    }
+
+    /// Asks all peers, since the leader may have proposed the block of another node. A node without a healthy beacon node does not ask:
+    /// it would neither see the block nor publish it.
+    pub(super) fn request_block(&mut self, duty: Duty, out: &mut Vec<Output>) {
+        let Some(root) = self.unseen_block(duty).map(|block| block.block_root()) else { return };
+        let state = self.duties.state(duty);
+        if !state.is_decided_while_ailing && !std::mem::replace(&mut state.whole_blocks.is_requested, true) {
+            let message = PeerMessage::BlockRequest { slot: duty.slot, root };
+            out.push(Output::SendMessage { to: To::All, message });
+        }
+    }
+
+    /// Sends one copy of this node's block when f + 1 peers lack it. Fewer requests may come from liars or from faulty beacon nodes.
+    pub(super) fn block_requested(&mut self, from: PeerIndex, slot: Slot, root: Root, out: &mut Vec<Output>) {
+        let (duty, needed) = (Duty::new(slot, DutyKind::Proposer), qbft::faults(self.config.peers) + 1);
+        let Some(blocks) = self.duties.get_mut(&duty).map(|state| &mut state.whole_blocks) else { return };
+        let is_asked_for =
+            |own: &&Arc<Proposal>| own.block_root() == root && own.own_payload_root().is_none();
+        let Some(own) = blocks.own.as_ref().filter(is_asked_for) else { return };
+        if blocks.requesters.insert(from) && blocks.requesters.len() == needed {
+            let message = PeerMessage::WholeBlock(Arc::clone(own));
+            out.push(Output::SendMessage { to: To::Peer(from), message });
+            out.push(Output::Notice(Notice::BlockCopied { duty, to: from }));
+        }
+    }
+
+    /// Publishes the block that this node has requested, unless it has appeared meanwhile.
+    pub(super) fn whole_block_arrived(
+        &mut self,
+        from: PeerIndex,
+        block: Arc<Proposal>,
+        out: &mut Vec<Output>,
+    ) {
+        let duty = Duty::new(block.slot(), DutyKind::Proposer);
+        let is_requested = self.duties.get(&duty).is_some_and(|state| state.whole_blocks.is_requested);
+        let Some(decided) = self.unseen_block(duty).filter(|_| is_requested) else { return };
+        if !decided.is_blinded_form_of(&block) {
+            return out.push(Output::Notice(Notice::Fault {
+                peer: from,
+                duty,
+                why: DutyFault::WrongPayload,
+            }));
+        }
+        self.duties.state(duty).whole_blocks.of_peers.insert(from, block);
+        let complete = self.view().complete(duty.slot, duty.kind).map(|(seat, one)| (*seat, one.clone()));
+        self.complete(duty, complete.collect(), out);
+    }
+
+    /// The decided block, if its signature is complete, this node lacks its payload, and no beacon node has shown it.
+    fn unseen_block(&self, duty: Duty) -> Option<&Arc<Proposal>> {
+        let (state, block) = (self.duties.get(&duty)?, self.decided_block(duty)?);
+        let root = block.block_root();
+        let (seat, _) =
+            self.view().complete(duty.slot, duty.kind).find(|(_, one)| one.signed.root() == root)?;
+        let is_seen = state.signatures.is_published(seat) || self.heads.announced(root).is_some();
+        (needs_payload(block) && !self.has_decided_payload(duty) && !is_seen).then_some(block)
+    }
+}
