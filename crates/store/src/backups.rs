@@ -43,7 +43,7 @@ pub fn due(ledger: &Path, lock_hash: Root) -> Option<&'static str> {
 /// # Errors
 /// The markers cannot be written.
 pub fn mark_restored(ledger: &Path) -> Result<(), Error> {
-    directory::write_file(&ledger.with_file_name(names::KEYS_WATCHED), b"", 0o644)?;
+    crate::ledger_setup::write_doppelganger_marker(ledger)?;
     directory::write_file(&ledger.with_file_name(names::RESTORED), RESTORED_TEXT.as_bytes(), 0o644)
 }
 

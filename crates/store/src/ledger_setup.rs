@@ -29,9 +29,11 @@ use slashing::{Imported, Interchange, Ledger, MemoryStore, Strategy};
 use crate::{Error, directory};
 use declaration::Declaration;
 
+pub(crate) use markers::write_doppelganger_marker;
 pub use markers::{
-    awaits_doppelganger_check, begin_doppelganger_check, declare_after_charon, has_doppelganger_marker,
-    may_lack_charon, remove_charon_marker, remove_doppelganger_marker, trace_of_phalanx,
+    awaits_doppelganger_check, begin_doppelganger_check, begin_doppelganger_check_at_import,
+    declare_after_charon, has_doppelganger_marker, may_lack_charon, remove_charon_marker,
+    remove_doppelganger_marker, trace_of_phalanx,
 };
 
 /// Checks that there is a ledger, or a readable declaration to create it from. Opens and writes nothing.
@@ -117,7 +119,7 @@ pub fn import(
     }
     // The node takes a start with a ledger for a later one, and would not watch.
     if awaits_doppelganger_check(path, declaration)? {
-        markers::write_doppelganger_marker(path)?;
+        write_doppelganger_marker(path)?;
     }
     let (mut ledger, declared) = open_declared(path, declaration, owner)?;
     let mut imported = rules(path, ledger.import(history, strategy))?;

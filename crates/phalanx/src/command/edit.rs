@@ -184,7 +184,8 @@ fn print_result(made: Option<&Lock>, plan: &Plan, common: &EditFlags) -> anyhow:
     } else if plan.is_reshare() {
         lines.push(
             "Stop all nodes and validator clients of the old cluster. Start the new ones after two epochs, not earlier, \
-             each with the signing history of the old ledger (phalanx slashing export and import)."
+             each with the signing history of the old ledger (phalanx slashing export and import). They may \
+             watch the chain for two more epochs, which --doppelganger-epochs 0 skips."
                 .to_owned(),
         );
     } else {

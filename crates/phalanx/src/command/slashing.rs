@@ -94,7 +94,9 @@ fn undeclared(file: &NodeFiles, lock: &Lock) -> anyhow::Result<Vec<GroupKey>> {
 pub(crate) fn import(arguments: &SlashingImport) -> anyhow::Result<ExitCode> {
     let lock = arguments.node.lock()?;
     let files = [arguments.history.as_slice(), &arguments.signing_history].concat();
-    let history = by_group_key(histories::read(&files)?, &lock);
+    let history = histories::read(&files)?;
+    let of_whole_keys = last_target_of_whole_keys(&history, &lock);
+    let history = by_group_key(history, &lock);
     let validators = || lock.validators.iter().map(|validator| validator.group_key);
     for key in history.keys().into_iter().filter(|key| validators().all(|known| known.0 != *key)) {
         eprintln!("warning: {key} is not in this cluster; its history was left out");
@@ -114,6 +116,17 @@ pub(crate) fn import(arguments: &SlashingImport) -> anyhow::Result<ExitCode> {
         return Err(ahead.context(cannot_import()));
     }
     let is_new = !exists(&path)?;
+    if let Some(last) = of_whole_keys.filter(|_| is_new) {
+        // A history that is refused must leave nothing behind.
+        ledger_setup::check_import(&owner, &history).with_context(cannot_import)?;
+        let now = known_spec(&lock, &path)?.map(|spec| EpochClock::of(&spec).current_epoch());
+        if ledger_setup::begin_doppelganger_check_at_import(&path, &place, last, now)? {
+            eprintln!(
+                "note: the whole keys have signed this history. At its first start the node watches whether another client still \
+                 attests with them (--doppelganger-epochs)"
+            );
+        }
+    }
     let strategy = if arguments.minimal { Strategy::Minimal } else { Strategy::Complete };
     let outcome =
         ledger_setup::import(&path, &place, &owner, &history, strategy).with_context(cannot_import)?;
@@ -142,14 +155,24 @@ pub(crate) fn import(arguments: &SlashingImport) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// The highest target that the history has for the validators' own keys. A validator client of a cluster names key shares instead.
+fn last_target_of_whole_keys(history: &Interchange, lock: &Lock) -> Option<Epoch> {
+    let ours: BTreeSet<_> = lock.validators.iter().map(|validator| validator.group_key.0).collect();
+    let validators = history.data.iter().filter(|validator| ours.contains(&validator.pubkey));
+    validators.flat_map(|validator| &validator.signed_attestations).map(|vote| vote.target_epoch).max()
+}
+
+/// The chain's constants, if they are known without a beacon node.
+fn known_spec(lock: &Lock, ledger: &Path) -> anyhow::Result<Option<eth::Spec>> {
+    Ok(ChainFile::beside(ledger).known(lock.definition.fork_version)?.map(|KnownChain { spec, .. }| spec))
+}
+
 /// Epochs by which an imported history may lie ahead. That of new key shares begins some epochs ahead, at their handover.
 const EPOCHS_AHEAD: u64 = 64;
 
 /// Refuses a history that lies far in the future, if the chain's time is known. An import cannot be taken back.
 fn require_past(history: &Interchange, lock: &Lock, ledger: &Path) -> anyhow::Result<()> {
-    let Some(KnownChain { spec, .. }) = ChainFile::beside(ledger).known(lock.definition.fork_version)? else {
-        return Ok(());
-    };
+    let Some(spec) = known_spec(lock, ledger)? else { return Ok(()) };
     let present = EpochClock::of(&spec).current_epoch();
     let ours: BTreeSet<_> = lock.validators.iter().map(|validator| validator.group_key.0).collect();
     for validator in history.data.iter().filter(|validator| ours.contains(&validator.pubkey)) {

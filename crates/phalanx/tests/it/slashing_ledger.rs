@@ -77,6 +77,19 @@ fn a_validator_clients_history_is_exported_with_the_validators_keys() {
 }
 
 #[test]
+fn keys_that_another_program_has_split_are_watched_and_those_of_a_former_cluster_are_not() {
+    for are_whole in [true, false] {
+        let place = undeclared_directory();
+        let groups = [0, 1].map(|validator| keys(place.path(), validator).0);
+        let whole = history(&groups.each_ref().map(String::as_str), &GENESIS_VALIDATORS_ROOT.to_string());
+        let path = write(place.path(), &if are_whole { whole } else { by_share_keys(place.path()) });
+        let said = slashing(place.path(), &["import", &path]).well();
+        assert_eq!(said.stderr.contains("the node watches"), are_whole, "{}", said.stderr);
+        assert_eq!(place.path().join(store::names::KEYS_WATCHED).exists(), are_whole);
+    }
+}
+
+#[test]
 fn show_prints_what_scripts_may_rely_on() {
     let place = undeclared_directory();
     let path = write(place.path(), &by_share_keys(place.path()));

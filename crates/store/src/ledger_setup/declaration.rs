@@ -84,17 +84,25 @@ pub(super) fn write(ledger: &Path, next_to_lock: &Path, history: &Interchange) -
         let place = places.next().expect("the path next to the lock");
         match replace(&place) {
             Ok(()) => return Ok(place),
+            Err(Error::Write { cause, .. }) if is_closed(&cause) && places.peek().is_some() => {}
             Err(Error::Write { cause, .. }) if is_closed(&cause) => {
-                if places.peek().is_none() {
-                    let place = place.display();
-                    let why = format!(
-                        "{place} cannot be written ({cause}): name a path where the ledger can be written"
-                    );
-                    return Err(Error::Setting { flag: "--slashing-ledger-file", why });
-                }
+                return Err(advise_other_ledger_file(Error::Write { path: place, cause }));
             }
             Err(error) => return Err(error),
         }
+    }
+}
+
+/// Adds the remedy to the error of a file that can never be written beside the ledger.
+pub(super) fn advise_other_ledger_file(error: Error) -> Error {
+    match error {
+        Error::Write { path, cause } if is_closed(&cause) => {
+            let path = path.display();
+            let why =
+                format!("{path} cannot be written ({cause}): name a path where the ledger can be written");
+            Error::Setting { flag: "--slashing-ledger-file", why }
+        }
+        other => other,
     }
 }
 

@@ -12,7 +12,7 @@ use std::{fs, io};
 use eth::Epoch;
 use slashing::Interchange;
 
-use super::{declaration, declared, exists};
+use super::{declaration, declared, exists, read_history};
 use crate::{Error, directory, names};
 
 /// Writes the marker of the doppelganger check if this is the first start of a cluster whose keys were split, and returns whether
@@ -41,11 +41,38 @@ pub fn awaits_doppelganger_check(ledger: &Path, next_to_lock: &Path) -> Result<b
     Ok(are_keys_split(next_to_lock) && !exists(ledger)?)
 }
 
+/// Writes the marker of the doppelganger check unless a node has run here, and returns whether it has written it. Call it before importing
+/// a history in which the whole keys have attested up to `last_target`: that is the only sign of keys that another program has split.
+///
+/// A changed cluster begins no check, because its old key shares sign until the handover. Its signs are a history beyond `now`, and a
+/// declared one that may reach `now`.
+///
+/// # Errors
+/// The directory or a declaration cannot be read, or the marker cannot be written.
+pub fn begin_doppelganger_check_at_import(
+    ledger: &Path,
+    next_to_lock: &Path,
+    last_target: Epoch,
+    now: Option<Epoch>,
+) -> Result<bool, Error> {
+    if now.is_some_and(|now| now < last_target)
+        || first_existing(traces_of_a_node(ledger, next_to_lock))?.is_some()
+    {
+        return Ok(false);
+    }
+    for file in declaration::find(ledger, next_to_lock)? {
+        if last_target_of(&read_history(&file)?).is_some_and(|last| now.is_none_or(|now| now <= last)) {
+            return Ok(false);
+        }
+    }
+    write_doppelganger_marker(ledger).map(|()| true).map_err(declaration::advise_other_ledger_file)
+}
+
 fn are_keys_split(next_to_lock: &Path) -> bool {
     next_to_lock.with_file_name(names::KEYS_SPLIT).exists()
 }
 
-pub(super) fn write_doppelganger_marker(ledger: &Path) -> Result<(), Error> {
+pub(crate) fn write_doppelganger_marker(ledger: &Path) -> Result<(), Error> {
     directory::replace_file(&ledger.with_file_name(names::KEYS_WATCHED), b"", 0o644)
 }
 
@@ -66,11 +93,15 @@ pub fn remove_doppelganger_marker(ledger: &Path) -> Result<(), Error> {
     }
 }
 
-/// Whether the keys have signed elsewhere before, which is the only sign of keys that another program has split. A history that
-/// reaches the present epoch may be that of a changed cluster, whose old key shares sign until then.
+/// Whether the keys have signed elsewhere before. A history that reaches the present epoch may be that of a changed cluster, whose old
+/// key shares sign until then.
 fn has_signed_before(history: &Interchange, now: Epoch) -> bool {
+    last_target_of(history).is_some_and(|last| last < now)
+}
+
+fn last_target_of(history: &Interchange) -> Option<Epoch> {
     let attestations = history.data.iter().flat_map(|validator| &validator.signed_attestations);
-    attestations.map(|attestation| attestation.target_epoch).max().is_some_and(|last| last < now)
+    attestations.map(|attestation| attestation.target_epoch).max()
 }
 
 /// What only Phalanx leaves next to a ledger, apart from the ledger.
@@ -81,11 +112,22 @@ const TRACES: [&str; 3] = [names::PEER_WATERMARKS, names::SELECTIONS, names::AFT
 /// # Errors
 /// The directory cannot be read.
 pub fn trace_of_phalanx(ledger: &Path, next_to_lock: &Path) -> Result<Option<PathBuf>, Error> {
+    first_existing(
+        traces_of_a_node(ledger, next_to_lock).into_iter().chain(declaration::places(ledger, next_to_lock)),
+    )
+}
+
+/// The files that exist only where a ledger is, or has been.
+fn traces_of_a_node(ledger: &Path, next_to_lock: &Path) -> Vec<PathBuf> {
     let declared = declaration::places(ledger, next_to_lock);
     let imported = declared.iter().map(|place| declaration::with_suffix(place, names::IMPORTED_SUFFIX));
     let log = declaration::with_suffix(ledger, names::LEDGER_LOG_SUFFIX);
     let beside = TRACES.iter().map(|name| ledger.with_file_name(name));
-    for place in [ledger.to_owned(), log].into_iter().chain(declared.clone()).chain(imported).chain(beside) {
+    [ledger.to_owned(), log].into_iter().chain(imported).chain(beside).collect()
+}
+
+fn first_existing(places: impl IntoIterator<Item = PathBuf>) -> Result<Option<PathBuf>, Error> {
+    for place in places {
         if exists(&place)? {
             return Ok(Some(place));
         }
@@ -151,6 +193,27 @@ mod tests {
         assert!(begins(Some(8)), "the check was not over");
         remove_doppelganger_marker(&ledger).expect("removed");
         assert!(!begins(Some(8)), "a later start");
+    }
+
+    #[test]
+    fn an_import_begins_a_check_only_where_no_node_has_run() {
+        let begins = |target, now: Option<u64>, file: &str| {
+            let place = tempfile::tempdir().expect("a directory");
+            let (ledger, declaration) = (place.path().join("ledger"), place.path().join("history.json"));
+            fs::write(place.path().join(file), history(Some(8)).to_json()).expect("written");
+            let begins =
+                begin_doppelganger_check_at_import(&ledger, &declaration, Epoch(target), now.map(Epoch));
+            assert_eq!(begins.expect("readable"), has_doppelganger_marker(&ledger));
+            has_doppelganger_marker(&ledger)
+        };
+        assert!(begins(9, Some(9), "other") && begins(9, None, "other"));
+        assert!(begins(8, Some(9), "history.json"), "an earlier import lacked some validators");
+        assert!(!begins(10, Some(9), "other"), "the old shares of a changed cluster sign until then");
+        for now in [Some(8), None] {
+            assert!(!begins(7, now, "history.json"), "the ceremony has declared the epoch of a handover");
+        }
+        assert!(!begins(8, Some(9), "ledger"), "a later import");
+        assert!(!begins(8, Some(9), names::PEER_WATERMARKS), "the ledger was lost");
     }
 
     #[test]
