@@ -74,12 +74,17 @@ pub(crate) fn in_memory(validators: &[GroupKey]) -> LedgerHandle {
     LedgerHandle::start(ledger, clock, || Err::<Ledger<slashing::MemoryStore>, _>("it never closes"))
 }
 
-/// A validator's first attestation, as the ledger answers it.
-pub(crate) async fn vote(ledger: &LedgerHandle, key: GroupKey, target: u64) -> Result<(), &'static str> {
+/// The request for a validator's first attestation.
+pub(crate) fn vote_request(key: GroupKey, target: u64) -> Request {
     use eth::{Epoch, Root, Slot};
     let what = slashing::Signable::Attestation { source: Epoch(0), target: Epoch(target) };
     let duty = slashing::DutyId { slot: Slot(target * 8), kind: slashing::Kind::Attestation };
     let items = vec![slashing::Item { key, what, signing_root: Root([1; 32]) }];
-    let permit = ledger.permit(Request { duty, items }).await.expect("memory can be written");
+    Request { duty, items }
+}
+
+/// A validator's first attestation, as the ledger answers it.
+pub(crate) async fn vote(ledger: &LedgerHandle, key: GroupKey, target: u64) -> Result<(), &'static str> {
+    let permit = ledger.permit(vote_request(key, target)).await.expect("memory can be written");
     permit.refused().first().map_or(Ok(()), |(_, refusal)| Err(refusal.code()))
 }

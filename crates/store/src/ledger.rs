@@ -79,9 +79,7 @@ impl LedgerHandle {
     /// [`Refusal::StoreFailed`] and [`Refusal::LedgerClosed`]: the disk failed, and nothing is permitted. Single items that
     /// must not be signed are no error: see [`Permit::refused`].
     pub async fn permit(&self, request: Request) -> Result<Permit, Refusal> {
-        let (answer, answered) = oneshot::channel();
-        self.requests.send(Message::Permit(request, answer)).await.map_err(|_| Refusal::LedgerClosed)?;
-        answered.await.unwrap_or(Err(Refusal::LedgerClosed))
+        self.ask(|answer| Message::Permit(request, answer)).await
     }
 
     /// Permits the items that are on record already, and leaves out the others.
@@ -89,9 +87,7 @@ impl LedgerHandle {
     /// # Errors
     /// [`Refusal::LedgerClosed`]: the disk has failed.
     pub async fn permit_again(&self, request: Request) -> Result<Permit, Refusal> {
-        let (answer, answered) = oneshot::channel();
-        self.requests.send(Message::PermitAgain(request, answer)).await.map_err(|_| Refusal::LedgerClosed)?;
-        answered.await.unwrap_or(Err(Refusal::LedgerClosed))
+        self.ask(|answer| Message::PermitAgain(request, answer)).await
     }
 
     /// Replaces the set of slashed validators, for which nothing is permitted. Since the set is replaced, a wrong response of a
@@ -105,8 +101,16 @@ impl LedgerHandle {
     /// # Errors
     /// [`Refusal::StoreFailed`] and [`Refusal::LedgerClosed`]: the disk failed.
     pub async fn fast_forward(&self, seen: Vec<(GroupKey, Watermark)>) -> Result<Vec<Behind>, Refusal> {
+        self.ask(|answer| Message::FastForward(seen, answer)).await
+    }
+
+    /// Sends the ledger's thread a message, and waits for its answer.
+    async fn ask<T>(
+        &self,
+        message: impl FnOnce(oneshot::Sender<Result<T, Refusal>>) -> Message,
+    ) -> Result<T, Refusal> {
         let (answer, answered) = oneshot::channel();
-        self.requests.send(Message::FastForward(seen, answer)).await.map_err(|_| Refusal::LedgerClosed)?;
+        self.requests.send(message(answer)).await.map_err(|_| Refusal::LedgerClosed)?;
         answered.await.unwrap_or(Err(Refusal::LedgerClosed))
     }
 

@@ -15,7 +15,7 @@ use store::cluster_files::Membership;
 use super::*;
 use crate::Error;
 use crate::fixtures::cluster;
-use crate::testing::config;
+use crate::testing::{config, in_memory, vote, vote_request};
 
 struct World {
     place: tempfile::TempDir,
@@ -52,6 +52,16 @@ impl World {
     fn own(&self, validator: usize) -> SecretKey {
         self.cluster.nodes[1].shares[validator].clone()
     }
+}
+
+#[tokio::test]
+async fn the_own_client_gets_only_the_permits_that_the_engine_has() {
+    let key = cluster::GroupKey(eth::PublicKeyBytes([1; 48]));
+    let permits = ClientPermits(in_memory(&[key]));
+    let granted = async || permits.permit(vote_request(key, 1)).await.expect("it is open").granted().len();
+    assert_eq!(granted().await, 0);
+    assert_eq!(vote(&permits.0, key, 1).await, Ok(()));
+    assert_eq!(granted().await, 1);
 }
 
 #[test]
