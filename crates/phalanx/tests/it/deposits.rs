@@ -78,6 +78,7 @@ fn three_of_four_operators_make_further_deposits_by_files() {
     for part in [
         "0x00000000219ab540356cBB839Cbe05303d7705Fa  2 validators",
         "phalanx deposit check",
+        "pay nothing yourself",
         "the largest last",
     ] {
         assert!(said.stderr.contains(part) && !said.stderr.contains("WARNING"), "{}", said.stderr);

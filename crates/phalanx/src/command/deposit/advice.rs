@@ -17,7 +17,7 @@ use crate::terminal;
 pub(in crate::command) const NOT_YET: &str = "Make no deposit yet. When the nodes run, `phalanx deposit check` looks at the chain and says what to pay.";
 
 /// Whoever pays past a pool's contract may never get the money back.
-const POOLS: &str =
+pub(super) const POOLS: &str =
     "If a pool or a contract makes the deposits, pay nothing yourself: see docs/operate/pools.md.\n";
 
 /// Who reads the advice.

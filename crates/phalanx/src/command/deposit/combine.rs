@@ -45,6 +45,7 @@ fn before_paying(lock: &Lock, deposits: &[DepositData]) -> String {
             lines.push(format!("WARNING: the address for {key} is not what the cluster lock says."));
         }
     }
+    lines.push(super::advice::POOLS.trim_end().to_owned());
     lines.push(
         "Before you pay, run `phalanx deposit check`: the chain keeps the address of a validator's first deposit, whatever \
          these files say. Of several amounts, pay the largest last. The launchpad takes a file only for a validator without \
