@@ -7,8 +7,8 @@ use eth::Slot;
 /// The longest delay of blocks or answers.
 const DELAY_MS_AT_MOST: u64 = 60_000;
 
-/// A way in which a beacon node departs from a healthy one. Several may hold at once. Unless it hangs or is down, it still passes on
-/// what is published to it.
+/// A way in which a beacon node departs from a healthy one. Several may hold at once. Unless it hangs, is down or keeps blocks, it
+/// still passes on what is published to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// It sees and announces each block this many milliseconds later.
@@ -42,6 +42,8 @@ pub enum Fault {
     Fullness(u8),
     /// It lacks the second version of the request for its clients.
     V1Only,
+    /// It accepts a self-built block and passes it on to nobody, as one that has just lost its peers.
+    KeepsBlocks,
     /// It fails at building blocks.
     Build(BuildFault),
 }
@@ -57,7 +59,7 @@ pub enum BuildFault {
     UnknownParent,
 }
 
-const WITHOUT_NUMBER: [(&str, Fault); 14] = [
+const WITHOUT_NUMBER: [(&str, Fault); 15] = [
     ("hung", Fault::Hung),
     ("stale", Fault::Stale),
     ("optimistic", Fault::Optimistic),
@@ -69,6 +71,7 @@ const WITHOUT_NUMBER: [(&str, Fault); 14] = [
     ("endless", Fault::Endless),
     ("overstating", Fault::Overstating),
     ("v1-only", Fault::V1Only),
+    ("keeps-blocks", Fault::KeepsBlocks),
     ("silent", Fault::Build(BuildFault::Silent)),
     ("fee-recipient", Fault::Build(BuildFault::WrongFeeRecipient)),
     ("parent", Fault::Build(BuildFault::UnknownParent)),
@@ -103,6 +106,7 @@ pub struct Behaviour {
     pub(crate) value_gwei: Option<u64>,
     pub(crate) fullness_percent: Option<u8>,
     pub(crate) is_v1_only: bool,
+    pub(crate) keeps_blocks: bool,
     pub(crate) build_fault: Option<BuildFault>,
 }
 
@@ -127,6 +131,7 @@ impl Behaviour {
             Fault::Value(gwei) => self.value_gwei = Some(gwei),
             Fault::Fullness(percent) => self.fullness_percent = Some(percent),
             Fault::V1Only => self.is_v1_only = true,
+            Fault::KeepsBlocks => self.keeps_blocks = true,
             Fault::Build(fault) => self.build_fault = Some(fault),
         }
         self

@@ -176,7 +176,10 @@ pub(super) async fn publish(
 ) -> Result<StatusCode, Refusal> {
     let preset = chain.state().spec().preset;
     let is_bare = version(&headers)? >= Fork::Gloas;
-    validation::block(&chain, read(preset, is_bare, &headers, &body)?).await?;
+    let block = read(preset, is_bare, &headers, &body)?;
+    if !chain.node().behaviour.keeps_blocks {
+        validation::block(&chain, block).await?;
+    }
     Ok(StatusCode::OK)
 }
 

@@ -87,3 +87,12 @@ fn a_cluster_whose_only_beacon_nodes_are_on_another_fork_is_caught_voting_for_it
     assert_eq!(report["clean"], false);
     assert!(report["wrong_votes"]["other_fork"].as_u64() > Some(0), "{report:#}");
 }
+
+#[test]
+fn a_block_that_its_beacon_node_keeps_is_published_by_a_peer() {
+    // Each node leads in one of four slots.
+    let one = report(&["--beacon-fault=0=keeps-blocks", "--blobs=6", "--slots=4", "--slot-ms=6000"]);
+    assert_eq!(one["duties"]["proposals"]["done"], 4, "{one:#}");
+    let all = report(&["--beacon-fault=all=keeps-blocks", "--slots=1", "--slot-ms=2000"]);
+    assert_eq!(all["duties"]["proposals"]["missed"], 1, "{all:#}");
+}
