@@ -31,6 +31,12 @@ const BEFORE_SLOT_MS: i64 = 500;
 /// The random streams with which a difference must repeat.
 const STREAMS: u64 = 4;
 
+/// A round trip over lines with a longer delay outlasts the first patience.
+const SLOW_LINE_MS: i64 = 500;
+
+/// A block that is decided later in its slot had a slow leader.
+const SLOW_BLOCK_MS: i64 = 2_000;
+
 /// How a duty of a validator differs between the two worlds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Difference {
@@ -48,6 +54,12 @@ pub enum Difference {
     BuilderFailed,
     /// A liar has led a round of a duty that has only seconds.
     LiarLed,
+    /// The lines were slower than patience. This never excuses an attestation.
+    SlowLines,
+    /// The old rules have waited for a slow leader's block, and the new ones have decided none.
+    SlowLeader,
+    /// The honest nodes complete the attestation only after the faults have ended, also under the old rules.
+    Outage,
     /// It completes only under the old rules, and no exception applies.
     Lost,
 }
@@ -104,6 +116,8 @@ pub struct Finished {
     /// The world.
     pub world: World,
     unable: BTreeSet<(u64, usize)>,
+    slots_with_slow_lines: BTreeSet<u64>,
+    published_during_faults: BTreeSet<(Duty, Seat)>,
 }
 
 /// Runs the plan under these rules, with one of the random streams. Under the old rules a change of the release is a plain restart.
@@ -117,7 +131,7 @@ pub fn run(plan: &Plan, rules: ConsensusRules, stream: u64, keep_lines: bool) ->
     if keep_lines {
         world.log.keep_lines();
     }
-    let mut faults = plan.faults.iter().peekable();
+    let (mut faults, mut slots_with_slow_lines) = (plan.faults.iter().peekable(), BTreeSet::new());
     for slot in 0..SLOTS {
         while let Some(Planned { at, node, fault, .. }) =
             faults.next_if(|planned| planned.at <= world.at(slot, 0))
@@ -131,6 +145,7 @@ pub fn run(plan: &Plan, rules: ConsensusRules, stream: u64, keep_lines: bool) ->
                 _ => _ = world.inject_fault(*fault, *node),
             }
         }
+        slots_with_slow_lines.extend((world.settings.delay_ms.1 > SLOW_LINE_MS).then_some(slot));
         for ms in [0, 5_000] {
             world.try_run_until(world.at(slot, ms))?;
             unable.extend(
@@ -139,9 +154,10 @@ pub fn run(plan: &Plan, rules: ConsensusRules, stream: u64, keep_lines: bool) ->
         }
     }
     world.try_run_until(world.at(SLOTS, -BEFORE_SLOT_MS))?;
+    let published_during_faults = world.checks.all_published().collect();
     world.end_faults(&[]);
     world.try_run_until(world.at(SLOTS + LAST_SLOTS, 0))?;
-    Ok(Finished { world, unable })
+    Ok(Finished { world, unable, slots_with_slow_lines, published_during_faults })
 }
 
 /// Runs the plan under both rules, and compares what completes.
@@ -163,12 +179,15 @@ pub fn compare(plan: &Plan) -> Result<Comparison, Violation> {
             .map(|one| (one, Difference::Gained)),
     );
     differences.extend(old.published().map(|(duty, seat)| ((duty, seat), new.explain(&old, duty, seat))));
+    let mut rare_exceptions = BTreeMap::new();
     if differences.values().any(|difference| *difference == Difference::Lost) {
         let unaided = run(&with_silent_liars(plan), ConsensusRules::CHARON, 0, false)?;
         for ((duty, seat), difference) in &mut differences {
             if *difference == Difference::Lost && !unaided.has_done(*duty, *seat) {
                 *difference = Difference::LiarsHelped;
             }
+            rare_exceptions
+                .extend(new.rare_exception(&unaided, *duty, *seat).map(|why| ((*duty, *seat), why)));
         }
     }
     for stream in 1..STREAMS {
@@ -184,7 +203,10 @@ pub fn compare(plan: &Plan) -> Result<Comparison, Violation> {
         }
     }
     let mut comparison = Comparison::default();
-    for ((duty, _), difference) in differences {
+    for ((duty, seat), difference) in differences {
+        // These come last, so that they count only what nothing else explains.
+        let rare = rare_exceptions.remove(&(duty, seat)).filter(|_| difference == Difference::Lost);
+        let difference = rare.unwrap_or(difference);
         *comparison.counts.entry(difference).or_default() += 1;
         comparison.lost.extend((difference == Difference::Lost).then_some(duty));
     }
@@ -213,12 +235,31 @@ impl Finished {
         world.checks.is_published(duty, seat) || world.has_voted_elsewhere(duty, seat)
     }
 
-    /// How often the faults could change before the first honest node decided the duty.
-    fn changes_before_decision(&self, duty: Duty) -> Option<i64> {
+    /// When the first honest node decided the duty.
+    fn decided_at(&self, duty: Duty) -> Option<Time> {
         let is_decision = |notice: &Notice| matches!(notice, Notice::Decided { duty: of, .. } if *of == duty);
         let honest = (0..self.world.nodes.len()).filter(|node| !self.is_liar(*node));
-        let first = honest.filter_map(|node| self.world.when(node, is_decision)).min()?;
-        Some(first.plus_ms(BEFORE_SLOT_MS).0 / self.world.spec.slot_duration_ns())
+        honest.filter_map(|node| self.world.when(node, is_decision)).min()
+    }
+
+    /// How often the faults could change before that.
+    fn changes_before_decision(&self, duty: Duty) -> Option<i64> {
+        Some(self.decided_at(duty)?.plus_ms(BEFORE_SLOT_MS).0 / self.world.spec.slot_duration_ns())
+    }
+
+    /// The exception that would apply if the duty were lost. `unaided` has the old rules, and silent liars.
+    fn rare_exception(&self, unaided: &Finished, duty: Duty, seat: Seat) -> Option<Difference> {
+        let is_slow = |at: Time| at > self.world.at(duty.slot.0, SLOW_BLOCK_MS);
+        match duty.kind {
+            DutyKind::Attester => {
+                (!unaided.published_during_faults.contains(&(duty, seat))).then_some(Difference::Outage)
+            }
+            _ if self.slots_with_slow_lines.contains(&duty.slot.0) => Some(Difference::SlowLines),
+            DutyKind::Proposer if self.decided_at(duty).is_none() => {
+                unaided.decided_at(duty).is_some_and(is_slow).then_some(Difference::SlowLeader)
+            }
+            _ => None,
+        }
     }
 
     /// What has become of a duty that the old rules have completed. A duty shares the exception of the one that it builds on.

@@ -7,6 +7,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use duty::ConsensusRules;
 use sim::paired::{self, Difference};
 
+/// The rare exceptions may cost one duty in this many. They are wide enough to hide a new fault otherwise.
+const RARE: u64 = 2_000;
+
+/// A shorter run counts as having this many duties, since a single world could exceed its share.
+const FEWEST_DUTIES: u64 = 40_000;
+
 /// Runs the pairs of these seeds; returns whether a duty was lost or an invariant broke.
 pub(crate) fn sweep(seeds: Range<u64>, threads: usize) -> bool {
     let next = AtomicU64::new(seeds.start);
@@ -39,8 +45,19 @@ pub(crate) fn sweep(seeds: Range<u64>, threads: usize) -> bool {
         println!("seed {seed}: {failure}\n  to repeat it: cargo sim -- {seed} --paired --trace");
     }
     println!("{}", table(&counts));
+    if are_rare_exceptions_common(&counts) {
+        println!("slow lines, slow leaders and outages cost more than one duty in {RARE}");
+        failures += 1;
+    }
     println!("{} pairs of worlds from seed {}; {failures} failures", seeds.end - seeds.start, seeds.start);
     failures > 0
+}
+
+fn are_rare_exceptions_common(counts: &BTreeMap<Difference, u64>) -> bool {
+    let count = |difference| counts.get(&difference).copied().unwrap_or(0);
+    let lost: u64 =
+        [Difference::SlowLines, Difference::SlowLeader, Difference::Outage].map(count).iter().sum();
+    lost * RARE > count(Difference::None).max(FEWEST_DUTIES)
 }
 
 /// Prints the events of a pair, each after the name of its rules.
@@ -61,6 +78,9 @@ fn table(counts: &BTreeMap<Difference, u64>) -> String {
         (Difference::CheckpointsRefused, "wait for a prepared value whose checkpoints are refused"),
         (Difference::BuilderFailed, "need a payload whose node has failed"),
         (Difference::LiarLed, "had only seconds, and a liar has led one of their rounds"),
+        (Difference::SlowLines, "had lines that were slower than patience"),
+        (Difference::SlowLeader, "had a slow leader, and no quicker one after it"),
+        (Difference::Outage, "had too few working nodes until the faults ended"),
         (Difference::Lost, "are lost without such a reason"),
     ];
     let row = |(difference, text)| format!("{:>8} duties {text}", counts.get(&difference).unwrap_or(&0));
@@ -82,6 +102,16 @@ mod tests {
                 "       7 duties complete only under the new rules"
             ]
         );
-        assert_eq!(lines[7..], ["       0 duties are lost without such a reason"]);
+        assert_eq!(lines[10..], ["       0 duties are lost without such a reason"]);
+    }
+
+    #[test]
+    fn rare_exceptions_must_stay_rare() {
+        let are_common = |both, lost| {
+            let counts = [(Difference::None, both), (Difference::SlowLines, lost), (Difference::Outage, 2)];
+            are_rare_exceptions_common(&counts.into())
+        };
+        assert!(!are_common(80_000, 38) && are_common(80_000, 39));
+        assert!(!are_common(700, 18) && are_common(700, 19));
     }
 }

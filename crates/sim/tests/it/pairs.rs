@@ -39,3 +39,10 @@ fn sync_committee_messages_of_late_blocks_are_found_as_gains() {
         [Difference::None, Difference::Gained]
     );
 }
+
+#[test]
+fn duties_on_lines_that_are_slower_than_patience_are_found_as_an_exception() {
+    let comparison = paired::compare(&paired::plan(7002)).expect("all invariants hold");
+    assert!(comparison.lost.is_empty(), "{comparison:?}");
+    assert!(comparison.counts.contains_key(&Difference::SlowLines), "{comparison:?}");
+}
