@@ -69,6 +69,11 @@ impl Trouble {
         matches!(self, Trouble::Rollback { .. } | Trouble::Duplicate { .. })
     }
 
+    /// Whether nodes that are not in trouble themselves lose connections.
+    pub(crate) fn breaks_connections(self) -> bool {
+        matches!(self, Trouble::Flapping { .. } | Trouble::Duplicate { .. })
+    }
+
     /// Whether the node may have no value in time when it leads.
     pub(crate) fn delays_leader(self) -> bool {
         !matches!(self, Trouble::Flapping { .. } | Trouble::SlowNetwork)

@@ -77,7 +77,11 @@ impl World {
         let is_left_to_builder = duty.kind == DutyKind::Proposer
             && !self.chain.is_gloas(duty.slot)
             && self.builder_of(duty.slot).is_some_and(|builder| builder != node);
+        // A leader blinds its block while an old node is disconnected, and that node never learns of it.
+        let may_be_left_out =
+            !self.speaks_fast(node) && self.trouble.is_some_and(|(trouble, _)| trouble.breaks_connections());
         let is_done = match is_left_to_builder {
+            true if may_be_left_out => true,
             true => self.when(node, is_reported).is_some() || self.has_lost_its_builder(duty),
             false => self.checks.has_published(node, duty, seat) || self.has_lost_its_builder(duty),
         };
