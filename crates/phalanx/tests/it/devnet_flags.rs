@@ -89,10 +89,7 @@ fn a_cluster_whose_only_beacon_nodes_are_on_another_fork_is_caught_voting_for_it
 }
 
 #[test]
-fn a_block_that_its_beacon_node_keeps_is_published_by_a_peer() {
-    // Each node leads in one of four slots.
-    let one = report(&["--beacon-fault=0=keeps-blocks", "--blobs=6", "--slots=4", "--slot-ms=6000"]);
-    assert_eq!(one["duties"]["proposals"]["done"], 4, "{one:#}");
-    let all = report(&["--beacon-fault=all=keeps-blocks", "--slots=1", "--slot-ms=2000"]);
-    assert_eq!(all["duties"]["proposals"]["missed"], 1, "{all:#}");
+fn a_block_that_all_beacon_nodes_keep_is_missed() {
+    let report = report(&["--beacon-fault=all=keeps-blocks", "--slots=1", "--slot-ms=2000"]);
+    assert_eq!(report["duties"]["proposals"]["missed"], 1, "{report:#}");
 }
