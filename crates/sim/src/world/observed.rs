@@ -66,7 +66,7 @@ impl World {
         let is_judged = |duty: &Duty| duty.kind.is_slashable() || duty.kind == DutyKind::SyncMessage;
         let expected = self.expected(slots).into_iter().filter(|(duty, _)| is_judged(duty));
         for (duty, seat) in expected.filter(|(duty, seat)| !self.has_voted_elsewhere(*duty, *seat)) {
-            self.able_nodes().try_for_each(|node| self.check_completed(node, duty, seat))?;
+            self.able_nodes(duty).try_for_each(|node| self.check_completed(node, duty, seat))?;
         }
         Ok(())
     }
@@ -77,11 +77,7 @@ impl World {
         let is_left_to_builder = duty.kind == DutyKind::Proposer
             && !self.chain.is_gloas(duty.slot)
             && self.builder_of(duty.slot).is_some_and(|builder| builder != node);
-        // A leader blinds its block while an old node is disconnected, and that node never learns of it.
-        let may_be_left_out =
-            !self.speaks_fast(node) && self.trouble.is_some_and(|(trouble, _)| trouble.breaks_connections());
         let is_done = match is_left_to_builder {
-            true if may_be_left_out => true,
             true => self.when(node, is_reported).is_some() || self.has_lost_its_builder(duty),
             false => self.checks.has_published(node, duty, seat) || self.has_lost_its_builder(duty),
         };
@@ -90,13 +86,19 @@ impl World {
         })
     }
 
-    /// The running nodes, without one whose problem keeps it from taking part.
-    fn able_nodes(&self) -> impl Iterator<Item = usize> + '_ {
+    /// The running nodes, without one whose problem keeps it from taking part in the duty.
+    fn able_nodes(&self, duty: Duty) -> impl Iterator<Item = usize> + '_ {
+        // A leader blinds its block while an old node is disconnected, and that node never learns of it.
+        let leaves_old_nodes_out = duty.kind == DutyKind::Proposer
+            && self.is_payload_held(duty.slot)
+            && self.trouble.is_some_and(|(trouble, _)| trouble.breaks_connections());
         let is_away = |node: &usize| {
             self.trouble
                 .is_some_and(|(trouble, of)| trouble.takes_node_away() && of == self.nodes[*node].peer)
         };
-        (0..self.nodes.len()).filter(move |node| self.nodes[*node].engine.is_some() && !is_away(node))
+        (0..self.nodes.len())
+            .filter(move |node| self.nodes[*node].engine.is_some() && !is_away(node))
+            .filter(move |node| !leaves_old_nodes_out || self.speaks_fast(*node))
     }
 
     /// Whether a node started with too few peers that had been there for long: it votes from the next epoch on.
@@ -144,7 +146,7 @@ impl World {
             expected.into_iter().map(|(duty, _)| duty).filter(is_agreed_on).collect();
         for duty in duties {
             let most = self.latest_round(duty);
-            for node in self.able_nodes() {
+            for node in self.able_nodes(duty) {
                 let round = self.decided_in(node, duty);
                 ensure(round.is_some(), Invariant::EveryNodeDecides, || {
                     format!("node {node} has not decided {duty}")
