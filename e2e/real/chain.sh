@@ -66,14 +66,14 @@ start_beacon() { # SITE
     start_part beacon 1 "${lodestar[@]}" beacon --preset minimal --network dev --paramsFile "$config" --dataDir lodestar \
       --genesisStateFile ../hub/genesis.ssz --execution.urls http://127.0.0.1:8551 --jwtSecret ../hub/jwt \
       --rest.address "${site[1]}" --rest.port 5052 --rest.namespace all --rest.swaggerUI false \
-      --listenAddress "${site[1]}" --port 9000 --discv5 false --mdns false --persistNetworkIdentity \
+      --listenAddress "${site[1]}" --port 9000 --discv5 false --mdns false \
       --subscribeAllSubnets --supernode --disablePeerScoring --disableLightClientServer --suggestedFeeRecipient $fees
   else
     # Its discovery finds nobody, but without it Prysm reports no custody groups, and Lodestar cannot sync from it.
     start_part beacon "$1" "$PRYSM_BEACON" --accept-terms-of-use --disable-monitoring --datadir prysm --sync-from head \
       --chain-config-file "$config" --genesis-state ../hub/genesis.ssz --contract-deployment-block 0 \
       --execution-endpoint http://127.0.0.1:8551 --jwt-secret ../hub/jwt --http-host "${site[$1]}" --http-port 5052 \
-      --bootstrap-node= --disable-quic --p2p-local-ip "${site[$1]}" --p2p-host-ip "${site[$1]}" --p2p-tcp-port 9000 --p2p-static-id \
+      --bootstrap-node= --disable-quic --p2p-local-ip "${site[$1]}" --p2p-host-ip "${site[$1]}" --p2p-tcp-port 9000 \
       --min-sync-peers 1 --minimum-peers-per-subnet 1 --subscribe-all-subnets --supernode --suggested-fee-recipient $fees
   fi
 }
@@ -101,6 +101,17 @@ site_works() { # SITE
   fi
   [ "$(ask "$1" eth/v1/node/syncing | jq --argjson slot "$(present_slot)" \
     '.data | (.is_optimistic or .el_offline or ($slot > 0 and .is_syncing) | not) and (.head_slot | tonumber) >= $slot - 1')" = true ]
+}
+
+# Starts a beacon node again, which gives it a new identity. Prysm scores the gossip of trusted peers too, and long after an outage it
+# sends them none. The third site hides that until it fails itself, and then every site is alone.
+renew_beacon() { # SITE
+  local pid
+  pid=$(cat "$chain_dir/site$1/beacon.pid")
+  kill -KILL "$pid"
+  while [ -e "/proc/$pid/fd/0" ]; do sleep 0.2; done
+  start_beacon "$1"
+  wait_for $((10 * epoch)) "site $1 working again" site_works "$1"
 }
 
 start_chain() {
