@@ -66,7 +66,7 @@ start_beacon() { # SITE
     start_part beacon 1 "${lodestar[@]}" beacon --preset minimal --network dev --paramsFile "$config" --dataDir lodestar \
       --genesisStateFile ../hub/genesis.ssz --execution.urls http://127.0.0.1:8551 --jwtSecret ../hub/jwt \
       --rest.address "${site[1]}" --rest.port 5052 --rest.namespace all --rest.swaggerUI false \
-      --listenAddress "${site[1]}" --port 9000 --discv5 false --mdns false \
+      --listenAddress "${site[1]}" --port 9000 --discv5 false --mdns false --persistNetworkIdentity false \
       --subscribeAllSubnets --supernode --disablePeerScoring --disableLightClientServer --suggestedFeeRecipient $fees
   else
     # Its discovery finds nobody, but without it Prysm reports no custody groups, and Lodestar cannot sync from it.
