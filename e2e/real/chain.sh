@@ -103,8 +103,8 @@ site_works() { # SITE
     '.data | (.is_optimistic or .el_offline or ($slot > 0 and .is_syncing) | not) and (.head_slot | tonumber) >= $slot - 1')" = true ]
 }
 
-# Starts a beacon node again, which gives it a new identity. Prysm scores the gossip of trusted peers too, and long after an outage it
-# sends them none. The third site hides that until it fails itself, and then every site is alone.
+# Starts a beacon node again, which gives it a new identity. After an outage Prysm may send it no gossip, probably because it scores
+# trusted peers too. The third site hides that until it fails itself, and then every site is alone.
 renew_beacon() { # SITE
   local pid
   pid=$(cat "$chain_dir/site$1/beacon.pid")
