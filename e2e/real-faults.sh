@@ -54,7 +54,6 @@ play() { # ACTION:KINDNUMBER
     cut) ip netns exec "$namespace" nft delete table inet cut ;;
   esac
   [ "$kind" = node ] || wait_for $((10 * epoch)) "site $number working again" site_works "$number"
-  [ "$kind" != beacon ] || [ "$action" = kill ] || renew_beacon "$number"
   wait_for_able_nodes 0
   echo "$began $(date +%s) $action $kind $number" >>"$dir/faults"
 }

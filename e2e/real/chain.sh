@@ -60,20 +60,27 @@ start_execution() { # SITE
 }
 
 start_beacon() { # SITE
-  local fees=0x00000000000000000000000000000000000000cc
+  local fees=0x00000000000000000000000000000000000000cc other direct=()
   if [ "$1" = 1 ]; then
     # It scores no peers, and Prysm trusts its own: under load they would ban each other.
     start_part beacon 1 "${lodestar[@]}" beacon --preset minimal --network dev --paramsFile "$config" --dataDir lodestar \
       --genesisStateFile ../hub/genesis.ssz --execution.urls http://127.0.0.1:8551 --jwtSecret ../hub/jwt \
       --rest.address "${site[1]}" --rest.port 5052 --rest.namespace all --rest.swaggerUI false \
-      --listenAddress "${site[1]}" --port 9000 --discv5 false --mdns false --persistNetworkIdentity false \
+      --listenAddress "${site[1]}" --port 9000 --discv5 false --mdns false --persistNetworkIdentity \
       --subscribeAllSubnets --supernode --disablePeerScoring --disableLightClientServer --suggestedFeeRecipient $fees
   else
+    # A direct peer gets all gossip, whatever its score after an outage. With only three sites, one that Prysm has scored down depends
+    # on the third, and is alone when that fails. The port is closed on purpose: Prysm dials such a peer before it is ready for the
+    # handshake, and then asks it for no block. `introduce` gives it the true address.
+    for other in 0 1 2; do
+      [ "$other" = "$1" ] || direct+=(--peer "/ip4/${site[other]}/tcp/1/p2p/$(cat "$chain_dir/site$other/peer-id")")
+    done
     # Its discovery finds nobody, but without it Prysm reports no custody groups, and Lodestar cannot sync from it.
     start_part beacon "$1" "$PRYSM_BEACON" --accept-terms-of-use --disable-monitoring --datadir prysm --sync-from head \
       --chain-config-file "$config" --genesis-state ../hub/genesis.ssz --contract-deployment-block 0 \
       --execution-endpoint http://127.0.0.1:8551 --jwt-secret ../hub/jwt --http-host "${site[$1]}" --http-port 5052 \
       --bootstrap-node= --disable-quic --p2p-local-ip "${site[$1]}" --p2p-host-ip "${site[$1]}" --p2p-tcp-port 9000 \
+      --p2p-priv-key p2p-key "${direct[@]}" \
       --min-sync-peers 1 --minimum-peers-per-subnet 1 --subscribe-all-subnets --supernode --suggested-fee-recipient $fees
   fi
 }
@@ -81,8 +88,7 @@ start_beacon() { # SITE
 geth_call() { # SITE METHOD PARAMETERS
   (on_hub curl -sf -m 4 "http://${site[$1]}:8545" --json "{\"jsonrpc\": \"2.0\", \"id\": 1, \"method\": \"$2\", \"params\": [${3:-}]}")
 }
-# Tells a site's programs of their peers, which they forget when they end. Not with Prysm's --peer: it dials that before it is ready
-# for the handshake, and then asks it for no block.
+# Tells a site's programs of their peers, which they forget when they end.
 introduce() { # SITE OTHER
   local id address=/ip4/${site[$2]}/tcp/9000
   geth_call "$1" admin_addPeer "$(geth_call "$2" admin_nodeInfo | jq .result.enode)" || true
@@ -103,23 +109,13 @@ site_works() { # SITE
     '.data | (.is_optimistic or .el_offline or ($slot > 0 and .is_syncing) | not) and (.head_slot | tonumber) >= $slot - 1')" = true ]
 }
 
-# Starts a beacon node again, which gives it a new identity. After an outage Prysm may send it no gossip, probably because it scores
-# trusted peers too. The third site hides that until it fails itself, and then every site is alone.
-renew_beacon() { # SITE
-  local pid
-  pid=$(cat "$chain_dir/site$1/beacon.pid")
-  kill -KILL "$pid"
-  while [ -e "/proc/$pid/fd/0" ]; do sleep 0.2; done
-  start_beacon "$1"
-  wait_for $((10 * epoch)) "site $1 working again" site_works "$1"
-}
-
 start_chain() {
   [ -z "${CHAIN:-}" ] || return 0
   local i
   for i in 0 1 2; do add_host "site$i" "${site[i]}"; done
   chain_config 4 >"$config"
   make_genesis "$dir/hub" "$solo" "$dir"/site{0,1,2}/geth >"$dir/hub/log" 2>&1
+  for i in 0 1 2; do "$python" -B "$here/real/identity.py" "$dir/site$i" >"$dir/site$i/peer-id"; done
   for i in 0 1 2; do start_execution $i; start_beacon $i; done
   start_part solo 0 "$PRYSM" --accept-terms-of-use --disable-monitoring --datadir solo --chain-config-file "$config" \
     --interop-num-validators "$solo" --suggested-fee-recipient 0x00000000000000000000000000000000000000cc
