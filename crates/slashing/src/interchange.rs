@@ -114,6 +114,12 @@ impl Interchange {
         self.data.iter().map(|validator| validator.pubkey).collect()
     }
 
+    /// The highest target of the attestations of the chosen keys.
+    pub fn last_target(&self, is_chosen: impl Fn(&PublicKeyBytes) -> bool) -> Option<Epoch> {
+        let validators = self.data.iter().filter(|validator| is_chosen(&validator.pubkey));
+        validators.flat_map(|validator| &validator.signed_attestations).map(|each| each.target_epoch).max()
+    }
+
     /// Drops entries with empty lists. Clients are known to export them for validators that have signed.
     pub fn drop_empty(&mut self) {
         self.data.retain(|validator| !validator.is_empty());

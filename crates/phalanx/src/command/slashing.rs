@@ -158,8 +158,7 @@ pub(crate) fn import(arguments: &SlashingImport) -> anyhow::Result<ExitCode> {
 /// The highest target that the history has for the validators' own keys. A validator client of a cluster names key shares instead.
 fn last_target_of_whole_keys(history: &Interchange, lock: &Lock) -> Option<Epoch> {
     let ours: BTreeSet<_> = lock.validators.iter().map(|validator| validator.group_key.0).collect();
-    let validators = history.data.iter().filter(|validator| ours.contains(&validator.pubkey));
-    validators.flat_map(|validator| &validator.signed_attestations).map(|vote| vote.target_epoch).max()
+    history.last_target(|key| ours.contains(key))
 }
 
 /// The chain's constants, if they are known without a beacon node.

@@ -68,6 +68,25 @@ fn histories_of_one_network_are_joined() {
     assert!(error.to_string().contains(&root(9).to_string()), "{error}");
 }
 
+#[test]
+fn the_last_target_is_that_of_the_chosen_keys() {
+    let history = |number, targets: &[u64]| {
+        let attestation = |target: &u64| slashing::SignedAttestation {
+            source_epoch: eth::Epoch(0),
+            target_epoch: eth::Epoch(*target),
+            signing_root: None,
+        };
+        slashing::ValidatorHistory {
+            signed_attestations: targets.iter().map(attestation).collect(),
+            ..empty(number)
+        }
+    };
+    let file = Interchange::new(NETWORK, vec![history(1, &[5, 3]), history(2, &[9]), empty(3)]);
+    let last_of = |number| file.last_target(|pubkey| *pubkey == key(number).0).map(|epoch| epoch.0);
+    assert_eq!([1, 2, 3].map(last_of), [Some(5), Some(9), None]);
+    assert_eq!(file.last_target(|_| true), Some(eth::Epoch(9)));
+}
+
 fn empty(number: u8) -> slashing::ValidatorHistory {
     slashing::ValidatorHistory { pubkey: key(number).0, signed_blocks: vec![], signed_attestations: vec![] }
 }

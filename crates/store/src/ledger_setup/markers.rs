@@ -61,7 +61,7 @@ pub fn begin_doppelganger_check_at_import(
         return Ok(false);
     }
     for file in declaration::find(ledger, next_to_lock)? {
-        if last_target_of(&read_history(&file)?).is_some_and(|last| now.is_none_or(|now| now <= last)) {
+        if read_history(&file)?.last_target(|_| true).is_some_and(|last| now.is_none_or(|now| now <= last)) {
             return Ok(false);
         }
     }
@@ -96,12 +96,7 @@ pub fn remove_doppelganger_marker(ledger: &Path) -> Result<(), Error> {
 /// Whether the keys have signed elsewhere before. A history that reaches the present epoch may be that of a changed cluster, whose old
 /// key shares sign until then.
 fn has_signed_before(history: &Interchange, now: Epoch) -> bool {
-    last_target_of(history).is_some_and(|last| last < now)
-}
-
-fn last_target_of(history: &Interchange) -> Option<Epoch> {
-    let attestations = history.data.iter().flat_map(|validator| &validator.signed_attestations);
-    attestations.map(|attestation| attestation.target_epoch).max()
+    history.last_target(|_| true).is_some_and(|last| last < now)
 }
 
 /// What only Phalanx leaves next to a ledger, apart from the ledger.
