@@ -313,10 +313,14 @@ impl Engine {
     /// The open duties. If the caller finds one on the chain, because peers have published it, it steps with [`Input::Published`].
     pub fn open_duties(&self) -> Vec<OpenDuty> {
         let open = |(duty, state): (&Duty, &DutyState)| {
-            let keys: BTreeSet<GroupKey> =
+            let mut keys: BTreeSet<GroupKey> =
                 state.expected().filter(|(_, done)| !done).map(|(seat, _)| seat.key).collect();
             let decided_block = match state.decision() {
-                Some(Content::Proposer { proposal, .. }) => Some(proposal.block_root()),
+                Some(Content::Proposer { key: proposer, proposal }) => {
+                    // The block does nothing for another validator, which a beacon node with wrong duties has named.
+                    keys.retain(|key| key == proposer);
+                    Some(proposal.block_root())
+                }
                 _ => None,
             };
             (!keys.is_empty()).then_some(OpenDuty { duty: *duty, keys, decided_block })

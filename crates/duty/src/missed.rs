@@ -45,6 +45,8 @@ pub(crate) struct Delays {
     pub(crate) beacon_nodes_ail: bool,
     /// This node's beacon nodes may have named the validator for the wrong slot: they ailed, or have named other attesters since.
     pub(crate) duties_in_doubt: bool,
+    /// The beacon node that named the validators on duty lacked blocks, so its peers and its chain have other ones.
+    pub(crate) duties_from_lagging_node: bool,
     /// Peers whose partial signature came only after the deadline.
     pub(crate) late_shares: usize,
     /// Why this node has turned away the validator client: from this duty, or from the attestation that it would aggregate.
@@ -81,6 +83,7 @@ pub(crate) fn miss_cause<'a>(
         head_optimistic,
         beacon_nodes_ail,
         duties_in_doubt,
+        duties_from_lagging_node,
         late_shares,
         turned_away,
     } = progress.delays;
@@ -88,7 +91,13 @@ pub(crate) fn miss_cause<'a>(
     let are_enough = late_shares > 0 && progress.shares + late_shares >= progress.threshold;
     match stop.reason {
         Reason::ValidatorClientSilent if let Some(cause) = turned_away => cause,
-        Reason::OmitsValidators if duties_in_doubt => Reason::DutiesUnknown.into(),
+        // A decided block that is not this validator's shows that the cluster has another proposer for the slot.
+        Reason::OmitsValidators if duties_in_doubt || duty.kind == DutyKind::Proposer => {
+            Reason::DutiesUnknown.into()
+        }
+        reason if duties_from_lagging_node && follows_from_wrong_duties(duty, reason) => {
+            Reason::DutiesUnknown.into()
+        }
         Reason::Undecided if block_late => Reason::BlockLate.into(),
         _ if is_unsigned && decided_late && block_late => Reason::BlockLate.into(),
         _ if is_unsigned && decided_late => Reason::DecidedLate.into(),
@@ -103,6 +112,20 @@ pub(crate) fn miss_cause<'a>(
         }
         Reason::PartialsMissing if are_enough => Reason::PartialsLate.into(),
         _ => stop,
+    }
+}
+
+/// Whether a node would see this if only its own beacon node had given the duty to the validator: nobody else takes part.
+fn follows_from_wrong_duties(duty: Duty, reason: Reason) -> bool {
+    match reason {
+        Reason::OmitsValidators
+        | Reason::RandaoIncomplete
+        | Reason::SelectionsMissing
+        | Reason::AttestationUndecided
+        | Reason::Undecided => true,
+        // After a decision for the validator the duty is the right one.
+        Reason::PartialsMissing => !duty.kind.has_consensus(),
+        _ => false,
     }
 }
 
@@ -229,6 +252,7 @@ mod tests {
             head_optimistic: false,
             beacon_nodes_ail: false,
             duties_in_doubt: false,
+            duties_from_lagging_node: false,
             late_shares: 0,
             turned_away: None,
         },
@@ -299,6 +323,19 @@ mod tests {
             };
             assert_eq!([false, true].map(why), reasons);
         }
+    }
+
+    #[test]
+    fn peers_are_not_expected_to_join_a_duty_that_a_lagging_beacon_node_has_named() {
+        let delays = Delays { duties_from_lagging_node: true, ..Delays::default() };
+        let lagging = Progress { delays, ..SIGNED };
+        let proposing = begun(DutyKind::Proposer, Phase::Agreeing, |_| {});
+        let reason = missed(&proposing, Progress { randao_incomplete: true, ..lagging });
+        assert_eq!((reason, reason.peers_could_sign()), (Reason::DutiesUnknown, false));
+        let roots = BTreeMap::from([(key(1), Root::ZERO)]);
+        let permitted = Phase::Decided(PermitStatus::Granted { roots, refused: BTreeMap::new() });
+        let decided = begun(DutyKind::Attester, permitted, |_| {});
+        assert_eq!(missed(&decided, lagging), Reason::PartialsMissing, "the decision confirms the duty");
     }
 
     #[test]

@@ -325,11 +325,15 @@ impl Reason {
         )
     }
 
-    /// Whether peers had time to sign a duty that was missed for this reason. If not, no peer is blamed for a missing signature.
+    /// Whether peers had time and cause to sign a duty that was missed for this reason. If not, no peer is blamed for a missing signature.
     pub const fn peers_could_sign(self) -> bool {
         !matches!(
             self,
-            Reason::BlockLate | Reason::DecidedLate | Reason::LeaderDidNotPublish | Reason::PublicationUnseen
+            Reason::DutiesUnknown
+                | Reason::BlockLate
+                | Reason::DecidedLate
+                | Reason::LeaderDidNotPublish
+                | Reason::PublicationUnseen
         )
     }
 

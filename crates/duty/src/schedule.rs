@@ -60,6 +60,8 @@ struct Resolved {
     is_outdated: bool,
     /// Whether the beacon node's response lacked some kinds of duties. The engine then repeats the request in each slot.
     is_partial: bool,
+    /// Whether these duties, or earlier ones of the epoch, came from a beacon node that lacked blocks on which they depend.
+    is_from_lagging_node: bool,
     /// The kinds of duties of which nothing is known.
     unknown: BTreeSet<DutyKind>,
     /// The slot in which the response came. Duties that were received before their epoch are requested again when the epoch begins.
@@ -98,6 +100,7 @@ impl Resolved {
         if payload_committee {
             self.payload_committee = former.payload_committee;
         }
+        self.is_from_lagging_node = former.is_from_lagging_node;
         self.unknown.retain(|kind| former.unknown.contains(kind));
     }
 }
@@ -199,6 +202,7 @@ impl Schedule {
             proposer_dependent_root: duties.proposer_dependent_root,
             is_outdated: false,
             is_partial: !duties.unknown.is_empty(),
+            is_from_lagging_node: false,
             unknown: duties.unknown,
             resolved_in: window.slot_at(now),
             attesters,
@@ -212,6 +216,26 @@ impl Schedule {
         }
         self.epochs.insert(duties.epoch, resolved);
         self.quiet_until = None;
+    }
+
+    /// Notes that the epoch's duties have just come from beacon nodes of which none is healthy. Every block up to the end of the epoch
+    /// before the last one changes the shuffling, so a beacon node that lacks one of them names other validators than the chain.
+    pub(crate) fn note_ailing_source(&mut self, window: &Window, epoch: Epoch) {
+        let seeded_before = window.spec().first_slot(Epoch(epoch.0.saturating_sub(1)));
+        let lacks_blocks = self.head.map_or(0, |head| head.slot.0).saturating_add(1) < seeded_before.0;
+        if let Some(resolved) = self.epochs.get_mut(&epoch) {
+            resolved.is_from_lagging_node |= lacks_blocks;
+        }
+    }
+
+    /// Whether a lagging beacon node has named the validators that have the duty. A sync committee is known a day ahead.
+    pub(crate) fn is_from_lagging_node(&self, window: &Window, duty: Duty) -> bool {
+        let is_shuffled = match resolved_with(duty.kind) {
+            DutyKind::Proposer | DutyKind::PayloadAttestation => true,
+            _ => matches!(duty.kind, DutyKind::Attester | DutyKind::PrepareAggregator | DutyKind::Aggregator),
+        };
+        let resolved = self.epochs.get(&window.spec().epoch_of(duty.slot));
+        is_shuffled && resolved.is_some_and(|resolved| resolved.is_from_lagging_node)
     }
 
     /// Sets the head. If the head shows that duties have changed, the engine requests them again.

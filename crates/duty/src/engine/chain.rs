@@ -24,6 +24,9 @@ impl Engine {
         duties.sync_members.retain(|member| self.config.validators.contains_key(&member.key));
         duties.validators.retain(|_, key| self.config.validators.contains_key(key));
         self.schedule.resolve(&self.window, self.now, duties);
+        if self.beacon.local.are_all_ailing() {
+            self.schedule.note_ailing_source(&self.window, epoch);
+        }
         for duty in self.running_in(|duty, window| window.spec().epoch_of(duty.slot) == epoch) {
             self.judge(duty, out);
         }

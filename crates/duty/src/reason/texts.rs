@@ -111,7 +111,8 @@ impl Reason {
             ),
             Reason::DutiesUnknown => (
                 "duties_unknown",
-                "The beacon node has not told the duties of this slot yet, or has told wrong ones. Check that it is synced.",
+                "The beacon node has not told the duties of this slot yet, or has told wrong ones, so the validator may not have \
+                 had this duty. Check that the beacon node is synced.",
             ),
             Reason::OwnViewMissing => (
                 "own_view_missing",

@@ -1,5 +1,7 @@
 //! Blinded blocks: who publishes them, whom they pay, and what happens if their payloads do not come.
 
+use std::collections::BTreeSet;
+
 use duty::chain::block_to_propose;
 use duty::{Content, Duty, DutyKind, FetchInfo, Input, Notice, Output, Publication, Reason, Signed, Value};
 use eth::{Address, Epoch, Fork, Slot};
@@ -149,6 +151,27 @@ fn a_node_with_the_duties_of_a_stalled_beacon_node_does_not_blame_the_leader() {
         missed.contains(&Reason::DutiesUnknown) && !missed.contains(&Reason::OmitsValidators),
         "{missed:?}"
     );
+}
+
+#[test]
+fn what_only_a_stalled_beacon_node_has_given_to_a_validator_is_neither_done_nor_the_fault_of_peers() {
+    let of_gloas = [DutyKind::Proposer, DutyKind::ProposerPreferences, DutyKind::PayloadAttestation];
+    for (gloas_from, kinds) in [(None, &of_gloas[..1]), (Some(0), &of_gloas[..])] {
+        let mut world = running(Settings { gloas_from, ..homes(4) }, 0);
+        let beacon = &mut world.nodes[0].beacon;
+        (beacon.stalled_at, beacon.shuffling) = (Some(Slot(1)), Some(1));
+        world.run_until_slot(30);
+        assert_eq!(reports(&world, proposing(26)), [Some(Reason::DutiesUnknown), None, None, None]);
+        for kind in kinds {
+            let missed = world.nodes[0].notices.iter().filter_map(|(_, notice)| match notice {
+                Notice::Over(report) if report.duty.kind == *kind && report.duty.slot >= Slot(16) => {
+                    report.missed
+                }
+                _ => None,
+            });
+            assert_eq!(missed.collect::<BTreeSet<_>>(), [Reason::DutiesUnknown].into(), "{kind}");
+        }
+    }
 }
 
 #[test]
