@@ -85,6 +85,14 @@ start_beacon() { # SITE
   fi
 }
 
+restart_beacon() { # SITE
+  local pid
+  pid=$(cat "$chain_dir/site$1/beacon.pid")
+  kill -KILL "$pid"
+  while [ -e "/proc/$pid/fd/0" ]; do sleep 0.2; done
+  start_beacon "$1"
+}
+
 geth_call() { # SITE METHOD PARAMETERS
   (on_hub curl -sf -m 4 "http://${site[$1]}:8545" --json "{\"jsonrpc\": \"2.0\", \"id\": 1, \"method\": \"$2\", \"params\": [${3:-}]}")
 }
