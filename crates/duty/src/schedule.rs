@@ -60,8 +60,8 @@ struct Resolved {
     is_outdated: bool,
     /// Whether the beacon node's response lacked some kinds of duties. The engine then repeats the request in each slot.
     is_partial: bool,
-    /// Whether these duties, or earlier ones of the epoch, came from a beacon node that lacked blocks on which they depend.
-    is_from_lagging_node: bool,
+    /// The last slot in which the node has gone by the duties of a beacon node that lacked blocks on which they depend.
+    lagging_until: Option<Slot>,
     /// The kinds of duties of which nothing is known.
     unknown: BTreeSet<DutyKind>,
     /// The slot in which the response came. Duties that were received before their epoch are requested again when the epoch begins.
@@ -100,7 +100,9 @@ impl Resolved {
         if payload_committee {
             self.payload_committee = former.payload_committee;
         }
-        self.is_from_lagging_node = former.is_from_lagging_node;
+        let is_replaced = !attesters && !proposers;
+        self.lagging_until =
+            former.lagging_until.map(|until| if is_replaced { until.min(self.resolved_in) } else { until });
         self.unknown.retain(|kind| former.unknown.contains(kind));
     }
 }
@@ -202,7 +204,7 @@ impl Schedule {
             proposer_dependent_root: duties.proposer_dependent_root,
             is_outdated: false,
             is_partial: !duties.unknown.is_empty(),
-            is_from_lagging_node: false,
+            lagging_until: None,
             unknown: duties.unknown,
             resolved_in: window.slot_at(now),
             attesters,
@@ -222,9 +224,9 @@ impl Schedule {
     /// before the last one changes the shuffling, so a beacon node that lacks one of them names other validators than the chain.
     pub(crate) fn note_ailing_source(&mut self, window: &Window, epoch: Epoch) {
         let seeded_before = window.spec().first_slot(Epoch(epoch.0.saturating_sub(1)));
-        let lacks_blocks = self.head.map_or(0, |head| head.slot.0).saturating_add(1) < seeded_before.0;
-        if let Some(resolved) = self.epochs.get_mut(&epoch) {
-            resolved.is_from_lagging_node |= lacks_blocks;
+        let lacks_blocks = self.head.is_some_and(|head| head.slot.0.saturating_add(1) < seeded_before.0);
+        if let Some(resolved) = self.epochs.get_mut(&epoch).filter(|_| lacks_blocks) {
+            resolved.lagging_until = Some(Slot(u64::MAX));
         }
     }
 
@@ -235,7 +237,8 @@ impl Schedule {
             _ => matches!(duty.kind, DutyKind::Attester | DutyKind::PrepareAggregator | DutyKind::Aggregator),
         };
         let resolved = self.epochs.get(&window.spec().epoch_of(duty.slot));
-        is_shuffled && resolved.is_some_and(|resolved| resolved.is_from_lagging_node)
+        is_shuffled
+            && resolved.and_then(|resolved| resolved.lagging_until).is_some_and(|until| duty.slot <= until)
     }
 
     /// Sets the head. If the head shows that duties have changed, the engine requests them again.

@@ -343,6 +343,7 @@ impl Engine {
             self.common = Some(common);
         }
         if duty.kind == DutyKind::Proposer {
+            self.expect_decided_proposer(duty, out);
             self.drop_false_payloads(duty, out);
             self.plan_to_send_payload(duty);
             self.publish_decided_block(duty, out);

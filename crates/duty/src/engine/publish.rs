@@ -3,7 +3,7 @@
 use super::Engine;
 use crate::kinds::steps;
 use crate::partials::Complete;
-use crate::{Duty, DutyKind, Output, Seat, Signed};
+use crate::{Content, Duty, DutyKind, Output, Seat, Signed};
 
 impl Engine {
     /// Publishes the complete signatures, and continues the duties and requests that have waited for them.
@@ -51,6 +51,18 @@ impl Engine {
             self.complete(duty, complete, out);
         } else if self.view().complete(duty.slot, duty.kind).next().is_some() {
             self.send_payload(duty, out);
+        }
+    }
+
+    /// Expects the decided block of its true proposer, if this node has begun the proposal. Its beacon node may have named another
+    /// validator, because it lags or before a reorganisation.
+    pub(super) fn expect_decided_proposer(&mut self, duty: Duty, out: &mut Vec<Output>) {
+        let is_expected = self.duties.get(&duty).is_some_and(|state| state.expected().len() > 0);
+        if let Some(Content::Proposer { key, .. }) = self.decision(duty)
+            && is_expected
+            && self.is_ours(key)
+        {
+            self.expect(duty, vec![Seat::from(*key)], out);
         }
     }
 

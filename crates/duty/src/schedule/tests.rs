@@ -58,7 +58,6 @@ fn aggregating(slot: u64) -> Duty {
     Duty::new(Slot(slot), DutyKind::Aggregator)
 }
 
-/// Preferences for the next epoch are signed during the whole epoch before, by the proposers it has by then.
 #[test]
 fn an_ailing_beacon_node_names_the_right_validators_until_it_lacks_a_block_that_seeds_the_shuffling() {
     for (head_slot, is_lagging) in [(14, true), (15, false)] {
@@ -66,14 +65,20 @@ fn an_ailing_beacon_node_names_the_right_validators_until_it_lacks_a_block_that_
         schedule.set_head(&window, head(head_slot, 0));
         schedule.resolve(&window, at(24, 0), duties(3, 1, &[24]));
         schedule.note_ailing_source(&window, Epoch(3));
-        // Duties that have begun stay the wrong ones when the right ones arrive.
+        let attesters_lag = |schedule: &Schedule| {
+            [25, 26].map(|slot| schedule.is_from_lagging_node(&window, attesting(slot)))
+        };
+        assert_eq!(attesters_lag(&schedule), [is_lagging; 2]);
+        // Duties that have begun stay the wrong ones when the right ones arrive, and a later miss has its own reason.
         schedule.resolve(&window, at(25, 0), duties(3, 2, &[25]));
+        assert_eq!(attesters_lag(&schedule), [is_lagging, false]);
         let lags = |kind| schedule.is_from_lagging_node(&window, Duty::new(Slot(24), kind));
         let kinds = [DutyKind::Attester, DutyKind::Proposer, DutyKind::SyncMessage, DutyKind::Exit];
         assert_eq!(kinds.map(lags), [is_lagging, is_lagging, false, false], "head in slot {head_slot}");
     }
 }
 
+/// Preferences for the next epoch are signed during the whole epoch before, by the proposers it has by then.
 #[test]
 fn without_head_events_the_next_epoch_of_gloas_is_asked_for_again() {
     let (window, mut schedule) = (window_of(Fork::Gloas), Schedule::default());

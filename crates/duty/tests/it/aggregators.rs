@@ -216,6 +216,22 @@ fn questions_for_what_nobody_aggregates_end_with_the_reason() {
 }
 
 #[test]
+fn a_client_beside_a_lagging_beacon_node_is_told_that_there_is_no_aggregate() {
+    let mut world = World::new(Settings { rules: duty::ConsensusRules::FAST, ..crowded() });
+    world.nodes[0].beacon.stalled_at = Some(Slot(1));
+    world.run_until(world.at(25, 11_000));
+    // Nobody aggregates the next slot with this node.
+    (1..4).for_each(|node| world.crash(node));
+    world.nodes[0].refusals.clear();
+    ask(&mut world, 0, 26);
+    world.run_until_slot(29);
+    let of_aggregates =
+        world.nodes[0].refusals.iter().filter(|(_, what, _)| matches!(what, Asked::Aggregate(..)));
+    let reasons: Vec<Reason> = of_aggregates.map(|(_, _, reason)| *reason).collect();
+    assert!(!reasons.is_empty() && !reasons.contains(&Reason::DutiesUnknown), "{reasons:?}");
+}
+
+#[test]
 fn a_question_for_the_aggregate_of_something_else_ends_with_the_decision() {
     let mut world = World::new(crowded());
     world.run_until(world.at(9, 0));

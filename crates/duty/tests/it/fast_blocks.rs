@@ -161,7 +161,14 @@ fn what_only_a_stalled_beacon_node_has_given_to_a_validator_is_neither_done_nor_
         let beacon = &mut world.nodes[0].beacon;
         (beacon.stalled_at, beacon.shuffling) = (Some(Slot(1)), Some(1));
         world.run_until_slot(30);
-        assert_eq!(reports(&world, proposing(26)), [Some(Reason::DutiesUnknown), None, None, None]);
+        let proposer = world.chain.proposer(Slot(26)).expect("one proposes in every slot").key;
+        let outcomes = world.nodes[0].notices.iter().filter_map(|(_, notice)| match notice {
+            Notice::Over(report) if report.duty == proposing(26) => {
+                Some((report.key == proposer, report.missed))
+            }
+            _ => None,
+        });
+        assert_eq!(outcomes.collect::<Vec<_>>(), [(true, None), (false, Some(Reason::DutiesUnknown))]);
         for kind in kinds {
             let missed = world.nodes[0].notices.iter().filter_map(|(_, notice)| match notice {
                 Notice::Over(report) if report.duty.kind == *kind && report.duty.slot >= Slot(16) => {
