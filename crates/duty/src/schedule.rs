@@ -22,6 +22,9 @@ const ABSENT_SLOTS: u64 = 8;
 /// For how many heads the engine remembers whether they were verified. Sync committee duties are reported two slots later.
 const REMEMBERED_HEADS: usize = 4;
 
+/// Until when the duties of a lagging beacon node count, as long as no others have arrived.
+const UNTIL_REPLACED: Slot = Slot(u64::MAX);
+
 /// The kinds of duties that begin by themselves in their slot.
 const KINDS: [DutyKind; 6] = [
     DutyKind::Proposer,
@@ -222,11 +225,14 @@ impl Schedule {
 
     /// Notes that the epoch's duties have just come from beacon nodes of which none is healthy. Every block up to the end of the epoch
     /// before the last one changes the shuffling, so a beacon node that lacks one of them names other validators than the chain.
-    pub(crate) fn note_ailing_source(&mut self, window: &Window, epoch: Epoch) {
+    /// One that has stated no head is just starting, and may have lost its blocks.
+    pub(crate) fn note_ailing_source(&mut self, window: &Window, epoch: Epoch, stated_head: Option<Slot>) {
         let seeded_before = window.spec().first_slot(Epoch(epoch.0.saturating_sub(1)));
-        let lacks_blocks = self.head.is_some_and(|head| head.slot.0.saturating_add(1) < seeded_before.0);
+        let is_old = |head: Slot| head.0.saturating_add(1) < seeded_before.0;
+        let lacks_blocks =
+            is_old(stated_head.unwrap_or(Slot(0))) || self.head.is_some_and(|head| is_old(head.slot));
         if let Some(resolved) = self.epochs.get_mut(&epoch).filter(|_| lacks_blocks) {
-            resolved.lagging_until = Some(Slot(u64::MAX));
+            resolved.lagging_until = Some(UNTIL_REPLACED);
         }
     }
 
@@ -295,6 +301,9 @@ impl Schedule {
             resolved.attester_dependent_root = Root::ZERO;
             resolved.is_outdated = true;
             self.asked.remove(&epoch);
+        } else if is_known {
+            // The head shows that the beacon node had the right duties after all.
+            resolved.lagging_until.take_if(|until| *until == UNTIL_REPLACED);
         }
     }
 

@@ -32,7 +32,7 @@ pub(super) struct Endpoint {
     /// Its latest sync status.
     pub(super) status: Option<SyncStatus>,
     /// Whether the latest request for the sync status has failed.
-    has_no_status: bool,
+    pub(super) has_no_status: bool,
     /// Its latest attestation data of the present epoch and of the one before.
     votes: BTreeMap<Epoch, AttestationData>,
     /// The latest request for attestation data: its slot, and the block of that slot that had been announced by then.

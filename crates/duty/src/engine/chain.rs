@@ -25,7 +25,7 @@ impl Engine {
         duties.validators.retain(|_, key| self.config.validators.contains_key(key));
         self.schedule.resolve(&self.window, self.now, duties);
         if self.beacon.local.are_all_ailing() {
-            self.schedule.note_ailing_source(&self.window, epoch);
+            self.schedule.note_ailing_source(&self.window, epoch, self.beacon.local.stated_head_slot());
         }
         for duty in self.running_in(|duty, window| window.spec().epoch_of(duty.slot) == epoch) {
             self.judge(duty, out);

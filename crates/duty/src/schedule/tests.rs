@@ -60,11 +60,13 @@ fn aggregating(slot: u64) -> Duty {
 
 #[test]
 fn an_ailing_beacon_node_names_the_right_validators_until_it_lacks_a_block_that_seeds_the_shuffling() {
-    for (head_slot, is_lagging) in [(14, true), (15, false)] {
+    for (head_slot, stated, is_lagging) in
+        [(14, Some(23), true), (15, Some(15), false), (23, Some(14), true), (23, None, true)]
+    {
         let (window, mut schedule) = (window_of(Fork::Fulu), Schedule::default());
         schedule.set_head(&window, head(head_slot, 0));
         schedule.resolve(&window, at(24, 0), duties(3, 1, &[24]));
-        schedule.note_ailing_source(&window, Epoch(3));
+        schedule.note_ailing_source(&window, Epoch(3), stated.map(Slot));
         let attesters_lag = |schedule: &Schedule| {
             [25, 26].map(|slot| schedule.is_from_lagging_node(&window, attesting(slot)))
         };
@@ -75,6 +77,17 @@ fn an_ailing_beacon_node_names_the_right_validators_until_it_lacks_a_block_that_
         let lags = |kind| schedule.is_from_lagging_node(&window, Duty::new(Slot(24), kind));
         let kinds = [DutyKind::Attester, DutyKind::Proposer, DutyKind::SyncMessage, DutyKind::Exit];
         assert_eq!(kinds.map(lags), [is_lagging, is_lagging, false, false], "head in slot {head_slot}");
+    }
+}
+
+#[test]
+fn a_head_that_confirms_the_duties_of_an_ailing_beacon_node_ends_the_doubt() {
+    for (dependent_root, is_lagging) in [(1, false), (2, true)] {
+        let (window, mut schedule) = (window_of(Fork::Fulu), Schedule::default());
+        schedule.resolve(&window, at(24, 0), duties(3, 1, &[26]));
+        schedule.note_ailing_source(&window, Epoch(3), None);
+        schedule.set_head(&window, head(25, dependent_root));
+        assert_eq!(schedule.is_from_lagging_node(&window, attesting(26)), is_lagging);
     }
 }
 

@@ -191,3 +191,12 @@ fn a_beacon_node_that_announces_a_phantom_before_each_real_block_is_not_followed
     assert_eq!(first_followed, [101, 1, 2, 3, 4, 5, 6, 7], "only its first phantom is followed");
     assert_eq!(local.ranking().preferred, [FALLBACK]);
 }
+
+#[test]
+fn the_head_that_a_beacon_node_has_stated_is_forgotten_when_it_goes_down() {
+    let mut local = with_fallback();
+    local.note_status(MAIN, Some(SyncStatus { head_slot: Slot(9), ..SyncStatus::default() }), at(9, 0));
+    assert_eq!(local.stated_head_slot(), Some(Slot(9)));
+    local.note_status(MAIN, None, at(10, 0));
+    assert_eq!(local.stated_head_slot(), None);
+}
