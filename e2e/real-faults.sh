@@ -53,8 +53,8 @@ play() { # ACTION:KINDNUMBER
     freeze) kill -CONT "$pid" ;;
     cut) ip netns exec "$namespace" nft delete table inet cut ;;
   esac
-  # A Lodestar that was cut off may connect again and never take up its gossip. The next fault would then be a second one.
-  [ "$1" != cut:beacon1 ] || restart_beacon 1
+  # After a silence both kinds of beacon node may connect again and pass no gossip. The next fault would then be a second one.
+  [ "$kind" != beacon ] || [ "$action" = kill ] || restart_beacon "$number"
   [ "$kind" = node ] || wait_for $((10 * epoch)) "site $number working again" site_works "$number"
   wait_for_able_nodes 0
   echo "$began $(date +%s) $action $kind $number" >>"$dir/faults"
