@@ -391,7 +391,7 @@ impl Engine {
                 randao_incomplete: proposer
                     .is_some_and(|proposer| randao_reveal(self.view(), duty.slot, &proposer.key).is_none()),
                 prerequisite: steps(duty.kind).missing(self.view(), duty.slot, None),
-                // A client takes the refusal for unknown duties as a failure of this node, and that for an aggregate as none.
+                // Unknown duties are a server error for the client, but a missing aggregate must not look like a failing node.
                 delays: Delays { duties_from_lagging_node: false, ..self.delays(duty, None) },
                 ..Progress::default()
             };

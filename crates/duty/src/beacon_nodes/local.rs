@@ -194,7 +194,8 @@ impl LocalBeaconNodes {
         endpoint.head().map(|head| head.slot).max(served.or(endpoint.status.map(|status| status.head_slot)))
     }
 
-    /// The newest head that any beacon node has stated when last asked for its sync status. After a restart it can be older than the last head event.
+    /// The newest head that any beacon node has stated when last asked for its sync status. After a restart it can be older than
+    /// the last head event.
     pub(crate) fn stated_head_slot(&self) -> Option<Slot> {
         let answering = self.endpoints.iter().filter(|endpoint| !endpoint.has_no_status);
         answering.filter_map(|endpoint| Some(endpoint.status?.head_slot)).max()
