@@ -38,7 +38,7 @@ use crate::config::{Config, share_of};
 use crate::doppelganger::DoppelgangerCheck;
 use crate::duties::Duties;
 use crate::kinds::{View, randao_reveal, steps};
-use crate::missed::{Delays, Progress, miss_cause};
+use crate::missed::{Progress, miss_cause};
 use crate::presence::Presence;
 use crate::priority::CommonPriorities;
 use crate::rollback::RollbackCheck;
@@ -391,8 +391,7 @@ impl Engine {
                 randao_incomplete: proposer
                     .is_some_and(|proposer| randao_reveal(self.view(), duty.slot, &proposer.key).is_none()),
                 prerequisite: steps(duty.kind).missing(self.view(), duty.slot, None),
-                // Unknown duties are a server error for the client, but a missing aggregate must not look like a failing node.
-                delays: Delays { duties_from_lagging_node: false, ..self.delays(duty, None) },
+                delays: self.delays(duty, None),
                 ..Progress::default()
             };
             let reason = miss_cause(duty, None, self.duties.get(&duty), progress).reason;

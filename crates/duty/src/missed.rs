@@ -18,6 +18,9 @@ pub(crate) struct Progress {
     pub(crate) randao_incomplete: bool,
     /// The beacon node has reported the duties of the slot.
     pub(crate) duties_known: bool,
+    /// The beacon node that named the validators on duty lacked blocks, so its peers and its chain have other ones. Only a report
+    /// says so: for a client, unknown duties are a server error, and a missing aggregate must not look like a failing node.
+    pub(crate) duties_from_lagging_node: bool,
     /// How many different roots the shares have signed.
     pub(crate) roots: usize,
     /// How many shares have signed anything.
@@ -45,8 +48,6 @@ pub(crate) struct Delays {
     pub(crate) beacon_nodes_ail: bool,
     /// This node's beacon nodes may have named the validator for the wrong slot: they ailed, or have named other attesters since.
     pub(crate) duties_in_doubt: bool,
-    /// The beacon node that named the validators on duty lacked blocks, so its peers and its chain have other ones.
-    pub(crate) duties_from_lagging_node: bool,
     /// Peers whose partial signature came only after the deadline.
     pub(crate) late_shares: usize,
     /// Why this node has turned away the validator client: from this duty, or from the attestation that it would aggregate.
@@ -83,7 +84,6 @@ pub(crate) fn miss_cause<'a>(
         head_optimistic,
         beacon_nodes_ail,
         duties_in_doubt,
-        duties_from_lagging_node,
         late_shares,
         turned_away,
     } = progress.delays;
@@ -95,7 +95,7 @@ pub(crate) fn miss_cause<'a>(
         Reason::OmitsValidators if duties_in_doubt || duty.kind == DutyKind::Proposer => {
             Reason::DutiesUnknown.into()
         }
-        reason if duties_from_lagging_node && follows_from_wrong_duties(duty, reason) => {
+        reason if progress.duties_from_lagging_node && follows_from_wrong_duties(duty, reason) => {
             Reason::DutiesUnknown.into()
         }
         Reason::Undecided if block_late => Reason::BlockLate.into(),
@@ -241,6 +241,7 @@ mod tests {
         complete: false,
         randao_incomplete: false,
         duties_known: true,
+        duties_from_lagging_node: false,
         roots: 1,
         shares: 3,
         threshold: 3,
@@ -252,7 +253,6 @@ mod tests {
             head_optimistic: false,
             beacon_nodes_ail: false,
             duties_in_doubt: false,
-            duties_from_lagging_node: false,
             late_shares: 0,
             turned_away: None,
         },
@@ -327,8 +327,7 @@ mod tests {
 
     #[test]
     fn peers_are_not_expected_to_join_a_duty_that_a_lagging_beacon_node_has_named() {
-        let delays = Delays { duties_from_lagging_node: true, ..Delays::default() };
-        let lagging = Progress { delays, ..SIGNED };
+        let lagging = Progress { duties_from_lagging_node: true, ..SIGNED };
         let proposing = begun(DutyKind::Proposer, Phase::Agreeing, |_| {});
         let reason = missed(&proposing, Progress { randao_incomplete: true, ..lagging });
         assert_eq!((reason, reason.peers_could_sign()), (Reason::DutiesUnknown, false));

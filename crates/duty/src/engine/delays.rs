@@ -42,7 +42,6 @@ impl Engine {
             beacon_nodes_ail: self.beacon.local.are_all_ailing() || lacks_block_of_peers,
             duties_in_doubt: duty.kind == DutyKind::Attester
                 && (state.is_decided_while_ailing || seat.is_some_and(is_off_duty)),
-            duties_from_lagging_node: self.schedule.is_from_lagging_node(&self.window, duty),
             late_shares: seat.map_or(0, late_shares),
             turned_away: turned_away.or_else(|| self.held_back(duty, &seat?.key)),
         }

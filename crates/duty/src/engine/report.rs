@@ -75,6 +75,7 @@ impl Engine {
             complete: state.signatures.complete(seat).is_some(),
             randao_incomplete: randao_reveal(self.view(), duty.slot, &seat.key).is_none(),
             duties_known: self.schedule.knows(&self.window, duty),
+            duties_from_lagging_node: self.schedule.is_from_lagging_node(&self.window, duty),
             roots: state.signatures.roots(seat),
             shares: participants.len(),
             threshold: self.config.threshold,
