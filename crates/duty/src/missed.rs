@@ -46,7 +46,7 @@ pub(crate) struct Delays {
     pub(crate) head_optimistic: bool,
     /// None of this node's beacon nodes is healthy, or they lack the block of this proposal, which those of its peers have.
     pub(crate) beacon_nodes_ail: bool,
-    /// This node's beacon nodes may have named the validator for the wrong slot: they ailed, or have named other attesters since.
+    /// This node's beacon nodes may have named the validator for the wrong slot: they ailed, or name another one now.
     pub(crate) duties_in_doubt: bool,
     /// Peers whose partial signature came only after the deadline.
     pub(crate) late_shares: usize,
@@ -91,8 +91,9 @@ pub(crate) fn miss_cause<'a>(
     let are_enough = late_shares > 0 && progress.shares + late_shares >= progress.threshold;
     match stop.reason {
         Reason::ValidatorClientSilent if let Some(cause) = turned_away => cause,
-        // A decided block that is not this validator's shows that the cluster has another proposer for the slot.
-        Reason::OmitsValidators if duties_in_doubt || duty.kind == DutyKind::Proposer => {
+        Reason::OmitsValidators if duties_in_doubt => Reason::DutiesUnknown.into(),
+        // A validator client does not sign a block for a proposer that its beacon node has not named.
+        Reason::ValidatorClientSilent if duties_in_doubt && duty.kind == DutyKind::Proposer => {
             Reason::DutiesUnknown.into()
         }
         reason if progress.duties_from_lagging_node && follows_from_wrong_duties(duty, reason) => {
@@ -335,6 +336,18 @@ mod tests {
         let permitted = Phase::Decided(PermitStatus::Granted { roots, refused: BTreeMap::new() });
         let decided = begun(DutyKind::Attester, permitted, |_| {});
         assert_eq!(missed(&decided, lagging), Reason::PartialsMissing, "the decision confirms the duty");
+    }
+
+    #[test]
+    fn a_client_is_not_blamed_for_the_block_of_a_proposer_that_its_beacon_node_has_not_named() {
+        let roots = BTreeMap::from([(key(1), Root::ZERO)]);
+        let permitted = Phase::Decided(PermitStatus::Granted { roots, refused: BTreeMap::new() });
+        let decided = begun(DutyKind::Proposer, permitted, |_| {});
+        let why = |duties_in_doubt| {
+            let delays = Delays { duties_in_doubt, ..Delays::default() };
+            missed(&decided, Progress { own_partial: false, delays, ..SIGNED })
+        };
+        assert_eq!([false, true].map(why), [Reason::ValidatorClientSilent, Reason::DutiesUnknown]);
     }
 
     #[test]

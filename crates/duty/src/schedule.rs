@@ -22,9 +22,6 @@ const ABSENT_SLOTS: u64 = 8;
 /// For how many heads the engine remembers whether they were verified. Sync committee duties are reported two slots later.
 const REMEMBERED_HEADS: usize = 4;
 
-/// Until when the duties of a lagging beacon node count, as long as no others have arrived.
-const UNTIL_REPLACED: Slot = Slot(u64::MAX);
-
 /// The kinds of duties that begin by themselves in their slot.
 const KINDS: [DutyKind; 6] = [
     DutyKind::Proposer,
@@ -63,8 +60,10 @@ struct Resolved {
     is_outdated: bool,
     /// Whether the beacon node's response lacked some kinds of duties. The engine then repeats the request in each slot.
     is_partial: bool,
-    /// The last slot in which the node has gone by the duties of a beacon node that lacked blocks on which they depend.
-    lagging_until: Option<Slot>,
+    /// The slot in which these duties came from a beacon node that lacked blocks on which they depend.
+    lagging_since: Option<Slot>,
+    /// The first and the last slot of each time in which the node went by such duties, before others replaced them.
+    lagged: BTreeMap<Slot, Slot>,
     /// The kinds of duties of which nothing is known.
     unknown: BTreeSet<DutyKind>,
     /// The slot in which the response came. Duties that were received before their epoch are requested again when the epoch begins.
@@ -103,10 +102,19 @@ impl Resolved {
         if payload_committee {
             self.payload_committee = former.payload_committee;
         }
-        let is_replaced = !attesters && !proposers;
-        self.lagging_until =
-            former.lagging_until.map(|until| if is_replaced { until.min(self.resolved_in) } else { until });
+        self.lagged = former.lagged;
+        if attesters || proposers {
+            self.lagging_since = former.lagging_since;
+        } else if let Some(since) = former.lagging_since {
+            self.lagged.insert(since, self.resolved_in);
+        }
         self.unknown.retain(|kind| former.unknown.contains(kind));
+    }
+
+    /// Whether the duties by which the node went in this slot had come from a lagging beacon node.
+    fn lags_in(&self, slot: Slot) -> bool {
+        self.lagging_since.is_some_and(|since| since <= slot)
+            || self.lagged.range(..=slot).any(|(_, until)| slot <= *until)
     }
 }
 
@@ -207,7 +215,8 @@ impl Schedule {
             proposer_dependent_root: duties.proposer_dependent_root,
             is_outdated: false,
             is_partial: !duties.unknown.is_empty(),
-            lagging_until: None,
+            lagging_since: None,
+            lagged: BTreeMap::new(),
             unknown: duties.unknown,
             resolved_in: window.slot_at(now),
             attesters,
@@ -232,7 +241,7 @@ impl Schedule {
         let lacks_blocks =
             is_old(stated_head.unwrap_or(Slot(0))) || self.head.is_some_and(|head| is_old(head.slot));
         if let Some(resolved) = self.epochs.get_mut(&epoch).filter(|_| lacks_blocks) {
-            resolved.lagging_until = Some(UNTIL_REPLACED);
+            resolved.lagging_since.get_or_insert(resolved.resolved_in);
         }
     }
 
@@ -243,8 +252,7 @@ impl Schedule {
             _ => matches!(duty.kind, DutyKind::Attester | DutyKind::PrepareAggregator | DutyKind::Aggregator),
         };
         let resolved = self.epochs.get(&window.spec().epoch_of(duty.slot));
-        is_shuffled
-            && resolved.and_then(|resolved| resolved.lagging_until).is_some_and(|until| duty.slot <= until)
+        is_shuffled && resolved.is_some_and(|resolved| resolved.lags_in(duty.slot))
     }
 
     /// Sets the head. If the head shows that duties have changed, the engine requests them again.
@@ -303,7 +311,7 @@ impl Schedule {
             self.asked.remove(&epoch);
         } else if is_known {
             // The head shows that the beacon node had the right duties after all.
-            resolved.lagging_until.take_if(|until| *until == UNTIL_REPLACED);
+            resolved.lagging_since = None;
         }
     }
 

@@ -150,6 +150,12 @@ impl DutyState {
         is_new
     }
 
+    /// Gives the duty to this seat in place of the one that was expected and has not done it; false when there is no such seat.
+    pub(crate) fn reassign(&mut self, seat: Seat) -> bool {
+        let former = self.expected.first_entry().filter(|former| !former.get());
+        former.map(|former| former.remove()).is_some() && self.expect(seat)
+    }
+
     /// Marks the duty of that seat as done; false when it was done or not expected.
     pub(crate) fn done(&mut self, seat: &Seat) -> bool {
         self.expected.get_mut(seat).is_some_and(|done| !std::mem::replace(done, true))

@@ -34,14 +34,20 @@ impl Engine {
             let attesters = self.schedule.attesters(&self.window, duty.slot);
             attesters.is_some_and(|attesters| !attesters.contains_key(&seat.key))
         };
+        let names_another = |seat: &Seat| {
+            self.schedule.proposer(&self.window, duty.slot).is_none_or(|proposer| proposer.key != seat.key)
+        };
         Delays {
             block_late: duty.kind == DutyKind::Proposer && self.is_block_late(duty, state.times),
             decided_late: state.times.decided.is_some_and(|at| at.0 >= sign_from),
             permit_late: self.is_permit_late(duty, state.times),
             head_optimistic: is_of_sync_committee && self.schedule.was_optimistic(duty.slot),
             beacon_nodes_ail: self.beacon.local.are_all_ailing() || lacks_block_of_peers,
-            duties_in_doubt: duty.kind == DutyKind::Attester
-                && (state.is_decided_while_ailing || seat.is_some_and(is_off_duty)),
+            duties_in_doubt: match duty.kind {
+                DutyKind::Attester => state.is_decided_while_ailing || seat.is_some_and(is_off_duty),
+                DutyKind::Proposer => seat.is_some_and(names_another),
+                _ => false,
+            },
             late_shares: seat.map_or(0, late_shares),
             turned_away: turned_away.or_else(|| self.held_back(duty, &seat?.key)),
         }

@@ -55,14 +55,12 @@ impl Engine {
     }
 
     /// Expects the decided block of its true proposer, if this node has begun the proposal. Its beacon node may have named another
-    /// validator, because it lags or before a reorganisation.
+    /// validator, because it lags or before a reorganisation. A slot has one block, so it is expected and reported once.
     pub(super) fn expect_decided_proposer(&mut self, duty: Duty, out: &mut Vec<Output>) {
-        let is_expected = self.duties.get(&duty).is_some_and(|state| state.expected().len() > 0);
-        if let Some(Content::Proposer { key, .. }) = self.decision(duty)
-            && is_expected
-            && self.is_ours(key)
-        {
-            self.expect(duty, vec![Seat::from(*key)], out);
+        let Some(&Content::Proposer { key, .. }) = self.decision(duty) else { return };
+        if self.is_ours(&key) && self.duties.state(duty).reassign(key.into()) {
+            // The block may be published already.
+            self.expect(duty, vec![key.into()], out);
         }
     }
 

@@ -153,31 +153,44 @@ fn a_node_with_the_duties_of_a_stalled_beacon_node_does_not_blame_the_leader() {
     );
 }
 
+/// A cluster up to slot 30, in which the beacon node of node 0 has stalled and names the wrong validators.
+fn with_wrong_duties(gloas_from: Option<u64>, behind_ms: i64) -> World {
+    let mut world = running(Settings { gloas_from, ..homes(4) }, 0);
+    let node = &mut world.nodes[0];
+    (node.beacon.stalled_at, node.beacon.shuffling) = (Some(Slot(1)), Some(1));
+    node.clock.ahead_ns = -behind_ms * 1_000_000;
+    world.run_until_slot(30);
+    world
+}
+
+#[test]
+fn a_block_is_expected_once_and_reported_for_its_true_proposer() {
+    // A node whose clock is behind learns the decision before it begins the proposal.
+    for (gloas_from, behind_ms) in [(None, 0), (Some(0), 0), (None, 1_500)] {
+        let (world, duty) = (with_wrong_duties(gloas_from, behind_ms), proposing(26));
+        let proposer = world.chain.proposer(duty.slot).expect("one proposes in every slot").key;
+        let (mut expected, mut outcomes) = (0, Vec::new());
+        for (_, notice) in &world.nodes[0].notices {
+            match notice {
+                Notice::Expected { duty: of, .. } if *of == duty => expected += 1,
+                Notice::Over(report) if report.duty == duty => outcomes.push((report.key, report.missed)),
+                _ => {}
+            }
+        }
+        // The history and its alerts would take a second one that is expected for a missed block.
+        assert_eq!((expected, outcomes), (1, vec![(proposer, None)]), "{behind_ms} ms behind");
+    }
+}
+
 #[test]
 fn what_only_a_stalled_beacon_node_has_given_to_a_validator_is_neither_done_nor_the_fault_of_peers() {
-    let of_gloas = [DutyKind::Proposer, DutyKind::ProposerPreferences, DutyKind::PayloadAttestation];
-    for (gloas_from, kinds) in [(None, &of_gloas[..1]), (Some(0), &of_gloas[..])] {
-        let mut world = running(Settings { gloas_from, ..homes(4) }, 0);
-        let beacon = &mut world.nodes[0].beacon;
-        (beacon.stalled_at, beacon.shuffling) = (Some(Slot(1)), Some(1));
-        world.run_until_slot(30);
-        let proposer = world.chain.proposer(Slot(26)).expect("one proposes in every slot").key;
-        let outcomes = world.nodes[0].notices.iter().filter_map(|(_, notice)| match notice {
-            Notice::Over(report) if report.duty == proposing(26) => {
-                Some((report.key == proposer, report.missed))
-            }
+    let world = with_wrong_duties(Some(0), 0);
+    for kind in [DutyKind::ProposerPreferences, DutyKind::PayloadAttestation] {
+        let missed = world.nodes[0].notices.iter().filter_map(|(_, notice)| match notice {
+            Notice::Over(report) if report.duty.kind == kind && report.duty.slot >= Slot(16) => report.missed,
             _ => None,
         });
-        assert_eq!(outcomes.collect::<Vec<_>>(), [(true, None), (false, Some(Reason::DutiesUnknown))]);
-        for kind in kinds {
-            let missed = world.nodes[0].notices.iter().filter_map(|(_, notice)| match notice {
-                Notice::Over(report) if report.duty.kind == *kind && report.duty.slot >= Slot(16) => {
-                    report.missed
-                }
-                _ => None,
-            });
-            assert_eq!(missed.collect::<BTreeSet<_>>(), [Reason::DutiesUnknown].into(), "{kind}");
-        }
+        assert_eq!(missed.collect::<BTreeSet<_>>(), [Reason::DutiesUnknown].into(), "{kind}");
     }
 }
 
