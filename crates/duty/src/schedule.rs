@@ -60,7 +60,7 @@ struct Resolved {
     is_outdated: bool,
     /// Whether the beacon node's response lacked some kinds of duties. The engine then repeats the request in each slot.
     is_partial: bool,
-    /// The slot in which these duties came from a beacon node that lacked blocks on which they depend.
+    /// The first slot for which these duties count, if they came from a beacon node that lacked blocks on which they depend.
     lagging_since: Option<Slot>,
     /// The first and the last slot of each time in which the node went by such duties, before others replaced them.
     lagged: BTreeMap<Slot, Slot>,
@@ -102,12 +102,13 @@ impl Resolved {
         if payload_committee {
             self.payload_committee = former.payload_committee;
         }
+        let root = self.attester_dependent_root;
+        let has_same_attesters = attesters || (!root.is_zero() && root == former.attester_dependent_root);
         self.lagged = former.lagged;
-        if attesters || proposers {
-            self.lagging_since = former.lagging_since;
-        } else if let Some(since) = former.lagging_since {
-            self.lagged.insert(since, self.resolved_in);
+        if !has_same_attesters {
+            self.lagged.extend(former.lagging_since.map(|since| (since, self.resolved_in)));
         }
+        self.lagging_since = former.lagging_since.filter(|_| has_same_attesters || proposers);
         self.unknown.retain(|kind| former.unknown.contains(kind));
     }
 
@@ -241,7 +242,8 @@ impl Schedule {
         let lacks_blocks =
             is_old(stated_head.unwrap_or(Slot(0))) || self.head.is_some_and(|head| is_old(head.slot));
         if let Some(resolved) = self.epochs.get_mut(&epoch).filter(|_| lacks_blocks) {
-            resolved.lagging_since.get_or_insert(resolved.resolved_in);
+            // The duties of the previous slot still begin.
+            resolved.lagging_since.get_or_insert(Slot(resolved.resolved_in.0.saturating_sub(1)));
         }
     }
 

@@ -81,7 +81,6 @@ impl Engine {
                 let preferences = Duty::new(duty.slot, DutyKind::ProposerPreferences);
                 self.expect(preferences, self.seats(preferences), out);
                 self.begin_agreement(duty, out);
-                self.expect_decided_proposer(duty, out);
             }
             _ => self.begin_agreement(duty, out),
         }

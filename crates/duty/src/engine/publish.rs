@@ -54,8 +54,8 @@ impl Engine {
         }
     }
 
-    /// Expects the decided block of its true proposer, if this node has begun the proposal. Its beacon node may have named another
-    /// validator, because it lags or before a reorganisation. A slot has one block, so it is expected and reported once.
+    /// Expects the decided block of its true proposer. This node's beacon node may have named another validator, because it lags or
+    /// before a reorganisation. A slot has one block, so it is expected and reported once.
     pub(super) fn expect_decided_proposer(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(&Content::Proposer { key, .. }) = self.decision(duty) else { return };
         if self.is_ours(&key) && self.duties.state(duty).reassign(key.into()) {

@@ -93,16 +93,25 @@ fn a_head_that_confirms_the_duties_of_an_ailing_beacon_node_ends_the_doubt() {
 
 #[test]
 fn only_the_slots_in_which_wrong_duties_counted_stay_in_doubt() {
-    let (window, mut schedule) = (window_of(Fork::Fulu), Schedule::default());
-    schedule.resolve(&window, at(24, 0), duties(3, 1, &[]));
-    // The beacon node restarts in slot 26. In slot 28 it has caught up, which the node learns only from the next head.
-    for (slot, dependent_root) in [(26, 2), (28, 1)] {
-        schedule.resolve(&window, at(slot, 0), duties(3, dependent_root, &[]));
-        schedule.note_ailing_source(&window, Epoch(3), None);
+    let without_proposers = BTreeSet::from([DutyKind::Proposer]);
+    for (first_root, unknown, slots) in [
+        (2, BTreeSet::new(), &[25, 26, 27, 28][..]),
+        (2, without_proposers, &[25, 26, 27, 28]),
+        (1, BTreeSet::new(), &[]),
+    ] {
+        let (window, mut schedule) = (window_of(Fork::Fulu), Schedule::default());
+        schedule.resolve(&window, at(24, 0), duties(3, 1, &[]));
+        // The beacon node restarts in slot 26. In slot 28 it has caught up, which the node learns only from the next head.
+        for (slot, told) in
+            [(26, duties(3, first_root, &[])), (28, EpochDuties { unknown, ..duties(3, 1, &[]) })]
+        {
+            schedule.resolve(&window, at(slot, 0), told);
+            schedule.note_ailing_source(&window, Epoch(3), None);
+        }
+        schedule.set_head(&window, head(29, 1));
+        let in_doubt = (24..32).filter(|slot| schedule.is_from_lagging_node(&window, attesting(*slot)));
+        assert_eq!(in_doubt.collect::<Vec<_>>(), slots);
     }
-    schedule.set_head(&window, head(29, 1));
-    let in_doubt = (24..32).filter(|slot| schedule.is_from_lagging_node(&window, attesting(*slot)));
-    assert_eq!(in_doubt.collect::<Vec<_>>(), [26, 27, 28]);
 }
 
 /// Preferences for the next epoch are signed during the whole epoch before, by the proposers it has by then.

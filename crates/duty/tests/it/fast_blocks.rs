@@ -165,8 +165,8 @@ fn with_wrong_duties(gloas_from: Option<u64>, behind_ms: i64) -> World {
 
 #[test]
 fn a_block_is_expected_once_and_reported_for_its_true_proposer() {
-    // A node whose clock is behind learns the decision before it begins the proposal.
-    for (gloas_from, behind_ms) in [(None, 0), (Some(0), 0), (None, 1_500)] {
+    // A node whose clock is behind has all that its peers sent when it begins the proposal.
+    for (gloas_from, behind_ms) in [(None, 0), (Some(0), 0), (None, 3_000)] {
         let (world, duty) = (with_wrong_duties(gloas_from, behind_ms), proposing(26));
         let proposer = world.chain.proposer(duty.slot).expect("one proposes in every slot").key;
         let (mut expected, mut outcomes) = (0, Vec::new());
