@@ -115,10 +115,12 @@ impl Meter {
         }
     }
 
-    /// A node publishes.
-    pub(crate) fn published(&mut self, node: usize, duty: Duty, at: Moment) {
+    /// A node publishes. The copy of a block that is on the chain already has no moment, since nothing has waited for it.
+    pub(crate) fn published(&mut self, node: usize, duty: Duty, at: Option<Moment>) {
         if self.measures(duty) && self.published.insert((node, duty)) {
-            self.add(duty, Measure::Publication, 1, at.now);
+            if let Some(at) = at {
+                self.add(duty, Measure::Publication, 1, at.now);
+            }
             self.add(duty, Measure::Messages, 1, 0);
         }
     }
@@ -152,13 +154,14 @@ mod tests {
         meter.sent(1, To::Peer(PeerIndex(3)), DUTY, &draft(Kind::Decided, 1), at(2_450));
         meter.decided(3, DUTY, Round::FIRST, at(2_500));
         meter.sent_other(Duty { kind: DutyKind::Randao, ..DUTY });
-        meter.published(1, DUTY, at(400));
-        meter.published(1, DUTY, at(9_000));
+        meter.published(1, DUTY, Some(at(400)));
+        meter.published(1, DUTY, Some(at(9_000)));
+        meter.published(2, DUTY, None);
         let expected = [
             (Measure::Round, 2, 2),
             (Measure::Decision, 2, 230 + 2_480),
             (Measure::Publication, 1, 400),
-            (Measure::Messages, 1, 5),
+            (Measure::Messages, 2, 5),
             (Measure::Proposal, 1, 80),
             (Measure::LaterProposal, 1, 30),
             (Measure::Agreement, 1, 150),
@@ -172,8 +175,8 @@ mod tests {
     #[test]
     fn other_slots_and_selection_proofs_do_not_count() {
         let mut meter = Meter::of(4..5);
-        meter.published(0, DUTY, at(400));
-        meter.published(0, Duty::new(Slot(4), DutyKind::PrepareAggregator), at(400));
+        meter.published(0, DUTY, Some(at(400)));
+        meter.published(0, Duty::new(Slot(4), DutyKind::PrepareAggregator), Some(at(400)));
         assert_eq!(meter.sums().count(), 0);
     }
 

@@ -120,6 +120,8 @@ impl World {
     }
 
     pub(super) fn publish(&mut self, node: usize, duty: Duty, seats: Vec<Seat>, what: Publication) {
+        let is_spare_copy =
+            duty.kind == DutyKind::Proposer && self.is_payload_held(duty.slot) && self.is_on_chain(duty);
         if self.nodes[node].has_beacon() && self.chain_takes(node, duty, &what) {
             if let Publication::Block(block) = &what
                 && self.settings.is_observed
@@ -129,7 +131,7 @@ impl World {
             if self.is_honest(node) {
                 self.checks.published(node, duty, &seats, &what, &self.spec);
             }
-            let at = self.moment(duty);
+            let at = (!is_spare_copy).then(|| self.moment(duty));
             self.meter.published(node, duty, at);
             return self.input_from_beacon(node, Input::Published { duty, seats, accepted: true });
         }
