@@ -4,7 +4,7 @@ use duty::DutyKind;
 
 use super::{Costs, Measure, Worlds, name_of};
 
-/// The table that a run of many worlds printed.
+/// The averages that runs of many worlds printed, in the form of their table.
 const USUAL: &str = include_str!("usual.txt");
 
 /// How far above the usual an average may be, in addition to its error: runs differ in the length of their worlds.
