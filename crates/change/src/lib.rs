@@ -12,6 +12,7 @@
 //!
 //! **Read next:** [`Board`], then [`Entry::state`].
 
+pub mod life;
 pub mod limits;
 pub mod switch;
 

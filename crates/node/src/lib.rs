@@ -35,6 +35,7 @@ mod fees;
 mod fixtures;
 mod graffiti;
 mod memory;
+mod peer_locks;
 pub mod process;
 pub mod relay;
 mod restart;

@@ -1,5 +1,5 @@
-//! What a node's directory remembers of backups: of which lock the latest one was made, and that the node was restored from one.
-//! Both notes lie beside the ledger.
+//! What a node's directory remembers of backups: of which lock the latest one was made, that the node was restored from one, and that
+//! its operator has confirmed the restored key shares. These notes lie beside the ledger.
 
 use std::fs;
 use std::path::Path;
@@ -52,14 +52,48 @@ pub fn is_restored(ledger: &Path) -> bool {
     ledger.with_file_name(names::RESTORED).exists()
 }
 
+/// Whether the node was restored, and has not yet made sure that its key shares have not expired.
+pub fn waits_after_restore(ledger: &Path) -> bool {
+    is_restored(ledger) && crate::ledger_setup::has_doppelganger_marker(ledger)
+}
+
 /// Deletes the marker of a restored node. If that fails, the next start only ignores `--trust-ledger`.
 pub fn remove_restored_marker(ledger: &Path) {
     let _ = fs::remove_file(ledger.with_file_name(names::RESTORED));
+    let _ = fs::remove_file(ledger.with_file_name(names::SHARES_CONFIRMED));
+}
+
+/// Notes the operator's word, at this Unix time, that the key shares of this lock have not expired.
+///
+/// # Errors
+/// The note cannot be written.
+pub fn confirm_shares(ledger: &Path, lock_hash: Root, now: u64) -> Result<(), Error> {
+    let note = format!("{lock_hash} {now}\n");
+    directory::replace_file(&ledger.with_file_name(names::SHARES_CONFIRMED), note.as_bytes(), 0o644)
+}
+
+/// When the operator has confirmed the key shares of this lock, in Unix seconds.
+pub fn shares_confirmed_at(ledger: &Path, lock_hash: Root) -> Option<u64> {
+    let note =
+        cluster_files::read("note", &ledger.with_file_name(names::SHARES_CONFIRMED), "", 1_024).ok()?;
+    String::from_utf8(note).ok()?.strip_prefix(&lock_hash.to_string())?.trim().parse().ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_confirmation_holds_for_one_lock_and_one_restore() {
+        let place = tempfile::tempdir().expect("a directory");
+        let (ledger, lock) = (place.path().join("ledger"), Root([1; 32]));
+        confirm_shares(&ledger, lock, 77).expect("written");
+        let note = fs::read_to_string(place.path().join("shares-confirmed")).expect("it is there");
+        assert_eq!(note, format!("0x{} 77\n", "01".repeat(32)));
+        assert_eq!([lock, Root([2; 32])].map(|lock| shares_confirmed_at(&ledger, lock)), [Some(77), None]);
+        remove_restored_marker(&ledger);
+        assert_eq!(shares_confirmed_at(&ledger, lock), None);
+    }
 
     #[test]
     fn a_backup_is_due_until_one_has_the_lock() {

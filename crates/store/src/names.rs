@@ -105,6 +105,9 @@ pub const KEYS_WATCHED: &str = "keys-watched";
 /// Marks that the node was restored from a backup, and that the precautions of its start are not over.
 pub(crate) const RESTORED: &str = "restored";
 
+/// The hash of a lock, and when the operator of a restored node has confirmed that its key shares have not expired.
+pub(crate) const SHARES_CONFIRMED: &str = "shares-confirmed";
+
 /// In a restored directory: the files that settings had named elsewhere, each under the name of its flag.
 pub const NAMED_FILES: &str = "named-files";
 

@@ -39,7 +39,7 @@ pub const WAITS_AFTER_RESTORE: &str = "this node was restored from a backup, and
     signs attestations and blocks as soon as enough other nodes attest with the same shares, which is within an epoch if they run. \
     It has to be connected to all peers that attest: if `phalanx status` shows one as not connected, open this node's port and \
     send that operator its address for --p2p-peers, or use a relay together. If the cluster stands still, it signs when a synced \
-    beacon node has shown no attestation of its validators for two epochs";
+    beacon node has shown no attestation of its validators for two epochs, and all other operators run its cluster lock";
 
 /// What is wrong with a restored node whose peers have other key shares.
 pub const SHARES_REPLACED: &str = "the cluster has got new key shares since the backup of this node was made, so those of the backup \
@@ -185,6 +185,8 @@ pub struct State {
     pub is_checking_for_doppelgangers: bool,
     /// Whether this process has started from a restored backup.
     pub is_restored: bool,
+    /// Whether all peers or the own operator confirm that the restored key shares are still the cluster's.
+    pub are_shares_confirmed: bool,
     /// Whether the node was restored, and more peers than may lie report other key shares.
     pub are_shares_replaced: bool,
     /// Whether most peers contradict this machine's clock.
@@ -221,6 +223,8 @@ pub struct Status {
     slashed: Mutex<BTreeSet<ValidatorIndex>>,
     /// Why the operator should make a backup now.
     backup_due: Mutex<Option<String>>,
+    /// Whom the operator of a restored node has to ask about new key shares.
+    whom_to_ask: Mutex<Option<String>>,
     /// What the validators have earned, once the history is read.
     earnings: Mutex<Option<Arc<Summary>>>,
     /// The suggested changes of the cluster.
@@ -251,6 +255,7 @@ impl Status {
                 are_duties_unknown: false,
                 is_checking_for_doppelgangers: false,
                 is_restored: false,
+                are_shares_confirmed: false,
                 are_shares_replaced: false,
                 is_clock_wrong: false,
                 last_epoch: None,
@@ -266,6 +271,7 @@ impl Status {
             validators: Mutex::default(),
             slashed: Mutex::default(),
             backup_due: Mutex::default(),
+            whom_to_ask: Mutex::default(),
             earnings: Mutex::default(),
             changes: Mutex::default(),
             protocol: Mutex::default(),
@@ -290,6 +296,17 @@ impl Status {
     /// Whether this process has started from a restored backup.
     pub fn is_restored(&self) -> bool {
         self.state.lock().is_restored
+    }
+
+    /// Whether the node was restored, and newer key shares may exist although the chain is quiet.
+    pub fn doubts_restored_shares(&self) -> bool {
+        let state = self.state.lock();
+        state.is_restored && !state.are_shares_confirmed
+    }
+
+    /// Replaces the sentences that tell the operator of a restored node whom to ask about new key shares.
+    pub fn set_whom_to_ask(&self, text: Option<String>) {
+        *self.whom_to_ask.lock() = text;
     }
 
     /// Replaces the answer of [`Status::backup_due`].
@@ -386,7 +403,10 @@ impl Status {
             return SHARES_REPLACED.to_owned();
         }
         if readiness == Readiness::DoppelgangerCheck && state.is_restored {
-            return WAITS_AFTER_RESTORE.to_owned();
+            return match &*self.whom_to_ask.lock() {
+                Some(whom_to_ask) => format!("{WAITS_AFTER_RESTORE}. {whom_to_ask}"),
+                None => WAITS_AFTER_RESTORE.to_owned(),
+            };
         }
         if let Some(check) = state.start_check.filter(|_| readiness == Readiness::LedgerUnwitnessed) {
             return start_check_text(&check);

@@ -22,11 +22,17 @@ enum Unknown {
 }
 
 impl ChainClient {
-    /// `have_peers_other_shares` tells that more peers than may lie report other key shares. A quiet chain then only shows a restored
-    /// node that the new shares pause.
-    pub(crate) async fn liveness(self, epoch: Epoch, have_peers_other_shares: bool) -> Input {
-        let is_replaced = have_peers_other_shares && self.config.status.is_restored();
-        let live = if is_replaced { None } else { self.ask_synced(epoch).await };
+    /// While the key shares of a restored node are in doubt, no epoch counts as quiet: newer shares may only pause.
+    pub(crate) async fn liveness(self, epoch: Epoch) -> Input {
+        let mut live = self.ask_synced(epoch).await;
+        if live.as_ref().is_some_and(BTreeSet::is_empty) && self.config.status.doubts_restored_shares() {
+            tracing::warn!(
+                topic = "backup", %epoch,
+                "the validators do not attest, but nothing confirms that the restored key shares are still the cluster's, so this \
+                 node goes on waiting. `phalanx status` says what to do"
+            );
+            live = None;
+        }
         Input::Liveness { epoch, live }
     }
 
@@ -47,7 +53,9 @@ impl ChainClient {
             return None;
         };
         let condition = match self.config.status.is_restored() {
-            true => "Only if another operator confirms that the key shares have not changed since the backup",
+            true => {
+                "Only if all other operators confirm that the key shares have not changed since the backup"
+            }
             false => "If you are sure that all other clients are stopped",
         };
         tracing::error!(

@@ -30,10 +30,7 @@ impl Runtime {
                 self.parts.own_signing.iter().for_each(|own_signing| own_signing.saw(&head));
                 self.followed = Some(head);
             }
-            Output::CheckLiveness(epoch) => self.spawn(|parts| {
-                let are_many = parts.host.peers_with_other_shares().len() > qbft::faults(parts.host.nodes());
-                parts.chain.clone().liveness(epoch, are_many)
-            }),
+            Output::CheckLiveness(epoch) => self.spawn(|parts| parts.chain.clone().liveness(epoch)),
             Output::ExchangePriorities { slot, patience_ns } => self.exchange_priorities(slot, patience_ns),
             Output::AnnounceHead(head) => _ = self.parts.status.peers_head.send_replace(Some(head)),
             Output::MeasureClocks => self.parts.host.refresh_peer_info(),

@@ -33,6 +33,7 @@ use crate::chain::{ChainClient, ChainConfig};
 use crate::chain_watch::BeaconNodes;
 use crate::earnings::Collector;
 use crate::fees::{FeeChanges, FeeState, PeerQueues};
+use crate::peer_locks::PeerLocks;
 use crate::restart::RestartRequest;
 use crate::runtime::{Components, Runtime};
 use crate::signing::OwnSigning;
@@ -176,13 +177,15 @@ impl Node {
         let engine = engine.restored(is_restored);
         status.update(|state| state.is_restored = is_restored);
         status.update(|state| state.is_checking_for_doppelgangers = engine.is_checking_for_doppelgangers());
-        let backups = crate::backups::watch(
-            config.ledger_file.clone(),
-            membership.lock.lock_hash,
-            qbft::faults(identity.operators),
-            host.clone(),
-            Arc::clone(&status),
-        );
+        let (ledger_file, lock_hash) = (config.ledger_file.clone(), membership.lock.lock_hash);
+        let backups = crate::backups::watch(ledger_file.clone(), lock_hash, Arc::clone(&status));
+        let peer_locks = PeerLocks {
+            ledger: ledger_file,
+            lock_hash,
+            me: membership.me,
+            host: host.clone(),
+            status: Arc::clone(&status),
+        };
         let engine = engine.remembering(watermark_file.load());
         let (peer_watermarks, latest) = watch::channel(PeerMemory::default());
         let watermark_writer = watermark_file.store_latest(latest);
@@ -249,6 +252,7 @@ impl Node {
             clock: clock.clone(),
         };
         watchers.push(tokio::spawn(backups));
+        watchers.push(tokio::spawn(peer_locks.watch()));
         watchers.push(tokio::spawn(Collector::of_node(config, &membership, &chain, &host).run()));
         watchers.push(tokio::spawn(fee_changes.follow(fees, news)));
         watchers.push(tokio::spawn(memory::release_each_slot(host.clone(), clock, spec)));

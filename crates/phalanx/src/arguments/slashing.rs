@@ -16,10 +16,10 @@ pub(crate) enum Slashing {
     Export(SlashingExport),
     /// Show the content of the ledger. The node may run.
     Show(SlashingShow),
-    /// Cancel the expiry of the key shares after a change of the cluster that failed.
+    /// Go on with the present key shares, after a failed change or a restore.
     ///
-    /// A failed ceremony cancels it automatically. This command is for a ceremony that cannot, because its journal is
-    /// lost.
+    /// A failed ceremony cancels their expiry automatically. This command is for a ceremony that cannot, because its journal is
+    /// lost. It is also for a restored node that cannot reach all other operators while the cluster stands still; that node may run.
     Resume(SlashingResume),
 }
 
@@ -77,7 +77,7 @@ pub(crate) struct SlashingShow {
 
 #[derive(Debug, Args)]
 pub(crate) struct SlashingResume {
-    /// Confirm that no operator has the cluster lock of that change. Otherwise old and new shares sign at the same
+    /// Confirm that no operator has a cluster lock with newer key shares. Otherwise old and new shares sign at the same
     /// time, and the validators are slashed.
     #[arg(long, required = true)]
     pub(crate) no_new_shares: bool,

@@ -1,5 +1,7 @@
 //! `phalanx slashing init|import|export|show|resume`.
 
+mod resume;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -16,11 +18,10 @@ use store::ledger_control::{self, LedgerContents};
 use store::ledger_page::{Detail, watermark};
 use store::{directory, ledger_setup, names};
 
+pub(crate) use self::resume::resume;
 use super::cluster_files::runtime;
 use super::histories;
-use crate::arguments::{
-    NodeFiles, SlashingExport, SlashingImport, SlashingInit, SlashingResume, SlashingShow,
-};
+use crate::arguments::{NodeFiles, SlashingExport, SlashingImport, SlashingInit, SlashingShow};
 use crate::terminal;
 
 /// Declares that validators have never signed. The first start creates the ledger, because the node then knows the
@@ -289,73 +290,6 @@ pub(crate) fn show(arguments: &SlashingShow) -> anyhow::Result<ExitCode> {
     }
     terminal::say(&as_table(&ledger, &validators))?;
     Ok(ExitCode::SUCCESS)
-}
-
-/// Cancels the expiry of this ledger's key shares.
-pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
-    let mut ledger = open(&arguments.node)?;
-    let path = arguments.node.ledger();
-    if abandon_change(&arguments.node)? {
-        ledger.withdraw_handover()?;
-        terminal::say(
-            "the change is abandoned, and the key shares of this node sign on. Start it when all operators of the ceremony have done this",
-        )?;
-        return Ok(ExitCode::SUCCESS);
-    }
-    let Some(handover) = ledger.handover() else {
-        bail!("the key shares of {} do not expire, so there is nothing to cancel", path.display());
-    };
-    ledger.withdraw_handover()?;
-    terminal::say(&format!(
-        "the key shares of {} sign on after epoch {}. All operators now delete the journal of the failed change \
-         (change-journal.sqlite next to the node's private key), so that it cannot be resumed",
-        path.display(),
-        handover.last_epoch
-    ))?;
-    Ok(ExitCode::SUCCESS)
-}
-
-/// Ends the ceremony that the node has begun by itself, for good. Returns whether there was one. This comes before the withdrawal of
-/// the promise, so that no ceremony can go on without it.
-fn abandon_change(node: &crate::arguments::NodeFiles) -> anyhow::Result<bool> {
-    let (succession, now) = (store::succession::Succession::beside(&node.ledger()), store::clock::unix_now());
-    let Some(id) = succession.suggestion() else { return Ok(false) };
-    if succession.next_lock()?.is_some() {
-        bail!(
-            "this node has the new lock, so the change is made. Start the node, and send {} to the operators that lack it",
-            succession.output().join(store::names::LOCK).display()
-        );
-    }
-    let key = store::cluster_files::load_key(&node.private_key_file)?;
-    let mut stored =
-        store::changes::StoredBoard::open(&node.ledger(), std::sync::Arc::new(node.lock()?), key, now)?;
-    let reports = stored.board.entry(id).map(|entry| (entry.state(now), entry.said(change::Kind::Changed)));
-    if succession.finished_lock().exists()
-        || reports.as_ref().is_some_and(|(state, _)| *state == change::State::Done)
-    {
-        bail!(
-            "other operators have the new lock: copy it to {}, and start the node",
-            succession.finished_lock().display()
-        );
-    }
-    stored.drop_held_signatures(id);
-    if let Ok(failure) = stored.board.fail(id, now) {
-        stored.store(&failure)?;
-    }
-    let kept = succession.abandon(id)?;
-    for operator in reports.into_iter().flat_map(|(_, operators)| operators) {
-        eprintln!(
-            "warning: {} has reported that it has the new lock: ask it",
-            cluster::OperatorName::at(operator.0)
-        );
-    }
-    eprintln!(
-        "If the new lock turns up after all, move {} back to {}, and copy the lock to {}",
-        kept.display(),
-        succession.directory().display(),
-        succession.finished_lock().display()
-    );
-    Ok(true)
 }
 
 fn as_table(ledger: &LedgerContents, validators: &[(GroupKey, Watermark)]) -> String {

@@ -1,6 +1,8 @@
 //! Running nodes carry out what their operators approve, on the chain of a rehearsal.
 #![cfg(target_os = "linux")]
 
+mod restored;
+
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -17,19 +19,24 @@ struct Cluster {
     place: TempDir,
     chain: Chain,
     ports: Vec<String>,
+    monitoring: Vec<String>,
 }
 
 impl Cluster {
     /// Four operators with two validators that are paid.
     fn new() -> Cluster {
-        let (place, chain) = (tempfile::tempdir().expect("a directory"), Chain::with_slots_of(2_000));
+        Cluster::with_slots_of(2_000)
+    }
+
+    fn with_slots_of(slot_ms: u64) -> Cluster {
+        let (place, chain) = (tempfile::tempdir().expect("a directory"), Chain::with_slots_of(slot_ms));
         let directory = place.path().join("cluster").display().to_string();
         let terms = ["create", "cluster", "--network=rehearsal", "--insecure-keys", "--num-validators=2"];
         let addresses = ["--withdrawal-addresses", ADDRESS, "--fee-recipient-addresses", ADDRESS];
         run(terms.iter().chain(&addresses).chain(&["--cluster-dir", &directory])).well();
-        let ports =
-            devnet::run::ports::free(4).expect("free ports").iter().map(ToString::to_string).collect();
-        let cluster = Cluster { place, chain, ports };
+        let mut ports: Vec<String> =
+            devnet::run::ports::free(8).expect("free ports").iter().map(ToString::to_string).collect();
+        let cluster = Cluster { place, chain, monitoring: ports.split_off(4), ports };
         cluster.chain.pay(&cluster.directory(0).join("deposit-data.json")).well();
         cluster
     }
@@ -52,8 +59,8 @@ impl Cluster {
     fn start(&self, node: usize) -> Running {
         let peers = self.ports.iter().enumerate().filter(|(peer, _)| *peer != node);
         let peers: Vec<String> = peers.map(|(peer, port)| format!("{peer}={port}")).collect();
-        let mut command =
-            self.command(node, &["run", "--no-validator-api", "--monitoring-address=127.0.0.1:0"]);
+        let mut command = self
+            .command(node, &["run", "--no-validator-api", "--monitoring-address", &self.monitoring[node]]);
         command.args(["--beacon-node-endpoints", &self.chain.url(), "--p2p-tcp-address", &self.ports[node]]);
         command.args(["--p2p-peers", &peers.join(",")]);
         let mut running = Running::start(
@@ -61,6 +68,18 @@ impl Cluster {
         );
         running.wait_for("the node is running");
         running
+    }
+
+    /// Waits until the node's status has this text, and returns all of it.
+    fn status_with(&self, node: usize, text: &str) -> String {
+        let mut status = String::new();
+        wait_until(|| {
+            // Each question starts a process, and the nodes need the processors.
+            std::thread::sleep(std::time::Duration::from_millis(250));
+            status = self.at(node, &["status"]).stdout;
+            status.contains(text)
+        });
+        status
     }
 
     fn changes(&self, node: usize) -> Vec<Value> {

@@ -46,6 +46,11 @@ impl PeerReports {
         self.get(peer).is_some_and(|report| report.is_able == Some(false))
     }
 
+    /// The hash of the lock that the peer has last reported.
+    pub fn lock_hash(&self, peer: PeerIndex) -> Option<Root> {
+        self.get(peer).map(|report| report.lock_hash)
+    }
+
     pub(crate) fn get(&self, peer: PeerIndex) -> Option<PeerReport> {
         self.reports().get(&peer).map(|(report, _)| *report)
     }

@@ -33,8 +33,8 @@ fn polled(chain: &ChainClient, slot: u64, is_syncing: Option<bool>) {
     chain.state.endpoints.lock().note_status(0, status, Slot(slot));
 }
 
-async fn live(chain: &ChainClient, epoch: u64, have_peers_other_shares: bool) -> Option<Vec<GroupKey>> {
-    let answer = chain.clone().liveness(Epoch(epoch), have_peers_other_shares).await;
+async fn live(chain: &ChainClient, epoch: u64) -> Option<Vec<GroupKey>> {
+    let answer = chain.clone().liveness(Epoch(epoch)).await;
     let Input::Liveness { epoch: of, live } = answer else { panic!("an answer") };
     assert_eq!(of, Epoch(epoch));
     live.map(Vec::from_iter)
@@ -45,7 +45,7 @@ async fn the_engine_learns_which_validators_have_attested_and_a_missing_entry_is
     let chain = knowing(2).await;
     polled(&chain, 0, Some(false));
     for (epoch, expected) in [(2, Some(vec![KEYS[1]])), (3, Some(vec![])), (4, None), (5, None)] {
-        assert_eq!(live(&chain, epoch, false).await, expected, "{epoch}");
+        assert_eq!(live(&chain, epoch).await, expected, "{epoch}");
     }
 }
 
@@ -65,17 +65,19 @@ async fn an_epoch_is_quiet_only_if_the_beacon_node_was_synced_from_its_beginning
         for validators in [0, 2] {
             let chain = knowing(validators).await;
             polls.iter().for_each(|(slot, is_syncing)| polled(&chain, *slot, *is_syncing));
-            assert_eq!(live(&chain, 3, false).await, is_quiet.then(Vec::new), "{polls:?}");
+            assert_eq!(live(&chain, 3).await, is_quiet.then(Vec::new), "{polls:?}");
         }
     }
 }
 
 #[tokio::test]
-async fn after_a_restore_no_epoch_is_quiet_while_peers_have_other_key_shares() {
+async fn after_a_restore_no_epoch_is_quiet_until_the_key_shares_are_confirmed() {
     let chain = knowing(2).await;
     polled(&chain, 0, Some(false));
-    assert_eq!(live(&chain, 3, true).await, Some(vec![]), "split keys are watched as ever");
+    assert_eq!(live(&chain, 3).await, Some(vec![]), "split keys need no confirmation");
     chain.status().update(|state| state.is_restored = true);
-    assert_eq!(live(&chain, 3, true).await, None);
-    assert_eq!(live(&chain, 3, false).await, Some(vec![]));
+    assert_eq!(live(&chain, 2).await, Some(vec![KEYS[1]]));
+    assert_eq!(live(&chain, 3).await, None);
+    chain.status().update(|state| state.are_shares_confirmed = true);
+    assert_eq!(live(&chain, 3).await, Some(vec![]));
 }

@@ -1,0 +1,33 @@
+//! The rules, in a cluster of four whose operator 0 asks.
+
+use super::PeerLock::{Other, OtherShares, Same, Unknown};
+use super::*;
+
+const NOW: u64 = 1_800_000_000;
+
+fn restored(peers: &[PeerLock], confirmed_at: Option<u64>) -> RestoredShares {
+    RestoredShares::judge(&(1..).map(PeerIndex).zip(peers.iter().copied()).collect(), confirmed_at, NOW)
+}
+
+#[test]
+fn one_peer_that_does_not_report_the_lock_holds_a_restored_node_back_until_its_operator_confirms() {
+    assert_eq!(restored(&[Same; 3], None), RestoredShares::Confirmed);
+    for lock in [Unknown, Other, OtherShares] {
+        assert_eq!(restored(&[Same, lock, Same], None), RestoredShares::Unconfirmed(vec![PeerIndex(2)]));
+        assert_eq!(restored(&[Same, lock, Same], Some(NOW)), RestoredShares::Confirmed);
+    }
+}
+
+#[test]
+fn no_confirmation_outweighs_more_reports_of_other_shares_than_may_be_lies() {
+    let replaced = RestoredShares::Replaced(vec![PeerIndex(1), PeerIndex(3)]);
+    assert_eq!(restored(&[OtherShares, Same, OtherShares], Some(NOW)), replaced);
+}
+
+#[test]
+fn a_single_operator_has_to_confirm_and_that_holds_for_a_day() {
+    assert_eq!(restored(&[], Some(NOW - CONFIRMATION_S + 1)), RestoredShares::Confirmed);
+    for confirmed_at in [None, Some(NOW - CONFIRMATION_S), Some(u64::MAX)] {
+        assert_eq!(restored(&[], confirmed_at), RestoredShares::Unconfirmed(Vec::new()));
+    }
+}

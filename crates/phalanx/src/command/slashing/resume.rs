@@ -1,0 +1,114 @@
+//! `phalanx slashing resume`: the operator says that no new key shares exist.
+
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use anyhow::bail;
+use change::life::CONFIRMATION_S;
+use cluster::words::duration;
+use store::changes::StoredBoard;
+use store::clock::unix_now;
+use store::ledger_page::Detail;
+use store::succession::Succession;
+use store::{backups, cluster_files, names};
+
+use super::{exists, open, read};
+use crate::arguments::{NodeFiles, SlashingResume};
+use crate::terminal;
+
+/// Cancels the expiry of this ledger's key shares, or confirms those of a restored node.
+pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
+    if waits_only_after_restore(&arguments.node)? {
+        return confirm_restored_shares(&arguments.node);
+    }
+    let mut ledger = open(&arguments.node)?;
+    let path = arguments.node.ledger();
+    if abandon_change(&arguments.node)? {
+        ledger.withdraw_handover()?;
+        terminal::say(
+            "the change is abandoned, and the key shares of this node sign on. Start it when all operators of the ceremony have done this",
+        )?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let Some(handover) = ledger.handover() else {
+        bail!("the key shares of {} do not expire, so there is nothing to cancel", path.display());
+    };
+    ledger.withdraw_handover()?;
+    terminal::say(&format!(
+        "the key shares of {} sign on after epoch {}. All operators now delete the journal of the failed change \
+         (change-journal.sqlite next to the node's private key), so that it cannot be resumed",
+        path.display(),
+        handover.last_epoch
+    ))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Ends the ceremony that the node has begun by itself, for good. Returns whether there was one. This comes before the withdrawal of
+/// the promise, so that no ceremony can go on without it.
+fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
+    let (succession, now) = (Succession::beside(&node.ledger()), unix_now());
+    let Some(id) = succession.suggestion() else { return Ok(false) };
+    if succession.next_lock()?.is_some() {
+        bail!(
+            "this node has the new lock, so the change is made. Start the node, and send {} to the operators that lack it",
+            succession.output().join(names::LOCK).display()
+        );
+    }
+    let key = cluster_files::load_key(&node.private_key_file)?;
+    let mut stored = StoredBoard::open(&node.ledger(), Arc::new(node.lock()?), key, now)?;
+    let reports = stored.board.entry(id).map(|entry| (entry.state(now), entry.said(change::Kind::Changed)));
+    if succession.finished_lock().exists()
+        || reports.as_ref().is_some_and(|(state, _)| *state == change::State::Done)
+    {
+        bail!(
+            "other operators have the new lock: copy it to {}, and start the node",
+            succession.finished_lock().display()
+        );
+    }
+    stored.drop_held_signatures(id);
+    if let Ok(failure) = stored.board.fail(id, now) {
+        stored.store(&failure)?;
+    }
+    let kept = succession.abandon(id)?;
+    for operator in reports.into_iter().flat_map(|(_, operators)| operators) {
+        eprintln!(
+            "warning: {} has reported that it has the new lock: ask it",
+            cluster::OperatorName::at(operator.0)
+        );
+    }
+    eprintln!(
+        "If the new lock turns up after all, move {} back to {}, and copy the lock to {}",
+        kept.display(),
+        succession.directory().display(),
+        succession.finished_lock().display()
+    );
+    Ok(true)
+}
+
+/// Whether the node waits after a restore, and has neither begun a change nor promised a handover.
+fn waits_only_after_restore(node: &NodeFiles) -> anyhow::Result<bool> {
+    let ledger = node.ledger();
+    Ok(backups::waits_after_restore(&ledger)
+        && Succession::beside(&ledger).suggestion().is_none()
+        && (!exists(&ledger)? || read(node, Detail::Highest)?.handover.is_none()))
+}
+
+/// Records the operator's word in place of the reports of peers that a restored node lacks. The node may run.
+fn confirm_restored_shares(node: &NodeFiles) -> anyhow::Result<ExitCode> {
+    let (lock, key) = (Arc::new(node.lock()?), cluster_files::load_key(&node.private_key_file)?);
+    let stored = StoredBoard::open(&node.ledger(), Arc::clone(&lock), key, unix_now())?;
+    let ended = stored.board.entries().into_iter().find_map(|entry| Some((entry.id, entry.last_epoch()?)));
+    if let Some((id, last)) = ended {
+        bail!(
+            "the other operators have reported that suggestion {id} has made new key shares, so those of this node end with epoch \
+             {last}. Restore a newer backup, or ask the others to run `phalanx suggest replace-operator`"
+        );
+    }
+    backups::confirm_shares(&node.ledger(), lock.lock_hash, unix_now())?;
+    terminal::say(&format!(
+        "You have confirmed that the cluster has got no new key shares since the backup. For {}, this node does not wait for all \
+         other operators to report its lock. It still watches the chain before it signs: `phalanx status` shows when it is ready.",
+        duration(CONFIRMATION_S)
+    ))?;
+    Ok(ExitCode::SUCCESS)
+}
