@@ -6,6 +6,7 @@
 //! | `exchange` | asks the peers for their statements, and answers them |
 //! | `signatures` | combines released signatures into registrations and exits |
 //! | `ceremony` | holds the ceremony over the node's own connections |
+//! | `protection` | finds out whether the new keystores get the passphrase |
 //! | `invitations` | serves the invitation of a newcomer |
 //! | `next_lock` | waits for the moment of the switch, or of leaving |
 //! | `switch` | switches to the next lock between two runs of the node |
@@ -20,6 +21,7 @@ mod context;
 mod exchange;
 mod invitations;
 mod next_lock;
+mod protection;
 mod report;
 mod signatures;
 pub(crate) mod switch;

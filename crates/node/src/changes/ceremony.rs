@@ -18,8 +18,8 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::addresses;
 use super::context::Context;
+use super::{addresses, protection};
 
 /// The pause before a ceremony is resumed that this machine could not go on with.
 const RETRY: Duration = Duration::from_secs(30);
@@ -244,13 +244,26 @@ fn options(context: &Context, content: &Content) -> Result<Options, setup::Error
     }
     let change =
         content.ceremony().map_err(|why| cannot(&why))?.ok_or_else(|| cannot(&"the change needs none"))?;
+    let own = bls::ShareIndex::new(context.me.0 + 1).expect("operators are fewer than share numbers");
+    let (shares, passphrase) = protection::open_shares(context.keystores(paths.keystores), lock, own)
+        .map_err(|why| {
+            cannot(&format!(
+                "{why}. If `phalanx keys` has changed the keystores since the node's start, restart the node"
+            ))
+        })?;
     let running = RunningCluster {
         lock: Lock::clone(lock),
-        shares: shares(context, paths.keystores)?,
+        shares,
         network: ceremony::network_of_chain(lock.definition.fork_version, spec.genesis.genesis_time),
         key: context.key.clone(),
     };
     let plan = Plan::change(running, change, Compatibility::PhalanxOnly).map_err(|why| cannot(&why))?;
+    let passphrase = passphrase.or_else(|| {
+        let of_start = config.validator_keys_passphrase.clone();
+        of_start.filter(|of_start| {
+            protection::journal_needs(of_start, &succession.journal(), &context.key, plan.id())
+        })
+    });
     let mut newcomers = Vec::new();
     for (peer, newcomer) in content.newcomers(lock) {
         let usable = newcomer.addresses.iter().filter(|address| setup::joining::is_usable_address(address));
@@ -265,7 +278,7 @@ fn options(context: &Context, content: &Content) -> Result<Options, setup::Error
         output_directory: succession.output(),
         // All nodes start with the new keystores at the same moment, so these have to open at once.
         protection: signer::Protection::Pbkdf2Together,
-        passphrase: config.validator_keys_passphrase.clone(),
+        passphrase,
         charon_version: CharonVersion::V1_11,
         nickname: config.nickname.clone(),
         p2p_tcp_addresses: Vec::new(),
@@ -285,12 +298,6 @@ fn options(context: &Context, content: &Content) -> Result<Options, setup::Error
         // The suggestion's expiry calls the ceremony off before that.
         patience: Duration::from_secs(2 * change::limits::LIFETIME_S),
     })
-}
-
-/// This node's shares in the lock's order.
-fn shares(context: &Context, keystores: std::path::PathBuf) -> Result<Vec<bls::SecretKey>, setup::Error> {
-    let own = bls::ShareIndex::new(context.me.0 + 1).expect("operators are fewer than share numbers");
-    context.keystores(keystores).all_secrets_of(&context.lock, own).map_err(|why| cannot(&why))
 }
 
 fn cannot(why: &dyn std::fmt::Display) -> setup::Error {

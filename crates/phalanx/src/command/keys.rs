@@ -54,6 +54,8 @@ pub(crate) fn run(keys: Keys) -> anyhow::Result<ExitCode> {
     };
     if place.output_dir.is_some() {
         text.push_str(&format!("\nThe keystores in {} are unchanged.", from.display()));
+    } else {
+        text.push_str("\nIf the node runs, adapt its settings and restart it now, so that you see that its keystores open.");
     }
     terminal::say(&text)?;
     Ok(ExitCode::SUCCESS)

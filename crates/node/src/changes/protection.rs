@@ -1,0 +1,82 @@
+//! Whether the keystores that a change makes get the node's passphrase. The disk decides that, because the operator may have given up
+//! the passphrase with which the node was started.
+
+use std::path::Path;
+
+use bls::{SecretKey, ShareIndex};
+use cluster::{Lock, NodeKey};
+use eth::Root;
+use signer::{CeremonyJournal, Passphrase, ShareSources};
+
+/// This node's shares in the lock's order, and the passphrase if one of their keystores does not open without it.
+pub(super) fn open_shares(
+    mut sources: ShareSources,
+    lock: &Lock,
+    own: ShareIndex,
+) -> Result<(Vec<SecretKey>, Option<Passphrase>), signer::Error> {
+    let passphrase = sources.passphrase.take();
+    let mut shares = sources.all_secrets_of(lock, own);
+    if shares.is_err() && passphrase.is_some() {
+        sources.passphrase = passphrase;
+        shares = sources.all_secrets_of(lock, own);
+    }
+    Ok((shares?, sources.passphrase))
+}
+
+/// Whether a ceremony has begun under this passphrase, and so cannot go on without it.
+pub(super) fn journal_needs(passphrase: &Passphrase, journal: &Path, key: &NodeKey, ceremony: Root) -> bool {
+    let opens = |passphrase| CeremonyJournal::open(journal, key, passphrase, ceremony).is_ok();
+    journal.exists() && opens(Some(passphrase)) && !opens(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use signer::Protection;
+
+    use super::*;
+
+    fn passphrase() -> Passphrase {
+        Passphrase::new("the passphrase of the last start".to_owned())
+    }
+
+    #[test]
+    fn the_passphrase_in_memory_is_used_only_if_the_keystores_on_disk_need_it() {
+        let (cluster, own) = (crate::fixtures::cluster(), ShareIndex::new(2).expect("not zero"));
+        let shares = &cluster.nodes[1].shares;
+        let another = Passphrase::new("one that the node was not started with".to_owned());
+        for (on_disk, expected) in
+            [(None, Some(false)), (Some(passphrase()), Some(true)), (Some(another), None)]
+        {
+            let place = tempfile::tempdir().expect("a directory");
+            signer::write_directory_unless(
+                place.path(),
+                shares,
+                Protection::Insecure,
+                on_disk.as_ref(),
+                &false.into(),
+            )
+            .expect("written");
+            let keystores = Some(place.path().to_owned());
+            let sources =
+                ShareSources { keystores, passphrase: Some(passphrase()), ..ShareSources::default() };
+            let opened = open_shares(sources, &cluster.lock, own).ok();
+            assert!(opened.iter().all(|(opened, _)| opened == shares));
+            assert_eq!(opened.map(|(_, passphrase)| passphrase.is_some()), expected);
+        }
+    }
+
+    #[test]
+    fn a_journal_keeps_the_protection_with_which_it_began() {
+        let key = &crate::fixtures::cluster().nodes[1].key;
+        for began_with in [None, Some(passphrase())] {
+            let place = tempfile::tempdir().expect("a directory");
+            let path = place.path().join("journal");
+            assert!(!journal_needs(&passphrase(), &path, key, Root::ZERO) && !path.exists());
+            let (mut journal, _) =
+                CeremonyJournal::open(&path, key, began_with.as_ref(), Root::ZERO).expect("made");
+            journal.append(&[vec![1].into()]).expect("written");
+            drop(journal);
+            assert_eq!(journal_needs(&passphrase(), &path, key, Root::ZERO), began_with.is_some());
+        }
+    }
+}
