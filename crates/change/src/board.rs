@@ -140,13 +140,17 @@ impl Board {
         self.check_conflicts(entry.content(), Some(id), now)
     }
 
-    /// Checks that no other suggestion than `except` keeps this node's operator from approving such a change.
+    /// Checks that no other suggestion than `except` keeps this node's operator from approving such a change. Nothing keeps it from
+    /// approving an exit, which may be the only way out of a change that has gone wrong.
     ///
     /// # Errors
     /// [`Refusal::Conflict`].
     pub fn check_conflicts(&self, content: &Content, except: Option<Id>, now: u64) -> Result<(), Refusal> {
+        if content.is_exit() {
+            return Ok(());
+        }
         let is_binding = |other: &Entry| match other.state(now) {
-            // A ceremony that cannot end must not keep the validators from exiting.
+            // A ceremony that cannot end must not keep the fees from changing.
             state if self.ceremony == Some(other.id) => {
                 content.changes_lock() || matches!(state, State::Agreed | State::Done)
             }

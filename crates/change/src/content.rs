@@ -257,6 +257,11 @@ impl Content {
             && other.signers().iter().any(|position| own.contains(position))
     }
 
+    /// Whether validators exit.
+    pub fn is_exit(&self) -> bool {
+        matches!(self, Content::Exit { .. })
+    }
+
     fn preview(&self, lock: &Lock) -> Result<Option<(Definition, Vec<PeerIndex>)>, Refusal> {
         let Some(change) = self.ceremony()? else { return Ok(None) };
         if let Content::RemoveOperators { leaving, helping, .. } = self

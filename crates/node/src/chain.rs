@@ -6,6 +6,7 @@ mod builders;
 mod done_by_peers;
 mod duties;
 mod endpoints;
+mod exits;
 mod fetch;
 mod fetch_log;
 mod heads;
@@ -26,10 +27,11 @@ use duty::beacon_nodes::Clients;
 use duty::{BeaconNodeId, Head, Input};
 use eth::{Address, Graffiti, Root, SignedBuilderRequestAuth, Slot, Spec, ValidatorIndex};
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 
 pub(crate) use self::builders::{Builder, Builders};
+use store::exits::ExitStore;
 use store::fees::{PreferenceStore, Registrations};
 use store::ledger::LedgerHandle;
 use telemetry::metrics::Metrics;
@@ -57,6 +59,7 @@ pub(crate) struct ChainConfig {
     pub(crate) graffiti: BTreeMap<GroupKey, Graffiti>,
     pub(crate) registrations: Registrations,
     pub(crate) preferences: PreferenceStore,
+    pub(crate) complete_exits: ExitStore,
     /// The ledger, which has to refuse slashed validators.
     pub(crate) ledger: LedgerHandle,
 }
@@ -76,6 +79,8 @@ pub(crate) struct ChainState {
     endpoints: Mutex<endpoints::Findings>,
     /// How the requests for the values of the latest duties have ended.
     fetches: Mutex<fetch_log::FetchLog>,
+    /// Notified when complete exits are stored that no beacon node has got yet.
+    new_exits: Notify,
     /// The head that the engine follows.
     head: Mutex<Option<Head>>,
     /// How many reorganisations the beacon nodes have announced.

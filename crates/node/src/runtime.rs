@@ -20,7 +20,7 @@ use duty::{
 use eth::SignedVoluntaryExit;
 use signer::KeyTable;
 use store::clock::Clock;
-use store::exits::PartialExitStore;
+use store::exits::ExitStore;
 use store::ledger::LedgerHandle;
 use store::selections::SelectionStore;
 use telemetry::metrics::Metrics;
@@ -50,7 +50,7 @@ pub(crate) struct Components {
     pub(crate) host: net::Host,
     pub(crate) chain: ChainClient,
     pub(crate) ledger: LedgerHandle,
-    pub(crate) exits: PartialExitStore,
+    pub(crate) exits: ExitStore,
     /// Keeps selection proofs for a restart.
     pub(crate) selections: SelectionStore,
     /// The selection proofs that were stored before this start.

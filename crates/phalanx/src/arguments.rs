@@ -47,7 +47,7 @@ pub(crate) use deposit::{Deposit, DepositCheck, DepositCombine, DepositSign};
 pub(crate) use devnet::{Devnet, DevnetSigner, PresetName};
 pub(crate) use dkg::{CeremonyFlags, CharonVersion, Dkg, KeymanagerFlags, PeerFlags};
 pub(crate) use edit::{Edit, EditFlags};
-pub(crate) use exit::{Exit, ExitBroadcast, ExitList, ExitSign};
+pub(crate) use exit::{Exit, ExitBroadcast, ExitDrop, ExitList, ExitSign};
 pub(crate) use fee_recipient::{FeeRecipient, FeeRecipientApply, FeeRecipientSign};
 pub(crate) use keys::Keys;
 pub(crate) use notify::{Notify, NotifyTest};

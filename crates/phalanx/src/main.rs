@@ -150,6 +150,7 @@ fn run(settings: &mut Settings) -> anyhow::Result<ExitCode> {
             Exit::Sign(sign) => command::exit::sign(*sign),
             Exit::Broadcast(broadcast) => command::exit::broadcast(*broadcast),
             Exit::List(list) => command::exit::list(*list),
+            Exit::Drop(drop) => command::exit::drop(&drop),
         },
         Command::Deposit(deposit) => match deposit {
             Deposit::Check(check) => command::deposit::check(&check),

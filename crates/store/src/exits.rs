@@ -1,11 +1,12 @@
-//! This node's own partial exits, stored until they are published: the other operators may take days to sign.
+//! Exits that wait. This node's partial ones wait for the other operators, who may take days to sign. Complete ones wait for the chain,
+//! which may take weeks.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use cluster::GroupKey;
 use duty::{PartialSet, Signed};
-use eth::{Epoch, SignedVoluntaryExit};
+use eth::{Epoch, SignedVoluntaryExit, VoluntaryExit};
 
 use crate::{Error, directory, names};
 
@@ -14,14 +15,19 @@ const MAX_BYTES: u64 = 4_096;
 
 /// The store. Clones share the directory.
 #[derive(Clone, Debug)]
-pub struct PartialExitStore {
+pub struct ExitStore {
     directory: PathBuf,
 }
 
-impl PartialExitStore {
-    /// The store next to this ledger. The directory is created with the first exit.
-    pub fn for_ledger(ledger: &Path) -> PartialExitStore {
-        PartialExitStore { directory: ledger.with_file_name(names::EXITS) }
+impl ExitStore {
+    /// This node's partial exits, next to this ledger. The directory is created with the first exit.
+    pub fn partial(ledger: &Path) -> ExitStore {
+        ExitStore { directory: ledger.with_file_name(names::EXITS) }
+    }
+
+    /// The complete exits, next to this ledger. They have the validator's own signature, so they outlast all key shares.
+    pub fn complete(ledger: &Path) -> ExitStore {
+        ExitStore { directory: ledger.with_file_name(names::COMPLETE_EXITS) }
     }
 
     /// Reads the stored exits. Files that are no exits are named in the log and stay where they are.
@@ -83,19 +89,60 @@ impl PartialExitStore {
     /// Its file cannot be written.
     pub fn write(&self, key: &GroupKey, exit: SignedVoluntaryExit) -> Result<(), Error> {
         let path = self.path(key, exit.message.epoch);
-        if path.exists() {
+        if read(&path).is_ok_and(|stored| stored == exit) {
             return Ok(());
         }
         let made = fs::create_dir_all(&self.directory);
         made.map_err(|cause| Error::Write { path: self.directory.clone(), cause })?;
         let json = serde_json::to_vec(&exit).expect("an exit always makes JSON");
-        directory::replace_file(&path, &json, 0o600)
+        directory::replace_file(&path, &json, 0o600)?;
+        directory::sync_directory(&self.directory.with_file_name("."))
     }
 
     /// Deletes an exit that is published or will never be accepted.
     pub fn delete(&self, key: &GroupKey, epoch: Epoch) {
         // The file is missing if another operator submitted the exit.
         let _ = fs::remove_file(self.path(key, epoch));
+    }
+
+    /// Deletes the exits that are not wanted any more, so that they do not return after a power loss. Returns them.
+    ///
+    /// # Errors
+    /// A file cannot be deleted.
+    pub fn discard(
+        &self,
+        is_meant: impl Fn(&GroupKey, &VoluntaryExit) -> bool,
+    ) -> Result<Vec<VoluntaryExit>, Error> {
+        let mut discarded = Vec::new();
+        for (key, exit) in self.by_validator().iter().filter(|(key, exit)| is_meant(key, &exit.message)) {
+            let path = self.path(key, exit.message.epoch);
+            fs::remove_file(&path).map_err(|cause| Error::Write { path, cause })?;
+            discarded.push(exit.message);
+        }
+        if !discarded.is_empty() {
+            directory::sync_directory(&self.directory)?;
+        }
+        Ok(discarded)
+    }
+
+    /// Checks that all files can be read, so that [`ExitStore::by_validator`] passes over none.
+    ///
+    /// # Errors
+    /// The directory or a file is there, and cannot be opened.
+    pub fn require_readable(&self) -> Result<(), Error> {
+        let opened = fs::read_dir(&self.directory)
+            .and_then(|mut entries| entries.try_for_each(|entry| fs::File::open(entry?.path()).map(drop)));
+        match opened {
+            Err(cause) if cause.kind() != std::io::ErrorKind::NotFound => {
+                let remedy = "Run the command as the node's user";
+                Err(Error::Read { what: "the exits in", path: self.directory.clone(), cause, remedy })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(crate) fn has(&self, key: &GroupKey, epoch: Epoch) -> bool {
+        self.path(key, epoch).exists()
     }
 
     fn path(&self, key: &GroupKey, epoch: Epoch) -> PathBuf {
@@ -115,7 +162,7 @@ fn read(path: &Path) -> Result<SignedVoluntaryExit, String> {
 #[cfg(test)]
 mod tests {
     use duty::{Duty, DutyKind, Partial};
-    use eth::{PublicKeyBytes, SignatureBytes, Slot, ValidatorIndex, VoluntaryExit};
+    use eth::{PublicKeyBytes, SignatureBytes, Slot, ValidatorIndex};
 
     use super::*;
 
@@ -131,12 +178,12 @@ mod tests {
     #[test]
     fn an_exit_survives_a_restart_until_it_is_published() {
         let place = tempfile::tempdir().expect("a directory");
-        let exits = PartialExitStore::for_ledger(&place.path().join("ledger"));
+        let exits = ExitStore::partial(&place.path().join("ledger"));
         assert_eq!(exits.load(), []);
         exits.store(&set(5));
         exits.store(&set(5));
         exits.store(&set(6));
-        let again = PartialExitStore::for_ledger(&place.path().join("ledger"));
+        let again = ExitStore::partial(&place.path().join("ledger"));
         let epochs: Vec<u64> = again.load().iter().map(|exit| exit.message.epoch.0).collect();
         assert_eq!(epochs, [5, 6]);
         assert_eq!(again.load()[0].signature, SignatureBytes([9; 96]));
@@ -148,7 +195,7 @@ mod tests {
     #[test]
     fn a_damaged_file_is_ignored_and_does_not_affect_the_others() {
         let place = tempfile::tempdir().expect("a directory");
-        let exits = PartialExitStore::for_ledger(&place.path().join("ledger"));
+        let exits = ExitStore::partial(&place.path().join("ledger"));
         exits.store(&set(5));
         let damaged = place.path().join(names::EXITS).join("damaged.json");
         fs::write(&damaged, "{").expect("written");

@@ -123,6 +123,9 @@ pub(crate) const PEER_WATERMARKS_DRAFT: &str = "witness.draft";
 /// The directory with this node's partial exits that are not published yet.
 pub const EXITS: &str = "exits";
 
+/// The directory with the exits that enough operators have signed, until their validators have exited.
+pub const COMPLETE_EXITS: &str = "complete-exits";
+
 /// The directory with the partial selection proofs of the current and the next epochs.
 pub(crate) const SELECTIONS: &str = "selections";
 

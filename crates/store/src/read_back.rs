@@ -15,7 +15,7 @@ use eth::{
 use qbft::PeerIndex;
 use wire::charon::Codec;
 
-use crate::exits::PartialExitStore;
+use crate::exits::ExitStore;
 use crate::selections::SelectionStore;
 
 fn spec() -> Spec {
@@ -118,7 +118,7 @@ fn selections_of_every_kind_node_and_seat_come_back_after_each_restart_until_the
 #[test]
 fn exits_of_every_validator_and_epoch_come_back_until_that_very_one_is_published() {
     let place = tempfile::tempdir().expect("a directory");
-    let restarted = || PartialExitStore::for_ledger(&place.path().join("ledger"));
+    let restarted = || ExitStore::partial(&place.path().join("ledger"));
     let mut stored = Vec::new();
     for epoch in [Epoch(1), Epoch(11)] {
         let message = |validator_index| VoluntaryExit { epoch, validator_index };

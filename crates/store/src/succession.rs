@@ -24,6 +24,7 @@ use serde::{Deserialize, Serialize};
 use signer::KeystoreDirectory;
 
 use crate::directory::{replace_file, sync_directory};
+use crate::exits::ExitStore;
 use crate::peer_watermarks::WatermarkFile;
 use crate::{Error, cluster_files, ledger_setup, names};
 
@@ -137,6 +138,11 @@ impl Succession {
         self.directory.join(names::FINISHED_LOCK)
     }
 
+    /// The copies of this node's pending exits that the new shares have signed.
+    pub fn exits(&self) -> ExitStore {
+        ExitStore::partial(&self.directory.join(names::LEDGER))
+    }
+
     /// The suggestion whose ceremony has begun.
     pub fn suggestion(&self) -> Option<Id> {
         fs::read_to_string(self.directory.join(SUGGESTION)).ok()?.parse().ok().map(Id)
@@ -207,11 +213,14 @@ impl Succession {
         Ok(Some(NextLock { lock, last_epoch: last_old_epoch(&output.join(names::SIGNING_HISTORY))? }))
     }
 
-    /// Notes that the switch is due, whatever the clock says at the next start.
-    ///
-    /// # Errors
-    /// The file cannot be written.
-    pub fn decide_switch(&self) -> Result<(), Error> {
+    /// Notes that the switch is due, whatever the clock says at the next start. Only before that does a missing exit show that the
+    /// operator has dropped it, because the switch itself deletes those of the old shares.
+    fn decide_switch(&self, ledger: &Path) -> Result<(), Error> {
+        if self.is_switching() {
+            return Ok(());
+        }
+        let pending = ExitStore::partial(ledger);
+        self.exits().discard(|key, copy| !pending.has(key, copy.epoch))?;
         replace_file(&self.directory.join(SWITCHING), &[], 0o644)
     }
 
@@ -229,7 +238,7 @@ impl Succession {
         // Some file systems have no locks.
         let _ = claim.lock();
         let Some(NextLock { lock, last_epoch }) = self.next_lock()? else { return Ok(()) };
-        self.decide_switch()?;
+        self.decide_switch(&paths.ledger)?;
         let former = cluster_files::load_lock(&self.directory.join(FORMER_LOCK))?;
         let archive = archive(&paths.ledger, &former)?;
         let (old, new) = (own_shares(&former, node), own_shares(&lock, node));

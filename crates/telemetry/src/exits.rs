@@ -16,7 +16,7 @@ use crate::Error;
 pub enum Outcome {
     /// No beacon node has taken it yet, and the node tries on.
     Waiting,
-    /// The beacon nodes have refused it, and the node has given up.
+    /// The beacon nodes have refused it, and the node tries again in each epoch.
     Refused,
     /// A beacon node has taken it.
     Published,

@@ -149,3 +149,19 @@ fn an_operator_leaves_on_the_word_of_more_operators_than_may_lie() {
         assert_eq!(scene.boards[3].actions(NOW), due);
     }
 }
+
+#[test]
+fn an_exit_is_carried_out_beside_a_change_of_the_lock_that_is_agreed_or_finished() {
+    for is_finished in [false, true] {
+        let mut scene = Scene::new();
+        let change = scene.suggest(0, Content::NewShares);
+        scene.approve(&[0, 1, 2, 3], change);
+        scene.boards[0].set_ceremony(Some(change));
+        for board in scene.boards.iter_mut().filter(|_| is_finished) {
+            board.report_change(change, Some(Epoch(9)), NOW).expect("it is agreed");
+        }
+        let id = scene.suggest(1, exit());
+        scene.approve(&[0, 1, 2], id);
+        assert!(scene.boards[..3].iter().all(|board| board.actions(NOW).contains(&Action::Release(id))));
+    }
+}

@@ -5,7 +5,6 @@ use std::time::Duration;
 use duty::{Duty, Input, Publication, Seat};
 use eth::Slot;
 use https::Backoff;
-use telemetry::exits::Outcome;
 use tokio::time::Instant;
 
 use super::ChainClient;
@@ -23,8 +22,17 @@ impl ChainClient {
         what: Publication,
         until: Instant,
     ) -> Input {
+        // An exit never expires, so `exits.rs` makes all further attempts.
+        if let (Publication::Exit(exit), [seat]) = (&what, &seats[..]) {
+            self.store_exits(vec![(seat.key, *exit)]).await;
+            let error = self.submit(duty.slot, &seats, &what, until).await.err();
+            self.note_submitted_exit(seat.key, exit, error.as_ref());
+            if error.is_none() {
+                self.count(duty);
+            }
+            return Input::Published { duty, seats, accepted: error.is_none() };
+        }
         let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
-        let is_exit = matches!(what, Publication::Exit(_));
         let mut is_in_reserve = false;
         loop {
             match self.submit(duty.slot, &seats, &what, until).await {
@@ -48,13 +56,10 @@ impl ChainClient {
                     if asked >= left && is_in_reserve {
                         break;
                     }
-                    // An exit never expires, so a refusal has to end the attempts.
-                    if asked >= left || is_exit && error.is_refusal() {
+                    if asked >= left {
                         tracing::error!(topic = "bcast", %duty, %error, "cannot publish signatures; giving up");
-                        self.note_exit(&what, &seats, Outcome::Refused);
                         return Input::Published { duty, seats, accepted: false };
                     }
-                    self.note_exit(&what, &seats, Outcome::Waiting);
                     if !self.config.client.are_all_unwell() {
                         tracing::warn!(topic = "bcast", %duty, %error, "cannot publish signatures yet; trying again");
                     }
@@ -64,34 +69,7 @@ impl ChainClient {
         }
         self.count(duty);
         self.await_inclusion(duty, &what, &[]);
-        self.note_exit(&what, &seats, Outcome::Published);
         Input::Published { duty, seats, accepted: true }
-    }
-
-    /// Tells the operator what became of a complete exit, once for each outcome.
-    fn note_exit(&self, what: &Publication, seats: &[Seat], outcome: Outcome) {
-        let (Publication::Exit(exit), [seat]) = (what, seats) else { return };
-        if self.config.status.exits.set_outcome(seat.key, outcome) == Some(outcome) {
-            return;
-        }
-        let validator = exit.message.validator_index.0;
-        match outcome {
-            Outcome::Published => tracing::info!(
-                topic = "exit",
-                validator,
-                "the exit is published; keep the node running until `phalanx validators` shows that the validator has exited"
-            ),
-            Outcome::Waiting => tracing::warn!(
-                topic = "exit",
-                validator,
-                "the exit is complete, and waits until a beacon node takes it; a partial withdrawal that is not paid yet holds it up"
-            ),
-            Outcome::Refused => tracing::error!(
-                topic = "exit",
-                validator,
-                "the beacon nodes have refused the exit; when the cause is gone, the operators sign it again for another epoch"
-            ),
-        }
     }
 
     async fn submit(

@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 mod blinded;
+mod exits;
 mod gloas;
 mod liveness;
 mod several;
@@ -127,6 +128,7 @@ fn chain_through(client: Client, spec: Arc<Spec>) -> ChainClient {
         graffiti: BTreeMap::new(),
         registrations: Registrations::trusted(Vec::new()),
         preferences: Default::default(),
+        complete_exits: ExitStore::complete("/dev/null/ledger".as_ref()),
         ledger: crate::testing::in_memory(&KEYS),
     })
 }

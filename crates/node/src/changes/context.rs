@@ -14,6 +14,7 @@ use telemetry::status::Status;
 use tokio_util::sync::CancellationToken;
 
 use crate::Config;
+use crate::chain::ChainClient;
 use crate::fees::PeerQueues;
 use crate::restart::RestartRequest;
 
@@ -26,7 +27,7 @@ pub(crate) struct Context {
     pub(crate) keys: Arc<KeyTable>,
     pub(crate) peers: Vec<net::PeerConfig>,
     pub(crate) host: net::Host,
-    pub(crate) client: beacon::client::Client,
+    pub(crate) chain: ChainClient,
     pub(crate) spec: Arc<Spec>,
     pub(crate) clock: Clock,
     pub(crate) ledger: LedgerHandle,

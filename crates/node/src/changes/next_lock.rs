@@ -10,7 +10,7 @@ use duty::{Signed, Verify};
 use eth::{Epoch, SignedVoluntaryExit, Slot, VoluntaryExit};
 use parking_lot::Mutex;
 use signer::ShareSigner;
-use store::exits::PartialExitStore;
+use store::exits::ExitStore;
 use store::names;
 use store::succession::{self, NextLock};
 use tokio_util::task::AbortOnDropHandle;
@@ -191,7 +191,7 @@ async fn until(context: &Context, time_ns: i64) {
 
 /// Signs this operator's pending exits with the new shares, until the task is aborted.
 async fn keep_exits(context: Arc<Context>, next: Lock) {
-    let pending = PartialExitStore::for_ledger(&context.config.ledger_file);
+    let pending = ExitStore::partial(&context.config.ledger_file);
     let mut signed = BTreeSet::new();
     loop {
         let mut exits = pending.by_validator();
@@ -225,7 +225,7 @@ async fn sign_again(
     let sources = context.keystores(succession.output().join(names::KEYSTORES));
     let signer =
         ShareSigner::open(&sources, next, &exits.iter().map(|(key, _)| *key).collect::<Vec<_>>()).await?;
-    let store = PartialExitStore::for_ledger(&succession.directory().join(names::LEDGER));
+    let store = succession.exits();
     for ((key, message), signature) in exits.iter().zip(signer.exits(&exits, &context.spec).await?) {
         store.write(key, SignedVoluntaryExit { message: *message, signature })?;
     }

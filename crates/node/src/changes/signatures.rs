@@ -71,8 +71,8 @@ async fn carry_out(context: &Arc<Context>, entry: &Entry) -> Option<()> {
         let signed = |(message, signature)| SignedValidatorRegistration { message, signature };
         hold(context, registrations.into_iter().zip(signatures).map(signed).collect()).await;
     } else {
-        let signed = |((_, message), signature)| SignedVoluntaryExit { message, signature };
-        publish(context, exits.into_iter().zip(signatures).map(signed).collect()).await;
+        let signed = |((key, message), signature)| (key, SignedVoluntaryExit { message, signature });
+        context.chain.publish_exits(exits.into_iter().zip(signatures).map(signed).collect()).await;
     }
     Some(())
 }
@@ -112,30 +112,5 @@ async fn hold(context: &Context, registrations: Vec<SignedValidatorRegistration>
     context.fee_news.push(context.me, PeerNews::Sent(registrations.clone()));
     while !registrations.iter().all(holds) {
         tokio::time::sleep(HOLD_CHECK).await;
-    }
-}
-
-/// Publishes exits, and repeats once an epoch those that no beacon node has taken.
-async fn publish(context: &Context, mut exits: Vec<SignedVoluntaryExit>) {
-    let epoch = Duration::from_millis(context.spec.slot_duration_ms * context.spec.slots_per_epoch);
-    loop {
-        let (mut refused, mut cause) = (Vec::new(), None);
-        for exit in exits {
-            let validator = exit.message.validator_index;
-            match context.client.submit_exit(&exit).await {
-                Ok(()) => tracing::info!(topic = "exit", %validator, "the exit is published"),
-                Err(error) => {
-                    cause.get_or_insert((validator, error));
-                    refused.push(exit);
-                }
-            }
-        }
-        let Some((validator, error)) = cause else { return };
-        tracing::warn!(
-            topic = "exit", exits = refused.len(), %validator, %error,
-            "no beacon node takes these exits; the node tries again in an epoch"
-        );
-        exits = refused;
-        tokio::time::sleep(epoch).await;
     }
 }

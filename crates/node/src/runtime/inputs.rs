@@ -43,7 +43,7 @@ impl Runtime {
         }
     }
 
-    /// Deletes stored exits once their publication has ended, successful or not.
+    /// Deletes partial exits once the complete ones are stored, whether or not a beacon node has taken those.
     fn delete_published_exits(&self, input: &Input) {
         let Input::Published { duty, seats, .. } = input else { return };
         if duty.kind == DutyKind::Exit {

@@ -10,7 +10,7 @@ use futures::future::select_all;
 use prometheus_client::registry::Registry;
 use store::clock::{Clock, EpochClock};
 use store::cluster_files::Membership;
-use store::exits::PartialExitStore;
+use store::exits::ExitStore;
 use store::fees::{PreferenceStore, Registrations};
 use store::ledger::LedgerHandle;
 use store::ledger_control::ControlServer;
@@ -116,24 +116,6 @@ impl Node {
             PreferenceStore::load(&config.ledger_file, &membership.lock, &membership.key_table(), &spec);
         let fees = FeeState::load(config, &membership, registrations.clone(), preferences.clone(), &spec);
         let (fee_news, news) = PeerQueues::new(host.nodes());
-        let changes = changes::Context {
-            config: config.clone(),
-            lock: Arc::clone(&membership.lock),
-            key: membership.key.clone(),
-            me: membership.me,
-            keys: membership.key_table(),
-            peers,
-            host: host.clone(),
-            client: client.clone(),
-            spec: Arc::clone(&spec),
-            clock: clock.clone(),
-            ledger: ledger.clone(),
-            status: Arc::clone(&status),
-            registrations: registrations.clone(),
-            fee_news: fee_news.clone(),
-            restart: restart.clone(),
-            shutdown: shutdown.clone(),
-        };
         let chain = ChainClient::new(ChainConfig {
             client: client.clone(),
             named_clients: config.beacon_node_clients.clone(),
@@ -148,10 +130,29 @@ impl Node {
                 .collect(),
             builders: settings::builders(config),
             graffiti,
-            registrations,
+            registrations: registrations.clone(),
             preferences,
+            complete_exits: ExitStore::complete(&config.ledger_file),
             ledger: ledger.clone(),
         });
+        let changes = changes::Context {
+            config: config.clone(),
+            lock: Arc::clone(&membership.lock),
+            key: membership.key.clone(),
+            me: membership.me,
+            keys: membership.key_table(),
+            peers,
+            host: host.clone(),
+            chain: chain.clone(),
+            spec: Arc::clone(&spec),
+            clock: clock.clone(),
+            ledger: ledger.clone(),
+            status: Arc::clone(&status),
+            registrations,
+            fee_news: fee_news.clone(),
+            restart: restart.clone(),
+            shutdown: shutdown.clone(),
+        };
 
         let (request_sender, requests) = mpsc::channel(REQUESTS);
         let backend = EngineBackend::new(request_sender, client.clone(), Arc::clone(&status));
@@ -200,7 +201,7 @@ impl Node {
             host: host.clone(),
             chain: chain.clone(),
             ledger: ledger.clone(),
-            exits: PartialExitStore::for_ledger(&config.ledger_file),
+            exits: ExitStore::partial(&config.ledger_file),
             selections,
             stored_selections,
             ledger_file: config.ledger_file.clone(),
@@ -293,9 +294,10 @@ impl Node {
 }
 
 /// Starts the tasks that follow the beacon nodes and the execution node.
-fn watch_upstream(config: &Config, chain: &ChainClient, runtime: &Runtime) -> [JoinHandle<()>; 4] {
+fn watch_upstream(config: &Config, chain: &ChainClient, runtime: &Runtime) -> [JoinHandle<()>; 5] {
     [
         tokio::spawn(chain.clone().watch_inclusion()),
+        tokio::spawn(chain.clone().watch_exits()),
         tokio::spawn(chain.clone().watch_gas_limit_schedule()),
         tokio::spawn(chain.clone().watch(runtime.input_sender())),
         tokio::spawn(upstream::watch_execution_node(

@@ -23,6 +23,11 @@ pub(crate) enum Exit {
     Broadcast(Box<ExitBroadcast>),
     /// List the cluster's validators, and who has signed their exits
     List(Box<ExitList>),
+    /// Delete pending exits from this node
+    ///
+    /// The node then does not sign them again with new key shares, and does not publish them after a restart. What its peers have
+    /// got cannot be recalled.
+    Drop(Box<ExitDrop>),
 }
 
 /// Flags of `phalanx exit sign`.
@@ -95,6 +100,23 @@ pub(crate) struct ExitList {
     pub(crate) json: bool,
     #[command(flatten)]
     pub(crate) beacon: BeaconNodes,
+    #[command(flatten)]
+    pub(crate) node: NodeFiles,
+}
+
+/// Flags of `phalanx exit drop`.
+#[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("validators").required(true))]
+pub(crate) struct ExitDrop {
+    /// The validator, by its public key
+    #[arg(long, value_parser = item::<eth::PublicKeyBytes>, env = "PHALANX_VALIDATOR_PUBLIC_KEY", group = "validators", value_name = "KEY")]
+    pub(crate) validator_public_key: Option<eth::PublicKeyBytes>,
+    /// The validator, by its index on the chain
+    #[arg(long, env = "PHALANX_VALIDATOR_INDEX", group = "validators", value_name = "INDEX")]
+    pub(crate) validator_index: Option<u64>,
+    /// All exits that this node keeps
+    #[arg(long, group = "validators")]
+    pub(crate) all: bool,
     #[command(flatten)]
     pub(crate) node: NodeFiles,
 }

@@ -85,6 +85,7 @@ const SHORT: &[(&str, &str, &str)] = &[
         "--validator-index 1234567 --exit-epoch 310000"),
     ("exit broadcast", "from from-dir dry-run data-dir beacon-node-endpoints", "--from-dir signed-exits"),
     ("exit list", "from-dir json data-dir beacon-node-endpoints", "--from-dir signed-exits"),
+    ("exit drop", "validator-index validator-public-key all data-dir", "--validator-index 1234567"),
     ("deposit check", "data-dir beacon-node-endpoints", "--data-dir node0"),
     ("deposit sign", "validator-public-keys all deposit-amounts output data-dir", "--all --deposit-amounts 8"),
     ("deposit combine", "output-dir data-dir", "deposits-share*.json"),

@@ -17,5 +17,5 @@ mod suggest;
 pub(crate) use answer::{approve, decline, withdraw};
 pub(super) use desk::before_first_epoch;
 pub(crate) use list::list;
-pub(super) use screen::{comparison, operators};
+pub(super) use screen::{comparison, operators, whole_keys};
 pub(crate) use suggest::suggest;

@@ -60,6 +60,9 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
     let options = options(common, lock, change)?;
     let plan = options.plan.clone();
     eprintln!("{}", recipients(plan.new_definition()));
+    let exposed =
+        plan.running_lock().map(|lock| super::changes::whole_keys(&lock.definition, plan.new_definition()));
+    exposed.into_iter().flatten().for_each(|warning| eprintln!("warning: {warning}"));
     let made = ceremony::take_part(options, &common.ceremony.keymanager)?;
     if let Some(lock) = &made {
         // The change is made, so the operator gets its result whatever happens here.

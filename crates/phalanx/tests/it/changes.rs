@@ -1,5 +1,6 @@
 //! `phalanx suggest`, `approve`, `decline`, `withdraw` and `changes`. The tests carry the statements, as nodes would.
 
+mod consequences;
 mod newcomers;
 
 use std::fs;
@@ -42,6 +43,17 @@ impl Scene {
 
     fn at(&self, node: usize, words: &str) -> Said {
         finish(phalanx().current_dir(self.node(node)).args(words.split(' ')))
+    }
+
+    /// Runs a command at a terminal, types the answer, and returns the screen.
+    fn typed(&self, node: usize, words: &str, answer: &str) -> String {
+        let command = format!("'{}' {words}", env!("CARGO_BIN_EXE_phalanx"));
+        let mut script = Command::new("script");
+        script.args(["-qec", &command, "/dev/null"]).current_dir(self.node(node));
+        let mut terminal =
+            script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("script is there");
+        writeln!(terminal.stdin.as_mut().expect("a pipe"), "{answer}").expect("it is typed");
+        Said::from(terminal.wait_with_output().expect("it ends")).stdout
     }
 
     fn board(&self, node: usize) -> StoredBoard {
@@ -163,13 +175,7 @@ fn nothing_is_stored_without_a_yes_and_a_script_has_to_name_what_it_approves() {
     scene.at(1, "approve 0123456789ab --yes").refused(&["knows no suggestion"]);
     scene.at(1, &format!("approve {id} --yes --number 12345")).refused(&["has no newcomer"]);
     for (answer, approved) in [("no", json!([0])), ("yes", json!([0, 1]))] {
-        let approve = format!("'{}' approve", env!("CARGO_BIN_EXE_phalanx"));
-        let mut script = Command::new("script");
-        script.args(["-qec", &approve, "/dev/null"]).current_dir(scene.node(1));
-        let mut terminal =
-            script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("script is there");
-        writeln!(terminal.stdin.as_mut().expect("a pipe"), "{answer}").expect("it is typed");
-        let screen = Said::from(terminal.wait_with_output().expect("it ends")).stdout;
+        let screen = scene.typed(1, "approve", answer);
         assert_has(
             &screen,
             &["make new key shares", "begin about 64 minutes later", "A new backup is due", "Approve?"],

@@ -170,9 +170,9 @@ fn read_manifest(json: &[u8]) -> Result<Manifest, Error> {
     }
     let invalid = |_| Error::Damaged(format!("its {MANIFEST} is not valid"));
     match serde_json::from_slice::<Version>(json).map_err(invalid)?.format {
-        FORMAT => serde_json::from_slice(json).map_err(invalid),
+        1..=FORMAT => serde_json::from_slice(json).map_err(invalid),
         format => Err(Error::Unsupported(format!(
-            "the backup has the format {format}, and this release knows only {FORMAT}: install a newer release"
+            "the backup has the format {format}, and this release knows only 1 to {FORMAT}: install a newer release"
         ))),
     }
 }

@@ -17,7 +17,7 @@ use store::{cluster_files, names};
 use zeroize::Zeroizing;
 
 use super::content::{
-    BESIDE_LEDGER, BESIDE_LOCK, Backup, FORMAT, KEYSTORES_PASSPHRASE, LEDGER_HISTORY, Manifest, Promise,
+    BESIDE_LEDGER, BESIDE_LOCK, Backup, KEYSTORES_PASSPHRASE, LEDGER_HISTORY, Manifest, Promise, format_for,
     is_known, named_file,
 };
 use super::error::Error;
@@ -82,7 +82,9 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
         names.iter().try_for_each(|name| files.copy_if_there(name, &beside.with_file_name(name)))?;
     }
     files.copy_all(&Path::new(".").join(lock_file).with_file_name(""), "", "deposit-data")?;
-    files.copy_all(&ledger_file.with_file_name(names::EXITS), &format!("{}/", names::EXITS), "")?;
+    for exits in [names::EXITS, names::COMPLETE_EXITS] {
+        files.copy_all(&ledger_file.with_file_name(exits), &format!("{exits}/"), "")?;
+    }
     // A pipe gave its passphrase once, and is not read again.
     let named =
         sources.named_files.iter().filter(|(flag, path)| *flag != KEYSTORES_PASSPHRASE || path.is_file());
@@ -109,8 +111,12 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
         last_epoch: handover.last_epoch,
         slots_per_epoch: NonZeroU64::new(handover.slots_per_epoch).unwrap_or(NonZeroU64::MIN),
     });
-    let manifest =
-        Manifest { format: FORMAT, made_at: store::clock::unix_now(), lock_hash: lock.lock_hash, handover };
+    let manifest = Manifest {
+        format: format_for(files.0.keys()),
+        made_at: store::clock::unix_now(),
+        lock_hash: lock.lock_hash,
+        handover,
+    };
     let (backup, validators) = (Backup { manifest, files: files.0 }, lock.validators.len());
     Ok(Collected { backup, operator, validators, without_keystore, lacks_passphrase })
 }

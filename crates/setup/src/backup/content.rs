@@ -7,8 +7,11 @@ use serde::{Deserialize, Serialize};
 use store::names;
 use zeroize::Zeroizing;
 
-/// The format that this release writes and reads. One with other files gets the next number.
-pub(super) const FORMAT: u64 = 1;
+/// The latest format that this release writes and reads. One with other files gets the next number.
+pub(super) const FORMAT: u64 = 2;
+
+/// The directories that format 1 lacks.
+const SINCE_FORMAT_2: [&str; 1] = [names::COMPLETE_EXITS];
 
 /// The first file of the archive.
 pub(super) const MANIFEST: &str = "backup.json";
@@ -90,6 +93,11 @@ impl Backup {
     }
 }
 
+/// The first format that has all these files, so that as many releases as possible restore the backup.
+pub(super) fn format_for<'a>(mut paths: impl Iterator<Item = &'a String>) -> u64 {
+    if paths.any(|path| SINCE_FORMAT_2.iter().any(|directory| path.starts_with(directory))) { 2 } else { 1 }
+}
+
 /// Whether a backup can have a file of this path. Nothing else is ever written, so no path leads out of the directory.
 pub(super) fn is_known(path: &str) -> bool {
     let is_plain = |name: &str, start: &str, end: &str| {
@@ -101,7 +109,7 @@ pub(super) fn is_known(path: &str) -> bool {
         Some((names::KEYSTORES, name)) => {
             [".json", ".txt"].iter().any(|end| is_plain(name, "keystore-", end))
         }
-        Some((names::EXITS, name)) => is_plain(name, "0x", ".json"),
+        Some((names::EXITS | names::COMPLETE_EXITS, name)) => is_plain(name, "0x", ".json"),
         Some((names::NAMED_FILES, flag)) => NAMED_FILES.contains(&flag),
         Some(_) => false,
         None => {

@@ -9,6 +9,7 @@ use eth::{Epoch, Root, Slot};
 use signer::{Owner, Passphrase, Protection};
 use slashing::{Handover, Ledger, VoteMark, Watermark};
 use store::directory::{self, NodeFiles};
+use store::exits::ExitStore;
 use store::{backups, ledger_setup, names};
 use tempfile::TempDir;
 
@@ -254,7 +255,7 @@ fn only_the_files_of_a_node_come_out_of_an_archive() {
     ] {
         assert!(refusal(unpack(&archive(1, entries))).contains("no file of a node"), "{entries:?}");
     }
-    assert!(refusal(unpack(&archive(2, &[("new.json", Regular)]))).contains("newer release"));
+    assert!(refusal(unpack(&archive(3, &[("new.json", Regular)]))).contains("newer release"));
     assert!(refusal(unpack(&archive(1, &vec![("exits/", Directory); 100_000]))).contains("100000 entries"));
 }
 
@@ -276,4 +277,18 @@ async fn a_restore_that_fails_leaves_nothing() {
         assert!(restore(&backup, &parent.path().join("node")).is_err(), "{name}");
         assert_eq!(fs::read_dir(parent.path()).expect("readable").count(), 0, "{name}");
     }
+}
+
+#[tokio::test]
+async fn complete_exits_are_restored_and_a_backup_without_any_keeps_the_first_format() {
+    let node = Node::new(None);
+    assert_eq!(node.backup().await.manifest.format, 1);
+    let message = eth::VoluntaryExit { epoch: Epoch(5), validator_index: eth::ValidatorIndex(8) };
+    let exit = eth::SignedVoluntaryExit { message, signature: eth::SignatureBytes([9; 96]) };
+    ExitStore::complete(&node.sources.ledger_file).write(&node.keys()[0], exit).expect("written");
+    let sealed = seal(&node.backup().await, &passphrase(), QUICK).expect("sealed");
+    let (backup, new) = (sealed.open(&passphrase()).expect("it opens"), node.place.path().join("new"));
+    assert_eq!(backup.manifest.format, 2);
+    restore(&backup, &new).expect("restored");
+    assert_eq!(ExitStore::complete(&new.join(names::LEDGER)).load(), [exit]);
 }

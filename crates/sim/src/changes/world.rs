@@ -75,6 +75,10 @@ impl World<'_> {
         }
         self.heal();
         self.last_change();
+        // Few worlds get a new lock amid their faults, so most attempts at a second one are made here.
+        if self.checker.new_lock().is_some() {
+            self.last_change();
+        }
     }
 
     fn note(&mut self, event: String) {

@@ -232,3 +232,31 @@ fn neither_a_lone_password_nor_an_abandoned_journal_is_deleted() {
     assert!(kept.ends_with("former-locks/abandoned-02020202-1") && kept.join(names::CHANGE_JOURNAL).exists());
     assert_eq!(succession.suggestion(), None);
 }
+
+#[test]
+fn an_interrupted_switch_keeps_pending_and_complete_exits_and_does_not_bring_back_a_dropped_one() {
+    let changing = Changing::new();
+    let (ledger, key) = (changing.file(names::LEDGER), changing.next.validators[0].group_key);
+    let exit = |epoch, signature| eth::SignedVoluntaryExit {
+        message: eth::VoluntaryExit { epoch: Epoch(epoch), validator_index: eth::ValidatorIndex(8) },
+        signature: eth::SignatureBytes([signature; 96]),
+    };
+    let (pending, copies, complete) =
+        (ExitStore::partial(&ledger), changing.succession().exits(), ExitStore::complete(&ledger));
+    for (store, exit) in
+        [(&pending, exit(5, 1)), (&copies, exit(5, 2)), (&copies, exit(6, 2)), (&complete, exit(7, 3))]
+    {
+        store.write(&key, exit).expect("written");
+    }
+    fs::write(changing.file(names::SELECTIONS), "").expect("written");
+    changing.switch().expect_err("a file is in the way");
+    fs::remove_file(changing.file(names::SELECTIONS)).expect("removed");
+    // This is the switch's next step, after which a kill leaves only the copies.
+    fs::remove_dir_all(changing.file(names::EXITS)).expect("removed");
+    changing.switch().expect("it goes on");
+    assert_eq!(pending.load(), [exit(5, 2)]);
+    assert_eq!(
+        fs::read_to_string(changing.file(&format!("complete-exits/{key}-7.json"))).expect("it is kept"),
+        format!(r#"{{"message":{{"epoch":"7","validator_index":"8"}},"signature":"0x{}"}}"#, "03".repeat(96))
+    );
+}

@@ -29,7 +29,7 @@ pub(crate) fn approve(Approve { chosen, number, approver }: &Approve) -> anyhow:
         desk.warn_unless_running();
         return Ok(ExitCode::SUCCESS);
     }
-    desk.require_current_lock()?;
+    desk.require_current_lock_for(entry.content())?;
     desk.board().check_approval(entry.id, now).with_context(|| format!("cannot approve {}", entry.id))?;
     let checked = Checked::of(&desk, approver, entry.content())?;
     checked.approve(&mut desk, (&entry, None), Given { yes: chosen.yes, number: number.as_deref() })?;

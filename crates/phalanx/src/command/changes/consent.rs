@@ -12,6 +12,7 @@ use setup::chain_view::ChainView;
 use signer::ShareSigner;
 use store::chain_file::ChainFile;
 use store::clock::{EpochClock, unix_now};
+use store::exits::ExitStore;
 use store::succession::NodePaths;
 
 use super::desk::Desk;
@@ -29,6 +30,8 @@ pub(super) struct Checked {
     /// What follows from it.
     notes: Vec<String>,
     warnings: Vec<String>,
+    /// Whether somebody holds the validators' whole keys afterwards.
+    exposes_whole_keys: bool,
     /// What signs fees or exits.
     signer: Option<ShareSigner>,
     /// The chain on which exits are signed.
@@ -109,6 +112,15 @@ impl Checked {
                 .notes
                 .push("Nobody should pay a deposit before `phalanx deposit check` says so.".to_owned());
         } else {
+            if let Some(after) = content.new_definition(lock)? {
+                checked.warnings = screen::whole_keys(&lock.definition, &after);
+                checked.exposes_whole_keys = !checked.warnings.is_empty();
+            }
+            if !content.removes(me) {
+                let pending = ExitStore::partial(&desk.node.ledger());
+                pending.require_readable()?;
+                checked.warnings.extend(screen::pending_exits(pending.by_validator()));
+            }
             let notice = notice(desk);
             checked.notes.push(format!(
                 "The nodes make new key shares, which begin {notice} later. The old ones are deleted then."
@@ -156,7 +168,7 @@ impl Checked {
     ) -> anyhow::Result<()> {
         let number = self.show(desk, entry, !given.yes)?;
         let is_asked = entry.needed.operators.contains(&desk.board().me());
-        ask(entry.content(), number.as_deref(), given, is_asked)?;
+        ask(self.word(entry.content()), number.as_deref(), given, is_asked)?;
         let signatures = self.sign(desk, entry.content())?;
         let claim = desk.claim()?;
         let (now, board) = (unix_now(), &mut desk.stored.board);
@@ -177,6 +189,15 @@ impl Checked {
         terminal::say(&format!("\n{done} {}", what_follows(entry)))?;
         desk.warn_unless_running();
         Ok(())
+    }
+
+    /// What the operator types to approve. A habitual "yes" must not do for what cannot be undone.
+    fn word(&self, content: &Content) -> &'static str {
+        match content {
+            Content::Exit { .. } => "exit",
+            _ if self.exposes_whole_keys => "whole keys",
+            _ => "yes",
+        }
     }
 
     fn sign(&self, desk: &Desk<'_>, content: &Content) -> anyhow::Result<Vec<SignatureBytes>> {
@@ -211,7 +232,7 @@ pub(super) fn what_follows(entry: &Entry) -> String {
     format!("The nodes carry it out as soon as it is approved by {who}:\n  phalanx approve {id}")
 }
 
-fn ask(content: &Content, number: Option<&str>, given: Given<'_>, is_asked: bool) -> anyhow::Result<()> {
+fn ask(word: &str, number: Option<&str>, given: Given<'_>, is_asked: bool) -> anyhow::Result<()> {
     match (number, given.number) {
         (Some(number), Some(given)) if terminal::plain(number) != terminal::plain(given) => {
             bail!(
@@ -226,10 +247,9 @@ fn ask(content: &Content, number: Option<&str>, given: Given<'_>, is_asked: bool
         }
         _ if given.yes => Ok(()),
         (Some(_), _) => {
-            terminal::confirm("Do all operators and the newcomer see this number, and do you approve?", "yes")
+            terminal::confirm("Do all operators and the newcomer see this number, and do you approve?", word)
         }
-        _ if matches!(content, Content::Exit { .. }) => terminal::confirm("Approve?", "exit"),
-        _ => terminal::confirm(if is_asked { "Approve?" } else { "Suggest it?" }, "yes"),
+        _ => terminal::confirm(if is_asked { "Approve?" } else { "Suggest it?" }, word),
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{bail, ensure};
-use change::{Board, Entry, State};
+use change::{Board, Content, Entry, State};
 use cluster::{Lock, NodeKey};
 use store::changes::{Claim, StoredBoard};
 use store::clock::unix_now;
@@ -81,6 +81,11 @@ impl<'a> Desk<'a> {
              `phalanx status` says when",
             made.id
         )
+    }
+
+    /// The same, except for an exit, which the shares of any lock can sign.
+    pub(super) fn require_current_lock_for(&self, content: &Content) -> anyhow::Result<()> {
+        if content.is_exit() { Ok(()) } else { self.require_current_lock() }
     }
 
     /// Keeps the node from deciding anything, and reads what it has written. An operator may have taken hours to answer.

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use change::{Board, Content, Entry, Kind, State};
 use cluster::words::{count, duration};
-use cluster::{Definition, Lock, OperatorName, utc_time};
+use cluster::{Definition, GroupKey, Lock, OperatorName, utc_time};
+use eth::SignedVoluntaryExit;
 use qbft::PeerIndex;
 use setup::joining::{fingerprint, listed};
 use store::clock::unix_now;
@@ -38,14 +39,26 @@ pub(super) fn head(board: &Board, entry: &Entry) -> String {
     format!("Suggestion {}: {}{}", entry.id, entry.content().title(), rows.collect::<String>())
 }
 
-/// A warning for each other suggestion that waits and cannot be carried out beside this one.
+/// A warning for each other suggestion that cannot be carried out beside this one, or of which one may end the other.
 pub(super) fn conflicts(board: &Board, entry: &Entry) -> Vec<String> {
     let conflicts = |other: &&Entry| {
-        other.id != entry.id && is_open(other) && other.content().conflicts_with(entry.content())
+        let has_made_lock = other.content().changes_lock() && other.state(unix_now()) == State::Done;
+        other.id != entry.id
+            && (is_open(other) || has_made_lock)
+            && other.content().conflicts_with(entry.content())
     };
     let warning = |other: &Entry| {
+        let consequence = match (entry.content().is_exit(), other.content().is_exit()) {
+            (true, _) => {
+                "changes the lock. If this exit lacks approvals when the nodes switch, suggest it again"
+            }
+            (_, true) => {
+                "waits too. If it lacks approvals when the nodes switch, it has to be suggested again"
+            }
+            _ => "waits too, and you can approve only one of the two at a time",
+        };
         format!(
-            "suggestion {} of {} ({}) waits too, and you can approve only one of the two at a time",
+            "suggestion {} of {} ({}) {consequence}",
             other.id,
             OperatorName::at(other.author.0),
             other.content().title()
@@ -123,6 +136,50 @@ pub(super) fn lost_margin(before: &Definition, after: &Definition) -> Option<Str
     };
     (spare(after) < spare(before)).then(|| {
         format!("today the cluster works without {}, and {afterwards}", count(spare(before), "node"))
+    })
+}
+
+/// A warning for each party that holds the validators' whole keys after a change of the operators.
+pub(in crate::command) fn whole_keys(before: &Definition, after: &Definition) -> Vec<String> {
+    let (old, new) = (before.nodes().unwrap_or_default(), after.nodes().unwrap_or_default());
+    let stays =
+        |peer: &PeerIndex| new.iter().any(|node| node.public_key == old[usize::from(peer.0)].public_key);
+    let (staying, leaving): (BTreeSet<_>, BTreeSet<_>) =
+        (0..=u8::MAX).map(PeerIndex).take(old.len()).partition(stays);
+    let mut warnings = Vec::new();
+    if after.threshold == 1 && before.threshold > 1 {
+        warnings.push(format!(
+            "afterwards {} alone holds the WHOLE KEYS of all validators, and can get them slashed or exit them",
+            names(&staying)
+        ));
+    }
+    let keepers = match before.threshold {
+        1 if after.threshold > 1 => &staying | &leaving,
+        _ => leaving,
+    };
+    if keepers.len() as u64 >= before.threshold {
+        warnings.push(format!(
+            "the old key shares and backups of {} make up the WHOLE KEYS of all validators, for ever. Nobody can check that they are \
+             destroyed, and only an exit ends that risk",
+            names(&keepers)
+        ));
+    }
+    warnings
+}
+
+/// The exits that this operator has signed, and that its new key shares will sign too.
+pub(super) fn pending_exits(mut exits: Vec<(GroupKey, SignedVoluntaryExit)>) -> Option<String> {
+    exits.sort_by_key(|(_, exit)| (exit.message.validator_index, exit.message.epoch));
+    let line = |(key, exit): &(GroupKey, SignedVoluntaryExit)| {
+        format!("\n  {}  {key}  for epoch {}", exit.message.validator_index, exit.message.epoch)
+    };
+    (!exits.is_empty()).then(|| {
+        format!(
+            "you have signed {}, which your node signs again with its new key shares. To prevent that, run `phalanx exit drop` \
+             before they begin:{}",
+            count(exits.len(), "pending exit"),
+            exits.iter().map(line).collect::<String>()
+        )
     })
 }
 

@@ -46,7 +46,7 @@ fn submit(
     content: Content,
     check: impl FnOnce(&Desk<'_>, &Content) -> anyhow::Result<Checked>,
 ) -> anyhow::Result<()> {
-    desk.require_current_lock()?;
+    desk.require_current_lock_for(&content)?;
     let (mut draft, now) = (desk.board().clone(), unix_now());
     let suggestion = draft.suggest(content, now, flags.valid_for.as_secs()).context("cannot suggest this")?;
     let entry = draft.entry(suggestion.id()).context("the suggestion is gone")?;

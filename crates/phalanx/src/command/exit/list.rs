@@ -110,7 +110,7 @@ fn table(rows: &[Row], threshold: u64) -> String {
             _ if row.stage > Stage::Active => None,
             Some(Outcome::Published) => Some(format!("Validator {index}: the exit is published, and waits for a block")),
             Some(Outcome::Waiting) => Some(format!("Validator {index}: no beacon node takes the exit yet, and the node tries on; its log says why")),
-            Some(Outcome::Refused) => Some(format!("Validator {index}: the beacon nodes have refused the exit; the node's log says why")),
+            Some(Outcome::Refused) => Some(format!("Validator {index}: the beacon nodes have refused the exit, and the node tries on; its log says why")),
             None if row.exit.is_split(threshold) => Some(format!(
                 "Validator {index}: signed by {signers}. Different epochs do not add up: sign again with the same --exit-epoch"
             )),

@@ -79,8 +79,8 @@ pub(in crate::command) fn compare(
     Ok(warnings)
 }
 
-/// Why a validator's exit cannot be signed now, if so. A file can wait until the chain accepts the exit. A node
-/// publishes it at once, and only once.
+/// Why a validator's exit cannot be signed now, if so. A file can wait until the chain accepts the exit. Nodes of
+/// Charon and of earlier releases give up when a beacon node refuses it.
 fn obstacle(validator: &Validator, chain: &ChainView, can_wait: bool) -> Option<String> {
     use ValidatorStatus::{
         ActiveExiting, ActiveOngoing, ActiveSlashed, ExitedSlashed, ExitedUnslashed, PendingInitialized,

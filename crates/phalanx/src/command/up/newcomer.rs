@@ -20,7 +20,7 @@ use super::set_up::{Prepared, needs_nothing_more, options_of};
 use super::{configuration, person, text};
 use crate::arguments::Up;
 use crate::command::ceremony::ProgressDisplay;
-use crate::command::changes::{comparison, operators};
+use crate::command::changes::{comparison, operators, whole_keys};
 use crate::command::cluster_files::{runtime, withdrawal_addresses};
 use crate::signals::StopSignals;
 use crate::terminal;
@@ -147,6 +147,7 @@ fn screen(admission: &Admission, entry: &Entry, number: &str) -> anyhow::Result<
         entry.id
     )];
     lines.extend(operators(lock, content, &after).iter().map(|line| format!("  {line}")));
+    lines.extend(whole_keys(&lock.definition, &after).iter().map(|warning| format!("warning: {warning}")));
     lines.push(format!("\nThe fees go to these addresses, as far as {author} knows:"));
     lines.extend(
         fees.iter()

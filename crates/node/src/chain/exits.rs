@@ -1,0 +1,135 @@
+//! Keeps complete exits on disk, and offers them to the beacon nodes until the chain shows them. The chain may refuse an exit for weeks,
+//! and a beacon node that has taken one may lose it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use beacon::api::ValidatorStatus;
+use cluster::GroupKey;
+use eth::SignedVoluntaryExit;
+use telemetry::exits::Outcome;
+use tokio::task::spawn_blocking;
+
+use super::ChainClient;
+
+type Exits = Vec<(GroupKey, SignedVoluntaryExit)>;
+
+impl ChainClient {
+    /// Offers the stored exits once an epoch, until the task is aborted.
+    pub(crate) async fn watch_exits(self) {
+        loop {
+            self.offer_stored_exits().await;
+            let _ = tokio::time::timeout(self.epoch_duration(), self.state.new_exits.notified()).await;
+        }
+    }
+
+    /// Has complete exits published. Returns when they are stored.
+    pub(crate) async fn publish_exits(&self, exits: Exits) {
+        self.store_exits(exits).await;
+        self.state.new_exits.notify_one();
+    }
+
+    /// Returns when the exits are stored. A failing disk must not block them, so they are offered from memory meanwhile.
+    pub(super) async fn store_exits(&self, exits: Exits) {
+        loop {
+            let (store, all) = (self.config.complete_exits.clone(), exits.clone());
+            let written =
+                spawn_blocking(move || all.iter().try_for_each(|(key, exit)| store.write(key, *exit)));
+            let Ok(Err(error)) = written.await else { return };
+            tracing::error!(topic = "exit", %error, "cannot store a complete exit: keep the node running until the chain shows it");
+            self.offer_exits(exits.clone()).await;
+            tokio::time::sleep(self.epoch_duration()).await;
+        }
+    }
+
+    /// The files are read each time, because the operator may drop an exit.
+    pub(super) async fn offer_stored_exits(&self) {
+        let store = self.config.complete_exits.clone();
+        let Ok((exits, store)) = spawn_blocking(move || (store.by_validator(), store)).await else { return };
+        if exits.is_empty() {
+            return;
+        }
+        let exited = self.offer_exits(exits).await;
+        let _ = spawn_blocking(move || {
+            exited.iter().for_each(|(key, exit)| store.delete(key, exit.message.epoch))
+        })
+        .await;
+    }
+
+    /// Submits the exits that the chain can take and does not show. Returns those whose validators have exited.
+    async fn offer_exits(&self, exits: Exits) -> Exits {
+        use ValidatorStatus::{
+            ActiveExiting, ActiveOngoing, ActiveSlashed, ExitedSlashed, ExitedUnslashed, PendingInitialized,
+            PendingQueued, WithdrawalDone, WithdrawalPossible,
+        };
+        let keys: Vec<_> = exits.iter().map(|(key, _)| key.0).collect();
+        let known = self.config.client.validators_in_background(&keys).await.unwrap_or_default();
+        let statuses: BTreeMap<_, _> = known.iter().map(|known| (known.pubkey, known.status)).collect();
+        let mut exited = Vec::new();
+        for (key, exit) in exits {
+            match statuses.get(&key.0) {
+                None | Some(ActiveOngoing) => {
+                    self.note_submitted_exit(
+                        key,
+                        &exit,
+                        self.config.client.submit_exit(&exit).await.as_ref().err(),
+                    );
+                }
+                Some(PendingInitialized | PendingQueued) => {
+                    self.note_exit(key, &exit, Outcome::Waiting, "the validator is not active yet");
+                }
+                // The file stays, because a reorganisation may still take the exit out of the chain.
+                Some(ActiveExiting | ActiveSlashed) => {}
+                Some(ExitedUnslashed | ExitedSlashed | WithdrawalPossible | WithdrawalDone) => {
+                    exited.push((key, exit))
+                }
+            }
+        }
+        exited
+    }
+
+    pub(super) fn note_submitted_exit(
+        &self,
+        key: GroupKey,
+        exit: &SignedVoluntaryExit,
+        error: Option<&beacon::Error>,
+    ) {
+        let outcome = match error {
+            None => Outcome::Published,
+            Some(error) if error.is_refusal() => Outcome::Refused,
+            Some(_) => Outcome::Waiting,
+        };
+        self.note_exit(key, exit, outcome, &error.map(ToString::to_string).unwrap_or_default());
+    }
+
+    /// Tells the operator what became of a complete exit, whenever that changes.
+    fn note_exit(&self, key: GroupKey, exit: &SignedVoluntaryExit, outcome: Outcome, why: &str) {
+        if self.config.status.exits.set_outcome(key, outcome) == Some(outcome) {
+            return;
+        }
+        let validator = exit.message.validator_index.0;
+        match outcome {
+            Outcome::Published => tracing::info!(
+                topic = "exit",
+                validator,
+                "the exit is published; keep the node running until `phalanx validators` shows that the validator has exited"
+            ),
+            Outcome::Waiting => tracing::warn!(
+                topic = "exit",
+                validator,
+                why,
+                "the exit is complete, and waits until a beacon node takes it; a partial withdrawal that is not paid yet holds it up"
+            ),
+            Outcome::Refused => tracing::warn!(
+                topic = "exit",
+                validator,
+                why,
+                "the beacon nodes have refused the exit; the node tries again in each epoch until the chain shows it"
+            ),
+        }
+    }
+
+    fn epoch_duration(&self) -> Duration {
+        Duration::from_millis(self.config.spec.slot_duration_ms * self.config.spec.slots_per_epoch)
+    }
+}

@@ -1,0 +1,67 @@
+//! Complete exits are offered until the chain shows them.
+
+use eth::{SignatureBytes, SignedVoluntaryExit, VoluntaryExit};
+use telemetry::exits::Outcome;
+
+use super::*;
+
+const EXIT: SignedVoluntaryExit = SignedVoluntaryExit {
+    message: VoluntaryExit { epoch: Epoch(0), validator_index: ValidatorIndex(0) },
+    signature: SignatureBytes([9; 96]),
+};
+
+/// A node that has just started, whose beacon node reports this status and answers exits with this code. The channel counts those.
+async fn started(
+    store: &ExitStore,
+    status: &'static str,
+    code: u16,
+) -> (ChainClient, watch::Receiver<usize>) {
+    let (count, offers) = watch::channel(0);
+    let chain = chain_answering(move |path| match path {
+        "/eth/v1/beacon/states/head/validators" => {
+            let record =
+                json!({ "index": "0", "balance": "1", "status": status, "validator": { "pubkey": KEYS[0] } });
+            (200, json!({ "data": [record] }))
+        }
+        "/eth/v1/beacon/pool/voluntary_exits" => {
+            count.send_modify(|count| *count += 1);
+            (code, json!({ "code": code, "message": "the validator is too young" }))
+        }
+        _ => starting(),
+    });
+    (changed(chain.await, |config| config.complete_exits = store.clone()), offers)
+}
+
+#[tokio::test]
+async fn a_refused_exit_is_offered_across_restarts_and_reorganisations_until_its_validator_has_exited() {
+    let place = tempfile::tempdir().expect("a directory");
+    let store = ExitStore::complete(&place.path().join("ledger"));
+    let (chain, _) = started(&store, "active_ongoing", 400).await;
+    let (duty, seats) = (Duty::new(Slot(0), DutyKind::Exit), vec![Seat::from(KEYS[0])]);
+    chain.clone().publish(duty, seats, Publication::Exit(EXIT), Instant::now()).await;
+    assert_eq!(chain.status().exits.all()[&KEYS[0]].outcome, Some(Outcome::Refused));
+    for (status, code, expected) in [
+        ("pending_queued", 400, 0),
+        ("active_ongoing", 400, 1),
+        ("active_ongoing", 200, 1),
+        ("active_exiting", 200, 0),
+        ("active_ongoing", 200, 1),
+        ("exited_unslashed", 200, 0),
+    ] {
+        assert_eq!(store.load(), [EXIT]);
+        let (chain, offers) = started(&store, status, code).await;
+        chain.offer_stored_exits().await;
+        assert_eq!(*offers.borrow(), expected, "{status}");
+    }
+    assert_eq!(store.load(), []);
+}
+
+#[tokio::test]
+async fn an_exit_that_cannot_be_stored_is_offered_and_does_not_count_as_stored() {
+    let (chain, mut offers) =
+        started(&ExitStore::complete("/dev/null/ledger".as_ref()), "active_ongoing", 200).await;
+    tokio::select! {
+        () = chain.publish_exits(vec![(KEYS[0], EXIT)]) => panic!("nothing can be written there"),
+        offered = offers.changed() => offered.expect("the beacon node runs"),
+    }
+}

@@ -1,0 +1,76 @@
+//! What a change means for whole keys and for exits.
+
+use eth::{SignatureBytes, SignedVoluntaryExit, VoluntaryExit};
+use store::exits::ExitStore;
+
+use super::*;
+
+#[test]
+fn a_removal_names_who_holds_the_whole_keys_and_takes_no_habitual_yes() {
+    let scene = Scene::new();
+    for (answer, stored) in [("yes", 0), ("whole keys", 1)] {
+        assert_has(
+            &scene.typed(0, "suggest remove-operator 1 2 3", answer),
+            &[
+                "operator 0 alone holds the WHOLE KEYS",
+                "backups of operators 1, 2 and 3 make up the WHOLE KEYS",
+            ],
+        );
+        assert_eq!(scene.listed(0).len(), stored);
+    }
+    assert!(!scene.suggest(1, "remove-operator 2 3").1.contains("WHOLE KEYS"));
+}
+
+#[test]
+fn the_screen_of_new_shares_lists_pending_exits_until_they_are_dropped() {
+    let scene = Scene::new();
+    let (ledger, lock) = (scene.node(1).join(names::LEDGER), Arc::clone(scene.board(1).board.lock()));
+    let stores = [ExitStore::partial(&ledger), ExitStore::complete(&ledger)];
+    for ((index, validator), store) in (8..).zip(&lock.validators).zip(&stores) {
+        let message = VoluntaryExit { epoch: Epoch(5), validator_index: ValidatorIndex(index) };
+        store
+            .write(&validator.group_key, SignedVoluntaryExit { message, signature: SignatureBytes([9; 96]) })
+            .expect("written");
+    }
+    let screen = || scene.at(1, "suggest new-shares").refused(&["--yes"]).stdout;
+    assert_has(
+        &screen(),
+        &[
+            "1 pending exit",
+            "phalanx exit drop",
+            &format!("  8  {}  for epoch 5", lock.validators[0].group_key),
+        ],
+    );
+    scene.at(1, "exit drop --validator-index 7").refused(&["keeps no such exit"]);
+    assert_has(
+        &scene.at(1, "exit drop --validator-index 8").well().stdout,
+        &["validator 8: this operator's signature for epoch 5 is dropped\nThe peers keep"],
+    );
+    assert!(!screen().contains("exit"));
+    assert_has(
+        &scene.at(1, "exit drop --all").well().stdout,
+        &["validator 9: the complete exit", "valid for ever"],
+    );
+    assert!(stores.iter().all(|store| store.load().is_empty()));
+}
+
+#[test]
+fn a_finished_change_ends_all_suggestions_but_exits_and_no_restored_node_can_deny_it() {
+    let scene = Scene::new();
+    let (id, _) = scene.suggest(0, "new-shares");
+    (1..4).for_each(|node| drop(scene.at(node, &format!("approve {id} --yes")).well()));
+    scene.exchange();
+    for mut stored in [2, 3].map(|node| scene.board(node)) {
+        let id = stored.board.entries()[0].id;
+        let report = stored.board.report_change(id, Some(Epoch(9)), unix_now()).expect("it is agreed");
+        stored.store(&report).expect("written");
+    }
+    scene.exchange();
+    scene.at(0, &format!("suggest fee-recipient {NEW} --yes")).refused(&["has made a new lock"]);
+    let (exit, screen) = scene.suggest(0, &format!("exit --all {}", scene.beacon()));
+    assert_has(&screen, &["If this exit lacks approvals when the nodes switch"]);
+
+    store::backups::mark_restored(&scene.node(1).join(names::LEDGER)).expect("written");
+    scene.at(1, "slashing resume --no-new-shares").refused(&["has made new key shares"]);
+    scene.at(1, &format!("approve {exit} --yes {}", scene.beacon())).well();
+}
