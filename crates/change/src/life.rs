@@ -1,11 +1,16 @@
-//! What a node concludes from the cluster locks that its peers run (docs/protocol/rollback-check.md).
+//! What a node concludes from the cluster locks that its peers run: whether restored key shares are still the cluster's
+//! (docs/protocol/rollback-check.md), and when former ones may be deleted (docs/protocol/changes.md).
 
 use std::collections::BTreeMap;
 
+use eth::Epoch;
 use qbft::PeerIndex;
 
 /// How long an operator's confirmation holds that its key shares have not expired, in seconds. The cluster may change afterwards.
 pub const CONFIRMATION_S: u64 = 86_400;
+
+/// For how many epochs former key shares are kept at least: about a day, in which operators notice what a switch has broken.
+pub const KEPT_EPOCHS: u64 = 256;
 
 /// The lock that a peer runs, by its own word.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -54,6 +59,72 @@ impl RestoredShares {
             RestoredShares::Confirmed
         } else {
             RestoredShares::Unconfirmed(missing)
+        }
+    }
+}
+
+/// What is known of an operator's shares of the present lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Holder {
+    /// The lock that its node runs.
+    pub lock: PeerLock,
+    /// Whether it reports a backup with all its shares of that lock.
+    pub has_backup: bool,
+    /// Whether it reports that it cannot do its duties.
+    pub is_unable: bool,
+    /// Whether it has attested lately; `None` if no validator is active.
+    pub has_attested: Option<bool>,
+}
+
+/// What keeps an operator's shares from counting as safe.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Lack {
+    /// Its node is not known to run the present lock.
+    Lock,
+    /// It is not known to have a backup.
+    Backup,
+    /// Its node is not known to sign.
+    Signatures,
+}
+
+/// What becomes of a node's former key shares. While too many new ones can still be lost, they are the only other way to the keys.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Retention {
+    /// They stay for these operators.
+    WaitFor(BTreeMap<Lack, Vec<PeerIndex>>),
+    /// They stay until this epoch begins.
+    WaitUntil(Epoch),
+    /// The present shares are safe.
+    Delete,
+}
+
+impl Holder {
+    fn lack(&self) -> Option<Lack> {
+        match self {
+            _ if self.lock != PeerLock::Same => Some(Lack::Lock),
+            _ if !self.has_backup => Some(Lack::Backup),
+            _ if self.is_unable || self.has_attested == Some(false) => Some(Lack::Signatures),
+            _ => None,
+        }
+    }
+}
+
+impl Retention {
+    /// Judges shares whose last epoch was `last`, by all operators of the present lock, this node's own too.
+    ///
+    /// It takes all of them, because f may lie, and only the rest is sure to be a threshold.
+    pub fn judge(holders: &BTreeMap<PeerIndex, Holder>, last: Epoch, now: Epoch) -> Retention {
+        let mut lacking: BTreeMap<Lack, Vec<PeerIndex>> = BTreeMap::new();
+        for (lack, operator) in
+            holders.iter().filter_map(|(operator, holder)| Some((holder.lack()?, *operator)))
+        {
+            lacking.entry(lack).or_default().push(operator);
+        }
+        let earliest = Epoch(last.0.saturating_add(KEPT_EPOCHS + 1));
+        match lacking.is_empty() {
+            false => Retention::WaitFor(lacking),
+            true if now < earliest => Retention::WaitUntil(earliest),
+            true => Retention::Delete,
         }
     }
 }

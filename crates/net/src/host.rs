@@ -219,7 +219,12 @@ impl Host {
 
     /// Sets whether this node's peer information says that it can do its duties. At first it says no. `None` leaves the field out.
     pub fn set_able(&self, is_able: Option<bool>) {
-        self.0.local_info.set_able(is_able);
+        self.0.local_info.update(|info| info.is_able = is_able);
+    }
+
+    /// Sets whether this node's peer information says that it has a backup of its key shares.
+    pub fn set_backup(&self, has_backup: bool) {
+        self.0.local_info.update(|info| info.has_backup = Some(has_backup));
     }
 
     /// The number of nodes in the cluster, including this one.

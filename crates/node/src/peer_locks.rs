@@ -44,7 +44,7 @@ impl PeerLocks {
     }
 
     /// The lock of each other operator now.
-    fn read(&self) -> BTreeMap<PeerIndex, PeerLock> {
+    pub(crate) fn read(&self) -> BTreeMap<PeerIndex, PeerLock> {
         let (connected, other_shares) = (self.host.connected(), self.host.peers_with_other_shares());
         let lock = |peer| match self.status.peers.lock_hash(peer).filter(|_| connected.contains(&peer)) {
             _ if other_shares.contains(&peer) => PeerLock::OtherShares,

@@ -49,7 +49,7 @@ pub(crate) use dkg::{CeremonyFlags, CharonVersion, Dkg, KeymanagerFlags, PeerFla
 pub(crate) use edit::{Edit, EditFlags};
 pub(crate) use exit::{Exit, ExitBroadcast, ExitDrop, ExitList, ExitSign};
 pub(crate) use fee_recipient::{FeeRecipient, FeeRecipientApply, FeeRecipientSign};
-pub(crate) use keys::Keys;
+pub(crate) use keys::{Keys, KeysDropFormer, KeysEncrypt, KeysPlace};
 pub(crate) use notify::{Notify, NotifyTest};
 pub(crate) use rehearsal::{REHEARSAL_ADDRESS, Rehearsal};
 pub(crate) use relay::Relay;
@@ -144,7 +144,7 @@ pub(crate) enum Command {
     Relay(Box<Relay>),
     /// Show the record (ENR) of a node.
     Enr(NodeFiles),
-    /// Change how this node's keystores are protected
+    /// Protect this node's keystores, or delete former ones
     #[command(subcommand, arg_required_else_help = true)]
     Keys(Keys),
     /// Show, verify and sign cluster files

@@ -11,6 +11,7 @@ mod archive;
 mod collect;
 mod content;
 mod error;
+mod keystores;
 mod restore;
 #[cfg(test)]
 mod tests;

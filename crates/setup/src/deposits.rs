@@ -4,8 +4,8 @@
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
 
-use cluster::Lock;
 use cluster::funding::{NodeState, Observation};
+use cluster::{Lock, OperatorName};
 use eth::{Root, Slot};
 use futures::future::join_all;
 use serde::Deserialize;
@@ -29,6 +29,7 @@ struct Peer {
     is_connected: bool,
     lock_hash: Option<Root>,
     is_able: Option<bool>,
+    has_backup: Option<bool>,
 }
 
 /// What the beacon nodes have reported.
@@ -67,6 +68,14 @@ impl ClusterView {
                 (_, Some(true)) => NodeState::Able,
             };
         self.peers.iter().map(state).collect()
+    }
+
+    /// The operators that are not known to have a backup of their key shares of this lock.
+    pub fn without_backup(&self, lock: &Lock) -> Vec<OperatorName> {
+        let lacks = |(_, peer): &(usize, &Peer)| {
+            peer.lock_hash != Some(lock.lock_hash) || peer.has_backup != Some(true)
+        };
+        self.peers.iter().enumerate().filter(lacks).map(|(position, _)| OperatorName::at(position)).collect()
     }
 
     /// Asks each beacon node by itself, so that a head is never taken from one and the deposits from another.

@@ -12,30 +12,43 @@ use crate::{Error, cluster_files, directory, names};
 const RESTORED_TEXT: &str =
     "This node was restored from a backup. It deletes this file when it has made sure that it may sign.\n";
 
-/// Notes that a backup with this lock exists.
+/// Notes that a backup with this lock exists, and of which locks it has all of the node's key shares.
 ///
 /// # Errors
-/// The note cannot be written.
-pub fn note_backup(ledger: &Path, lock_hash: Root) -> Result<(), Error> {
-    // Another user may make the backup, and the node has to read this.
-    directory::replace_file(
-        &ledger.with_file_name(names::LAST_BACKUP),
-        format!("{lock_hash}\n").as_bytes(),
-        0o644,
-    )
+/// A note cannot be written.
+pub fn note_backup(ledger: &Path, lock_hash: Root, with_shares: &[Root]) -> Result<(), Error> {
+    let write = |name, hashes: &[Root]| {
+        let lines: Vec<String> = hashes.iter().map(|hash| format!("{hash}\n")).collect();
+        // Another user may make the backup, and the node has to read this.
+        directory::replace_file(&ledger.with_file_name(name), lines.concat().as_bytes(), 0o644)
+    };
+    write(names::BACKED_UP_SHARES, with_shares).and_then(|()| write(names::LAST_BACKUP, &[lock_hash]))
 }
 
-/// Why the node of this lock needs a backup, with what to do. `None` if it has one.
-pub fn due(ledger: &Path, lock_hash: Root) -> Option<&'static str> {
-    match cluster_files::read("note", &ledger.with_file_name(names::LAST_BACKUP), "", 1_024) {
-        Ok(note) if note.trim_ascii() == lock_hash.to_string().as_bytes() => None,
-        Ok(_) => Some(
-            "The cluster has changed since the last backup of this node. Run `phalanx backup`, and delete the older backups.",
+/// Whether the latest backup is known to have all of the node's key shares of this lock.
+pub fn has_shares(ledger: &Path, lock_hash: Root) -> bool {
+    names_lock(ledger, names::BACKED_UP_SHARES, lock_hash) == Some(true)
+}
+
+/// Why the node of this lock needs a backup, with what to do. `None` if it has one. `next` is the lock that waits for the switch.
+pub fn due(ledger: &Path, lock_hash: Root, next: Option<Root>) -> Option<&'static str> {
+    match names_lock(ledger, names::LAST_BACKUP, lock_hash) {
+        _ if has_shares(ledger, next.unwrap_or(lock_hash)) => None,
+        _ if next.is_some() => Some(
+            "The new key shares of this node exist only on its disk. Run `phalanx backup` now, and keep the older backups too.",
         ),
-        Err(_) => {
-            Some("This node has no backup. Run `phalanx backup`, and keep the file on another machine.")
-        }
+        Some(true) => None,
+        Some(false) => Some(
+            "The cluster has changed since the last backup of this node. Run `phalanx backup`, and keep the older backups too.",
+        ),
+        None => Some("This node has no backup. Run `phalanx backup`, and keep the file on another machine."),
     }
+}
+
+/// `None` if the note cannot be read.
+fn names_lock(ledger: &Path, note: &str, lock_hash: Root) -> Option<bool> {
+    let note = cluster_files::read("note", &ledger.with_file_name(note), "", 1_024).ok()?;
+    Some(String::from_utf8_lossy(&note).split_whitespace().any(|hash| hash == lock_hash.to_string()))
 }
 
 /// Marks a node as restored. Its start then includes the doppelganger check, also in releases that know no backups.
@@ -44,7 +57,7 @@ pub fn due(ledger: &Path, lock_hash: Root) -> Option<&'static str> {
 /// The markers cannot be written.
 pub fn mark_restored(ledger: &Path) -> Result<(), Error> {
     crate::ledger_setup::write_doppelganger_marker(ledger)?;
-    directory::write_file(&ledger.with_file_name(names::RESTORED), RESTORED_TEXT.as_bytes(), 0o644)
+    directory::replace_file(&ledger.with_file_name(names::RESTORED), RESTORED_TEXT.as_bytes(), 0o644)
 }
 
 /// Whether the node was restored, and has not yet ended both the rollback check and the doppelganger check.
@@ -84,6 +97,22 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_backup_of_the_next_shares_is_due_at_once_and_stays_good_after_the_switch() {
+        let place = tempfile::tempdir().expect("a directory");
+        let (ledger, lock, next) = (place.path().join("ledger"), Root([1; 32]), Root([2; 32]));
+        note_backup(&ledger, lock, &[]).expect("written");
+        assert!(!has_shares(&ledger, lock), "it was made without keystores");
+        note_backup(&ledger, lock, &[lock]).expect("written");
+        for why in [due(&ledger, lock, Some(next)), due(&ledger, next, None)] {
+            assert!(why.is_some_and(|why| why.contains("keep the older backups")));
+        }
+        note_backup(&ledger, lock, &[lock, next]).expect("written");
+        assert_eq!([due(&ledger, lock, Some(next)), due(&ledger, next, None)], [None; 2]);
+        let note = fs::read_to_string(place.path().join("backed-up-shares")).expect("it is there");
+        assert_eq!(note, format!("{lock}\n{next}\n"));
+    }
+
+    #[test]
     fn a_confirmation_holds_for_one_lock_and_one_restore() {
         let place = tempfile::tempdir().expect("a directory");
         let (ledger, lock) = (place.path().join("ledger"), Root([1; 32]));
@@ -99,11 +128,11 @@ mod tests {
     fn a_backup_is_due_until_one_has_the_lock() {
         let place = tempfile::tempdir().expect("a directory");
         let (ledger, lock) = (place.path().join("ledger"), Root([1; 32]));
-        assert!(due(&ledger, lock).is_some_and(|why| why.contains("no backup")));
-        note_backup(&ledger, lock).expect("written");
+        assert!(due(&ledger, lock, None).is_some_and(|why| why.contains("no backup")));
+        note_backup(&ledger, lock, &[]).expect("written");
         let note = fs::read_to_string(place.path().join("last-backup")).expect("it is there");
         assert_eq!(note, format!("0x{}\n", "01".repeat(32)));
-        assert_eq!(due(&ledger, lock), None);
-        assert!(due(&ledger, Root([2; 32])).is_some_and(|why| why.contains("has changed")));
+        assert_eq!(due(&ledger, lock, None), None);
+        assert!(due(&ledger, Root([2; 32]), None).is_some_and(|why| why.contains("has changed")));
     }
 }

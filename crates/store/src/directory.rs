@@ -104,8 +104,9 @@ pub fn write_tree<'a>(
         let mut directories = std::collections::BTreeSet::from([draft.to_owned()]);
         for (name, bytes) in files {
             let path = draft.join(name);
-            let parent = path.parent().unwrap_or(draft);
-            if directories.insert(parent.to_owned()) {
+            for parent in
+                path.ancestors().skip(1).take_while(|parent| directories.insert(parent.to_path_buf()))
+            {
                 make_private(parent)?;
             }
             write_file(&path, bytes, 0o600)?;

@@ -76,7 +76,7 @@ pub const FIRST_EPOCH: &str = "first-epoch.json";
 /// Beside the ledger: the addresses of operators that have joined or got another position.
 pub const PEER_ADDRESSES: &str = "peer-addresses.json";
 
-/// Beside the ledger: the directory with former locks and their ledgers.
+/// Beside the ledger: the directory with former locks, their ledgers and, for a time, their keystores.
 pub const FORMER_LOCKS: &str = "former-locks";
 
 /// Beside the ledger: marks that the operator has left the cluster.
@@ -113,6 +113,9 @@ pub const NAMED_FILES: &str = "named-files";
 
 /// The hash of the cluster lock in the latest backup.
 pub(crate) const LAST_BACKUP: &str = "last-backup";
+
+/// The hashes of the locks of which the latest backup has all of this node's key shares, one on each line.
+pub(crate) const BACKED_UP_SHARES: &str = "backed-up-shares";
 
 /// The watermarks of the peers' signatures that this node has seen.
 pub(crate) const PEER_WATERMARKS: &str = "witness.json";

@@ -6,10 +6,13 @@
 //!     change-journal.sqlite      the ceremony
 //!     node/                      its result, which appears whole: lock, keystores, signing history
 //!     exits/                     this node's pending exits, signed with the new shares
+//!     recovered                  this directory comes from a backup, so another machine may have used its shares
 //!     switching                  the switch has begun, and has to be finished before the node runs
 //! ```
 //!
 //! Every step of the switch can be repeated, so a node that is killed goes on at its next start. The lock is replaced last.
+
+mod former;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -23,14 +26,19 @@ use eth::{Epoch, PublicKeyBytes, Root};
 use serde::{Deserialize, Serialize};
 use signer::KeystoreDirectory;
 
+pub use self::former::FormerShares;
 use crate::directory::{replace_file, sync_directory};
 use crate::exits::ExitStore;
 use crate::peer_watermarks::WatermarkFile;
-use crate::{Error, cluster_files, ledger_setup, names};
+use crate::{Error, backups, cluster_files, ledger_setup, names};
 
-const SUGGESTION: &str = "suggestion";
-const FORMER_LOCK: &str = "former-lock.json";
-const OUTPUT: &str = "node";
+/// The file with the hash of the suggestion that is carried out.
+pub const SUGGESTION: &str = "suggestion";
+/// The file with the lock that is replaced.
+pub const FORMER_LOCK: &str = "former-lock.json";
+/// The directory with the ceremony's result.
+pub const OUTPUT: &str = "node";
+const RECOVERED: &str = "recovered";
 const SWITCHING: &str = "switching";
 
 /// The files of a node that a change replaces.
@@ -171,6 +179,15 @@ impl Succession {
         replace_file(&self.directory.join(SUGGESTION), id.0.to_string().as_bytes(), 0o644)
     }
 
+    /// Notes that this directory comes from a backup. The lost machine may have switched and signed, so the first start with the next
+    /// lock is that of a restored node.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn mark_recovered(&self) -> Result<(), Error> {
+        replace_file(&self.directory.join(RECOVERED), &[], 0o644)
+    }
+
     /// Deletes everything, after a ceremony that has made no lock or after the switch.
     ///
     /// # Errors
@@ -242,13 +259,21 @@ impl Succession {
         let former = cluster_files::load_lock(&self.directory.join(FORMER_LOCK))?;
         let archive = archive(&paths.ledger, &former)?;
         let (old, new) = (own_shares(&former, node), own_shares(&lock, node));
-        // The new keystores exist nowhere else, so nothing is deleted until all of them are in their place.
+        let is_recovered = ledger_setup::exists(&self.directory.join(RECOVERED))?;
+        if is_recovered {
+            backups::mark_restored(&paths.ledger)?;
+            // The backup may have lacked the old keystores.
+            make_directory(&paths.keystores)?;
+        }
+        // The new keystores exist nowhere else, so the old ones stay until all of them are in their place.
         move_keystores(&self.output().join(names::KEYSTORES), &paths.keystores, &(&new - &old))?;
         keep_lone_passwords(&self.output().join(names::KEYSTORES), &archive)?;
-        delete_keystores(&paths.keystores, &(&old - &new))?;
+        former::keep(&paths.keystores, &(&old - &new), &archive, last_epoch)?;
         if let Some(last_epoch) = last_epoch {
             self.retire_ledger(&paths.ledger, &archive)?;
-            FirstEpoch::beside(&paths.ledger).write(lock.lock_hash, last_epoch)?;
+            if !is_recovered {
+                FirstEpoch::beside(&paths.ledger).write(lock.lock_hash, last_epoch)?;
+            }
         }
         let history = ledger_setup::read_history(&self.output().join(names::SIGNING_HISTORY))?;
         ledger_setup::declare(&paths.ledger, &paths.lock.with_file_name(names::SIGNING_HISTORY), &history)?;
@@ -278,14 +303,15 @@ impl Succession {
     }
 }
 
-/// Deletes the key shares of an operator that has left the cluster, and notes that for every later start.
+/// Puts away the key shares of an operator that has left the cluster, and notes that for every later start. Its node cannot learn when
+/// the new shares are safe, so only the operator deletes them.
 ///
 /// # Errors
-/// The note cannot be written, or the keystores cannot be deleted.
+/// The note cannot be written, or the keystores cannot be moved.
 pub fn leave(paths: &NodePaths, lock: &Lock, node: &NodePublicKey) -> Result<(), Error> {
     replace_file(&paths.ledger.with_file_name(names::LEFT), lock.lock_hash.to_string().as_bytes(), 0o644)?;
     match paths.keystores.exists() {
-        true => delete_keystores(&paths.keystores, &own_shares(lock, node)),
+        true => former::keep(&paths.keystores, &own_shares(lock, node), &archive(&paths.ledger, lock)?, None),
         false => Ok(()),
     }
 }
@@ -364,7 +390,8 @@ fn is_mount_point(path: &Path) -> bool {
     mounts.lines().any(|mount| mount.split(' ').nth(4) == Some(&escaped))
 }
 
-fn own_shares(lock: &Lock, node: &NodePublicKey) -> BTreeSet<PublicKeyBytes> {
+/// The public keys of a node's shares of a lock. A node that is no operator has none.
+pub fn own_shares(lock: &Lock, node: &NodePublicKey) -> BTreeSet<PublicKeyBytes> {
     let Ok(share) = lock.share_index(node) else { return BTreeSet::new() };
     let position = usize::from(share.number()) - 1;
     lock.validators.iter().filter_map(|validator| Some(validator.shares.get(position)?.0)).collect()
@@ -375,14 +402,6 @@ fn keystores_of(directory: &Path, shares: &BTreeSet<PublicKeyBytes>) -> Result<V
     let (found, _) = KeystoreDirectory::read(directory, None)?;
     let wanted = found.declared().filter(|(_, key)| key.is_some_and(|key| shares.contains(&key)));
     Ok(wanted.map(|(path, _)| path.to_owned()).collect())
-}
-
-fn delete_keystores(directory: &Path, shares: &BTreeSet<PublicKeyBytes>) -> Result<(), Error> {
-    for keystore in keystores_of(directory, shares)? {
-        remove_file(&keystore.with_extension("txt"))?;
-        remove_file(&keystore)?;
-    }
-    Ok(())
 }
 
 /// Gives each keystore the lowest free number. Its password goes first, so a repeated call finds the same number for both.

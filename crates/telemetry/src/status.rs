@@ -12,7 +12,7 @@ use std::sync::{Arc, OnceLock};
 use cluster::GroupKey;
 use cluster::words::count;
 use duty::beacon_nodes::Overview;
-use duty::{ClusterProtocol, Reason, StartCheck, Time};
+use duty::{ClusterProtocol, DutyKind, Reason, StartCheck, Time};
 use eth::{Epoch, Slot, Spec, ValidatorIndex};
 use parking_lot::Mutex;
 use signer::{Signer, Signers, VALIDATOR_CLIENT};
@@ -189,6 +189,8 @@ pub struct State {
     pub are_shares_confirmed: bool,
     /// Whether the node was restored, and more peers than may lie report other key shares.
     pub are_shares_replaced: bool,
+    /// Whether a backup has all of this node's key shares.
+    pub has_backup: bool,
     /// Whether most peers contradict this machine's clock.
     pub is_clock_wrong: bool,
     /// The last epoch in which this node's key shares sign, if new ones replace them.
@@ -223,6 +225,8 @@ pub struct Status {
     slashed: Mutex<BTreeSet<ValidatorIndex>>,
     /// Why the operator should make a backup now.
     backup_due: Mutex<Option<String>>,
+    /// What becomes of this node's former key shares.
+    former_shares: Mutex<Option<String>>,
     /// Whom the operator of a restored node has to ask about new key shares.
     whom_to_ask: Mutex<Option<String>>,
     /// What the validators have earned, once the history is read.
@@ -257,6 +261,7 @@ impl Status {
                 is_restored: false,
                 are_shares_confirmed: false,
                 are_shares_replaced: false,
+                has_backup: false,
                 is_clock_wrong: false,
                 last_epoch: None,
             }),
@@ -271,6 +276,7 @@ impl Status {
             validators: Mutex::default(),
             slashed: Mutex::default(),
             backup_due: Mutex::default(),
+            former_shares: Mutex::default(),
             whom_to_ask: Mutex::default(),
             earnings: Mutex::default(),
             changes: Mutex::default(),
@@ -317,6 +323,29 @@ impl Status {
     /// Why the operator should make a backup now, and how, in whole sentences. `None` if the last one is still good.
     pub fn backup_due(&self) -> Option<String> {
         self.backup_due.lock().clone()
+    }
+
+    pub(crate) fn has_backup(&self) -> bool {
+        self.state.lock().has_backup
+    }
+
+    /// Replaces the sentences that tell what becomes of this node's former key shares.
+    pub fn set_former_shares(&self, text: Option<String>) {
+        *self.former_shares.lock() = text;
+    }
+
+    pub(crate) fn former_shares(&self) -> Option<String> {
+        self.former_shares.lock().clone()
+    }
+
+    /// The positions of the operators that have signed attestations in the last epochs. `None` if a beacon node has reported that no
+    /// validator is active.
+    pub fn attesting_operators(&self) -> Option<BTreeSet<u8>> {
+        let known = self.history.known();
+        let is_idle = known.are_validators_told
+            && !known.validators.iter().any(|validator| validator.status.is_active());
+        let attested = known.duties.iter().filter(|(duty, _)| duty.kind == DutyKind::Attester);
+        (!is_idle).then(|| attested.flat_map(|(_, steps)| &steps.signers).copied().collect())
     }
 
     /// Replaces what the validators have earned.

@@ -48,6 +48,7 @@ pub fn peer_info_sample() -> Vec<u8> {
         nickname: "north".to_owned(),
         client: "phalanx".to_owned(),
         is_able: Some(true),
+        has_backup: Some(true),
         release: "0.2.0".to_owned(),
     };
     info.encode()

@@ -31,3 +31,32 @@ fn a_single_operator_has_to_confirm_and_that_holds_for_a_day() {
         assert_eq!(restored(&[], confirmed_at), RestoredShares::Unconfirmed(Vec::new()));
     }
 }
+
+const SAFE: Holder = Holder { lock: Same, has_backup: true, is_unable: false, has_attested: Some(true) };
+
+/// The former shares have ended with epoch 10.
+fn retention(last: Holder, now: u64) -> Retention {
+    Retention::judge(&(0..).map(PeerIndex).zip([SAFE, SAFE, SAFE, last]).collect(), Epoch(10), Epoch(now))
+}
+
+#[test]
+fn one_missing_report_keeps_the_former_shares_for_ever() {
+    for (holder, lack) in [
+        (Holder { lock: Unknown, ..SAFE }, Lack::Lock),
+        (Holder { lock: Other, ..SAFE }, Lack::Lock),
+        (Holder { lock: OtherShares, ..SAFE }, Lack::Lock),
+        (Holder { has_backup: false, ..SAFE }, Lack::Backup),
+        (Holder { is_unable: true, ..SAFE }, Lack::Signatures),
+        (Holder { has_attested: Some(false), ..SAFE }, Lack::Signatures),
+    ] {
+        assert_eq!(retention(holder, u64::MAX), Retention::WaitFor([(lack, vec![PeerIndex(3)])].into()));
+    }
+}
+
+#[test]
+fn former_shares_go_after_256_whole_epochs_also_if_no_validator_is_active() {
+    for holder in [SAFE, Holder { has_attested: None, ..SAFE }] {
+        assert_eq!(retention(holder, 266), Retention::WaitUntil(Epoch(267)));
+        assert_eq!(retention(holder, 267), Retention::Delete);
+    }
+}

@@ -28,9 +28,9 @@ const CLIENT: &str = "phalanx";
 /// The first pause after a peer has said that it cannot do its duties. Mostly it has just started.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
-/// The information about this node. Only its time changes, and whether the node is able to do its duties.
+/// The information about this node. Clones share it.
 #[derive(Clone)]
-pub(crate) struct LocalPeerInfo(PeerInfo, Arc<Mutex<Option<bool>>>);
+pub(crate) struct LocalPeerInfo(Arc<Mutex<PeerInfo>>);
 
 impl LocalPeerInfo {
     pub(crate) fn new(lock_hash: [u8; 32], about: &NodeInfo) -> LocalPeerInfo {
@@ -44,24 +44,24 @@ impl LocalPeerInfo {
             builder_api: about.builder_api,
             nickname: about.nickname.clone(),
             client: CLIENT.to_owned(),
-            is_able: None,
+            is_able: Some(false),
+            has_backup: None,
             release: about.version.clone(),
         };
-        LocalPeerInfo(info, Arc::new(Mutex::new(Some(false))))
+        LocalPeerInfo(Arc::new(Mutex::new(info)))
     }
 
-    pub(crate) fn set_able(&self, is_able: Option<bool>) {
-        *self.1.lock() = is_able;
+    pub(crate) fn update(&self, change: impl FnOnce(&mut PeerInfo)) {
+        change(&mut self.0.lock());
     }
 
     /// Shows this node in the metrics of peer information.
     pub(crate) fn show(&self, name: &str, metrics: &Metrics) {
-        metrics.peer_info.show(name, &self.0, None);
+        metrics.peer_info.show(name, &self.0.lock(), None);
     }
 
     fn now(&self) -> Frame {
-        let is_able = *self.1.lock();
-        let info = PeerInfo { sent_at_ns: now_ns(), is_able, ..self.0.clone() };
+        let info = PeerInfo { sent_at_ns: now_ns(), ..self.0.lock().clone() };
         Frame::new(&info.encode())
     }
 }

@@ -84,22 +84,19 @@ impl Waiting {
             (Arc::clone(&self.context), self.context.spec.first_slot(Epoch(last.0.saturating_add(1))));
         let time = utc_time(unix_time(&context.spec, first));
         let text = format!(
-            "this operator leaves the cluster. Keep the node running until {time}, the end of epoch {last}: it then deletes its key \
-             shares and stops"
+            "this operator leaves the cluster. Keep the node running until {time}, the end of epoch {last}: it then puts its key \
+             shares away and stops"
         );
         self.wait(text, async move {
             until(&context, context.spec.slot_start_ns(first)).await;
             let paths = context.config.replaced_paths();
             if let Err(error) = succession::leave(&paths, &context.lock, &context.key.public_key()) {
-                tracing::error!(topic = "change", %error, "cannot delete the expired key shares: delete them yourself");
+                tracing::error!(topic = "change", %error, "cannot move the expired key shares into former-locks");
             }
-            let elsewhere = match context.config.validator_keys_dir {
-                Some(_) => "",
-                None => ", and delete the copies of its keystores in the validator client or remote signer",
-            };
             tracing::warn!(
                 topic = "change",
-                "this operator has left the cluster, and its node stops for good. Disable its service, destroy its backups{elsewhere}"
+                "this operator has left the cluster, and its node stops for good. Disable its service. Keep its directory and its \
+                 backups until the other operators tell you that their new key shares are safe. Then run `phalanx keys drop-former`"
             );
             context.shutdown.cancel();
         });

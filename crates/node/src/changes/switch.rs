@@ -48,7 +48,7 @@ pub(crate) fn catch_up(config: &Config) -> Result<(), Error> {
     }
 }
 
-/// Refuses the start of a node whose operator has left the cluster. A kill may have kept it from deleting its shares.
+/// Refuses the start of a node whose operator has left the cluster. A kill may have kept it from putting its shares away.
 pub(crate) fn require_member(config: &Config) -> Result<(), Error> {
     let Some(left) = succession::left_lock(&config.ledger_file) else { return Ok(()) };
     let lock = cluster_files::load_lock(&config.lock_file)?;

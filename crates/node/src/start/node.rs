@@ -29,6 +29,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Setup, settings};
 use crate::backend::{EngineBackend, EngineRequest, REQUESTS};
+use crate::backups::BackupWatch;
 use crate::chain::{ChainClient, ChainConfig};
 use crate::chain_watch::BeaconNodes;
 use crate::earnings::Collector;
@@ -178,15 +179,15 @@ impl Node {
         let engine = engine.restored(is_restored);
         status.update(|state| state.is_restored = is_restored);
         status.update(|state| state.is_checking_for_doppelgangers = engine.is_checking_for_doppelgangers());
-        let (ledger_file, lock_hash) = (config.ledger_file.clone(), membership.lock.lock_hash);
-        let backups = crate::backups::watch(ledger_file.clone(), lock_hash, Arc::clone(&status));
         let peer_locks = PeerLocks {
-            ledger: ledger_file,
-            lock_hash,
+            ledger: config.ledger_file.clone(),
+            lock_hash: membership.lock.lock_hash,
             me: membership.me,
             host: host.clone(),
             status: Arc::clone(&status),
         };
+        let backups =
+            BackupWatch::new(peer_locks.clone(), clock.clone(), Arc::clone(&spec), identity.validators);
         let engine = engine.remembering(watermark_file.load());
         let (peer_watermarks, latest) = watch::channel(PeerMemory::default());
         let watermark_writer = watermark_file.store_latest(latest);
@@ -252,7 +253,7 @@ impl Node {
             spec: Arc::clone(&spec),
             clock: clock.clone(),
         };
-        watchers.push(tokio::spawn(backups));
+        watchers.push(tokio::spawn(backups.run()));
         watchers.push(tokio::spawn(peer_locks.watch()));
         watchers.push(tokio::spawn(Collector::of_node(config, &membership, &chain, &host).run()));
         watchers.push(tokio::spawn(fee_changes.follow(fees, news)));

@@ -65,6 +65,7 @@ const SHORT: &[(&str, &str, &str)] = &[
     ("keys encrypt", "data-dir new-password-file validator-keys-password-file",
         "--new-password-file /etc/phalanx/passphrase"),
     ("keys password-files", "data-dir validator-keys-password-file output-dir", "--output-dir for-the-signer"),
+    ("keys drop-former", "data-dir yes", "--data-dir node0"),
     ("cluster show", "data-dir json", "cluster-definition.json"),
     ("cluster verify", "data-dir execution-client-rpc-endpoint", "cluster-lock.json"),
     ("cluster sign", "wallet-key-file signature", "cluster-definition.json --wallet-key-file wallet.key"),

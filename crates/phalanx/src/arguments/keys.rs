@@ -1,12 +1,14 @@
 //! Flags of `phalanx keys`.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
 use super::NodeFiles;
+use super::values::listen_address;
 
-/// The commands that change how keystores are protected.
+/// The commands that change how keystores are protected, or delete former ones.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Keys {
     /// Encrypt the keystores under one passphrase, or under another one
@@ -16,6 +18,11 @@ pub(crate) enum Keys {
     Encrypt(KeysEncrypt),
     /// Give each keystore a password file beside it, as validator clients and remote signers expect
     PasswordFiles(KeysPlace),
+    /// Delete the key shares from before a change of the cluster
+    ///
+    /// A running node does that by itself when all operators sign with their new shares and have a backup of them. This command is
+    /// for an operator that has left, and for one that does not want to wait.
+    DropFormer(KeysDropFormer),
 }
 
 /// Flags of `phalanx keys encrypt`.
@@ -47,6 +54,19 @@ pub(crate) struct KeysPlace {
     /// Write the new keystores into this new directory, and leave the old ones as they are
     #[arg(long, value_name = "DIR")]
     pub(crate) output_dir: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) node: NodeFiles,
+}
+
+/// Flags of `phalanx keys drop-former`.
+#[derive(Debug, Args)]
+pub(crate) struct KeysDropFormer {
+    /// The address of metrics and health of the node
+    #[arg(long, env = "PHALANX_MONITORING_ADDRESS", value_parser = listen_address, default_value = "127.0.0.1:3620")]
+    pub(crate) monitoring_address: SocketAddr,
+    /// Do not ask for a confirmation
+    #[arg(long)]
+    pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) node: NodeFiles,
 }

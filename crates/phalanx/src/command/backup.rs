@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use anyhow::{Context, bail, ensure};
 use cluster::words::count;
 use cluster::{OperatorName, utc_time};
+use indicatif::ProgressBar;
 use setup::backup::{self, Collected, Sealed, Sources};
 use signer::Passphrase;
 use store::{backups, directory, names};
@@ -34,7 +35,11 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
             .filter_map(|flag| Some((flag, settings.path(flag)?)))
             .collect(),
     };
-    let collected = runtime()?.block_on(backup::collect(&sources))?;
+    let spinner = ProgressBar::new_spinner().with_message("opening the keystores; each may take a second");
+    spinner.enable_steady_tick(std::time::Duration::from_millis(200));
+    let collected = runtime()?.block_on(backup::collect(&sources));
+    spinner.finish_and_clear();
+    let collected = collected?;
     let has_remote_signer = !signing.remote_signers().is_empty();
     ensure!(
         collected.without_keystore == 0 || has_remote_signer || arguments.without_key_shares,
@@ -66,13 +71,20 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
     });
     written.inspect_err(|_| drop(fs::remove_file(&path)))?;
 
-    if let Err(error) = backups::note_backup(&sources.ledger_file, collected.backup.manifest.lock_hash) {
+    if let Err(error) = backups::note_backup(
+        &sources.ledger_file,
+        collected.backup.manifest.lock_hash,
+        &collected.with_shares,
+    ) {
         eprintln!("warning: the node will go on saying that a backup is due: {error}");
     }
     warn_of_gaps(&collected, has_remote_signer);
+    let lifetime = match collected.backup.has_next_lock() {
+        true => "It has the new key shares too, and stays good after the switch to them",
+        false => "It stays good until the cluster gets new key shares or more validators",
+    };
     terminal::say(&format!(
-        "The backup of {} with {} is in {}.\nKeep it on another machine, and its passphrase apart from it. It stays good until the \
-         cluster gets new key shares or more validators.",
+        "The backup of {} with {} is in {}.\nKeep it on another machine, and its passphrase apart from it. {lifetime}.",
         OperatorName::at(collected.operator),
         count(collected.validators, "validator"),
         terminal::one_line(&path.display().to_string())
@@ -119,7 +131,7 @@ fn warn_of_gaps(collected: &Collected, has_remote_signer: bool) {
 }
 
 fn warn_of_expiry(backup: &backup::Backup) {
-    if let Some(promise) = backup.manifest.handover {
+    if let Some(promise) = backup.manifest.handover.filter(|_| !backup.has_next_lock()) {
         eprintln!(
             "warning: the cluster was changed, and the key shares in this backup sign nothing after epoch {}. After that only a \
              backup of the new shares helps",

@@ -177,7 +177,8 @@ fn print_result(made: Option<&Lock>, plan: &Plan, common: &EditFlags) -> anyhow:
     let Some(lock) = made else {
         return terminal::say(
             "the cluster has changed, and this operator is no longer part of it. Its node continues until the new \
-             shares begin; then stop it and delete its key shares",
+             shares begin; then stop it. Keep its key shares until all other operators sign with their new ones and have a backup \
+             of them, and delete them then",
         );
     };
     let place = common.output_dir.display();

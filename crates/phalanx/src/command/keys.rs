@@ -1,4 +1,6 @@
-//! `phalanx keys`: changes how keystores are protected.
+//! `phalanx keys`: changes how keystores are protected, and deletes former ones.
+
+mod former;
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -8,15 +10,20 @@ use indicatif::{ProgressBar, ProgressStyle};
 use signer::{KeystoreDirectory, Passphrase};
 use store::directory;
 
-use crate::arguments::Keys;
+use crate::arguments::{Keys, KeysEncrypt, KeysPlace};
 use crate::{passphrase, signals, terminal};
 
-/// Encrypts the keystores anew.
+/// Runs one of the commands.
 pub(crate) fn run(keys: Keys) -> anyhow::Result<ExitCode> {
-    let place = match &keys {
-        Keys::Encrypt(encrypt) => &encrypt.place,
-        Keys::PasswordFiles(place) => place,
-    };
+    match &keys {
+        Keys::Encrypt(encrypt) => protect(&encrypt.place, Some(encrypt)),
+        Keys::PasswordFiles(place) => protect(place, None),
+        Keys::DropFormer(arguments) => former::drop(arguments),
+    }
+}
+
+/// Encrypts the keystores anew: under a passphrase, or else with password files.
+fn protect(place: &KeysPlace, encrypt: Option<&KeysEncrypt>) -> anyhow::Result<ExitCode> {
     if place.output_dir.is_none() {
         // The keystores that wait for the switch would keep the former passphrase.
         store::succession::Succession::beside(&place.node.ledger()).require_none()?;
@@ -30,15 +37,25 @@ pub(crate) fn run(keys: Keys) -> anyhow::Result<ExitCode> {
     }
     place.output_dir.as_deref().map(directory::require_free).transpose()?;
     let old = passphrase::for_keystores(from, file)?;
-    let new = match &keys {
-        Keys::PasswordFiles(_) => None,
-        Keys::Encrypt(encrypt) => {
-            Some(new_passphrase(encrypt.new_password_file.as_deref(), old.as_ref(), &found)?)
-        }
-    };
+    let new = encrypt
+        .map(|encrypt| new_passphrase(encrypt.new_password_file.as_deref(), old.as_ref(), &found))
+        .transpose()?;
     let count = match &place.output_dir {
         Some(to) => copy(from, to, old.as_ref(), new.as_ref())?,
-        None => convert(from, old.as_ref(), new.as_ref())?,
+        None => {
+            // These come first, so that an interrupted command can be repeated with the same passphrases.
+            for directory in former::directories(&place.node, &found)? {
+                convert(&directory, old.as_ref(), new.as_ref()).with_context(|| {
+                    format!(
+                        "the present keystores are unchanged, because the former ones cannot be converted with them. Convert those \
+                         first, with --validator-keys-dir {}",
+                        directory.display()
+                    )
+                })?;
+                eprintln!("The former keystores in {} have the new protection.", directory.display());
+            }
+            convert(from, old.as_ref(), new.as_ref())?
+        }
     };
     let to = place.output_dir.as_ref().unwrap_or(from).display();
     let mut text = match &new {

@@ -62,7 +62,14 @@ fn page(status: &Value) -> String {
     let sections: [(&str, Vec<String>); 11] = [
         ("Trouble", list(&verdict["troubles"]).iter().map(trouble).collect()),
         ("Changes", list(&status["changes"]).iter().flat_map(change).collect()),
-        ("Backup", status["backup_due"].as_str().map(terminal::one_line).into_iter().collect()),
+        (
+            "Backup",
+            ["backup_due", "former_shares"]
+                .iter()
+                .filter_map(|key| status[key].as_str())
+                .map(terminal::one_line)
+                .collect(),
+        ),
         ("Split", list(&status["beacon_nodes"]["split"]).iter().map(text).collect()),
         ("Last epochs", KINDS.iter().filter_map(|kind| tally(duties, kind)).collect()),
         ("Operators", operators(list(&status["peers"]), list(&verdict["nodes"]))),

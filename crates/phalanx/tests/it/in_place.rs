@@ -45,6 +45,13 @@ impl Cluster {
         self.place.path().join(format!("cluster/node{node}"))
     }
 
+    /// The directory of the node's only former lock.
+    fn former(&self, node: usize) -> PathBuf {
+        let mut all =
+            std::fs::read_dir(self.directory(node).join("former-locks")).expect("it is there").flatten();
+        all.next().expect("one lock").path()
+    }
+
     fn command(&self, node: usize, words: &[&str]) -> Command {
         let mut command = phalanx();
         command.args(words).arg("--data-dir").arg(self.directory(node));
@@ -142,6 +149,14 @@ fn fees_an_operator_less_and_an_exit_are_carried_out_by_nodes_that_are_killed_me
     leaving.wait_for("this operator leaves the cluster");
     assert_eq!(leaving.ended(), Some(0));
     assert_eq!(keystores(&cluster.directory(1)), [""; 0]);
+    let kept = cluster.former(1);
+    assert_eq!(keystores(&kept).len(), 2);
+    cluster.at(1, &["keys", "drop-former"]).refused(&["--yes"]);
+    let said = cluster.at(1, &["keys", "drop-former", "--yes"]).well().stdout;
+    assert!(
+        said.starts_with("The former key shares are deleted.") && !kept.join("validator_keys").exists(),
+        "{said}"
+    );
     let again = cluster.at(1, &["run", "--beacon-node", &cluster.chain.url()]);
     assert!(again.code == Some(2) && again.stderr.contains("has left the cluster"), "{}", again.stderr);
 
@@ -152,6 +167,8 @@ fn fees_an_operator_less_and_an_exit_are_carried_out_by_nodes_that_are_killed_me
     }
     assert_eq!(cluster.lock(2)["cluster_definition"]["operators"].as_array().map(Vec::len), Some(3));
     assert!(keystores(&cluster.directory(2)).iter().all(|share| !old_shares.contains(share)));
+    cluster.at(2, &["keys", "drop-former", "--yes"]).refused(&["Run `phalanx backup` first"]);
+    assert_eq!(keystores(&cluster.former(2)), old_shares);
     assert!(cluster.at(3, &["fee-recipient", "list"]).well().stdout.contains(OTHER_ADDRESS));
     let switched_in = cluster.verdict()["epoch"].as_u64();
     let has_attested =

@@ -6,21 +6,22 @@ use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 
 use cluster::Lock;
-use eth::{KnownChain, PublicKeyBytes};
-use signer::{Keystore, KeystoreDirectory, Passphrase};
-use store::chain_file::ChainFile;
+use cluster::words::count;
+use eth::{PublicKeyBytes, Root};
+use signer::Passphrase;
 use store::ledger_control::{self, LedgerContents};
 use store::ledger_page::Detail;
 use store::ledger_setup::{self, exists};
-use store::succession::{self, Succession};
+use store::succession::{self, Succession, own_shares};
 use store::{cluster_files, names};
 use zeroize::Zeroizing;
 
 use super::content::{
-    BESIDE_LEDGER, BESIDE_LOCK, Backup, KEYSTORES_PASSPHRASE, LEDGER_HISTORY, Manifest, Promise, format_for,
-    is_known, named_file,
+    BESIDE_LEDGER, BESIDE_LOCK, BESIDE_RESULT, Backup, IN_RESULT, KEYSTORES_PASSPHRASE, LEDGER_HISTORY,
+    Manifest, Promise, format_for, in_result, is_known, named_file,
 };
 use super::error::Error;
+use super::keystores::Keystores;
 
 /// Longest file that is copied. No lock may be longer.
 const MAX_FILE_BYTES: usize = 256 << 20;
@@ -54,6 +55,8 @@ pub struct Collected {
     pub without_keystore: usize,
     /// Whether keystores need a passphrase that is not in the backup.
     pub lacks_passphrase: bool,
+    /// The locks of which the backup has all of the node's key shares.
+    pub with_shares: Vec<Root>,
 }
 
 #[derive(Default)]
@@ -62,7 +65,7 @@ struct Files(BTreeMap<String, Zeroizing<Vec<u8>>>);
 /// Reads all that a node needs.
 ///
 /// # Errors
-/// A file cannot be read, or the files do not belong together. Or the node is about to switch to another lock.
+/// A file cannot be read, or the files do not belong together. Or the node is in a ceremony, or in the middle of its switch.
 pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
     let Sources { lock_file, ledger_file, .. } = sources;
     let lock = cluster_files::load_lock(lock_file)?;
@@ -73,6 +76,10 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
         why: why.to_string(),
     })?;
     let operator = usize::from(share.number() - 1);
+    let succession = Succession::beside(ledger_file);
+    let next = succession.next_lock()?.map(|next| next.lock);
+    // Opening the keystores may take minutes, so a refusal comes before that if it can.
+    require_settled(sources, &lock, next.is_some(), None)?;
 
     let mut files = Files::default();
     files.copy(names::LOCK, lock_file)?;
@@ -91,7 +98,23 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
     for (flag, path) in named {
         files.copy(&named_file(flag), path)?;
     }
-    let (without_keystore, lacks_passphrase) = files.copy_keystores(sources, &lock, operator)?;
+    let file =
+        sources.named_files.iter().find(|(flag, path)| *flag == KEYSTORES_PASSPHRASE && path.is_file());
+    let passphrase = file.map(|(_, path)| Passphrase::read(path)).transpose()?;
+    let shares = own_shares(&lock, &key.public_key());
+    let Keystores { files: keystores, missing: without_keystore, mut lacks_passphrase } =
+        Keystores::read(sources.keystores.as_deref(), &shares, passphrase.as_ref())?;
+    files.add_all(names::KEYSTORES, keystores);
+    if let Some(next) = &next {
+        let new_shares = &own_shares(next, &key.public_key()) - &shares;
+        let copied = files.copy_next(&succession, &new_shares, passphrase.as_ref());
+        // If the switch has taken the files away meanwhile, that is the cause to name.
+        require_settled(sources, &lock, true, None)?;
+        lacks_passphrase |= copied?;
+    }
+    let is_whole = without_keystore == 0 && !(lacks_passphrase && passphrase.is_some());
+    let with_shares =
+        [&lock].into_iter().chain(&next).filter(|_| is_whole).map(|lock| lock.lock_hash).collect();
 
     // A first start creates the ledger before it takes the declaration away, so in this order one of the two is found.
     let declared = ledger_setup::declared(ledger_file, &lock_file.with_file_name(names::SIGNING_HISTORY))?;
@@ -100,7 +123,7 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
         false if declared.is_some() => None,
         false => return Err(store::Error::NoLedger { path: ledger_file.clone() }.into()),
     };
-    require_settled(sources, &lock, ledger.as_ref())?;
+    require_settled(sources, &lock, next.is_some(), ledger.as_ref())?;
     if let Some((_, history)) = declared {
         files.add(names::SIGNING_HISTORY, history.to_json().into_bytes());
     }
@@ -118,28 +141,29 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
         handover,
     };
     let (backup, validators) = (Backup { manifest, files: files.0 }, lock.validators.len());
-    Ok(Collected { backup, operator, validators, without_keystore, lacks_passphrase })
+    Ok(Collected { backup, operator, validators, without_keystore, lacks_passphrase, with_shares })
 }
 
-/// Checks, when all is read, that no change of the cluster has begun its ceremony or has ended meanwhile. A backup from that hour
-/// would have only the shares that are about to expire.
-fn require_settled(sources: &Sources, lock: &Lock, ledger: Option<&LedgerContents>) -> Result<(), Error> {
-    let handover = ledger.and_then(|ledger| ledger.handover);
-    if let Some(next) = Succession::beside(&sources.ledger_file).next_lock()? {
-        let chain = ChainFile::beside(&sources.ledger_file).known(lock.definition.fork_version)?;
-        let when = match next.last_epoch.zip(chain) {
-            Some((last, KnownChain { spec, .. })) => {
-                let epoch_ms = spec.slots_per_epoch.saturating_mul(spec.slot_duration_ms);
-                let since_genesis = last.0.saturating_add(1).saturating_mul(epoch_ms).div_ceil(1_000);
-                format!("at {}", cluster::utc_time(spec.genesis.genesis_time.saturating_add(since_genesis)))
-            }
-            None => "shortly".to_owned(),
-        };
+/// Checks that no change of the cluster is making key shares that the backup would lack, or is moving them.
+fn require_settled(
+    sources: &Sources,
+    lock: &Lock,
+    has_next_lock: bool,
+    ledger: Option<&LedgerContents>,
+) -> Result<(), Error> {
+    let (handover, succession) =
+        (ledger.and_then(|ledger| ledger.handover), Succession::beside(&sources.ledger_file));
+    if succession.is_switching() {
+        return Err(Error::Unfit(
+            "the node is switching to its next lock. Start it if it does not run, and then run this command again".to_owned(),
+        ));
+    }
+    if let Some(id) = succession.suggestion().filter(|_| !has_next_lock) {
         return Err(Error::Unfit(format!(
-            "the cluster is being changed, and the running node switches to its new key shares {when}. Make the backup after that"
+            "this node is carrying out suggestion {id}, and has no new key shares yet. Run this command again when `phalanx status` \
+             asks for a backup"
         )));
     }
-    Succession::beside(&sources.ledger_file).require_none()?;
     if succession::left_lock(&sources.ledger_file) == Some(lock.lock_hash) {
         return Err(Error::Unfit("this operator has left the cluster, and needs none".to_owned()));
     }
@@ -159,27 +183,6 @@ fn require_settled(sources: &Sources, lock: &Lock, ledger: Option<&LedgerContent
             sources.lock_file.display()
         ))),
     }
-}
-
-/// Checks that a keystore opens as it would at a start, and holds one of the node's key shares.
-fn require_share(
-    (path, keystore, password): &(&Path, &Keystore, Passphrase),
-    passphrase: Option<&Passphrase>,
-    shares: &BTreeSet<PublicKeyBytes>,
-) -> Result<(), Error> {
-    // A password file may be left over from the time before the passphrase.
-    let opened = keystore
-        .decrypt(password.expose())
-        .or_else(|fault| passphrase.and_then(|other| keystore.decrypt(other.expose()).ok()).ok_or(fault));
-    let why = match opened {
-        Ok(secret) if shares.contains(&PublicKeyBytes(secret.public_key().to_bytes())) => return Ok(()),
-        Ok(_) => "holds no key share of this node. Move it out of the directory".to_owned(),
-        Err(fault) => format!(
-            "does not open with its password file ({fault}). Put the right password there, or delete that file if a passphrase has \
-             replaced it"
-        ),
-    };
-    Err(Error::Unfit(format!("the keystore {} {why}", path.display())))
 }
 
 impl Files {
@@ -225,51 +228,34 @@ impl Files {
         Ok(())
     }
 
-    /// Copies the keystores and their passwords, from whatever layout, into that of Phalanx. Returns how many validators have no
-    /// keystore, and whether a passphrase is missing.
-    fn copy_keystores(
+    fn add_all(&mut self, directory: &str, files: Vec<(String, Zeroizing<Vec<u8>>)>) {
+        self.0.extend(files.into_iter().map(|(name, bytes)| (format!("{directory}/{name}"), bytes)));
+    }
+
+    /// Copies what the switch to the next lock needs. Returns whether the passphrase of its keystores is missing.
+    fn copy_next(
         &mut self,
-        sources: &Sources,
-        lock: &Lock,
-        operator: usize,
-    ) -> Result<(usize, bool), Error> {
-        let shares = lock.validators.iter().filter_map(|validator| Some(validator.shares.get(operator)?.0));
-        let shares: BTreeSet<_> = shares.collect();
-        let mut missing = shares.clone();
-        let Some(directory) = sources.keystores.as_ref().filter(|directory| directory.exists()) else {
-            return Ok((missing.len(), false));
-        };
-        let file =
-            sources.named_files.iter().find(|(flag, path)| *flag == KEYSTORES_PASSPHRASE && path.is_file());
-        let passphrase = file.map(|(_, path)| Passphrase::read(path)).transpose()?;
-        let (found, broken) = KeystoreDirectory::read(directory, passphrase.as_ref())?;
-        let (mut number, mut undeclared) = (0, 0);
-        let mut with_password = Vec::new();
-        for ((path, _), keystore) in found.declared().zip(found.with_passwords()) {
-            let (keystore, password) = keystore?;
-            // A validator client's directory may have keys of other clusters, and whole keys.
-            match keystore.public_key() {
-                Some(key) if !missing.remove(&key) => continue,
-                Some(_) => {}
-                None => undeclared += 1,
-            }
-            let name = format!("{}/keystore-{number}", names::KEYSTORES);
-            self.add(&format!("{name}.json"), keystore.to_json().into_bytes());
-            if let Some(password) = password {
-                self.add(&format!("{name}.txt"), password.expose().as_bytes().to_vec());
-                with_password.push((path, keystore, password));
-            }
-            number += 1;
+        succession: &Succession,
+        new_shares: &BTreeSet<PublicKeyBytes>,
+        passphrase: Option<&Passphrase>,
+    ) -> Result<bool, Error> {
+        let (directory, result) = (succession.directory(), succession.output());
+        for name in BESIDE_RESULT {
+            let copy = if name == names::PEER_ADDRESSES { Files::copy_if_there } else { Files::copy };
+            copy(self, &format!("{}/{name}", names::NEXT), &directory.join(name))?;
         }
-        // Each takes about a second, so the first and the last stand for all.
-        let mut rest = with_password.iter();
-        for sample in [rest.next(), rest.next_back()].into_iter().flatten() {
-            require_share(sample, passphrase.as_ref(), &shares)?;
+        IN_RESULT.iter().try_for_each(|name| self.copy(&in_result(name), &result.join(name)))?;
+        self.copy_all(&directory.join(names::EXITS), &format!("{}/{}/", names::NEXT, names::EXITS), "")?;
+        let place = result.join(names::KEYSTORES);
+        let keystores = Keystores::read(Some(&place), new_shares, passphrase)?;
+        if keystores.missing > 0 {
+            return Err(Error::Unfit(format!(
+                "{} lacks {}. Put copies back there",
+                place.display(),
+                count(keystores.missing, "new keystore")
+            )));
         }
-        let without_keystore = missing.len().saturating_sub(undeclared);
-        match broken.into_iter().next().filter(|_| without_keystore > 0) {
-            Some(error) => Err(error.into()),
-            None => Ok((without_keystore, number > 0 && !found.accepts_passphrase())),
-        }
+        self.add_all(&in_result(names::KEYSTORES), keystores.files);
+        Ok(keystores.lacks_passphrase)
     }
 }

@@ -4,14 +4,21 @@ use std::collections::BTreeMap;
 
 use eth::{Epoch, Root};
 use serde::{Deserialize, Serialize};
-use store::names;
+use store::{names, succession};
 use zeroize::Zeroizing;
 
 /// The latest format that this release writes and reads. One with other files gets the next number.
 pub(super) const FORMAT: u64 = 2;
 
 /// The directories that format 1 lacks.
-const SINCE_FORMAT_2: [&str; 1] = [names::COMPLETE_EXITS];
+const SINCE_FORMAT_2: [&str; 2] = [names::COMPLETE_EXITS, names::NEXT];
+
+/// The files of a change that waits for its switch, beside the ceremony's result. The journal is left out: the result replaces it.
+pub(super) const BESIDE_RESULT: [&str; 3] =
+    [succession::SUGGESTION, succession::FORMER_LOCK, names::PEER_ADDRESSES];
+
+/// The files of that result which the switch needs, beside the keystores.
+pub(super) const IN_RESULT: [&str; 2] = [names::LOCK, names::SIGNING_HISTORY];
 
 /// The first file of the archive.
 pub(super) const MANIFEST: &str = "backup.json";
@@ -43,6 +50,11 @@ pub const NAMED_FILES: [&str; 7] = [
 /// Where the file that this flag names is in a backup, and in a restored directory.
 pub fn named_file(flag: &str) -> String {
     format!("{}/{flag}", names::NAMED_FILES)
+}
+
+/// Where a file of the ceremony's result is in a backup.
+pub(super) fn in_result(name: &str) -> String {
+    format!("{}/{}/{name}", names::NEXT, succession::OUTPUT)
 }
 
 /// What a backup says about itself.
@@ -87,6 +99,11 @@ impl Backup {
         }
     }
 
+    /// Whether it was made between a ceremony and the switch, and so has the next lock with its key shares too.
+    pub fn has_next_lock(&self) -> bool {
+        self.files.keys().any(|name| name.starts_with(names::NEXT))
+    }
+
     /// The number of its keystores.
     pub fn keystores(&self) -> usize {
         self.files.keys().filter(|name| name.starts_with(names::KEYSTORES) && name.ends_with(".json")).count()
@@ -111,6 +128,13 @@ pub(super) fn is_known(path: &str) -> bool {
         }
         Some((names::EXITS | names::COMPLETE_EXITS, name)) => is_plain(name, "0x", ".json"),
         Some((names::NAMED_FILES, flag)) => NAMED_FILES.contains(&flag),
+        Some((names::NEXT, rest)) => match rest.split_once('/') {
+            Some((succession::OUTPUT, name)) => {
+                IN_RESULT.contains(&name) || (name.starts_with(names::KEYSTORES) && is_known(name))
+            }
+            Some((names::EXITS, _)) => is_known(rest),
+            _ => BESIDE_RESULT.contains(&rest),
+        },
         Some(_) => false,
         None => {
             own.iter().chain(&BESIDE_LOCK).chain(&BESIDE_LEDGER).any(|name| *name == path)

@@ -2,12 +2,13 @@
 
 use std::path::Path;
 
-use cluster::{GroupKey, Lock, NodeKey};
+use cluster::{GroupKey, Lock, NodeKey, NodePublicKey};
 use signer::{Owner, SqliteStore};
 use slashing::{Handover, Interchange, Ledger, Strategy};
+use store::succession::{self, Succession, own_shares};
 use store::{backups, directory, names};
 
-use super::content::{Backup, LEDGER_HISTORY};
+use super::content::{Backup, LEDGER_HISTORY, in_result};
 use super::error::Error;
 
 /// The node that was restored.
@@ -31,8 +32,16 @@ pub fn restore(backup: &Backup, place: &Path) -> Result<Restored, Error> {
         .filter(|lock| lock.lock_hash == backup.manifest.lock_hash)
         .ok_or_else(|| damaged(names::LOCK))?;
     let text = backup.file(names::PRIVATE_KEY).and_then(|bytes| cluster::text::decode(bytes).ok());
-    let share = text.and_then(|text| lock.share_index(&NodeKey::from_text(&text).ok()?.public_key()).ok());
-    let share = share.ok_or_else(|| damaged(names::PRIVATE_KEY))?;
+    let node = text.and_then(|text| Some(NodeKey::from_text(&text).ok()?.public_key()));
+    let node = node.ok_or_else(|| damaged(names::PRIVATE_KEY))?;
+    let share = lock.share_index(&node).map_err(|_| damaged(names::PRIVATE_KEY))?;
+    let next = backup
+        .has_next_lock()
+        .then(|| next_lock(backup, &lock, &node).ok_or_else(|| damaged(names::NEXT)))
+        .transpose()?;
+    let is_whole = backup.keystores() >= lock.validators.len();
+    let with_shares: Vec<_> =
+        [&lock].into_iter().chain(&next).filter(|_| is_whole).map(|lock| lock.lock_hash).collect();
     let history = match backup.file(LEDGER_HISTORY) {
         Some(json) => Some(Interchange::parse(json).map_err(|_| damaged(LEDGER_HISTORY))?),
         // The node had not started yet.
@@ -44,9 +53,27 @@ pub fn restore(backup: &Backup, place: &Path) -> Result<Restored, Error> {
         let ledger = draft.join(names::LEDGER);
         history.map_or(Ok(()), |history| write_ledger(&ledger, backup, &history))?;
         backups::mark_restored(&ledger)?;
-        backups::note_backup(&ledger, lock.lock_hash)
+        if next.is_some() {
+            Succession::beside(&ledger).mark_recovered()?;
+        }
+        backups::note_backup(&ledger, lock.lock_hash, &with_shares)
     })?;
     Ok(Restored { operator: usize::from(share.number() - 1), validators: lock.validators.len() })
+}
+
+/// The backup's next lock, if all is there that this node's switch to it needs.
+fn next_lock(backup: &Backup, lock: &Lock, node: &NodePublicKey) -> Option<Lock> {
+    let beside = |name: &str| backup.file(&format!("{}/{name}", names::NEXT));
+    let next = Lock::parse(backup.file(&in_result(names::LOCK))?).ok()?;
+    Interchange::parse(backup.file(&in_result(names::SIGNING_HISTORY))?).ok()?;
+    let directory = in_result(names::KEYSTORES);
+    let keystores =
+        backup.files.keys().filter(|name| name.starts_with(&directory) && name.ends_with(".json"));
+    let is_whole = beside(succession::SUGGESTION).is_some()
+        && Lock::parse(beside(succession::FORMER_LOCK)?).ok()?.lock_hash == lock.lock_hash
+        && next.share_index(node).is_ok()
+        && keystores.count() >= own_shares(&next, node).difference(&own_shares(lock, node)).count();
+    is_whole.then_some(next)
 }
 
 /// The new ledger knows only the validators that the old one knew, so that the history of others still has to be declared.

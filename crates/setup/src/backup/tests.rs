@@ -10,6 +10,7 @@ use signer::{Owner, Passphrase, Protection};
 use slashing::{Handover, Ledger, VoteMark, Watermark};
 use store::directory::{self, NodeFiles};
 use store::exits::ExitStore;
+use store::succession::{FormerShares, NodePaths, Succession};
 use store::{backups, ledger_setup, names};
 use tempfile::TempDir;
 
@@ -129,7 +130,7 @@ async fn a_restored_node_has_the_shares_the_history_and_the_promise_of_the_old_o
     let shares = signer::load_directory(&new.join(names::KEYSTORES)).expect("they open");
     assert!(shares.iter().map(|loaded| &loaded.secret).eq(&node.cluster.nodes[2].shares));
     let path = new.join(names::LEDGER);
-    assert!(backups::is_restored(&path) && backups::due(&path, node.cluster.lock.lock_hash).is_none());
+    assert!(backups::is_restored(&path) && backups::due(&path, node.cluster.lock.lock_hash, None).is_none());
     assert!(ledger_setup::begin_doppelganger_check(&path, &new.join("none"), Epoch(0)).expect("readable"));
     let ledger = node.open(&path, &new.join(names::LOCK));
     let marks: Vec<_> = node.keys().iter().filter_map(|key| ledger.watermark(key)).collect();
@@ -153,6 +154,7 @@ async fn what_the_backup_lacks_is_told() {
     let mut node = Node::new(Some(&passphrase()));
     let gaps = async |sources: &Sources| {
         let collected = collect(sources).await.expect("a backup");
+        assert!(collected.without_keystore == 0 || collected.with_shares.is_empty());
         (collected.without_keystore, collected.lacks_passphrase)
     };
     assert_eq!(gaps(&node.sources).await, (0, true));
@@ -173,7 +175,7 @@ async fn what_the_backup_lacks_is_told() {
 
 #[tokio::test]
 async fn a_keystore_that_its_password_does_not_open_is_refused() {
-    for number in [0, 2] {
+    for number in 0..3 {
         let (node, name) = (Node::new(None), format!("keystore-insecure-{number}"));
         let password = node.place.path().join(format!("node/validator_keys/{name}.txt"));
         fs::remove_file(&password).expect("it was there");
@@ -183,21 +185,53 @@ async fn a_keystore_that_its_password_does_not_open_is_refused() {
 }
 
 #[tokio::test]
-async fn no_backup_is_made_once_a_ceremony_has_begun() {
+async fn no_backup_is_made_until_a_ceremony_has_made_its_lock() {
     let node = Node::new(None);
-    let succession = store::succession::Succession::beside(&node.sources.ledger_file);
+    let succession = Succession::beside(&node.sources.ledger_file);
     succession.begin(change::Id(Root([1; 32])), &node.cluster.lock).expect("written");
     assert!(refusal(collect(&node.sources).await).contains("is carrying out suggestion"));
 }
 
 #[tokio::test]
-async fn while_new_shares_wait_the_time_of_the_switch_is_told() {
-    let node = Node::new(None);
-    let next = store::succession::Succession::beside(&node.sources.ledger_file).output();
-    write_node(&next, &node.cluster, &HANDOVER.history(node.keys()), None);
-    // Ten epochs after the genesis of Hoodi.
-    let time = cluster::utc_time(node.cluster.network.genesis_time + 10 * 32 * 12);
-    assert!(refusal(collect(&node.sources).await).contains(&time));
+async fn a_backup_of_the_handover_has_both_kinds_of_shares_and_its_switch_does_not_take_the_new_ones_for_unused()
+ {
+    let (node, mut next) = (Node::new(None), crate::fixtures::cluster());
+    next.lock.lock_hash = Root([9; 32]);
+    for ((validator, share), number) in
+        next.lock.validators.iter_mut().zip(&mut next.nodes[2].shares).zip(11..)
+    {
+        *share = bls::SecretKey::from_wide_be(&[number]).expect("not zero");
+        validator.shares[2].0 = eth::PublicKeyBytes(share.public_key().to_bytes());
+    }
+    let succession = Succession::beside(&node.sources.ledger_file);
+    succession.begin(change::Id(Root([1; 32])), &node.cluster.lock).expect("written");
+    write_node(&succession.output(), &next, &HANDOVER.history(node.keys()), None);
+    fs::write(succession.journal(), "journal").expect("written");
+    let sealed = seal(&node.backup().await, &passphrase(), QUICK).expect("sealed");
+    let (mut backup, new) = (sealed.open(&passphrase()).expect("it opens"), node.place.path().join("new"));
+    restore(&backup, &new).expect("restored");
+
+    let paths = NodePaths::new(&new.join(names::LOCK), &new.join(names::LEDGER), None);
+    assert!(!Succession::beside(&paths.ledger).journal().exists());
+    // The node ends its wait with the old shares, and switches later.
+    backups::remove_restored_marker(&paths.ledger);
+    ledger_setup::remove_doppelganger_marker(&paths.ledger).expect("removed");
+    Succession::beside(&paths.ledger).switch(&paths, &next.nodes[2].key.public_key()).expect("it switches");
+    assert!(backups::waits_after_restore(&paths.ledger) && !new.join(names::FIRST_EPOCH).exists());
+    assert!(backups::has_shares(&paths.ledger, next.lock.lock_hash));
+    let former = FormerShares::all(&paths.ledger, next.lock.lock_hash).expect("readable");
+    for (directory, cluster) in [(&paths.keystores, &next), (&former[0].keystores, &node.cluster)] {
+        let shares = signer::load_directory(directory).expect("they open");
+        assert!(shares.iter().map(|loaded| &loaded.secret).eq(&cluster.nodes[2].shares));
+    }
+
+    backup.files.remove(".phalanx.next/node/validator_keys/keystore-1.json").expect("it is there");
+    assert!(refusal(restore(&backup, &node.place.path().join("other"))).contains("is damaged"));
+    fs::remove_file(succession.output().join("validator_keys/keystore-insecure-1.json"))
+        .expect("it was there");
+    assert!(refusal(collect(&node.sources).await).contains("lacks 1 new keystore"));
+    fs::write(succession.directory().join("switching"), "").expect("written");
+    assert!(refusal(collect(&node.sources).await).contains("is switching"));
 }
 
 #[tokio::test]
@@ -248,6 +282,8 @@ fn only_the_files_of_a_node_come_out_of_an_archive() {
         &[("/cluster-lock.json", Regular)],
         &[("exits/0x/../../../a.json", Regular)],
         &[("witness.json", Regular)],
+        &[(".phalanx.next/switching", Regular)],
+        &[(".phalanx.next/node/validator_keys/../keystore-0.json", Regular)],
         &[("slashing-ledger.sqlite", Regular)],
         &[("phalanx.toml", Symlink)],
         &[("phalanx.toml", Link)],

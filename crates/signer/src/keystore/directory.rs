@@ -76,7 +76,7 @@ impl KeystoreDirectory {
     }
 
     /// Forgets the keystores that declare a key which is not wanted.
-    pub(crate) fn retain(&mut self, is_wanted: impl Fn(&PublicKeyBytes) -> bool) {
+    pub fn retain(&mut self, is_wanted: impl Fn(&PublicKeyBytes) -> bool) {
         self.keystores.retain(|found| found.keystore.public_key().is_none_or(|key| is_wanted(&key)));
     }
 

@@ -102,6 +102,9 @@ impl Changing {
         let former = self.file(names::FORMER_LOCKS).join(Id(self.cluster.lock.lock_hash).to_string());
         assert_eq!(fs::read_to_string(former.join(names::LEDGER)).expect("it is kept"), "old ledger");
         assert!(!self.file(names::LEDGER).exists() && !self.succession().directory().exists());
+        let kept = signer::load_directory(&former.join(names::KEYSTORES)).expect("the old keystores open");
+        assert!(kept.iter().map(|loaded| &loaded.secret).eq(&self.cluster.nodes[2].shares));
+        assert_eq!(fs::read_to_string(former.join("last-epoch")).expect("it is noted"), "12\n");
         let note = FirstEpoch::beside(&self.file(names::LEDGER));
         assert_eq!(
             [self.next.lock_hash, Root::ZERO].map(|lock| note.last_old_epoch(lock)),
@@ -136,16 +139,21 @@ fn a_switch_that_is_interrupted_at_any_step_keeps_the_old_lock_and_goes_on() {
     let steps = [
         (names::FORMER_LOCKS, false),
         ("validator_keys/keystore-1.txt", true),
+        ("former-locks/ID/last-epoch", true),
+        ("former-locks/ID/validator_keys/keystore-insecure-1.txt", true),
+        ("former-locks/ID/validator_keys/keystore-insecure-1.json", true),
         (names::SELECTIONS, false),
         (names::FIRST_EPOCH, true),
         (names::CHANGES, false),
     ];
     for (name, is_directory) in steps {
         let changing = Changing::new();
-        let obstacle = changing.file(name);
+        let obstacle = changing.file(&name.replace("ID", &Id(changing.cluster.lock.lock_hash).to_string()));
         if is_directory { fs::create_dir_all(obstacle.join("x")) } else { fs::write(&obstacle, "") }
             .expect("made");
         assert!(changing.switch().is_err() && changing.succession().is_switching(), "{name}");
+        let deletable = FormerShares::all(&changing.file(names::LEDGER), changing.cluster.lock.lock_hash);
+        assert_eq!(deletable.unwrap_or_default(), [], "{name}");
         assert_eq!(
             cluster_files::load_lock(&changing.file(names::LOCK)).expect("a lock"),
             changing.cluster.lock
@@ -158,7 +166,7 @@ fn a_switch_that_is_interrupted_at_any_step_keeps_the_old_lock_and_goes_on() {
 }
 
 #[test]
-fn only_the_own_expired_keystores_are_deleted() {
+fn only_the_own_expired_keystores_are_put_away() {
     let changing = Changing::new();
     let (foreign, elsewhere) =
         (SecretKey::from_wide_be(&[99]).expect("not zero"), changing.file("elsewhere"));
@@ -174,6 +182,17 @@ fn only_the_own_expired_keystores_are_deleted() {
     leave(&changing.paths(), &changing.next, &changing.cluster.nodes[2].key.public_key()).expect("it leaves");
     assert_eq!(changing.shares(), [foreign.public_key().to_bytes()].into());
     assert_eq!(left_lock(&changing.file(names::LEDGER)), Some(changing.next.lock_hash));
+    let kept =
+        || FormerShares::all(&changing.file(names::LEDGER), changing.next.lock_hash).expect("readable");
+    assert_eq!(
+        kept().iter().map(|shares| shares.last_epoch).collect::<BTreeSet<_>>(),
+        [None, Some(LAST)].into()
+    );
+    for shares in kept() {
+        assert_eq!(signer::load_directory(&shares.keystores).expect("they open").len(), 3);
+        shares.delete().expect("deleted");
+    }
+    assert_eq!(kept(), []);
 }
 
 #[test]

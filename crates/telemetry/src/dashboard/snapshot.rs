@@ -42,6 +42,9 @@ pub(super) struct Snapshot<'a> {
     earnings: Option<Earnings>,
     changes: Vec<ChangeView>,
     backup_due: Option<String>,
+    /// What becomes of the key shares from before a change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    former_shares: Option<String>,
     peers: Vec<Peer<'a>>,
     /// Missing until a peer has connected and shown what it speaks.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -166,6 +169,7 @@ impl<'a> Snapshot<'a> {
         // Duties wait for the lock of the history, so whatever needs no history comes before it.
         let stake = Stake::of(identity.validators, &status.validators());
         let earnings = status.earnings().as_deref().map(Earnings::of);
+        let has_backup = Some(status.has_backup());
         let mut known = status.history.known();
         let slot = spec.slot_at_ns(now.0);
         known.activate(spec.epoch_of(slot));
@@ -173,7 +177,7 @@ impl<'a> Snapshot<'a> {
         let is_able = status.is_able(now, spec, identity.validators);
         for ((index, peer), operator) in (0..=u8::MAX).zip(&mut peers).zip(&operators) {
             peer.operator.clone_from(operator);
-            let own = peer.is_me.then_some(PeerReport { lock_hash: identity.lock_hash, is_able });
+            let own = peer.is_me.then_some(PeerReport { lock_hash: identity.lock_hash, is_able, has_backup });
             peer.report = own.or_else(|| status.peers.get(PeerIndex(index)));
             let own = peer.is_me.then(|| program("Phalanx", &identity.version, &identity.git_hash));
             peer.program = own.or_else(|| status.peers.program(PeerIndex(index)));
@@ -202,6 +206,7 @@ impl<'a> Snapshot<'a> {
             earnings,
             changes: status.changes(),
             backup_due: status.backup_due(),
+            former_shares: status.former_shares(),
             peers,
             protocol: status.protocol().map(|used| Protocol::of(&used, identity, &operators)),
             beacon_nodes,

@@ -26,6 +26,9 @@ pub(crate) struct PeerReport {
     /// Whether it can do its duties for all validators of that lock. Charon and older releases do not report that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) is_able: Option<bool>,
+    /// Whether it has a backup with all its key shares of that lock. They do not report that either.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) has_backup: Option<bool>,
 }
 
 impl PeerReports {
@@ -38,12 +41,20 @@ impl PeerReports {
             other => program(other, "", &info.git_hash),
         };
         let names = Names { nickname: info.nickname.clone(), program };
-        self.reports().insert(peer, (PeerReport { lock_hash, is_able: info.is_able }, names));
+        self.reports().insert(
+            peer,
+            (PeerReport { lock_hash, is_able: info.is_able, has_backup: info.has_backup }, names),
+        );
     }
 
     /// Whether the peer has said that it cannot do its duties.
     pub fn is_unable(&self, peer: PeerIndex) -> bool {
         self.get(peer).is_some_and(|report| report.is_able == Some(false))
+    }
+
+    /// Whether the peer has said that it has a backup of its key shares.
+    pub fn has_backup(&self, peer: PeerIndex) -> bool {
+        self.get(peer).is_some_and(|report| report.has_backup == Some(true))
     }
 
     /// The hash of the lock that the peer has last reported.

@@ -30,6 +30,8 @@ pub struct PeerInfo {
     pub is_able: Option<bool>,
     /// Its release of Phalanx, such as `0.2.0`; empty from Charon and from releases that do not report it.
     pub release: String,
+    /// Whether it has a backup with all its key shares of its lock; `None` if its program does not report that.
+    pub has_backup: Option<bool>,
 }
 
 /// The most characters of a text. Peers choose these texts, and they become metric labels.
@@ -50,6 +52,7 @@ impl PeerInfo {
             client: self.client.clone(),
             is_able: self.is_able,
             release: self.release.clone(),
+            has_backup: self.has_backup,
         };
         info.encode_to_vec()
     }
@@ -76,6 +79,7 @@ impl PeerInfo {
             client: shortened(&info.client),
             is_able: info.is_able,
             release: shortened(&info.release),
+            has_backup: info.has_backup,
         })
     }
 
@@ -167,6 +171,7 @@ mod tests {
             client: "phalanx".to_owned(),
             is_able: None,
             release: String::new(),
+            has_backup: None,
         }
     }
 
@@ -188,6 +193,13 @@ mod tests {
     fn the_release_follows_the_fields_that_older_programs_know() {
         let told = PeerInfo { release: "0.2".to_owned(), ..info() };
         assert_eq!(told.encode(), [&info().encode()[..], b"\xca\x3e\x030.2"].concat());
+        assert_eq!(PeerInfo::decode(&told.encode()), Ok(told));
+    }
+
+    #[test]
+    fn the_report_of_a_backup_follows_the_fields_that_older_programs_know() {
+        let told = PeerInfo { has_backup: Some(true), ..info() };
+        assert_eq!(told.encode(), [&info().encode()[..], b"\xd0\x3e\x01"].concat());
         assert_eq!(PeerInfo::decode(&told.encode()), Ok(told));
     }
 

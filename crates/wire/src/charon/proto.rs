@@ -42,6 +42,9 @@ pub(crate) struct PeerInformation {
     /// The release of Phalanx. `version` cannot carry it, since Charon reads the protocol suite there.
     #[prost(string, tag = "1001")]
     pub(crate) release: String,
+    /// Whether the node has a backup with all its key shares of its lock.
+    #[prost(bool, optional, tag = "1002")]
+    pub(crate) has_backup: Option<bool>,
 }
 
 /// The slot and the type of a duty.

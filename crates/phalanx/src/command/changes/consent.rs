@@ -123,13 +123,13 @@ impl Checked {
             }
             let notice = notice(desk);
             checked.notes.push(format!(
-                "The nodes make new key shares, which begin {notice} later. The old ones are deleted then."
+                "The nodes make new key shares, which begin {notice} later. The old ones are kept until the new ones are safe."
             ));
         }
         checked.notes.push(match content.removes(me) {
             true => "YOU LEAVE THE CLUSTER: your node stops then, and signs for it no more.".to_owned(),
             false => "A validator client or a remote signer needs the new keystores then: the node's log says where they are.\n\
-                      A new backup is due afterwards."
+                      A new backup is due as soon as the ceremony is over."
                 .to_owned(),
         });
         Ok(checked)

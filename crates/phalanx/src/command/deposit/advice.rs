@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use cluster::funding::{Advice, NodeState, Obstacle};
-use cluster::{GroupKey, Lock, Network};
+use cluster::{GroupKey, Lock, Network, OperatorName};
 use eth::Hash32;
 use serde_json::Value;
 use store::{directory, names};
@@ -76,6 +76,25 @@ pub(in crate::command) fn advice_text(
     }
     lines.push("The other operators have nothing to do.".to_owned());
     Ok(lines.join("\n"))
+}
+
+/// What comes before any text that allows a payment, if these operators are not known to have a backup. It is no obstacle, because other
+/// programs and remote signers have backups that no node can see.
+pub(in crate::command) fn backups_first(
+    advised: &Result<Advice, Obstacle>,
+    lacking: &[OperatorName],
+) -> String {
+    let allows_payment = advised.as_ref().is_ok_and(Advice::asks_for_payment)
+        || matches!(advised, Err(Obstacle::NoDeposit(_)));
+    if lacking.is_empty() || !allows_payment {
+        return String::new();
+    }
+    format!(
+        "BACKUPS FIRST: pay nothing until every operator has a backup of its key shares, or failed disks can lose the validators' keys.\n\
+         None is known of {}. `phalanx backup` makes one, and `phalanx deposit check` sees it within a minute.\n\
+         When all have one, this holds:\n\n",
+        setup::joining::listed(lacking)
+    )
 }
 
 fn other_credentials(advice: &Advice) -> Vec<String> {
@@ -357,6 +376,23 @@ mod tests {
              Pay no other deposit file.\nThe other operators have nothing to do."
         );
         assert!(!unpaid_text(&lock, &READY, Reader::OtherOperator, data.path()).contains(".json"));
+    }
+
+    #[test]
+    fn missing_backups_come_before_every_payment_and_before_nothing_else() {
+        let unpaid = Advice { unpaid: vec![GroupKey(eth::PublicKeyBytes([1; 48]))], ..Advice::default() };
+        let lacking = [1_u8, 3].map(OperatorName::at);
+        for advised in [Ok(unpaid.clone()), Err(Obstacle::NoDeposit(Box::new(unpaid)))] {
+            let text = backups_first(&advised, &lacking);
+            assert!(
+                text.starts_with("BACKUPS FIRST: pay nothing") && text.contains("of operators 1 and 3."),
+                "{text}"
+            );
+            assert_eq!(backups_first(&advised, &[]), "");
+        }
+        for advised in [Ok(Advice::default()), Err(Obstacle::TooFewNodes)] {
+            assert_eq!(backups_first(&advised, &lacking), "");
+        }
     }
 
     #[test]

@@ -30,21 +30,15 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
     let view = runtime.block_on(ClusterView::fetch(arguments.monitoring_address))?;
     let chain = runtime.block_on(view.observe_chain(&arguments.beacon.endpoints(), &lock));
     let nodes = view.nodes(&lock);
-    match funding::advise(&lock, &nodes, &chain.observations) {
-        Ok(advice) => {
-            terminal::say(&advice::advice_text(
-                &advice,
-                &lock,
-                &nodes,
-                &chain.problems,
-                Reader::Asker,
-                data,
-            )?)?;
-            Ok(if advice.asks_for_payment() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
-        }
-        Err(obstacle) => {
-            terminal::say(&advice::obstacle_text(&obstacle, &nodes, &chain.problems))?;
-            Ok(ExitCode::FAILURE)
-        }
-    }
+    let advised = funding::advise(&lock, &nodes, &chain.observations);
+    let text = match &advised {
+        Ok(advice) => advice::advice_text(advice, &lock, &nodes, &chain.problems, Reader::Asker, data)?,
+        Err(obstacle) => advice::obstacle_text(obstacle, &nodes, &chain.problems),
+    };
+    terminal::say(&(advice::backups_first(&advised, &view.without_backup(&lock)) + &text))?;
+    Ok(if advised.is_ok_and(|advice| advice.asks_for_payment()) {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    })
 }

@@ -65,15 +65,18 @@ fn wait_for_advice(data: &Path, monitoring: SocketAddr, endpoints: &Endpoints) -
             continue;
         }
         let chain = runtime.block_on(view.observe_chain(endpoints, &lock));
-        let obstacle = match funding::advise(&lock, &nodes, &chain.observations) {
+        let advised = funding::advise(&lock, &nodes, &chain.observations);
+        let backups_first = advice::backups_first(&advised, &view.without_backup(&lock));
+        let obstacle = match advised {
             Ok(advice) => {
                 let reader =
                     if view.position() == Some(0) { Reader::FirstOperator } else { Reader::OtherOperator };
-                return advice::advice_text(&advice, &lock, &nodes, &chain.problems, reader, data);
+                return Ok(backups_first
+                    + &advice::advice_text(&advice, &lock, &nodes, &chain.problems, reader, data)?);
             }
             Err(obstacle) => obstacle,
         };
-        let text = advice::obstacle_text(&obstacle, &nodes, &chain.problems);
+        let text = backups_first + &advice::obstacle_text(&obstacle, &nodes, &chain.problems);
         pause = match obstacle {
             Obstacle::ForeignCredentials(_) | Obstacle::Amounts(_) | Obstacle::NoDeposit(_) => {
                 return Ok(text);

@@ -34,3 +34,41 @@ fn a_quiet_chain_releases_a_restored_node_only_when_its_operator_answers_for_the
     assert!(said.starts_with("You have confirmed that the cluster has got no new key shares"), "{said}");
     nodes[2].wait_for("no other key shares attest for these validators");
 }
+
+#[test]
+fn two_disks_that_fail_in_the_handover_lose_no_shares_and_the_old_ones_wait_for_the_last_backup() {
+    let cluster = Cluster::with_slots_of(2_000);
+    let mut nodes: Vec<_> = (0..4).map(|node| cluster.start(node)).collect();
+    cluster.agree(&[0, 1, 2, 3], &["new-shares"]);
+    nodes
+        .iter_mut()
+        .for_each(|node| drop(node.wait_for("The new key shares of this node exist only on its disk")));
+    for node in [0, 2, 3] {
+        assert!(cluster.with_backup(node, "backup").stdout.contains("It has the new key shares too"));
+    }
+    nodes.truncate(2);
+    for node in [2, 3] {
+        assert_eq!(cluster.lose_disk_and_restore(node).stderr, "");
+    }
+    nodes[0].wait_for("has switched to the new cluster lock");
+    nodes.extend([2, 3].map(|node| cluster.start(node)));
+    for node in &mut nodes[2..] {
+        node.wait_for("this node signs again");
+    }
+    assert!((1..4).all(|node| cluster.lock(node) == cluster.lock(0)));
+    let status = cluster.status_with(0, "It waits for operator 1");
+    assert!(status.contains("to run `phalanx backup`") && !status.contains("destroy"), "{status}");
+
+    let passphrase = cluster.place.path().join("passphrase");
+    finish(cluster.command(0, &["keys", "encrypt", "--new-password-file"]).arg(&passphrase)).well();
+    let (former, passphrase) = (
+        cluster.former(0).join("validator_keys"),
+        signer::Passphrase::read(&passphrase).expect("it is there"),
+    );
+    assert!(signer::load_directory(&former).is_err());
+    assert_eq!(signer::load_directory_with(&former, Some(&passphrase)).expect("they open").len(), 2);
+
+    cluster.with_backup(1, "backup");
+    cluster.status_with(1, "so it waits only for epoch");
+    assert_eq!(cluster.verdict()["slashable"], 0);
+}

@@ -1,0 +1,66 @@
+//! The key shares from before a change of the cluster: `phalanx keys drop-former`, and which of them are converted with the present ones.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::ensure;
+use signer::KeystoreDirectory;
+use store::backups;
+use store::succession::{self, FormerShares};
+
+use crate::arguments::{KeysDropFormer, NodeFiles};
+use crate::command::cluster_files::runtime;
+use crate::terminal;
+
+/// The directories of the node's former keystores, if `present` are keystores of its lock. They must not keep a passphrase that the
+/// operator gives up, nor password files that it wants gone.
+pub(super) fn directories(node: &NodeFiles, present: &KeystoreDirectory) -> anyhow::Result<Vec<PathBuf>> {
+    // Keystores can be converted without a node.
+    let Ok(lock) = node.lock() else { return Ok(Vec::new()) };
+    let shares: BTreeSet<_> =
+        lock.validators.iter().flat_map(|validator| &validator.shares).map(|share| share.0).collect();
+    if !present.declared().any(|(_, key)| key.is_some_and(|key| shares.contains(&key))) {
+        return Ok(Vec::new());
+    }
+    let former =
+        FormerShares::all(&node.ledger(), lock.lock_hash)?.into_iter().map(|shares| shares.keystores);
+    Ok(former.filter(|directory| signer::has_keystores(directory)).collect())
+}
+
+/// Shows what is known of the present key shares, asks, and deletes the former ones.
+pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
+    let (ledger, lock_hash) = (arguments.node.ledger(), arguments.node.lock()?.lock_hash);
+    let former = FormerShares::all(&ledger, lock_hash)?;
+    let copies = "the older backups, and the old keystores in a validator client or remote signer";
+    if former.is_empty() {
+        terminal::say(&format!(
+            "This node keeps no former key shares. This command does not delete {copies}."
+        ))?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    if succession::left_lock(&ledger) != Some(lock_hash) {
+        ensure!(
+            backups::has_shares(&ledger, lock_hash),
+            "nothing was deleted: no backup is known to have this node's present key shares. Run `phalanx backup` first"
+        );
+        let status =
+            runtime()?.block_on(telemetry::fetch_status(arguments.monitoring_address)).unwrap_or_default();
+        let unknown = "The node does not tell whether the other operators have backups. Check that it runs.";
+        eprintln!("{}\n", terminal::one_line(status["former_shares"].as_str().unwrap_or(unknown)));
+    }
+    eprintln!("This deletes the former key shares in:");
+    former
+        .iter()
+        .for_each(|shares| eprintln!("  {}", terminal::one_line(&shares.keystores.display().to_string())));
+    eprintln!(
+        "If too many new shares get lost, the former ones are the only way to the validators' keys. Go on only if all present operators \
+         sign with their new shares and have a backup of them."
+    );
+    if !arguments.yes {
+        terminal::confirm("Delete them?", "delete")?;
+    }
+    former.iter().try_for_each(FormerShares::delete)?;
+    terminal::say(&format!("The former key shares are deleted. Now destroy {copies}."))?;
+    Ok(ExitCode::SUCCESS)
+}
