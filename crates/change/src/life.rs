@@ -1,5 +1,5 @@
 //! What a node concludes from the cluster locks that its peers run: whether restored key shares are still the cluster's
-//! (docs/protocol/rollback-check.md), and when former ones may be deleted (docs/protocol/changes.md).
+//! (docs/protocol/rollback-check.md), when former ones may be deleted, and when another lock is trouble (docs/protocol/changes.md).
 
 use std::collections::BTreeMap;
 
@@ -11,6 +11,9 @@ pub const CONFIRMATION_S: u64 = 86_400;
 
 /// For how many epochs former key shares are kept at least: about a day, in which operators notice what a switch has broken.
 pub const KEPT_EPOCHS: u64 = 256;
+
+/// For how many slots any two nodes may differ. They do not restart at the same moment, and their reports take time.
+const RESTART_SLOTS: u64 = 2;
 
 /// The lock that a peer runs, by its own word.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -24,6 +27,32 @@ pub enum PeerLock {
     Other,
     /// A lock with other key shares.
     OtherShares,
+}
+
+/// How the locks of this node and a peer compare.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Comparison {
+    /// The peer's lock.
+    pub lock: PeerLock,
+    /// For how many slots that has been so.
+    pub slots: u64,
+    /// Whether this node waits to switch to the peer's lock.
+    pub follows_peer: bool,
+    /// Whether the peer waits to switch to this node's lock; `None` if its program does not report that.
+    pub peer_follows: Option<bool>,
+}
+
+impl Comparison {
+    /// Whether the locks differ, and no switch explains that. One of the two nodes then lacks key shares, and hears no suggestions.
+    pub fn is_trouble(&self, nodes: usize, slots_per_epoch: u64) -> bool {
+        match self.lock {
+            PeerLock::Unknown | PeerLock::Same => false,
+            PeerLock::Other if self.follows_peer || self.peer_follows != Some(false) => {
+                self.slots > crate::switch::longest_turns(nodes).saturating_mul(slots_per_epoch)
+            }
+            PeerLock::Other | PeerLock::OtherShares => self.slots > RESTART_SLOTS,
+        }
+    }
 }
 
 /// Whether the key shares of a restored node are still the cluster's. A quiet chain does not tell: the nodes with newer shares may

@@ -75,6 +75,11 @@ pub fn has_stayed_enough(since: Epoch, now: Epoch) -> bool {
     now.0 >= since.0.saturating_add(STAY_EPOCHS)
 }
 
+/// How many epochs it takes at most until all running nodes have taken more validators.
+pub fn longest_turns(nodes: usize) -> u64 {
+    STAY_EPOCHS + ((PASSED_TURNS + 1) * nodes) as u64
+}
+
 /// The next epoch after `now` in whose first slot this node takes more validators. Nodes restart an epoch apart, so the others are there
 /// meanwhile.
 pub fn own_turn(me: PeerIndex, nodes: usize, now: Epoch) -> Epoch {

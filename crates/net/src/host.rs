@@ -227,6 +227,11 @@ impl Host {
         self.0.local_info.update(|info| info.has_backup = Some(has_backup));
     }
 
+    /// Sets the hash of the lock to which this node waits to switch, for its peer information.
+    pub fn set_next_lock(&self, hash: Option<[u8; 32]>) {
+        self.0.local_info.update(|info| info.next_lock_hash = Some(hash.map(Vec::from).unwrap_or_default()));
+    }
+
     /// The number of nodes in the cluster, including this one.
     pub fn nodes(&self) -> usize {
         self.0.roster.others().count() + 1

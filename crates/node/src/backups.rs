@@ -2,15 +2,13 @@
 //! all operators are safe. `change::life` has the rule.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use change::life::{Holder, Lack, PeerLock, Retention};
-use eth::{Epoch, Root, Spec};
+use eth::Epoch;
 use qbft::PeerIndex;
 use store::backups;
-use store::clock::Clock;
-use store::succession::{FormerShares, Succession};
+use store::succession::FormerShares;
 
 use crate::peer_locks::PeerLocks;
 
@@ -25,19 +23,15 @@ const DELETED: &str = "The present key shares of all operators are safe, so this
 /// What the node needs to look after its backups, and what it has found.
 pub(crate) struct BackupWatch {
     locks: PeerLocks,
-    clock: Clock,
-    spec: Arc<Spec>,
     validators: usize,
-    /// The hash of the lock that waits for the switch. It is read once, because a lock can be large.
-    next: Option<Root>,
     /// Why a backup is due, as it was last logged.
     due: Option<&'static str>,
     has_deleted: bool,
 }
 
 impl BackupWatch {
-    pub(crate) fn new(locks: PeerLocks, clock: Clock, spec: Arc<Spec>, validators: usize) -> BackupWatch {
-        BackupWatch { locks, clock, spec, validators, next: None, due: None, has_deleted: false }
+    pub(crate) fn new(locks: PeerLocks, validators: usize) -> BackupWatch {
+        BackupWatch { locks, validators, due: None, has_deleted: false }
     }
 
     /// Runs until it is aborted.
@@ -50,8 +44,7 @@ impl BackupWatch {
 
     fn look(mut self) -> BackupWatch {
         let PeerLocks { ledger, lock_hash, host, status, .. } = &self.locks;
-        self.next = self.next.or_else(|| Some(Succession::beside(ledger).next_lock().ok()??.lock.lock_hash));
-        let due = backups::due(ledger, *lock_hash, self.next);
+        let due = backups::due(ledger, *lock_hash, self.locks.next_lock_hash.get().copied());
         status.set_backup_due(due.map(str::to_owned));
         if let Some(why) = due.filter(|_| due != self.due) {
             tracing::warn!(topic = "backup", "{why}");
@@ -80,7 +73,7 @@ impl BackupWatch {
                 "{KEPT}. Their age is not noted, so only `phalanx keys drop-former` deletes them."
             )));
         };
-        let now = self.spec.epoch_of(self.spec.slot_at_ns(self.clock.now().0));
+        let now = self.locks.spec.epoch_of(self.locks.spec.slot_at_ns(self.locks.clock.now().0));
         Ok(Some(match Retention::judge(&self.holders(has_backup), last, now) {
             Retention::WaitFor(lacking) => {
                 let parts: Vec<String> =
@@ -108,7 +101,8 @@ impl BackupWatch {
         };
         let of_peer =
             |(peer, lock)| holder(peer, lock, status.peers.has_backup(peer), status.peers.is_unable(peer));
-        let is_unable = status.is_able(self.clock.now(), &self.spec, self.validators) == Some(false);
+        let is_unable =
+            status.is_able(self.locks.clock.now(), &self.locks.spec, self.validators) == Some(false);
         self.locks
             .read()
             .into_iter()

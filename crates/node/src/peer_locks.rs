@@ -1,15 +1,16 @@
 //! Compares the peers' cluster locks with this node's, and puts into the status what follows by the rules of `change::life`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use change::life::{PeerLock, RestoredShares};
-use eth::Root;
+use change::life::{Comparison, PeerLock, RestoredShares};
+use eth::{Root, Slot, Spec};
 use qbft::PeerIndex;
 use store::backups;
-use store::clock::unix_now;
+use store::clock::{Clock, unix_now};
+use store::succession::Succession;
 use telemetry::status::{SHARES_REPLACED, Status};
 
 /// How often the node compares.
@@ -26,6 +27,10 @@ const REMINDER: u32 = 60;
 pub(crate) struct PeerLocks {
     pub(crate) ledger: PathBuf,
     pub(crate) lock_hash: Root,
+    /// The hash of the lock that waits for the switch. It is read once, because a lock can be large.
+    pub(crate) next_lock_hash: Arc<OnceLock<Root>>,
+    pub(crate) clock: Clock,
+    pub(crate) spec: Arc<Spec>,
     pub(crate) me: PeerIndex,
     pub(crate) host: net::Host,
     pub(crate) status: Arc<Status>,
@@ -34,8 +39,10 @@ pub(crate) struct PeerLocks {
 impl PeerLocks {
     /// Runs until it is aborted.
     pub(crate) async fn watch(self) {
-        let mut looks = 0_u32;
+        let (mut looks, mut since) = (0_u32, BTreeMap::new());
         loop {
+            self.find_next_lock().await;
+            self.report_other_locks(&mut since);
             if self.status.is_restored() {
                 self.judge_restored_shares(&mut looks).await;
             }
@@ -54,6 +61,48 @@ impl PeerLocks {
         };
         let peers = (0..=u8::MAX).map(PeerIndex).take(self.host.nodes()).filter(|peer| *peer != self.me);
         peers.map(|peer| (peer, lock(peer))).collect()
+    }
+
+    async fn find_next_lock(&self) {
+        if self.next_lock_hash.get().is_none() {
+            let succession = Succession::beside(&self.ledger);
+            if let Ok(Ok(Some(next))) = tokio::task::spawn_blocking(move || succession.next_lock()).await {
+                self.next_lock_hash.get_or_init(|| next.lock.lock_hash);
+            }
+        }
+        self.host.set_next_lock(self.next_lock_hash.get().map(|hash| hash.0));
+    }
+
+    /// `since` has the slot from which each peer's lock has differed. A lost connection does not begin that anew.
+    fn report_other_locks(&self, since: &mut BTreeMap<PeerIndex, Slot>) {
+        let (now, reports) = (self.spec.slot_at_ns(self.clock.now().0), &self.status.peers);
+        let mut others = BTreeSet::new();
+        for (peer, lock) in self.read() {
+            match lock {
+                PeerLock::Unknown => {}
+                PeerLock::Same => _ = since.remove(&peer),
+                PeerLock::Other | PeerLock::OtherShares => _ = since.entry(peer).or_insert(now),
+            }
+            let comparison = Comparison {
+                lock,
+                slots: since.get(&peer).map_or(0, |since| now.0.saturating_sub(since.0)),
+                follows_peer: self
+                    .next_lock_hash
+                    .get()
+                    .is_some_and(|next| reports.lock_hash(peer) == Some(*next)),
+                peer_follows: reports.waits_for_lock(peer, self.lock_hash),
+            };
+            others
+                .extend(comparison.is_trouble(self.host.nodes(), self.spec.slots_per_epoch).then_some(peer));
+        }
+        for peer in others.difference(&self.status.set_other_locks(others.clone())) {
+            let peer = self.host.operator(*peer);
+            tracing::warn!(
+                topic = "change",
+                peer,
+                "a peer runs another cluster lock than this node. `phalanx status` says what to do"
+            );
+        }
     }
 
     /// `looks` counts how often in a row the shares were found to be replaced.

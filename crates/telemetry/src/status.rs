@@ -15,6 +15,7 @@ use duty::beacon_nodes::Overview;
 use duty::{ClusterProtocol, DutyKind, Reason, StartCheck, Time};
 use eth::{Epoch, Slot, Spec, ValidatorIndex};
 use parking_lot::Mutex;
+use qbft::PeerIndex;
 use signer::{Signer, Signers, VALIDATOR_CLIENT};
 use tokio::sync::watch;
 
@@ -227,6 +228,8 @@ pub struct Status {
     backup_due: Mutex<Option<String>>,
     /// What becomes of this node's former key shares.
     former_shares: Mutex<Option<String>>,
+    /// The peers whose lock differs from this node's, although no switch explains that.
+    other_locks: Mutex<BTreeSet<PeerIndex>>,
     /// Whom the operator of a restored node has to ask about new key shares.
     whom_to_ask: Mutex<Option<String>>,
     /// What the validators have earned, once the history is read.
@@ -277,6 +280,7 @@ impl Status {
             slashed: Mutex::default(),
             backup_due: Mutex::default(),
             former_shares: Mutex::default(),
+            other_locks: Mutex::default(),
             whom_to_ask: Mutex::default(),
             earnings: Mutex::default(),
             changes: Mutex::default(),
@@ -346,6 +350,15 @@ impl Status {
             && !known.validators.iter().any(|validator| validator.status.is_active());
         let attested = known.duties.iter().filter(|(duty, _)| duty.kind == DutyKind::Attester);
         (!is_idle).then(|| attested.flat_map(|(_, steps)| &steps.signers).copied().collect())
+    }
+
+    /// Replaces the peers whose lock differs from this node's although no switch explains that, and returns the former ones.
+    pub fn set_other_locks(&self, peers: BTreeSet<PeerIndex>) -> BTreeSet<PeerIndex> {
+        std::mem::replace(&mut self.other_locks.lock(), peers)
+    }
+
+    pub(crate) fn has_other_lock(&self, peer: PeerIndex) -> bool {
+        self.other_locks.lock().contains(&peer)
     }
 
     /// Replaces what the validators have earned.

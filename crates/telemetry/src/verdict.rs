@@ -66,6 +66,8 @@ pub(crate) struct Node {
 pub(crate) enum NodeState {
     Able,
     Disconnected,
+    /// It runs another cluster lock, so it or this node lacks key shares.
+    OtherLock,
     /// Its connection is open, but it answers no pings.
     Silent,
     /// It says that it cannot do its duties.
@@ -90,6 +92,7 @@ pub(crate) struct Trouble {
 #[serde(into = "String")]
 pub(crate) enum Subject {
     Slashed,
+    OwnLock,
     Standstill,
     NotReady,
     Split,
@@ -104,6 +107,7 @@ impl From<Subject> for String {
     fn from(subject: Subject) -> String {
         match subject {
             Subject::Slashed => "slashed".to_owned(),
+            Subject::OwnLock => "lock".to_owned(),
             Subject::Standstill => "standstill".to_owned(),
             Subject::NotReady => "not_ready".to_owned(),
             Subject::Split => "split".to_owned(),
@@ -137,6 +141,7 @@ impl Verdict {
 
         let mut troubles = Vec::new();
         troubles.extend(slashed(facts));
+        troubles.extend(own_lock(facts));
         troubles.extend((able < facts.needed).then(|| standstill(&margin, reached, stands_still)));
         troubles.extend(not_ready(facts, has_quorum));
         troubles.extend(split(facts));
@@ -195,6 +200,7 @@ fn node(facts: &Facts, position: usize, has_quorum: bool) -> Node {
         node.signed.iter().take_while(|(_, has_signed)| !has_signed).map(|(slot, _)| slot.0).collect();
     let is_not_signing = matches!(unsigned[..], [last, .., first] if last - first + 1 >= UNSIGNED_SLOTS);
     let (state, text) = match failing {
+        _ if node.has_other_lock => (NodeState::OtherLock, "runs another cluster lock".to_owned()),
         _ if !is_me && !node.is_connected => (NodeState::Disconnected, "is not connected".to_owned()),
         _ if !is_me && node.is_silent => (NodeState::Silent, "does not answer".to_owned()),
         Some(condition) => (
@@ -216,6 +222,16 @@ fn slashed(facts: &Facts) -> Option<Trouble> {
     let title = format!("{} of {} slashed", facts.slashed, count(facts.validators, "validator"));
     let remedy = "Find out with the other operators whether the validators' keys sign anywhere else, and stop that at once.";
     (facts.slashed > 0).then(|| trouble(Subject::Slashed, Level::Wrong, title, remedy))
+}
+
+/// If more peers differ than may fail, the outdated lock may well be this node's.
+fn own_lock(facts: &Facts) -> Option<Trouble> {
+    let others = facts.nodes.iter().filter(|node| node.has_other_lock).count();
+    let title = format!("This node's cluster lock differs from that of {}", count(others, "peer"));
+    let remedy = "Unless you are all going over to a lock of `phalanx edit`, ask them which lock is newer. With the older one a node lacks \
+                  key shares and hears no suggestions. If that is this node, stop it and restore a newer backup. Without one, the \
+                  others run `phalanx suggest replace-operator`. Delete no backup.";
+    (others > qbft::faults(facts.nodes.len())).then(|| trouble(Subject::OwnLock, Level::Wrong, title, remedy))
 }
 
 fn standstill(margin: &Margin, reached: usize, stands_still: bool) -> Trouble {
@@ -250,6 +266,11 @@ fn peer(position: usize, node: &Node) -> Option<Trouble> {
         NodeState::Disconnected | NodeState::Silent => {
             (Subject::Peer(position), "Ask its operator to check that the node runs and has a network.")
         }
+        NodeState::OtherLock => (
+            Subject::Peer(position),
+            "Call its operator. Whoever has the older lock stops its node, and restores a newer backup or is replaced with `phalanx \
+             suggest replace-operator`.",
+        ),
         NodeState::Unable | NodeState::BeaconNodeFailing => {
             (Subject::Peer(position), "Ask its operator to run `phalanx status`, which names the remedy.")
         }

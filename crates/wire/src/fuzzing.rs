@@ -49,6 +49,7 @@ pub fn peer_info_sample() -> Vec<u8> {
         client: "phalanx".to_owned(),
         is_able: Some(true),
         has_backup: Some(true),
+        next_lock_hash: Some(vec![9; 32]),
         release: "0.2.0".to_owned(),
     };
     info.encode()

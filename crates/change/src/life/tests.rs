@@ -60,3 +60,20 @@ fn former_shares_go_after_256_whole_epochs_also_if_no_validator_is_active() {
         assert_eq!(retention(holder, 267), Retention::Delete);
     }
 }
+
+#[test]
+fn another_lock_is_trouble_unless_a_switch_may_explain_it_and_no_switch_takes_for_ever() {
+    for (lock, follows_peer, peer_follows, first_slot) in [
+        (Same, false, Some(false), None),
+        (Unknown, false, None, None),
+        (Other, false, Some(false), Some(3)),
+        (OtherShares, false, None, Some(3)),
+        (Other, true, Some(false), Some(22 * 32 + 1)),
+        (Other, false, Some(true), Some(22 * 32 + 1)),
+        (Other, false, None, Some(22 * 32 + 1)),
+    ] {
+        let is_trouble =
+            |slots: &u64| Comparison { lock, slots: *slots, follows_peer, peer_follows }.is_trouble(4, 32);
+        assert_eq!((0..1_000).find(is_trouble), first_slot, "{lock:?} {follows_peer} {peer_follows:?}");
+    }
+}

@@ -46,6 +46,7 @@ impl LocalPeerInfo {
             client: CLIENT.to_owned(),
             is_able: Some(false),
             has_backup: None,
+            next_lock_hash: None,
             release: about.version.clone(),
         };
         LocalPeerInfo(Arc::new(Mutex::new(info)))

@@ -182,12 +182,14 @@ impl Node {
         let peer_locks = PeerLocks {
             ledger: config.ledger_file.clone(),
             lock_hash: membership.lock.lock_hash,
+            next_lock_hash: Arc::default(),
+            clock: clock.clone(),
+            spec: Arc::clone(&spec),
             me: membership.me,
             host: host.clone(),
             status: Arc::clone(&status),
         };
-        let backups =
-            BackupWatch::new(peer_locks.clone(), clock.clone(), Arc::clone(&spec), identity.validators);
+        let backups = BackupWatch::new(peer_locks.clone(), identity.validators);
         let engine = engine.remembering(watermark_file.load());
         let (peer_watermarks, latest) = watch::channel(PeerMemory::default());
         let watermark_writer = watermark_file.store_latest(latest);

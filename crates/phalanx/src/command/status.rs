@@ -141,6 +141,7 @@ fn conduct(peer: &Value, node: &Value) -> String {
     let state = match () {
         () if peer["is_me"] == true => format!("this node{trouble}"),
         () if peer["is_connected"] == true => format!("connected{trouble}"),
+        () if node["state"] == "other_lock" => format!("NOT CONNECTED{trouble}"),
         () => "NOT CONNECTED".to_owned(),
     };
     let late = remark(peer["late"].as_u64().unwrap_or(0), "late");

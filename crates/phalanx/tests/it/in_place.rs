@@ -238,6 +238,7 @@ fn a_ceremony_that_an_approver_has_left_is_withdrawn_and_the_next_one_adds_a_val
         cluster.changes(3)[0]["state"] == "withdrawn" && !cluster.directory(3).join(".phalanx.next").exists()
     });
     let shares = keystores(&cluster.directory(1));
+    cluster.with_backup(3, "backup");
     cluster.agree(&[1, 0, 2, 3], &["validators", "1"]);
     for node in &mut nodes {
         node.wait_for("has switched to the new cluster lock");
@@ -246,4 +247,14 @@ fn a_ceremony_that_an_approver_has_left_is_withdrawn_and_the_next_one_adds_a_val
     let now = keystores(&cluster.directory(1));
     assert!(now.len() == 3 && shares.iter().all(|share| now.contains(share)), "{now:?}");
     assert!((1..4).all(|node| cluster.lock(node) == cluster.lock(0)));
+    assert!(
+        nodes.iter_mut().all(|node| !node.heard().contains("a peer runs another cluster lock")),
+        "turns are no trouble"
+    );
+
+    drop(nodes.pop());
+    cluster.lose_disk_and_restore(3);
+    let _outdated = cluster.start(3);
+    cluster.status_with(3, "This node's cluster lock differs from that of 3 peers");
+    cluster.status_with(0, "connected, RUNS ANOTHER CLUSTER LOCK");
 }

@@ -145,6 +145,9 @@ fn concern(trouble: &Trouble, Sources { facts, spec, .. }: &Sources) -> Option<C
     let operator = |position: usize| capitalized(&facts.nodes[position].operator);
     Some(match (trouble.key, facts.readiness) {
         (Subject::Slashed, _) => with(&format!("{key}/{}", facts.slashed), "").after(0),
+        (Subject::OwnLock, _) => {
+            with(&key, "This node's cluster lock no longer differs from that of its peers")
+        }
         (Subject::Standstill, _) => with(&key, "The cluster has enough nodes again"),
         // These waits belong to a start, and end by themselves.
         (Subject::NotReady, Readiness::LedgerUnwitnessed | Readiness::DoppelgangerCheck) => {

@@ -177,7 +177,12 @@ impl<'a> Snapshot<'a> {
         let is_able = status.is_able(now, spec, identity.validators);
         for ((index, peer), operator) in (0..=u8::MAX).zip(&mut peers).zip(&operators) {
             peer.operator.clone_from(operator);
-            let own = peer.is_me.then_some(PeerReport { lock_hash: identity.lock_hash, is_able, has_backup });
+            let own = peer.is_me.then_some(PeerReport {
+                lock_hash: identity.lock_hash,
+                is_able,
+                has_backup,
+                next_lock_hash: None,
+            });
             peer.report = own.or_else(|| status.peers.get(PeerIndex(index)));
             let own = peer.is_me.then(|| program("Phalanx", &identity.version, &identity.git_hash));
             peer.program = own.or_else(|| status.peers.program(PeerIndex(index)));

@@ -29,22 +29,28 @@ pub(crate) struct PeerReport {
     /// Whether it has a backup with all its key shares of that lock. They do not report that either.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) has_backup: Option<bool>,
+    /// The hash of the lock to which it waits to switch; zero if it reports that there is none.
+    #[serde(skip)]
+    pub(crate) next_lock_hash: Option<Root>,
 }
 
 impl PeerReports {
     /// Records what a peer reports about itself.
     pub fn insert(&self, peer: PeerIndex, info: &PeerInfo) {
-        let lock_hash = info.lock_hash.as_slice().try_into().map_or(Root::ZERO, Root);
+        let root = |bytes: &[u8]| bytes.try_into().map_or(Root::ZERO, Root);
+        let report = PeerReport {
+            lock_hash: root(&info.lock_hash),
+            is_able: info.is_able,
+            has_backup: info.has_backup,
+            next_lock_hash: info.next_lock_hash.as_deref().map(root),
+        };
         let program = match info.client.as_str() {
             "phalanx" => program("Phalanx", &info.release, &info.git_hash),
             "" | "charon" => program("Charon", &info.version, &info.git_hash),
             other => program(other, "", &info.git_hash),
         };
         let names = Names { nickname: info.nickname.clone(), program };
-        self.reports().insert(
-            peer,
-            (PeerReport { lock_hash, is_able: info.is_able, has_backup: info.has_backup }, names),
-        );
+        self.reports().insert(peer, (report, names));
     }
 
     /// Whether the peer has said that it cannot do its duties.
@@ -60,6 +66,11 @@ impl PeerReports {
     /// The hash of the lock that the peer has last reported.
     pub fn lock_hash(&self, peer: PeerIndex) -> Option<Root> {
         self.get(peer).map(|report| report.lock_hash)
+    }
+
+    /// Whether the peer waits to switch to this lock; `None` if it does not report that.
+    pub fn waits_for_lock(&self, peer: PeerIndex, lock_hash: Root) -> Option<bool> {
+        Some(self.get(peer)?.next_lock_hash? == lock_hash)
     }
 
     pub(crate) fn get(&self, peer: PeerIndex) -> Option<PeerReport> {

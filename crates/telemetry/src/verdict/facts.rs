@@ -41,6 +41,8 @@ pub(crate) struct NodeFacts {
     pub(crate) operator: String,
     pub(crate) is_connected: bool,
     pub(crate) is_silent: bool,
+    /// Whether its lock differs from this node's, and no switch explains that. With other key shares it is not connected either.
+    pub(crate) has_other_lock: bool,
     /// Whether it has reported that it cannot do its duties.
     pub(crate) says_unable: bool,
     /// The condition of its best beacon node, if it has reported one.
@@ -84,6 +86,7 @@ impl Facts {
                 operator,
                 is_connected: known.connected.contains(&peer),
                 is_silent: since.is_none(),
+                has_other_lock: status.has_other_lock(peer),
                 says_unable: status.peers.get(peer).is_some_and(|report| report.is_able == Some(false)),
                 beacon_node: overview.reports.get(usize::from(peer.0)).and_then(best_condition),
                 signed: attested

@@ -163,3 +163,17 @@ fn the_worst_trouble_gives_the_title() {
         "Poor, working: Waiting for the first attestation"
     );
 }
+
+#[test]
+fn a_peer_with_another_lock_counts_as_failed_on_both_sides() {
+    for is_connected in [true, false] {
+        let mut facts = healthy(4);
+        (facts.nodes[2].has_other_lock, facts.nodes[2].is_connected) = (true, is_connected);
+        let verdict = serde_json::to_value(Verdict::of(&facts)).expect("JSON");
+        assert_eq!(verdict["title"], "3 of 4 nodes: one more failure stops the cluster");
+        assert_eq!(verdict["nodes"][2]["state"], "other_lock");
+        assert_eq!(verdict["troubles"][0]["title"], "Operator 2 runs another cluster lock");
+    }
+    let outdated = shown(4, |facts| facts.nodes[1..].iter_mut().for_each(|node| node.has_other_lock = true));
+    assert_eq!(outdated, "Wrong, working: This node's cluster lock differs from that of 3 peers");
+}

@@ -32,6 +32,8 @@ pub struct PeerInfo {
     pub release: String,
     /// Whether it has a backup with all its key shares of its lock; `None` if its program does not report that.
     pub has_backup: Option<bool>,
+    /// The hash of the lock to which it waits to switch. It is empty without one, and `None` if its program does not report that.
+    pub next_lock_hash: Option<Vec<u8>>,
 }
 
 /// The most characters of a text. Peers choose these texts, and they become metric labels.
@@ -53,6 +55,7 @@ impl PeerInfo {
             is_able: self.is_able,
             release: self.release.clone(),
             has_backup: self.has_backup,
+            next_lock_hash: self.next_lock_hash.clone(),
         };
         info.encode_to_vec()
     }
@@ -80,6 +83,7 @@ impl PeerInfo {
             is_able: info.is_able,
             release: shortened(&info.release),
             has_backup: info.has_backup,
+            next_lock_hash: info.next_lock_hash,
         })
     }
 
@@ -172,6 +176,7 @@ mod tests {
             is_able: None,
             release: String::new(),
             has_backup: None,
+            next_lock_hash: None,
         }
     }
 
@@ -201,6 +206,18 @@ mod tests {
         let told = PeerInfo { has_backup: Some(true), ..info() };
         assert_eq!(told.encode(), [&info().encode()[..], b"\xd0\x3e\x01"].concat());
         assert_eq!(PeerInfo::decode(&told.encode()), Ok(told));
+    }
+
+    #[test]
+    fn a_node_without_a_next_lock_differs_from_one_that_does_not_report_it() {
+        for hash in [vec![], vec![9; 32]] {
+            let told = PeerInfo { next_lock_hash: Some(hash.clone()), ..info() };
+            assert_eq!(
+                told.encode(),
+                [&info().encode()[..], &[0xda, 0x3e, hash.len() as u8], &hash].concat()
+            );
+            assert_eq!(PeerInfo::decode(&told.encode()), Ok(told));
+        }
     }
 
     #[test]

@@ -45,6 +45,9 @@ pub(crate) struct PeerInformation {
     /// Whether the node has a backup with all its key shares of its lock.
     #[prost(bool, optional, tag = "1002")]
     pub(crate) has_backup: Option<bool>,
+    /// The hash of the lock to which the node waits to switch; empty if there is none.
+    #[prost(bytes = "vec", optional, tag = "1003")]
+    pub(crate) next_lock_hash: Option<Vec<u8>>,
 }
 
 /// The slot and the type of a duty.

@@ -7,14 +7,14 @@ use crate::program::{Said, finish};
 
 impl Cluster {
     /// Runs `backup` or `restore` with the operator's one backup file.
-    fn with_backup(&self, node: usize, command: &str) -> Said {
+    pub(super) fn with_backup(&self, node: usize, command: &str) -> Said {
         let (file, passphrase) =
             (self.place.path().join(format!("{node}.backup")), self.place.path().join("passphrase"));
         fs::write(&passphrase, "a sample, and no secret").expect("written");
         finish(self.command(node, &[command]).arg(file).arg("--password-file").arg(passphrase)).well()
     }
 
-    fn lose_disk_and_restore(&self, node: usize) -> Said {
+    pub(super) fn lose_disk_and_restore(&self, node: usize) -> Said {
         fs::remove_dir_all(self.directory(node)).expect("it was there");
         self.with_backup(node, "restore")
     }
