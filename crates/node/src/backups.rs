@@ -17,8 +17,10 @@ const PAUSE: Duration = Duration::from_secs(2);
 
 const KEPT: &str = "This node keeps its former key shares in former-locks. Keep the older backups too";
 
-const DELETED: &str = "The present key shares of all operators are safe, so this node has deleted its former ones. Now destroy the older \
-    backups, and the old keystores in a validator client or remote signer. Tell operators that have left to run `phalanx keys drop-former`.";
+/// A backup from before the switch has the former shares too, and may be the only one of the present shares.
+const DELETED: &str = "The present key shares of all operators are safe, so this node has deleted its former ones. Run `phalanx backup`. \
+    Then destroy all earlier backups, and the old keystores in a validator client or remote signer. Tell operators that have left to run \
+    `phalanx keys drop-former`.";
 
 /// What the node needs to look after its backups, and what it has found.
 pub(crate) struct BackupWatch {

@@ -167,7 +167,7 @@ fn run(settings: &mut Settings) -> anyhow::Result<ExitCode> {
         Command::Replay(replay) => command::replay::run(&replay),
         Command::Rehearsal(rehearsal) => command::rehearsal::run(rehearsal),
         Command::Devnet(devnet) => command::devnet::run(*devnet),
-        Command::Keys(keys) => command::keys::run(keys),
+        Command::Keys(keys) => command::keys::run(keys, settings),
         Command::Config(Config::Check(run)) => command::config::check(*run, settings),
         Command::Completions { shell } => command::manual::completions(shell),
         Command::Manual { directory } => command::manual::write(&directory),

@@ -89,7 +89,7 @@ pub(crate) fn for_new_keystores(file: Option<&Path>, asks: bool) -> anyhow::Resu
 }
 
 /// The passphrase that is there without a question.
-fn at_hand(file: Option<&Path>) -> anyhow::Result<Option<Passphrase>> {
+pub(crate) fn at_hand(file: Option<&Path>) -> anyhow::Result<Option<Passphrase>> {
     let known = kept().clone();
     Ok(match source(file) {
         Some(path) if path.is_file() => Some(Passphrase::read(&path)?),

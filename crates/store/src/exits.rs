@@ -73,7 +73,7 @@ impl ExitStore {
         for (key, partial) in &set.partials {
             let Signed::Exit(message) = partial.signed else { continue };
             let exit = SignedVoluntaryExit { message, signature: partial.signature };
-            if let Err(error) = self.write(key, exit) {
+            if let Err(error) = self.sign_anew(key, exit) {
                 tracing::error!(
                     topic = "exit", %key, %error,
                     "cannot store the partial exit: this node will forget it when it stops. Sign it again after a \
@@ -92,11 +92,7 @@ impl ExitStore {
         if read(&path).is_ok_and(|stored| stored == exit) {
             return Ok(());
         }
-        let made = fs::create_dir_all(&self.directory);
-        made.map_err(|cause| Error::Write { path: self.directory.clone(), cause })?;
-        let json = serde_json::to_vec(&exit).expect("an exit always makes JSON");
-        directory::replace_file(&path, &json, 0o600)?;
-        directory::sync_directory(&self.directory.with_file_name("."))
+        write(&path, &serde_json::to_vec(&exit).expect("an exit always makes JSON"))
     }
 
     /// Deletes an exit that is published or will never be accepted.
@@ -125,6 +121,34 @@ impl ExitStore {
         Ok(discarded)
     }
 
+    /// Notes that the operator has dropped this exit. Peers send their partial signatures again, and would complete it anew. The note
+    /// lies among the partial exits, and stays until the operator signs that exit again.
+    ///
+    /// # Errors
+    /// The note cannot be written.
+    pub fn note_dropped(&self, key: &GroupKey, epoch: Epoch) -> Result<(), Error> {
+        write(&self.note_path(key, epoch), &[])
+    }
+
+    /// Whether there is such a note.
+    pub fn is_dropped(&self, key: &GroupKey, epoch: Epoch) -> bool {
+        self.note_path(key, epoch).exists()
+    }
+
+    /// Stores a partial exit that the operator has signed, also if it had dropped it before.
+    ///
+    /// # Errors
+    /// Its file cannot be written.
+    pub fn sign_anew(&self, key: &GroupKey, exit: SignedVoluntaryExit) -> Result<(), Error> {
+        // Mostly there is none.
+        let _ = fs::remove_file(self.note_path(key, exit.message.epoch));
+        self.write(key, exit)
+    }
+
+    fn note_path(&self, key: &GroupKey, epoch: Epoch) -> PathBuf {
+        self.directory.with_file_name(names::EXITS).join(format!("{key}-{epoch}.dropped"))
+    }
+
     /// Checks that all files can be read, so that [`ExitStore::by_validator`] passes over none.
     ///
     /// # Errors
@@ -141,13 +165,25 @@ impl ExitStore {
         }
     }
 
-    pub(crate) fn has(&self, key: &GroupKey, epoch: Epoch) -> bool {
+    /// Whether this exit is stored.
+    pub fn has(&self, key: &GroupKey, epoch: Epoch) -> bool {
         self.path(key, epoch).exists()
     }
 
     fn path(&self, key: &GroupKey, epoch: Epoch) -> PathBuf {
         self.directory.join(format!("{key}-{epoch}.json"))
     }
+}
+
+/// Writes a file and its directory durably. A command may run as root, and the node has to go on using both.
+fn write(path: &Path, bytes: &[u8]) -> Result<(), Error> {
+    let parent = path.parent().unwrap_or(path);
+    if !parent.exists() {
+        fs::create_dir_all(parent).map_err(|cause| Error::Write { path: parent.to_owned(), cause })?;
+        directory::give_to_owner_of_parent(parent);
+        directory::sync_directory(&parent.with_file_name("."))?;
+    }
+    directory::replace_file(path, bytes, 0o600).map(|()| directory::give_to_owner_of_parent(path))
 }
 
 fn read(path: &Path) -> Result<SignedVoluntaryExit, String> {
@@ -190,6 +226,19 @@ mod tests {
         again.delete(&KEY, Epoch(5));
         again.delete(&KEY, Epoch(5));
         assert_eq!(again.load().len(), 1);
+    }
+
+    #[test]
+    fn an_exit_stays_dropped_until_its_operator_signs_it_again() {
+        let place = tempfile::tempdir().expect("a directory");
+        let [partial, complete] =
+            [ExitStore::partial, ExitStore::complete].map(|store| store(&place.path().join("ledger")));
+        complete.note_dropped(&KEY, Epoch(5)).expect("written");
+        assert!(partial.load().is_empty() && place.path().join(format!("exits/{KEY}-5.dropped")).exists());
+        partial.store(&set(6));
+        assert!(complete.is_dropped(&KEY, Epoch(5)));
+        partial.store(&set(5));
+        assert!(!complete.is_dropped(&KEY, Epoch(5)) && partial.has(&KEY, Epoch(5)));
     }
 
     #[test]

@@ -24,6 +24,15 @@ impl ChainClient {
     ) -> Input {
         // An exit never expires, so `exits.rs` makes all further attempts.
         if let (Publication::Exit(exit), [seat]) = (&what, &seats[..]) {
+            if self.config.complete_exits.is_dropped(&seat.key, exit.message.epoch) {
+                let validator = exit.message.validator_index.0;
+                tracing::warn!(
+                    topic = "exit",
+                    validator,
+                    "an exit that this operator has dropped is complete; only other nodes may publish it"
+                );
+                return Input::Published { duty, seats, accepted: false };
+            }
             self.store_exits(vec![(seat.key, *exit)]).await;
             let error = self.submit(duty.slot, &seats, &what, until).await.err();
             self.note_submitted_exit(seat.key, exit, error.as_ref());

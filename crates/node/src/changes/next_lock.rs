@@ -192,6 +192,8 @@ async fn keep_exits(context: Arc<Context>, next: Lock) {
     let mut signed = BTreeSet::new();
     loop {
         let mut exits = pending.by_validator();
+        // An exit that is dropped may be signed again.
+        signed.retain(|(key, exit): &(GroupKey, VoluntaryExit)| pending.has(key, exit.epoch));
         exits.retain(|(key, exit)| signed.insert((*key, exit.message)));
         if !exits.is_empty()
             && let Err(error) = sign_again(&context, &next, &exits).await
@@ -224,7 +226,7 @@ async fn sign_again(
         ShareSigner::open(&sources, next, &exits.iter().map(|(key, _)| *key).collect::<Vec<_>>()).await?;
     let store = succession.exits();
     for ((key, message), signature) in exits.iter().zip(signer.exits(&exits, &context.spec).await?) {
-        store.write(key, SignedVoluntaryExit { message: *message, signature })?;
+        store.sign_anew(key, SignedVoluntaryExit { message: *message, signature })?;
     }
     Ok(())
 }

@@ -16,7 +16,7 @@ use store::{backups, directory, names};
 
 use crate::arguments::{Backup, Restore};
 use crate::command::cluster_files::runtime;
-use crate::settings::{Settings, moved};
+use crate::settings::{Origin, Settings, moved};
 use crate::{passphrase, terminal};
 
 const PASSWORD_FLAG: &str = "--password-file";
@@ -24,12 +24,22 @@ const PASSWORD_FLAG: &str = "--password-file";
 /// Writes the backup of a node.
 pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<ExitCode> {
     let Backup { node, signing, .. } = arguments;
+    // A pipe among the node's settings gave its passphrase once, and is not read again.
+    let is_flag =
+        settings.given(backup::KEYSTORES_PASSPHRASE).is_some_and(|setting| setting.origin == Origin::Flag);
+    let named = signing.validator_keys_password_file.as_deref().filter(|file| is_flag || file.is_file());
+    // A script that names the backup's passphrase is asked no question.
+    let of_keystores = match (&signing.validator_keys_dir, &arguments.password_file) {
+        (Some(directory), None) => passphrase::for_keystores(directory, named)?,
+        _ => passphrase::at_hand(named)?,
+    };
     let sources = Sources {
         lock_file: node.lock_file.clone(),
         private_key_file: node.private_key_file.clone(),
         ledger_file: node.ledger(),
         overrides_file: node.overrides(),
         keystores: signing.validator_keys_dir.clone(),
+        passphrase: of_keystores,
         named_files: backup::NAMED_FILES
             .into_iter()
             .filter_map(|flag| Some((flag, settings.path(flag)?)))
@@ -125,6 +135,12 @@ fn warn_of_gaps(collected: &Collected, has_remote_signer: bool) {
     if collected.lacks_passphrase {
         eprintln!(
             "warning: the passphrase of the keystores is not in the backup. Keep it too: a restored node needs it"
+        );
+    }
+    if collected.without_keystore == 0 && collected.with_shares.is_empty() {
+        eprintln!(
+            "warning: the keystores were not checked, because their passphrase is missing or wrong, so your peers do not count on this \
+             backup. Make another one with the right --validator-keys-password-file, or without {PASSWORD_FLAG} to be asked"
         );
     }
     warn_of_expiry(&collected.backup);

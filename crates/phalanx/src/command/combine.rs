@@ -35,12 +35,12 @@ pub(crate) fn run(arguments: &Combine) -> anyhow::Result<ExitCode> {
     if passphrase.as_ref().is_some_and(|passphrase| passphrase.file().is_none()) {
         eprintln!("The whole keys are encrypted under the passphrase that was given last.");
     }
-    let history = history::of_nodes(&lock, &nodes)?;
-    let files: Vec<Artefact> = history.iter().map(history_file).collect();
+    let known = history::of_nodes(&lock, &nodes)?;
+    let files: Vec<Artefact> = known.history.iter().map(history_file).collect();
     // Until here nothing is on disk, and the first signal simply ends the program.
     let is_stopped = signals::stop_flag()?;
     directory::write_new(&arguments.output_dir, &files, &keys, passphrase.as_ref(), &is_stopped)?;
-    print_result(&arguments.output_dir, keys.len(), history.as_ref())?;
+    print_result(&arguments.output_dir, keys.len(), &known)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -145,16 +145,21 @@ fn history_file(history: &slashing::Interchange) -> Artefact {
     Artefact { path: names::SIGNING_HISTORY.to_owned(), mode: 0o444, bytes }
 }
 
-fn print_result(place: &Path, count: usize, history: Option<&slashing::Interchange>) -> anyhow::Result<()> {
+fn print_result(place: &Path, count: usize, known: &history::Known) -> anyhow::Result<()> {
     let file = names::SIGNING_HISTORY;
-    let history = match history {
-        None => "Nothing is known here of what they have signed.".to_owned(),
-        Some(known) if known.metadata.genesis_validators_root.is_zero() => format!(
+    let history = match (&known.history, known.replaced_after) {
+        (_, Some(last)) => format!(
+            "WARNING: newer key shares sign for these validators after epoch {last}, so the signing history here is INCOMPLETE. Before a \
+             key signs anything: stop all nodes with the newer shares for good, import what `phalanx slashing export` gives at each of \
+             them, and wait until the chain has finalized an epoch that began after the last of them stopped."
+        ),
+        (None, _) => "Nothing is known here of what they have signed.".to_owned(),
+        (Some(known), _) if known.metadata.genesis_validators_root.is_zero() => format!(
             "{file} contains everything that these nodes allowed to be signed (EIP-3076), but no node has started \
              yet, so the network is missing: put its genesis_validators_root into the file (any beacon node returns \
              it at /eth/v1/beacon/genesis), then import the file before a key signs anything."
         ),
-        Some(_) => format!(
+        (Some(_), _) => format!(
             "{file} contains everything that these nodes allowed to be signed (EIP-3076): import it before a key \
              signs anything."
         ),

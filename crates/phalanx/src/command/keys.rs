@@ -11,19 +11,24 @@ use signer::{KeystoreDirectory, Passphrase};
 use store::directory;
 
 use crate::arguments::{Keys, KeysEncrypt, KeysPlace};
+use crate::settings::Settings;
 use crate::{passphrase, signals, terminal};
 
 /// Runs one of the commands.
-pub(crate) fn run(keys: Keys) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(keys: Keys, settings: &Settings) -> anyhow::Result<ExitCode> {
     match &keys {
-        Keys::Encrypt(encrypt) => protect(&encrypt.place, Some(encrypt)),
-        Keys::PasswordFiles(place) => protect(place, None),
+        Keys::Encrypt(encrypt) => protect(&encrypt.place, Some(encrypt), settings),
+        Keys::PasswordFiles(place) => protect(place, None, settings),
         Keys::DropFormer(arguments) => former::drop(arguments),
     }
 }
 
 /// Encrypts the keystores anew: under a passphrase, or else with password files.
-fn protect(place: &KeysPlace, encrypt: Option<&KeysEncrypt>) -> anyhow::Result<ExitCode> {
+fn protect(
+    place: &KeysPlace,
+    encrypt: Option<&KeysEncrypt>,
+    settings: &Settings,
+) -> anyhow::Result<ExitCode> {
     if place.output_dir.is_none() {
         // The keystores that wait for the switch would keep the former passphrase.
         store::succession::Succession::beside(&place.node.ledger()).require_none()?;
@@ -44,7 +49,9 @@ fn protect(place: &KeysPlace, encrypt: Option<&KeysEncrypt>) -> anyhow::Result<E
         Some(to) => copy(from, to, old.as_ref(), new.as_ref())?,
         None => {
             // These come first, so that an interrupted command can be repeated with the same passphrases.
-            for directory in former::directories(&place.node, &found)? {
+            let former =
+                settings.is_own_keystores(from).then(|| former::directories(&place.node)).transpose()?;
+            for directory in former.unwrap_or_default() {
                 convert(&directory, old.as_ref(), new.as_ref()).with_context(|| {
                     format!(
                         "the present keystores are unchanged, because the former ones cannot be converted with them. Convert those \

@@ -57,6 +57,23 @@ impl Settings {
         Ok(true)
     }
 
+    /// Whether this is the node's own directory of keystores, and not a copy that was named for this command alone.
+    pub(crate) fn is_own_keystores(&self, named: &Path) -> bool {
+        const FLAG: &str = "validator-keys-dir";
+        if !self
+            .given(FLAG)
+            .is_some_and(|setting| matches!(setting.origin, Origin::Flag | Origin::Variable(_)))
+        {
+            return true;
+        }
+        let directory = self.path("data-dir").unwrap_or_default();
+        let files = [names::LAST_START, names::CONFIGURATION].into_iter();
+        let mut saved = files
+            .flat_map(|name| file::read_toml(&directory.join(name), &mut Vec::new()).unwrap_or_default());
+        let own = saved.find_map(|(name, value)| (name == FLAG).then_some(value));
+        file::is_same(named, &directory.join(own.as_deref().unwrap_or(names::KEYSTORES)))
+    }
+
     /// Writes the file. Only its owner can read it, because addresses and headers may have secrets. A node runs without it too.
     pub(crate) fn save(&self) {
         let Some(directory) = self.path("data-dir") else { return };

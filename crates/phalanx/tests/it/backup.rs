@@ -82,3 +82,20 @@ fn the_first_format_is_restored_once_and_only_with_its_passphrase() {
     assert!(shown.split_whitespace().rev().take(3).eq(["170", "5", "4"]), "{shown}");
     restore(sample, PASSPHRASE).refused(&[".charon is not empty", "overwrites nothing"]);
 }
+
+/// The sample was made between a ceremony and its switch.
+#[test]
+fn the_second_format_is_restored_with_its_next_lock_and_no_confirmation_withdraws_its_promise() {
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/samples/backup-format-2.tar.age");
+    let place = tempfile::tempdir().expect("a directory");
+    assert_eq!(with_passphrase(place.path(), &["restore", sample], PASSPHRASE).well().stderr, "");
+    let node = place.path().join(".charon");
+    assert!(node.join(".phalanx.next/recovered").exists());
+    assert_eq!(
+        signer::load_directory(&node.join(".phalanx.next/node/validator_keys")).expect("they open").len(),
+        2
+    );
+    assert_eq!(fs::read_to_string(node.join("backed-up-shares")).expect("it is noted").lines().count(), 2);
+    assert!(slashing(&node, &["resume", "--no-new-shares"]).well().stdout.starts_with("You have confirmed"));
+    assert!(slashing(&node, &["show"]).well().stdout.contains("its key shares stop after epoch"));
+}

@@ -152,3 +152,22 @@ fn keys_are_recovered_only_after_a_confirmation() {
     combine(&[&of_cluster(&empty)], &place.path().join("whole"))
         .refused(&["no node directory", "--node-dir"]);
 }
+
+#[test]
+fn the_history_of_former_shares_is_not_called_complete() {
+    let (place, cluster) = create(&["--num-validators=2"]);
+    signed_up_to(&cluster, 0, 20, 600);
+    let store =
+        signer::SqliteStore::open_unowned(&cluster.join("node0/slashing-ledger.sqlite")).expect("a ledger");
+    let handover = slashing::Handover { last_epoch: eth::Epoch(30), slots_per_epoch: 32 };
+    assert_eq!(
+        slashing::Ledger::open(store).expect("sound").promise_handover(handover).expect("written"),
+        Ok(())
+    );
+    let said = combine(&[&of_cluster(&cluster)], &place.path().join("whole")).well().stdout;
+    assert!(
+        said.contains("after epoch 30, so the signing history here is INCOMPLETE")
+            && !said.contains("everything"),
+        "{said}"
+    );
+}

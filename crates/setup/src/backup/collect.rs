@@ -39,6 +39,8 @@ pub struct Sources {
     pub overrides_file: PathBuf,
     /// The directory of the keystores. It may be missing.
     pub keystores: Option<PathBuf>,
+    /// Their passphrase, if it is in none of the named files. It serves to check them, and does not go into the backup.
+    pub passphrase: Option<Passphrase>,
     /// The files of those [`NAMED_FILES`](super::content::NAMED_FILES) that are set.
     pub named_files: Vec<(&'static str, PathBuf)>,
 }
@@ -100,9 +102,10 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
     }
     let file =
         sources.named_files.iter().find(|(flag, path)| *flag == KEYSTORES_PASSPHRASE && path.is_file());
-    let passphrase = file.map(|(_, path)| Passphrase::read(path)).transpose()?;
+    let passphrase =
+        file.map(|(_, path)| Passphrase::read(path)).transpose()?.or_else(|| sources.passphrase.clone());
     let shares = own_shares(&lock, &key.public_key());
-    let Keystores { files: keystores, missing: without_keystore, mut lacks_passphrase } =
+    let Keystores { files: keystores, missing: without_keystore, mut are_locked, mut needs_passphrase } =
         Keystores::read(sources.keystores.as_deref(), &shares, passphrase.as_ref())?;
     files.add_all(names::KEYSTORES, keystores);
     if let Some(next) = &next {
@@ -110,9 +113,13 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
         let copied = files.copy_next(&succession, &new_shares, passphrase.as_ref());
         // If the switch has taken the files away meanwhile, that is the cause to name.
         require_settled(sources, &lock, true, None)?;
-        lacks_passphrase |= copied?;
+        let copied = copied?;
+        are_locked |= copied.are_locked;
+        needs_passphrase |= copied.needs_passphrase;
+        files.add_all(&in_result(names::KEYSTORES), copied.files);
     }
-    let is_whole = without_keystore == 0 && !(lacks_passphrase && passphrase.is_some());
+    let is_whole = without_keystore == 0 && !are_locked;
+    let lacks_passphrase = are_locked || (needs_passphrase && file.is_none());
     let with_shares =
         [&lock].into_iter().chain(&next).filter(|_| is_whole).map(|lock| lock.lock_hash).collect();
 
@@ -139,6 +146,7 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
         made_at: store::clock::unix_now(),
         lock_hash: lock.lock_hash,
         handover,
+        shares_verified: is_whole,
     };
     let (backup, validators) = (Backup { manifest, files: files.0 }, lock.validators.len());
     Ok(Collected { backup, operator, validators, without_keystore, lacks_passphrase, with_shares })
@@ -232,13 +240,13 @@ impl Files {
         self.0.extend(files.into_iter().map(|(name, bytes)| (format!("{directory}/{name}"), bytes)));
     }
 
-    /// Copies what the switch to the next lock needs. Returns whether the passphrase of its keystores is missing.
+    /// Copies what the switch to the next lock needs, except for its keystores, which it returns.
     fn copy_next(
         &mut self,
         succession: &Succession,
         new_shares: &BTreeSet<PublicKeyBytes>,
         passphrase: Option<&Passphrase>,
-    ) -> Result<bool, Error> {
+    ) -> Result<Keystores, Error> {
         let (directory, result) = (succession.directory(), succession.output());
         for name in BESIDE_RESULT {
             let copy = if name == names::PEER_ADDRESSES { Files::copy_if_there } else { Files::copy };
@@ -255,7 +263,6 @@ impl Files {
                 count(keystores.missing, "new keystore")
             )));
         }
-        self.add_all(&in_result(names::KEYSTORES), keystores.files);
-        Ok(keystores.lacks_passphrase)
+        Ok(keystores)
     }
 }

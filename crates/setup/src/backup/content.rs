@@ -67,6 +67,9 @@ pub struct Manifest {
     pub lock_hash: Root,
     /// The handover that the ledger had promised, if any.
     pub handover: Option<Promise>,
+    /// Whether it has all of the node's key shares, and each keystore has opened. Releases up to 0.2.0 neither write nor read this.
+    #[serde(default)]
+    pub(super) shares_verified: bool,
 }
 
 /// A [`slashing::Handover`] in a file.

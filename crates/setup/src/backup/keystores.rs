@@ -19,7 +19,9 @@ pub(super) struct Keystores {
     /// How many of the wanted shares have no keystore.
     pub(super) missing: usize,
     /// Whether some were not opened, because their passphrase is missing or wrong.
-    pub(super) lacks_passphrase: bool,
+    pub(super) are_locked: bool,
+    /// Whether some have no password file.
+    pub(super) needs_passphrase: bool,
 }
 
 impl Keystores {
@@ -34,7 +36,8 @@ impl Keystores {
         let (mut found, broken) = KeystoreDirectory::read(directory, passphrase)?;
         // A validator client's directory may have keys of other clusters, and whole keys.
         found.retain(|key| shares.contains(key));
-        read.lacks_passphrase = !found.accepts_passphrase();
+        read.are_locked = !found.accepts_passphrase();
+        read.needs_passphrase = found.own_passwords().1 > 0;
         let (sender, opened) = mpsc::channel();
         // The node may run meanwhile, and keeps half of the processors.
         let threads = std::thread::available_parallelism().map_or(1, NonZeroUsize::get) / 2;
@@ -57,7 +60,7 @@ impl Keystores {
                          replaced it",
                     );
                 }
-                None if read.lacks_passphrase => {}
+                None if read.are_locked => {}
                 None => {
                     return unfit(
                         "does not open with the passphrase of the others. Put an undamaged copy there",

@@ -39,7 +39,7 @@ pub fn restore(backup: &Backup, place: &Path) -> Result<Restored, Error> {
         .has_next_lock()
         .then(|| next_lock(backup, &lock, &node).ok_or_else(|| damaged(names::NEXT)))
         .transpose()?;
-    let is_whole = backup.keystores() >= lock.validators.len();
+    let is_whole = backup.manifest.shares_verified && backup.keystores() >= lock.validators.len();
     let with_shares: Vec<_> =
         [&lock].into_iter().chain(&next).filter(|_| is_whole).map(|lock| lock.lock_hash).collect();
     let history = match backup.file(LEDGER_HISTORY) {

@@ -67,6 +67,7 @@ impl Node {
             ledger_file: place.path().join("volume/ledger"),
             overrides_file: place.path().join("fees.json"),
             keystores: Some(directory.join(names::KEYSTORES)),
+            passphrase: None,
             named_files: Vec::new(),
         };
         Node { place, cluster, sources }
@@ -327,4 +328,20 @@ async fn complete_exits_are_restored_and_a_backup_without_any_keeps_the_first_fo
     assert_eq!(backup.manifest.format, 2);
     restore(&backup, &new).expect("restored");
     assert_eq!(ExitStore::complete(&new.join(names::LEDGER)).load(), [exit]);
+}
+
+#[tokio::test]
+async fn keystores_count_as_backed_up_only_if_they_have_opened() {
+    let mut node = Node::new(Some(&passphrase()));
+    let wrong = Passphrase::new("another".to_owned());
+    for (name, typed, counts) in
+        [("none", None, false), ("wrong", Some(wrong), false), ("right", Some(passphrase()), true)]
+    {
+        node.sources.passphrase = typed;
+        let (collected, new) =
+            (collect(&node.sources).await.expect("a backup"), node.place.path().join(name));
+        assert!(collected.lacks_passphrase && collected.with_shares.is_empty() != counts, "{name}");
+        restore(&collected.backup, &new).expect("restored");
+        assert_eq!(backups::has_shares(&new.join(names::LEDGER), node.cluster.lock.lock_hash), counts);
+    }
 }

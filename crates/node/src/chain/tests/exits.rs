@@ -65,3 +65,20 @@ async fn an_exit_that_cannot_be_stored_is_offered_and_does_not_count_as_stored()
         offered = offers.changed() => offered.expect("the beacon node runs"),
     }
 }
+
+#[tokio::test]
+async fn a_dropped_exit_that_the_signatures_of_peers_complete_again_is_neither_stored_nor_offered() {
+    let place = tempfile::tempdir().expect("a directory");
+    let store = ExitStore::complete(&place.path().join("ledger"));
+    store.note_dropped(&KEYS[0], Epoch(0)).expect("written");
+    let (chain, offers) = started(&store, "active_ongoing", 200).await;
+    chain
+        .publish(
+            Duty::new(Slot(0), DutyKind::Exit),
+            vec![KEYS[0].into()],
+            Publication::Exit(EXIT),
+            Instant::now(),
+        )
+        .await;
+    assert_eq!((store.load().len(), *offers.borrow()), (0, 0));
+}

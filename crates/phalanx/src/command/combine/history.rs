@@ -5,31 +5,40 @@ use std::path::PathBuf;
 
 use anyhow::bail;
 use cluster::{GroupKey, Lock};
-use eth::Root;
+use eth::{Epoch, Root};
 use signer::SqliteStore;
 use slashing::{Interchange, Ledger, MemoryStore, Strategy};
 use store::{ledger_setup, names};
 
-/// The highest epochs and slots from all nodes' ledgers and from declared histories that are not imported yet. `None`
-/// if no node knows of a signature.
+/// What the nodes know about the validators' signatures.
+pub(super) struct Known {
+    /// `None` if no node knows of a signature.
+    pub(super) history: Option<Interchange>,
+    /// The last epoch of these key shares, if newer ones have replaced them. No ledger here has what those have signed.
+    pub(super) replaced_after: Option<Epoch>,
+}
+
+/// The highest epochs and slots from all nodes' ledgers and from declared histories that are not imported yet.
 ///
 /// Each signature was in the ledgers of a threshold of nodes. So the ledgers of all nodes but threshold minus one
 /// contain every signature. With fewer ledgers the operator is warned, since a directory without a ledger may be a
 /// copy from before the first start.
-pub(super) fn of_nodes(lock: &Lock, nodes: &[PathBuf]) -> anyhow::Result<Option<Interchange>> {
+pub(super) fn of_nodes(lock: &Lock, nodes: &[PathBuf]) -> anyhow::Result<Known> {
     let ledgers: Vec<PathBuf> =
         nodes.iter().map(|node| node.join(names::LEDGER)).filter(|path| path.exists()).collect();
     warn_of_unseen(lock, ledgers.len())?;
-    let mut known = Vec::new();
+    let (mut known, mut replaced_after) = (Vec::new(), None);
     for ledger in &ledgers {
-        known.push(Ledger::open(SqliteStore::open_unowned(ledger)?)?.export());
+        let ledger = Ledger::open(SqliteStore::open_unowned(ledger)?)?;
+        replaced_after = replaced_after.or(ledger.handover().map(|handover| handover.last_epoch));
+        known.push(ledger.export());
     }
     for declared in nodes.iter().map(|node| node.join(names::SIGNING_HISTORY)).filter(|it| it.exists()) {
         known.push(ledger_setup::read_history(&declared)?);
     }
     // Declarations without signatures add nothing, and may name no network.
     known.retain(has_signed);
-    highest(lock, known)
+    Ok(Known { history: highest(lock, known)?, replaced_after })
 }
 
 fn has_signed(history: &Interchange) -> bool {

@@ -21,7 +21,13 @@ pub(crate) fn drop(arguments: &ExitDrop) -> anyhow::Result<ExitCode> {
             || arguments.validator_public_key == Some(key.0)
             || arguments.validator_index == Some(exit.validator_index.0)
     };
-    let discard = |store: ExitStore| store.require_readable().and_then(|()| store.discard(is_named));
+    let discard = |store: ExitStore| {
+        store.require_readable()?;
+        for (key, exit) in store.by_validator().iter().filter(|(key, exit)| is_named(key, &exit.message)) {
+            store.note_dropped(key, exit.message.epoch)?;
+        }
+        store.discard(is_named)
+    };
     let ledger = arguments.node.ledger();
     // The copies go first, because a switch may put them in the place of the originals at any moment.
     let mut partial = BTreeSet::from_iter(discard(Succession::beside(&ledger).exits())?);

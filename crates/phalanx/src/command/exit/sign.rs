@@ -7,6 +7,7 @@ use cluster::{GroupKey, Lock};
 use eth::{Epoch, SignedVoluntaryExit, VoluntaryExit};
 use setup::chain_view::{ChainView, Endpoints, submit_exit_to_node};
 use signer::ShareSigner;
+use store::exits::ExitStore;
 use url::Url;
 
 use super::file::PartialExit;
@@ -82,6 +83,14 @@ async fn hand_over(
     taken.context(
         "this operator's node did not accept the exit. Start it, name it with --node, or write a file with --output-dir",
     )?;
+    // A node that has run since `exit drop` knows the signature, and so does not store it again.
+    let (pending, key) = (ExitStore::partial(&arguments.node.ledger()), GroupKey(partial.public_key));
+    if pending.is_dropped(&key, partial.signed_exit.message.epoch) {
+        pending.sign_anew(&key, partial.signed_exit)?;
+        eprintln!(
+            "warning: this exit was dropped before. If enough operators have signed it and it is not published, restart the node"
+        );
+    }
     let index = partial.signed_exit.message.validator_index;
     terminal::say(&format!("validator {index}: the node has this operator's signature"))
 }

@@ -1,11 +1,9 @@
 //! The key shares from before a change of the cluster: `phalanx keys drop-former`, and which of them are converted with the present ones.
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::ensure;
-use signer::KeystoreDirectory;
 use store::backups;
 use store::succession::{self, FormerShares};
 
@@ -13,16 +11,11 @@ use crate::arguments::{KeysDropFormer, NodeFiles};
 use crate::command::cluster_files::runtime;
 use crate::terminal;
 
-/// The directories of the node's former keystores, if `present` are keystores of its lock. They must not keep a passphrase that the
+/// The directories of the node's former keystores. They must not keep a passphrase that the
 /// operator gives up, nor password files that it wants gone.
-pub(super) fn directories(node: &NodeFiles, present: &KeystoreDirectory) -> anyhow::Result<Vec<PathBuf>> {
+pub(super) fn directories(node: &NodeFiles) -> anyhow::Result<Vec<PathBuf>> {
     // Keystores can be converted without a node.
     let Ok(lock) = node.lock() else { return Ok(Vec::new()) };
-    let shares: BTreeSet<_> =
-        lock.validators.iter().flat_map(|validator| &validator.shares).map(|share| share.0).collect();
-    if !present.declared().any(|(_, key)| key.is_some_and(|key| shares.contains(&key))) {
-        return Ok(Vec::new());
-    }
     let former =
         FormerShares::all(&node.ledger(), lock.lock_hash)?.into_iter().map(|shares| shares.keystores);
     Ok(former.filter(|directory| signer::has_keystores(directory)).collect())
@@ -32,18 +25,24 @@ pub(super) fn directories(node: &NodeFiles, present: &KeystoreDirectory) -> anyh
 pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
     let (ledger, lock_hash) = (arguments.node.ledger(), arguments.node.lock()?.lock_hash);
     let former = FormerShares::all(&ledger, lock_hash)?;
-    let copies = "the older backups, and the old keystores in a validator client or remote signer";
+    let copies = "earlier backups, and the old keystores in a validator client or remote signer";
     if former.is_empty() {
         terminal::say(&format!(
             "This node keeps no former key shares. This command does not delete {copies}."
         ))?;
         return Ok(ExitCode::SUCCESS);
     }
-    if succession::left_lock(&ledger) != Some(lock_hash) {
+    let is_member = succession::left_lock(&ledger) != Some(lock_hash);
+    if is_member {
         ensure!(
-            backups::has_shares(&ledger, lock_hash),
-            "nothing was deleted: no backup is known to have this node's present key shares. Run `phalanx backup` first"
+            backups::due(&ledger, lock_hash, None).is_none(),
+            "nothing was deleted: this node has no backup with its present lock. Run `phalanx backup` first"
         );
+        if !backups::has_shares(&ledger, lock_hash) {
+            eprintln!(
+                "warning: the latest backup is not known to have the present key shares. Make sure that you have another copy"
+            );
+        }
         let status =
             runtime()?.block_on(telemetry::fetch_status(arguments.monitoring_address)).unwrap_or_default();
         let unknown = "The node does not tell whether the other operators have backups. Check that it runs.";
@@ -61,6 +60,8 @@ pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
         terminal::confirm("Delete them?", "delete")?;
     }
     former.iter().try_for_each(FormerShares::delete)?;
-    terminal::say(&format!("The former key shares are deleted. Now destroy {copies}."))?;
+    // A backup from before the switch has the former shares too, and may be the only one of the present shares.
+    let first = if is_member { "Run `phalanx backup`. Then" } else { "Now" };
+    terminal::say(&format!("The former key shares are deleted. {first} destroy all {copies}."))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -85,12 +85,14 @@ fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(true)
 }
 
-/// Whether the node waits after a restore, and has neither begun a change nor promised a handover.
+/// Whether the node waits after a restore, and has no change to give up: it has begun none, or has its lock and has promised the handover.
 fn waits_only_after_restore(node: &NodeFiles) -> anyhow::Result<bool> {
-    let ledger = node.ledger();
-    Ok(backups::waits_after_restore(&ledger)
-        && Succession::beside(&ledger).suggestion().is_none()
-        && (!exists(&ledger)? || read(node, Detail::Highest)?.handover.is_none()))
+    let (ledger, succession) = (node.ledger(), Succession::beside(&node.ledger()));
+    if !backups::waits_after_restore(&ledger) {
+        return Ok(false);
+    }
+    let has_promised = exists(&ledger)? && read(node, Detail::Highest)?.handover.is_some();
+    Ok(if has_promised { succession.next_lock()?.is_some() } else { succession.suggestion().is_none() })
 }
 
 /// Records the operator's word in place of the reports of peers that a restored node lacks. The node may run.
@@ -98,7 +100,10 @@ fn confirm_restored_shares(node: &NodeFiles) -> anyhow::Result<ExitCode> {
     let (lock, key) = (Arc::new(node.lock()?), cluster_files::load_key(&node.private_key_file)?);
     let stored = StoredBoard::open(&node.ledger(), Arc::clone(&lock), key, unix_now())?;
     let ended = stored.board.entries().into_iter().find_map(|entry| Some((entry.id, entry.last_epoch()?)));
-    if let Some((id, last)) = ended {
+    // The ledger's promise ends the shares in time if the backup has that change.
+    if let Some((id, last)) =
+        ended.filter(|(id, _)| Some(*id) != Succession::beside(&node.ledger()).suggestion())
+    {
         bail!(
             "the other operators have reported that suggestion {id} has made new key shares, so those of this node end with epoch \
              {last}. Restore a newer backup, or ask the others to run `phalanx suggest replace-operator`"

@@ -60,6 +60,16 @@ fn two_disks_that_fail_in_the_handover_lose_no_shares_and_the_old_ones_wait_for_
     assert!(status.contains("to run `phalanx backup`") && !status.contains("destroy"), "{status}");
 
     let passphrase = cluster.place.path().join("passphrase");
+    let copy = cluster.place.path().join("copy").display().to_string();
+    cluster.at(0, &["keys", "password-files", "--output-dir", &copy]).well();
+    finish(
+        cluster
+            .command(0, &["keys", "encrypt", "--validator-keys-dir", &copy, "--new-password-file"])
+            .arg(&passphrase),
+    )
+    .well();
+    signer::load_directory(&cluster.former(0).join("validator_keys"))
+        .expect("the passphrase of a copy is not theirs");
     finish(cluster.command(0, &["keys", "encrypt", "--new-password-file"]).arg(&passphrase)).well();
     let (former, passphrase) = (
         cluster.former(0).join("validator_keys"),
