@@ -15,7 +15,7 @@ use crate::error::{Error, Problem};
 
 impl Client {
     /// The attestation data for `slot`. An endpoint may take `patience` for it, or the usual time if that is longer. Since Gloas requests
-    /// name no committee: the index in the data says something else.
+    /// name no committee: the index in the data says something else. An endpoint that demands one all the same gets committee 0.
     ///
     /// # Errors
     /// When no endpoint answers, or none for this slot.
@@ -27,12 +27,14 @@ impl Client {
     ) -> Result<AttestationData, Error> {
         let committee = committee.map(|index| format!("&committee_index={index}")).unwrap_or_default();
         let path = format!("/eth/v1/validator/attestation_data?slot={slot}{committee}");
+        let older_path = committee.is_empty().then(|| format!("{path}&committee_index=0"));
         let read = |answer: &Answer| match read::data::<AttestationData>(answer)? {
             data if data.slot == slot => Ok(data),
             data => Err(Problem::Malformed(format!("asked for slot {slot}, answered slot {}", data.slot))),
         };
         let call = self.get("attestation_data", path, Limits::SMALL);
-        self.first(Call { timeout: call.timeout.max(patience), needs_head: true, ..call }, read).await
+        self.first(Call { timeout: call.timeout.max(patience), needs_head: true, older_path, ..call }, read)
+            .await
     }
 
     /// The attestation data of the endpoint at this position, within the usual time.

@@ -43,6 +43,8 @@ pub(crate) struct Call {
     pub(crate) method: Method,
     /// Path and query.
     pub(crate) path: String,
+    /// The same request in an older form, for endpoints that refuse `path` as invalid.
+    pub(crate) older_path: Option<String>,
     pub(crate) accept: &'static str,
     pub(crate) body: Option<(MediaType, Bytes)>,
     pub(crate) fork: Option<Fork>,
@@ -81,6 +83,7 @@ impl Call {
             name,
             method: Method::GET,
             path: path.into(),
+            older_path: None,
             accept: MediaType::Json.as_str(),
             body: None,
             fork: None,

@@ -251,3 +251,19 @@ async fn the_chain_of_a_spare_is_checked_again_when_it_is_called() {
     client.version().await.expect("an answer");
     assert_eq!(spare.checks(), 2);
 }
+
+#[tokio::test]
+async fn attestation_data_is_requested_with_a_committee_only_while_the_endpoint_demands_one() {
+    let (demand, demands) = tokio::sync::watch::channel(true);
+    let answer = move |uri: axum::http::Uri| async move {
+        let is_valid = uri.to_string().ends_with("&committee_index=0") == *demands.borrow();
+        is_valid.then(|| Json(json!({ "data": AttestationData::default() }))).ok_or(StatusCode::BAD_REQUEST)
+    };
+    let node = serving("/eth/v1/validator/attestation_data", get(answer)).await;
+    let client = client([node.url()]);
+    for (is_demanded, requests_so_far) in [(true, 2), (true, 3), (false, 5), (false, 6)] {
+        demand.send_replace(is_demanded);
+        client.attestation_data_at(0, Slot(0), None).await.expect("one of the forms is answered");
+        assert_eq!(node.asked().len(), requests_so_far);
+    }
+}
