@@ -13,6 +13,7 @@ mod heads;
 mod inclusion;
 mod life;
 mod liveness;
+pub(crate) mod pace;
 mod publish;
 mod subscriptions;
 mod validators;
@@ -31,6 +32,7 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 
 pub(crate) use self::builders::{Builder, Builders};
+use crate::config::OptionalRequests;
 use store::exits::ExitStore;
 use store::fees::{PreferenceStore, Registrations};
 use store::ledger::LedgerHandle;
@@ -60,6 +62,8 @@ pub(crate) struct ChainConfig {
     pub(crate) registrations: Registrations,
     pub(crate) preferences: PreferenceStore,
     pub(crate) complete_exits: ExitStore,
+    pub(crate) optional_requests: OptionalRequests,
+    pub(crate) turn: pace::Turn,
     /// The ledger, which has to refuse slashed validators.
     pub(crate) ledger: LedgerHandle,
 }

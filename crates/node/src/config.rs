@@ -88,6 +88,8 @@ pub struct Config {
     pub execution_node: Option<Url>,
     /// How many minutes of inputs are recorded; 0: none.
     pub record_minutes: u64,
+    /// What the beacon nodes are asked beside the duties.
+    pub optional_requests: OptionalRequests,
     /// This node's name among its peers.
     pub nickname: String,
     /// What this node calls all nodes, in the lock's order; empty: names that follow from their keys.
@@ -107,6 +109,17 @@ pub struct Config {
     pub git_hash: String,
     /// Counts of logged warnings and errors, for the metrics.
     pub log_counters: Counters,
+}
+
+/// How much a node asks its beacon nodes of what no duty needs: earnings, the chain's queues, and what blocks include.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OptionalRequests {
+    /// Nothing.
+    Off,
+    /// What needs no old state, while the answers are quick.
+    Recent,
+    /// Also what needs an old state, and also if an answer takes a slot.
+    All,
 }
 
 impl Config {

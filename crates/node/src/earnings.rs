@@ -1,7 +1,7 @@
 //! Collects what the validators earn, epoch by epoch, into the history beside the ledger. Nothing that fails here stops the node.
 
 mod inquiry;
-mod pace;
+mod sync_seats;
 #[cfg(test)]
 mod tests;
 
@@ -18,10 +18,10 @@ use telemetry::earnings::{
 
 use crate::Config;
 use crate::chain::ChainClient;
+use crate::chain::pace::{Effort, Pace};
 use inquiry::{Inquiry, SyncCommittee, Untold};
-use pace::{Effort, Pace};
 
-/// How many epochs back a gap is filled, and a reorganisation is noticed. Older states cost a beacon node much, if it has them at all.
+/// How many epochs back a reorganisation is noticed, and a gap is filled if the operator allows requests for old states.
 const CATCH_UP_EPOCHS: u64 = 16;
 
 /// How often an epoch is tried, with each beacon node in turn.
@@ -186,10 +186,12 @@ impl Collector {
     fn wanted(&self, slot: Slot) -> Option<Epoch> {
         let now = self.chain.config.spec.epoch_of(slot).0;
         let epochs = (self.progress.first?.0.max(now.saturating_sub(CATCH_UP_EPOCHS))..now).rev();
-        epochs.map(Epoch).find(|epoch| match self.unfinished.get(epoch) {
-            Some(unfinished) => unfinished.tries < TRIES && unfinished.not_before <= slot,
-            None => !self.progress.stored.contains(epoch),
-        })
+        epochs.map(Epoch).filter(|epoch| self.pace.allows(*epoch, Epoch(now)).is_ok()).find(
+            |epoch| match self.unfinished.get(epoch) {
+                Some(unfinished) => unfinished.tries < TRIES && unfinished.not_before <= slot,
+                None => !self.progress.stored.contains(epoch),
+            },
+        )
     }
 
     /// The beacon node for a try with this number, and the slot of its head.
@@ -197,7 +199,7 @@ impl Collector {
         let mut sources = self.chain.config.client.reward_sources();
         sources.sort_by_key(|source| self.proven.is_none_or(|(_, position)| position != source.position()));
         let source = sources.get(tries.checked_rem(sources.len())?)?.clone();
-        let head = self.pace.ask(Effort::Light, source.block("head")).await.ok()??;
+        let head = self.pace.ask(Effort::Lookup, source.block("head")).await.ok()?.ok()??;
         Some((source, head.slot))
     }
 
@@ -263,8 +265,9 @@ impl Collector {
         let open = self.on_disk(move |file| file.progress(now)).await?.open;
         let mut settled = Epoch(now.0.saturating_sub(CATCH_UP_EPOCHS));
         if !open.is_empty()
+            && self.pace.allows(now, now).is_ok()
             && let Some((source, head)) = self.source(0).await
-            && let Ok(finalized) = self.pace.ask(Effort::Light, source.finalized_epoch()).await
+            && let Ok(Ok(finalized)) = self.pace.ask(Effort::Lookup, source.finalized_epoch()).await
         {
             let mut confirmed = finalized;
             for (&epoch, anchor) in open.range(settled..) {
@@ -302,12 +305,14 @@ impl Collector {
             Ok((file.progress(oldest)?, Reader::open(file.path(), now)?.summary()?))
         };
         let (progress, summary) = self.on_disk(read).await?;
+        let withheld = self.pace.allows(spec.epoch_of(slot), spec.epoch_of(slot)).err();
+        let withheld = withheld.map(|why| format!("Earnings are not collected now, because {why}."));
         let waiting =
             summary.since.is_none().then(|| if progress.first.is_none() { NO_VALIDATOR } else { TOO_EARLY });
-        self.chain
-            .config
-            .status
-            .set_earnings(Summary { note: self.note.clone().or(waiting.map(str::to_owned)), ..summary });
+        self.chain.config.status.set_earnings(Summary {
+            note: withheld.or(self.note.clone()).or(waiting.map(str::to_owned)),
+            ..summary
+        });
         for epoch in &progress.incomplete {
             self.unfinished
                 .entry(*epoch)

@@ -47,7 +47,7 @@ mod testing;
 mod upstream;
 
 pub use beacon::server::TlsFiles;
-pub use config::Config;
+pub use config::{Config, OptionalRequests};
 pub use error::Error;
 pub use restart::RestartReason;
 pub use start::run;

@@ -52,6 +52,7 @@ pub(crate) fn config(place: &Path, cluster: &NewCluster, json: &[u8]) -> Config 
         builder_min_bid: 0,
         graffiti: None,
         record_minutes: 0,
+        optional_requests: crate::OptionalRequests::Recent,
         nickname: String::new(),
         peer_names: Vec::new(),
         is_after_charon: false,

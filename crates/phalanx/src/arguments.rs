@@ -298,6 +298,10 @@ pub(crate) struct Run {
     /// How many minutes to record for `phalanx replay`, next to the slashing ledger; 0 disables the recording
     #[arg(long, env = "PHALANX_RECORD_MINUTES", default_value_t = 120, value_parser = clap::value_parser!(u64).range(0..=1440))]
     pub(crate) record_minutes: u64,
+    /// What to ask beacon nodes beside the duties, for earnings, the chain's queues and what blocks include: off, recent (no old states,
+    /// and a pause after a slow answer) or all (for a beacon node that does such work without delaying duties)
+    #[arg(long, env = "PHALANX_OPTIONAL_REQUESTS", default_value = "recent", value_name = "WHICH", value_parser = values::optional_requests)]
+    pub(crate) optional_requests: node::OptionalRequests,
     /// This node's name among its peers, 32 characters at most.
     #[arg(long, env = "PHALANX_NICKNAME", default_value = "")]
     pub(crate) nickname: String,

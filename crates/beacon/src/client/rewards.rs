@@ -20,6 +20,7 @@ use super::health::State;
 use super::parts::ask_in_parts;
 use super::ranking::first_spare;
 use super::{Client, read};
+use crate::api::block::Block;
 use crate::error::{Error, Problem};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -193,6 +194,12 @@ impl RewardSource {
         let call =
             self.client.get("block_rewards", format!("/eth/v1/beacon/rewards/blocks/{block}"), Limits::SMALL);
         self.ask::<Reward>(call).await.map(|reward| reward.total)
+    }
+
+    /// Whether each seat of the sync committee has signed in this block. That needs no state.
+    pub async fn sync_bits(&self, block: Root) -> Result<Vec<bool>, Error> {
+        let call = self.client.get("block", format!("/eth/v2/beacon/blocks/{block}"), Limits::BLOCK);
+        self.ask::<Block>(call).await.map(|block| block.sync_bits())
     }
 
     /// What a block pays these members of the sync committee, in Gwei. There must be at least one.

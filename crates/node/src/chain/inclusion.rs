@@ -14,6 +14,7 @@ use parking_lot::MutexGuard;
 use telemetry::history::Inclusion;
 
 use super::ChainClient;
+use crate::config::OptionalRequests;
 
 /// Slots after which a block is looked for the last time. A reorganisation rarely goes further back.
 const SLOTS: u64 = 6;
@@ -71,7 +72,7 @@ impl ChainClient {
                 continue;
             };
             let left_ns = spec.slot_start_ns(Slot(slot.0 + 1)) - self.config.clock.now().0;
-            if left_ns > 0 {
+            if left_ns > 0 && self.config.optional_requests != OptionalRequests::Off {
                 // The next slot goes on where the time ran out.
                 let left = Duration::from_nanos(left_ns.unsigned_abs());
                 let _ = tokio::time::timeout(left, self.search_before(head.slot)).await;

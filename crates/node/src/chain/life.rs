@@ -14,6 +14,7 @@ use telemetry::exits::OpenExit;
 use telemetry::life::{Stage, ValidatorLife};
 
 use super::ChainClient;
+use super::pace::{Effort, Pace};
 
 /// The queue of deposits is read once an epoch while it is short, and an epoch later for each so many deposits.
 const DEPOSITS_PER_PAUSE: usize = 4_000;
@@ -39,6 +40,7 @@ impl ChainClient {
         let (status, slot) = (&self.config.status, Duration::from_millis(self.config.spec.slot_duration_ms));
         let mut facts = Facts::new((*self.config.spec).clone(), BTreeMap::new(), unix_now());
         let (mut due, mut log, mut is_known) = (Due::default(), Log::default(), false);
+        let mut pace = Pace::new(self.clone());
         let mut answers = self.state.validator_query.answers();
         answers.mark_changed();
         loop {
@@ -47,7 +49,7 @@ impl ChainClient {
             facts.now = unix_now();
             if is_answered {
                 facts.validators.extend(self.state.validator_query.listed());
-                self.read_queues(&lock, &mut facts, &mut due).await;
+                self.read_queues(&lock, &mut facts, &mut due, &mut pace).await;
                 is_known = true;
             }
             log.exits(status.exits.all(), lock.definition.threshold);
@@ -68,7 +70,7 @@ impl ChainClient {
         lives(lock, facts, |key| self.fee_recipient(key).unwrap_or_default())
     }
 
-    async fn read_queues(&self, lock: &Lock, facts: &mut Facts, due: &mut Due) {
+    async fn read_queues(&self, lock: &Lock, facts: &mut Facts, due: &mut Due, pace: &mut Pace) {
         let (client, epoch, lives) = (&self.config.client, facts.epoch(), self.lives(lock, facts));
         let is_waiting = |life: &ValidatorLife| life.stage <= Stage::Queued || life.queued > 0;
         let needs_deposits = epoch >= due.deposits && lives.iter().any(is_waiting);
@@ -79,17 +81,20 @@ impl ChainClient {
         if !needs_deposits && !needs_departures {
             return;
         }
-        // An answer comes at the beginning of a slot, when the beacon node is needed for duties.
-        tokio::time::sleep(Duration::from_millis(self.config.spec.slot_duration_ms * 3 / 4)).await;
-        facts.read_pace(client).await;
-        if needs_deposits && facts.has_fresh_head(client).await {
-            let length = facts.read_deposits(client, lock).await;
-            let pause = length.map_or(LONGEST_PAUSE, |length| 1 + (length / DEPOSITS_PER_PAUSE) as u64);
-            due.deposits = Epoch(epoch.0 + pause.min(LONGEST_PAUSE));
-        }
-        if needs_departures {
-            facts.read_consolidations(client).await;
-            due.departures = Epoch(epoch.0 + LONGEST_PAUSE);
+        let read = async {
+            facts.read_pace(client).await;
+            if needs_deposits && facts.has_fresh_head(client).await {
+                let length = facts.read_deposits(client, lock).await;
+                let pause = length.map_or(LONGEST_PAUSE, |length| 1 + (length / DEPOSITS_PER_PAUSE) as u64);
+                due.deposits = Epoch(epoch.0 + pause.min(LONGEST_PAUSE));
+            }
+            if needs_departures {
+                facts.read_consolidations(client).await;
+                due.departures = Epoch(epoch.0 + LONGEST_PAUSE);
+            }
+        };
+        if let Err(why) = pace.ask(Effort::State(epoch), read).await {
+            facts.problems.push(why.to_string());
         }
         for problem in facts.problems.drain(..) {
             tracing::debug!(topic = "sched", problem, "a stage of a validator, or its time, stays unknown");

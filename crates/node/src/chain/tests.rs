@@ -128,13 +128,15 @@ fn chain_through(client: Client, spec: Arc<Spec>) -> ChainClient {
         graffiti: BTreeMap::new(),
         registrations: Registrations::trusted(Vec::new()),
         preferences: Default::default(),
+        optional_requests: OptionalRequests::Recent,
+        turn: pace::Turn { me: qbft::PeerIndex(0), nodes: 1 },
         complete_exits: ExitStore::complete("/dev/null/ledger".as_ref()),
         ledger: crate::testing::in_memory(&KEYS),
     })
 }
 
 /// The same chain with other settings, before anything has used it.
-fn changed(mut chain: ChainClient, change: impl FnOnce(&mut ChainConfig)) -> ChainClient {
+pub(crate) fn changed(mut chain: ChainClient, change: impl FnOnce(&mut ChainConfig)) -> ChainClient {
     change(Arc::get_mut(&mut chain.config).expect("it has no clone yet"));
     chain
 }

@@ -6,7 +6,8 @@ use beacon::client::RewardSource;
 use eth::{Epoch, Root, Slot, Spec, ValidatorIndex};
 use telemetry::earnings::{PaidBlock, Payments, Validators, attesters};
 
-use super::pace::{Effort, Pace};
+use super::sync_seats::NetSeats;
+use crate::chain::pace::{Effort, Pace, Withheld};
 
 /// After so many refusals about blocks, a try ends. A beacon node may lack the states of the oldest few.
 const REFUSALS: usize = 4;
@@ -16,14 +17,16 @@ const REFUSALS: usize = 4;
 pub(super) enum Untold {
     #[error(transparent)]
     Request(#[from] beacon::Error),
+    #[error(transparent)]
+    Withheld(#[from] Withheld),
     #[error("the beacon node lacks the blocks around epoch {0}")]
     Blocks(Epoch),
     #[error("the chain was reorganised meanwhile")]
     Reorganised,
 }
 
-/// The last sync committee that was asked for, by its period.
-pub(super) type SyncCommittee = Option<(u64, BTreeSet<ValidatorIndex>)>;
+/// The last sync committee that was asked for: its period, and the member in each seat.
+pub(super) type SyncCommittee = Option<(u64, Vec<ValidatorIndex>)>;
 
 pub(super) struct Inquiry<'a> {
     pub(super) source: &'a RewardSource,
@@ -39,7 +42,7 @@ impl Inquiry<'_> {
     pub(super) async fn anchor(&mut self, epoch: Epoch) -> Result<Root, Untold> {
         let next = self.spec.first_slot(Epoch(epoch.0 + 1)).0;
         for slot in (next..=self.head.0).take(64) {
-            if let Some(block) = self.pace.ask(Effort::Light, self.source.block(slot)).await? {
+            if let Some(block) = self.ask(Effort::Lookup, self.source.block(slot)).await? {
                 return Ok(block.parent_root);
             }
         }
@@ -63,16 +66,17 @@ impl Inquiry<'_> {
         // Some beacon nodes never tell the proposers of a past epoch. That leaves a gap, but must not keep the rewards from being asked.
         let mut of_proposers = Vec::new();
         if payments.lacks_proposers(self.spec) {
-            let answer = self.pace.ask(Effort::Heavy, source.proposers(epoch)).await;
+            let answer = self.ask(Effort::State(epoch), source.proposers(epoch)).await;
             let mut proposers = told(answer, &mut of_proposers).unwrap_or_default();
             proposers.retain(|slot, _| self.spec.epoch_of(*slot) == epoch);
             payments.proposers = (!proposers.is_empty()).then_some(proposers);
         }
-        if payments.sync_members.is_none() {
-            let members = told(self.sync_committee(epoch, committee).await, &mut refusals);
-            payments.sync_members =
-                members.map(|all| all.iter().copied().filter(|it| validators.contains_key(it)).collect());
+        let committee = told(self.sync_committee(epoch, committee).await, &mut refusals);
+        if let Some(all) = committee.filter(|_| payments.sync_members.is_none()) {
+            let members: BTreeSet<_> = all.iter().copied().filter(|it| validators.contains_key(it)).collect();
+            payments.sync_members = Some(members.into_iter().collect());
         }
+        let (committee, mut seat_gwei) = (committee.unwrap_or_default(), None);
         // Beacon nodes keep only the states of their last blocks at hand, so the oldest come first.
         let missed = payments.missed_blocks(validators);
         let samples: BTreeSet<Slot> =
@@ -81,18 +85,20 @@ impl Inquiry<'_> {
         for (slot, block) in &mut payments.blocks {
             let is_wanted = validators.contains_key(&block.proposer) || samples.contains(slot);
             if is_wanted && block.reward.is_none() && refusals.len() < REFUSALS {
-                block.reward =
-                    told(self.pace.ask(Effort::Heavy, source.block_reward(block.root)).await, &mut refusals);
+                block.reward = told(
+                    self.ask(Effort::State(epoch), source.block_reward(block.root)).await,
+                    &mut refusals,
+                );
             }
             if !members.is_empty() && block.sync_rewards.is_none() && refusals.len() < REFUSALS {
-                let rewards = self.pace.ask(Effort::Heavy, source.sync_rewards(block.root, members)).await;
+                let rewards = self.sync_rewards((epoch, block), members, committee, &mut seat_gwei).await;
                 block.sync_rewards = told(rewards, &mut refusals);
             }
         }
         if payments.attestations.is_none() {
             let (attested, attesters) = (Epoch(epoch.0.saturating_sub(1)), attesters(validators, epoch));
             let rewards =
-                self.pace.ask(Effort::Heavy, source.attestation_rewards(attested, &attesters)).await;
+                self.ask(Effort::State(epoch), source.attestation_rewards(attested, &attesters)).await;
             // Only this answer does not name its block.
             if rewards.is_ok() && self.anchor(epoch).await? != anchor {
                 return Err(Untold::Reorganised);
@@ -102,6 +108,32 @@ impl Inquiry<'_> {
         Ok(refusals.into_iter().chain(of_proposers).next())
     }
 
+    /// What a block pays the members. `seat_gwei` is what a seat is worth in its epoch, once a sample has shown that.
+    async fn sync_rewards(
+        &mut self,
+        (epoch, block): (Epoch, &PaidBlock),
+        members: &[ValidatorIndex],
+        committee: &[ValidatorIndex],
+        seat_gwei: &mut Option<i64>,
+    ) -> Result<BTreeMap<ValidatorIndex, i64>, Untold> {
+        let bits = self.ask(Effort::Block, self.source.sync_bits(block.root)).await.ok();
+        let seats = bits.and_then(|bits| NetSeats::of(members, committee, &bits));
+        if let Some((seats, gwei)) = seats.as_ref().zip(*seat_gwei) {
+            return Ok(seats.rewards(gwei));
+        }
+        let told = self.ask(Effort::State(epoch), self.source.sync_rewards(block.root, members)).await?;
+        *seat_gwei = seat_gwei.or(seats.and_then(|seats| seats.seat_gwei(&told, block.proposer)));
+        Ok(told)
+    }
+
+    async fn ask<T>(
+        &mut self,
+        effort: Effort,
+        request: impl Future<Output = Result<T, beacon::Error>>,
+    ) -> Result<T, Untold> {
+        Ok(self.pace.ask(effort, request).await??)
+    }
+
     /// The blocks of the epoch, from its last one back by their parents.
     async fn blocks(&mut self, epoch: Epoch, anchor: Root) -> Result<BTreeMap<Slot, PaidBlock>, Untold> {
         // The chain begins with a block that nobody proposes.
@@ -109,7 +141,7 @@ impl Inquiry<'_> {
         let (mut blocks, mut root, mut after) =
             (BTreeMap::new(), anchor, self.spec.first_slot(Epoch(epoch.0 + 1)));
         while after > first {
-            let block = self.pace.ask(Effort::Light, self.source.block(root)).await?;
+            let block = self.ask(Effort::Lookup, self.source.block(root)).await?;
             let block = block.filter(|block| block.slot < after).ok_or(Untold::Blocks(epoch))?;
             if block.slot >= first {
                 blocks.insert(
@@ -126,7 +158,7 @@ impl Inquiry<'_> {
         &mut self,
         epoch: Epoch,
         known: &'c mut SyncCommittee,
-    ) -> Result<&'c BTreeSet<ValidatorIndex>, beacon::Error> {
+    ) -> Result<&'c [ValidatorIndex], Untold> {
         let period_of = |epoch: Epoch| epoch.0 / self.spec.epochs_per_sync_committee_period;
         let period = period_of(epoch);
         let members = match known.take_if(|(known, _)| *known == period) {
@@ -136,17 +168,13 @@ impl Inquiry<'_> {
                 let is_current = period == period_of(self.spec.epoch_of(self.head));
                 let last = self.spec.first_slot(Epoch(epoch.0 + 1)).0 - 1;
                 let state = if is_current { "head".to_owned() } else { last.to_string() };
-                self.pace
-                    .ask(Effort::Heavy, self.source.sync_committee(state, epoch))
-                    .await?
-                    .into_iter()
-                    .collect()
+                self.ask(Effort::State(epoch), self.source.sync_committee(state, epoch)).await?
             }
         };
         Ok(&known.insert((period, members)).1)
     }
 }
 
-fn told<T>(answer: Result<T, beacon::Error>, refusals: &mut Vec<Untold>) -> Option<T> {
-    answer.map_err(|error| refusals.push(error.into())).ok()
+fn told<T>(answer: Result<T, Untold>, refusals: &mut Vec<Untold>) -> Option<T> {
+    answer.map_err(|error| refusals.push(error)).ok()
 }

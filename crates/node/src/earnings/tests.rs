@@ -15,7 +15,8 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::*;
-use crate::chain::tests::{KEYS, chain_of, genesis};
+use crate::OptionalRequests;
+use crate::chain::tests::{KEYS, chain_of, changed, genesis};
 
 /// In each epoch validator 10 proposes the third block, and validator 11 misses the sixth. The latter has two sync committee seats.
 #[derive(Default)]
@@ -25,6 +26,8 @@ struct BeaconNode {
     branch: u8,
     lacks_attestation_rewards: bool,
     lacks_proposers: bool,
+    /// Whether it serves whole blocks. In the last one of an epoch validator 11 has not signed.
+    has_blocks: bool,
     asked: Vec<String>,
 }
 
@@ -36,7 +39,17 @@ impl BeaconNode {
             ("beacon", "genesis") => json!(genesis()),
             ("beacon/headers", _) => self.header(id)?,
             (_, "finality_checkpoints") => json!({ "finalized": { "epoch": "0", "root": Root::ZERO } }),
-            (_, "sync_committees") => json!({ "validators": ["11", "50", "11"] }),
+            (_, "sync_committees") => {
+                json!({ "validators": ["11", "50", "11", "51", "52", "53", "54", "55"] })
+            }
+            ("/eth/v2/beacon/blocks", _) if self.has_blocks => {
+                let bits = if id.parse::<Root>().ok()?.0[7] % 8 == 7 { "0xfa" } else { "0xff" };
+                json!({ "message": { "slot": "0", "proposer_index": "50", "body": {
+                    "attestations": [], "voluntary_exits": [], "blob_kzg_commitments": [],
+                    "execution_payload": { "fee_recipient": eth::Address::ZERO },
+                    "sync_aggregate": { "sync_committee_bits": bits },
+                } } })
+            }
             ("validator/duties/proposer", _) if !self.lacks_proposers => {
                 let first = id.parse::<u64>().ok()? * 8;
                 // The second slot is not of this epoch.
@@ -84,8 +97,14 @@ struct Scene {
 
 impl Scene {
     async fn new() -> Scene {
+        Scene::with(OptionalRequests::All).await
+    }
+
+    async fn with(setting: OptionalRequests) -> Scene {
         let beacon_node = Arc::new(Mutex::new(BeaconNode::default()));
-        let chain = chain_of(Fork::Fulu, routes(&beacon_node)).await;
+        let chain = changed(chain_of(Fork::Fulu, routes(&beacon_node)).await, |config| {
+            config.optional_requests = setting
+        });
         let validator = |(index, key): (u64, cluster::GroupKey)| Validator {
             index: ValidatorIndex(index),
             pubkey: key.0,
@@ -244,4 +263,28 @@ async fn a_spare_is_never_asked_and_a_failure_does_not_count_against_a_beacon_no
     }
     assert!(client.version().await.is_err());
     assert!(client.reward_sources().is_empty(), "the failure of another request does count");
+}
+
+#[tokio::test]
+async fn finalized_epochs_stay_gaps_by_default_and_nothing_is_asked_if_the_operator_says_so() {
+    let scene = Scene::with(OptionalRequests::Recent).await;
+    let (mut collector, mut ages) = (scene.started(20).await, Vec::new());
+    while let Some(epoch) = collector.wanted(Slot(scene.now.0 * 8 + 1)) {
+        collector.progress.stored.insert(epoch);
+        ages.push(scene.now.0 - epoch.0);
+    }
+    assert_eq!(ages, [1, 2]);
+
+    let scene = Scene::with(OptionalRequests::Off).await;
+    assert_eq!(scene.catch_up(&mut scene.started(20).await).await, 0);
+    assert!(scene.summary().note.as_ref().is_some_and(|note| note.contains("--optional-requests off")));
+}
+
+#[tokio::test]
+async fn sync_rewards_are_requested_for_one_block_and_follow_from_the_bits_of_the_others() {
+    let scene = Scene::new().await;
+    scene.beacon_node.lock().has_blocks = true;
+    assert_eq!(scene.catch_up(&mut scene.started(1).await).await, 1);
+    assert_eq!(scene.summary().all.totals.earned_gwei, EARNED - 2 * 10);
+    assert_eq!(scene.beacon_node.lock().asked.iter().filter(|path| path.contains("rewards/sync")).count(), 1);
 }

@@ -30,6 +30,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Setup, settings};
 use crate::backend::{EngineBackend, EngineRequest, REQUESTS};
 use crate::backups::BackupWatch;
+use crate::chain::pace::Turn;
 use crate::chain::{ChainClient, ChainConfig};
 use crate::chain_watch::BeaconNodes;
 use crate::earnings::Collector;
@@ -134,6 +135,8 @@ impl Node {
             registrations: registrations.clone(),
             preferences,
             complete_exits: ExitStore::complete(&config.ledger_file),
+            optional_requests: config.optional_requests,
+            turn: Turn { me: membership.me, nodes: identity.operators },
             ledger: ledger.clone(),
         });
         let changes = changes::Context {

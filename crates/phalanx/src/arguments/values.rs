@@ -109,6 +109,16 @@ fn at_slot<T: std::str::FromStr>(text: &str) -> Option<(T, u64)> {
     Some((subject.parse().ok()?, slot.parse().ok()?))
 }
 
+/// How much a node asks of what no duty needs.
+pub(crate) fn optional_requests(text: &str) -> Result<node::OptionalRequests, String> {
+    match text.trim().to_lowercase().as_str() {
+        "off" => Ok(node::OptionalRequests::Off),
+        "recent" => Ok(node::OptionalRequests::Recent),
+        "all" => Ok(node::OptionalRequests::All),
+        _ => Err("it is off, recent or all".to_owned()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

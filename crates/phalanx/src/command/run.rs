@@ -168,6 +168,7 @@ pub(super) fn config(
         builder_min_bid: arguments.builder_min_bid,
         graffiti: arguments.graffiti.clone(),
         record_minutes: arguments.record_minutes,
+        optional_requests: arguments.optional_requests,
         nickname: arguments.nickname.clone(),
         peer_names: arguments.peer_names.clone(),
         is_after_charon: arguments.after_charon,

@@ -129,6 +129,7 @@ fn the_flags_of_run_are_these() {
         "builder-urls",
         "builder-min-bid",
         "graffiti",
+        "optional-requests",
         "overrides-file",
         "validator-keys-dir",
         "validator-keys-password-file",

@@ -1,0 +1,258 @@
+//! When a beacon node is asked what no duty needs. Some beacon nodes do nothing else while they compute such an answer, so:
+//!
+//! - requests go one at a time, in the last sixth of a slot;
+//! - those that need a state go only in this operator's slots, so that no more beacon nodes are busy at once than may fail;
+//! - an answer that runs into the next slot begins a pause of some epochs;
+//! - no state is asked for that the beacon node would have to replay.
+
+use eth::{Epoch, Slot, Spec};
+use qbft::PeerIndex;
+
+use super::ChainClient;
+use crate::config::OptionalRequests;
+
+/// What one slot allows: twelve large requests, or 48 small ones.
+const EFFORT_A_SLOT: u32 = 48;
+
+/// How far an answer may run into the next slot. A block seldom arrives earlier.
+const TOLERATED_NS: i64 = 1_000_000_000;
+
+/// The first and the longest pause, in epochs.
+const PAUSES: (u64, u64) = (2, 64);
+
+/// For how many epochs after its own a state is not final, so that beacon nodes have it at hand.
+const RECENT_EPOCHS: u64 = 2;
+
+/// How much work a request is for a beacon node.
+#[derive(Clone, Copy)]
+pub(crate) enum Effort {
+    /// It looks up a header or its checkpoints.
+    Lookup,
+    /// It loads a whole block.
+    Block,
+    /// It may have to load or compute a state of this epoch.
+    State(Epoch),
+}
+
+/// Why a request was not made.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Withheld {
+    #[error("the node runs with --optional-requests off")]
+    Off,
+    #[error(
+        "a slow answer of the beacon node could have delayed duties, so the node leaves it alone until epoch {0}"
+    )]
+    Paused(Epoch),
+    #[error("the beacon node would have to replay an old state, which only --optional-requests all allows")]
+    OldState,
+}
+
+/// An operator's place among all.
+#[derive(Clone, Copy)]
+pub(crate) struct Turn {
+    pub(crate) me: PeerIndex,
+    pub(crate) nodes: usize,
+}
+
+impl Turn {
+    /// The order shifts with each epoch, because nobody asks in an epoch's last slot. The epochs of a rehearsal are too short for turns.
+    fn has(self, slot: Slot, spec: &Spec) -> bool {
+        let groups = self.nodes.div_ceil(qbft::faults(self.nodes).max(1)) as u64;
+        spec.slots_per_epoch <= groups
+            || (slot.0 % spec.slots_per_epoch + spec.epoch_of(slot).0) % groups
+                == u64::from(self.me.0) % groups
+    }
+}
+
+/// The latest pause.
+#[derive(Clone, Copy, Default)]
+struct Pause {
+    epochs: u64,
+    until: Epoch,
+}
+
+impl Pause {
+    /// The pause after a late answer in this epoch. It is twice as long as the last, unless that was long ago.
+    fn next(self, now: Epoch) -> Pause {
+        let last = if now.0 < self.until.0 + PAUSES.1 { self.epochs } else { 0 };
+        let epochs = (2 * last).clamp(PAUSES.0, PAUSES.1);
+        Pause { epochs, until: Epoch(now.0 + epochs) }
+    }
+}
+
+/// Gives the requests of one task their turns.
+pub(crate) struct Pace {
+    chain: ChainClient,
+    /// The effort that is left in this slot.
+    left: u32,
+    /// Until when requests may begin, in nanoseconds since genesis.
+    until_ns: i64,
+    /// How long the slowest of the latest requests for a state has taken.
+    expected_ns: i64,
+    pause: Pause,
+}
+
+impl Pace {
+    pub(crate) fn new(chain: ChainClient) -> Pace {
+        Pace { chain, left: 0, until_ns: 0, expected_ns: 0, pause: Pause::default() }
+    }
+
+    /// Lets no request of a single operator wait.
+    #[cfg(test)]
+    pub(crate) fn unlimited(chain: ChainClient) -> Pace {
+        Pace { left: u32::MAX, until_ns: i64::MAX, ..Pace::new(chain) }
+    }
+
+    /// Waits for the next quiet moment, and returns its slot.
+    pub(crate) async fn next_slot(&mut self) -> Slot {
+        let spec = &self.chain.config.spec;
+        loop {
+            let slot = self.chain.quiet_moment().await;
+            let next = Slot(slot.0 + 1);
+            let proposes = |slot| self.chain.state.proposals.lock().contains(&slot);
+            // The beacon node prepares the next epoch or the cluster's block then. On a test network all blocks may be the cluster's.
+            let ends_epoch = spec.slots_per_epoch > 1 && next.0.is_multiple_of(spec.slots_per_epoch);
+            if ends_epoch || (proposes(next) && !proposes(slot)) {
+                continue;
+            }
+            (self.left, self.until_ns) = (EFFORT_A_SLOT, spec.slot_start_ns(next) - margin_ns(spec));
+            return slot;
+        }
+    }
+
+    /// Checks that a state of this epoch may be asked for in the epoch `now`.
+    pub(crate) fn allows(&self, epoch: Epoch, now: Epoch) -> Result<(), Withheld> {
+        match self.chain.config.optional_requests {
+            OptionalRequests::Off => Err(Withheld::Off),
+            _ if now < self.pause.until => Err(Withheld::Paused(self.pause.until)),
+            OptionalRequests::Recent if epoch.0 + RECENT_EPOCHS < now.0 => Err(Withheld::OldState),
+            OptionalRequests::Recent | OptionalRequests::All => Ok(()),
+        }
+    }
+
+    /// Makes the request in its turn. A lookup is never withheld, since it may be needed to use an answer that has cost much.
+    pub(crate) async fn ask<T>(
+        &mut self,
+        effort: Effort,
+        request: impl Future<Output = T>,
+    ) -> Result<T, Withheld> {
+        self.wait_for_turn(effort).await?;
+        let began_ns = self.now_ns();
+        let answer = request.await;
+        if matches!(effort, Effort::State(_)) {
+            self.expected_ns = (self.now_ns() - began_ns).max(self.expected_ns / 8 * 7);
+        }
+        self.note_answer(self.now_ns());
+        Ok(answer)
+    }
+
+    async fn wait_for_turn(&mut self, effort: Effort) -> Result<(), Withheld> {
+        let (cost, expected_ns) = match effort {
+            Effort::Lookup => (1, 0),
+            Effort::Block => (4, 0),
+            Effort::State(_) => (4, self.expected_ns),
+        };
+        let mut slot = self.chain.current_slot();
+        let mut fits = self.left >= cost && self.now_ns() + expected_ns < self.until_ns;
+        loop {
+            let config = &self.chain.config;
+            let now = config.spec.epoch_of(slot);
+            let is_turn = match effort {
+                Effort::Lookup => true,
+                Effort::Block => self.allows(now, now).map(|()| true)?,
+                Effort::State(epoch) => {
+                    self.allows(epoch, now).map(|()| config.turn.has(slot, &config.spec))?
+                }
+            };
+            if fits && is_turn {
+                self.left -= cost;
+                return Ok(());
+            }
+            (slot, fits) = (self.next_slot().await, true);
+        }
+    }
+
+    /// Begins a pause if an answer at this time is late.
+    fn note_answer(&mut self, now_ns: i64) {
+        let config = &self.chain.config;
+        let (slot_ns, now) =
+            (config.spec.slot_duration_ns(), config.spec.epoch_of(config.spec.slot_at_ns(now_ns)));
+        let tolerated_ns = if config.optional_requests == OptionalRequests::All {
+            slot_ns
+        } else {
+            TOLERATED_NS.min(slot_ns / 3)
+        };
+        if now_ns - tolerated_ns - margin_ns(&config.spec) > self.until_ns && now >= self.pause.until {
+            self.pause = self.pause.next(now);
+            tracing::info!(
+                topic = "tracker",
+                "optional requests pause: {}",
+                Withheld::Paused(self.pause.until)
+            );
+        }
+    }
+
+    fn now_ns(&self) -> i64 {
+        self.chain.config.clock.now().0
+    }
+}
+
+/// No request begins in this last part of a slot.
+fn margin_ns(spec: &Spec) -> i64 {
+    spec.slot_duration_ns() / 24
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::Router;
+    use eth::Fork;
+
+    use super::*;
+    use crate::chain::tests::{chain_of, changed, local_spec};
+
+    #[test]
+    fn no_more_operators_ask_in_one_slot_than_may_fail_and_each_has_a_turn_in_every_epoch() {
+        let spec = local_spec(Fork::Fulu);
+        for (nodes, epoch) in (1..=13).flat_map(|nodes| (0..12).map(move |epoch| (nodes, epoch))) {
+            let turns = || (0..).take(nodes).map(|me| Turn { me: PeerIndex(me), nodes });
+            let slots = || (8 * epoch..8 * epoch + 7).map(Slot);
+            assert!(slots().all(
+                |slot| turns().filter(|turn| turn.has(slot, &spec)).count() <= qbft::faults(nodes).max(1)
+            ));
+            assert!(turns().all(|turn| slots().any(|slot| turn.has(slot, &spec))));
+        }
+    }
+
+    #[tokio::test]
+    async fn an_answer_that_runs_over_a_second_into_the_next_slot_begins_a_pause_that_doubles() {
+        let (spec, mut pace) = (local_spec(Fork::Fulu), Pace::new(chain_of(Fork::Fulu, Router::new()).await));
+        for (epoch, late_ms, until) in [
+            (10, 1_000, None),
+            (10, 1_001, Some(12)),
+            (11, 3_000, Some(12)),
+            (12, 0, None),
+            (12, 3_000, Some(16)),
+            (16, 3_000, Some(24)),
+            (100, 3_000, Some(102)),
+        ] {
+            let start_ns = spec.slot_start_ns(Slot(8 * epoch + 1));
+            pace.until_ns = start_ns - margin_ns(&spec);
+            pace.note_answer(start_ns + late_ms * 1_000_000);
+            assert_eq!(pace.allows(Epoch(epoch), Epoch(epoch)).err(), until.map(Epoch).map(Withheld::Paused));
+        }
+    }
+
+    #[tokio::test]
+    async fn an_old_state_is_asked_for_only_with_consent() {
+        for (setting, expected) in [
+            (OptionalRequests::Off, Err(Withheld::Off)),
+            (OptionalRequests::Recent, Err(Withheld::OldState)),
+            (OptionalRequests::All, Ok(())),
+        ] {
+            let chain = changed(chain_of(Fork::Fulu, Router::new()).await, |config| {
+                config.optional_requests = setting
+            });
+            assert_eq!(Pace::unlimited(chain).ask(Effort::State(Epoch(0)), async {}).await, expected);
+        }
+    }
+}
