@@ -14,6 +14,8 @@ services:
       PHALANX_BEACON_NODE_ENDPOINTS: "http://beacon-chain.hoodi.dncore.dappnode:3500"
       PHALANX_ACCEPT_TERMS: ""
       PHALANX_NOTIFY: ""
+      BACKUP_NAME: ""
+      BACKUP_PASSPHRASE: ""
       PHALANX_MONITORING_ADDRESS: "0.0.0.0:3620"
     ports:
       - "3610:3610/tcp"

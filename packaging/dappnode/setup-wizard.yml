@@ -37,3 +37,22 @@ fields:
       service: node
     secret: true
     required: false
+  - id: backupName
+    title: Name of a backup
+    description: >-
+      To make a backup, write a new name here, such as today's date, and then download it in the Backup tab at once. Repeat that after
+      each change of the cluster. To restore on a new machine, write any name here, and then upload the backup in that tab.
+    target:
+      type: environment
+      name: BACKUP_NAME
+      service: node
+    required: false
+  - id: backupPassphrase
+    title: Passphrase of the backup
+    description: Keep a copy apart from the backup. You can empty both fields when the backup is made or restored.
+    target:
+      type: environment
+      name: BACKUP_PASSPHRASE
+      service: node
+    secret: true
+    required: false

@@ -200,7 +200,18 @@ impl Alerts {
 }
 
 async fn heartbeat(url: &Url) -> Result<(), String> {
-    web::get(url, HEARTBEAT_ANSWER_BYTES).await.map(drop).map_err(|why| receiver::without_subdomain(why, url))
+    let answer =
+        web::get(url, HEARTBEAT_ANSWER_BYTES).await.map_err(|why| receiver::without_subdomain(why, url))?;
+    // The hosted Healthchecks answers with status 200 also when it drops a heartbeat. The body is not shown: it could repeat the address.
+    let why = match answer.trim_ascii() {
+        b"OK (not found)" => "the service knows no such check; copy its address again",
+        b"OK (rate limited)" => {
+            "the service has dropped it, because this check gets too many; give each node its own"
+        }
+        other if other.starts_with(b"OK (") => "the service has not counted it; look at the check there",
+        _ => return Ok(()),
+    };
+    Err(why.to_owned())
 }
 
 /// Sends one message to each receiver and one heartbeat to each of those addresses. Returns each address without its secrets, and

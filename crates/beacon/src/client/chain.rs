@@ -6,7 +6,6 @@ use serde_json::Value;
 
 use super::Client;
 use super::call::{Answer, Call, Limits};
-use super::failover::in_sync;
 use super::network::read_spec;
 use super::read;
 use crate::api::{BlockSummary, PeerCount, Syncing};
@@ -64,11 +63,11 @@ impl Client {
     /// When no endpoint answers.
     pub async fn syncing(&self) -> Result<Syncing, Error> {
         let call = self.sync_status_call();
-        match self.first(call.clone(), in_sync).await {
+        match self.first(call.clone(), |answer: &Answer| self.read_synced(answer)).await {
             Err(Error::Failed { failures, .. })
                 if failures.iter().any(|failure| failure.problem.is_behind()) =>
             {
-                self.first(call, read::data).await
+                self.first(call, |answer: &Answer| self.read_sync_status(answer)).await
             }
             result => result,
         }

@@ -17,8 +17,12 @@ use super::gather::gather;
 use super::health::State;
 use super::ranking::Order;
 use super::read;
+use super::reporting::now_s;
 use crate::api::Syncing;
 use crate::error::{EndpointFailure, Error, Problem};
+
+/// So many slots in a row may lack a block, and the head before them still counts as current.
+const EMPTY_SLOTS: u64 = 4;
 
 /// At most so many endpoints work on a heavy request at a time.
 const HEAVY_AT_ONCE: usize = 2;
@@ -220,9 +224,29 @@ impl Client {
 
     /// Requests the sync status, and remembers what it admits.
     async fn sync_status(&self, endpoint: &Endpoint) -> Result<Syncing, Problem> {
-        let status = self.exchange(endpoint, &self.sync_status_call(), &read::data::<Syncing>).await;
+        let status =
+            self.exchange(endpoint, &self.sync_status_call(), &|answer| self.read_sync_status(answer)).await;
         endpoint.health.lock().behind = status.as_ref().ok().and_then(admission);
         status
+    }
+
+    /// Decodes a sync status. Grandine says that it syncs, at a distance of 0, while it only loads old blocks. A beacon node that has
+    /// not found its peers yet may say the same, so this machine's clock has to confirm the head.
+    pub(super) fn read_sync_status(&self, answer: &Answer) -> Result<Syncing, Problem> {
+        let mut status: Syncing = read::data(answer)?;
+        let followed = self.inner.followed.read();
+        if let Some(spec) = followed.as_ref().or(self.inner.config.chain.as_ref().map(|known| &known.spec)) {
+            let present = now_s().saturating_sub(spec.genesis.genesis_time) * 1_000 / spec.slot_duration_ms;
+            status.is_syncing &=
+                status.sync_distance.0 > 0 || present.abs_diff(status.head_slot.0) > EMPTY_SLOTS;
+        }
+        Ok(status)
+    }
+
+    /// The same, but an endpoint that is not synced counts as failed, so that the next one is asked.
+    pub(super) fn read_synced(&self, answer: &Answer) -> Result<Syncing, Problem> {
+        let status = self.read_sync_status(answer)?;
+        admission(&status).map_or(Ok(status), Err)
     }
 
     pub(super) fn sync_status_call(&self) -> Call {
@@ -272,10 +296,4 @@ fn admission(status: &Syncing) -> Option<Problem> {
         Syncing { el_offline: true, .. } | Syncing { is_optimistic: true, .. } => Some(Problem::NoExecution),
         _ => None,
     }
-}
-
-/// Decodes a sync status. An endpoint that is not synced counts as failed, so that the next one is asked.
-pub(crate) fn in_sync(answer: &Answer) -> Result<Syncing, Problem> {
-    let status: Syncing = read::data(answer)?;
-    admission(&status).map_or(Ok(status), Err)
 }

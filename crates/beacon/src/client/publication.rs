@@ -45,6 +45,8 @@ pub(crate) struct RequestedValidation {
 struct Publication {
     published: Published,
     ssz: Call,
+    /// Whether it is a blinded block, which the beacon node only hands to a relay.
+    is_for_relay: bool,
     /// Encoded only if an endpoint needs it, because a block's JSON is expensive.
     json: LazyLock<Call, Box<dyn FnOnce() -> Call + Send>>,
     /// The end of the duty.
@@ -146,7 +148,8 @@ impl Client {
     }
 
     fn block(&self, block: &SignedProposal, until: Instant) -> Publication {
-        let (name, path) = match block.blinded() && block.fork() < Fork::Gloas {
+        let is_for_relay = block.blinded() && block.fork() < Fork::Gloas;
+        let (name, path) = match is_for_relay {
             true => ("submit_blinded_proposal", "/eth/v2/beacon/blinded_blocks"),
             false => ("submit_proposal", "/eth/v2/beacon/blocks"),
         };
@@ -157,7 +160,7 @@ impl Client {
         };
         let (ssz, signed) = (ssz.with_fork(block.fork()), block.clone());
         let published = Published::Block(block.block_root());
-        Publication::new(published, ssz, move || signed.to_json(), until)
+        Publication { is_for_relay, ..Publication::new(published, ssz, move || signed.to_json(), until) }
     }
 
     fn validation_query(&self) -> String {
@@ -239,6 +242,8 @@ impl Client {
         let problem = match result {
             Ok(Accepted { is_imported: true, .. }) => return Ok(()),
             Ok(Accepted { message, .. }) if is_already_known(&message) => return Ok(()),
+            // Since Fulu the relay publishes the block itself, and Teku reports that it has taken it with an empty 202.
+            Ok(Accepted { message, .. }) if publication.is_for_relay && message.is_empty() => return Ok(()),
             Ok(Accepted { message, .. }) => Problem::NotImported(message),
             Err(problem) if problem.is_duplicate() => return Ok(()),
             Err(problem) => problem,
@@ -325,6 +330,14 @@ impl Publication {
         let call = ssz.clone();
         let in_json = move || Call { body: Some((MediaType::Json, json().into())), ..call };
         let (done, taken) = (CancellationToken::new(), CancellationToken::new());
-        Publication { published, ssz, json: LazyLock::new(Box::new(in_json)), until, done, taken }
+        Publication {
+            published,
+            ssz,
+            is_for_relay: false,
+            json: LazyLock::new(Box::new(in_json)),
+            until,
+            done,
+            taken,
+        }
     }
 }

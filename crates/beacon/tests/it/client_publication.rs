@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::node::{Node, client, client_with, config, ranking, unused_address};
-use crate::samples::proposal;
+use crate::samples::{blinded_proposal, proposal};
 
 const PATH: &str = "/eth/v2/beacon/blocks";
 
@@ -185,4 +185,16 @@ async fn a_block_that_the_reserve_has_is_sent_again_to_a_preferred_endpoint_unle
             .expect("one has it");
     }
     assert_eq!(busy.asked().iter().filter(|line| line.ends_with(PATH)).count(), 2);
+}
+
+#[tokio::test]
+async fn an_empty_202_for_a_builders_block_means_that_the_relay_has_it() {
+    let block = blinded_proposal(Slot(9)).sign(SignatureBytes([3; 96]));
+    for (body, is_published) in [("", true), (r#"{"code":202,"message":"it is invalid"}"#, false)] {
+        let node = Node::start(
+            Router::new().route("/eth/v2/beacon/blinded_blocks", post((StatusCode::ACCEPTED, body))),
+        )
+        .await;
+        assert_eq!(client([node.url()]).submit_block(&block, Instant::now()).await.is_ok(), is_published);
+    }
 }

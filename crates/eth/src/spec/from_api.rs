@@ -80,6 +80,11 @@ impl Answer<'_> {
         if self.0.contains_key("SLOT_DURATION_MS") {
             return self.positive("SLOT_DURATION_MS");
         }
+        if !self.0.contains_key("SECONDS_PER_SLOT")
+            && let Some((Epoch(0), at_genesis_ms)) = self.slot_durations()?.first()
+        {
+            return Ok(*at_genesis_ms);
+        }
         let seconds = self.positive("SECONDS_PER_SLOT")?;
         seconds.checked_mul(1000).ok_or_else(|| malformed("SECONDS_PER_SLOT", seconds, "seconds"))
     }
@@ -118,11 +123,10 @@ impl Answer<'_> {
         Ok(first)
     }
 
-    /// The first epoch from which `SLOT_DURATION_SCHEDULE` (EIP-8198) changes the times of slots. This program counts with one
-    /// duration since genesis. A first entry that repeats that duration changes nothing.
-    fn slot_duration_change(&self) -> Result<Option<Epoch>, SpecError> {
+    /// The entries of `SLOT_DURATION_SCHEDULE` (EIP-8198) in order: from which epoch on a slot has how many milliseconds.
+    fn slot_durations(&self) -> Result<Vec<(Epoch, u64)>, SpecError> {
         let key = "SLOT_DURATION_SCHEDULE";
-        let Some(value) = self.0.get(key).filter(|value| !value.is_null()) else { return Ok(None) };
+        let Some(value) = self.0.get(key).filter(|value| !value.is_null()) else { return Ok(Vec::new()) };
         let unreadable = || malformed(key, value, "a list of entries with EPOCH and SLOT_DURATION_MS");
         let entries: Vec<BTreeMap<String, Value>> =
             serde_json::from_value(value.clone()).map_err(|_| unreadable())?;
@@ -133,6 +137,13 @@ impl Answer<'_> {
         let mut entries: Vec<(Epoch, u64)> =
             entries.iter().map(read).collect::<Option<_>>().ok_or_else(unreadable)?;
         entries.sort_unstable();
+        Ok(entries)
+    }
+
+    /// The first epoch from which that schedule changes the times of slots. This program counts with one
+    /// duration since genesis. A first entry that repeats that duration changes nothing.
+    fn slot_duration_change(&self) -> Result<Option<Epoch>, SpecError> {
+        let entries = self.slot_durations()?;
         let duration_ms = self.slot_duration_ms()?;
         let is_repeated = entries.first().is_some_and(|(_, first_ms)| *first_ms == duration_ms);
         let change = entries.get(usize::from(is_repeated)).map(|(epoch, _)| *epoch);

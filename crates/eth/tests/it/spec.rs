@@ -69,6 +69,16 @@ fn a_schedule_is_outdated_by_what_another_knows_and_not_by_what_it_lacks() {
 }
 
 #[test]
+fn the_schedule_alone_tells_the_duration_of_a_slot_if_it_begins_at_genesis() {
+    for (first_epoch, expected) in [("0", Some(12_000)), ("5", None)] {
+        let schedule = json!([{ "EPOCH": "900000", "SLOT_DURATION_MS": "10000" }, { "EPOCH": first_epoch, "SLOT_DURATION_MS": "12000" }]);
+        let mut answer = with("SLOT_DURATION_SCHEDULE", schedule);
+        answer.retain(|key, _| key != "SLOT_DURATION_MS" && key != "SECONDS_PER_SLOT");
+        assert_eq!(Spec::from_api(&answer, genesis()).ok().map(|spec| spec.slot_duration_ms), expected);
+    }
+}
+
+#[test]
 fn seconds_per_slot_serve_where_milliseconds_are_missing() {
     let spec = Spec::from_api(&without("SLOT_DURATION_MS"), genesis()).expect("SECONDS_PER_SLOT is there");
     assert_eq!(spec.slot_duration_ms, 12_000);

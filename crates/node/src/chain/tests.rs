@@ -21,6 +21,7 @@ mod blinded;
 mod exits;
 mod gloas;
 mod liveness;
+mod registrations;
 mod several;
 mod upkeep;
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use beacon::api::Validator;
+use beacon::api::{Validator, ValidatorStatus};
 use cluster::GroupKey;
 use eth::ValidatorIndex;
 use parking_lot::Mutex;
@@ -66,6 +66,19 @@ impl ChainClient {
         };
         let is_answered = tokio::time::timeout(wait, answers.changed()).await.is_ok() && *answers.borrow();
         Some(self.known_indices()).filter(|known| is_answered || !known.is_empty())
+    }
+
+    /// The cluster's validators that are on the chain and have not exited. `None` if no beacon node has told.
+    pub(crate) async fn pending_or_active(&self) -> Option<BTreeSet<GroupKey>> {
+        if self.state.indices.lock().is_empty() {
+            self.indices().await?;
+        }
+        let is_meant = |status: ValidatorStatus| {
+            status.is_active()
+                || matches!(status, ValidatorStatus::PendingInitialized | ValidatorStatus::PendingQueued)
+        };
+        let listed = self.state.validator_query.listed.lock();
+        Some(listed.iter().filter(|(_, validator)| is_meant(validator.status)).map(|(key, _)| *key).collect())
     }
 
     pub(super) fn known_indices(&self) -> BTreeMap<ValidatorIndex, GroupKey> {

@@ -146,9 +146,13 @@ impl ChainClient {
         indices.iter().filter_map(preparation).collect()
     }
 
-    /// Sends the builder registrations.
+    /// Sends the builder registrations of pending and active validators. Prysm passes others on, and a relay then refuses the whole list.
     pub(crate) async fn register(&self, epoch: Epoch) {
-        let registrations = self.config.registrations.verified().await.unwrap_or_default();
+        let mut registrations = self.config.registrations.verified().await.unwrap_or_default().to_vec();
+        // While no beacon node tells the statuses, a list that may be refused is better than none.
+        if let Some(wanted) = self.pending_or_active().await {
+            registrations.retain(|registration| wanted.contains(&GroupKey(registration.message.pubkey)));
+        }
         if registrations.is_empty() {
             return;
         }

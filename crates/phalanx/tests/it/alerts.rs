@@ -197,3 +197,20 @@ fn a_test_names_each_receiver_with_its_outcome_and_no_output_has_a_secret() {
     let many = [&inbox.url[..]; 9].join(",");
     command(&["notify", "test", "--notify", &many]).refused(&["8 are the most"]);
 }
+
+#[test]
+fn a_heartbeat_that_the_service_drops_with_status_200_fails_the_test() {
+    for (body, code, text) in [
+        ("OK", 0, "sent "),
+        ("OK (not found)\n", 1, "knows no such check"),
+        ("OK (rate limited)", 1, "gets too many"),
+        ("OK (Hunter2)", 1, "has not counted it"),
+    ] {
+        let said = run(["notify", "test", "--heartbeat", &serve(move |_| Answer::good(body))]);
+        assert!(
+            said.code == Some(code) && said.stdout.contains(text) && !said.stdout.contains(SECRET),
+            "{}",
+            said.stdout
+        );
+    }
+}

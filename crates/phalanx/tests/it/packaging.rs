@@ -86,17 +86,60 @@ fn versions_are_those_of_the_workspace() {
 }
 
 #[test]
-fn the_dappnode_backup_has_what_up_needs_to_know_its_cluster() {
+fn dappnode_restores_nothing_into_the_nodes_directory_and_still_takes_the_names_of_earlier_backups() {
     let manifest: Value =
         serde_json::from_str(&file("packaging/dappnode/dappnode_package.json")).expect("JSON");
-    let saved =
-        manifest["backup"].as_array().expect("a list").iter().filter_map(|item| item["path"].as_str());
-    let saved: BTreeSet<&str> =
-        saved.filter_map(|path| path.strip_prefix("/var/lib/phalanx/.charon/")).collect();
-    assert_eq!(
-        saved,
-        ["charon-enr-private-key", "cluster-lock.json", "phalanx.toml", "validator_keys"].into()
-    );
+    let items = manifest["backup"].as_array().expect("a list");
+    assert!(items.iter().map(|item| &item["name"]).eq([
+        "backups",
+        "key-shares",
+        "node-key",
+        "cluster-lock",
+        "peers"
+    ]));
+    assert!(items.iter().all(|item| !item["path"].to_string().contains(".charon")));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn the_dappnode_package_restores_only_on_a_volume_without_a_node_and_marks_it_as_restored() {
+    let (place, cluster) = crate::program::create(&[]);
+    let at = |path: &str| place.path().join(path);
+    let bring = |from: std::path::PathBuf, home: &str, name: &str| {
+        fs::create_dir_all(at(home)).and_then(|()| fs::rename(from, at(home).join(name))).expect("moved");
+    };
+    // The next test is about the change of the user, which needs root.
+    let script = file("packaging/dappnode/start")
+        .replace(r#"setpriv --reuid "$user" --regid "$user" --clear-groups --no-new-privs"#, "env")
+        .replace("\nchown ", "\n: ");
+    let programs = std::path::Path::new(env!("CARGO_BIN_EXE_phalanx")).with_file_name("");
+    // Returns the record of the node that would start.
+    let start = |home: &str| {
+        let mut start = std::process::Command::new("/bin/sh");
+        start.current_dir(at(home)).env("PATH", format!("{}:/usr/bin:/bin", programs.display()));
+        start
+            .env("BACKUP_NAME", format!("../{home} day"))
+            .env("BACKUP_PASSPHRASE", "a sample, and no $secret");
+        start.args([
+            "-c",
+            &script.replace("/var/lib/phalanx", &at(home).display().to_string()),
+            "start",
+            "enr",
+        ]);
+        crate::program::finish(&mut start).well().stdout.lines().last().expect("a record").to_owned()
+    };
+    bring(cluster.join("node0"), "first", ".charon");
+    let record = start("first");
+    bring(cluster.join("node1"), "first", "uploaded");
+    assert_eq!(start("first"), record);
+    assert!(at("first/backups/___first_day.tar.age").exists() && !at("first/uploaded").exists());
+
+    bring(at("first/backups"), "second", "backups");
+    bring(cluster.join("node2"), "third", "uploaded");
+    for (home, is_same_node) in [("second", true), ("third", false)] {
+        assert_eq!(start(home) == record, is_same_node);
+        assert!(store::backups::waits_after_restore(&at(home).join(".charon/ledger")), "{home}");
+    }
 }
 
 #[test]

@@ -81,3 +81,25 @@ async fn after_a_restore_no_epoch_is_quiet_until_the_key_shares_are_confirmed() 
     chain.status().update(|state| state.are_shares_confirmed = true);
     assert_eq!(live(&chain, 3).await, Some(vec![]));
 }
+
+#[tokio::test]
+async fn a_beacon_node_that_only_loads_old_blocks_counts_as_synced() {
+    let spec = local_spec(Fork::Fulu);
+    for (behind, distance, is_syncing) in [(0, "0", false), (0, "1", true), (9, "0", true)] {
+        let head = Slot(spec.slot_at_ns(Clock::new(0).now().0).0 - behind);
+        let data = |data: Value| get(axum::Json(json!({ "data": data })));
+        let routes = Router::new()
+            .route("/eth/v1/beacon/genesis", data(json!(genesis())))
+            .route("/eth/v1/config/spec", data(json!(spec.to_api())))
+            .route(
+                "/eth/v1/node/syncing",
+                data(json!({ "head_slot": head, "sync_distance": distance, "is_syncing": true })),
+            );
+        let chain = Some(eth::KnownChain { spec: spec.clone(), settled: Epoch(0) });
+        let config = ClientConfig { endpoints: vec![serve(routes).await], chain, ..ClientConfig::default() };
+        let client = chain_with(Fork::Fulu, config).beacon_client();
+        for status in [client.syncing_at(0).await, client.syncing().await] {
+            assert_eq!(status.expect("it answers").is_syncing, is_syncing, "{behind} {distance}");
+        }
+    }
+}
