@@ -214,7 +214,8 @@ impl SqliteStore {
     /// here, where no duty waits.
     pub(super) fn start_log(&mut self) -> Result<(), StoreError> {
         self.checkpoint("PASSIVE")?;
-        self.change(|_, _| Ok(()))
+        // SQLite skips the update of a row that stays the same, but always writes the page with the version.
+        self.change(|connection, _| connection.pragma_update(None, "user_version", version_of(connection)?))
     }
 
     /// Merges the log, so that only the database remains. If the disk fails, the next opening reads the log.
@@ -348,6 +349,27 @@ mod tests {
         assert_eq!(read.validators.iter().map(|(key, _)| *key).collect::<Vec<_>>(), validators);
         let files = directory.path().read_dir().expect("readable").count();
         assert_eq!(files, 1, "the ledger alone");
+    }
+
+    /// The log's header has a sync of its own, which no duty should wait for.
+    #[test]
+    fn no_commit_after_an_opening_or_a_compaction_has_to_write_the_header_of_the_log() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let path = directory.path().join("ledger.sqlite");
+        let owner = Owner {
+            genesis_validators_root: Root([7; 32]),
+            lock_hash: Root([8; 32]),
+            validators: Vec::new(),
+        };
+        let header = || std::fs::read(beside(&path, "-wal")).expect("a log")[..32].to_vec();
+        let mut store = create(&path, &owner).expect("a new ledger");
+        for key in [1, 2].map(|byte| GroupKey(eth::PublicKeyBytes([byte; 48]))) {
+            let prepared = header();
+            store.change(|connection, state| state.add_validator(connection, key)).expect("written");
+            assert_eq!(header(), prepared);
+            slashing::Store::compact(&mut store, &[]).expect("written");
+            assert_ne!(header(), prepared, "a new log has begun");
+        }
     }
 
     #[test]
