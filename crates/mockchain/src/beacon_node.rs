@@ -3,7 +3,7 @@
 use eth::{Address, Root, Slot, ValidatorIndex};
 use sha2::{Digest, Sha256};
 
-use crate::clients::Clients;
+use crate::clients::{Clients, Habit};
 use crate::fault::Behaviour;
 
 const NS_IN_MS: i64 = 1_000_000;
@@ -57,6 +57,10 @@ impl BeaconNode {
         heard.truncate((members.len() * percent).div_ceil(100));
         heard.resize(members.len(), ValidatorIndex(u64::MAX));
         heard
+    }
+
+    pub(crate) fn has(&self, habit: Habit) -> bool {
+        self.behaviour.has_habits && self.clients.is_some_and(|clients| clients.have(habit))
     }
 
     pub(crate) fn build_ns(&self) -> i64 {

@@ -1,4 +1,4 @@
-//! The programs that a beacon node claims to run.
+//! The programs that a beacon node claims to run, and their habits.
 
 use std::str::FromStr;
 
@@ -32,6 +32,45 @@ const EXECUTION: [Client; 5] = [
     Client("reth", "RH", "Reth"),
 ];
 
+/// A way in which a real consensus client departs from the plain reading of the Beacon API, by its sources or its issues.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Habit {
+    /// It refuses a request for attestation data without `committee_index`, also from Gloas on.
+    DemandsCommittee,
+    /// It answers nothing else while it computes rewards.
+    ComputesRewardsAlone,
+    /// It replays blocks for rewards that need a finalized state, which keeps it from other work.
+    ReplaysOldStates,
+    /// It refuses rewards that need a finalized state.
+    ForgetsOldStates,
+    /// It has no route for attestation rewards.
+    LacksAttestationRewards,
+    /// It passes the registration of an exited validator on, and the relay refuses the whole list.
+    RegistersExited,
+    /// It says that it syncs, at a distance of 0, because it loads old blocks.
+    LoadsOldBlocks,
+    /// It tells the liveness of validators only with a flag, which is not set.
+    TracksNoLiveness,
+    /// It answers a builder's block with an empty 202.
+    LeavesBlocksToRelays,
+}
+
+impl Habit {
+    /// The words for the clients that have it.
+    fn clients(self) -> &'static [&'static str] {
+        match self {
+            Habit::DemandsCommittee => &["lighthouse", "nimbus", "grandine"],
+            Habit::ComputesRewardsAlone => &["nimbus"],
+            Habit::ReplaysOldStates => &["nimbus", "prysm"],
+            Habit::ForgetsOldStates => &["lodestar"],
+            Habit::LacksAttestationRewards | Habit::LoadsOldBlocks => &["grandine"],
+            Habit::RegistersExited => &["prysm"],
+            Habit::TracksNoLiveness => &["teku", "grandine"],
+            Habit::LeavesBlocksToRelays => &["teku"],
+        }
+    }
+}
+
 const VERSION: &str = concat!("v", env!("CARGO_PKG_VERSION"));
 
 impl Clients {
@@ -41,6 +80,10 @@ impl Clients {
             consensus: CONSENSUS[number % CONSENSUS.len()],
             execution: Some(EXECUTION[number % EXECUTION.len()]),
         }
+    }
+
+    pub(crate) fn have(self, habit: Habit) -> bool {
+        habit.clients().contains(&self.consensus.0)
     }
 
     /// The version in the first form of the request.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use eth::Slot;
@@ -29,12 +30,22 @@ struct Inner {
     slot_ns: i64,
     faults: watch::Sender<Vec<(Fault, Range<Slot>)>>,
     requests: Mutex<BTreeMap<String, u64>>,
+    /// Until when it answers nothing, in nanoseconds since genesis.
+    busy_until_ns: AtomicI64,
 }
 
 impl Endpoint {
     pub(crate) fn new(url: Url, node: BeaconNode, clock: Clock, slot_ns: i64) -> Endpoint {
         let (faults, requests) = (watch::Sender::new(Vec::new()), Mutex::default());
-        Endpoint(Arc::new(Inner { url, node, clock, slot_ns, faults, requests }))
+        Endpoint(Arc::new(Inner {
+            url,
+            node,
+            clock,
+            slot_ns,
+            faults,
+            requests,
+            busy_until_ns: i64::MIN.into(),
+        }))
     }
 
     /// Where its Beacon API is.
@@ -73,6 +84,19 @@ impl Endpoint {
 
     pub(crate) fn count(&self, route: String) {
         *self.requests().entry(route).or_default() += 1;
+    }
+
+    /// Keeps it from answering for so many eighths of a slot.
+    pub(crate) fn occupy(&self, steps: i64) {
+        self.0.busy_until_ns.fetch_max(self.0.clock.now_ns() + steps * self.step_ns(), Ordering::Relaxed);
+    }
+
+    /// Waits until that time is over.
+    pub(crate) async fn until_free(&self) {
+        let until_ns = self.0.busy_until_ns.load(Ordering::Relaxed);
+        if until_ns > self.0.clock.now_ns() {
+            self.0.clock.until(until_ns).await;
+        }
     }
 
     /// The current slot.

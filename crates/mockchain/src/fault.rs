@@ -44,6 +44,8 @@ pub enum Fault {
     V1Only,
     /// It accepts a self-built block and passes it on to nobody, as one that has just lost its peers.
     KeepsBlocks,
+    /// It has the habits of the consensus client that it claims to run.
+    Habits,
     /// It fails at building blocks.
     Build(BuildFault),
 }
@@ -59,7 +61,7 @@ pub enum BuildFault {
     UnknownParent,
 }
 
-const WITHOUT_NUMBER: [(&str, Fault); 15] = [
+const WITHOUT_NUMBER: [(&str, Fault); 16] = [
     ("hung", Fault::Hung),
     ("stale", Fault::Stale),
     ("optimistic", Fault::Optimistic),
@@ -72,6 +74,7 @@ const WITHOUT_NUMBER: [(&str, Fault); 15] = [
     ("overstating", Fault::Overstating),
     ("v1-only", Fault::V1Only),
     ("keeps-blocks", Fault::KeepsBlocks),
+    ("habits", Fault::Habits),
     ("silent", Fault::Build(BuildFault::Silent)),
     ("fee-recipient", Fault::Build(BuildFault::WrongFeeRecipient)),
     ("parent", Fault::Build(BuildFault::UnknownParent)),
@@ -107,6 +110,7 @@ pub struct Behaviour {
     pub(crate) fullness_percent: Option<u8>,
     pub(crate) is_v1_only: bool,
     pub(crate) keeps_blocks: bool,
+    pub(crate) has_habits: bool,
     pub(crate) build_fault: Option<BuildFault>,
 }
 
@@ -132,6 +136,7 @@ impl Behaviour {
             Fault::Fullness(percent) => self.fullness_percent = Some(percent),
             Fault::V1Only => self.is_v1_only = true,
             Fault::KeepsBlocks => self.keeps_blocks = true,
+            Fault::Habits => self.has_habits = true,
             Fault::Build(fault) => self.build_fault = Some(fault),
         }
         self

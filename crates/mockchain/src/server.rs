@@ -8,6 +8,7 @@ mod deposits;
 mod duties;
 mod events;
 mod faults;
+mod habits;
 mod node;
 mod payloads;
 mod proposals;
@@ -80,6 +81,7 @@ fn router(served: Served) -> Router {
         .merge(duty_routes())
         .merge(announcement_routes())
         .fallback(unknown)
+        .layer(axum::middleware::from_fn_with_state(served.clone(), habits::apply))
         .layer(axum::middleware::from_fn_with_state(served.clone(), faults::apply))
         .layer(DefaultBodyLimit::max(BODY_BYTES))
         .with_state(served)

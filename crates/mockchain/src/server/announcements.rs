@@ -13,6 +13,7 @@ use serde::Deserialize;
 use super::Api;
 use super::body::{read_list, validate_each, version};
 use super::reply::{Refusal, data, read_json};
+use crate::clients::Habit;
 use crate::validation;
 
 #[derive(Deserialize)]
@@ -37,6 +38,13 @@ pub(super) async fn register(
     body: Bytes,
 ) -> Result<StatusCode, Refusal> {
     let registrations: Vec<SignedValidatorRegistration> = read_list(&headers, &body)?;
+    let has_exited =
+        |one: &SignedValidatorRegistration| chain.state().has_exited(&one.message.pubkey, chain.now_ns());
+    if chain.node().has(Habit::RegistersExited) && registrations.iter().any(has_exited) {
+        return Err(Refusal::bad_request(
+            "the relay refuses the list, because it does not know one of its validators",
+        ));
+    }
     validate_each(&chain, registrations).await
 }
 

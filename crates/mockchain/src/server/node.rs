@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::Api;
 use super::reply::{Refusal, data, json_body};
+use crate::clients::Habit;
 use crate::fault::View;
 
 pub(super) async fn version(State(chain): Api) -> Response {
@@ -25,11 +26,13 @@ pub(super) async fn syncing(State(chain): Api) -> Response {
     let (state, node) = (chain.state(), chain.node());
     let head = state.head_at(&node, chain.now_ns()).header.slot;
     let is_stale = matches!(node.behaviour.view, View::Frozen(_)) && !node.behaviour.is_syncing;
-    let distance = if is_stale { 0 } else { state.slot_at(chain.now_ns()).0.saturating_sub(head.0) };
+    let loads_old_blocks = node.has(Habit::LoadsOldBlocks) && !node.behaviour.is_syncing;
+    let distance =
+        if is_stale || loads_old_blocks { 0 } else { state.slot_at(chain.now_ns()).0.saturating_sub(head.0) };
     data(json!({
         "head_slot": head,
         "sync_distance": distance.to_string(),
-        "is_syncing": node.behaviour.is_syncing,
+        "is_syncing": node.behaviour.is_syncing || loads_old_blocks,
         "is_optimistic": node.behaviour.is_optimistic,
         "el_offline": false,
     }))

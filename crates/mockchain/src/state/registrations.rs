@@ -60,6 +60,12 @@ impl ChainState {
         self.index(&key).ok_or(Rejection::UnknownKey(key))
     }
 
+    /// Whether the validator is on the chain, and neither pending nor active.
+    pub(crate) fn has_exited(&self, key: &eth::PublicKeyBytes, now_ns: i64) -> bool {
+        let status = self.index(key).and_then(|validator| self.status(validator, self.epoch_at(now_ns)));
+        status.is_some_and(|status| !status.starts_with("pending") && !status.starts_with("active"))
+    }
+
     /// Sets the fee recipient of a validator for this epoch and the next two. Ignores unknown validators.
     pub(crate) fn prepare(&mut self, now_ns: i64, validator: ValidatorIndex, fee_recipient: Address) {
         if self.validator(validator).is_some() {

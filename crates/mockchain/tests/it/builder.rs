@@ -147,3 +147,12 @@ async fn blobs_that_do_not_match_the_block_are_refused() {
         assert_eq!(driver.publish_block(&driver.signed(made)).await.0, 200, "the right ones may come later");
     }
 }
+
+#[tokio::test]
+async fn teku_answers_a_builders_block_with_202() {
+    let mut driver = with_builder(Preset::Minimal, 0).await;
+    crate::habits::ask(&mut driver, "teku").await;
+    let signed = driver.signed(made(&driver, "").await.0);
+    assert_eq!(publish_blinded(&driver, "v2", &signed).await.0, 202);
+    assert_eq!(driver.head().await, signed.block_root());
+}

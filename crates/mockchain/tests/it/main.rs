@@ -16,6 +16,7 @@ mod exits;
 mod faults;
 mod finality;
 mod gloas;
+mod habits;
 mod registrations;
 mod rehearsal;
 mod reorg;

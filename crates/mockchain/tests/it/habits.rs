@@ -1,0 +1,67 @@
+//! Beacon nodes with the habits of real clients.
+
+use eth::{Address, Preset};
+use mockchain::{BeaconNode, Endpoint, Fault, Scenario};
+use serde_json::json;
+
+use crate::driver::Driver;
+
+/// Sends the driver's requests to a new beacon node with the habits of this client.
+pub(crate) async fn ask(driver: &mut Driver, client: &str) -> Endpoint {
+    let clients = Some(client.parse().expect("a client"));
+    let endpoint = driver.ask_new(BeaconNode { clients, ..BeaconNode::default() }).await;
+    endpoint.add(Fault::Habits);
+    endpoint
+}
+
+#[tokio::test]
+async fn each_client_refuses_what_the_real_one_does() {
+    let mut driver =
+        Driver::with(Preset::Minimal, 16, Scenario { exit_lookahead_epochs: 1, ..Scenario::default() }).await;
+    driver.slot(1).await;
+    assert_eq!(driver.leave(&driver.exit(3, 0)).await.0, 200);
+    driver.slot(2).await;
+    driver.at(24, 10);
+    let registrations = [2, 3].map(|validator| driver.registration(validator, Address([1; 20])));
+    for (client, expected) in [
+        ("lighthouse", [400, 200, 200]),
+        ("nimbus", [400, 200, 200]),
+        ("teku", [200, 500, 200]),
+        ("grandine", [400, 500, 200]),
+        ("prysm", [200, 200, 400]),
+        ("lodestar", [200, 200, 200]),
+    ] {
+        ask(&mut driver, client).await;
+        let statuses = [
+            driver.get("eth/v1/validator/attestation_data?slot=24").await.0,
+            driver.post("eth/v1/validator/liveness/3", &json!(["1"])).await.0,
+            driver.register(&registrations).await.0,
+        ];
+        assert_eq!(statuses, expected, "{client}");
+        assert_eq!(driver.get("eth/v1/node/syncing").await.1["data"]["is_syncing"], client == "grandine");
+    }
+    assert_eq!(driver.get("eth/v1/beacon/rewards/blocks/1").await.0, 404, "Lodestar has no old states");
+}
+
+#[tokio::test]
+async fn nimbus_answers_nothing_while_it_computes_rewards() {
+    let mut driver = Driver::minimal().await;
+    driver.slot(1).await;
+    let endpoint = ask(&mut driver, "nimbus").await;
+    let asked = async || {
+        while endpoint.take_requests().is_empty() {
+            tokio::task::yield_now().await;
+        }
+    };
+    let later = async {
+        asked().await;
+        let pass_time = async {
+            asked().await;
+            driver.at(3, 0);
+        };
+        tokio::join!(driver.get("eth/v1/node/syncing"), pass_time).0
+    };
+    let (rewards, status) = tokio::join!(driver.get("eth/v1/beacon/rewards/blocks/1"), later);
+    assert_eq!(rewards.0, 200);
+    assert_eq!(status.1["data"]["sync_distance"], "2", "it was asked in slot 1");
+}
