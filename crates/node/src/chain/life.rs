@@ -40,7 +40,7 @@ impl ChainClient {
         let (status, slot) = (&self.config.status, Duration::from_millis(self.config.spec.slot_duration_ms));
         let mut facts = Facts::new((*self.config.spec).clone(), BTreeMap::new(), unix_now());
         let (mut due, mut log, mut is_known) = (Due::default(), Log::default(), false);
-        let mut pace = Pace::new(self.clone());
+        let mut pace = Pace::new(self.clone()).with_longest_pause(LONGEST_PAUSE);
         let mut answers = self.state.validator_query.answers();
         answers.mark_changed();
         loop {

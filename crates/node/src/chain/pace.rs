@@ -1,9 +1,11 @@
 //! When a beacon node is asked what no duty needs. Some beacon nodes do nothing else while they compute such an answer, so:
 //!
-//! - requests go one at a time, in the last sixth of a slot;
+//! - the requests of a task go one at a time, in the last sixth of a slot;
 //! - those that need a state go only in this operator's slots, so that no more beacon nodes are busy at once than may fail;
-//! - an answer that runs into the next slot begins a pause of some epochs;
+//! - an answer that runs into the next slot begins a pause of some epochs, unless the beacon node has served a probe meanwhile;
 //! - no state is asked for that the beacon node would have to replay.
+
+use std::time::Duration;
 
 use eth::{Epoch, Slot, Spec};
 use qbft::PeerIndex;
@@ -40,7 +42,7 @@ pub(crate) enum Withheld {
     #[error("the node runs with --optional-requests off")]
     Off,
     #[error(
-        "a slow answer of the beacon node could have delayed duties, so the node leaves it alone until epoch {0}"
+        "a slow answer of the beacon node could have delayed duties, so such requests pause until epoch {0}"
     )]
     Paused(Epoch),
     #[error("the beacon node would have to replay an old state, which only --optional-requests all allows")]
@@ -72,10 +74,10 @@ struct Pause {
 }
 
 impl Pause {
-    /// The pause after a late answer in this epoch. It is twice as long as the last, unless that was long ago.
-    fn next(self, now: Epoch) -> Pause {
-        let last = if now.0 < self.until.0 + PAUSES.1 { self.epochs } else { 0 };
-        let epochs = (2 * last).clamp(PAUSES.0, PAUSES.1);
+    /// The pause after a late answer in this epoch. It is twice as long as the last, unless answers were timely for as long as that.
+    fn next(self, now: Epoch, longest: u64) -> Pause {
+        let last = if now.0 < self.until.0 + self.epochs { self.epochs } else { 0 };
+        let epochs = (2 * last).max(PAUSES.0).min(longest);
         Pause { epochs, until: Epoch(now.0 + epochs) }
     }
 }
@@ -90,11 +92,17 @@ pub(crate) struct Pace {
     /// How long the slowest of the latest requests for a state has taken.
     expected_ns: i64,
     pause: Pause,
+    longest_pause: u64,
 }
 
 impl Pace {
     pub(crate) fn new(chain: ChainClient) -> Pace {
-        Pace { chain, left: 0, until_ns: 0, expected_ns: 0, pause: Pause::default() }
+        Pace { chain, left: 0, until_ns: 0, expected_ns: 0, pause: Pause::default(), longest_pause: PAUSES.1 }
+    }
+
+    /// For a task whose last answer misleads once it is older than so many epochs.
+    pub(crate) fn with_longest_pause(self, epochs: u64) -> Pace {
+        Pace { longest_pause: epochs, ..self }
     }
 
     /// Lets no request of a single operator wait.
@@ -136,13 +144,30 @@ impl Pace {
         effort: Effort,
         request: impl Future<Output = T>,
     ) -> Result<T, Withheld> {
+        self.ask_with_probe(effort, request, async { false }).await
+    }
+
+    /// The same, with a cheap request to the same beacon node that is sent if the next slot begins before the answer. Its success in
+    /// time shows that the beacon node serves duties beside the slow work.
+    pub(crate) async fn ask_with_probe<T>(
+        &mut self,
+        effort: Effort,
+        request: impl Future<Output = T>,
+        probe: impl Future<Output = bool>,
+    ) -> Result<T, Withheld> {
         self.wait_for_turn(effort).await?;
         let began_ns = self.now_ns();
-        let answer = request.await;
+        let left_ns =
+            self.until_ns.saturating_add(margin_ns(&self.chain.config.spec)).saturating_sub(began_ns);
+        let probe = async {
+            tokio::time::sleep(Duration::from_nanos(left_ns.try_into().unwrap_or(0))).await;
+            probe.await
+        };
+        let (answer, served_ns) = first_service(request, probe, || self.now_ns()).await;
         if matches!(effort, Effort::State(_)) {
             self.expected_ns = (self.now_ns() - began_ns).max(self.expected_ns / 8 * 7);
         }
-        self.note_answer(self.now_ns());
+        self.note_answer(served_ns);
         Ok(answer)
     }
 
@@ -183,7 +208,7 @@ impl Pace {
             TOLERATED_NS.min(slot_ns / 3)
         };
         if now_ns - tolerated_ns - margin_ns(&config.spec) > self.until_ns && now >= self.pause.until {
-            self.pause = self.pause.next(now);
+            self.pause = self.pause.next(now, self.longest_pause);
             tracing::info!(
                 topic = "tracker",
                 "optional requests pause: {}",
@@ -194,6 +219,23 @@ impl Pace {
 
     fn now_ns(&self) -> i64 {
         self.chain.config.clock.now().0
+    }
+}
+
+/// The answer, and when the beacon node has first served the request or the probe.
+async fn first_service<T>(
+    request: impl Future<Output = T>,
+    probe: impl Future<Output = bool>,
+    now_ns: impl Fn() -> i64,
+) -> (T, i64) {
+    tokio::pin!(request);
+    tokio::select! {
+        biased;
+        answer = &mut request => (answer, now_ns()),
+        true = probe => {
+            let served_ns = now_ns();
+            (request.await, served_ns)
+        }
     }
 }
 
@@ -233,12 +275,33 @@ mod tests {
             (12, 0, None),
             (12, 3_000, Some(16)),
             (16, 3_000, Some(24)),
-            (100, 3_000, Some(102)),
+            (32, 3_000, Some(34)),
         ] {
             let start_ns = spec.slot_start_ns(Slot(8 * epoch + 1));
             pace.until_ns = start_ns - margin_ns(&spec);
             pace.note_answer(start_ns + late_ms * 1_000_000);
             assert_eq!(pace.allows(Epoch(epoch), Epoch(epoch)).err(), until.map(Epoch).map(Withheld::Paused));
+        }
+    }
+
+    #[test]
+    fn a_pause_grows_only_up_to_the_limit_of_its_task() {
+        assert_eq!(Pause { epochs: 8, until: Epoch(20) }.next(Epoch(20), 10).until, Epoch(30));
+    }
+
+    #[tokio::test]
+    async fn a_slow_answer_counts_from_the_moment_in_which_a_probe_succeeds() {
+        for (succeeds, served) in [(true, 0), (false, 9)] {
+            let (now, probed) = (std::cell::Cell::new(0), tokio::sync::Notify::new());
+            let request = async {
+                probed.notified().await;
+                now.set(9);
+            };
+            let probe = async {
+                probed.notify_one();
+                succeeds
+            };
+            assert_eq!(first_service(request, probe, || now.get()).await.1, served);
         }
     }
 

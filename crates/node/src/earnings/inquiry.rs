@@ -90,6 +90,9 @@ impl Inquiry<'_> {
                     &mut refusals,
                 );
             }
+        }
+        // One state is enough for these, and that of the newest block is kept longest.
+        for block in payments.blocks.values_mut().rev() {
             if !members.is_empty() && block.sync_rewards.is_none() && refusals.len() < REFUSALS {
                 let rewards = self.sync_rewards((epoch, block), members, committee, &mut seat_gwei).await;
                 block.sync_rewards = told(rewards, &mut refusals);
@@ -131,7 +134,9 @@ impl Inquiry<'_> {
         effort: Effort,
         request: impl Future<Output = Result<T, beacon::Error>>,
     ) -> Result<T, Untold> {
-        Ok(self.pace.ask(effort, request).await??)
+        let source = self.source;
+        let probe = Box::pin(async { source.block("head").await.is_ok() });
+        Ok(self.pace.ask_with_probe(effort, Box::pin(request), probe).await??)
     }
 
     /// The blocks of the epoch, from its last one back by their parents.

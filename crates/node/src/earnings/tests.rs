@@ -26,7 +26,7 @@ struct BeaconNode {
     branch: u8,
     lacks_attestation_rewards: bool,
     lacks_proposers: bool,
-    /// Whether it serves whole blocks. In the last one of an epoch validator 11 has not signed.
+    /// Whether it serves whole blocks, and sync rewards only for the newest. In the last one of an epoch validator 11 has not signed.
     has_blocks: bool,
     asked: Vec<String>,
 }
@@ -58,6 +58,16 @@ impl BeaconNode {
             }
             ("beacon/rewards/blocks", _) => {
                 json!({ "total": (1_000 + 1_000 * u64::from(self.branch)).to_string() })
+            }
+            ("beacon/rewards/sync_committee", _)
+                if self.has_blocks && id.parse::<Root>().ok()?.0[7] % 8 < 5 =>
+            {
+                return None;
+            }
+            ("beacon/rewards/sync_committee", _)
+                if self.has_blocks && id.parse::<Root>().ok()?.0[7] % 8 == 7 =>
+            {
+                json!([{ "validator_index": "11", "reward": "-10" }])
             }
             ("beacon/rewards/sync_committee", _) => {
                 json!([{ "validator_index": "11", "reward": "5" }, { "validator_index": "11", "reward": "5" }])

@@ -168,6 +168,12 @@ fn fees_an_operator_less_and_an_exit_are_carried_out_by_nodes_that_are_killed_me
     assert_eq!(cluster.lock(2)["cluster_definition"]["operators"].as_array().map(Vec::len), Some(3));
     assert!(keystores(&cluster.directory(2)).iter().all(|share| !old_shares.contains(share)));
     cluster.at(2, &["keys", "drop-former", "--yes"]).refused(&["Run `phalanx backup` first"]);
+    let lock = cluster.former(2).join("../../cluster-lock.json");
+    let hash =
+        serde_json::from_slice::<Value>(&std::fs::read(&lock).expect("read")).expect("JSON")["lock_hash"]
+            .take();
+    store::backups::note_backup(&lock, serde_json::from_value(hash).expect("a hash"), &[]).expect("noted");
+    cluster.at(2, &["keys", "drop-former", "--yes"]).refused(&["Run `phalanx backup` again"]);
     assert_eq!(keystores(&cluster.former(2)), old_shares);
     assert!(cluster.at(3, &["fee-recipient", "list"]).well().stdout.contains(OTHER_ADDRESS));
     let switched_in = cluster.verdict()["epoch"].as_u64();

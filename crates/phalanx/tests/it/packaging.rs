@@ -111,7 +111,8 @@ fn the_dappnode_package_restores_only_on_a_volume_without_a_node_and_marks_it_as
     // The next test is about the change of the user, which needs root.
     let script = file("packaging/dappnode/start")
         .replace(r#"setpriv --reuid "$user" --regid "$user" --clear-groups --no-new-privs"#, "env")
-        .replace("\nchown ", "\n: ");
+        .replace("\nchown ", "\n: ")
+        .replace("sleep infinity", "echo waits");
     let programs = std::path::Path::new(env!("CARGO_BIN_EXE_phalanx")).with_file_name("");
     // Returns the record of the node that would start.
     let start = |home: &str| {
@@ -140,6 +141,12 @@ fn the_dappnode_package_restores_only_on_a_volume_without_a_node_and_marks_it_as
         assert_eq!(start(home) == record, is_same_node);
         assert!(store::backups::waits_after_restore(&at(home).join(".charon/ledger")), "{home}");
     }
+
+    bring(cluster.join("node3"), "fourth", "uploaded");
+    bring(at("first/.charon/charon-enr-private-key"), "fourth/.charon", "charon-enr-private-key");
+    assert_eq!(start("fourth"), "waits");
+    fs::create_dir(at("fourth/.charon/.phalanx.setup")).expect("made");
+    assert!(start("fourth") == record && at("fourth/uploaded").exists());
 }
 
 #[test]

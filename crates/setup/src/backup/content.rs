@@ -13,6 +13,9 @@ pub(super) const FORMAT: u64 = 2;
 /// The directories that format 1 lacks.
 const SINCE_FORMAT_2: [&str; 2] = [names::COMPLETE_EXITS, names::NEXT];
 
+/// How the note of a dropped exit ends. Format 1 lacks these too.
+const DROPPED: &str = ".dropped";
+
 /// The files of a change that waits for its switch, beside the ceremony's result. The journal is left out: the result replaces it.
 pub(super) const BESIDE_RESULT: [&str; 3] =
     [succession::SUGGESTION, succession::FORMER_LOCK, names::PEER_ADDRESSES];
@@ -115,7 +118,10 @@ impl Backup {
 
 /// The first format that has all these files, so that as many releases as possible restore the backup.
 pub(super) fn format_for<'a>(mut paths: impl Iterator<Item = &'a String>) -> u64 {
-    if paths.any(|path| SINCE_FORMAT_2.iter().any(|directory| path.starts_with(directory))) { 2 } else { 1 }
+    let is_newer = |path: &String| {
+        path.ends_with(DROPPED) || SINCE_FORMAT_2.iter().any(|directory| path.starts_with(directory))
+    };
+    if paths.any(is_newer) { 2 } else { 1 }
 }
 
 /// Whether a backup can have a file of this path. Nothing else is ever written, so no path leads out of the directory.
@@ -129,6 +135,7 @@ pub(super) fn is_known(path: &str) -> bool {
         Some((names::KEYSTORES, name)) => {
             [".json", ".txt"].iter().any(|end| is_plain(name, "keystore-", end))
         }
+        Some((names::EXITS, name)) if is_plain(name, "0x", DROPPED) => true,
         Some((names::EXITS | names::COMPLETE_EXITS, name)) => is_plain(name, "0x", ".json"),
         Some((names::NAMED_FILES, flag)) => NAMED_FILES.contains(&flag),
         Some((names::NEXT, rest)) => match rest.split_once('/') {
@@ -143,5 +150,17 @@ pub(super) fn is_known(path: &str) -> bool {
             own.iter().chain(&BESIDE_LOCK).chain(&BESIDE_LEDGER).any(|name| *name == path)
                 || is_plain(path, "deposit-data", ".json")
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_note_of_a_dropped_exit_is_saved_and_needs_format_2() {
+        let paths = ["exits/0xab-5.dropped".to_owned()];
+        assert!(is_known(&paths[0]));
+        assert_eq!(format_for(paths.iter()), 2);
     }
 }

@@ -39,6 +39,12 @@ pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
             "nothing was deleted: this node has no backup with its present lock. Run `phalanx backup` first"
         );
         if !backups::has_shares(&ledger, lock_hash) {
+            // Only key shares that are kept elsewhere, such as in a remote signer, cannot be in a backup.
+            ensure!(
+                !signer::has_keystores(&arguments.node.lock_file.with_file_name(store::names::KEYSTORES)),
+                "nothing was deleted: the latest backup is not known to have the present key shares. Run `phalanx backup` again, and \
+                 mend what it warns of"
+            );
             eprintln!(
                 "warning: the latest backup is not known to have the present key shares. Make sure that you have another copy"
             );
