@@ -11,6 +11,11 @@ pub(crate) fn say(text: &str) -> anyhow::Result<()> {
     say_if_read(text).map(drop)
 }
 
+/// Writes each warning on a line of standard error.
+pub(crate) fn warn(warnings: impl IntoIterator<Item = String>) {
+    warnings.into_iter().for_each(|warning| eprintln!("WARNING: {}", one_line(&warning)));
+}
+
 /// As [`say`], and tells whether standard output still has a reader.
 pub(crate) fn say_if_read(text: &str) -> anyhow::Result<bool> {
     let mut output = io::stdout().lock();

@@ -18,9 +18,11 @@
 )]
 
 pub mod backup;
+pub mod burn;
 pub mod ceremony;
 pub mod chain_view;
 pub mod check;
+mod contracts;
 pub mod deposits;
 mod error;
 pub mod execution;

@@ -190,7 +190,9 @@ pub enum Error {
         why: String,
     },
     /// A validator client has a keystore switched off.
-    #[error("{} is disabled in validator_definitions.yml, so its key may sign elsewhere: enable it, or move it away", path.display())]
+    #[error("{} is disabled in validator_definitions.yml, so its key may sign elsewhere. Leave it disabled. To go on without this key, move the \
+         keystore away. To use it, make sure that it signs nowhere, and copy it with its password into a directory of its own, as \
+         keystore-0.json and keystore-0.txt", path.display())]
     Disabled {
         /// The keystore.
         path: PathBuf,

@@ -9,6 +9,7 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use cluster::ClusterFile;
+use setup::burn;
 use store::cluster_files;
 use tokio::runtime::Runtime;
 
@@ -16,7 +17,7 @@ use crate::arguments::{ClusterShow, NodeFiles, Secret};
 use crate::terminal;
 
 pub(crate) use sign::{merge, sign, typed_data};
-pub(super) use summary::{GWEI, eth, payments, recipients, stakes, withdrawal_addresses};
+pub(super) use summary::{GWEI, eth, paid, payments, recipients, stakes, withdrawal_addresses};
 pub(crate) use verify::verify;
 pub(super) use wallets::{network, require_signed};
 
@@ -37,6 +38,7 @@ pub(crate) fn show(arguments: &ClusterShow) -> anyhow::Result<ExitCode> {
             )?;
         }
     }
+    terminal::warn(burn::warnings(burn::of_cluster(file.definition())));
     Ok(ExitCode::SUCCESS)
 }
 

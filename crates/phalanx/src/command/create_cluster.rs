@@ -1,7 +1,8 @@
 //! `phalanx create cluster`.
 
-use std::fs;
-use std::path::Path;
+mod split;
+
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -10,19 +11,17 @@ use anyhow::{Context, bail};
 use cluster::create::Endpoint;
 use cluster::{Network, Options, Secrets};
 use indicatif::{ProgressBar, ProgressStyle};
+use setup::burn;
 use signer::{Owner, Protection};
 use slashing::Interchange;
 use store::directory::{self, WriteOptions};
 use store::ledger_setup;
 
-use super::cluster_files::{GWEI, recipients};
+use super::cluster_files::{GWEI, paid, recipients};
 use super::deposit::advice::NOT_YET;
 use super::histories;
 use crate::arguments::{CreateCluster, Testnet};
 use crate::{passphrase, signals, terminal};
-
-/// Longest file that is examined as a keystore. A keystore has about a thousand bytes.
-const MAX_KEYSTORE_BYTES: u64 = 64 << 10;
 
 /// Makes all files of a cluster.
 pub(crate) fn run(arguments: CreateCluster) -> anyhow::Result<ExitCode> {
@@ -32,11 +31,15 @@ pub(crate) fn run(arguments: CreateCluster) -> anyhow::Result<ExitCode> {
         bail!("--insecure-keys: keystores on mainnet are always encrypted fully");
     }
     directory::require_free(&arguments.cluster_dir)?;
-    let secrets = secrets(&arguments)?;
+    let (secrets, keystores) = secrets(&arguments)?;
     let passphrase = arguments.keystores.passphrase()?;
     let options = options(&arguments, network)?;
     let mut randomness = randomness();
     let cluster = cluster::create(&options, secrets, &mut randomness)?;
+    terminal::warn(burn::check(
+        cluster.lock.definition.fork_version,
+        burn::of_cluster(&cluster.lock.definition),
+    )?);
     let history = history(&arguments, &cluster)?;
 
     let stopped = signals::stop_flag()?;
@@ -57,7 +60,7 @@ pub(crate) fn run(arguments: CreateCluster) -> anyhow::Result<ExitCode> {
         },
     )?;
     bar.finish_and_clear();
-    print_result(&arguments, &cluster)?;
+    print_result(&arguments, &cluster, &keystores)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -90,10 +93,11 @@ pub(super) fn require_runnable(network: Network) -> anyhow::Result<Network> {
     Ok(network)
 }
 
-fn secrets(arguments: &CreateCluster) -> anyhow::Result<Secrets> {
+/// The validators' keys and, if they are split, their files.
+fn secrets(arguments: &CreateCluster) -> anyhow::Result<(Secrets, Vec<PathBuf>)> {
     refuse_lone_flags(arguments)?;
     if !arguments.split_existing_keys {
-        return Ok(Secrets::New(arguments.num_validators.unwrap_or(1)));
+        return Ok((Secrets::New(arguments.num_validators.unwrap_or(1)), Vec::new()));
     }
     let Some(directory) = &arguments.split_keys_dir else {
         bail!("--split-existing-keys needs --split-keys-dir")
@@ -105,11 +109,15 @@ fn secrets(arguments: &CreateCluster) -> anyhow::Result<Secrets> {
              --signing-history. Only for keys that have never signed anything, use --no-signing-history"
         );
     }
-    let keys = load_keys(directory, arguments.keystores.validator_keys_password_file.as_deref())?;
+    let passphrase =
+        passphrase::for_keystores(directory, arguments.keystores.validator_keys_password_file.as_deref())?;
+    let keys = signer::load_directory_with(directory, passphrase.as_ref())?;
     if keys.is_empty() {
         bail!("there are no keystores (keystore-*.json) in {}", directory.display());
     }
-    Ok(Secrets::Existing(keys))
+    terminal::warn(split::examine_directory(directory, &keys, arguments.no_signing_history)?);
+    let (keys, files) = keys.into_iter().map(|loaded| (loaded.secret, loaded.path)).unzip();
+    Ok((Secrets::Existing(keys), files))
 }
 
 /// Refuses flags that have no effect without another one.
@@ -128,37 +136,6 @@ fn refuse_lone_flags(arguments: &CreateCluster) -> anyhow::Result<()> {
     }
     if splits && !arguments.deposit_amounts.is_empty() {
         bail!("--deposit-amounts is for new keys: leave it out. Existing validators have their deposit");
-    }
-    Ok(())
-}
-
-fn load_keys(directory: &Path, password_file: Option<&Path>) -> anyhow::Result<Vec<bls::SecretKey>> {
-    let loaded = signer::load_directory_with(
-        directory,
-        passphrase::for_keystores(directory, password_file)?.as_ref(),
-    )?;
-    warn_of_others(directory, &loaded)?;
-    Ok(loaded.into_iter().map(|found| found.secret).collect())
-}
-
-/// Warns of keystores that are not split because of their names: the operator must not delete their keys.
-fn warn_of_others(directory: &Path, loaded: &[signer::LoadedKeystore]) -> anyhow::Result<()> {
-    let cannot_read = || format!("cannot read {}", directory.display());
-    for entry in fs::read_dir(directory).with_context(cannot_read)? {
-        let path = entry.with_context(cannot_read)?.path();
-        let is_small = || fs::metadata(&path).is_ok_and(|found| found.len() <= MAX_KEYSTORE_BYTES);
-        let is_split = loaded.iter().any(|found| found.path == path);
-        if !is_split
-            && path.extension().is_some_and(|end| end == "json")
-            && is_small()
-            && fs::read(&path).is_ok_and(|text| text.windows(8).any(|part| part == b"\"crypto\""))
-        {
-            eprintln!(
-                "WARNING: {} is left out: it has the key of another file, or lies beside files named keystore-*.json, which \
-                 alone count. Keep its key, or rename the file and start over",
-                path.display()
-            );
-        }
     }
     Ok(())
 }
@@ -195,6 +172,11 @@ fn history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> anyhow::
         return Ok(directory::empty_history());
     }
     let mut history = histories::read(files)?;
+    if let Some(failure) = histories::failed_deletions(files).first() {
+        bail!(
+            "{failure}. Stop that client for good, export its history of all keys after that, and name the export in place of this file"
+        );
+    }
     let network = &mut history.metadata.genesis_validators_root;
     let expected = cluster.network.genesis_validators_root().unwrap_or(*network);
     if network.is_zero() {
@@ -211,6 +193,7 @@ fn history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> anyhow::
     })?;
     histories::warn_of(&checked.conflicts);
     history.drop_empty();
+    terminal::warn(split::examine_history(&history, cluster));
     let told = history.keys();
     let silent: Vec<_> = owner.validators.into_iter().filter(|key| !told.contains(&key.0)).collect();
     histories::confirm_never_signed(&silent, arguments.others_never_signed)?;
@@ -218,24 +201,33 @@ fn history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> anyhow::
     Ok(history)
 }
 
-fn print_result(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> anyhow::Result<()> {
+fn print_result(
+    arguments: &CreateCluster,
+    cluster: &cluster::NewCluster,
+    keystores: &[PathBuf],
+) -> anyhow::Result<()> {
     let definition = &cluster.lock.definition;
     let (nodes, threshold) = (cluster.nodes.len(), definition.threshold);
     let mut lines = vec![
         format!("cluster {} is in {}", cluster.lock.lock_hash, arguments.cluster_dir.display()),
         format!("  {nodes} nodes, {threshold} of which make a signature"),
     ];
-    lines.extend(
-        cluster.lock.validators.iter().map(|validator| format!("  validator {}", validator.group_key)),
-    );
+    let is_uniform =
+        arguments.fee_recipient_addresses.len() == 1 && arguments.withdrawal_addresses.len() == 1;
+    for (position, validator) in cluster.lock.validators.iter().enumerate() {
+        lines.push(format!("  validator {}", validator.group_key));
+        let addresses = definition.addresses_of(position).filter(|_| !is_uniform);
+        lines.extend(addresses.map(|addresses| format!("    {}", paid(addresses))));
+        lines.extend(
+            keystores.get(position).map(|path| terminal::one_line(&format!("    from {}", path.display()))),
+        );
+    }
     lines.push(recipients(definition));
     let moving =
         "Move each node directory to its machine and delete it here: together they are the whole keys.";
     lines.push(moving.to_owned());
     if arguments.split_existing_keys {
-        let never = "Never run the split keys anywhere else again: delete them wherever they are, and start this \
-                     cluster only after two epochs of silence.";
-        lines.push(never.to_owned());
+        lines.push(split::AFTERWARDS.to_owned());
     } else {
         lines.push(NOT_YET.to_owned());
     }

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use anyhow::Context;
 use cluster::{Definition, DefinitionCheck, Lock};
 use dkg::Plan;
+use setup::burn;
 use setup::ceremony::Options;
 use store::{cluster_files, names};
 
@@ -41,6 +42,7 @@ fn options(arguments: &Dkg) -> anyhow::Result<Options> {
     let network = ceremony::network(definition.fork_version, &arguments.wallets.testnet)?;
     let key = cluster_files::load_key(&arguments.data_dir.join(names::PRIVATE_KEY))?;
     eprintln!("The cluster is for {}.\n{}", terminal::one_line(&network.name), recipients(&definition));
+    terminal::warn(burn::check(definition.fork_version, burn::of_cluster(&definition))?);
     let plan = Plan::new(definition, network, key).context("this node cannot take part in the ceremony")?;
     let journal = ceremony::journal(&arguments.ceremony, arguments.data_dir.join(names::CEREMONY_JOURNAL));
     let options = ceremony::options(plan, journal, arguments.output_dir.clone(), &arguments.ceremony)?;

@@ -8,6 +8,7 @@ use cluster::{Enr, Lock, ValidatorAddresses};
 use dkg::{Change, Compatibility, Plan, RunningCluster};
 use net::PeerAddress;
 use qbft::PeerIndex;
+use setup::burn;
 use setup::ceremony::{FeeFiles, Options};
 use store::chain_file::ChainFile;
 use store::clock::EpochClock;
@@ -104,7 +105,9 @@ fn change(edit: &Edit, lock: &Lock) -> anyhow::Result<Change> {
                 fee_recipient: fee_recipient.into(),
                 withdrawal: withdrawal.into(),
             };
-            Change::AddValidators(fees.into_iter().zip(stakes).map(pair).collect())
+            let added: Vec<_> = fees.into_iter().zip(stakes).map(pair).collect();
+            terminal::warn(burn::check(lock.definition.fork_version, burn::of_validators(&added))?);
+            Change::AddValidators(added)
         }
         Edit::ReplaceOperator(edit) => Change::ReplaceOperator {
             leaving: position(lock, &edit.old_operator_enr)?,

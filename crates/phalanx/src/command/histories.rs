@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, bail};
 use cluster::GroupKey;
+use serde::Deserialize;
 use slashing::{Conflict, Interchange};
 use store::ledger_setup;
 
@@ -15,6 +16,37 @@ pub(super) fn read(named: &[PathBuf]) -> anyhow::Result<Interchange> {
     let histories = files(named).into_iter().map(|path| ledger_setup::read_history(&path));
     let histories = histories.collect::<Result<Vec<_>, _>>()?;
     Interchange::join(histories).with_context(|| format!("cannot merge {}", names(named)))
+}
+
+/// A sentence for each key that a validator client could not delete, if a file is its answer to that request. Call it after [`read`],
+/// which limits the size of the files.
+pub(super) fn failed_deletions(named: &[PathBuf]) -> Vec<String> {
+    #[derive(Deserialize)]
+    struct Answer {
+        data: Vec<Deletion>,
+    }
+    #[derive(Deserialize)]
+    struct Deletion {
+        status: String,
+        message: Option<String>,
+    }
+    let mut failures = Vec::new();
+    for path in files(named).iter().filter(|path| path.is_file()) {
+        let bytes = std::fs::read(path).unwrap_or_default();
+        let answer =
+            cluster::text::decode(&bytes).ok().and_then(|text| serde_json::from_str::<Answer>(&text).ok());
+        let deletions = answer.into_iter().flat_map(|answer| answer.data).zip(1..);
+        for (Deletion { message, .. }, number) in
+            deletions.filter(|(one, _)| one.status.eq_ignore_ascii_case("error"))
+        {
+            let why: String = message.unwrap_or_default().chars().take(200).collect();
+            failures.push(format!(
+                "{} says that the validator client could not delete key {number} of the request ({why:?}), so it may still sign with it",
+                path.display()
+            ));
+        }
+    }
+    failures
 }
 
 /// Splits names at commas, unless a file has the whole name.
@@ -52,15 +84,15 @@ pub(super) fn confirm_never_signed(keys: &[GroupKey], is_confirmed: bool) -> any
     }
     let why = "Some clients export empty lists for validators that have signed, and validators were slashed because of \
          that.";
+    eprintln!("{silent}\n{why}");
     if std::io::stdin().is_terminal() {
-        eprintln!("{silent}\n{why}");
         return terminal::confirm(
             "Is it certain that none of them has ever signed anything?",
             "never signed",
         );
     }
     bail!(
-        "{silent}\n{why} Export the history again, and name the files of all clients that have had these keys, comma \
+        "the history lacks these validators. Export it again, and name the files of all clients that have had their keys, comma \
          separated. Only if they have never signed anything, add --others-never-signed"
     )
 }

@@ -96,6 +96,8 @@ pub(crate) fn import(arguments: &SlashingImport) -> anyhow::Result<ExitCode> {
     let lock = arguments.node.lock()?;
     let files = [arguments.history.as_slice(), &arguments.signing_history].concat();
     let history = histories::read(&files)?;
+    // The import itself only makes the ledger stricter.
+    terminal::warn(histories::failed_deletions(&files));
     let of_whole_keys = last_target_of_whole_keys(&history, &lock);
     let history = by_group_key(history, &lock);
     let validators = || lock.validators.iter().map(|validator| validator.group_key);

@@ -78,10 +78,11 @@ fn three_of_four_operators_make_further_deposits_by_files() {
     for part in [
         "0x00000000219ab540356cBB839Cbe05303d7705Fa  2 validators",
         "phalanx deposit check",
+        "is the deposit contract",
         "pay nothing yourself",
         "the largest last",
     ] {
-        assert!(said.stderr.contains(part) && !said.stderr.contains("WARNING"), "{}", said.stderr);
+        assert!(said.stderr.contains(part) && said.stderr.matches("WARNING").count() == 1, "{}", said.stderr);
     }
     for (name, amount) in
         [("deposit-data-8eth.json", 8_000_000_000_u64), ("deposit-data.json", 32_000_000_000)]

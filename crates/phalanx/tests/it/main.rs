@@ -8,6 +8,7 @@
 mod alerts;
 mod backup;
 mod beacon_node;
+mod burn_addresses;
 mod ceremony;
 mod ceremony_kills;
 mod chain_constants;

@@ -110,7 +110,8 @@ fn a_key_without_a_signature_in_the_history_needs_a_confirmation() {
     fs::write(&path, file.to_string()).expect("a file");
     let flag = format!("--signing-history={}", path.display());
     let said = split(place.path(), &[&flag]).refused(&[&pubkey(8), "--others-never-signed"]);
-    assert!(!said.stderr.contains(&pubkey(7)) && !place.path().join("cluster").exists(), "{}", said.stderr);
+    let (_, lacking) = said.stderr.split_once("has no signature of").expect("a list");
+    assert!(!lacking.contains(&pubkey(7)) && !place.path().join("cluster").exists(), "{}", said.stderr);
     split(place.path(), &[&flag, "--others-never-signed"]).well();
     let declared = read_json(&place.path().join("cluster/node1/signing-history.json"));
     assert_eq!(declared["data"].as_array().expect("a list").len(), 2, "the node starts without a question");
@@ -220,4 +221,65 @@ fn flags_that_contradict_the_splitting_are_refused() {
     split(place.path(), &["--no-signing-history"]).refused(&["keys"]);
     fs::create_dir(place.path().join("keys")).expect("a directory");
     split(place.path(), &["--no-signing-history"]).refused(&["keys"]);
+}
+
+#[test]
+fn a_split_names_what_its_inputs_reveal() {
+    /// Changes the directory with the keys, and returns the history to name.
+    type Mistake = fn(&Path) -> Option<PathBuf>;
+    let shares: Mistake = |place| {
+        let (_old, cluster) = crate::program::create(&[]);
+        fs::remove_dir_all(place.join("keys"))
+            .and_then(|()| fs::rename(cluster.join("node0"), place.join("keys")))
+            .expect("moved");
+        None
+    };
+    let not_deleted: Mistake = |place| {
+        let path = history(place, &[7, 8]);
+        let data = json!([{ "status": "deleted" }, { "status": "error", "message": "read-only" }]);
+        fs::write(&path, json!({ "data": data, "slashing_protection": read_json(&path) }).to_string())
+            .expect("written");
+        Some(path)
+    };
+    let put_away: Mistake = |place| {
+        fs::create_dir(place.join("keys/more")).expect("made");
+        signer::write_directory(&place.join("keys/more"), &[secret(9)], Protection::Insecure)
+            .expect("written");
+        None
+    };
+    let protected: Mistake = |place| {
+        fs::write(place.join("keys/slashing_protection.sqlite"), "").expect("written");
+        None
+    };
+    for (mistake, is_split, text) in [
+        (shares, false, "is no whole key, but a key share"),
+        (not_deleted, false, "could not delete key 2 of the request (\"read-only\")"),
+        (|place| Some(history(place, &[7])), false, "of these validators:\n  0x"),
+        (put_away, true, "more/keystore-insecure-0.json is left out"),
+        (protected, true, "looks like slashing protection"),
+        (|place| Some(history(place, &[7, 8, 9])), true, "which is not split: keep its keystore"),
+        (|place| Some(history(place, &[7, 8])), true, "ends in epoch 19"),
+    ] {
+        let place = keystores();
+        let flag = mistake(place.path()).map(|path| format!("--signing-history={}", path.display()));
+        let said = split(place.path(), &[flag.as_deref().unwrap_or("--no-signing-history")]);
+        assert!(said.stderr.contains(text), "{text}: {}", said.stderr);
+        assert_eq!(
+            (said.code == Some(0), place.path().join("cluster").exists()),
+            (is_split, is_split),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn each_validator_is_shown_with_its_addresses_and_its_file() {
+    let (place, second) = (keystores(), format!("0x{}", "22".repeat(20)));
+    let said =
+        split(place.path(), &["--no-signing-history", "--fee-recipient-addresses", &second]).well().stdout;
+    assert!(said.contains(&format!("{}\n    fees to {second}", pubkey(8))), "{said}");
+    assert!(
+        said.contains("keystore-insecure-1.json\n") && said.contains("the one on the chain holds"),
+        "{said}"
+    );
 }

@@ -153,7 +153,10 @@ impl Terms {
             bytes.iter_mut().zip(self.id.0.iter().cycle()).for_each(|(to, from)| *to = *from)
         };
         let definition = cluster::new_definition(&options, &definition_options, &mut randomness);
-        definition.map_err(|error| error.to_string())
+        let definition = definition.map_err(|error| error.to_string())?;
+        crate::burn::check(definition.fork_version, crate::burn::of_cluster(&definition))
+            .map_err(|error| error.to_string())?;
+        Ok(definition)
     }
 }
 

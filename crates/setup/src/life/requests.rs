@@ -17,7 +17,9 @@ use super::exits::{exit_forecast, of_age, withdrawn_from};
 use super::facts::{Facts, named};
 use super::rules::{MAX_STAKE, sum};
 use super::stages::{balance_of, still_queued};
-use super::transaction::{DEPOSIT_CONTRACT, Transaction};
+use super::transaction::Transaction;
+use crate::burn::{self, Money};
+use crate::contracts::DEPOSIT_CONTRACT;
 
 /// A validator as a person names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -165,6 +167,9 @@ impl Request {
     /// Money that goes into a validator comes out only at its withdrawal address. That has to be the lock's and that of all
     /// sources, or the one that the owner has typed.
     fn require_owner(&self, lock: &Lock, target: &Owned<'_>, sources: &[Owned<'_>]) -> Result<(), String> {
+        if let Err(burned) = burn::check(lock.definition.fork_version, [(Money::Stake, target.address)]) {
+            return target.refuse(format!("must get no money: {}", burned.0));
+        }
         let shown = shown_address(target.address);
         let position = lock.validators.iter().position(|validator| validator.group_key == target.key);
         let other = sources.iter().find(|source| source.address != target.address);

@@ -283,7 +283,7 @@ fn the_call_data_are_those_of_an_independent_encoder() {
     let (one, other) = (const_hex::encode(key(1).0.0), const_hex::encode(key(101).0.0));
     let shown = |made: Transaction| (cluster::shown_address(made.to), const_hex::encode(made.data));
     let credentials = withdrawal_credentials(Address([0xab; 20]), true);
-    let top_up = Transaction::top_up(transaction::DEPOSIT_CONTRACT, key(1), credentials, 1_500_000_000);
+    let top_up = Transaction::top_up(crate::contracts::DEPOSIT_CONTRACT, key(1), credentials, 1_500_000_000);
     assert_eq!(top_up.deposit, Some(1_500_000_000_000_000_000));
     let words = [
         "22895118",

@@ -3,14 +3,7 @@
 use cluster::GroupKey;
 use eth::{Address, Container, DepositData, Hash32, SignatureBytes};
 
-/// The deposit contract of mainnet and Hoodi.
-pub(super) const DEPOSIT_CONTRACT: Address = address("00000000219ab540356cBB839Cbe05303d7705Fa");
-
-/// `WITHDRAWAL_REQUEST_PREDEPLOY_ADDRESS` of EIP-7002.
-const WITHDRAWAL_CONTRACT: Address = address("00000961Ef480Eb55e80D19ad83579A64c007002");
-
-/// `CONSOLIDATION_REQUEST_PREDEPLOY_ADDRESS` of EIP-7251.
-const CONSOLIDATION_CONTRACT: Address = address("0000BBdDc7CE488642fb579F8B00f3a590007251");
+use crate::contracts::{CONSOLIDATION_CONTRACT, WITHDRAWAL_CONTRACT};
 
 /// The selector of `deposit(bytes,bytes,bytes,bytes32)`.
 const DEPOSIT_SELECTOR: [u8; 4] = [0x22, 0x89, 0x51, 0x18];
@@ -19,13 +12,6 @@ const WEI_PER_GWEI: u128 = 1_000_000_000;
 
 /// The highest fee of a request that is offered: 0.001 ETH, in Wei. It is 1 Wei unless many requests wait.
 const MAX_FEE: u128 = 1_000_000 * WEI_PER_GWEI;
-
-const fn address(hex: &str) -> Address {
-    match const_hex::const_decode_to_array(hex.as_bytes()) {
-        Ok(bytes) => Address(bytes),
-        Err(_) => panic!("an address has 40 hex digits"),
-    }
-}
 
 /// An unsigned transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]

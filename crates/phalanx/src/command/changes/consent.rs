@@ -8,6 +8,7 @@ use cluster::words::{count, duration};
 use cluster::{GroupKey, shown_address};
 use dkg::NOTICE_EPOCHS;
 use eth::{SignatureBytes, Spec};
+use setup::burn::{self, Money};
 use setup::chain_view::ChainView;
 use signer::ShareSigner;
 use store::chain_file::ChainFile;
@@ -100,6 +101,10 @@ impl Checked {
         }
         let mut checked = Checked::default();
         if let Content::Validators(groups) = content {
+            let paid = groups
+                .iter()
+                .flat_map(|group| [(Money::Stake, group.withdrawal), (Money::Fees, group.fee_recipient)]);
+            checked.warnings = burn::check(lock.definition.fork_version, paid)?;
             let added: usize = groups.iter().map(|group| group.count as usize).sum();
             let before = lock.validators.len();
             checked.lines.push(format!("validators: {before} → {}", before + added));

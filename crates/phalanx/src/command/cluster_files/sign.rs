@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use cluster::{Definition, DefinitionCheck, NodeKey, WalletClaim, WalletSignature};
+use setup::burn;
 use store::{cluster_files, directory};
 
 use super::summary;
@@ -18,6 +19,7 @@ pub(crate) fn sign(arguments: &ClusterSign) -> anyhow::Result<ExitCode> {
     let runtime = super::runtime()?;
     let verifier = runtime.block_on(WalletVerifier::new(&definition, &arguments.wallets))?;
     eprintln!("{}", summary::of_definition(&definition));
+    terminal::warn(burn::check(definition.fork_version, burn::of_cluster(&definition))?);
     let signed = match &arguments.wallet_key_file {
         Some(path) => sign_with(&mut definition, &verifier, &wallet(path)?)?,
         None => runtime.block_on(put_in(&mut definition, &verifier, &arguments.signature))?,
@@ -44,6 +46,7 @@ pub(crate) fn typed_data(arguments: &ClusterTypedData) -> anyhow::Result<ExitCod
     }
     // A wallet shows only a hash of what it signs.
     eprintln!("{}", summary::of_definition(&definition));
+    terminal::warn(burn::check(definition.fork_version, burn::of_cluster(&definition))?);
     terminal::say(&documents.join("\n"))?;
     Ok(ExitCode::SUCCESS)
 }

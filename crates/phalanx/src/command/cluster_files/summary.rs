@@ -97,7 +97,8 @@ fn signed(signature: &[u8]) -> &'static str {
     if signature.is_empty() { "has not signed" } else { "signed" }
 }
 
-fn paid(addresses: &ValidatorAddresses) -> String {
+/// Where one validator's money goes.
+pub(in crate::command) fn paid(addresses: &ValidatorAddresses) -> String {
     let text = |address: &AddressText| {
         address.address().map_or_else(|| "no address".to_owned(), cluster::shown_address)
     };

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use cluster::{Check, ClusterFile, Definition, DefinitionCheck, Error, Lock};
+use setup::burn;
 use store::cluster_files;
 
 use super::wallets::WalletVerifier;
@@ -39,6 +40,7 @@ pub(crate) fn verify(arguments: &ClusterVerify) -> anyhow::Result<ExitCode> {
         Err(why) => format!("WRONG  {check}: {why}"),
     });
     terminal::say(&lines.chain([verdict(&file, wrong)]).collect::<Vec<_>>().join("\n"))?;
+    terminal::warn(burn::warnings(burn::of_cluster(file.definition())));
     Ok(if wrong == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 

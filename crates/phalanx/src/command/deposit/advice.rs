@@ -1,5 +1,6 @@
 //! Puts the advice of `cluster::funding` into words, and provides the deposit files that it names.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -8,6 +9,7 @@ use cluster::funding::{Advice, NodeState, Obstacle};
 use cluster::{GroupKey, Lock, Network, OperatorName};
 use eth::Hash32;
 use serde_json::Value;
+use setup::burn::{self, Money};
 use store::{directory, names};
 
 use crate::command::cluster_files::{eth, withdrawal_addresses};
@@ -63,6 +65,7 @@ pub(in crate::command) fn advice_text(
         lines.push("All deposits are made: nobody has anything to do.".to_owned());
         return Ok(lines.join("\n"));
     }
+    lines.extend(burned_stakes(advice, lock)?.iter().map(|warning| format!("WARNING: {warning}.")));
     if reader == Reader::OtherOperator {
         lines.push("Operator 0 makes the deposits. You have nothing to do: let this node run.".to_owned());
         return Ok(lines.join("\n"));
@@ -95,6 +98,18 @@ pub(in crate::command) fn backups_first(
          When all have one, this holds:\n\n",
         setup::joining::listed(lacking)
     )
+}
+
+/// Checks the withdrawal addresses of the validators that are to be paid. Another program or an earlier release may have made the lock.
+fn burned_stakes(advice: &Advice, lock: &Lock) -> anyhow::Result<Vec<String>> {
+    let paid: BTreeSet<_> =
+        advice.unpaid.iter().chain(advice.top_ups.iter().map(|top_up| &top_up.key)).collect();
+    let positions =
+        lock.validators.iter().enumerate().filter(|(_, validator)| paid.contains(&validator.group_key));
+    let addresses =
+        positions.filter_map(|(position, _)| lock.definition.addresses_of(position)?.withdrawal.address());
+    burn::check(lock.definition.fork_version, addresses.map(|address| (Money::Stake, address)))
+        .context("pay nothing, and make new validators")
 }
 
 fn other_credentials(advice: &Advice) -> Vec<String> {
@@ -393,6 +408,19 @@ mod tests {
         for advised in [Ok(Advice::default()), Err(Obstacle::TooFewNodes)] {
             assert_eq!(backups_first(&advised, &lacking), "");
         }
+    }
+
+    #[test]
+    fn no_payment_is_advised_on_mainnet_for_a_lock_that_burns_the_stake() {
+        let (mut lock, data) = cluster(&[]);
+        let (fee_recipient, withdrawal) = (Address([1; 20]).into(), Address([0xff; 20]).into());
+        lock.definition.addresses =
+            cluster::Addresses::Shared(cluster::ValidatorAddresses { fee_recipient, withdrawal });
+        lock.definition.fork_version = eth::Version([0; 4]);
+        let advice = Advice { unpaid: vec![lock.validators[0].group_key], ..Advice::default() };
+        let refusal =
+            advice_text(&advice, &lock, &READY, &[], Reader::Asker, data.path()).expect_err("it is refused");
+        assert!(terminal::in_full(&refusal).contains("the stake would be lost"), "{refusal:#}");
     }
 
     #[test]

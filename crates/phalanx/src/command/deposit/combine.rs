@@ -8,6 +8,7 @@ use std::sync::atomic::AtomicBool;
 use anyhow::bail;
 use cluster::{GroupKey, Lock, Network};
 use eth::{DepositData, DepositMessage, Root};
+use setup::burn::{self, Money};
 use signer::KeyTable;
 use store::{cluster_files, directory};
 
@@ -24,6 +25,12 @@ pub(crate) fn combine(arguments: &DepositCombine) -> anyhow::Result<ExitCode> {
     let keys = cluster_files::key_table(&lock, &arguments.node.lock_file)?;
     let network = network(&lock.definition, &arguments.testnet)?;
     let deposits = complete(&lock, &keys, &network, gather(&arguments.files, &keys, &network)?)?;
+    let addresses =
+        deposits.iter().filter_map(|deposit| cluster::withdrawal_address(&deposit.withdrawal_credentials));
+    terminal::warn(burn::check(
+        lock.definition.fork_version,
+        addresses.map(|address| (Money::Stake, address)),
+    )?);
     let files = cluster::deposit_files(&deposits, &network);
     directory::write_new(&arguments.output_dir, &files, &[], None, &AtomicBool::new(false))?;
     let paths = files.iter().map(|file| arguments.output_dir.join(&file.path).display().to_string());

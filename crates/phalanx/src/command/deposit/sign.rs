@@ -7,6 +7,7 @@ use anyhow::{Context, bail};
 use cluster::words::count;
 use cluster::{GroupKey, Lock, OperatorName};
 use eth::{Address, DepositMessage};
+use setup::burn::{self, Money};
 
 use super::PartialDeposits;
 use crate::arguments::DepositSign;
@@ -43,6 +44,10 @@ fn messages(arguments: &DepositSign, lock: &Lock) -> anyhow::Result<Vec<DepositM
     let wanted = wanted(arguments, lock)?;
     let withdrawals = withdrawals(arguments, lock, &wanted)?;
     eprintln!("{}", stakes(withdrawals.iter().map(|address| (Some(*address), 1))));
+    terminal::warn(burn::check(
+        lock.definition.fork_version,
+        withdrawals.iter().map(|address| (Money::Stake, *address)),
+    )?);
     let to_validator = |((_, key), address): (&(usize, GroupKey), &Address)| {
         let withdrawal_credentials = cluster::withdrawal_credentials(*address, compounding);
         let key = key.0;

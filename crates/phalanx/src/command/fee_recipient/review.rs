@@ -6,6 +6,7 @@ use anyhow::{bail, ensure};
 use cluster::create::DEFAULT_GAS_LIMIT;
 use cluster::{GroupKey, Lock, shown_address};
 use eth::{Address, PublicKeyBytes, ValidatorRegistration};
+use setup::burn::{self, Money};
 use store::cluster_files;
 use store::fees::{self, LastPaid};
 
@@ -96,6 +97,11 @@ impl<'a> Fees<'a> {
                 );
             }
         }
+        let redirected = pairs.iter().filter(|(known, new)| known.fee_recipient != new.fee_recipient);
+        let burning = burn::check(
+            lock.definition.fork_version,
+            redirected.map(|(_, new)| (Money::Fees, new.fee_recipient)),
+        )?;
         let outdated = holding.first_outdated(messages).map(|(message, _)| {
             format!(
                 "a later registration of {} holds already, so this change cannot be applied",
@@ -113,7 +119,7 @@ impl<'a> Fees<'a> {
         let is_return = returning.is_some();
         Ok(Review {
             text: in_words(&pairs),
-            warnings: outdated.into_iter().chain(returning).collect(),
+            warnings: outdated.into_iter().chain(returning).chain(burning).collect(),
             is_return,
         })
     }

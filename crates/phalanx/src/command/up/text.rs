@@ -8,6 +8,7 @@ use std::path::Path;
 use anyhow::Context;
 use cluster::{Definition, Lock, OperatorName, utc_time, words};
 use qbft::PeerIndex;
+use setup::burn;
 use setup::joining::{Invitation, Terms};
 use store::directory;
 
@@ -108,6 +109,9 @@ pub(super) fn agreement(definition: &Definition, number: &str, me: u8) -> String
         row("deposit", format!("{} for each validator\n", payments(definition))),
         recipients(definition),
     ];
+    lines.extend(
+        burn::warnings(burn::of_cluster(definition)).iter().map(|warning| format!("WARNING: {warning}")),
+    );
     lines.push(format!(
         "\nThis number stands for all of it and for the keys of all nodes. Compare it with the other operators,\nby phone or \
          face to face and not the way that the invitation came:\n\n    {number}\n\nYou are {}.",
