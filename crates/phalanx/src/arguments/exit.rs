@@ -32,7 +32,8 @@ pub(crate) enum Exit {
 
 /// Flags of `phalanx exit sign`.
 #[derive(Debug, Args)]
-#[command(group = clap::ArgGroup::new("validators").required(true))]
+#[command(group = clap::ArgGroup::new("validators").required(true).multiple(true))]
+#[command(mut_arg("beacon_node_endpoints", |flag| flag.required(false)))]
 pub(crate) struct ExitSign {
     /// The validator to exit, by its public key
     #[arg(long, value_parser = item::<eth::PublicKeyBytes>, env = "PHALANX_VALIDATOR_PUBLIC_KEY", group = "validators", value_name = "KEY")]
@@ -41,7 +42,7 @@ pub(crate) struct ExitSign {
     #[arg(long, env = "PHALANX_VALIDATOR_INDEX", group = "validators", value_name = "INDEX")]
     pub(crate) validator_index: Option<u64>,
     /// All validators of the cluster that can exit. The others are listed with the reason
-    #[arg(long, group = "validators")]
+    #[arg(long, group = "validators", conflicts_with_all = ["validator_public_key", "validator_index"])]
     pub(crate) all: bool,
     /// The epoch from which the exit is valid. All operators must use the same [default: the current one]
     #[arg(long, env = "PHALANX_EXIT_EPOCH", value_name = "EPOCH")]
@@ -52,6 +53,9 @@ pub(crate) struct ExitSign {
     /// Write the partial exits into this directory instead of sending them to the node
     #[arg(long, env = "PHALANX_OUTPUT_DIR", value_name = "DIR")]
     pub(crate) output_dir: Option<PathBuf>,
+    /// Ask no beacon node, as if none were set. That needs the validator's key and index, --exit-epoch and --output-dir
+    #[arg(long)]
+    pub(crate) offline: bool,
     /// Do not ask for a confirmation
     #[arg(long)]
     pub(crate) yes: bool,
@@ -68,10 +72,10 @@ pub(crate) struct ExitSign {
 /// Flags of `phalanx exit broadcast`.
 #[derive(Debug, Args)]
 pub(crate) struct ExitBroadcast {
-    /// Files with partial exits
+    /// Files with partial exits, or with complete ones
     #[arg(long, value_name = "FILE", num_args = 1.., required_unless_present = "from_dir")]
     pub(crate) from: Vec<PathBuf>,
-    /// A directory with such files: every exit-*-share*.json in it
+    /// A directory with partial exits: every exit-*-share*.json in it
     #[arg(long, value_name = "DIR")]
     pub(crate) from_dir: Option<PathBuf>,
     /// Verify and combine, but publish nothing

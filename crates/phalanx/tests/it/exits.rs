@@ -300,3 +300,49 @@ fn a_file_that_is_no_partial_exit_is_named() {
     scene.broadcast(&[]).refused(&["it has 10000 bytes"]);
     assert!(Path::new(&broken).exists());
 }
+
+#[test]
+fn an_exit_is_signed_without_a_network_kept_private_and_published_later_only_by_its_name() {
+    use std::os::unix::fs::PermissionsExt;
+
+    let scene = Scene::new();
+    let (offline, key) =
+        (["--offline", "--exit-epoch=1", "--yes", "--validator-index=1001"], &scene.validators[1]);
+    scene.sign(0, &offline).refused(&["--validator-public-key"]);
+    for node in 0..3 {
+        let said = scene.sign(node, &[&offline[..], &["--validator-public-key", key]].concat()).well().stderr;
+        assert!(said.contains("No beacon node has confirmed") && said.contains("--exit-epoch 1."), "{said}");
+    }
+    scene.broadcast(&["--dry-run", &format!("--output-dir={}", scene.files().display())]).well();
+    let kept = scene.files().join(format!("exit-{key}.json"));
+    for file in [&kept, &scene.file(1, 1)] {
+        assert_eq!(file.metadata().expect("it is there").permissions().mode() & 0o777, 0o600);
+    }
+    let partial = scene.place.path().join("partial.json");
+    fs::write(&partial, json(&scene.file(1, 1))["signed_exit"].to_string()).expect("written");
+    (1..=3).for_each(|share| fs::remove_file(scene.file(1, share)).expect("it was there"));
+    scene.broadcast(&[]).refused(&["it is a complete exit", "--from FILE"]);
+    scene.broadcast(&[&format!("--from={}", partial.display())]).refused(&["not the complete signature"]);
+    assert_eq!(
+        scene.broadcast(&[&format!("--from={}", kept.display())]).well().stdout,
+        "validator 1001: the exit is published\n"
+    );
+    assert!(matches!(&scene.given()[..], [exit] if is_good(&scene, exit, 1)));
+}
+
+#[test]
+fn a_batch_with_an_incomplete_exit_says_how_each_one_stands() {
+    let scene = Scene::new();
+    for (node, which) in [(0, "--all"), (1, "--all"), (2, "--validator-index=1000")] {
+        scene.sign(node, &[which, "--exit-epoch=1", "--yes"]).well();
+    }
+    scene.broadcast(&[]).refused(&[
+        "1 more operator",
+        "validator 1000: the exit is complete",
+        "nothing was published",
+    ]);
+    assert_eq!(scene.given(), [] as [Value; 0]);
+    scene
+        .sign(3, &["--validator-index=1000", "--validator-public-key", &scene.validators[1], "--yes"])
+        .refused(&["matches"]);
+}

@@ -90,7 +90,7 @@ fn complete(
     for (message, partials) in &gathered {
         if let Some(missing) = partials::missing(partials, lock.definition.threshold as usize) {
             bail!(
-                "{} ETH to {}: {missing}. All must sign the same amount and withdrawal address",
+                "nothing was written: {} ETH to {}: {missing}. All must sign the same amount and withdrawal address",
                 message.amount as f64 / 1e9,
                 message.pubkey
             );

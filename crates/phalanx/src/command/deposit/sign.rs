@@ -48,6 +48,12 @@ fn messages(arguments: &DepositSign, lock: &Lock) -> anyhow::Result<Vec<DepositM
         lock.definition.fork_version,
         withdrawals.iter().map(|address| (Money::Stake, *address)),
     )?);
+    let each: Vec<String> =
+        amounts.iter().map(|gwei| format!("{} ETH", cluster::words::eth(*gwei))).collect();
+    let kind = if compounding { "compounding" } else { "not compounding" };
+    for ((_, key), address) in wanted.iter().zip(&withdrawals) {
+        eprintln!("{key}: {}, {kind}, stake to {}", each.join(", "), cluster::shown_address(*address));
+    }
     let to_validator = |((_, key), address): (&(usize, GroupKey), &Address)| {
         let withdrawal_credentials = cluster::withdrawal_credentials(*address, compounding);
         let key = key.0;

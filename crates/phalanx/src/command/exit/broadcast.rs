@@ -1,7 +1,7 @@
 //! `phalanx exit broadcast`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
@@ -27,17 +27,19 @@ pub(crate) fn broadcast(arguments: ExitBroadcast) -> anyhow::Result<ExitCode> {
     let lock = arguments.node.lock()?;
     let keys = cluster_files::key_table(&lock, &arguments.node.lock_file)?;
     let partials = file::read_all(&arguments.from, arguments.from_dir.as_deref())?;
-    if partials.is_empty() {
+    let kept: Vec<_> =
+        arguments.from.iter().filter_map(|path| Some((path, file::read_complete(path)?))).collect();
+    if partials.is_empty() && kept.is_empty() {
         bail!("there is no partial exit. `phalanx exit sign --output-dir DIR` makes one at each operator");
     }
     let runtime = runtime()?;
     runtime.block_on(async {
         let chain = ChainView::fetch(arguments.beacon.endpoints(), &lock, &arguments.node.lock_file).await?;
         // Combine all exits before publishing the first, so that a wrong file stops the command in time.
-        let complete: Vec<_> = by_validator(partials)
-            .into_iter()
-            .map(|(key, gathered)| Ok((key, combine(&chain, &lock, &keys, key, &gathered)?)))
-            .collect::<anyhow::Result<_>>()?;
+        let combined = by_validator(partials).into_iter();
+        let combined = combined.map(|(key, gathered)| Ok((key, combine(&chain, &lock, &keys, key, &gathered)?)));
+        let verified = kept.iter().map(|(path, exit)| verify(&chain, &keys, path, *exit));
+        let complete = all_or_none(combined.chain(verified))?;
         let (count, mut refused) = (complete.len(), 0);
         for (key, exit) in complete {
             // A validator that cannot exit yet does not affect the others.
@@ -52,6 +54,47 @@ pub(crate) fn broadcast(arguments: ExitBroadcast) -> anyhow::Result<ExitCode> {
         Ok::<_, anyhow::Error>(())
     })?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// The exits if all are good. Otherwise it says how each one stands.
+fn all_or_none(
+    exits: impl Iterator<Item = anyhow::Result<(GroupKey, SignedVoluntaryExit)>>,
+) -> anyhow::Result<BTreeMap<GroupKey, SignedVoluntaryExit>> {
+    let (mut good, mut has_failed) = (BTreeMap::new(), false);
+    for exit in exits {
+        has_failed |= exit.is_err();
+        good.extend(exit.inspect_err(|error| eprintln!("error: {}", terminal::in_full(error))));
+    }
+    if !has_failed {
+        return Ok(good);
+    }
+    for exit in good.values() {
+        eprintln!(
+            "validator {}: the exit is complete and good, but not published",
+            exit.message.validator_index
+        );
+    }
+    bail!(
+        "nothing was published. Solve the causes above, or name only the files of complete exits with --from"
+    )
+}
+
+/// Checks a complete exit from a file, and finds its validator.
+fn verify(
+    chain: &ChainView,
+    keys: &KeyTable,
+    path: &Path,
+    exit: SignedVoluntaryExit,
+) -> anyhow::Result<(GroupKey, SignedVoluntaryExit)> {
+    let (index, signing_root) =
+        (exit.message.validator_index, Signed::Exit(exit.message).signing_root(&chain.spec));
+    let Some((&key, _)) = chain.validators.iter().find(|(_, known)| known.index == index) else {
+        bail!("{}: validator {index} is not of this cluster", path.display());
+    };
+    if keys.verify(&[Verify { key, share: None, signing_root, signature: exit.signature }]) != [true] {
+        bail!("{}: this is not the complete signature of validator {index} on this chain", path.display());
+    }
+    Ok((key, exit))
 }
 
 fn by_validator(partials: Gathered) -> BTreeMap<GroupKey, Gathered> {
@@ -150,6 +193,9 @@ async fn publish(
     if let Some(directory) = &arguments.output_dir {
         let path = file::write(directory, &format!("exit-{key}.json"), &exit)?;
         terminal::say(&path.display().to_string())?;
+        eprintln!(
+            "warning: anyone who has this file can exit the validator, at any time. Keep it like a key"
+        );
     }
     let index = exit.message.validator_index;
     if arguments.dry_run {

@@ -2,11 +2,14 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
+use cluster::words::count;
 use cluster::{GroupKey, Lock};
-use eth::{Epoch, SignedVoluntaryExit, VoluntaryExit};
+use eth::{Epoch, SignedVoluntaryExit, Spec, ValidatorIndex, VoluntaryExit};
 use setup::chain_view::{ChainView, Endpoints, submit_exit_to_node};
 use signer::ShareSigner;
+use store::chain_file::ChainFile;
+use store::clock::EpochClock;
 use store::exits::ExitStore;
 use url::Url;
 
@@ -30,40 +33,102 @@ async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
     if node.is_none() && arguments.output_dir.is_none() {
         bail!("the node runs with --no-validator-api, so it takes no exit: write a file with --output-dir");
     }
-    let chain = ChainView::fetch(arguments.beacon.endpoints(), lock, &arguments.node.lock_file).await?;
-    let is_named = |key: &GroupKey| {
-        arguments.all
-            || arguments.validator_public_key == Some(key.0)
-            || chain.validators.get(key).is_some_and(|known| arguments.validator_index == Some(known.index.0))
-    };
-    let wanted = able(lock, &chain, is_named, arguments.output_dir.is_some())?;
-    let epoch = arguments.exit_epoch.map_or_else(|| chain.epoch(), Epoch);
-    require_begun(epoch, &chain)?;
-    let exits: Vec<_> =
-        wanted.iter().map(|(key, index)| (*key, VoluntaryExit { epoch, validator_index: *index })).collect();
-    let keys: Vec<GroupKey> = wanted.iter().map(|(key, _)| *key).collect();
+    let Planned { exits, spec, screen } =
+        match arguments.offline || arguments.beacon.endpoints().urls.is_empty() {
+            true => plan_offline(arguments, lock)?,
+            false => plan(arguments, lock).await?,
+        };
+    let keys: Vec<GroupKey> = exits.iter().map(|(key, _)| *key).collect();
+    let (epoch, threshold) = (exits[0].1.epoch, lock.definition.threshold);
     let sources = arguments.signing.sources(&arguments.node, lock)?;
     let signers = ShareSigner::open_each(&sources, lock, &keys).await?;
     signers.iter().for_each(partials::warn_of);
-    eprintln!("{}", consequences(&exits, &chain).await);
+    eprintln!("{screen}\nYou sign for epoch {epoch}, so the other operators need --exit-epoch {epoch}.");
     if !arguments.yes {
         terminal::confirm("Sign?", "exit")?;
     }
     for signer in signers {
-        for ((key, message), signature) in exits.iter().zip(signer.exits(&exits, &chain.spec).await?) {
+        for (done, ((key, message), signature)) in
+            exits.iter().zip(signer.exits(&exits, &spec).await?).enumerate()
+        {
             let signed_exit = SignedVoluntaryExit { message: *message, signature };
             let partial =
                 PartialExit { public_key: key.0, share_index: signer.index().number(), signed_exit };
-            hand_over(arguments, node.iter().cloned().collect(), lock, &partial).await?;
+            hand_over(arguments, node.iter().cloned().collect(), lock, &partial).await.with_context(
+                || {
+                    format!(
+                        "{done} of {} done, and none from validator {} on",
+                        count(exits.len(), "exit"),
+                        message.validator_index
+                    )
+                },
+            )?;
         }
     }
     if arguments.output_dir.is_none() {
-        let threshold = lock.definition.threshold;
         terminal::say(&format!(
             "The node publishes an exit as soon as {threshold} operators have signed it for epoch {epoch}"
         ))?;
     }
     Ok(())
+}
+
+/// What is to be signed.
+struct Planned {
+    /// At least one, and all for the same epoch.
+    exits: Vec<(GroupKey, VoluntaryExit)>,
+    spec: Spec,
+    /// What the operator reads before it confirms.
+    screen: String,
+}
+
+async fn plan(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
+    let chain = ChainView::fetch(arguments.beacon.endpoints(), lock, &arguments.node.lock_file).await;
+    let chain = chain.context("nothing was signed; on a machine without a network, add --offline")?;
+    let is_named = |key: &GroupKey| {
+        arguments.validator_public_key.is_none_or(|named| named == key.0)
+            && arguments
+                .validator_index
+                .is_none_or(|named| chain.validators.get(key).is_some_and(|known| known.index.0 == named))
+    };
+    let is_selected =
+        arguments.all || arguments.validator_public_key.is_some() || arguments.validator_index.is_some();
+    let wanted = able(lock, &chain, |key| is_selected && is_named(key), arguments.output_dir.is_some())?;
+    let epoch = arguments.exit_epoch.map_or_else(|| chain.epoch(), Epoch);
+    require_begun(epoch, &chain)?;
+    let exits: Vec<_> =
+        wanted.iter().map(|(key, index)| (*key, VoluntaryExit { epoch, validator_index: *index })).collect();
+    Ok(Planned { screen: consequences(&exits, &chain).await, exits, spec: chain.spec })
+}
+
+/// Exits are signed for Capella in every later fork, so the constants that are built in or stored are enough.
+fn plan_offline(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
+    let only = lock.validators.first().filter(|_| lock.validators.len() == 1).map(|only| only.group_key);
+    let key = arguments.validator_public_key.map(GroupKey).or(only);
+    let (Some(key), Some(index), Some(epoch), Some(_)) =
+        (key, arguments.validator_index, arguments.exit_epoch, &arguments.output_dir)
+    else {
+        bail!(
+            "name a beacon node with --beacon-node. Without one, give --validator-public-key, --validator-index, --exit-epoch and --output-dir"
+        );
+    };
+    ensure!(
+        lock.validators.iter().any(|validator| validator.group_key == key),
+        "{key} is no validator of this cluster; `phalanx cluster show` lists them"
+    );
+    let known = ChainFile::beside(&arguments.node.ledger()).known(lock.definition.fork_version)?;
+    let spec = known.context("this chain is not built in: copy chain.json here from a node that has run, or name a beacon node")?.spec;
+    let now = EpochClock::of(&spec).current_epoch();
+    terminal::warn((epoch > now.0).then(|| format!("it is epoch {now} by this machine's clock, and no beacon node takes this exit before epoch {epoch}")));
+    let screen = format!(
+        "An exit cannot be undone. It ends this validator:\n  {index}  {key}\nNo beacon node has confirmed that index. With a wrong one the \
+         exit is not valid, which `phalanx exit broadcast --dry-run` shows."
+    );
+    Ok(Planned {
+        exits: vec![(key, VoluntaryExit { epoch: Epoch(epoch), validator_index: ValidatorIndex(index) })],
+        spec,
+        screen,
+    })
 }
 
 async fn hand_over(

@@ -95,7 +95,8 @@ fn complete(
     for (message, partials) in &gathered {
         if let Some(missing) = partials::missing(partials, lock.definition.threshold as usize) {
             bail!(
-                "{} pays {}: {missing}. The others sign the same with one of these files: `phalanx fee-recipient sign FILE`",
+                "nothing was changed: {} pays {}: {missing}. The others sign the same with one of these files: \
+                 `phalanx fee-recipient sign FILE`",
                 message.pubkey,
                 message.fee_recipient
             );
