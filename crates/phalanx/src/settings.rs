@@ -178,7 +178,10 @@ impl Settings {
     /// What to do if an error comes from a command that has found no node, or one that has never started.
     pub(crate) fn remedy(&self, error: &str) -> Option<String> {
         let directory = self.path("data-dir").filter(|_| self.command != "up")?.display().to_string();
-        let has_node = self.path("lock-file")?.exists();
+        let has_node = match self.path("lock-file")?.try_exists() {
+            Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => return None,
+            found => found.unwrap_or(false),
+        };
         let lacks_beacon_node =
             error.contains("not provided") && error.contains("--beacon-node-endpoints <URL>");
         if has_node && lacks_beacon_node {

@@ -132,6 +132,9 @@ fn warn_of_gaps(collected: &Collected, has_remote_signer: bool) {
         let validators = count(collected.without_keystore, "validator");
         eprintln!("warning: the key shares of {validators} are not in the backup. {place}");
     }
+    for error in &collected.unusable {
+        eprintln!("warning: mend this, and make another backup: {}", terminal::one_line(&error.to_string()));
+    }
     if collected.lacks_passphrase {
         eprintln!(
             "warning: the passphrase of the keystores is not in the backup. Keep it too: a restored node needs it"
@@ -185,8 +188,17 @@ pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
         .unwrap_or(Err(backup::Error::WrongPassphrase)),
     };
     let mut backup = opened.with_context(cannot_restore)?;
-    let warnings = moved::adapt(&mut backup);
+    let mut warnings = moved::adapt(&mut backup);
+    let meant_for = owner(data_dir);
     let restored = backup::restore(&backup, data_dir).with_context(cannot_restore)?;
+    // Root does not give key shares away unasked, least of all through a directory that another user can change meanwhile.
+    if let (Some(user @ 1..), Some(0)) = (meant_for, owner(&data_dir.join(store::names::LOCK))) {
+        warnings.push(format!(
+            "the restored files belong to root, in a directory of user {user}. If the node runs as that user, first run `chown -R \
+             {user}` on {}",
+            data_dir.display()
+        ));
+    }
 
     warnings.iter().for_each(|warning| eprintln!("warning: {}", terminal::one_line(warning)));
     if backup.keystores() < restored.validators {
@@ -217,4 +229,10 @@ pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
         utc_time(backup.manifest.made_at),
     ))?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// The user who owns this path, or the nearest directory above it that exists.
+fn owner(path: &Path) -> Option<u32> {
+    let nearest = std::path::absolute(path).ok()?.ancestors().find_map(|place| place.metadata().ok())?;
+    Some(std::os::unix::fs::MetadataExt::uid(&nearest))
 }

@@ -58,6 +58,12 @@ fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<node::Config>
         }
         let config = node::Config { wallets_verified: verify_wallets(arguments).await?.is_some(), ..config };
         node::check_start(&config).await?;
+        if let Err(error) = store::fees::read(&config.overrides_file) {
+            eprintln!(
+                "warning: changed fee recipients would not count: {}",
+                crate::terminal::one_line(&error.to_string())
+            );
+        }
         let is_new = config.is_after_charon && !config.ledger_file.exists();
         let (examined, lock) = (super::check::of_node(config.clone(), None), arguments.node.lock()?);
         // The log would tell of what happens to the copy as if it were the ledger.

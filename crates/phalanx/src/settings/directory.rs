@@ -17,6 +17,17 @@ impl Settings {
         self.prefer_named_directory()?;
         let names_files = self.get("lock-file").or(self.get("private-key-file")).is_some();
         let directory = self.directory()?;
+        // It is no error, because a command may have all that it needs in its flags.
+        if directory
+            .join(names::LOCK)
+            .try_exists()
+            .is_err_and(|error| error.kind() == std::io::ErrorKind::PermissionDenied)
+        {
+            self.warnings.push(format!(
+                "this user has no permission to enter {}, so the node's files and settings are not read. Run the command as the node's user",
+                directory.display()
+            ));
+        }
         let (named, own) = (self.path("data-dir"), directory.join(names::CONFIGURATION));
         // Earlier releases looked in the default directory for every file that was not named.
         let default =

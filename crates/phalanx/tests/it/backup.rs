@@ -99,3 +99,21 @@ fn the_second_format_is_restored_with_its_next_lock_and_no_confirmation_withdraw
     assert!(slashing(&node, &["resume", "--no-new-shares"]).well().stdout.starts_with("You have confirmed"));
     assert!(slashing(&node, &["show"]).well().stdout.contains("its key shares stop after epoch"));
 }
+
+#[test]
+#[expect(clippy::print_stderr, reason = "a skipped test must say so")]
+fn a_restore_as_root_into_another_users_directory_says_who_owns_the_files() {
+    let (place, cluster) = create(&[]);
+    if std::os::unix::fs::chown(place.path(), Some(1234), None).is_err() {
+        eprintln!("skipped: only root can give files to another user");
+        return;
+    }
+    let file = place.path().join("backup.tar.age").display().to_string();
+    with_passphrase(&cluster.join("node0"), &["backup", &file], PASSPHRASE).well();
+    assert!(
+        with_passphrase(place.path(), &["restore", &file], PASSPHRASE)
+            .well()
+            .stderr
+            .contains("`chown -R 1234`")
+    );
+}

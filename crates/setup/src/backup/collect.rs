@@ -59,6 +59,8 @@ pub struct Collected {
     pub lacks_passphrase: bool,
     /// The locks of which the backup has all of the node's key shares.
     pub with_shares: Vec<Root>,
+    /// What is wrong with files that are copied as they are. It must not keep the key shares from being saved.
+    pub unusable: Vec<store::Error>,
 }
 
 #[derive(Default)]
@@ -149,7 +151,9 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
         shares_verified: is_whole,
     };
     let (backup, validators) = (Backup { manifest, files: files.0 }, lock.validators.len());
-    Ok(Collected { backup, operator, validators, without_keystore, lacks_passphrase, with_shares })
+    let chain = store::chain_file::ChainFile::beside(ledger_file).known(lock.definition.fork_version);
+    let unusable = chain.err().into_iter().chain(store::fees::read(&sources.overrides_file).err()).collect();
+    Ok(Collected { backup, operator, validators, without_keystore, lacks_passphrase, with_shares, unusable })
 }
 
 /// Checks that no change of the cluster is making key shares that the backup would lack, or is moving them.

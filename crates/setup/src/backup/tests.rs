@@ -345,3 +345,11 @@ async fn keystores_count_as_backed_up_only_if_they_have_opened() {
         assert_eq!(backups::has_shares(&new.join(names::LEDGER), node.cluster.lock.lock_hash), counts);
     }
 }
+
+#[tokio::test]
+async fn a_file_that_the_node_cannot_use_is_named() {
+    let node = Node::new(None);
+    assert!(collect(&node.sources).await.expect("made").unusable.is_empty());
+    fs::write(&node.sources.overrides_file, "[{").expect("written");
+    assert!(collect(&node.sources).await.expect("made").unusable[0].to_string().contains("fees.json"));
+}
