@@ -27,7 +27,7 @@ pub(super) fn gwei(text: &str) -> Result<u64, &'static str> {
 
 /// Parses a positive duration: `2s`, `500ms`, `1.5m`, `1m30s`.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let expected = || format!("{text:?} is not a duration like 2s, 500ms or 1m30s");
+    let expected = || format!("{text:?} is not a duration like 2s, 500ms, 1m30s, 12h or 3d");
     let mut rest = text;
     let mut seconds = 0.0;
     while !rest.is_empty() {
@@ -50,6 +50,7 @@ fn seconds_of(unit: &str) -> Option<f64> {
         "s" => 1.0,
         "m" => 60.0,
         "h" => 3600.0,
+        "d" => 86_400.0,
         _ => return None,
     })
 }
@@ -130,7 +131,8 @@ mod tests {
         assert_eq!(duration("1.5m"), Ok(Duration::from_secs(90)));
         assert_eq!(duration("1m30s"), Ok(Duration::from_secs(90)));
         assert_eq!(duration("1h0m0s"), Ok(Duration::from_secs(3600)));
-        for wrong in ["", "0s", "2", "s", "-1s", "2d", "1e400s", "1m30", "1m-90s", "infs", "nans"] {
+        assert_eq!(duration("1d12h"), duration("36h"));
+        for wrong in ["", "0s", "2", "s", "-1s", "2y", "1e400s", "1m30", "1m-90s", "infs", "nans"] {
             assert!(duration(wrong).is_err(), "{wrong}");
         }
     }

@@ -436,3 +436,15 @@ fn the_short_help_of_every_command_fits_a_screen_and_has_an_example() {
         assert!(resolved(&command, &["--help"]).1.contains(&format!("--{name} ")), "{command}");
     }
 }
+
+#[test]
+fn a_list_without_a_flag_is_separated_like_any_other() {
+    let mut lists = commands();
+    lists.retain(|(_, command)| command.get_positionals().any(|it| it.get_value_delimiter().is_some()));
+    assert!(lists.len() > 1);
+    for (name, _) in lists {
+        for text in ["1,2", "1, 2", "1 2", "1\r\n2\r\n"] {
+            assert_eq!(resolved(&name, &[text]).0.other_words, ["1,2"], "{name}");
+        }
+    }
+}

@@ -5,7 +5,7 @@ use std::os::unix::ffi::OsStrExt;
 
 use clap::Arg;
 
-use super::value::{ONCE_IGNORED, switch};
+use super::value::{ONCE_IGNORED, list, switch};
 use super::{Origin, Setting, Settings};
 
 impl Settings {
@@ -67,7 +67,12 @@ impl Settings {
                 None if word == "--" => {
                     self.other_words.extend(std::iter::once(word).chain(&mut words).cloned())
                 }
-                None => self.other_words.push(word.clone()),
+                None => {
+                    let takes_list = command.get_positionals().any(|it| it.get_value_delimiter().is_some());
+                    let items = word.to_str().filter(|text| takes_list && !text.starts_with('-'));
+                    self.other_words
+                        .push(items.map_or_else(|| word.clone(), |text| list("", text, true).into()));
+                }
             }
         }
         (!command.has_subcommands()).then_some(given)

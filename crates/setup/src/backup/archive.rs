@@ -7,6 +7,7 @@ use std::path::Path;
 use age::DecryptError;
 use age::secrecy::SecretString;
 use signer::Passphrase;
+use unicode_normalization::UnicodeNormalization;
 use zeroize::Zeroizing;
 
 use super::content::{Backup, FORMAT, MANIFEST, Manifest, is_known};
@@ -97,11 +98,21 @@ impl Sealed {
         &self.0
     }
 
-    /// Decrypts and checks all of it.
+    /// Decrypts and checks all of it. Systems write accents in two ways, so the passphrase is tried as typed, then in NFC and NFD.
     ///
     /// # Errors
     /// [`Error::WrongPassphrase`]. Or it is damaged, beyond a limit, or of a later release.
     pub fn open(&self, passphrase: &Passphrase) -> Result<Backup, Error> {
+        let typed = passphrase.expose();
+        let others = [typed.nfc().collect(), typed.nfd().collect()].map(Passphrase::new);
+        std::iter::once(passphrase)
+            .chain(others.iter().filter(|other| other.expose() != typed))
+            .map(|form| self.open_exactly(form))
+            .find(|opened| !matches!(opened, Err(Error::WrongPassphrase)))
+            .unwrap_or(Err(Error::WrongPassphrase))
+    }
+
+    fn open_exactly(&self, passphrase: &Passphrase) -> Result<Backup, Error> {
         let mut identity = age::scrypt::Identity::new(secret(passphrase));
         identity.set_max_work_factor(MAX_WORK_FACTOR);
         let decryptor = age::Decryptor::new_buffered(self.0.as_slice());

@@ -353,3 +353,13 @@ async fn a_file_that_the_node_cannot_use_is_named() {
     fs::write(&node.sources.overrides_file, "[{").expect("written");
     assert!(collect(&node.sources).await.expect("made").unusable[0].to_string().contains("fees.json"));
 }
+
+#[tokio::test]
+async fn an_accent_in_the_passphrase_may_be_written_in_either_way() {
+    let backup = Node::new(None).backup().await;
+    let forms = ["ma\u{f1}ana", "man\u{303}ana", "manana"].map(|text| Passphrase::new(text.to_owned()));
+    for made_with in &forms[..2] {
+        let sealed = seal(&backup, made_with, QUICK).expect("sealed");
+        assert_eq!(forms.each_ref().map(|typed| sealed.open(typed).is_ok()), [true, true, false]);
+    }
+}
