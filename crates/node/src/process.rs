@@ -20,6 +20,12 @@ pub fn prepare() -> io::Result<()> {
     forbid_core_dumps()
 }
 
+/// Whether the process acts as root.
+pub fn is_root() -> bool {
+    // SAFETY: the call cannot fail, and touches no memory.
+    unsafe { libc::geteuid() == 0 }
+}
+
 /// Ignores SIGHUP. Unlike a handler, this outlasts the replacement of the process by a new run of the program.
 pub fn ignore_hangups() {
     // SAFETY: no handler is installed, and the call touches no memory.

@@ -33,6 +33,7 @@
 
 mod arguments;
 mod command;
+mod ownership;
 mod passphrase;
 mod settings;
 mod signals;
@@ -54,8 +55,14 @@ fn main() -> ExitCode {
     }
     rustls::crypto::ring::default_provider().install_default().ok();
     let mut settings = Settings::new();
-    let error = match run(&mut settings) {
+    let ended = run(&mut settings);
+    // These have said it already.
+    if !settings.is_one_of(&["run", "up", "restore"]) {
+        settings.warnings.extend(ownership::of_files(&settings));
+    }
+    let error = match ended {
         Ok(code) => {
+            settings.print_warnings();
             logging::flush();
             return code;
         }
@@ -101,7 +108,9 @@ fn run(settings: &mut Settings) -> anyhow::Result<ExitCode> {
     }
     let arguments = resolved?;
     // A node puts them into its log.
-    if !settings.is_one_of(&["run", "up"]) {
+    if settings.is_one_of(&["run", "up"]) {
+        settings.warnings.extend(ownership::before_start(settings));
+    } else {
         settings.print_warnings();
     }
     if arguments.use_proxy {

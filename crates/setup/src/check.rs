@@ -34,6 +34,8 @@ pub struct Config {
     pub files: MembershipConfig,
     /// A signing history that is imported when the ledger is created.
     pub signing_history_file: PathBuf,
+    /// The changed fee recipients.
+    pub overrides_file: PathBuf,
     /// Beacon nodes, in order of preference.
     pub beacon_node_endpoints: Vec<Url>,
     /// Beacon nodes for when those fail. They are not believed about the chain's constants and forks.
@@ -130,6 +132,8 @@ pub async fn check(config: &Config) -> Vec<Finding> {
         count(operators, "operator")
     );
     findings.push(Finding::good("cluster files", text));
+    let damaged = store::damage::passed_over(&config.files.ledger_file, &config.overrides_file);
+    findings.extend(damaged.into_iter().map(|text| Finding::new("other files", Verdict::Poor, text)));
     let (spec, upstream) = upstream::check(config, Some(lock.definition.fork_version)).await;
     findings.push(ledger::check(config, lock, spec.as_ref(), node));
     findings.extend(network::proxy());

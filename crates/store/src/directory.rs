@@ -4,7 +4,7 @@ mod publish;
 
 use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
@@ -170,11 +170,19 @@ fn make_private(directory: &Path) -> Result<(), Error> {
 /// # Errors
 /// The file exists, and is never overwritten; or the disk fails.
 pub fn write_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
+    write_owned_like(path, bytes, mode, None)
+}
+
+fn write_owned_like(path: &Path, bytes: &[u8], mode: u32, model: Option<&fs::Metadata>) -> Result<(), Error> {
     let opened = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
     let mut file = opened.map_err(|cause| write_error(path, cause))?;
     let mut write = || {
         file.write_all(bytes)?;
         file.set_permissions(fs::Permissions::from_mode(mode))?;
+        if let Some(model) = model {
+            // Only root can give a file away, and for other users it stays their own.
+            let _ = std::os::unix::fs::fchown(&file, Some(model.uid()), Some(model.gid()));
+        }
         file.sync_all()
     };
     write().map_err(|cause| {
@@ -230,7 +238,7 @@ pub fn write_new(
 }
 
 /// Replaces a file. After a crash it has its old content or the new one, unless no rename can replace it: a file that is mounted by
-/// itself, or a writable one in a read-only directory, is overwritten in place.
+/// itself, or a writable one in a read-only directory, is overwritten in place. A file of the directory's owner keeps that owner.
 ///
 /// # Errors
 /// The path names no file, or neither the file nor its directory can be written.
@@ -241,7 +249,11 @@ pub fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
     let draft = parent.join(format!("{}-{}", draft_name(&name), std::process::id()));
     // A killed run may have left it. In a container every run has the same process id.
     let _ = fs::remove_file(&draft);
-    let renamed = match write_file(&draft, bytes, mode) {
+    // In a shared directory anybody could have put a file of this name, in order to get the new content.
+    let is_of_directorys_owner =
+        |file: &fs::Metadata| parent.metadata().is_ok_and(|it| it.uid() == file.uid());
+    let replaced = path.symlink_metadata().ok().filter(is_of_directorys_owner);
+    let renamed = match write_owned_like(&draft, bytes, mode, replaced.as_ref()) {
         Err(Error::Write { cause, .. }) => Err(cause),
         Err(error) => return Err(error),
         Ok(()) => fs::rename(&draft, path),
@@ -255,7 +267,6 @@ pub fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
 
 /// Lets the node read what a command has written as root. For any other user nothing changes.
 pub fn give_to_owner_of_parent(path: &Path) {
-    use std::os::unix::fs::MetadataExt;
     if let Ok(parent) = fs::metadata(path.with_file_name(".")) {
         let _ = std::os::unix::fs::lchown(path, Some(parent.uid()), Some(parent.gid()));
     }

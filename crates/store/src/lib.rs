@@ -24,6 +24,7 @@ pub mod chain_file;
 pub mod changes;
 pub mod clock;
 pub mod cluster_files;
+pub mod damage;
 pub mod directory;
 mod error;
 pub mod exits;

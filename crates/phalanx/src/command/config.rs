@@ -58,11 +58,8 @@ fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<node::Config>
         }
         let config = node::Config { wallets_verified: verify_wallets(arguments).await?.is_some(), ..config };
         node::check_start(&config).await?;
-        if let Err(error) = store::fees::read(&config.overrides_file) {
-            eprintln!(
-                "warning: changed fee recipients would not count: {}",
-                crate::terminal::one_line(&error.to_string())
-            );
+        for damage in store::damage::passed_over(&config.ledger_file, &config.overrides_file) {
+            eprintln!("warning: {}", terminal::one_line(&damage));
         }
         let is_new = config.is_after_charon && !config.ledger_file.exists();
         let (examined, lock) = (super::check::of_node(config.clone(), None), arguments.node.lock()?);

@@ -60,7 +60,7 @@ pub struct Collected {
     /// The locks of which the backup has all of the node's key shares.
     pub with_shares: Vec<Root>,
     /// What is wrong with files that are copied as they are. It must not keep the key shares from being saved.
-    pub unusable: Vec<store::Error>,
+    pub unusable: Vec<String>,
 }
 
 #[derive(Default)]
@@ -152,7 +152,8 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
     };
     let (backup, validators) = (Backup { manifest, files: files.0 }, lock.validators.len());
     let chain = store::chain_file::ChainFile::beside(ledger_file).known(lock.definition.fork_version);
-    let unusable = chain.err().into_iter().chain(store::fees::read(&sources.overrides_file).err()).collect();
+    let mut unusable = store::damage::passed_over(ledger_file, &sources.overrides_file);
+    unusable.extend(chain.err().map(|error| error.to_string()));
     Ok(Collected { backup, operator, validators, without_keystore, lacks_passphrase, with_shares, unusable })
 }
 

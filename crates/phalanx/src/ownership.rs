@@ -1,0 +1,79 @@
+//! Names the files of root in the directory of a node that belongs to another user, as `sudo` leaves them.
+//!
+//! Root does not give them away unasked, least of all through a directory that another user can change meanwhile.
+
+use std::fs::{self, Metadata};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use store::names;
+
+use crate::settings::Settings;
+
+/// How many entries are looked at. A node with 10,000 validators has about 20,000.
+const MOST_ENTRIES: usize = 100_000;
+
+/// The directories of a node in which commands write.
+const DIRECTORIES: [&str; 7] = [
+    names::KEYSTORES,
+    names::EXITS,
+    names::COMPLETE_EXITS,
+    names::CHANGES,
+    names::FORMER_LOCKS,
+    names::NAMED_FILES,
+    names::RECORD,
+];
+
+/// The warning for the start of a node, before it has written anything.
+pub(crate) fn before_start(settings: &Settings) -> Option<String> {
+    let directory = settings.path("data-dir")?;
+    let user = owner(&directory).filter(|_| node::process::is_root()).map(|owner| owner.uid());
+    let as_root = user.map(|user| {
+        format!(
+            "the node runs as root, but {} belongs to user {user}. Before it runs as that user, run `chown -R {user}` on it",
+            directory.display()
+        )
+    });
+    as_root.or_else(|| of_files(settings))
+}
+
+/// The warning about the files that are there now.
+pub(crate) fn of_files(settings: &Settings) -> Option<String> {
+    let directory = settings.path("data-dir")?;
+    let owner = owner(&directory)?;
+    let ledger = settings.path("slashing-ledger-file").unwrap_or_else(|| directory.join(names::LEDGER));
+    let written = [ledger.with_added_extension("lock"), ledger.with_file_name(names::EARNINGS), ledger];
+    let places = [directory.clone()].into_iter().chain(DIRECTORIES.map(|name| directory.join(name)));
+    let entries = places.flat_map(fs::read_dir).flatten().flatten().take(MOST_ENTRIES);
+    let read = entries
+        .map(|entry| entry.path())
+        .chain(settings.path("overrides-file"))
+        .filter(|path| !is_foreign(path));
+    let needs = written.into_iter().map(|path| (path, 0o6)).chain(read.map(|path| (path, 0o4)));
+    let closed: std::collections::BTreeSet<PathBuf> =
+        needs.filter(|(path, needed)| is_closed(path, *needed, &owner)).map(|(path, _)| path).collect();
+    let (first, user) = (closed.first()?.display(), owner.uid());
+    Some(format!(
+        "root is the owner of {} that user {user} cannot use, such as {first}. If the node runs as that user, run `chown -R {user}` \
+         on {} and on the node's files elsewhere",
+        cluster::words::count(closed.len(), "file"),
+        directory.display()
+    ))
+}
+
+/// A directory's owner and group, unless it is root's.
+fn owner(directory: &Path) -> Option<Metadata> {
+    directory.metadata().ok().filter(|directory| directory.uid() != 0)
+}
+
+/// Whether this often lies in a node's directory without being the node's.
+fn is_foreign(path: &Path) -> bool {
+    path.ends_with("lost+found") || path.extension() == Some("age".as_ref())
+}
+
+fn is_closed(path: &Path, needed: u32, user: &Metadata) -> bool {
+    path.metadata().is_ok_and(|file| {
+        let granted = if file.gid() == user.gid() { file.mode() >> 3 } else { file.mode() };
+        file.uid() == 0 && granted & needed != needed
+    })
+}
