@@ -5,9 +5,9 @@ use eth::{Address, Container, DepositData, Hash32, Version, deposit_domain, sign
 use serde::Serialize;
 
 use crate::json::to_json;
+use crate::words::GWEI_PER_ETH;
 use crate::{Error, Network};
 
-pub(crate) const GWEI_PER_ETH: u64 = 1_000_000_000;
 /// The amount that activates a validator, and the most it may hold without compounding.
 pub const FULL_DEPOSIT: u64 = 32 * GWEI_PER_ETH;
 /// The most a compounding validator may hold (EIP-7251).

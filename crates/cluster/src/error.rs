@@ -176,12 +176,13 @@ pub enum Error {
     EndpointCount { found: usize, nodes: usize },
     /// A deposit's amount is out of range.
     #[error(
-        "a deposit of {gwei} Gwei is refused; each must be from 1 ETH to {maximum_eth} ETH{}",
+        "a deposit of {} ETH is refused; each must be from 1 ETH to {maximum_eth} ETH{}",
+        crate::words::eth(*gwei),
         if *maximum_eth == 32 && *gwei > 32_000_000_000 { ". Only validators made with --compounding hold more" } else { "" }
     )]
     DepositAmount { gwei: u64, maximum_eth: u64 },
     /// The deposits are too small to activate a validator.
-    #[error("the deposits add up to {gwei} Gwei, less than the 32 ETH a validator needs; add some")]
+    #[error("the deposits add up to {} ETH, less than the 32 ETH a validator needs; add some", crate::words::eth(*gwei))]
     DepositSum { gwei: u64 },
     /// A secret key is given twice.
     #[error("the secret key of validator {key} is given twice; leave one out")]

@@ -1,6 +1,6 @@
 //! Counts, durations and amounts in messages for people.
 
-use crate::deposit::GWEI_PER_ETH;
+pub(crate) const GWEI_PER_ETH: u64 = 1_000_000_000;
 
 /// The number with its noun: `1 validator`, `3 validators`. The noun has to form its plural with an `s`.
 pub fn count(number: impl TryInto<u64>, noun: &str) -> String {

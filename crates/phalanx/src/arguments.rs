@@ -35,9 +35,7 @@ use net::PeerAddress;
 use url::Url;
 
 pub(crate) use backup::{Backup, Restore};
-pub(crate) use changes::{
-    Approve, Approver, Changes, Chosen, Decline, InviteFlags, NamedValidator, Suggest, SuggestFlags,
-};
+pub(crate) use changes::{Approve, Approver, Changes, Chosen, Decline, InviteFlags, Suggest, SuggestFlags};
 pub(crate) use cluster_files::{
     Cluster, ClusterMerge, ClusterShow, ClusterSign, ClusterTypedData, ClusterVerify, Wallets,
 };
@@ -261,9 +259,8 @@ pub(crate) enum LogColor {
 /// Flags of `phalanx status`.
 #[derive(Debug, Args)]
 pub(crate) struct StatusOf {
-    /// The address of metrics and health of the node
-    #[arg(long, env = "PHALANX_MONITORING_ADDRESS", value_parser = listen_address, default_value = "127.0.0.1:3620")]
-    pub(crate) monitoring_address: SocketAddr,
+    #[command(flatten)]
+    pub(crate) running: shared::RunningNode,
     /// Print JSON
     #[arg(long)]
     pub(crate) json: bool,
@@ -369,7 +366,7 @@ pub(crate) struct Run {
     #[arg(long, env = "PHALANX_P2P_RELAYS", value_delimiter = ',', help_heading = "Peers")]
     pub(crate) p2p_relays: Vec<Secret<net::RelaySource>>,
     /// This node's IP address for peers; with the port of the first --p2p-tcp-address.
-    #[arg(long, env = "PHALANX_P2P_EXTERNAL_IP", help_heading = "Peers")]
+    #[arg(long, env = "PHALANX_P2P_EXTERNAL_IP", value_parser = values::ip_address, help_heading = "Peers")]
     pub(crate) p2p_external_ip: Option<IpAddr>,
     /// This node's host name for peers, with the port if it differs: HOST or HOST:PORT.
     #[arg(long, env = "PHALANX_P2P_EXTERNAL_HOSTNAME", help_heading = "Peers")]
@@ -402,10 +399,10 @@ pub(crate) struct CreateCluster {
     #[arg(long, env = "PHALANX_NUM_VALIDATORS")]
     pub(crate) num_validators: Option<usize>,
     /// Who receives the fees: one address, or one for each validator.
-    #[arg(long, env = "PHALANX_FEE_RECIPIENT_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
+    #[arg(long, alias = "fee-recipient-address", env = "PHALANX_FEE_RECIPIENT_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
     pub(crate) fee_recipient_addresses: Vec<eth::Address>,
     /// Who receives the stakes after an exit: one address, or one for each validator.
-    #[arg(long, env = "PHALANX_WITHDRAWAL_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
+    #[arg(long, alias = "withdrawal-address", env = "PHALANX_WITHDRAWAL_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
     pub(crate) withdrawal_addresses: Vec<eth::Address>,
     /// The network: mainnet, hoodi or sepolia.
     #[arg(long, env = "PHALANX_NETWORK", default_value = "mainnet")]

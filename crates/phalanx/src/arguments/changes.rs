@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use eth::{Address, PublicKeyBytes};
+use eth::Address;
+use setup::life::Named;
 
-use super::values::{address, bare, duration, gas, item};
+use super::values::{address, duration, gas, item, validator};
 use super::{BeaconNodes, NodeFiles, Signing};
 
 /// What an operator can suggest.
@@ -21,7 +22,7 @@ pub(crate) enum Suggest {
         gas_limit: Option<u64>,
         /// The validators, by public key or by index on the chain [default: all]
         #[arg(long, value_name = "KEY|INDEX", value_parser = validator, value_delimiter = ',')]
-        validators: Vec<NamedValidator>,
+        validators: Vec<Named>,
         #[command(flatten)]
         common: SuggestFlags,
     },
@@ -30,7 +31,7 @@ pub(crate) enum Suggest {
     Exit {
         /// The validators, by public key or by index on the chain
         #[arg(long, value_name = "KEY|INDEX", value_parser = validator, value_delimiter = ',', group = "wanted")]
-        validators: Vec<NamedValidator>,
+        validators: Vec<Named>,
         /// All validators of the cluster that can exit. The others are listed with the reason
         #[arg(long, group = "wanted")]
         all: bool,
@@ -80,27 +81,14 @@ pub(crate) enum Suggest {
     },
 }
 
-/// A validator, as an operator names it.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum NamedValidator {
-    Key(PublicKeyBytes),
-    Index(u64),
-}
-
-fn validator(text: &str) -> Result<NamedValidator, &'static str> {
-    let by_key = |_| bare(text).parse().map(NamedValidator::Key);
-    let named = bare(text).parse().map(NamedValidator::Index).or_else(by_key);
-    named.map_err(|_| "write a validator's public key, or its index on the chain")
-}
-
 /// Flags of all suggestions.
 #[derive(Debug, Args)]
 pub(crate) struct SuggestFlags {
     /// Do not ask for a confirmation
     #[arg(long)]
     pub(crate) yes: bool,
-    /// How long the suggestion waits for approvals, 720h at most
-    #[arg(long, value_name = "TIME", default_value = "168h", value_parser = duration)]
+    /// How long the suggestion waits for approvals, 30d at most
+    #[arg(long, value_name = "TIME", default_value = "7d", value_parser = duration)]
     pub(crate) valid_for: Duration,
     #[command(flatten)]
     pub(crate) approver: Approver,

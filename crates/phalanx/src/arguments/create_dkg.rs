@@ -26,10 +26,10 @@ pub(crate) struct CreateDkg {
     #[arg(short, long, env = "PHALANX_THRESHOLD")]
     pub(crate) threshold: Option<u8>,
     /// Who receives the fees: one address, or one for each validator
-    #[arg(long, env = "PHALANX_FEE_RECIPIENT_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
+    #[arg(long, alias = "fee-recipient-address", env = "PHALANX_FEE_RECIPIENT_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
     pub(crate) fee_recipient_addresses: Vec<eth::Address>,
     /// Who receives the stakes after an exit: one address, or one for each validator
-    #[arg(long, env = "PHALANX_WITHDRAWAL_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
+    #[arg(long, alias = "withdrawal-address", env = "PHALANX_WITHDRAWAL_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
     pub(crate) withdrawal_addresses: Vec<eth::Address>,
     /// The network: mainnet, hoodi or sepolia
     #[arg(long, env = "PHALANX_NETWORK", default_value = "mainnet")]

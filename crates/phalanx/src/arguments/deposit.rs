@@ -1,11 +1,10 @@
 //! The arguments of `phalanx deposit`.
 
-use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::values::{address, item, listen_address, whole_eth};
+use super::values::{address, item, whole_eth};
 use super::{BeaconNodes, NodeFiles, Signing, Testnet};
 
 /// The commands for deposits.
@@ -28,9 +27,8 @@ pub(crate) enum Deposit {
 /// Flags of `phalanx deposit check`.
 #[derive(Debug, Args)]
 pub(crate) struct DepositCheck {
-    /// The address of metrics and health of the node
-    #[arg(long, env = "PHALANX_MONITORING_ADDRESS", value_parser = listen_address, default_value = "127.0.0.1:3620")]
-    pub(crate) monitoring_address: SocketAddr,
+    #[command(flatten)]
+    pub(crate) running: super::shared::RunningNode,
     #[command(flatten)]
     pub(crate) beacon: BeaconNodes,
     #[command(flatten)]

@@ -69,7 +69,7 @@ pub(crate) struct PeerFlags {
     #[arg(long, env = "PHALANX_P2P_TCP_ADDRESS", value_parser = listen_address, value_delimiter = ',', help_heading = "Peers")]
     pub(crate) p2p_tcp_address: Vec<SocketAddr>,
     /// This node's IP address for peers; with the port of the first --p2p-tcp-address
-    #[arg(long, env = "PHALANX_P2P_EXTERNAL_IP", help_heading = "Peers")]
+    #[arg(long, env = "PHALANX_P2P_EXTERNAL_IP", value_parser = super::values::ip_address, help_heading = "Peers")]
     pub(crate) p2p_external_ip: Option<IpAddr>,
     /// This node's host name for peers, with the port if it differs: HOST or HOST:PORT
     #[arg(long, env = "PHALANX_P2P_EXTERNAL_HOSTNAME", help_heading = "Peers")]

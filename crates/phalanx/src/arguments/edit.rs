@@ -29,10 +29,10 @@ pub(crate) struct AddValidators {
     #[arg(long, env = "PHALANX_NUM_VALIDATORS", default_value_t = 1)]
     pub(crate) num_validators: usize,
     /// Who receives the fees: one address, or one for each new validator
-    #[arg(long, env = "PHALANX_FEE_RECIPIENT_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
+    #[arg(long, alias = "fee-recipient-address", env = "PHALANX_FEE_RECIPIENT_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
     pub(crate) fee_recipient_addresses: Vec<eth::Address>,
     /// Who receives the stakes after an exit: one address, or one for each new validator
-    #[arg(long, env = "PHALANX_WITHDRAWAL_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
+    #[arg(long, alias = "withdrawal-address", env = "PHALANX_WITHDRAWAL_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
     pub(crate) withdrawal_addresses: Vec<eth::Address>,
     #[command(flatten)]
     pub(crate) common: EditFlags,

@@ -1,12 +1,11 @@
 //! The arguments of `phalanx exit`.
 
-use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use url::Url;
 
-use super::values::{item, listen_address};
+use super::values::item;
 use super::{BeaconNodes, NodeFiles, Secret, Signing, ValidatorApi};
 
 /// The commands for exits.
@@ -96,9 +95,8 @@ pub(crate) struct ExitList {
     /// A directory with partial exits: every exit-*-share*.json in it [default: the signatures that the running node has]
     #[arg(long, value_name = "DIR")]
     pub(crate) from_dir: Option<PathBuf>,
-    /// The address of metrics and health of the node
-    #[arg(long, env = "PHALANX_MONITORING_ADDRESS", value_parser = listen_address, default_value = "127.0.0.1:3620")]
-    pub(crate) monitoring_address: SocketAddr,
+    #[command(flatten)]
+    pub(crate) running: super::shared::RunningNode,
     /// Print JSON
     #[arg(long)]
     pub(crate) json: bool,

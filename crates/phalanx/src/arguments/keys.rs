@@ -1,12 +1,10 @@
 //! Flags of `phalanx keys`.
 
-use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
 use super::NodeFiles;
-use super::values::listen_address;
 
 /// The commands that change how keystores are protected, or delete former ones.
 #[derive(Debug, Subcommand)]
@@ -61,9 +59,8 @@ pub(crate) struct KeysPlace {
 /// Flags of `phalanx keys drop-former`.
 #[derive(Debug, Args)]
 pub(crate) struct KeysDropFormer {
-    /// The address of metrics and health of the node
-    #[arg(long, env = "PHALANX_MONITORING_ADDRESS", value_parser = listen_address, default_value = "127.0.0.1:3620")]
-    pub(crate) monitoring_address: SocketAddr,
+    #[command(flatten)]
+    pub(crate) running: super::shared::RunningNode,
     /// Do not ask for a confirmation
     #[arg(long)]
     pub(crate) yes: bool,

@@ -27,7 +27,7 @@ pub(crate) struct Relay {
     #[arg(long, env = "PHALANX_P2P_UDP_ADDRESS", value_parser = listen_address, value_delimiter = ',', help_heading = "Nodes")]
     pub(crate) p2p_udp_address: Vec<SocketAddr>,
     /// The relay's public IP address; with the port of the first --p2p-tcp-address
-    #[arg(long, env = "PHALANX_P2P_EXTERNAL_IP", help_heading = "Nodes")]
+    #[arg(long, env = "PHALANX_P2P_EXTERNAL_IP", value_parser = super::values::ip_address, help_heading = "Nodes")]
     pub(crate) p2p_external_ip: Option<IpAddr>,
     /// The relay's public host name, with the port if it differs: HOST or HOST:PORT
     #[arg(long, env = "PHALANX_P2P_EXTERNAL_HOSTNAME", help_heading = "Nodes")]

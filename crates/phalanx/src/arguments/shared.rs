@@ -58,6 +58,14 @@ impl NodeFiles {
     }
 }
 
+/// Where a command asks the running node.
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct RunningNode {
+    /// The address of metrics and health of the node
+    #[arg(long, env = "PHALANX_MONITORING_ADDRESS", value_parser = listen_address, default_value = "127.0.0.1:3620")]
+    pub(crate) monitoring_address: SocketAddr,
+}
+
 /// What signs for a node.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Signing")]

@@ -1,11 +1,10 @@
 //! The arguments of `phalanx validators`.
 
 use clap::{Args, Subcommand};
-use cluster::GroupKey;
 use setup::life::Named;
 use url::Url;
 
-use super::values::{address, bare};
+use super::values::{address, amount, validator};
 use super::{BeaconNodes, NodeFiles, Secret};
 
 /// The commands about the validators on the chain.
@@ -95,37 +94,4 @@ pub(crate) struct ValidatorsWithdraw {
     pub(crate) amount: u64,
     #[command(flatten)]
     pub(crate) wallet: ForWallet,
-}
-
-fn validator(text: &str) -> Result<Named, &'static str> {
-    let text = bare(text);
-    let index = text.parse().map(|index| Named::Index(eth::ValidatorIndex(index))).ok();
-    let key = || text.parse().map(|key| Named::Key(GroupKey(key))).ok();
-    index.or_else(key).ok_or("write an index, or a public key with 0x and 96 hex digits")
-}
-
-/// Parses ETH into Gwei, without rounding.
-fn amount(text: &str) -> Result<u64, &'static str> {
-    let text = bare(text);
-    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-    let is_plain = (1..=4).contains(&whole.len())
-        && fraction.len() <= 9
-        && whole.bytes().chain(fraction.bytes()).all(|letter| letter.is_ascii_digit());
-    let gwei = format!("{whole}{fraction:0<9}").parse().ok().filter(|_| is_plain);
-    gwei.ok_or("write ETH below 10000 with at most nine decimals, such as 1.5: no Gwei and no unit")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_amount_is_exact_or_refused() {
-        assert_eq!(["32", "1.5", "0.000000001"].map(amount), [32_000_000_000, 1_500_000_000, 1].map(Ok));
-        for wrong in
-            ["", ".", ".5", "1,5", "-1", "+1", "1e3", "0.0000000001", "32000000000", "1 ETH", "1.2.3"]
-        {
-            assert!(amount(wrong).is_err(), "{wrong}");
-        }
-    }
 }

@@ -1,9 +1,12 @@
 //! Parsers for the values of flags.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::time::Duration;
+
+use cluster::GroupKey;
+use setup::life::Named;
 
 /// Gas limits that a network can have. Others are in another unit, or mistyped.
 pub(crate) const GAS_LIMITS: RangeInclusive<u64> = 1_000_000..=10_000_000_000;
@@ -13,8 +16,30 @@ const MAX_SECONDS: f64 = 3.2e10;
 
 /// Parses the amount of a deposit. The cluster's rules say which amounts can be paid.
 pub(super) fn whole_eth(text: &str) -> Result<u64, &'static str> {
-    let amount = bare(text).parse().ok().filter(|amount| *amount < 1_000_000);
+    let whole =
+        bare(text).split_once('.').filter(|(_, fraction)| fraction.bytes().all(|digit| digit == b'0'));
+    let amount =
+        whole.map_or(bare(text), |(whole, _)| whole).parse().ok().filter(|amount| *amount < 1_000_000);
     amount.ok_or("amounts are whole ETH, such as 32: no fraction, no Gwei and no unit")
+}
+
+/// Parses a validator's index or public key.
+pub(super) fn validator(text: &str) -> Result<Named, &'static str> {
+    let text = bare(text);
+    let index = text.parse().map(|index| Named::Index(eth::ValidatorIndex(index))).ok();
+    let key = || text.parse().map(|key| Named::Key(GroupKey(key))).ok();
+    index.or_else(key).ok_or("write an index, or a public key with 0x and 96 hex digits")
+}
+
+/// Parses ETH into Gwei, without rounding.
+pub(super) fn amount(text: &str) -> Result<u64, &'static str> {
+    let text = bare(text);
+    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
+    let is_plain = (1..=4).contains(&whole.len())
+        && fraction.len() <= 9
+        && whole.bytes().chain(fraction.bytes()).all(|letter| letter.is_ascii_digit());
+    let gwei = format!("{whole}{fraction:0<9}").parse().ok().filter(|_| is_plain);
+    gwei.ok_or("write ETH below 10000 with at most nine decimals, such as 1.5: no Gwei and no unit")
 }
 
 pub(super) fn gas(text: &str) -> Result<u64, &'static str> {
@@ -28,14 +53,14 @@ pub(super) fn gwei(text: &str) -> Result<u64, &'static str> {
 /// Parses a positive duration: `2s`, `500ms`, `1.5m`, `1m30s`.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let expected = || format!("{text:?} is not a duration like 2s, 500ms, 1m30s, 12h or 3d");
-    let mut rest = text;
+    let mut rest = bare(text);
     let mut seconds = 0.0;
     while !rest.is_empty() {
         let number_ends = rest.find(|c: char| c.is_ascii_alphabetic()).ok_or_else(expected)?;
         let (number, after) = rest.split_at(number_ends);
         let unit_ends = after.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(after.len());
         let (unit, after) = after.split_at(unit_ends);
-        let number: f64 = number.parse().map_err(|_| expected())?;
+        let number: f64 = number.trim().parse().map_err(|_| expected())?;
         seconds += number * seconds_of(unit).ok_or_else(expected)?;
         rest = after;
     }
@@ -58,7 +83,8 @@ fn seconds_of(unit: &str) -> Option<f64> {
 /// Parses an address to listen on: `127.0.0.1:3600`, `[::1]:3600`, `localhost:3600`, or `:3600` for all IPv4
 /// addresses.
 pub(super) fn listen_address(text: &str) -> Result<SocketAddr, String> {
-    let text = bare(text);
+    // The node prints some of its addresses as URLs, and operators paste them.
+    let text = bare(text).strip_prefix("http://").map_or(bare(text), |rest| rest.trim_end_matches('/'));
     let port = |text: &str| text.parse::<u16>().ok();
     let short = match text.rsplit_once(':') {
         Some(("", given)) => port(given).map(|port| (Ipv4Addr::UNSPECIFIED, port).into()),
@@ -67,6 +93,15 @@ pub(super) fn listen_address(text: &str) -> Result<SocketAddr, String> {
     };
     let whole = || text.parse().map_err(|_| format!("{text:?} is not of the form IP:PORT"));
     short.map_or_else(whole, Ok)
+}
+
+/// Parses an IP address. One of version 6 may have the brackets that it has before a port.
+pub(super) fn ip_address(text: &str) -> Result<IpAddr, &'static str> {
+    let inner = bare(text).strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    let parsed = inner.unwrap_or(bare(text)).parse();
+    parsed.map_err(
+        |_| "write an IP address without a port. --p2p-external-hostname takes a name, and HOST:PORT",
+    )
 }
 
 /// Removes surrounding spaces, and quotes that no shell has removed.
@@ -123,6 +158,16 @@ pub(crate) fn optional_requests(text: &str) -> Result<node::OptionalRequests, St
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_amount_is_exact_or_refused() {
+        assert_eq!(["32", "1.5", "0.000000001"].map(amount), [32_000_000_000, 1_500_000_000, 1].map(Ok));
+        for wrong in
+            ["", ".", ".5", "1,5", "-1", "+1", "1e3", "0.0000000001", "32000000000", "1 ETH", "1.2.3"]
+        {
+            assert!(amount(wrong).is_err(), "{wrong}");
+        }
+    }
 
     #[test]
     fn durations_may_have_several_units() {

@@ -215,7 +215,11 @@ pub(crate) fn external_addresses(
     host: Option<String>,
 ) -> Vec<String> {
     let port = listen.first().map_or(P2P_PORT, SocketAddr::port);
-    let with_port = |host: String| if host.contains([':', '/']) { host } else { format!("{host}:{port}") };
+    let with_port = |host: String| match host.trim_matches(['[', ']']).parse() {
+        Ok(ip) => SocketAddr::new(ip, port).to_string(),
+        Err(_) if host.contains([':', '/']) => host,
+        Err(_) => format!("{host}:{port}"),
+    };
     let ip = ip.map(|ip| SocketAddr::new(ip, port).to_string());
     ip.into_iter().chain(host.map(with_port)).collect()
 }
@@ -236,6 +240,18 @@ mod tests {
 
     fn boost(flags: &[&str]) -> Option<Option<u64>> {
         configured(flags).map(|config| config.builder_boost_factor)
+    }
+
+    #[test]
+    fn a_host_without_a_port_gets_that_of_the_listener() {
+        for (host, meant) in [
+            ("a.example", "a.example:3610"),
+            ("::1", "[::1]:3610"),
+            ("[::1]", "[::1]:3610"),
+            ("[::1]:7", "[::1]:7"),
+        ] {
+            assert_eq!(external_addresses(&[], None, Some(host.to_owned())), [meant]);
+        }
     }
 
     #[test]

@@ -25,7 +25,7 @@ const MAX_MISSED: usize = 10;
 
 /// Prints the state of a running node. The exit code is 0 if the node can do its duties.
 pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
-    let status = runtime()?.block_on(telemetry::fetch_status(arguments.monitoring_address));
+    let status = runtime()?.block_on(telemetry::fetch_status(arguments.running.monitoring_address));
     let status = status.map_err(|error| {
         before_first_epoch(&arguments.node).map_or_else(|| error.into(), anyhow::Error::msg)
     })?;

@@ -189,6 +189,35 @@ fn values_in_another_unit_or_form_are_named() {
     }
 }
 
+#[test]
+fn a_spelling_that_one_command_takes_is_taken_by_all() {
+    let all = flags(|_| true);
+    for (flag, spelling) in [
+        ("deposit-amounts", "32.0"),
+        ("amount", "32.0"),
+        ("monitoring-address", "http://localhost:3620/"),
+        ("p2p-external-ip", "[2001:db8::7]"),
+        ("invitation-validity", "1d 12h"),
+        ("valid-for", "'14 d'"),
+    ] {
+        let mut named = all.iter().filter(|(_, name, _)| name == flag).peekable();
+        assert!(named.peek().is_some(), "{flag}");
+        for (command, name, _) in named {
+            let (_, error) = resolved(command, &[&format!("--{name}={spelling}")]);
+            assert!(!error.contains("invalid value"), "{command}: {error}");
+        }
+    }
+    for command in ["up", "create cluster", "create dkg", "edit add-validators", "suggest validators"] {
+        let (settings, _) = resolved(command, &[]);
+        for name in ["withdrawal-address", "fee-recipient-address"] {
+            assert!(
+                settings.flag(name).and(settings.flag(&format!("{name}es"))).is_some(),
+                "{command} {name}"
+            );
+        }
+    }
+}
+
 /// The format of the file, which later releases have to read.
 const LAST_START: &str = r#"# Written at each start of the node, for the other commands. Your own settings belong into phalanx.toml.
 from-files = []

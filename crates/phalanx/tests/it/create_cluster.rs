@@ -145,7 +145,7 @@ fn invalid_options_are_refused_before_anything_is_written() {
         (&["--nodes=2"], &["cannot have 2 nodes", "choose from 3"]),
         (&["--num-validators=0"], &["cannot have 0 validators"]),
         (&["--deposit-amounts=8"], &["less than the 32 ETH"]),
-        (&["--deposit-amounts=0,32"], &["deposit of 0 Gwei is refused"]),
+        (&["--deposit-amounts=0,32"], &["deposit of 0 ETH is refused"]),
         (&["--p2p-addresses=10.0.0.1:3610"], &["1 node addresses for 4 nodes"]),
         (&["--split-keys-dir=/nowhere"], &["--split-keys-dir", "--split-existing-keys"]),
         (&["--signing-history=/nowhere"], &["--signing-history", "--split-existing-keys"]),

@@ -8,12 +8,13 @@ use change::{Content, Exiting, FeeGroup, NewValidators};
 use cluster::{GroupKey, shown_address};
 use eth::Address;
 use setup::chain_view::ChainView;
+use setup::life::Named;
 use store::clock::unix_now;
 
 use super::consent::{self, Checked, Given};
 use super::desk::Desk;
 use super::invite::invite;
-use crate::arguments::{NamedValidator, Suggest, SuggestFlags};
+use crate::arguments::{Suggest, SuggestFlags};
 use crate::command::exit;
 use crate::command::fee_recipient::Fees;
 
@@ -66,7 +67,7 @@ fn ceremony(
 
 fn fee_recipient(
     flags: &SuggestFlags,
-    named: &[NamedValidator],
+    named: &[Named],
     address: Option<Address>,
     gas_limit: Option<u64>,
 ) -> anyhow::Result<()> {
@@ -76,7 +77,7 @@ fn fee_recipient(
     );
     ensure!(address != Some(Address::ZERO), "no one controls the zero address, so the fees would be lost");
     let desk = Desk::open(&flags.approver.node)?;
-    let has_index = named.iter().any(|one| matches!(one, NamedValidator::Index(_)));
+    let has_index = named.iter().any(|one| matches!(one, Named::Index(_)));
     let chain = has_index.then(|| consent::chain(&desk, &flags.approver)).transpose()?;
     let keys: Vec<GroupKey> = keys(&desk, named, chain.as_ref())?.into_iter().collect();
     let fees = Fees::read(desk.node, &desk.lock)?;
@@ -99,7 +100,7 @@ fn fee_recipient(
 }
 
 /// Without names, all validators that can exit.
-fn exits(flags: &SuggestFlags, named: &[NamedValidator]) -> anyhow::Result<()> {
+fn exits(flags: &SuggestFlags, named: &[Named]) -> anyhow::Result<()> {
     let desk = Desk::open(&flags.approver.node)?;
     let chain = consent::chain(&desk, &flags.approver)?;
     let (keys, positions) = (keys(&desk, named, Some(&chain))?, positions(&desk));
@@ -110,19 +111,15 @@ fn exits(flags: &SuggestFlags, named: &[NamedValidator]) -> anyhow::Result<()> {
     submit(desk, flags, content, |desk, content| Checked::of_exits(desk, &flags.approver, content, chain))
 }
 
-fn keys(
-    desk: &Desk<'_>,
-    named: &[NamedValidator],
-    chain: Option<&ChainView>,
-) -> anyhow::Result<BTreeSet<GroupKey>> {
+fn keys(desk: &Desk<'_>, named: &[Named], chain: Option<&ChainView>) -> anyhow::Result<BTreeSet<GroupKey>> {
     let positions = positions(desk);
-    let key = |named: &NamedValidator| match *named {
-        NamedValidator::Key(key) if positions.contains_key(&GroupKey(key)) => Ok(GroupKey(key)),
-        NamedValidator::Key(key) => {
+    let key = |named: &Named| match *named {
+        Named::Key(key) if positions.contains_key(&key) => Ok(key),
+        Named::Key(key) => {
             bail!("{key} is no validator of this cluster; `phalanx validators` lists them")
         }
-        NamedValidator::Index(index) => {
-            let found = chain.and_then(|chain| chain.validators.iter().find(|(_, one)| one.index.0 == index));
+        Named::Index(index) => {
+            let found = chain.and_then(|chain| chain.validators.iter().find(|(_, one)| one.index == index));
             found.map(|(key, _)| *key).with_context(|| {
                 format!("no validator of this cluster has the index {index} on the chain; `phalanx validators` lists them")
             })

@@ -27,7 +27,7 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
         return Ok(ExitCode::FAILURE);
     }
     let runtime = runtime()?;
-    let view = runtime.block_on(ClusterView::fetch(arguments.monitoring_address))?;
+    let view = runtime.block_on(ClusterView::fetch(arguments.running.monitoring_address))?;
     let chain = runtime.block_on(view.observe_chain(&arguments.beacon.endpoints(), &lock));
     let nodes = view.nodes(&lock);
     let advised = funding::advise(&lock, &nodes, &chain.observations);

@@ -49,7 +49,7 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
         runtime.block_on(ChainView::fetch(arguments.beacon.endpoints(), &lock, &arguments.node.lock_file))?;
     // Signatures in files and at the nodes do not add up, so only one kind is shown.
     if arguments.from_dir.is_none() {
-        match runtime.block_on(fetch_exits(arguments.monitoring_address)) {
+        match runtime.block_on(fetch_exits(arguments.running.monitoring_address)) {
             Ok(known) => exits = known,
             Err(error) => eprintln!("warning: only the running node knows who has signed: {error}"),
         }
