@@ -59,8 +59,8 @@ pub(crate) use slashing::{
 };
 pub(crate) use up::{TermsFlags, Up};
 pub(crate) use validators::{ForWallet, Validators, ValidatorsList};
-pub(crate) use values::{GAS_LIMITS, bare, duration, unquoted};
-use values::{address, gwei, item, listen_address, whole_eth};
+pub(crate) use values::{GAS_LIMITS, bare, duration, ip_address, listen_address, unquoted};
+use values::{address, gwei, item, whole_eth};
 
 /// A distributed validator client for Ethereum: one validator, several nodes, no single point of failure.
 #[derive(Debug, Parser)]
@@ -366,7 +366,7 @@ pub(crate) struct Run {
     #[arg(long, env = "PHALANX_P2P_RELAYS", value_delimiter = ',', help_heading = "Peers")]
     pub(crate) p2p_relays: Vec<Secret<net::RelaySource>>,
     /// This node's IP address for peers; with the port of the first --p2p-tcp-address.
-    #[arg(long, env = "PHALANX_P2P_EXTERNAL_IP", value_parser = values::ip_address, help_heading = "Peers")]
+    #[arg(long, env = "PHALANX_P2P_EXTERNAL_IP", value_parser = ip_address, help_heading = "Peers")]
     pub(crate) p2p_external_ip: Option<IpAddr>,
     /// This node's host name for peers, with the port if it differs: HOST or HOST:PORT.
     #[arg(long, env = "PHALANX_P2P_EXTERNAL_HOSTNAME", help_heading = "Peers")]

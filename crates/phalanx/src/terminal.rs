@@ -1,10 +1,14 @@
 //! Output of commands, and questions to the operator.
 
 use std::io::{self, IsTerminal, Write};
+use std::time::Duration;
 
 use anyhow::{Context, bail};
 use qrcode::render::unicode::Dense1x2;
 use qrcode::{EcLevel, QrCode};
+
+/// How long a command waits without a word.
+const SILENCE: Duration = Duration::from_secs(5);
 
 /// Writes a line to standard output. A closed pipe (`| head`) is no error.
 pub(crate) fn say(text: &str) -> anyhow::Result<()> {
@@ -14,6 +18,21 @@ pub(crate) fn say(text: &str) -> anyhow::Result<()> {
 /// Writes each warning on a line of standard error.
 pub(crate) fn warn(warnings: impl IntoIterator<Item = String>) {
     warnings.into_iter().for_each(|warning| eprintln!("WARNING: {}", one_line(&warning)));
+}
+
+/// Does the work, and says whom it waits for if that takes longer than an operator expects.
+pub(crate) async fn waiting_for<T>(whom: &str, work: impl Future<Output = T>) -> T {
+    let mut work = Box::pin(work);
+    if let Ok(done) = tokio::time::timeout(SILENCE, &mut work).await {
+        return done;
+    }
+    eprintln!("Still waiting for {whom}.");
+    work.await
+}
+
+/// [`waiting_for`] the beacon nodes.
+pub(crate) async fn asking_chain<T>(work: impl Future<Output = T>) -> T {
+    waiting_for("an answer of the beacon nodes; `phalanx check` tells which of them is slow", work).await
 }
 
 /// As [`say`], and tells whether standard output still has a reader.

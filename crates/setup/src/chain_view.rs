@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use beacon::client::{Client, ClientConfig};
+use beacon::client::{Client, ClientConfig, Ranking};
 use cluster::{GroupKey, Lock};
 use eth::{Epoch, KnownChain, SignedVoluntaryExit, Spec};
 use prometheus_client::registry::Registry;
@@ -49,7 +49,17 @@ impl ChainView {
         let client = client_of(endpoints, lock, known)?;
         let spec = client.spec().await?;
         let keys: Vec<_> = lock.validators.iter().map(|validator| validator.group_key.0).collect();
-        let validators = client.validators_by_pubkey(&keys).await?;
+        let noting = client.noting_source();
+        let validators = noting.validators_by_pubkey(&keys).await?;
+        // The queues are asked of the first beacon node alone, so that has to be one that answers.
+        let mut preferred = client.positions();
+        preferred.sort_by_key(|position| Some(*position) != noting.source().map(usize::from));
+        client.rank(Ranking {
+            preferred,
+            reserve: Vec::new(),
+            contradicted: Vec::new(),
+            needs_spares: false,
+        });
         let by_key = validators.into_iter().map(|validator| (GroupKey(validator.pubkey), validator));
         Ok(ChainView { client, spec, validators: by_key.collect() })
     }

@@ -82,7 +82,7 @@ fn seconds_of(unit: &str) -> Option<f64> {
 
 /// Parses an address to listen on: `127.0.0.1:3600`, `[::1]:3600`, `localhost:3600`, or `:3600` for all IPv4
 /// addresses.
-pub(super) fn listen_address(text: &str) -> Result<SocketAddr, String> {
+pub(crate) fn listen_address(text: &str) -> Result<SocketAddr, String> {
     // The node prints some of its addresses as URLs, and operators paste them.
     let text = bare(text).strip_prefix("http://").map_or(bare(text), |rest| rest.trim_end_matches('/'));
     let port = |text: &str| text.parse::<u16>().ok();
@@ -96,7 +96,7 @@ pub(super) fn listen_address(text: &str) -> Result<SocketAddr, String> {
 }
 
 /// Parses an IP address. One of version 6 may have the brackets that it has before a port.
-pub(super) fn ip_address(text: &str) -> Result<IpAddr, &'static str> {
+pub(crate) fn ip_address(text: &str) -> Result<IpAddr, &'static str> {
     let inner = bare(text).strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
     let parsed = inner.unwrap_or(bare(text)).parse();
     parsed.map_err(

@@ -18,8 +18,10 @@ pub(crate) fn check(arguments: Check, settings: &Settings) -> anyhow::Result<Exi
     let config = super::run::config(&arguments.run, telemetry::logging::Counters::default())?;
     let config = of_node(config, arguments.uplink_mbit);
     let findings = match has_yet_to_join {
-        true => runtime()?.block_on(setup::check::check_before_joining(&config)),
-        false => runtime()?.block_on(setup::check::check(&config)),
+        true => runtime()?
+            .block_on(terminal::waiting_for("the beacon nodes", setup::check::check_before_joining(&config))),
+        false => runtime()?
+            .block_on(terminal::waiting_for("beacon nodes, signers or peers", setup::check::check(&config))),
     };
     match arguments.json {
         true => terminal::say(&serde_json::to_string_pretty(&findings)?)?,

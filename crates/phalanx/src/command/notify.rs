@@ -16,7 +16,10 @@ pub(crate) fn test(arguments: &NotifyTest) -> anyhow::Result<ExitCode> {
         "no receiver is set, so the node sends no alerts. Name one with --notify URL, or as notify = [\"URL\"] in {}",
         arguments.node.data_dir.join(store::names::CONFIGURATION).display()
     );
-    let outcomes = runtime()?.block_on(telemetry::alerts::try_all(&config, "phalanx notify test"));
+    let outcomes = runtime()?.block_on(terminal::waiting_for(
+        "the receivers",
+        telemetry::alerts::try_all(&config, "phalanx notify test"),
+    ));
     for (receiver, outcome) in &outcomes {
         terminal::say(&terminal::one_line(&match outcome {
             Ok(()) => format!("sent    {receiver}"),

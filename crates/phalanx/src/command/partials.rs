@@ -28,7 +28,11 @@ pub(super) async fn signer(
     lock: &Lock,
     wanted: &[GroupKey],
 ) -> anyhow::Result<ShareSigner> {
-    let signer = ShareSigner::open(&signing.sources(node, lock)?, lock, wanted).await?;
+    let signer = crate::terminal::waiting_for(
+        "the keystores or the remote signer",
+        ShareSigner::open(&signing.sources(node, lock)?, lock, wanted),
+    )
+    .await?;
     warn_of(&signer);
     Ok(signer)
 }

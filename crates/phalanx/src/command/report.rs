@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use cluster::utc_time;
 use cluster::words::{count, eth_cut};
 use serde::Serialize;
 use store::names;
-use telemetry::earnings::{Csv, Date, Loss, Reader, Report, Totals, reason_text};
+use telemetry::earnings::{Csv, Date, FileError, Loss, Reader, Report, Totals, reason_text};
 
 use crate::arguments::{self, ReportTable};
 
@@ -31,8 +31,19 @@ pub(crate) fn run(arguments: &arguments::Report) -> anyhow::Result<ExitCode> {
         "there is no history of earnings in {}: a node begins it when it runs",
         path.display()
     );
-    let reader = Reader::open(&path, now).with_context(unreadable)?;
-    let report = reader.report(first, last).with_context(unreadable)?;
+    let read = Reader::open(&path, now).and_then(|reader| Ok((reader.report(first, last)?, reader)));
+    let in_words = |error: FileError| match error.is_damage() {
+        true => anyhow!(
+            "it is empty or damaged. The node begins a new history when it starts; for the time before, ask another operator \
+             for a report"
+        ),
+        false => error.into(),
+    };
+    let (report, reader) = read.map_err(in_words).with_context(unreadable)?;
+    // A table has no place for this.
+    if arguments.csv.is_some() {
+        missing_parts(&report).iter().for_each(|part| eprintln!("warning: {part}"));
+    }
     let mut output = BufWriter::new(io::stdout().lock());
     let written = match arguments.csv {
         Some(table) => csv(table, &reader, &report, (first, last), &mut output),
@@ -93,6 +104,7 @@ fn text(report: &Report, first: Date, last: Date) -> Vec<String> {
     let mut lines = vec![format!("Earnings from {first} to {last} (UTC), in ETH")];
     if report.days.is_empty() {
         lines.push("Nothing is known of these days. The history begins when a validator is active, and is kept for a year.".to_owned());
+        lines.extend(missing_parts(report));
         return lines;
     }
     let (total, mut sections) = (report.total.totals, Vec::new());
@@ -113,10 +125,7 @@ fn text(report: &Report, first: Date, last: Date) -> Vec<String> {
             eth(total.execution_reported_gwei), eth(total.execution_estimated_gwei), count(unknown, "block"),
         ));
     }
-    if report.total.gap_epochs > 0 {
-        let (gaps, known) = (report.total.gap_epochs, report.total.known_epochs);
-        lines.push(format!("The sums are incomplete: gaps take {gaps} of {}.", count(gaps + known, "epoch")));
-    }
+    lines.extend(missing_parts(report));
 
     let days = report
         .days
@@ -189,6 +198,20 @@ fn text(report: &Report, first: Date, last: Date) -> Vec<String> {
         lines.extend(section);
     }
     lines
+}
+
+/// What the sums lack.
+fn missing_parts(report: &Report) -> Vec<String> {
+    let late = report.history_begins.map(|time| {
+        format!(
+            "This node's history begins at {}. If validators were active before, another operator may have the rest.",
+            utc_time(time)
+        )
+    });
+    let (gaps, known) = (report.total.gap_epochs, report.total.known_epochs);
+    let gaps = (gaps > 0)
+        .then(|| format!("The sums are incomplete: gaps take {gaps} of {}.", count(gaps + known, "epoch")));
+    late.into_iter().chain(gaps).collect()
 }
 
 /// The losses by kind, reason and missing operators, the largest first, and what their reasons mean.

@@ -207,6 +207,9 @@ fn a_spelling_that_one_command_takes_is_taken_by_all() {
             assert!(!error.contains("invalid value"), "{command}: {error}");
         }
     }
+    for (command, ..) in all.iter().filter(|(_, name, _)| name == "network") {
+        assert_eq!(resolved(command, &["--network=Hoodi"]).0.text("network"), Some("hoodi"));
+    }
     for command in ["up", "create cluster", "create dkg", "edit add-validators", "suggest validators"] {
         let (settings, _) = resolved(command, &[]);
         for name in ["withdrawal-address", "fee-recipient-address"] {
@@ -216,6 +219,30 @@ fn a_spelling_that_one_command_takes_is_taken_by_all() {
             );
         }
     }
+}
+
+#[test]
+fn a_setting_without_effect_or_reason_is_named() {
+    let (_place, data_dir) = directory(&[(names::LAST_START, "of-a-later-release = \"1\"")]);
+    for (command, words, part) in [
+        ("up", "--p2p-external-ip=2001:db8::7", "name [::]:3610"),
+        ("relay", "--p2p-external-hostname=[2001:db8::7]:1", "name [::]:3610"),
+        ("dkg", "--p2p-external-ip=192.0.2.1 --p2p-tcp-address=[::]:7", "name 0.0.0.0:7"),
+        ("run", "--p2p-external-ip=192.0.2.1 --p2p-tcp-address=localhost:7", "name 0.0.0.0:7"),
+        ("run", "--p2p-external-hostname=a.example", "add --p2p-tcp-address"),
+        ("run", "--no-validator-api --vc-tls-cert-file=a", "no effect beside"),
+        ("run", "--web3signer-cert-file=a", "without --web3signer-url"),
+        ("run", &data_dir, "this release has no flag --of-a-later-release"),
+        ("suggest new-shares", "--valid-for=1m", "far from usual"),
+        ("up", "--invitation-validity=3650d", "far from usual"),
+    ] {
+        assert!(
+            warns(&resolved(command, &words.split(' ').collect::<Vec<_>>()).0, part),
+            "{command} {words}"
+        );
+    }
+    let both = ["--p2p-external-ip=2001:db8::7", "--p2p-tcp-address=:7,[::]:7"];
+    assert!(!warns(&resolved("up", &both).0, "nothing listens"));
 }
 
 /// The format of the file, which later releases have to read.

@@ -1,10 +1,13 @@
 //! Names the settings that have no effect, with the reason.
 
+use std::net::SocketAddr;
+
 use anyhow::bail;
 use clap::Command;
 
 use super::value::switch;
 use super::{Origin, Setting, Settings, is_named};
+use crate::arguments::{ip_address, listen_address};
 
 const NO_TRACES: &str = "there are no traces: phalanx replay shows each step of a duty";
 
@@ -47,12 +50,14 @@ const IGNORED_BY_DKG: &[(&str, &str)] = &[
 ];
 
 /// Settings of a node, each with the one that it needs.
-const NEEDS: [(&str, &str); 5] = [
+const NEEDS: [(&str, &str); 7] = [
     ("builder-boost-factor", "builder-api"),
     ("builder-urls", "builder-api"),
     ("builder-min-bid", "builder-api"),
     ("validator-keys-password-file", "validator-keys-dir"),
     ("web3signer-ca-file", "web3signer-url"),
+    ("web3signer-cert-file", "web3signer-url"),
+    ("web3signer-key-file", "web3signer-url"),
 ];
 
 impl Settings {
@@ -73,6 +78,9 @@ impl Settings {
         let lacks_address = name.starts_with("p2p-") && self.flag(name).is_some() && !self.is_settled(name);
         let warning = match (self.ignores(name), command_with(&self.program, name)) {
             (Some(why), _) => format!("{setting} is ignored: {why}"),
+            (_, None) if matches!(origin, Origin::LastStart(_)) && self.describes_node() => format!(
+                "{setting} has no effect, and a start forgets it: this release has no flag --{name}. After an upgrade, set it again"
+            ),
             _ if matches!(origin, Origin::LastStart(_)) => return Ok(()),
             _ if !self.describes_node() && origin.is_charons() => return Ok(()),
             (_, Some(_)) if !self.describes_node() && origin.node_file().is_some() && !lacks_address => {
@@ -108,6 +116,42 @@ impl Settings {
                 self.remove(name);
             }
         }
+        if self.describes_node()
+            && self.get("no-validator-api").is_some_and(|it| switch(&it.value) == Some(true))
+        {
+            let unused = self
+                .get("vc-tls-cert-file")
+                .map(|it| format!("{it} has no effect beside --no-validator-api"));
+            self.warnings.extend(unused);
+        }
+        self.warnings.extend(self.unreachable_address());
+    }
+
+    /// A warning if the peers are told an address at which nothing listens.
+    fn unreachable_address(&self) -> Option<String> {
+        let external = self.get("p2p-external-ip").or(self.get("p2p-external-hostname"))?;
+        let default =
+            self.flag("p2p-tcp-address")?.get_default_values().iter().filter_map(|value| value.to_str());
+        let given = self.joined("p2p-tcp-address");
+        let listeners = given.split(',').chain(default.filter(|_| given.is_empty()));
+        let listeners: Vec<_> = listeners.flat_map(listen_address).collect();
+        let Some(port) = listeners.first().map(SocketAddr::port) else {
+            return Some(format!(
+                "{external} names an address at which nothing listens: add --p2p-tcp-address"
+            ));
+        };
+        let text = external.value.to_str()?;
+        let ip = ip_address(text).ok().or_else(|| Some(listen_address(text).ok()?.ip()))?;
+        let (version, all) = if ip.is_ipv4() { ("IPv4", "0.0.0.0") } else { ("IPv6", "[::]") };
+        let is_reached = |listener: &SocketAddr| {
+            listener.is_ipv4() == ip.is_ipv4() && (ip.is_loopback() || !listener.ip().is_loopback())
+        };
+        (!listeners.iter().any(is_reached)).then(|| {
+            format!(
+                "{external} is an {version} address, but nothing listens for {version} connections of other machines. Unless a \
+                 proxy passes them on, name {all}:{port} in --p2p-tcp-address"
+            )
+        })
     }
 }
 

@@ -21,12 +21,14 @@ const TEXTS: [&str; 6] = ["graffiti", "nickname", "name", "network", "accept-ter
 const CLIENTS: &str = "beacon-node-clients";
 
 /// The usual numbers beside zero, with durations in milliseconds. Others are most likely in another unit.
-const USUAL: [(&str, RangeInclusive<u64>, &str); 6] = [
+const USUAL: [(&str, RangeInclusive<u64>, &str); 8] = [
     ("builder-min-bid", 1_000..=10_000_000_000, "it is in Gwei, and 0.01 ETH is 10000000"),
     ("builder-boost-factor", 10..=u64::MAX, "it is in percent, and 100 weighs both blocks alike"),
     ("target-gas-limit", GAS_LIMITS, "it is in gas, such as 60000000"),
     ("beacon-node-timeout", 100..=300_000, "a few seconds are usual, such as 2s"),
     ("beacon-node-submit-timeout", 100..=300_000, "a few seconds are usual, such as 2s"),
+    ("valid-for", 600_000..=u64::MAX, "the other operators need time to approve, such as 7d"),
+    ("invitation-validity", 600_000..=90 * 86_400_000, "a few hours or days are usual, such as 24h"),
     ("testnet-genesis-timestamp", 1..=100_000_000_000, "it is in seconds since 1970"),
 ];
 
@@ -54,6 +56,9 @@ impl Settings {
                 return self.leave_unset(setting);
             }
             setting.value = text.into();
+        }
+        if setting.name == "network" {
+            setting.value.make_ascii_lowercase();
         }
         if is_path(&flag) {
             setting.value = self.whole_path(&setting)?.into();

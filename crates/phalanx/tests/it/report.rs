@@ -40,8 +40,22 @@ fn wrong_days_and_a_missing_or_damaged_history_are_refused_with_their_cause() {
     let said = report(&whole, &["--from=2026-02-30"]);
     assert!(said.code == Some(2) && said.stderr.contains("a day of the calendar"), "{}", said.stderr);
     assert!(report(&whole, &["--to=2025-12-31"]).well().stdout.contains("Nothing is known of these days"));
-    report(&directory(&HISTORY[7..]), &[])
-        .refused(&["cannot read the history of earnings", "not a database"]);
+    for damaged in [&HISTORY[7..], &HISTORY[..5_000], &[]] {
+        report(&directory(damaged), &[])
+            .refused(&["cannot read the history of earnings", "empty or damaged"]);
+    }
     report(&tempfile::tempdir().expect("a directory"), &[])
         .refused(&["there is no history of earnings", "--data-dir"]);
+}
+
+#[test]
+fn a_table_comes_with_a_warning_of_what_its_sums_lack() {
+    let directory = directory(HISTORY);
+    for (from, begins_later) in [("--from=2025-06-01", true), ("--from=2026-01-02", false)] {
+        let warned = report(&directory, &[from, "--to=2026-01-02", "--csv=validators"]).well().stderr;
+        assert_eq!(
+            (warned.contains("history begins at"), warned.contains("gaps take")),
+            (begins_later, true)
+        );
+    }
 }

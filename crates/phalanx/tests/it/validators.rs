@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::beacon_node::{BEHIND, start_with_queue, validator};
-use crate::program::{ADDRESS, Said, create, keys, run};
+use crate::program::{ADDRESS, Running, Said, create, keys, phalanx, run};
 use crate::web::{Answer, serve};
 
 /// [`ADDRESS`] as it is shown.
@@ -186,4 +186,26 @@ fn money_goes_into_a_validator_only_if_each_beacon_node_is_heard_and_a_single_on
         );
     }
     assert!(scene.run_with(&one_behind, "exit 1001").well().stdout.contains("could not confirm"));
+}
+
+#[test]
+fn a_frozen_beacon_node_is_passed_over_and_no_command_waits_for_it_in_silence() {
+    let scene = Scene::new();
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let frozen = format!("http://{}", listener.local_addr().expect("it is bound"));
+    assert_eq!(
+        scene.run_with(&format!("{frozen},{}", scene.beacon_node()), "").well().stdout,
+        scene.run("").stdout
+    );
+
+    let commands =
+        ["validators", "validators compound 1001", "exit list", "exit sign --all", "suggest exit --all"];
+    let waiting = commands.map(|words| {
+        Running::start(
+            phalanx().current_dir(&scene.node).args(words.split(' ')).args(["--beacon-node", &frozen]),
+        )
+    });
+    for mut command in waiting {
+        command.wait_for("Still waiting for an answer of the beacon nodes");
+    }
 }

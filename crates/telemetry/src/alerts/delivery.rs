@@ -29,7 +29,7 @@ const ANSWER_BYTES: usize = 16 << 10;
 /// Why a message was not delivered.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Failure {
-    /// The cause and the remedy. It has nothing of the address, and nothing of the answer, which may repeat the address.
+    /// The cause and the remedy. It has nothing of the address, and no text of the answer, which may repeat the address.
     pub(super) why: String,
     /// The least pause before the next attempt. `None` if the same request would fail again.
     retry_after: Option<Duration>,
@@ -134,6 +134,7 @@ fn failure(service: Service, status: StatusCode, header: Option<f64>, body: &Val
         (_, Service::Discord | Service::Slack) => "check that the webhook and its channel still exist",
         _ => "check the address and its credentials",
     };
+    let remedy = named_cause(service, body).unwrap_or_else(|| remedy.to_owned());
     // Discord has the pause in the header and in the body, and Telegram documents it only in the body.
     let demanded = header.or(body["retry_after"].as_f64()).or(body["parameters"]["retry_after"].as_f64());
     let demanded =
@@ -148,6 +149,32 @@ fn failure(service: Service, status: StatusCode, header: Option<f64>, body: &Val
         _ => None,
     };
     Failure { why: format!("it answers {status}: {remedy}"), retry_after, is_refusal }
+}
+
+/// The remedy for a cause that the answer names, where the status alone would lead to wrong advice.
+fn named_cause(service: Service, body: &Value) -> Option<String> {
+    if let (Service::Telegram, Some(id)) = (service, body["parameters"]["migrate_to_chat_id"].as_i64()) {
+        return Some(format!("the group has become a supergroup, so write chat_id={id}"));
+    }
+    let says =
+        |part: &str| body["description"].as_str().is_some_and(|text| text.to_lowercase().contains(part));
+    let remedy = match (service, body["code"].as_u64()) {
+        (Service::Telegram, _) if says("messages to bots") => {
+            "chat_id is that of a bot, and bots cannot write to bots. Name your own"
+        }
+        (Service::Telegram, _) if says("blocked") => "that user has blocked the bot, and has to unblock it",
+        (Service::Telegram, _) if says("rights") => "give the bot the right to send messages in that chat",
+        (Service::Telegram, _) if says("thread") || says("topic") => {
+            "the topic is closed or gone, so check message_thread_id"
+        }
+        (Service::Discord, Some(220_001)) => {
+            "the channel is a forum, so add ?thread_id= with the id of one of its threads"
+        }
+        (Service::Discord, Some(50_027)) => "the webhook's token is wrong, so copy the whole address again",
+        (Service::Discord, Some(50_083 | 160_005)) => "the thread is archived or locked",
+        _ => return None,
+    };
+    Some(remedy.to_owned())
 }
 
 #[cfg(test)]
@@ -188,6 +215,29 @@ mod tests {
         assert_eq!(pause(429, None, json!({ "parameters": { "retry_after": 7 } })), Some(7));
         assert_eq!([1e99, -1.0].map(|absurd| pause(503, Some(absurd), Value::Null)), [Some(86_400), Some(0)]);
         assert_eq!([307, 400, 410].map(|status| pause(status, None, Value::Null)), [None; 3]);
+    }
+
+    #[test]
+    fn a_refusal_is_explained_by_the_cause_that_it_names_and_never_quoted() {
+        for (service, body, part) in [
+            (Service::Telegram, json!({ "parameters": { "migrate_to_chat_id": -1009 } }), "chat_id=-1009"),
+            (
+                Service::Telegram,
+                json!({ "description": "Hunter2: bots can't send messages to bots" }),
+                "of a bot",
+            ),
+            (
+                Service::Telegram,
+                json!({ "description": "Hunter2: message thread not found" }),
+                "message_thread_id",
+            ),
+            (Service::Telegram, json!({ "description": "Hunter2: chat not found" }), "check chat_id"),
+            (Service::Discord, json!({ "code": 220_001, "message": "Hunter2" }), "thread_id"),
+            (Service::Json, json!({ "code": 220_001 }), "check the address"),
+        ] {
+            let why = failure(service, StatusCode::BAD_REQUEST, None, &body).why;
+            assert!(why.contains(part) && !why.contains("Hunter2"), "{why}");
+        }
     }
 
     #[test]

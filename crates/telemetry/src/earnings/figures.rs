@@ -38,6 +38,8 @@ pub struct Summary {
 /// What the history has of some days.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Report {
+    /// When the history begins, in Unix seconds, if it lacks the first of their epochs.
+    pub history_begins: Option<u64>,
     /// The latest of their epochs of which anything is known.
     pub last_epoch: Option<u64>,
     /// The sums over all of them.

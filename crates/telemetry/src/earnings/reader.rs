@@ -59,6 +59,8 @@ impl Reader {
         let (days, epochs) = (self.days(first, last)?, self.calendar.epochs_of(first, last));
         let latest = "SELECT max(epoch) FROM epochs WHERE epoch >= ? AND epoch < ?";
         Ok(Report {
+            history_begins: (self.due.start > epochs.start)
+                .then(|| self.calendar.time_of_epoch(self.due.start)),
             last_epoch: self.file.query_row(latest, bounds(&epochs), |row| optional(row, 0))?,
             total: Period::of(&days),
             days,

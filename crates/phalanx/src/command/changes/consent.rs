@@ -53,7 +53,11 @@ pub(super) fn chain(desk: &Desk<'_>, approver: &Approver) -> anyhow::Result<Chai
         !endpoints.urls.is_empty(),
         "no start of the node is saved, so name its beacon node with --beacon-node"
     );
-    Ok(desk.runtime.block_on(ChainView::fetch(endpoints, &desk.lock, &desk.node.lock_file))?)
+    Ok(desk.runtime.block_on(terminal::asking_chain(ChainView::fetch(
+        endpoints,
+        &desk.lock,
+        &desk.node.lock_file,
+    )))?)
 }
 
 impl Checked {

@@ -49,7 +49,10 @@ pub(super) fn invite(flags: &InviteFlags, replaces: Option<u8>) -> anyhow::Resul
     );
     let checked = Checked::of(&desk, approver, &example)?;
     if earlier.is_none() {
-        fresh.public_ip = desk.runtime.block_on(BeaconNodes::ask(&approver.beacon.endpoints()))?.public_ip;
+        fresh.public_ip = desk
+            .runtime
+            .block_on(terminal::asking_chain(BeaconNodes::ask(&approver.beacon.endpoints())))?
+            .public_ip;
         let _claim = desk.claim()?;
         if waiting(&desk, replaces)?.is_none() {
             fresh.save(&desk.stored)?;

@@ -28,7 +28,8 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
     }
     let runtime = runtime()?;
     let view = runtime.block_on(ClusterView::fetch(arguments.running.monitoring_address))?;
-    let chain = runtime.block_on(view.observe_chain(&arguments.beacon.endpoints(), &lock));
+    let chain =
+        runtime.block_on(terminal::asking_chain(view.observe_chain(&arguments.beacon.endpoints(), &lock)));
     let nodes = view.nodes(&lock);
     let advised = funding::advise(&lock, &nodes, &chain.observations);
     let text = match &advised {

@@ -34,7 +34,7 @@ pub(crate) fn broadcast(arguments: ExitBroadcast) -> anyhow::Result<ExitCode> {
     }
     let runtime = runtime()?;
     runtime.block_on(async {
-        let chain = ChainView::fetch(arguments.beacon.endpoints(), &lock, &arguments.node.lock_file).await?;
+        let chain = terminal::asking_chain(ChainView::fetch(arguments.beacon.endpoints(), &lock, &arguments.node.lock_file)).await?;
         // Combine all exits before publishing the first, so that a wrong file stops the command in time.
         let combined = by_validator(partials).into_iter();
         let combined = combined.map(|(key, gathered)| Ok((key, combine(&chain, &lock, &keys, key, &gathered)?)));

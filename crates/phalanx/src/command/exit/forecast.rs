@@ -6,5 +6,5 @@ use setup::chain_view::ChainView;
 /// Lines that warn of what delays the exits of these validators, and say until when the nodes must run and when and where the
 /// money arrives. What the beacon node does not tell is named as unknown.
 pub(crate) async fn forecast(chain: &ChainView, keys: &[GroupKey]) -> Vec<String> {
-    setup::life::exit_forecast(&chain.facts_for_exits().await, keys)
+    setup::life::exit_forecast(&crate::terminal::asking_chain(chain.facts_for_exits()).await, keys)
 }

@@ -45,8 +45,11 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
         let signers = &mut exits.entry(GroupKey(partial.public_key)).or_default().signers;
         signers.entry(partial.signed_exit.message.epoch).or_default().insert(partial.share_index);
     }
-    let chain =
-        runtime.block_on(ChainView::fetch(arguments.beacon.endpoints(), &lock, &arguments.node.lock_file))?;
+    let chain = runtime.block_on(terminal::asking_chain(ChainView::fetch(
+        arguments.beacon.endpoints(),
+        &lock,
+        &arguments.node.lock_file,
+    )))?;
     // Signatures in files and at the nodes do not add up, so only one kind is shown.
     if arguments.from_dir.is_none() {
         match runtime.block_on(fetch_exits(arguments.running.monitoring_address)) {
@@ -55,7 +58,7 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
         }
     }
     let facts = match chain.validators.len() < lock.validators.len() {
-        true => runtime.block_on(chain.facts_for_stages(&lock)),
+        true => runtime.block_on(terminal::asking_chain(chain.facts_for_stages(&lock))),
         false => chain.facts(),
     };
     let row = |life: telemetry::life::ValidatorLife| {

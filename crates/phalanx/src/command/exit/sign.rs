@@ -41,7 +41,11 @@ async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
     let keys: Vec<GroupKey> = exits.iter().map(|(key, _)| *key).collect();
     let (epoch, threshold) = (exits[0].1.epoch, lock.definition.threshold);
     let sources = arguments.signing.sources(&arguments.node, lock)?;
-    let signers = ShareSigner::open_each(&sources, lock, &keys).await?;
+    let signers = terminal::waiting_for(
+        "the keystores or the remote signer",
+        ShareSigner::open_each(&sources, lock, &keys),
+    )
+    .await?;
     signers.iter().for_each(partials::warn_of);
     eprintln!("{screen}\nYou sign for epoch {epoch}, so the other operators need --exit-epoch {epoch}.");
     if !arguments.yes {
@@ -83,7 +87,12 @@ struct Planned {
 }
 
 async fn plan(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
-    let chain = ChainView::fetch(arguments.beacon.endpoints(), lock, &arguments.node.lock_file).await;
+    let chain = terminal::asking_chain(ChainView::fetch(
+        arguments.beacon.endpoints(),
+        lock,
+        &arguments.node.lock_file,
+    ))
+    .await;
     let chain = chain.context("nothing was signed; on a machine without a network, add --offline")?;
     let is_named = |key: &GroupKey| {
         arguments.validator_public_key.is_none_or(|named| named == key.0)

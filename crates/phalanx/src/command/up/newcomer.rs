@@ -75,7 +75,8 @@ async fn agree(
     machine
         .objection(&ceremony::network_of_chain(version, 0))
         .map_or(Ok(()), |why| Err(anyhow::Error::msg(why)))?;
-    let chain = ChainView::fetch(run.beacon.endpoints(), &lock, &run.node.lock_file).await;
+    let chain =
+        terminal::asking_chain(ChainView::fetch(run.beacon.endpoints(), &lock, &run.node.lock_file)).await;
     let spec = chain
         .context(
             "the ceremony needs the chain's constants. Run the same command when the beacon node answers",

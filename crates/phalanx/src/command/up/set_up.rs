@@ -48,7 +48,8 @@ pub(super) fn prepare(
     place.require_usable(&named_files(arguments))?;
     check_nickname(&run.nickname)?;
     require_free_ports(run)?;
-    let beacon_nodes = runtime()?.block_on(BeaconNodes::ask(&run.beacon.endpoints()))?;
+    let beacon_nodes =
+        runtime()?.block_on(terminal::asking_chain(BeaconNodes::ask(&run.beacon.endpoints())))?;
     for warning in &beacon_nodes.warnings {
         eprintln!("WARNING: {}", terminal::one_line(warning));
     }

@@ -22,8 +22,10 @@ pub(super) fn list(arguments: &ValidatorsList) -> anyhow::Result<()> {
     let mut registrations = fees::in_lock(&lock);
     registrations.extend(changed.into_iter().map(|(key, changed)| (key, changed.message)));
     let facts = runtime()?.block_on(async {
-        let chain = ChainView::fetch(arguments.beacon.endpoints(), &lock, &node.lock_file).await?;
-        Ok::<_, anyhow::Error>(chain.facts_for_stages(&lock).await)
+        let chain =
+            terminal::asking_chain(ChainView::fetch(arguments.beacon.endpoints(), &lock, &node.lock_file))
+                .await?;
+        Ok::<_, anyhow::Error>(terminal::asking_chain(chain.facts_for_stages(&lock)).await)
     })?;
     let lives =
         lives(&lock, &facts, |key| registrations.get(key).map(|one| one.fee_recipient).unwrap_or_default());

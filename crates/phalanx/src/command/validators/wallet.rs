@@ -35,15 +35,15 @@ pub(super) fn print(
     ensure!(arguments.validators.len() <= MAX_VALIDATORS, "name at most {MAX_VALIDATORS} validators at once");
     let (lock, runtime) = (arguments.node.lock()?, runtime()?);
     let request = Request { action, validators: arguments.validators.clone(), stake_goes_to };
-    let checked = runtime.block_on(request.check_on_chain(
+    let checked = runtime.block_on(terminal::asking_chain(request.check_on_chain(
         &arguments.beacon.endpoints(),
         &lock,
         &arguments.node.lock_file,
-    ));
+    )));
     let mut checked = checked.map_err(anyhow::Error::msg)?;
     let fee = match action {
         Action::TopUp(_) => 0,
-        _ => runtime.block_on(fee(arguments, &mut checked))?,
+        _ => runtime.block_on(terminal::waiting_for("the execution node", fee(arguments, &mut checked)))?,
     };
     let Checked { chain_id, transactions, notes } = checked;
     let unsigned = transactions.iter().map(|one| Unsigned {
