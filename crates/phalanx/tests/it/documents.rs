@@ -1,14 +1,31 @@
-//! The guides in `docs/operate` name only existing flags and metrics.
+//! The guides in `docs/operate` name only existing commands, flags and metrics, and the book has every page.
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::help::{COMMANDS, flags};
+use crate::program::{Said, phalanx};
+
+fn book() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs")
+}
+
+/// The names of the pages in a directory of the book.
+fn pages(directory: &str) -> impl Iterator<Item = String> {
+    let entries = fs::read_dir(book().join(directory)).expect("a directory");
+    let names = entries.map(|entry| entry.expect("an entry").file_name().to_string_lossy().into_owned());
+    names.filter(|name| name.ends_with(".md"))
+}
+
+/// All pages for operators, except the one that the program writes from its flags.
+fn guides() -> impl Iterator<Item = String> {
+    pages("operate").filter(|name| name != "flags.md")
+}
 
 /// A guide's text.
 pub(crate) fn document(name: &str) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/operate").join(name);
+    let path = book().join("operate").join(name);
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
@@ -19,31 +36,115 @@ pub(crate) fn metrics_table() -> String {
     table.split("\n### ").next().unwrap_or(table).to_owned()
 }
 
+/// The arguments of each `phalanx` command in a page's `sh` blocks.
+fn commands(page: &str) -> Vec<String> {
+    let page = page.replace("\\\n", " ");
+    let blocks = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
+    blocks.flat_map(str::lines).filter_map(arguments).collect()
+}
+
+/// What a line passes to the program, also through a container.
+fn arguments(line: &str) -> Option<String> {
+    let words = line.split_whitespace().skip_while(|word| word.contains('='));
+    let words: Vec<&str> = words.take_while(|word| !["#", ">", "|", "&&"].contains(word)).collect();
+    let command = match words.as_slice() {
+        ["./ethd", "cmd", "exec", _, command @ ..] => command,
+        ["./ethd", "cmd", "run", ..] | ["kubectl", "exec", ..] => {
+            &words[words.iter().position(|word| *word == "phalanx")?..]
+        }
+        command => command,
+    };
+    Some(command.strip_prefix(&["phalanx"])?.join(" "))
+}
+
+/// Puts values where the reader would.
+fn filled(arguments: &str) -> String {
+    let record = "enr:-HW4QDIRMAuNVVwarcb4TRJ8MGoycQS6ajkDX7zOMItOvLQQQtSYhZSlJ465ecrw4Ph8G7x4qMyf7Jij6O4WLaZCPw2Agmlk\
+                  gnY0iXNlY3AyNTZrMaEDeNsYxP-Ewqy9kaf1NdWhEQd8Ki1AMN_JS9WlgNaBYCw";
+    let hex = |bytes| format!("0x{}", "11".repeat(bytes));
+    arguments
+        .replace("key 0x…", &format!("key {}", hex(48)))
+        .replace("keys 0x…", &format!("keys {}", hex(48)))
+        .replace("signature 0x…", &format!("signature {}", hex(65)))
+        .replace("0x…", &hex(20))
+        .replace("enr:…", record)
+        .replace("16Uiu2HA…", "16Uiu2HAmCge1MCtSGYsadDPDm1Su5nNBDnjiJvEyiuLBmXUwQVL5")
+        .replace("$n", "1")
+}
+
+/// Has the program parse its arguments, and do nothing. It refuses an unusable proxy after the parsing and before any command, whereas
+/// `--help` would hide missing and conflicting arguments.
+fn parse(arguments: &str) -> Result<(), String> {
+    let place = tempfile::tempdir().expect("a temporary directory");
+    let mut program = phalanx();
+    program
+        .current_dir(&place)
+        .args(arguments.split(' ').filter(|word| *word != "--use-proxy"))
+        .arg("--use-proxy")
+        .env("ALL_PROXY", "unusable://");
+    // The reader's node remembers its beacon node.
+    program.env("PHALANX_BEACON_NODE_ENDPOINTS", "http://127.0.0.1:0");
+    let said = Said::from(program.output().expect("the program starts"));
+    if said.stderr.contains("error: --use-proxy: ALL_PROXY") { Ok(()) } else { Err(said.stderr) }
+}
+
 #[test]
-fn every_flag_in_the_guides_exists() {
-    let of_web3signer = "http-host-allowlist".to_owned();
-    let known: BTreeSet<String> = COMMANDS.into_iter().flat_map(flags).chain([of_web3signer]).collect();
-    for name in [
-        "beacon-nodes.md",
-        "ceremony.md",
-        "changing-clusters.md",
-        "cluster-files.md",
-        "exits-and-deposits.md",
-        "keys.md",
-        "monitoring.md",
-        "settings.md",
-        "signing.md",
-        "slashing-ledger.md",
-        "start.md",
-        "validators.md",
-    ] {
-        let text = document(name);
-        let words = text.split(|c: char| c.is_whitespace() || matches!(c, '`' | '(' | ')' | ',' | '='));
-        for flag in words.filter_map(|word| word.strip_prefix("--")).filter(|flag| !flag.is_empty()) {
-            let flag = flag.trim_end_matches(['.', ':', ';']);
-            assert!(known.contains(flag), "{name} names --{flag}");
+fn the_program_parses_every_command_in_the_guides() {
+    parse("version").expect("the proxy stops a command, or those below would really run");
+    for wrong in ["stauts", "version --all", "restore", "suggest validators many"] {
+        assert!(parse(wrong).is_err(), "{wrong}");
+    }
+    let mut refused = Vec::new();
+    for name in guides() {
+        for command in commands(&document(&name)) {
+            refused.extend(
+                parse(&filled(&command)).err().map(|why| format!("{name}: phalanx {command}\n{why}")),
+            );
         }
     }
+    assert!(refused.is_empty(), "{}", refused.join("\n"));
+}
+
+#[test]
+fn commands_are_found_in_lists_and_containers() {
+    let page = "phalanx is prose\n  ```sh\n  A=b phalanx up \\\n --new # first\nsudo -iu phalanx\n\
+                ./ethd cmd exec phalanx phalanx status > file\nkubectl exec pod -- phalanx approve\n```\nphalanx too";
+    assert_eq!(commands(page), ["up --new", "status", "approve"]);
+    assert!(!commands(&document("start.md")).is_empty());
+}
+
+#[test]
+fn the_book_has_every_page() {
+    let summary = fs::read_to_string(book().join("SUMMARY.md")).expect("the table of contents");
+    for directory in ["operate", "protocol", "develop", "decisions"] {
+        for name in pages(directory) {
+            assert!(
+                summary.contains(&format!("({directory}/{name})")),
+                "SUMMARY.md lacks {directory}/{name}"
+            );
+        }
+    }
+}
+
+#[test]
+fn every_flag_in_the_guides_exists() {
+    let about_other_programs = ["clients.md", "eth-docker.md", "kubernetes.md", "mev-boost.md", "reasons.md"];
+    let of_other_programs = "beacon-liveness-tracking-enabled check decrypt detach follow http-host-allowlist ignore-missing input list \
+                             local-block-value-boost locked now path rm target track-liveness volumes";
+    let own = COMMANDS.into_iter().chain([&["report"][..]]).flat_map(flags);
+    let known: BTreeSet<String> = own.chain(of_other_programs.split(' ').map(str::to_owned)).collect();
+    let mut unknown = Vec::new();
+    for name in guides().filter(|name| !about_other_programs.contains(&name.as_str())) {
+        let text = document(&name);
+        let words = text.split(|c: char| c.is_whitespace() || matches!(c, '`' | '(' | ')' | ',' | '='));
+        for flag in words.filter_map(|word| word.strip_prefix("--")) {
+            let flag = flag.trim_end_matches(['.', ':', ';']);
+            if flag.starts_with(char::is_alphabetic) && !known.contains(flag) {
+                unknown.push(format!("{name} names --{flag}"));
+            }
+        }
+    }
+    assert!(unknown.is_empty(), "{unknown:#?}");
 }
 
 #[test]
