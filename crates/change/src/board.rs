@@ -80,6 +80,18 @@ impl Board {
         entries
     }
 
+    /// All reports of a complete new lock. Those of an agreed end come last, so that they count if a liar has made several.
+    pub fn reports(&self) -> Vec<Statement> {
+        let mut entries = self.entries();
+        entries.sort_by_key(|entry| entry.said(Kind::Changed).len());
+        entries
+            .into_iter()
+            .flat_map(Entry::statements)
+            .filter(|one| one.kind() == Kind::Changed)
+            .cloned()
+            .collect()
+    }
+
     /// One suggestion.
     pub fn entry(&self, id: Id) -> Option<&Entry> {
         self.entries.get(&id)

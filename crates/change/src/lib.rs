@@ -18,6 +18,7 @@ pub mod switch;
 
 mod board;
 mod content;
+mod end;
 mod entry;
 mod exchange;
 mod refusal;
@@ -26,6 +27,7 @@ mod words;
 
 pub use board::{Action, Board};
 pub use content::{Content, Exiting, FeeGroup, Needed, NewValidators, Newcomer};
+pub use end::{End, Ends, LockSummary};
 pub use entry::{Entry, State};
 pub use exchange::Question;
 pub use refusal::Refusal;

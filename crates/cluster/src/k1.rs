@@ -140,6 +140,19 @@ impl NodePublicKey {
     }
 }
 
+impl serde::Serialize for NodePublicKey {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl<'de> serde::Deserialize<'de> for NodePublicKey {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<NodePublicKey, D::Error> {
+        NodePublicKey::from_bytes(&const_hex::serde::deserialize(deserializer)?)
+            .map_err(serde::de::Error::custom)
+    }
+}
+
 impl fmt::Display for NodePublicKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&const_hex::encode_prefixed(self.to_bytes()))

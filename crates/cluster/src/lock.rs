@@ -83,6 +83,12 @@ impl Lock {
         Lock::try_from(text)
     }
 
+    /// A hash of the first validator's shares. It identifies the shares of all validators, since they change together.
+    pub fn shares_hash(&self) -> Root {
+        let shares = self.validators.iter().take(1).flat_map(|validator| &validator.shares);
+        Root(crate::hash::hash_bytes(&shares.flat_map(|share| share.0.0).collect::<Vec<u8>>()))
+    }
+
     /// Writes the lock file.
     pub fn to_json(&self) -> Vec<u8> {
         to_json(&LockText::from(self))

@@ -10,6 +10,7 @@
 //! | `invitations` | serves the invitation of a newcomer |
 //! | `next_lock` | waits for the moment of the switch, or of leaving |
 //! | `switch` | switches to the next lock between two runs of the node |
+//! | `ends` | keeps the proof that a lock has ended, and has the ledger obey it |
 //! | `addresses` | keeps the peers' addresses across changes of their positions |
 //! | `report` | the log and the status |
 //!
@@ -18,6 +19,7 @@
 pub(crate) mod addresses;
 mod ceremony;
 mod context;
+mod ends;
 mod exchange;
 mod invitations;
 mod next_lock;
@@ -38,6 +40,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use self::ceremony::{Ceremony, Ended};
 pub(crate) use self::context::Context;
+pub(crate) use self::ends::KnownEnds;
 use self::exchange::Exchange;
 use self::next_lock::Waiting;
 use self::report::Report;
@@ -53,6 +56,8 @@ const RETRY: Duration = Duration::from_secs(10);
 pub(crate) async fn follow(context: Context) {
     let context = Arc::new(context);
     let _invitations = AbortOnDropHandle::new(tokio::spawn(invitations::serve(Arc::clone(&context))));
+    let obeying = context.ends.clone().obey(context.ledger.clone(), Arc::clone(&context.status));
+    let _obeying = AbortOnDropHandle::new(tokio::spawn(obeying));
     let mut report = Report::new(Arc::clone(&context));
     let mut waiting = Waiting::new(Arc::clone(&context));
     loop {
@@ -83,7 +88,7 @@ async fn run(
     loop {
         tokio::select! {
             _ = tick.tick() => {
-                block_in_place(|| changes.act())?;
+                block_in_place(|| changes.act().map(|()| context.ends.follow(&changes.stored.board)))?;
                 report.show(&changes.stored.board, changes.progress());
             }
             event = exchange.next() => block_in_place(|| exchange.handle(event, &mut changes.stored))?,
@@ -161,7 +166,13 @@ impl Changes<'_> {
         }
         match self.ceremony.poll(self.stored.board.entry(id)) {
             None => {}
-            Some(Ended::Left) => self.stored.finish(id)?,
+            Some(Ended::Left(last_epoch)) => {
+                // After a large removal the remaining operators alone are too few to prove the end.
+                let said =
+                    last_epoch.and_then(|last| self.stored.board.report_change(id, Some(last), now).ok());
+                self.store(said)?;
+                self.stored.finish(id)?;
+            }
             Some(Ended::Failed) => {
                 // If it was called off, the board has the reason already.
                 let is_agreed =

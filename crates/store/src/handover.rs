@@ -64,6 +64,20 @@ pub(crate) fn execute<S: Store>(
     })
 }
 
+/// Executes a command on a ledger whose key shares have a proven end. That end stays, and it is no promise that nothing later was signed.
+pub(crate) fn execute_after_end<S: Store>(
+    ledger: &mut Ledger<S>,
+    command: Command,
+    clock: &EpochClock,
+) -> Result<Reply, slashing::Error> {
+    let signed = ledger.signed_up_to(clock.slots_per_epoch);
+    match command {
+        Command::Release => Ok(Reply::Done),
+        Command::Promise(last) if signed > last => Ok(Reply::Late(signed)),
+        _ => execute(ledger, command, clock),
+    }
+}
+
 /// A ceremony checks this before its own promise, so an existing promise belongs to another ceremony. Two changes of one lock
 /// would make two sets of new shares that do not know of each other.
 pub(crate) fn require_no_promise<S: Store>(ledger: &Ledger<S>) -> Reply {

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::GroupKey;
+use eth::Epoch;
 use slashing::{
     Behind, Error, Handover, Inherited, Ledger, Permit, Present, Refusal, Request, Store, Watermark,
 };
@@ -32,6 +33,7 @@ enum Message {
     FastForward(Vec<(GroupKey, Watermark)>, oneshot::Sender<Result<Vec<Behind>, Refusal>>),
     Command(Command, EpochClock, oneshot::Sender<Reply>),
     Slashed(BTreeSet<GroupKey>),
+    Expire(Epoch),
     PromisedHandover(oneshot::Sender<Option<Handover>>),
     Page(PageRequest, oneshot::Sender<Page>),
     Compact,
@@ -94,6 +96,11 @@ impl LedgerHandle {
     /// beacon node counts only until the next response.
     pub async fn set_slashed(&self, validators: BTreeSet<GroupKey>) {
         let _ = self.requests.send(Message::Slashed(validators)).await;
+    }
+
+    /// Lets the key shares end with this epoch. Neither a command nor a failed disk takes that back.
+    pub async fn expire(&self, last: Epoch) {
+        let _ = self.requests.send(Message::Expire(last)).await;
     }
 
     /// Raises the ledger to what peers have seen of this node. Returns the validators for which it held less.
@@ -174,6 +181,8 @@ struct LedgerThread<S: Store, F> {
     /// What the ledger held before this process permitted anything.
     inherited: Inherited,
     promised_handover: Option<Handover>,
+    /// The proven end of the key shares.
+    expiry: Option<Handover>,
     /// Validators for which the ledger held too little, not reported yet.
     unreported: Vec<Behind>,
     /// Validators that are slashed on the chain.
@@ -192,6 +201,7 @@ impl<S: Store, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> LedgerThre
             known,
             inherited,
             promised_handover,
+            expiry: None,
             unreported: Vec::new(),
             slashed: BTreeSet::new(),
         }
@@ -206,7 +216,7 @@ impl<S: Store, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> LedgerThre
     fn serve(&mut self, message: Message) {
         self.reopen_if_closed();
         let present = self.present();
-        let LedgerThread { ledger, known, promised_handover, unreported, slashed, .. } = self;
+        let LedgerThread { ledger, known, promised_handover, unreported, slashed, expiry, .. } = self;
         if let Some(ledger) = ledger {
             ledger.set_present(present);
         }
@@ -248,7 +258,10 @@ impl<S: Store, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> LedgerThre
             }
             Message::Command(command, clock, answer) => {
                 let reply = ledger.map_or(Err(Refusal::LedgerClosed.into()), |ledger| {
-                    let reply = handover::execute(ledger, command, &clock)?;
+                    let reply = match expiry {
+                        Some(_) => handover::execute_after_end(ledger, command, &clock)?,
+                        None => handover::execute(ledger, command, &clock)?,
+                    };
                     *promised_handover = ledger.handover();
                     Ok(reply)
                 });
@@ -258,6 +271,13 @@ impl<S: Store, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> LedgerThre
             Message::PromisedHandover(answer) => drop(ledger.map(|ledger| answer.send(ledger.handover()))),
             Message::Page(request, answer) => {
                 drop(ledger.map(|ledger| answer.send(Page::of(ledger, request))))
+            }
+            Message::Expire(last_epoch) => {
+                let end = *expiry.insert(Handover { last_epoch, slots_per_epoch: present.slots_per_epoch });
+                // A failed write closes the ledger, and it is not opened again without the end.
+                if let Some(Err(error)) = ledger.map(|ledger| ledger.expire(end)) {
+                    tracing::error!(topic = "ledger", %error, "cannot record the end of the key shares");
+                }
             }
             Message::Slashed(validators) => *slashed = validators,
             Message::Compact => {
@@ -292,6 +312,9 @@ impl<S: Store, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> LedgerThre
     fn restore(&mut self, mut ledger: Ledger<S>) -> Result<Ledger<S>, String> {
         let known: Vec<_> = self.known.iter().map(|(key, mark)| (*key, *mark)).collect();
         let behind = ledger.fast_forward(&known).map_err(|error| error.to_string())?;
+        if let Some(end) = self.expiry {
+            ledger.expire(end).map_err(|error| error.to_string())?;
+        }
         if let Some(handover) = self.promised_handover {
             let promised = ledger.promise_handover(handover).map_err(|error| error.to_string())?;
             promised.map_err(|epoch| {

@@ -26,6 +26,7 @@ pub mod clock;
 pub mod cluster_files;
 pub mod damage;
 pub mod directory;
+pub mod ends;
 mod error;
 pub mod exits;
 pub mod fees;

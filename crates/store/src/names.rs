@@ -79,6 +79,9 @@ pub const PEER_ADDRESSES: &str = "peer-addresses.json";
 /// Beside the ledger: the directory with former locks, their ledgers and, for a time, their keystores.
 pub const FORMER_LOCKS: &str = "former-locks";
 
+/// Beside the ledger: the operators' reports that this node's locks have ended.
+pub const ENDS: &str = "lock-ends.json";
+
 /// Beside the ledger: marks that the operator has left the cluster.
 pub const LEFT: &str = "left-cluster";
 

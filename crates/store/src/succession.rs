@@ -20,8 +20,8 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use change::Id;
-use cluster::{Lock, NodePublicKey};
+use change::{End, Id};
+use cluster::{Lock, NodeKey, NodePublicKey};
 use eth::{Epoch, PublicKeyBytes, Root};
 use serde::{Deserialize, Serialize};
 use signer::KeystoreDirectory;
@@ -30,7 +30,7 @@ pub use self::former::FormerShares;
 use crate::directory::{replace_file, sync_directory};
 use crate::exits::ExitStore;
 use crate::peer_watermarks::WatermarkFile;
-use crate::{Error, backups, cluster_files, ledger_setup, names};
+use crate::{Error, backups, cluster_files, ends, ledger_setup, names};
 
 /// The file with the hash of the suggestion that is carried out.
 pub const SUGGESTION: &str = "suggestion";
@@ -188,6 +188,11 @@ impl Succession {
         replace_file(&self.directory.join(RECOVERED), &[], 0o644)
     }
 
+    /// Whether it is [marked so](Succession::mark_recovered).
+    pub fn is_recovered(&self) -> bool {
+        self.directory.join(RECOVERED).exists()
+    }
+
     /// Deletes everything, after a ceremony that has made no lock or after the switch.
     ///
     /// # Errors
@@ -250,7 +255,8 @@ impl Succession {
     ///
     /// # Errors
     /// A file cannot be read or written. The next call goes on.
-    pub fn switch(&self, paths: &NodePaths, node: &NodePublicKey) -> Result<(), Error> {
+    pub fn switch(&self, paths: &NodePaths, key: &NodeKey) -> Result<(), Error> {
+        let node = &key.public_key();
         let claim = File::open(&self.directory).map_err(|cause| failed(&self.directory, cause))?;
         // Some file systems have no locks.
         let _ = claim.lock();
@@ -264,6 +270,12 @@ impl Succession {
             backups::mark_restored(&paths.ledger)?;
             // The backup may have lacked the old keystores.
             make_directory(&paths.keystores)?;
+        } else if let Some(id) = self.suggestion() {
+            // The node may have stopped before it reported this. A recovered lock proves no end, since it may lie several changes ahead.
+            let mut known = ends::read(&paths.ledger, &former, key)?;
+            if known.report(End { last_epoch, id }) {
+                ends::write(&paths.ledger, &known)?;
+            }
         }
         // The new keystores exist nowhere else, so the old ones stay until all of them are in their place.
         move_keystores(&self.output().join(names::KEYSTORES), &paths.keystores, &(&new - &old))?;

@@ -2,5 +2,6 @@
 
 mod approvals;
 mod bad_input;
+mod ends;
 mod formats;
 mod scene;

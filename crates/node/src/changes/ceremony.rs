@@ -7,6 +7,7 @@ use std::time::Duration;
 use change::{Content, Entry, Id, State};
 use cluster::Lock;
 use dkg::{Compatibility, Plan, RunningCluster, Stage};
+use eth::Epoch;
 use futures::FutureExt;
 use net::PeerAddress;
 use parking_lot::Mutex;
@@ -26,8 +27,8 @@ const RETRY: Duration = Duration::from_secs(30);
 
 /// How a ceremony ends without a lock for this node.
 pub(super) enum Ended {
-    /// This operator has helped to make the shares of a cluster that it leaves.
-    Left,
+    /// This operator has helped to make the shares of a cluster that it leaves, and its ledger has promised this last epoch.
+    Left(Option<Epoch>),
     /// No operator has new keys, and the old shares go on.
     Failed,
 }
@@ -45,7 +46,7 @@ pub(super) struct Ceremony {
 }
 
 struct Running {
-    task: AbortOnDropHandle<Result<Option<Lock>, setup::Error>>,
+    task: AbortOnDropHandle<Result<Option<Ended>, setup::Error>>,
     /// Whether it was started with another operator's lock.
     has_finished_lock: bool,
 }
@@ -131,9 +132,9 @@ impl Ceremony {
         self.context.succession().output().exists()
     }
 
-    fn ended(&mut self, result: Result<Option<Lock>, setup::Error>) -> Option<Ended> {
+    fn ended(&mut self, result: Result<Option<Ended>, setup::Error>) -> Option<Ended> {
         let error = match result {
-            Ok(made) => return made.is_none().then_some(Ended::Left),
+            Ok(ended) => return ended,
             Err(error) => error,
         };
         let why = match &error {
@@ -171,13 +172,17 @@ async fn take_part(
     (id, content): (Id, Content),
     call_off: CancellationToken,
     text: Arc<Mutex<Option<String>>>,
-) -> Result<Option<Lock>, setup::Error> {
+) -> Result<Option<Ended>, setup::Error> {
     let preparing = Arc::clone(&context);
     let options = tokio::task::spawn_blocking(move || options(&preparing, &content)).await;
     let options = options.map_err(|error| cannot(&error))??;
     let lane = InLane { lane: context.lane(ceremony::lane_name(id)), call_off };
-    ceremony::in_lane(options, lane, &mut |progress| show(id, &progress, &text), CancellationToken::new())
-        .await
+    let mut report = |progress| show(id, &progress, &text);
+    if ceremony::in_lane(options, lane, &mut report, CancellationToken::new()).await?.is_some() {
+        return Ok(None);
+    }
+    let promised = context.ledger.promised_handover().await.ok().flatten();
+    Ok(Some(Ended::Left(promised.map(|handover| handover.last_epoch))))
 }
 
 /// Calls the ceremony off before the old shares stop. If that or any other call has no effect, because this node has signed the lock

@@ -13,6 +13,7 @@ use store::succession::Succession;
 use telemetry::status::Status;
 use tokio_util::sync::CancellationToken;
 
+use super::ends::KnownEnds;
 use crate::Config;
 use crate::chain::ChainClient;
 use crate::fees::PeerQueues;
@@ -31,6 +32,7 @@ pub(crate) struct Context {
     pub(crate) spec: Arc<Spec>,
     pub(crate) clock: Clock,
     pub(crate) ledger: LedgerHandle,
+    pub(crate) ends: KnownEnds,
     pub(crate) status: Arc<Status>,
     /// The registrations that hold.
     pub(crate) registrations: Registrations,

@@ -98,6 +98,7 @@ impl Node {
         let (client, spec) = (beacon_nodes.client.clone(), Arc::new(known.spec.clone()));
         let doppelganger_epochs = doppelganger_epochs(config, &spec, has_new_shares)?;
         let ledger = open_ledger(config, &membership, &spec)?;
+        let ends = changes::KnownEnds::open(config.ledger_file.clone(), &membership, &ledger).await?;
         beacon_nodes.store_at_start(&known)?;
         let control_server = control_server(config, &membership, &spec, &ledger);
         let network = settings::network(config, &membership, peers.clone(), external, &spec);
@@ -153,6 +154,7 @@ impl Node {
             ledger: ledger.clone(),
             status: Arc::clone(&status),
             registrations,
+            ends,
             fee_news: fee_news.clone(),
             restart: restart.clone(),
             shutdown: shutdown.clone(),

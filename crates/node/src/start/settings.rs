@@ -149,7 +149,7 @@ pub(super) fn network(
     net::Config {
         host,
         lock_hash: membership.lock.lock_hash.0,
-        key_shares: key_shares(&membership.lock),
+        key_shares: membership.lock.shares_hash().0,
         spec: Arc::clone(spec),
         validators: membership.lock.validators.iter().map(|validator| validator.group_key).collect(),
         about: net::NodeInfo {
@@ -159,12 +159,6 @@ pub(super) fn network(
             builder_api: config.builder_api,
         },
     }
-}
-
-/// A hash of the first validator's shares. It identifies the shares of all validators, since they change together.
-fn key_shares(lock: &cluster::Lock) -> [u8; 32] {
-    let shares = lock.validators.iter().take(1).flat_map(|validator| &validator.shares);
-    cluster::hash::hash_bytes(&shares.flat_map(|share| share.0.0).collect::<Vec<u8>>())
 }
 
 pub(super) fn identity(config: &Config, membership: &Membership) -> Identity {

@@ -8,10 +8,13 @@ use store::{names, succession};
 use zeroize::Zeroizing;
 
 /// The latest format that this release writes and reads. One with other files gets the next number.
-pub(super) const FORMAT: u64 = 2;
+pub(super) const FORMAT: u64 = 3;
 
 /// The directories that format 1 lacks.
 const SINCE_FORMAT_2: [&str; 2] = [names::COMPLETE_EXITS, names::NEXT];
+
+/// The files that format 2 lacks.
+const SINCE_FORMAT_3: [&str; 1] = [names::ENDS];
 
 /// How the note of a dropped exit ends. Format 1 lacks these too.
 const DROPPED: &str = ".dropped";
@@ -33,8 +36,8 @@ pub(super) const LEDGER_HISTORY: &str = "ledger-history.json";
 pub(super) const BESIDE_LOCK: [&str; 3] = [names::CONFIGURATION, names::LAST_START, names::KEYS_SPLIT];
 
 /// The same beside the ledger. What the node has seen of its peers is left out: a restored node has not listened meanwhile.
-pub(super) const BESIDE_LEDGER: [&str; 4] =
-    [names::CHAIN, names::FORMER_FEE_RECIPIENTS, names::AFTER_CHARON, names::PEER_ADDRESSES];
+pub(super) const BESIDE_LEDGER: [&str; 5] =
+    [names::ENDS, names::CHAIN, names::FORMER_FEE_RECIPIENTS, names::AFTER_CHARON, names::PEER_ADDRESSES];
 
 /// The flag that names the file with the passphrase of the keystores.
 pub const KEYSTORES_PASSPHRASE: &str = "validator-keys-password-file";
@@ -117,11 +120,17 @@ impl Backup {
 }
 
 /// The first format that has all these files, so that as many releases as possible restore the backup.
-pub(super) fn format_for<'a>(mut paths: impl Iterator<Item = &'a String>) -> u64 {
-    let is_newer = |path: &String| {
-        path.ends_with(DROPPED) || SINCE_FORMAT_2.iter().any(|directory| path.starts_with(directory))
+pub(super) fn format_for<'a>(paths: impl Iterator<Item = &'a String>) -> u64 {
+    let since = |path: &String| match () {
+        () if SINCE_FORMAT_3.contains(&path.as_str()) => 3,
+        () if path.ends_with(DROPPED)
+            || SINCE_FORMAT_2.iter().any(|directory| path.starts_with(directory)) =>
+        {
+            2
+        }
+        () => 1,
     };
-    if paths.any(is_newer) { 2 } else { 1 }
+    paths.map(since).max().unwrap_or(1)
 }
 
 /// Whether a backup can have a file of this path. Nothing else is ever written, so no path leads out of the directory.

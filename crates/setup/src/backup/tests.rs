@@ -217,7 +217,7 @@ async fn a_backup_of_the_handover_has_both_kinds_of_shares_and_its_switch_does_n
     // The node ends its wait with the old shares, and switches later.
     backups::remove_restored_marker(&paths.ledger);
     ledger_setup::remove_doppelganger_marker(&paths.ledger).expect("removed");
-    Succession::beside(&paths.ledger).switch(&paths, &next.nodes[2].key.public_key()).expect("it switches");
+    Succession::beside(&paths.ledger).switch(&paths, &next.nodes[2].key).expect("it switches");
     assert!(backups::waits_after_restore(&paths.ledger) && !new.join(names::FIRST_EPOCH).exists());
     assert!(backups::has_shares(&paths.ledger, next.lock.lock_hash));
     let former = FormerShares::all(&paths.ledger, next.lock.lock_hash).expect("readable");
@@ -292,7 +292,7 @@ fn only_the_files_of_a_node_come_out_of_an_archive() {
     ] {
         assert!(refusal(unpack(&archive(1, entries))).contains("no file of a node"), "{entries:?}");
     }
-    assert!(refusal(unpack(&archive(3, &[("new.json", Regular)]))).contains("newer release"));
+    assert!(refusal(unpack(&archive(4, &[("new.json", Regular)]))).contains("newer release"));
     assert!(refusal(unpack(&archive(1, &vec![("exits/", Directory); 100_000]))).contains("100000 entries"));
 }
 

@@ -35,9 +35,22 @@ impl<S: Store> Ledger<S> {
         if signed > handover.last_epoch {
             return Ok(Err(signed));
         }
-        self.write(&Batch { handover: Some(HandoverChange::Promised(handover)), ..Batch::default() })?;
-        self.handover = Some(handover);
-        Ok(Ok(()))
+        self.expire(handover).map(Ok)
+    }
+
+    /// Permits nothing more after the handover's last epoch, because new key shares are known to begin then. Unlike
+    /// [`promise_handover`](Ledger::promise_handover), it also succeeds after later signatures. An earlier handover stays.
+    ///
+    /// # Errors
+    /// No chain reaches the epoch; or the store fails, or has failed before.
+    pub fn expire(&mut self, handover: Handover) -> Result<(), Error> {
+        self.require_open()?;
+        reachable(handover.last_epoch.0)?;
+        if self.handover.is_none_or(|promised| promised.last_epoch > handover.last_epoch) {
+            self.write(&Batch { handover: Some(HandoverChange::Promised(handover)), ..Batch::default() })?;
+            self.handover = Some(handover);
+        }
+        Ok(())
     }
 
     /// Withdraws the promised handover, if there is one: no new key shares follow.

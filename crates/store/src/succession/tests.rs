@@ -81,7 +81,7 @@ impl Changing {
     }
 
     fn switch(&self) -> Result<(), Error> {
-        self.succession().switch(&self.paths(), &self.cluster.nodes[2].key.public_key())
+        self.succession().switch(&self.paths(), &self.cluster.nodes[2].key)
     }
 
     fn shares(&self) -> BTreeSet<[u8; 48]> {
@@ -105,6 +105,9 @@ impl Changing {
         let kept = signer::load_directory(&former.join(names::KEYSTORES)).expect("the old keystores open");
         assert!(kept.iter().map(|loaded| &loaded.secret).eq(&self.cluster.nodes[2].shares));
         assert_eq!(fs::read_to_string(former.join("last-epoch")).expect("it is noted"), "12\n");
+        let known =
+            ends::read(&self.file(names::LEDGER), &self.next, &self.cluster.nodes[2].key).expect("readable");
+        assert_eq!(known.reports(&[self.cluster.lock.lock_hash]).len(), 1);
         let note = FirstEpoch::beside(&self.file(names::LEDGER));
         assert_eq!(
             [self.next.lock_hash, Root::ZERO].map(|lock| note.last_old_epoch(lock)),

@@ -7,6 +7,7 @@ use cluster::GroupKey;
 use eth::{Epoch, PublicKeyBytes, Root, Slot};
 use slashing::{DutyId, Fault, Handover, Item, Kind, Ledger, MemoryStore, Refusal, Request, Signable};
 use store::clock::EpochClock;
+use store::handover::{Command, Reply};
 use store::ledger::LedgerHandle;
 
 const KEY: GroupKey = GroupKey(PublicKeyBytes([1; 48]));
@@ -96,4 +97,22 @@ async fn nothing_is_permitted_beyond_wall_time_also_after_the_ledger_was_opened_
     let ahead = ledger.permit(vote(now + 3, 1)).await.expect("open again");
     assert!(matches!(ahead.refused(), [(KEY, Refusal::BeyondPresent { .. })]), "{ahead:?}");
     assert_eq!(ledger.permit(vote(now, 1)).await.expect("the store works").granted().len(), 1);
+}
+
+#[tokio::test]
+async fn an_end_holds_after_later_signatures_a_withdrawal_and_a_failed_write() {
+    for disk_fails in [false, true] {
+        let mut signed = Ledger::open(store()).expect("it loads");
+        assert_eq!(signed.permit(vote(5, 1)).expect("the store works").granted().len(), 1);
+        let mut disk = signed.into_store();
+        if disk_fails {
+            disk.fail_next(Fault::Write);
+        }
+        let ledger =
+            LedgerHandle::start(Ledger::open(disk).expect("it loads"), CLOCK, || Ledger::open(store()));
+        ledger.expire(Epoch(3)).await;
+        assert_eq!(ledger.execute(Command::Release, CLOCK).await, Reply::Done);
+        assert_eq!(ledger.execute(Command::Promise(Epoch(3)), CLOCK).await, Reply::Late(Epoch(5)));
+        assert_eq!(ledger.check(vote(6, 1)).await, [Err(Refusal::SharesExpired { last_epoch: Epoch(3) })]);
+    }
 }

@@ -30,6 +30,7 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
         )?;
         return Ok(ExitCode::SUCCESS);
     }
+    require_no_end(&arguments.node)?;
     let Some(handover) = ledger.handover() else {
         bail!("the key shares of {} do not expire, so there is nothing to cancel", path.display());
     };
@@ -41,6 +42,21 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
         handover.last_epoch
     ))?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// No word of one operator outweighs the proof that new key shares exist.
+fn require_no_end(node: &NodeFiles) -> anyhow::Result<()> {
+    if !exists(&node.ledger().with_file_name(names::ENDS))? {
+        return Ok(());
+    }
+    let key = cluster_files::load_key(&node.private_key_file)?;
+    if let Some(last) = store::ends::read(&node.ledger(), &node.lock()?, &key)?.last_epoch() {
+        bail!(
+            "the other operators have proven that the cluster has new key shares, so those of this node end with epoch {last}. \
+             `phalanx status` says what to do"
+        );
+    }
+    Ok(())
 }
 
 /// Ends the ceremony that the node has begun by itself, for good. Returns whether there was one. This comes before the withdrawal of
@@ -65,6 +81,7 @@ fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
             succession.finished_lock().display()
         );
     }
+    require_no_end(node)?;
     stored.drop_held_signatures(id);
     if let Ok(failure) = stored.board.fail(id, now) {
         stored.store(&failure)?;
@@ -97,19 +114,11 @@ fn waits_only_after_restore(node: &NodeFiles) -> anyhow::Result<bool> {
 
 /// Records the operator's word in place of the reports of peers that a restored node lacks. The node may run.
 fn confirm_restored_shares(node: &NodeFiles) -> anyhow::Result<ExitCode> {
-    let (lock, key) = (Arc::new(node.lock()?), cluster_files::load_key(&node.private_key_file)?);
-    let stored = StoredBoard::open(&node.ledger(), Arc::clone(&lock), key, unix_now())?;
-    let ended = stored.board.entries().into_iter().find_map(|entry| Some((entry.id, entry.last_epoch()?)));
-    // The ledger's promise ends the shares in time if the backup has that change.
-    if let Some((id, last)) =
-        ended.filter(|(id, _)| Some(*id) != Succession::beside(&node.ledger()).suggestion())
-    {
-        bail!(
-            "the other operators have reported that suggestion {id} has made new key shares, so those of this node end with epoch \
-             {last}. Restore a newer backup, or ask the others to run `phalanx suggest replace-operator`"
-        );
+    // The shares of a backup that has the change may still sign until their end.
+    if Succession::beside(&node.ledger()).suggestion().is_none() {
+        require_no_end(node)?;
     }
-    backups::confirm_shares(&node.ledger(), lock.lock_hash, unix_now())?;
+    backups::confirm_shares(&node.ledger(), node.lock()?.lock_hash, unix_now())?;
     terminal::say(&format!(
         "You have confirmed that the cluster has got no new key shares since the backup. For {}, this node does not wait for all \
          other operators to report its lock. It still watches the chain before it signs: `phalanx status` shows when it is ready.",

@@ -1,0 +1,214 @@
+//! The proof that a cluster lock has ended (docs/protocol/recovery.md).
+//!
+//! A newer lock proves neither an order nor an epoch. But if f + 1 operators of a lock report the same change, one of them is honest.
+//! These reports are verified against the ended lock alone, without a board or a clock, so any node can pass them on for ever.
+
+use std::collections::BTreeMap;
+
+use cluster::{Lock, NodeKey, NodePublicKey};
+use eth::{Epoch, Root};
+use qbft::PeerIndex;
+use serde::{Deserialize, Serialize};
+
+use crate::refusal::Refusal;
+use crate::statement::{Body, Id, Statement};
+
+/// The most locks that a node asks about at once.
+const ASKED_LOCKS: usize = 32;
+
+/// The most reports that are passed on at once. Those of one lock always fit.
+const PASSED_REPORTS: usize = 512;
+
+/// As much of a lock as it takes to verify its end.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LockSummary {
+    /// Its hash.
+    pub hash: Root,
+    /// [`Lock::shares_hash`].
+    pub shares: Root,
+    /// The nodes of its operators, in their order.
+    pub nodes: Vec<NodePublicKey>,
+}
+
+impl LockSummary {
+    /// The summary of a lock whose node records are valid. Another one gets no nodes.
+    pub fn of(lock: &Lock) -> LockSummary {
+        let nodes = lock.operators().unwrap_or_default().iter().map(|operator| operator.public_key).collect();
+        LockSummary { hash: lock.lock_hash, shares: lock.shares_hash(), nodes }
+    }
+
+    /// The position of this node.
+    pub fn position(&self, node: &NodePublicKey) -> Option<PeerIndex> {
+        (0..=u8::MAX).zip(&self.nodes).find(|(_, known)| *known == node).map(|(at, _)| PeerIndex(at))
+    }
+}
+
+/// How a lock has ended. An end with an epoch says more, and is the greater one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct End {
+    /// The last epoch of its key shares. `None` means more validators, and stops nothing.
+    pub last_epoch: Option<Epoch>,
+    /// The suggestion that has ended it.
+    pub id: Id,
+}
+
+/// What a node knows about the ends of its present lock and of its former ones.
+#[derive(Clone, Debug)]
+pub struct Ends {
+    key: NodeKey,
+    node: NodePublicKey,
+    /// The present lock is the first, and the oldest one the last.
+    locks: Vec<(LockSummary, Reports)>,
+}
+
+/// Verified reports about one lock: of each operator one without an epoch, and one with it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Reports(BTreeMap<(u8, bool), (End, Statement)>);
+
+/// A lock in the file of the ends.
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    lock: LockSummary,
+    reports: Vec<Statement>,
+}
+
+impl Reports {
+    fn end(&self, lock: &LockSummary) -> Option<End> {
+        let ends = || self.0.values().map(|(end, _)| *end);
+        ends()
+            .filter(|end| ends().filter(|other| other == end).count() > qbft::faults(lock.nodes.len()))
+            .max()
+    }
+
+    fn statements(&self) -> impl Iterator<Item = Statement> {
+        self.0.values().map(|(_, statement)| statement.clone())
+    }
+
+    /// Returns whether that is new.
+    fn sign(&mut self, lock: &LockSummary, end: End, (key, node): (&NodeKey, &NodePublicKey)) -> bool {
+        let (End { id, last_epoch }, before) = (end, self.0.len());
+        if let Some(me) = lock.position(node) {
+            let signed = || (end, Statement::sign(lock.hash, me, Body::Changed { id, last_epoch }, key));
+            self.0.entry((me.0, last_epoch.is_some())).or_insert_with(signed);
+        }
+        self.0.len() > before
+    }
+}
+
+impl Ends {
+    /// The knowledge of a node with this lock and key, from what [`Ends::to_json`] has made. Whatever is damaged is left out, since the
+    /// peers send it again.
+    pub fn open(present: LockSummary, key: NodeKey, json: &[u8]) -> Ends {
+        let stored: Vec<Stored> = serde_json::from_slice(json).unwrap_or_default();
+        let locks = stored.iter().map(|one| (one.lock.clone(), Reports::default())).collect();
+        let mut ends = Ends { node: key.public_key(), key, locks };
+        ends.begin(present);
+        for report in stored.into_iter().flat_map(|one| one.reports) {
+            let _ = ends.take(&[report]);
+        }
+        ends
+    }
+
+    /// Makes this the present lock, of which nothing is known yet.
+    pub fn begin(&mut self, present: LockSummary) {
+        self.locks.retain(|(lock, _)| lock.hash != present.hash);
+        self.locks.insert(0, (present, Reports::default()));
+    }
+
+    /// What the node stores.
+    pub fn to_json(&self) -> Vec<u8> {
+        let stored = self
+            .locks
+            .iter()
+            .map(|(lock, held)| Stored { lock: lock.clone(), reports: held.statements().collect() });
+        serde_json::to_vec(&stored.collect::<Vec<_>>()).expect("statements always make JSON")
+    }
+
+    /// The end of the present lock or of its key shares, if it is proven.
+    pub fn end(&self) -> Option<End> {
+        let (present, held) = &self.locks[0];
+        let related = self.locks.iter().filter(|(lock, _)| lock.shares == present.shares);
+        let of_shares =
+            related.filter_map(|(lock, held)| held.end(lock)).filter(|end| end.last_epoch.is_some());
+        of_shares.min().or_else(|| held.end(present))
+    }
+
+    /// The last epoch in which the present key shares may sign, if it is proven.
+    pub fn last_epoch(&self) -> Option<Epoch> {
+        self.end()?.last_epoch
+    }
+
+    /// Reports that this node has seen the ceremony of a change through. Returns whether that is new.
+    ///
+    /// The end of key shares is reported for each lock that has them. Otherwise a node that has missed more validators would only ever
+    /// learn of those.
+    pub fn report(&mut self, end: End) -> bool {
+        let LockSummary { hash, shares, .. } = self.locks[0].0;
+        let is_ended =
+            |lock: &LockSummary| lock.hash == hash || (lock.shares == shares && end.last_epoch.is_some());
+        let ended = self.locks.iter_mut().filter(|(lock, _)| is_ended(lock));
+        ended.fold(false, |is_new, (lock, held)| held.sign(lock, end, (&self.key, &self.node)) | is_new)
+    }
+
+    /// Takes reports from the board or from another node. Returns whether any is new. Those about unknown locks are left out.
+    ///
+    /// # Errors
+    /// [`Refusal::Forged`]: one of them is no report, or its operator has not signed it. None is taken then.
+    pub fn take(&mut self, reports: &[Statement]) -> Result<bool, Refusal> {
+        let mut offered: BTreeMap<usize, Reports> = BTreeMap::new();
+        for report in reports.iter().take(PASSED_REPORTS) {
+            let Some(at) = self.locks.iter().position(|(lock, _)| lock.hash == report.lock) else { continue };
+            let Body::Changed { id, last_epoch } = report.body else { return Err(Refusal::Forged) };
+            let ((lock, held), place) = (&self.locks[at], (report.operator, last_epoch.is_some()));
+            let is_valid = held.0.get(&place).is_some_and(|(_, known)| known == report)
+                || lock.nodes.get(usize::from(report.operator)).is_some_and(|node| report.is_signed_by(node));
+            if !is_valid {
+                return Err(Refusal::Forged);
+            }
+            offered.entry(at).or_default().0.insert(place, (End { last_epoch, id }, report.clone()));
+        }
+        let mut is_new = false;
+        for (at, offered) in offered {
+            let (lock, held) = &mut self.locks[at];
+            // A liar may have told this node something else than the others, which must not keep their proof out.
+            let strength = |reports: &Reports| reports.end(lock).map(|end| end.last_epoch.is_some());
+            let proves_more = strength(&offered) > strength(held);
+            for (place, report) in offered.0 {
+                if proves_more || !held.0.contains_key(&place) {
+                    held.0.insert(place, report);
+                    is_new = true;
+                }
+            }
+        }
+        Ok(is_new)
+    }
+
+    /// The locks about which others may know more, the latest first.
+    pub fn unsettled(&self) -> Vec<Root> {
+        let open = self
+            .locks
+            .iter()
+            .filter(|(lock, held)| held.end(lock).is_none_or(|end| end.last_epoch.is_none()));
+        open.map(|(lock, _)| lock.hash).take(ASKED_LOCKS).collect()
+    }
+
+    /// The reports about these locks, for a node that has asked.
+    pub fn reports(&self, asked: &[Root]) -> Vec<Statement> {
+        let known = asked
+            .iter()
+            .take(ASKED_LOCKS)
+            .filter_map(|hash| self.locks.iter().find(|(lock, _)| lock.hash == *hash));
+        known.flat_map(|(_, held)| held.statements()).take(PASSED_REPORTS).collect()
+    }
+
+    /// The other nodes of the present lock, and then those of the former ones.
+    pub fn nodes(&self) -> Vec<NodePublicKey> {
+        let mut seen = std::collections::BTreeSet::from([self.node]);
+        self.locks
+            .iter()
+            .flat_map(|(lock, _)| &lock.nodes)
+            .copied()
+            .filter(|node| seen.insert(*node))
+            .collect()
+    }
+}
