@@ -4,7 +4,7 @@ use std::fmt;
 
 use eth::Address;
 use secp256k1::ecdsa::{RecoverableSignature, RecoveryId};
-use secp256k1::{Message, PublicKey, SecretKey};
+use secp256k1::{Message, PublicKey, Scalar, SecretKey};
 use sha3::{Digest, Keccak256};
 use zeroize::Zeroizing;
 
@@ -12,6 +12,8 @@ use crate::Error;
 
 /// Bytes of a signature: `R(32) ‖ S(32) ‖ V(1)`.
 pub const SIGNATURE_LENGTH: usize = 65;
+
+const NO_OPPOSITE: &str = "nobody can find a key that is the negative of its own hash";
 
 /// A node's private key, with which it identifies itself to its peers (the ENR and libp2p key). Never a validator's
 /// key.
@@ -68,6 +70,11 @@ impl NodeKey {
     /// The public key.
     pub fn public_key(&self) -> NodePublicKey {
         NodePublicKey(self.0.public_key())
+    }
+
+    /// The second identity of this node, under which it visits nodes that may have another lock.
+    pub fn visitor(&self) -> NodeKey {
+        NodeKey(self.0.add_tweak(&self.public_key().visitor_tweak()).expect(NO_OPPOSITE))
     }
 
     /// Signs the digest itself: RFC 6979 nonce, low S, V 0 or 1.
@@ -129,6 +136,17 @@ impl NodePublicKey {
     /// Whether this key made the signature over `digest`.
     pub fn verify(&self, digest: &[u8; 32], signature: &[u8]) -> bool {
         NodePublicKey::recover(digest, signature) == Some(*self)
+    }
+
+    /// The public key of [`NodeKey::visitor`].
+    pub fn visitor(&self) -> NodePublicKey {
+        NodePublicKey(self.0.add_exp_tweak(&self.visitor_tweak()).expect(NO_OPPOSITE))
+    }
+
+    fn visitor_tweak(&self) -> Scalar {
+        let hash =
+            Keccak256::new().chain_update("phalanx visitor 1").chain_update(self.to_bytes()).finalize();
+        Scalar::from_be_bytes(hash.into()).unwrap_or(Scalar::ONE)
     }
 
     /// The execution layer address of this key, for wallets.

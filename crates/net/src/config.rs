@@ -73,6 +73,8 @@ pub(crate) enum Purpose {
     Joining,
     /// To talk to running nodes in a lane.
     Guest,
+    /// The same for a node that asks whether its lock has ended. Its connections are no news for the log.
+    Visit,
 }
 
 /// The prefix of the protocol version that Phalanx sends in identify.
@@ -88,13 +90,13 @@ impl Purpose {
             }
             Purpose::Ceremony => format!("{PROTOCOL_VERSION}ceremony"),
             Purpose::Joining => format!("{PROTOCOL_VERSION}joining"),
-            Purpose::Guest => format!("{PROTOCOL_VERSION}guest"),
+            Purpose::Guest | Purpose::Visit => format!("{PROTOCOL_VERSION}guest"),
         }
     }
 
     /// Whether the peer's host has another purpose. Other software does not announce one.
     pub(crate) fn differs_from(self, protocol_version: &str) -> bool {
-        let is_visited = self == Purpose::Guest && runs_cluster(protocol_version);
+        let is_visited = matches!(self, Purpose::Guest | Purpose::Visit) && runs_cluster(protocol_version);
         protocol_version.starts_with(PROTOCOL_VERSION)
             && protocol_version != self.protocol_version()
             && !is_visited

@@ -1,4 +1,4 @@
-//! Allows connections only with the cluster's peers and the guests of lanes, and to configured relays (docs/protocol/wire.md 2.2).
+//! Allows connections only with the cluster's peers and the guests of lanes, from visitors, and to configured relays (docs/protocol/wire.md 2.2).
 //!
 //! The check runs when the security handshake has proved the peer's identity.
 
@@ -15,6 +15,9 @@ use libp2p::swarm::{
     ToSwarm, dummy,
 };
 use libp2p::{Multiaddr, PeerId};
+use tokio::time::Instant;
+
+use crate::visitors::Visitors;
 
 /// The reason a connection was refused.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
@@ -28,6 +31,7 @@ pub(crate) struct TooManyPending;
 
 pub(crate) struct Behaviour {
     allowed: BTreeSet<PeerId>,
+    pub(crate) visitors: Visitors,
     /// Relays that this node may dial. They have no reason to dial it.
     relays: BTreeSet<PeerId>,
     /// The most pending connections from one source, so that one source cannot use up all of them.
@@ -45,9 +49,13 @@ enum Source {
 }
 
 impl Behaviour {
-    pub(crate) fn new(allowed: impl IntoIterator<Item = PeerId>, per_source: usize) -> Behaviour {
+    pub(crate) fn new(
+        allowed: impl IntoIterator<Item = PeerId>,
+        visitors: Visitors,
+        per_source: usize,
+    ) -> Behaviour {
         let allowed = allowed.into_iter().collect();
-        Behaviour { allowed, relays: BTreeSet::new(), per_source, pending: BTreeMap::new() }
+        Behaviour { allowed, visitors, relays: BTreeSet::new(), per_source, pending: BTreeMap::new() }
     }
 
     pub(crate) fn allow(&mut self, guest: PeerId) {
@@ -104,6 +112,9 @@ impl NetworkBehaviour for Behaviour {
         _remote: &Multiaddr,
     ) -> Result<THandler<Self>, ConnectionDenied> {
         self.pending.remove(&connection);
+        if self.visitors.admit(&peer, Instant::now()) {
+            return Ok(dummy::ConnectionHandler);
+        }
         self.admit(peer)
     }
 

@@ -118,20 +118,36 @@ impl Host {
     /// # Errors
     /// As [`Host::start`].
     pub async fn start_with(
+        config: HostConfig,
+        limits: QuestionLimits,
+    ) -> Result<(Host, mpsc::Receiver<Question>), Error> {
+        Host::start_for(Purpose::Joining, config, limits).await
+    }
+
+    /// A host that only asks, in a lane of nodes that [admit it as a visitor](crate::Carrier::admit_visitor).
+    ///
+    /// # Errors
+    /// As [`Host::start`].
+    pub async fn visit(config: HostConfig, limits: QuestionLimits) -> Result<Host, Error> {
+        Ok(Host::start_for(Purpose::Visit, config, limits).await?.0)
+    }
+
+    async fn start_for(
+        purpose: Purpose,
         mut config: HostConfig,
         limits: QuestionLimits,
     ) -> Result<(Host, mpsc::Receiver<Question>), Error> {
         let QuestionLimits { question_bytes, answer_bytes } = limits;
         let (shutdown, tasks) = (CancellationToken::new(), TaskTracker::new());
         config.limits.redial_cap = config.limits.redial_cap.min(REDIAL_CAP);
-        let software = Software { version: env!("CARGO_PKG_VERSION"), purpose: Purpose::Joining };
+        let software = Software { version: env!("CARGO_PKG_VERSION"), purpose };
         let metrics = Metrics::register(&mut Registry::default());
         let mesh = mesh::start(&config, software, vec![PROTOCOL], &metrics, (&tasks, &shutdown)).await?;
         let Mesh { roster, control, inbound, connected, listening, .. } = mesh;
         let (sender, questions) = mpsc::channel(QUESTIONS);
         let server = Arc::new(Server {
             roster: Arc::clone(&roster),
-            rates: RateLimiters::new(&roster, PER_SECOND, BURST),
+            rates: RateLimiters::new(roster.others(), PER_SECOND, BURST),
             question_bytes,
             budgets: roster.others().map(|peer| (peer, budget(question_bytes, PARALLEL))).collect(),
             questions: sender,
@@ -158,6 +174,25 @@ impl Host {
     /// The peers that are connected now. In a lane, they may not have opened it yet.
     pub fn connected(&self) -> BTreeSet<PeerIndex> {
         self.connected.borrow().keys().copied().collect()
+    }
+
+    /// Waits until the peer is connected in another session than `known`, and returns that session.
+    pub async fn session(&self, peer: PeerIndex, known: Option<u64>) -> u64 {
+        let new = |sessions: &ConnectedPeers| {
+            sessions.get(&peer).copied().filter(|session| Some(*session) != known)
+        };
+        let found = self
+            .connected
+            .clone()
+            .wait_for(|sessions| new(sessions).is_some())
+            .await
+            .ok()
+            .and_then(|all| new(&all));
+        match found {
+            Some(session) => session,
+            // The connections have ended for good.
+            None => std::future::pending().await,
+        }
     }
 
     /// Asks a peer.

@@ -9,6 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::error::Error;
 use crate::streams::{Control, Inbound};
+use crate::visitors::Visitors;
 
 /// Lanes that are open on one host at once.
 pub(crate) const MAX_LANES: usize = 32;
@@ -41,6 +42,7 @@ impl Lane {
 #[derive(Clone)]
 pub struct Carrier {
     pub(crate) id: PeerId,
+    pub(crate) visitors: Visitors,
     pub(crate) listening: Vec<Multiaddr>,
     pub(crate) control: Control,
     pub(crate) requests: mpsc::Sender<Request>,
@@ -68,6 +70,11 @@ impl Carrier {
     /// The addresses that are listened on, with the real ports.
     pub fn listening(&self) -> Vec<Multiaddr> {
         self.listening.clone()
+    }
+
+    /// Lets this identity visit the lanes that are opened with it from now on.
+    pub fn admit_visitor(&self, id: PeerId) {
+        self.visitors.add(id, tokio::time::Instant::now());
     }
 
     /// Where a peer of the cluster may be dialled: its configured addresses, then those that it announced. None after the

@@ -62,6 +62,7 @@ mod shared_stream;
 mod streams;
 mod ticket_lock;
 mod unreachable;
+mod visitors;
 
 pub use address_book::is_dialable;
 pub use class::Class;

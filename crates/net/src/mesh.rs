@@ -71,7 +71,8 @@ pub(crate) async fn start(
     match &lane.carrier {
         Some(carrier) => open_lane((host, roster), &lane.name, carrier.clone(), protocols, shutdown).await,
         None => {
-            let software = Software { purpose: Purpose::Guest, ..software };
+            let purpose = if software.purpose == Purpose::Visit { Purpose::Visit } else { Purpose::Guest };
+            let software = Software { purpose, ..software };
             let own = connect((host, roster), software, Vec::new(), metrics, (tasks, shutdown)).await?;
             let lane = open_lane((host, own.roster), &lane.name, own.carrier, protocols, shutdown).await?;
             Ok(Mesh { dial_requests: own.dial_requests, other_programs: own.other_programs, ..lane })
@@ -123,7 +124,8 @@ async fn connect(
     let (dial_requests, dials) = mpsc::channel(REQUESTS);
     let (requests, lanes) = mpsc::channel(REQUESTS);
     let id = *started.swarm.local_peer_id();
-    let carrier = Carrier { id, listening: listening.clone(), control: control.clone(), requests };
+    let visitors = started.swarm.behaviour().gate.visitors.clone();
+    let carrier = Carrier { id, visitors, listening: listening.clone(), control: control.clone(), requests };
     let (found, other_programs) = mpsc::channel(REQUESTS);
     let told = Told {
         connected: watch::Sender::default(),

@@ -9,8 +9,6 @@ use parking_lot::Mutex;
 use qbft::PeerIndex;
 use tokio::time::Instant;
 
-use crate::roster::Roster;
-
 /// The bucket of one peer and class.
 pub(crate) struct RateLimiter {
     per_second: u32,
@@ -44,14 +42,9 @@ impl RateLimiter {
 pub(crate) struct RateLimiters(BTreeMap<PeerIndex, Mutex<RateLimiter>>);
 
 impl RateLimiters {
-    pub(crate) fn new(roster: &Roster, per_second: u32, burst: u32) -> RateLimiters {
+    pub(crate) fn new(peers: impl Iterator<Item = PeerIndex>, per_second: u32, burst: u32) -> RateLimiters {
         let now = Instant::now();
-        RateLimiters(
-            roster
-                .others()
-                .map(|peer| (peer, Mutex::new(RateLimiter::new(per_second, burst, now))))
-                .collect(),
-        )
+        RateLimiters(peers.map(|peer| (peer, Mutex::new(RateLimiter::new(per_second, burst, now)))).collect())
     }
 
     /// Waits until a message of `bytes` may be handled.

@@ -11,6 +11,7 @@
 //! | `next_lock` | waits for the moment of the switch, or of leaving |
 //! | `switch` | switches to the next lock between two runs of the node |
 //! | `ends` | keeps the proof that a lock has ended, and has the ledger obey it |
+//! | `line` | exchanges that proof, also with nodes that have another lock |
 //! | `addresses` | keeps the peers' addresses across changes of their positions |
 //! | `report` | the log and the status |
 //!
@@ -22,6 +23,7 @@ mod context;
 mod ends;
 mod exchange;
 mod invitations;
+mod line;
 mod next_lock;
 mod protection;
 mod report;
@@ -58,6 +60,7 @@ pub(crate) async fn follow(context: Context) {
     let _invitations = AbortOnDropHandle::new(tokio::spawn(invitations::serve(Arc::clone(&context))));
     let obeying = context.ends.clone().obey(context.ledger.clone(), Arc::clone(&context.status));
     let _obeying = AbortOnDropHandle::new(tokio::spawn(obeying));
+    let _line = AbortOnDropHandle::new(tokio::spawn(line::run(Arc::clone(&context))));
     let mut report = Report::new(Arc::clone(&context));
     let mut waiting = Waiting::new(Arc::clone(&context));
     loop {

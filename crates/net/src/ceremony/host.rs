@@ -258,8 +258,12 @@ impl TaskContext {
             charon_version: self.config.charon_version,
             frame_limit: limits.ceremony_frame,
             budgets: self.roster.others().map(budget).collect(),
-            rates: RateLimiters::new(&self.roster, receive::PER_SECOND, receive::BURST),
-            validator_rates: RateLimiters::new(&self.roster, limits.messages_per_second, limits.burst),
+            rates: RateLimiters::new(self.roster.others(), receive::PER_SECOND, receive::BURST),
+            validator_rates: RateLimiters::new(
+                self.roster.others(),
+                limits.messages_per_second,
+                limits.burst,
+            ),
             sync_server: self.sync_server(),
             local_info: LocalPeerInfo::new(self.config.definition_hash, &object),
             peers: self.peers.clone(),
@@ -282,7 +286,7 @@ impl TaskContext {
             keys: keys.collect(),
             status: self.status.subscribe(),
             peers: self.peers.clone(),
-            rates: RateLimiters::new(&self.roster, sync::PER_SECOND, sync::BURST),
+            rates: RateLimiters::new(self.roster.others(), sync::PER_SECOND, sync::BURST),
         }
     }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use libp2p::PeerId;
+use libp2p::swarm::ConnectionId;
 use qbft::PeerIndex;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -13,6 +14,7 @@ use crate::error::Error;
 use crate::event::ConnectedPeers;
 use crate::lane::{MAX_GUESTS, MAX_LANES, Opening, Request};
 use crate::streams::Inbound;
+use crate::visitors::Visitors;
 
 /// How long a guest stays connected after its last lane has closed. This node may be the first to leave a ceremony, and
 /// the relay through which the guest says goodbye to the others.
@@ -34,8 +36,12 @@ impl Driver {
     fn open_lane(&mut self, lane: Opening) -> Result<mpsc::Receiver<Inbound>, Error> {
         // A lane of this name may have been shut down a moment ago.
         self.close_lanes();
-        let new: Vec<PeerId> =
-            lane.peers.keys().copied().filter(|id| self.members.index(id).is_none()).collect();
+        let new: Vec<PeerId> = lane
+            .peers
+            .keys()
+            .copied()
+            .filter(|id| self.members.index(id).is_none() && !self.visitors().contains(id))
+            .collect();
         let free: Vec<PeerIndex> =
             self.members.free().take(MAX_GUESTS - self.members.guests().count()).collect();
         let refusals = [
@@ -103,6 +109,17 @@ impl Driver {
         self.circuits.forget(peer);
         self.addresses.forget(peer);
         self.members.remove_guest(peer);
+    }
+
+    pub(super) fn visitors(&self) -> &Visitors {
+        &self.swarm.behaviour().gate.visitors
+    }
+
+    /// Closes this connection of a visitor, and all whose time is over.
+    pub(super) fn end_visits(&mut self, replaced: Option<ConnectionId>) {
+        for connection in self.visitors().take_ended(Instant::now()).into_iter().chain(replaced) {
+            self.swarm.close_connection(connection);
+        }
     }
 
     /// Tells the host and each lane which of their peers are connected.

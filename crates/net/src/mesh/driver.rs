@@ -184,6 +184,10 @@ impl Driver {
         }
     }
 
+    pub(super) fn is_visiting(&self) -> bool {
+        self.purpose == Purpose::Visit
+    }
+
     fn is_eager(&self) -> bool {
         Instant::now() < self.eager_until
     }
@@ -222,6 +226,7 @@ impl Driver {
             let due =
                 [self.redial.next(), self.circuits.next(), self.relays.next()].into_iter().flatten().min();
             let (word, departure) = (self.unreachable.next(), self.departures.values().min().copied());
+            let visit = self.visitors().next_end();
             tokio::select! {
                 () = shutdown.cancelled() => break,
                 event = self.swarm.select_next_some() => self.on_event(event),
@@ -234,6 +239,7 @@ impl Driver {
                 Some((source, relay)) = self.relay_answers.answers.recv() => self.on_relay_known(source, relay),
                 () = until(due) => self.dial_due(),
                 () = until(departure) => self.remove_guests(),
+                () = until(visit) => self.end_visits(None),
                 () = until(word) => self.warn_unreachable(),
             }
         }
@@ -358,6 +364,9 @@ impl Driver {
 
     fn on_connected(&mut self, id: PeerId, connection: ConnectionId, endpoint: &ConnectedPoint) {
         let Some(peer) = self.members.index(&id) else {
+            if self.visitors().contains(&id) {
+                return self.end_visits(self.visitors().connected(&id, connection, Instant::now()));
+            }
             return self.on_relay_connected(id, connection, endpoint);
         };
         let name = self.members.name(peer);
@@ -404,7 +413,7 @@ impl Driver {
     }
 
     fn welcome(&mut self, peer: PeerIndex, address: &Multiaddr, absent_s: Option<u64>) {
-        if self.members.is_guest(peer) {
+        if self.members.is_guest(peer) || self.is_visiting() {
             tracing::debug!(%address, "guest connected");
         } else {
             tracing::info!(topic = "p2p", peer = self.members.peers.operator(peer), index = %peer, %address, absent_s, "peer connected");
@@ -435,7 +444,7 @@ impl Driver {
             self.mark_disconnected(peer);
             let label = metrics::Peer { peer: self.members.name(peer).to_owned() };
             metrics.ping_success.get_or_create(&label).set(0);
-            if self.sessions.remove(&peer).is_some() && !self.members.is_guest(peer) {
+            if self.sessions.remove(&peer).is_some() && !self.members.is_guest(peer) && !self.is_visiting() {
                 tracing::info!(topic = "p2p", peer = self.members.peers.operator(peer), index = %peer, "peer disconnected");
             }
             self.show_sessions();

@@ -128,7 +128,7 @@ impl Driver {
         if let DialError::WrongPeerId { address, .. } | DialError::LocalPeerId { address } = error {
             self.relays.avoid(address, now + AVOID_FOR);
         }
-        if self.relays.must_warn(id, now) {
+        if self.relays.must_warn(id, now) && !self.is_visiting() {
             let (relay, cause) = (relay_name(&id), one_line(&error.to_string()));
             tracing::warn!(topic = "p2p", relay, cause, "a relay cannot be reached");
         }
@@ -147,14 +147,16 @@ impl Driver {
             return;
         }
         let address = endpoint.get_remote_address().clone();
-        tracing::info!(topic = "p2p", relay = relay_name(&id), %address, "relay connected");
+        if !self.is_visiting() {
+            tracing::info!(topic = "p2p", relay = relay_name(&id), %address, "relay connected");
+        }
         self.relays.connected(id, connection, address, Instant::now());
         self.metrics.relay_connections.get_or_create(&metrics::Peer { peer: relay_name(&id) }).set(1);
         self.hurry_circuits();
     }
 
     pub(super) fn on_relay_closed(&mut self, id: PeerId, connection: ConnectionId) {
-        if self.relays.disconnected(id, connection, Instant::now()) {
+        if self.relays.disconnected(id, connection, Instant::now()) && !self.is_visiting() {
             tracing::info!(topic = "p2p", relay = relay_name(&id), "relay disconnected");
             self.metrics.relay_connections.get_or_create(&metrics::Peer { peer: relay_name(&id) }).set(0);
         }

@@ -24,6 +24,7 @@ use crate::multiplexer::Yamux;
 use crate::name_lookup::WithNames;
 use crate::relay::Contained;
 use crate::roster::key_pair;
+use crate::visitors::Visitors;
 use crate::{containment, gate, streams};
 
 /// Everything that happens on connections.
@@ -99,8 +100,9 @@ fn build(
     let muxer = || Multiplexer(Yamux { streams: STREAMS_PER_CONNECTION });
     let public_key = keys.public();
     let me = public_key.to_peer_id();
+    let visitors = Visitors::default();
     let behaviour = |relay_client| Behaviour {
-        gate: gate::Behaviour::new(others.iter().copied(), limits.pending_per_source),
+        gate: gate::Behaviour::new(others.iter().copied(), visitors.clone(), limits.pending_per_source),
         limits: connection_limits::Behaviour::new(
             connection_limits::ConnectionLimits::default()
                 .with_max_pending_incoming(Some(limits.pending_connections))
@@ -122,7 +124,7 @@ fn build(
             ping::Config::new().with_interval(limits.ping_interval).with_timeout(limits.ping_timeout),
         ),
         relay_client: Contained(relay_client),
-        relay_server: relay_server(me, others.len() + MAX_GUESTS),
+        relay_server: relay_server(me, others.len() + MAX_GUESTS, visitors),
         hole_punching: Contained(dcutr::Behaviour::new(me)),
     };
     let handshakes = SelectUpgrade::new(
@@ -151,21 +153,22 @@ fn build(
         .build())
 }
 
-/// Relays between peers of the cluster and guests of its lanes. The gate refuses everyone else.
+/// Relays between peers of the cluster and guests of its lanes. The gate refuses everyone else except visitors.
 ///
 /// Any node can help: two peers that both are connected to it may not reach each other. The limits leave room for a
 /// cluster in which all others depend on this node, and end what one peer could use up.
-fn relay_server(me: PeerId, others: usize) -> Contained<relay::Behaviour> {
+fn relay_server(me: PeerId, others: usize, visitors: Visitors) -> Contained<relay::Behaviour> {
+    let is_no_visitor = move |id: PeerId, _: &Multiaddr, _| !visitors.contains(&id);
     let config = relay::Config {
         max_reservations: 8 * others,
         max_reservations_per_peer: 4,
         reservation_duration: Duration::from_secs(3600),
-        reservation_rate_limiters: Vec::new(),
+        reservation_rate_limiters: vec![Box::new(is_no_visitor.clone())],
         max_circuits: 4 * others * others,
         max_circuits_per_peer: 4 * others,
         max_circuit_duration: Duration::from_secs(24 * 3600),
         max_circuit_bytes: 64 << 30,
-        circuit_src_rate_limiters: Vec::new(),
+        circuit_src_rate_limiters: vec![Box::new(is_no_visitor)],
     };
     let burst = NonZeroU32::new(60).expect("not zero");
     let config = config

@@ -236,3 +236,22 @@ async fn nodes_that_restart_with_new_shares_find_the_last_one_at_once() {
     early[0].host.send_partials(To::All, &partials(1, 9), Instant::now() + TIMEOUT);
     partials_arrive(&mut early[1]).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_visitor_is_answered_beside_the_running_peer_with_its_node_key() {
+    let (mut nodes, visitor) = (connected(2).await, key(1).public_key().visitor());
+    nodes[0].host.carrier().admit_visitor(net::peer_id(&visitor));
+    let [served, mut visiting] = [(0, Some(&nodes[0])), (GUEST, None)].map(|(me, carrier)| {
+        let mut config = lane("line/1", me, &[0, 1, GUEST], carrier);
+        config.peers[2].public_key = visitor;
+        config
+    });
+    let _served = echo(served).await;
+    visiting.key = key(1).visitor();
+    visiting.peers[0].addresses = nodes[0].host.listening().to_vec();
+    let visit = Host::visit(visiting, LIMITS).await.expect("it starts");
+    assert_eq!(answer(&visit, 0).await, [2, b'?']);
+    assert_eq!(nodes[0].host.connected(), [PeerIndex(1)].into());
+    nodes[0].host.send_partials(To::All, &partials(0, 9), Instant::now() + TIMEOUT);
+    partials_arrive(&mut nodes[1]).await;
+}

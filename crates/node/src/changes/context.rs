@@ -57,6 +57,21 @@ impl Context {
         ShareSources { keystores: Some(directory), passphrase, ..ShareSources::default() }
     }
 
+    /// A host that talks to the cluster's peers in this lane.
+    pub(super) fn lane_host(&self, name: &str) -> net::HostConfig {
+        net::HostConfig {
+            key: self.key.clone(),
+            me: self.me,
+            peers: self.peers.clone(),
+            listen: Vec::new(),
+            external: Vec::new(),
+            relays: net::peers::relays(&[]),
+            limits: net::Limits::default(),
+            refused: None,
+            lane: Some(self.lane(name.to_owned())),
+        }
+    }
+
     /// A lane over the node's own connections.
     pub(super) fn lane(&self, name: String) -> net::Lane {
         net::Lane { name, carrier: Some(self.host.carrier()) }

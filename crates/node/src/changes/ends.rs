@@ -30,6 +30,10 @@ impl KnownEnds {
         Ok(KnownEnds { ledger_file, ends: watch::Sender::new(ends) })
     }
 
+    pub(super) fn watch(&self) -> watch::Receiver<Ends> {
+        self.ends.subscribe()
+    }
+
     /// Takes reports, and stores the new ones.
     pub(super) fn take(&self, reports: &[Statement]) -> Result<(), Refusal> {
         let mut taken = Ok(false);
@@ -65,7 +69,7 @@ impl KnownEnds {
 
     /// Waits for the end of the present key shares, and passes it on. The node keeps running, because its shares can still sign exits.
     pub(super) async fn obey(self, ledger: LedgerHandle, status: Arc<Status>) {
-        let mut news = self.ends.subscribe();
+        let mut news = self.watch();
         let proven =
             news.wait_for(|ends| ends.last_epoch().is_some()).await.ok().and_then(|ends| ends.last_epoch());
         let Some(last) = proven else { return };

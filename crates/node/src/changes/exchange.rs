@@ -53,19 +53,8 @@ struct Peer {
 
 impl Exchange {
     pub(super) async fn start(context: &Context) -> Result<Exchange, net::Error> {
-        let config = net::HostConfig {
-            key: context.key.clone(),
-            me: context.me,
-            peers: context.peers.clone(),
-            listen: Vec::new(),
-            external: Vec::new(),
-            relays: net::peers::relays(&[]),
-            limits: net::Limits::default(),
-            refused: None,
-            lane: Some(context.lane(LANE.to_owned())),
-        };
         let limits = QuestionLimits { question_bytes: QUESTION_BYTES, answer_bytes: ANSWER_BYTES };
-        let (host, questions) = joining::Host::start_with(config, limits).await?;
+        let (host, questions) = joining::Host::start_with(context.lane_host(LANE), limits).await?;
         let (host, cluster) = (Arc::new(host), context.host.clone());
         Ok(Exchange { host, cluster, questions, asking: JoinSet::new(), peers: BTreeMap::new(), own: None })
     }
