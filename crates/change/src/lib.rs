@@ -14,6 +14,7 @@
 
 pub mod life;
 pub mod limits;
+pub mod parcel;
 pub mod switch;
 
 mod board;

@@ -8,12 +8,16 @@ use change::life::{Holder, Lack, PeerLock, Retention};
 use eth::Epoch;
 use qbft::PeerIndex;
 use store::backups;
+use store::recovery::RecoveryKeys;
 use store::succession::FormerShares;
 
 use crate::peer_locks::PeerLocks;
 
 /// How often the node looks. `phalanx backup` only leaves a note.
 const PAUSE: Duration = Duration::from_secs(2);
+
+const NO_RECOVERY_KEY: &str =
+    "The backup of this node would not restore after a change of the cluster. Run `phalanx backup` again.";
 
 const KEPT: &str = "This node keeps its former key shares in former-locks. Keep the older backups too";
 
@@ -47,6 +51,7 @@ impl BackupWatch {
     fn look(mut self) -> BackupWatch {
         let PeerLocks { ledger, lock_hash, host, status, .. } = &self.locks;
         let due = backups::due(ledger, *lock_hash, self.locks.next_lock_hash.get().copied());
+        let due = due.or_else(|| RecoveryKeys::read(ledger).is_empty().then_some(NO_RECOVERY_KEY));
         status.set_backup_due(due.map(str::to_owned));
         if let Some(why) = due.filter(|_| due != self.due) {
             tracing::warn!(topic = "backup", "{why}");

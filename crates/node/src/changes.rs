@@ -11,7 +11,7 @@
 //! | `next_lock` | waits for the moment of the switch, or of leaving |
 //! | `switch` | switches to the next lock between two runs of the node |
 //! | `ends` | keeps the proof that a lock has ended, and has the ledger obey it |
-//! | `line` | exchanges that proof, also with nodes that have another lock |
+//! | `line` | exchanges that proof and the parcels of older backups, also with nodes that have another lock |
 //! | `addresses` | keeps the peers' addresses across changes of their positions |
 //! | `report` | the log and the status |
 //!
@@ -112,10 +112,10 @@ impl Changes<'_> {
     /// Does what is due. It has the claim meanwhile, so an operator who declines is either in time or is told that it is not.
     fn act(&mut self) -> Result<(), store::Error> {
         let now = unix_now();
+        self.waiting.follow_next_lock(self.ceremony.is_over())?;
         if !self.stored.directory().exists() && self.ceremony.suggestion().is_none() {
             return Ok(());
         }
-        self.waiting.follow_next_lock(self.ceremony.is_over())?;
         let Some(_claim) = self.stored.try_claim(now)? else { return Ok(()) };
         self.stored.sweep(now);
         for id in self.combining.finished() {

@@ -100,8 +100,8 @@ pub(crate) enum Command {
     Notify(Notify),
     /// Write one encrypted file with all that this node needs
     ///
-    /// The node may run meanwhile. The file stays good until the cluster gets new key shares or more validators; the node says when
-    /// a new one is due.
+    /// The node may run meanwhile. The file also restores after changes of the cluster, with the help of one other operator. The node
+    /// says when a new one is due.
     Backup(Box<Backup>),
     /// Make a node's directory from its backup
     ///

@@ -152,7 +152,8 @@ impl Settings {
             self.offer(variables("PHALANX_"))?;
             self.offer(variables("CHARON_"))?;
             self.read_files()?;
-            if self.flag("lock-file").is_some() {
+            // The lock of `restore` is that of a parcel, and has no variable.
+            if self.flag("lock-file").and_then(Arg::get_env).is_some() {
                 self.read_directory()?;
             }
             self.warn_of_lone_settings();

@@ -12,6 +12,7 @@ mod collect;
 mod content;
 mod error;
 mod keystores;
+pub mod parcel;
 mod restore;
 #[cfg(test)]
 mod tests;

@@ -35,7 +35,7 @@ pub fn due(ledger: &Path, lock_hash: Root, next: Option<Root>) -> Option<&'stati
     match names_lock(ledger, names::LAST_BACKUP, lock_hash) {
         _ if has_shares(ledger, next.unwrap_or(lock_hash)) => None,
         _ if next.is_some() => Some(
-            "The new key shares of this node exist only on its disk. Run `phalanx backup` now, and keep the older backups too.",
+            "The new key shares of this node are in no backup. Run `phalanx backup` now, and keep the older backups too.",
         ),
         Some(true) => None,
         Some(false) => Some(
@@ -43,6 +43,11 @@ pub fn due(ledger: &Path, lock_hash: Root, next: Option<Root>) -> Option<&'stati
         ),
         None => Some("This node has no backup. Run `phalanx backup`, and keep the file on another machine."),
     }
+}
+
+/// Whether the node was restored from a backup of another lock than this one.
+pub fn has_caught_up(ledger: &Path, lock_hash: Root) -> bool {
+    is_restored(ledger) && names_lock(ledger, names::LAST_BACKUP, lock_hash) == Some(false)
 }
 
 /// `None` if the note cannot be read.

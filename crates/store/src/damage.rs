@@ -11,7 +11,8 @@ use crate::{cluster_files, fees, names};
 const MAX_BYTES: usize = 16 << 20;
 
 /// Files of JSON beside the ledger, or directories of such files, each with what the node lacks without it.
-const BESIDE_LEDGER: [(&str, &str); 5] = [
+const BESIDE_LEDGER: [(&str, &str); 6] = [
+    (names::RECOVERY_KEYS, "earlier backups do not restore after the next change of the cluster"),
     (names::ENDS, "the node cannot tell former nodes that their key shares have ended"),
     (names::PEER_ADDRESSES, "the node lacks the addresses of operators that have joined"),
     (names::FORMER_FEE_RECIPIENTS, "the node may refuse blocks shortly after a change of fee recipients"),

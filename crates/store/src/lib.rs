@@ -38,9 +38,11 @@ pub mod ledger_control;
 pub mod ledger_page;
 pub mod ledger_setup;
 pub mod names;
+pub mod parcels;
 pub mod peer_watermarks;
 #[cfg(test)]
 mod read_back;
+pub mod recovery;
 pub mod selections;
 pub mod succession;
 

@@ -114,6 +114,27 @@ pub(crate) const SHARES_CONFIRMED: &str = "shares-confirmed";
 /// In a restored directory: the files that settings had named elsewhere, each under the name of its flag.
 pub const NAMED_FILES: &str = "named-files";
 
+/// The public recovery keys of this node's backups.
+pub const RECOVERY_KEYS: &str = "recovery-keys.json";
+
+/// The hash of the present key shares, and the epoch after which they have begun.
+pub const SHARES_BEGIN: &str = "shares-begin";
+
+/// In a restored directory, until the node has the cluster's present lock: the directory of the next three files.
+pub const RECOVERY: &str = "recovery";
+
+/// The secret recovery key of the restored backup.
+pub const RECOVERY_SECRET: &str = "recovery/secret";
+
+/// The parcel that the operator has brought.
+pub const BROUGHT_PARCEL: &str = "recovery/parcel.json";
+
+/// The lock of that parcel.
+pub const BROUGHT_LOCK: &str = "recovery/cluster-lock.json";
+
+/// The directory with the parcels of this node and of its peers.
+pub const PARCELS: &str = "parcels";
+
 /// The hash of the cluster lock in the latest backup.
 pub(crate) const LAST_BACKUP: &str = "last-backup";
 

@@ -6,7 +6,7 @@
 //!     change-journal.sqlite      the ceremony
 //!     node/                      its result, which appears whole: lock, keystores, signing history
 //!     exits/                     this node's pending exits, signed with the new shares
-//!     recovered                  this directory comes from a backup, so another machine may have used its shares
+//!     recovered                  this directory comes from a backup or a parcel, so another machine may have used its shares
 //!     switching                  the switch has begun, and has to be finished before the node runs
 //! ```
 //!
@@ -27,10 +27,10 @@ use serde::{Deserialize, Serialize};
 use signer::KeystoreDirectory;
 
 pub use self::former::FormerShares;
-use crate::directory::{replace_file, sync_directory};
+use crate::directory::{NodeFiles, replace_file, sync_directory, write_node};
 use crate::exits::ExitStore;
 use crate::peer_watermarks::WatermarkFile;
-use crate::{Error, backups, cluster_files, ends, ledger_setup, names};
+use crate::{Error, backups, cluster_files, ends, ledger_setup, names, recovery};
 
 /// The file with the hash of the suggestion that is carried out.
 pub const SUGGESTION: &str = "suggestion";
@@ -188,6 +188,33 @@ impl Succession {
         replace_file(&self.directory.join(RECOVERED), &[], 0o644)
     }
 
+    /// Writes a lock and the shares of a parcel as a recovered result, completely or not at all. `addresses` is the next content of
+    /// [`names::PEER_ADDRESSES`].
+    ///
+    /// # Errors
+    /// A change is under way, or the files cannot be written.
+    pub fn recover(
+        &self,
+        present: &Lock,
+        next: &NodeFiles<'_>,
+        addresses: Option<&[u8]>,
+    ) -> Result<(), Error> {
+        self.require_none()?;
+        let draft = Succession { directory: self.directory.with_extension("recovering") };
+        remove_directory(&draft.directory)?;
+        // No suggestion has this hash, so the node reports no change.
+        draft.begin(Id(next.lock.lock_hash), present)?;
+        draft.mark_recovered()?;
+        // With it, a switch to other shares deletes the exits that the old ones have signed.
+        make_directory(&draft.directory.join(names::EXITS))?;
+        if let Some(json) = addresses {
+            replace_file(&draft.directory.join(names::PEER_ADDRESSES), json, 0o644)?;
+        }
+        write_node(&draft.output(), next)?;
+        rename_if_there(&draft.directory, &self.directory)?;
+        sync_parent(&self.directory)
+    }
+
     /// Whether it is [marked so](Succession::mark_recovered).
     pub fn is_recovered(&self) -> bool {
         self.directory.join(RECOVERED).exists()
@@ -283,6 +310,7 @@ impl Succession {
         former::keep(&paths.keystores, &(&old - &new), &archive, last_epoch)?;
         if let Some(last_epoch) = last_epoch {
             self.retire_ledger(&paths.ledger, &archive)?;
+            recovery::note_begin(&paths.ledger, &lock, last_epoch)?;
             if !is_recovered {
                 FirstEpoch::beside(&paths.ledger).write(lock.lock_hash, last_epoch)?;
             }
@@ -385,9 +413,14 @@ impl FirstEpoch {
     }
 }
 
+/// The directory that keeps this former lock of the node with this ledger.
+pub fn former_directory(ledger: &Path, lock_hash: Root) -> PathBuf {
+    ledger.with_file_name(names::FORMER_LOCKS).join(Id(lock_hash).to_string())
+}
+
 /// Makes the directory that keeps a former lock and its ledger, and returns it.
 fn archive(ledger: &Path, former: &Lock) -> Result<PathBuf, Error> {
-    let archive = ledger.with_file_name(names::FORMER_LOCKS).join(Id(former.lock_hash).to_string());
+    let archive = former_directory(ledger, former.lock_hash);
     make_directory(&archive)?;
     replace_file(&archive.join(names::LOCK), &former.to_json(), 0o444)?;
     Ok(archive)

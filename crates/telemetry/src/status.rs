@@ -44,7 +44,8 @@ pub const WAITS_AFTER_RESTORE: &str = "this node was restored from a backup, and
 
 /// What is wrong with a restored node whose peers have other key shares.
 pub const SHARES_REPLACED: &str = "the cluster has got new key shares since the backup of this node was made, so those of the backup \
-    have expired, and this node must not sign with them. Stop it now, and restore a newer backup. Without one, the other \
+    have expired, and this node must not sign with them. Unless it gets the new ones from a peer within minutes, stop it and \
+    restore a newer backup. Without one, the other \
     operators run `phalanx suggest replace-operator` with this operator's number, and send you an invitation for `phalanx up`";
 
 /// Whether the node is ready, and why not. The numbers are the values of `app_monitoring_readyz`.
@@ -228,6 +229,8 @@ pub struct Status {
     backup_due: Mutex<Option<String>>,
     /// What becomes of this node's former key shares.
     former_shares: Mutex<Option<String>>,
+    /// Who keeps the parcel of this node, or how far a restored one is with it.
+    recovery: Mutex<Option<String>>,
     /// The peers whose lock differs from this node's, although no switch explains that.
     other_locks: Mutex<BTreeSet<PeerIndex>>,
     /// Whom the operator of a restored node has to ask about new key shares.
@@ -280,6 +283,7 @@ impl Status {
             slashed: Mutex::default(),
             backup_due: Mutex::default(),
             former_shares: Mutex::default(),
+            recovery: Mutex::default(),
             other_locks: Mutex::default(),
             whom_to_ask: Mutex::default(),
             earnings: Mutex::default(),
@@ -336,6 +340,15 @@ impl Status {
     /// Replaces the sentences that tell what becomes of this node's former key shares.
     pub fn set_former_shares(&self, text: Option<String>) {
         *self.former_shares.lock() = text;
+    }
+
+    /// Replaces the sentences about this node's parcel.
+    pub fn set_recovery(&self, text: Option<String>) {
+        *self.recovery.lock() = text;
+    }
+
+    pub(crate) fn recovery(&self) -> Option<String> {
+        self.recovery.lock().clone()
     }
 
     pub(crate) fn former_shares(&self) -> Option<String> {
@@ -441,7 +454,7 @@ impl Status {
         if readiness == Readiness::KeysMissing && self.is_locked_out(&state) {
             return KEYSTORES_LOCKED.to_owned();
         }
-        if readiness == Readiness::SharesExpired && state.are_shares_replaced {
+        if readiness == Readiness::SharesExpired && (state.are_shares_replaced || state.is_restored) {
             return SHARES_REPLACED.to_owned();
         }
         if readiness == Readiness::DoppelgangerCheck && state.is_restored {

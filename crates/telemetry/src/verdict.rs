@@ -229,7 +229,7 @@ fn own_lock(facts: &Facts) -> Option<Trouble> {
     let others = facts.nodes.iter().filter(|node| node.has_other_lock).count();
     let title = format!("This node's cluster lock differs from that of {}", count(others, "peer"));
     let remedy = "Unless you are all going over to a lock of `phalanx edit`, ask them which lock is newer. With the older one a node lacks \
-                  key shares and hears no suggestions. If that is this node, stop it and restore a newer backup. Without one, the \
+                  key shares and hears no suggestions. If that is this node, stop it and restore your latest backup. Without one, the \
                   others run `phalanx suggest replace-operator`. Delete no backup.";
     (others > qbft::faults(facts.nodes.len())).then(|| trouble(Subject::OwnLock, Level::Wrong, title, remedy))
 }
@@ -268,7 +268,7 @@ fn peer(position: usize, node: &Node) -> Option<Trouble> {
         }
         NodeState::OtherLock => (
             Subject::Peer(position),
-            "Call its operator. Whoever has the older lock stops its node, and restores a newer backup or is replaced with `phalanx \
+            "Call its operator. Whoever has the older lock stops its node, and restores its latest backup or is replaced with `phalanx \
              suggest replace-operator`.",
         ),
         NodeState::Unable | NodeState::BeaconNodeFailing => {

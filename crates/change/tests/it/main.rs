@@ -4,4 +4,5 @@ mod approvals;
 mod bad_input;
 mod ends;
 mod formats;
+mod parcels;
 mod scene;

@@ -5,7 +5,7 @@
 //! are outdated.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use cluster::{Lock, Operator};
 use dkg::Plan;
@@ -20,10 +20,12 @@ use crate::Config;
 /// Longest file that is read.
 const MAX_BYTES: usize = 1 << 20;
 
+/// Addresses by the public key of a node.
+type ByNode = BTreeMap<String, Vec<String>>;
+
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Kept {
-    /// By the public key of a node.
-    addresses: BTreeMap<String, Vec<String>>,
+    addresses: ByNode,
     /// Items of `--p2p-peers` that meant the operator who had that position before.
     outdated: BTreeSet<String>,
 }
@@ -45,26 +47,48 @@ pub(super) fn prepare(
     plan: &Plan,
     newcomers: &[PeerAddress],
 ) -> Result<(), store::Error> {
-    let (before, after) =
-        (lock.operators().unwrap_or_default(), plan.new_definition().nodes().unwrap_or_default());
-    if before.iter().map(name).eq(after.iter().map(name)) {
-        return Ok(());
-    }
-    let mut kept = Kept::read(&config.ledger_file).after_change(&config.p2p_peers, &before, &after);
+    let mut known = ByNode::new();
     for newcomer in newcomers {
         if let Some(operator) = plan.operator(PeerIndex(newcomer.peer)) {
-            kept.addresses.entry(name(operator)).or_default().push(newcomer.address.clone());
+            known.entry(name(operator)).or_default().push(newcomer.address.clone());
         }
     }
-    let path = Succession::beside(&config.ledger_file).directory().join(names::PEER_ADDRESSES);
-    directory::replace_file(&path, &serde_json::to_vec_pretty(&kept).expect("texts always make JSON"), 0o644)
+    let json = next_file(config, lock, &plan.new_definition().nodes().unwrap_or_default(), known);
+    json.map_or(Ok(()), |json| directory::replace_file(&next_path(config), &json, 0o644))
+}
+
+/// The content of the file for a lock with the operators `after`, if they differ. What is `known` replaces what was kept.
+pub(super) fn next_file(config: &Config, lock: &Lock, after: &[Operator], known: ByNode) -> Option<Vec<u8>> {
+    let before = lock.operators().unwrap_or_default();
+    if before.iter().map(name).eq(after.iter().map(name)) {
+        return None;
+    }
+    let mut kept = Kept::read(&config.ledger_file).after_change(&config.p2p_peers, &before, after);
+    kept.addresses.extend(known);
+    Some(serde_json::to_vec_pretty(&kept).expect("texts always make JSON"))
+}
+
+/// The addresses of the operators of the present lock, or of the next one.
+pub(super) fn by_node(config: &Config, lock: &Lock, is_next: bool) -> ByNode {
+    let (operators, mut known) = (lock.operators().unwrap_or_default(), ByNode::new());
+    let next = Some(next_path(config)).filter(|path| is_next && path.exists());
+    for one in Kept::read(next.as_ref().unwrap_or(&config.ledger_file)).apply(&config.p2p_peers, &operators) {
+        if let Some(operator) = operators.get(usize::from(one.peer)) {
+            known.entry(name(operator)).or_default().push(one.address);
+        }
+    }
+    known
+}
+
+fn next_path(config: &Config) -> PathBuf {
+    Succession::beside(&config.ledger_file).directory().join(names::PEER_ADDRESSES)
 }
 
 impl Kept {
     /// A damaged file costs only addresses: the peers also dial this node.
-    fn read(ledger: &Path) -> Kept {
+    fn read(beside: &Path) -> Kept {
         let json =
-            cluster_files::read("addresses", &ledger.with_file_name(names::PEER_ADDRESSES), "", MAX_BYTES);
+            cluster_files::read("addresses", &beside.with_file_name(names::PEER_ADDRESSES), "", MAX_BYTES);
         json.ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
     }
 

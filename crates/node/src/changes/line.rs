@@ -1,9 +1,12 @@
-//! Asks the peers whether this node's lock has ended, and answers present and former operators (docs/protocol/recovery.md).
+//! Asks the peers whether this node's lock has ended, exchanges parcels, and answers present and former operators
+//! (docs/protocol/recovery.md).
 //!
 //! Connected peers talk in a lane. A peer that is not connected may have other key shares, or may no longer know this node as an
 //! operator, so this node visits it.
 
+mod catch_up;
 mod messages;
+mod parcels;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,11 +18,13 @@ use net::joining::{Host, Question};
 use net::{HostConfig, PeerConfig};
 use parking_lot::Mutex;
 use qbft::PeerIndex;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::block_in_place;
 use tokio::time::{Instant, sleep, timeout};
 
+use self::catch_up::CatchUp;
 use self::messages::{Asked, LANE, LIMITS, News, Request};
+use self::parcels::Parcels;
 use super::context::Context;
 
 /// The first pause between two questions or visits. It doubles while nothing happens.
@@ -34,15 +39,29 @@ const LONGEST_VISIT_PAUSE: Duration = Duration::from_secs(300);
 /// How long a visit waits for its connections.
 const DIAL_PATIENCE: Duration = Duration::from_secs(10);
 
+/// How often the node looks for a next lock and for the keys of new backups.
+const LOOK_PAUSE: Duration = Duration::from_secs(2);
+
 struct Line {
     context: Arc<Context>,
+    parcels: Arc<Parcels>,
+    /// Changes when this node has sealed a parcel.
+    sealed: watch::Sender<()>,
+    catch_up: CatchUp,
     /// The peers that the log has named for a forged end.
     forgers: Mutex<BTreeSet<PeerIndex>>,
 }
 
 /// Runs until the task is aborted.
 pub(super) async fn run(context: Arc<Context>) {
-    let line = Line { context, forgers: Mutex::default() };
+    let line = block_in_place(|| Line {
+        parcels: Arc::new(Parcels::open(Arc::clone(&context))),
+        sealed: watch::Sender::default(),
+        catch_up: CatchUp::new(Arc::clone(&context)),
+        forgers: Mutex::default(),
+        context,
+    });
+    block_in_place(|| line.catch_up.take_brought());
     let (peers, nodes) = line.admit_visitors();
     let config = HostConfig { peers, ..line.context.lane_host(LANE) };
     let (host, questions) = match Host::start_with(config, LIMITS).await {
@@ -52,7 +71,7 @@ pub(super) async fn run(context: Arc<Context>) {
         }
     };
     let asking = join_all(line.peers().map(|peer| line.keep_asking(Asked { host: &host, peer })));
-    tokio::join!(line.serve(questions, nodes), asking, line.keep_visiting());
+    tokio::join!(line.serve(questions, nodes), asking, line.keep_visiting(), line.keep_sealing());
 }
 
 impl Line {
@@ -89,18 +108,35 @@ impl Line {
         }
     }
 
-    fn answer(&self, _from: &NodePublicKey, question: &[u8]) -> Option<Vec<u8>> {
+    fn answer(&self, from: &NodePublicKey, question: &[u8]) -> Option<Vec<u8>> {
         match serde_json::from_slice(question).ok()? {
             Request::News(locks) => {
                 let reports = self.context.ends.watch().borrow().reports(&locks);
-                serde_json::to_vec(&News { reports }).ok()
+                serde_json::to_vec(&News { reports, ..self.parcels.news(from) }).ok()
             }
+            Request::Keep(parcel) => self.parcels.keep(from, &parcel).map(|()| Vec::new()),
+            Request::Parcel(lock) => self.parcels.get(from, lock).map(|parcel| parcel.to_json()),
+            Request::Lock { hash, offset } => self.parcels.lock_part(from, hash, offset),
+        }
+    }
+
+    async fn keep_sealing(&self) {
+        loop {
+            let parcels = Arc::clone(&self.parcels);
+            if tokio::task::spawn_blocking(move || parcels.renew()).await.unwrap_or(false) {
+                self.sealed.send_replace(());
+            }
+            self.catch_up.forget_secret();
+            let texts = self.catch_up.text().into_iter().chain(self.parcels.text());
+            self.context.status.set_recovery(texts.reduce(|first, second| format!("{first} {second}")));
+            sleep(LOOK_PAUSE).await;
         }
     }
 
     /// Asks a peer at each connection, when this node has news, and then ever more seldom.
     async fn keep_asking(&self, asked: Asked<'_>) {
-        let (mut ends, mut pause) = (self.context.ends.watch(), FIRST_PAUSE);
+        let (mut ends, mut sealed, mut pause) =
+            (self.context.ends.watch(), self.sealed.subscribe(), FIRST_PAUSE);
         loop {
             let session = asked.host.session(asked.peer, None).await;
             self.talk(asked).await;
@@ -108,6 +144,7 @@ impl Line {
             pause = tokio::select! {
                 _ = asked.host.session(asked.peer, Some(session)) => FIRST_PAUSE,
                 _ = ends.changed() => FIRST_PAUSE,
+                _ = sealed.changed() => FIRST_PAUSE,
                 () = sleep(pause - FIRST_PAUSE) => LONGEST_PAUSE.min(2 * pause),
             };
         }
@@ -117,7 +154,7 @@ impl Line {
     async fn keep_visiting(&self) {
         let Context { host, status, ends, .. } = &*self.context;
         let (mut pause, mut due, mut with_other_shares) = (FIRST_PAUSE, Instant::now(), BTreeSet::new());
-        while ends.watch().borrow().last_epoch().is_none() {
+        while ends.watch().borrow().last_epoch().is_none() || self.catch_up.is_looking() {
             let before = host.connected();
             sleep(FIRST_PAUSE).await;
             let present = &before | &host.connected();
@@ -178,7 +215,8 @@ impl Line {
     async fn talk(&self, asked: Asked<'_>) {
         let request = Request::News(self.context.ends.watch().borrow().unsettled());
         let news = asked.ask(&request).await.and_then(|answer| serde_json::from_slice::<News>(&answer).ok());
-        let Some(news) = news else { return };
+        // A ledger that got an end now would refuse the lock of more validators to which the node is switching.
+        let Some(news) = news.filter(|_| !self.context.shutdown.is_cancelled()) else { return };
         if !news.reports.is_empty()
             && block_in_place(|| self.context.ends.take(&news.reports)).is_err()
             && self.forgers.lock().insert(asked.peer)
@@ -190,5 +228,7 @@ impl Line {
                 "a peer has sent a forged end of a cluster lock, which is ignored"
             );
         }
+        self.catch_up.take_offered(asked, &news.parcels).await;
+        self.parcels.offer(asked, &news).await;
     }
 }

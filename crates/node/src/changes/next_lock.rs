@@ -112,7 +112,8 @@ impl Waiting {
 async fn hand_over(context: Arc<Context>, next: Lock, last: Epoch) {
     let last_slot = Slot(context.spec.first_slot(Epoch(last.0 + 1)).0 - 1);
     // Signing may keep a thread busy, which must not delay the switch.
-    let _exits = AbortOnDropHandle::new(tokio::spawn(keep_exits(Arc::clone(&context), next)));
+    let exits = (context.epoch() <= last).then(|| tokio::spawn(keep_exits(Arc::clone(&context), next)));
+    let _exits = exits.map(AbortOnDropHandle::new);
     switch_in(&context, last_slot).await;
 }
 

@@ -17,6 +17,9 @@ pub(crate) struct Backup {
     /// Makes the backup although key shares are missing from it, because you keep a copy of them elsewhere
     #[arg(long)]
     pub(crate) without_key_shares: bool,
+    /// Let no earlier backup open the key shares of later changes
+    #[arg(long)]
+    pub(crate) only_this: bool,
     #[command(flatten)]
     pub(crate) node: NodeFiles,
     #[command(flatten)]
@@ -34,6 +37,12 @@ pub(crate) struct Restore {
     /// A file with the passphrase of the backup; otherwise it is asked for
     #[arg(long, value_name = "FILE")]
     pub(crate) password_file: Option<PathBuf>,
+    /// Your parcel from another operator's directory `parcels`, if the cluster has changed and the node cannot fetch it
+    #[arg(long, value_name = "FILE", requires = "parcel_lock_file")]
+    pub(crate) parcel: Option<PathBuf>,
+    /// The cluster lock of that parcel
+    #[arg(long = "lock-file", value_name = "FILE", requires = "parcel")]
+    pub(crate) parcel_lock_file: Option<PathBuf>,
     /// The directory for the node. It must not exist, or be empty
     #[arg(long, env = "PHALANX_DATA_DIR", value_name = "DIR", default_value = ".charon")]
     pub(crate) data_dir: PathBuf,

@@ -12,6 +12,7 @@ use cluster::{OperatorName, utc_time};
 use indicatif::ProgressBar;
 use setup::backup::{self, Collected, Sealed, Sources};
 use signer::Passphrase;
+use store::recovery::RecoveryKeys;
 use store::{backups, directory, names};
 
 use crate::arguments::{Backup, Restore};
@@ -49,7 +50,7 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
     spinner.enable_steady_tick(std::time::Duration::from_millis(200));
     let collected = runtime()?.block_on(backup::collect(&sources));
     spinner.finish_and_clear();
-    let collected = collected?;
+    let mut collected = collected?;
     let has_remote_signer = !signing.remote_signers().is_empty();
     ensure!(
         collected.without_keystore == 0 || has_remote_signer || arguments.without_key_shares,
@@ -70,6 +71,9 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
         Some(file) => passphrase::accept_new(Passphrase::read(file)?)?,
         None => passphrase::choose_for("the backup", PASSWORD_FLAG)?,
     };
+    let mut recovery_keys =
+        if arguments.only_this { RecoveryKeys::default() } else { RecoveryKeys::read(&sources.ledger_file) };
+    collected.backup.add_recovery_key(&mut recovery_keys);
     let sealed = backup::seal(&collected.backup, &passphrase, backup::WORK_FACTOR)?;
     let cannot_write = || format!("cannot write {}", path.display());
     let mut file =
@@ -81,6 +85,12 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
     });
     written.inspect_err(|_| drop(fs::remove_file(&path)))?;
 
+    let has_recovery_key = recovery_keys
+        .write(&sources.ledger_file)
+        .inspect_err(|error| {
+            eprintln!("warning: the node cannot seal later key shares for this backup: {error}")
+        })
+        .is_ok();
     if let Err(error) = backups::note_backup(
         &sources.ledger_file,
         collected.backup.manifest.lock_hash,
@@ -91,6 +101,9 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
     warn_of_gaps(&collected, has_remote_signer);
     let lifetime = match collected.backup.has_next_lock() {
         true => "It has the new key shares too, and stays good after the switch to them",
+        false if has_recovery_key => {
+            "It also restores after changes of the cluster, with the help of one other operator"
+        }
         false => "It stays good until the cluster gets new key shares or more validators",
     };
     terminal::say(&format!(
@@ -161,9 +174,15 @@ fn warn_of_expiry(backup: &backup::Backup) {
 
 /// Makes a node's directory from a backup.
 pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
-    let Restore { file, password_file, data_dir } = arguments;
+    let Restore { file, password_file, parcel, parcel_lock_file, data_dir } = arguments;
     let cannot_restore = || format!("nothing was restored from {}", file.display());
     let sealed = Sealed::read(file).with_context(cannot_restore)?;
+    let parcel = parcel.as_deref().map(store::parcels::read).transpose().with_context(cannot_restore)?;
+    let next = parcel_lock_file
+        .as_deref()
+        .map(store::cluster_files::load_lock)
+        .transpose()
+        .with_context(cannot_restore)?;
     match directory::require_free(data_dir) {
         Err(store::Error::NotEmpty { path }) => bail!(
             "{} is not empty, and a restore overwrites nothing. Move it away, or name another directory with --data-dir",
@@ -188,6 +207,9 @@ pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
         .unwrap_or(Err(backup::Error::WrongPassphrase)),
     };
     let mut backup = opened.with_context(cannot_restore)?;
+    if let Some((parcel, next)) = parcel.as_ref().zip(next.as_ref()) {
+        backup.bring(parcel, next).with_context(cannot_restore)?;
+    }
     let mut warnings = moved::adapt(&mut backup);
     let meant_for = owner(data_dir);
     let restored = backup::restore(&backup, data_dir).with_context(cannot_restore)?;
@@ -207,7 +229,13 @@ pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
             "warning: the backup has no key shares of {validators}: a remote signer or a validator client has to sign"
         );
     }
-    warn_of_expiry(&backup);
+    match &next {
+        Some(next) => terminal::say(&format!(
+            "The parcel has the key shares of {}. The node switches to them when it has started.",
+            count(next.validators.len(), "validator")
+        ))?,
+        None => warn_of_expiry(&backup),
+    }
     let directory = terminal::one_line(&data_dir.display().to_string());
     let flag =
         if data_dir == Path::new(".charon") { String::new() } else { format!(" --data-dir {directory}") };

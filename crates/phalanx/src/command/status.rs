@@ -64,7 +64,7 @@ fn page(status: &Value) -> String {
         ("Changes", list(&status["changes"]).iter().flat_map(change).collect()),
         (
             "Backup",
-            ["backup_due", "former_shares"]
+            ["recovery", "backup_due", "former_shares"]
                 .iter()
                 .filter_map(|key| status[key].as_str())
                 .map(terminal::one_line)

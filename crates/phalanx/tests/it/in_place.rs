@@ -1,6 +1,7 @@
 //! Running nodes carry out what their operators approve, on the chain of a rehearsal.
 #![cfg(target_os = "linux")]
 
+mod first_day;
 mod restored;
 
 use std::path::{Path, PathBuf};
@@ -258,9 +259,16 @@ fn a_ceremony_that_an_approver_has_left_is_withdrawn_and_the_next_one_adds_a_val
         "turns are no trouble"
     );
 
+    cluster.status_with(3, "is at 3 of 3 peers");
     drop(nodes.pop());
     cluster.lose_disk_and_restore(3);
-    let _outdated = cluster.start(3);
+    // A backup of release 0.2.0 has no such key.
+    std::fs::remove_dir_all(cluster.directory(3).join("recovery")).expect("it was there");
+    let outdated = cluster.start(3);
     cluster.status_with(3, "This node's cluster lock differs from that of 3 peers");
     cluster.status_with(0, "connected, RUNS ANOTHER CLUSTER LOCK");
+
+    drop(outdated);
+    cluster.lose_disk_and_restore(3);
+    assert!(cluster.start(3).wait_for("the node is running").contains("validators=3"));
 }

@@ -14,7 +14,8 @@ pub(super) const FORMAT: u64 = 3;
 const SINCE_FORMAT_2: [&str; 2] = [names::COMPLETE_EXITS, names::NEXT];
 
 /// The files that format 2 lacks.
-const SINCE_FORMAT_3: [&str; 1] = [names::ENDS];
+const SINCE_FORMAT_3: [&str; 4] =
+    [names::ENDS, names::SHARES_BEGIN, names::RECOVERY_KEYS, names::RECOVERY_SECRET];
 
 /// How the note of a dropped exit ends. Format 1 lacks these too.
 const DROPPED: &str = ".dropped";
@@ -36,8 +37,14 @@ pub(super) const LEDGER_HISTORY: &str = "ledger-history.json";
 pub(super) const BESIDE_LOCK: [&str; 3] = [names::CONFIGURATION, names::LAST_START, names::KEYS_SPLIT];
 
 /// The same beside the ledger. What the node has seen of its peers is left out: a restored node has not listened meanwhile.
-pub(super) const BESIDE_LEDGER: [&str; 5] =
-    [names::ENDS, names::CHAIN, names::FORMER_FEE_RECIPIENTS, names::AFTER_CHARON, names::PEER_ADDRESSES];
+pub(super) const BESIDE_LEDGER: [&str; 6] = [
+    names::ENDS,
+    names::SHARES_BEGIN,
+    names::CHAIN,
+    names::FORMER_FEE_RECIPIENTS,
+    names::AFTER_CHARON,
+    names::PEER_ADDRESSES,
+];
 
 /// The flag that names the file with the passphrase of the keystores.
 pub const KEYSTORES_PASSPHRASE: &str = "validator-keys-password-file";
@@ -91,7 +98,7 @@ pub struct Promise {
 pub struct Backup {
     /// What it says about itself.
     pub manifest: Manifest,
-    /// By their paths in the archive, all of which pass [`is_known`].
+    /// By their paths in the archive, all of which pass [`is_known`]. A restore may add a parcel and its lock.
     pub(super) files: BTreeMap<String, Zeroizing<Vec<u8>>>,
 }
 
@@ -141,6 +148,7 @@ pub(super) fn is_known(path: &str) -> bool {
     };
     let own = [names::LOCK, names::PRIVATE_KEY, names::FEE_OVERRIDES, names::SIGNING_HISTORY, LEDGER_HISTORY];
     match path.split_once('/') {
+        _ if SINCE_FORMAT_3.contains(&path) => true,
         Some((names::KEYSTORES, name)) => {
             [".json", ".txt"].iter().any(|end| is_plain(name, "keystore-", end))
         }

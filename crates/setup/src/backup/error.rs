@@ -17,6 +17,9 @@ pub enum Error {
     /// The file has changed since it was written.
     #[error("the backup is damaged: {0}. Try another copy")]
     Damaged(String),
+    /// A parcel does not give this backup newer key shares.
+    #[error("the parcel cannot be used: {0}")]
+    Parcel(&'static str),
     /// The file is beyond a limit, or of a later release.
     #[error("{0}")]
     Unsupported(String),

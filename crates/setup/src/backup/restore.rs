@@ -26,14 +26,7 @@ pub struct Restored {
 /// # Errors
 /// The backup lacks a file, or its files do not belong together. Or the directory is not free, or cannot be written.
 pub fn restore(backup: &Backup, place: &Path) -> Result<Restored, Error> {
-    let damaged = |name: &str| Error::Damaged(format!("its {name} is missing, or is not that of its node"));
-    let lock = backup.file(names::LOCK).and_then(|json| Lock::parse(json).ok());
-    let lock = lock
-        .filter(|lock| lock.lock_hash == backup.manifest.lock_hash)
-        .ok_or_else(|| damaged(names::LOCK))?;
-    let text = backup.file(names::PRIVATE_KEY).and_then(|bytes| cluster::text::decode(bytes).ok());
-    let node = text.and_then(|text| Some(NodeKey::from_text(&text).ok()?.public_key()));
-    let node = node.ok_or_else(|| damaged(names::PRIVATE_KEY))?;
+    let (lock, node) = backup.membership()?;
     let share = lock.share_index(&node).map_err(|_| damaged(names::PRIVATE_KEY))?;
     let next = backup
         .has_next_lock()
@@ -59,6 +52,24 @@ pub fn restore(backup: &Backup, place: &Path) -> Result<Restored, Error> {
         backups::note_backup(&ledger, lock.lock_hash, &with_shares)
     })?;
     Ok(Restored { operator: usize::from(share.number() - 1), validators: lock.validators.len() })
+}
+
+impl Backup {
+    /// Its lock, and the public key of its node.
+    pub(super) fn membership(&self) -> Result<(Lock, NodePublicKey), Error> {
+        let lock = self.file(names::LOCK).and_then(|json| Lock::parse(json).ok());
+        let lock = lock
+            .filter(|lock| lock.lock_hash == self.manifest.lock_hash)
+            .ok_or_else(|| damaged(names::LOCK))?;
+        let text = self.file(names::PRIVATE_KEY).and_then(|bytes| cluster::text::decode(bytes).ok());
+        let node = text.and_then(|text| Some(NodeKey::from_text(&text).ok()?.public_key()));
+        let node = node.ok_or_else(|| damaged(names::PRIVATE_KEY))?;
+        Ok((lock, node))
+    }
+}
+
+fn damaged(name: &str) -> Error {
+    Error::Damaged(format!("its {name} is missing, or is not that of its node"))
 }
 
 /// The backup's next lock, if all is there that this node's switch to it needs.

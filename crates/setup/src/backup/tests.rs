@@ -1,5 +1,7 @@
 //! A backup gives back what its node had, and nothing else is taken for one.
 
+mod parcels;
+
 use std::fs;
 use std::io::Write;
 use std::path::Path;

@@ -7,8 +7,7 @@ use qbft::PeerIndex;
 use signer::Protection;
 
 use super::*;
-use crate::directory::{self, NodeFiles};
-use crate::{fixtures, handover};
+use crate::{directory, fixtures, handover};
 
 const LAST: Epoch = Epoch(12);
 
@@ -108,6 +107,8 @@ impl Changing {
         let known =
             ends::read(&self.file(names::LEDGER), &self.next, &self.cluster.nodes[2].key).expect("readable");
         assert_eq!(known.reports(&[self.cluster.lock.lock_hash]).len(), 1);
+        let begin = fs::read_to_string(self.file("shares-begin")).expect("it is noted");
+        assert_eq!(begin, format!("{} 12\n", self.next.shares_hash()));
         let note = FirstEpoch::beside(&self.file(names::LEDGER));
         assert_eq!(
             [self.next.lock_hash, Root::ZERO].map(|lock| note.last_old_epoch(lock)),

@@ -45,6 +45,9 @@ pub(super) struct Snapshot<'a> {
     /// What becomes of the key shares from before a change.
     #[serde(skip_serializing_if = "Option::is_none")]
     former_shares: Option<String>,
+    /// Who keeps the parcel of this node, or how far a restored one is with it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    recovery: Option<String>,
     peers: Vec<Peer<'a>>,
     /// Missing until a peer has connected and shown what it speaks.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -212,6 +215,7 @@ impl<'a> Snapshot<'a> {
             changes: status.changes(),
             backup_due: status.backup_due(),
             former_shares: status.former_shares(),
+            recovery: status.recovery(),
             peers,
             protocol: status.protocol().map(|used| Protocol::of(&used, identity, &operators)),
             beacon_nodes,

@@ -1,6 +1,7 @@
 //! The questions and answers of the lane `line/1`, as JSON.
 
 use change::Statement;
+use change::parcel::{Label, Parcel};
 use eth::Root;
 use net::joining::{Host, QuestionLimits};
 use qbft::PeerIndex;
@@ -11,11 +12,20 @@ pub(super) const LANE: &str = "line/1";
 
 pub(super) const LIMITS: QuestionLimits = QuestionLimits { question_bytes: 2 << 20, answer_bytes: 2 << 20 };
 
+/// A part of a lock arrives in time on a slow uplink too.
+pub(super) const PART_BYTES: usize = 256 << 10;
+
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Request {
     /// Asks for [`News`] about these locks.
     News(Vec<Root>),
+    /// Asks to keep the sender's parcel. The answer is empty.
+    Keep(Box<Parcel>),
+    /// Asks for the sender's parcel of this lock.
+    Parcel(Root),
+    /// Asks for up to [`PART_BYTES`] of the file of that parcel's lock.
+    Lock { hash: Root, offset: u64 },
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -23,6 +33,10 @@ pub(super) enum Request {
 pub(super) struct News {
     /// The reports about the ends of these locks.
     pub(super) reports: Vec<Statement>,
+    /// The parcels that are kept for the node that has asked.
+    pub(super) parcels: Vec<Label>,
+    /// The locks whose parcels are taken: the present and the next one.
+    pub(super) locks: Vec<Root>,
 }
 
 /// A node that can be asked: a connected peer, or one that is visited.
@@ -49,6 +63,11 @@ mod tests {
     fn the_messages_keep_their_form() {
         let lock = Root([1; 32]);
         assert_eq!(json!(Request::News(vec![lock])), json!({ "news": [lock] }));
-        assert_eq!(json!(News::default()), json!({ "reports": [] }));
+        assert_eq!(json!(News::default()), json!({ "reports": [], "parcels": [], "locks": [] }));
+        assert_eq!(json!(Request::Parcel(lock)), json!({ "parcel": lock }));
+        assert_eq!(
+            json!(Request::Lock { hash: lock, offset: 7 }),
+            json!({ "lock": { "hash": lock, "offset": 7 } })
+        );
     }
 }

@@ -130,6 +130,10 @@ impl Checked {
                 pending.require_readable()?;
                 checked.warnings.extend(screen::pending_exits(pending.by_validator()));
             }
+            if matches!(content, Content::NewShares) {
+                let limit = "New shares do not help against a stolen disk or backup: for that, run `phalanx suggest replace-operator`.";
+                checked.notes.push(limit.to_owned());
+            }
             let notice = notice(desk);
             checked.notes.push(format!(
                 "The nodes make new key shares, which begin {notice} later. The old ones are kept until the new ones are safe."

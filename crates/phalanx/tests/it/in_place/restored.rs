@@ -8,10 +8,14 @@ use crate::program::{Said, finish};
 impl Cluster {
     /// Runs `backup` or `restore` with the operator's one backup file.
     pub(super) fn with_backup(&self, node: usize, command: &str) -> Said {
+        self.with_backup_and(node, &[command])
+    }
+
+    pub(super) fn with_backup_and(&self, node: usize, words: &[&str]) -> Said {
         let (file, passphrase) =
             (self.place.path().join(format!("{node}.backup")), self.place.path().join("passphrase"));
         fs::write(&passphrase, "a sample, and no secret").expect("written");
-        finish(self.command(node, &[command]).arg(file).arg("--password-file").arg(passphrase)).well()
+        finish(self.command(node, words).arg(file).arg("--password-file").arg(passphrase)).well()
     }
 
     pub(super) fn lose_disk_and_restore(&self, node: usize) -> Said {
@@ -40,9 +44,7 @@ fn two_disks_that_fail_in_the_handover_lose_no_shares_and_the_old_ones_wait_for_
     let cluster = Cluster::with_slots_of(2_000);
     let mut nodes: Vec<_> = (0..4).map(|node| cluster.start(node)).collect();
     cluster.agree(&[0, 1, 2, 3], &["new-shares"]);
-    nodes
-        .iter_mut()
-        .for_each(|node| drop(node.wait_for("The new key shares of this node exist only on its disk")));
+    nodes.iter_mut().for_each(|node| drop(node.wait_for("The new key shares of this node are in no backup")));
     for node in [0, 2, 3] {
         assert!(cluster.with_backup(node, "backup").stdout.contains("It has the new key shares too"));
     }

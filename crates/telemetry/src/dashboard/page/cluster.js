@@ -36,6 +36,7 @@ export function showWaiting() {
   const mine = status.changes.filter((it) => it.waits_for_me).map(change);
   if (status.backup_due) mine.push(task("poor", "A backup is due", faint(sentence(status.backup_due)), "phalanx backup"));
   const others = status.changes.filter((it) => !it.waits_for_me).map(change);
+  if (status.recovery) others.push(task("open", "Older backups", faint(sentence(status.recovery))));
   if (status.former_shares) others.push(task("open", "Former key shares", faint(sentence(status.former_shares))));
   byId("waiting").classList.toggle("due", mine.length > 0);
   fill("waiting",

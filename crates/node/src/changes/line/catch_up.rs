@@ -1,0 +1,211 @@
+//! Gives a node that was restored from an older backup the cluster's present lock, and its key shares from a parcel.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use change::parcel::{Generation, Label, Parcel};
+use cluster::Lock;
+use parking_lot::Mutex;
+use setup::backup::parcel::Recovering;
+use signer::{KeystoreDirectory, Passphrase, Protection};
+use store::directory::NodeFiles;
+use store::exits::ExitStore;
+use store::{backups, cluster_files, names, recovery};
+use tokio::task::block_in_place;
+
+use super::messages::{Asked, PART_BYTES, Request};
+use crate::RestartReason;
+use crate::changes::addresses;
+use crate::changes::context::Context;
+
+type Failure = Box<dyn std::error::Error + Send + Sync>;
+
+pub(super) struct CatchUp {
+    context: Arc<Context>,
+    generation: Generation,
+    has_caught_up: bool,
+    /// Why each source has given no key shares.
+    failures: Mutex<BTreeMap<String, String>>,
+}
+
+impl CatchUp {
+    pub(super) fn new(context: Arc<Context>) -> CatchUp {
+        let ledger = &context.config.ledger_file;
+        CatchUp {
+            generation: recovery::generation(ledger, &context.lock),
+            has_caught_up: backups::has_caught_up(ledger, context.lock.lock_hash),
+            failures: Mutex::default(),
+            context,
+        }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.context.config.ledger_file.with_file_name(name)
+    }
+
+    /// Whether the node would take a newer parcel.
+    pub(super) fn is_looking(&self) -> bool {
+        self.path(names::RECOVERY_SECRET).exists() && !self.context.succession().directory().exists()
+    }
+
+    fn has_ended(&self) -> bool {
+        self.context.ends.watch().borrow().end().is_some()
+    }
+
+    fn is_newer(&self, label: &Label) -> bool {
+        label.generation.replaces(&self.generation, self.context.ends.watch().borrow().last_epoch())
+    }
+
+    fn with_secret<T>(&self, work: impl FnOnce(&Recovering<'_>) -> Result<T, Failure>) -> Result<T, Failure> {
+        let (context, secret) = (&self.context, Passphrase::read(&self.path(names::RECOVERY_SECRET))?);
+        let (last_epoch, node) = (context.ends.watch().borrow().last_epoch(), context.key.public_key());
+        work(&Recovering {
+            lock: &context.lock,
+            generation: self.generation,
+            last_epoch,
+            node,
+            secret: secret.expose().as_bytes(),
+        })
+    }
+
+    /// Takes the parcel that the operator has brought with `restore --parcel`.
+    pub(super) fn take_brought(&self) {
+        let brought = store::parcels::read(&self.path(names::BROUGHT_PARCEL));
+        let Some(parcel) = brought.ok().filter(|parcel| self.is_newer(&parcel.label())) else { return };
+        let take = || self.adopt(&parcel, &cluster_files::load_lock(&self.path(names::BROUGHT_LOCK))?);
+        self.note("the file of `restore --parcel`".to_owned(), take());
+    }
+
+    /// Takes the newest of the parcels that a peer offers. If that lock has ended too, the node does this again after its switch.
+    pub(super) async fn take_offered(&self, asked: Asked<'_>, offered: &[Label]) {
+        if !self.is_looking() {
+            return;
+        }
+        let newer = offered.iter().filter(|label| self.is_newer(label)).map(|label| label.generation);
+        let outcome = match newer.max_by_key(|generation| (generation.last_old_epoch, generation.validators))
+        {
+            Some(newest) => self.fetch(asked, newest).await,
+            None if !self.has_ended() => return,
+            None if offered.is_empty() => Err("it has no parcel of this node".into()),
+            None => Err("it has only an outdated parcel".into()),
+        };
+        self.note(self.context.host.operator(asked.peer), outcome);
+    }
+
+    async fn fetch(&self, asked: Asked<'_>, generation: Generation) -> Result<(), Failure> {
+        let json = asked
+            .ask(&Request::Parcel(generation.lock))
+            .await
+            .ok_or("it withholds the parcel, or its copy is damaged")?;
+        let parcel = Parcel::parse(&json).ok_or("it has sent a damaged parcel")?;
+        block_in_place(|| self.with_secret(|node| Ok(node.decrypt(&parcel).map(drop)?)))?;
+        let (label, mut lock) = (parcel.label(), Vec::new());
+        // The peer's file may be indented in another way.
+        while lock.len() / 2 < label.lock_bytes {
+            let request = Request::Lock { hash: label.generation.lock, offset: lock.len() as u64 };
+            let part = asked.ask(&request).await.ok_or("it does not send the parcel's cluster lock")?;
+            lock.extend(&part);
+            if part.len() < PART_BYTES {
+                break;
+            }
+        }
+        block_in_place(|| {
+            self.adopt(&parcel, &Lock::parse(&lock).map_err(|_| "it has sent a damaged cluster lock")?)
+        })
+    }
+
+    /// Makes the parcel the node's next lock. The node switches as soon as these shares may sign, and then starts as a restored one.
+    fn adopt(&self, parcel: &Parcel, next: &Lock) -> Result<(), Failure> {
+        // Another peer may have been quicker.
+        if !self.is_looking() {
+            return Ok(());
+        }
+        let Context { config, lock, key, spec, restart, .. } = &*self.context;
+        let (content, history) = self.with_secret(|node| {
+            Ok((node.open(parcel, next)?, node.history(parcel, next, spec.slots_per_epoch)))
+        })?;
+        let files = NodeFiles {
+            lock: next,
+            new_validators: 0,
+            network: &setup::ceremony::network_of_chain(
+                lock.definition.fork_version,
+                spec.genesis.genesis_time,
+            ),
+            key,
+            shares: &content.shares,
+            history: Some(&history),
+            protection: Protection::Pbkdf2Together,
+            passphrase: self.prepare_keystores()?,
+        };
+        let addresses = addresses::next_file(config, lock, &next.operators()?, content.addresses);
+        self.context.succession().recover(lock, &files, addresses.as_deref())?;
+        tracing::info!(
+            topic = "backup",
+            "the cluster has changed since the backup, and this node has got its newer key shares from a parcel"
+        );
+        if next.shares_hash() == self.generation.shares {
+            restart.request(RestartReason::NextLock);
+        } else if !ExitStore::partial(&config.ledger_file).load().is_empty() {
+            tracing::warn!(
+                topic = "exit",
+                "pending exits of the backup may not carry over: check them with `phalanx exit list`"
+            );
+        }
+        Ok(())
+    }
+
+    /// Makes sure that the switch can be made. Returns the passphrase if the present keystores have one, or if there are none.
+    fn prepare_keystores(&self) -> Result<Option<&Passphrase>, Failure> {
+        let (paths, passphrase) =
+            (self.context.config.replaced_paths(), self.context.config.validator_keys_passphrase.as_ref());
+        std::fs::create_dir_all(&paths.keystores)?;
+        paths.require_replaceable()?;
+        let (present, _) = KeystoreDirectory::read(&paths.keystores, passphrase)?;
+        if !present.accepts_passphrase() {
+            return Err(
+                "the new keystores need the passphrase of the present ones, so start the node with it".into(),
+            );
+        }
+        Ok(passphrase.filter(|_| !matches!(present.own_passwords(), (1.., 0))))
+    }
+
+    fn note(&self, source: String, outcome: Result<(), Failure>) {
+        let Err(why) = outcome.map_err(|why| why.to_string()) else { return };
+        if self.failures.lock().insert(source.clone(), why.clone()).as_ref() != Some(&why) {
+            tracing::warn!(topic = "backup", source, why, "this node has got no newer key shares there");
+        }
+    }
+
+    /// Deletes the recovery secret once the node signs with the lock of a threshold. A stolen disk must not open later parcels.
+    pub(super) fn forget_secret(&self) {
+        let Context { config, lock, peers, status, .. } = &*self.context;
+        let alike = || {
+            peers.iter().filter(|peer| status.peers.lock_hash(peer.index) == Some(lock.lock_hash)).count()
+                as u64
+        };
+        if self.is_looking()
+            && !backups::is_restored(&config.ledger_file)
+            && !self.has_ended()
+            && alike() + 1 >= lock.definition.threshold
+        {
+            // After a failure the next look tries again.
+            let _ = std::fs::remove_dir_all(self.path(names::RECOVERY));
+        }
+    }
+
+    /// How far the node is, for the status.
+    pub(super) fn text(&self) -> Option<String> {
+        let failures: Vec<String> =
+            self.failures.lock().iter().map(|(source, why)| format!(" From {source}: {why}.")).collect();
+        if self.is_looking() && (self.has_ended() || !failures.is_empty()) {
+            return Some(format!(
+                "This node asks its peers for the key shares of a newer cluster lock.{} If it gets none, ask another operator for your \
+                 file in its directory `parcels` and for its lock, and run `phalanx restore` again with --parcel and --lock-file.",
+                failures.concat()
+            ));
+        }
+        self.has_caught_up
+            .then(|| "This node has caught up from a backup of an earlier cluster lock.".to_owned())
+    }
+}

@@ -1,0 +1,194 @@
+//! Seals a node's key shares for its older backups, and opens them after a restore. `change::parcel` has the rules.
+
+use std::collections::BTreeMap;
+use std::io::{self, Read, Write};
+
+use age::pq::{Identity, Recipient};
+use age::secrecy::ExposeSecret;
+use bls::SecretKey;
+use change::parcel::{Generation, Label, MAX_BYTES, Parcel};
+use cluster::{Lock, NodeKey, NodePublicKey};
+use eth::{Epoch, Root};
+use slashing::{Interchange, ValidatorHistory};
+use store::recovery::{self, RecoveryKey, RecoveryKeys};
+use store::{handover, names};
+use zeroize::Zeroizing;
+
+use super::content::{Backup, format_for};
+use super::error::Error;
+
+const SHARE_BYTES: usize = 32;
+
+/// What is encrypted in a parcel. It has no `Debug`, because it holds keys.
+pub struct Content {
+    /// The node's shares, in the lock's order.
+    pub shares: Vec<SecretKey>,
+    /// Where the lock's nodes are reached, by their public keys.
+    pub addresses: BTreeMap<String, Vec<String>>,
+}
+
+/// What a label says about these recovery keys.
+pub fn recipients_hash(recipients: &[&str]) -> Root {
+    Root(cluster::hash::hash_bytes(recipients.join(" ").as_bytes()))
+}
+
+impl Content {
+    /// Encrypts it for these recovery keys, and signs it.
+    ///
+    /// # Errors
+    /// No recovery key is valid, or the cluster has too many validators.
+    pub fn seal(
+        &self,
+        lock: &Lock,
+        generation: Generation,
+        recipients: &[&str],
+        key: &NodeKey,
+    ) -> Result<Parcel, Error> {
+        let encrypt = || {
+            let parsed: Vec<Recipient> = recipients.iter().flat_map(|text| text.parse()).collect();
+            let encryptor = age::Encryptor::with_recipients(parsed.iter().map(|recipient| recipient as _));
+            let mut writer = encryptor.map_err(io::Error::other)?.wrap_output(Vec::new())?;
+            self.shares.iter().try_for_each(|share| writer.write_all(share.to_bytes().as_slice()))?;
+            serde_json::to_writer(&mut writer, &self.addresses)?;
+            writer.finish()
+        };
+        let content = encrypt().map_err(|_| Error::Parcel("the recovery keys are damaged"))?;
+        let label = Label {
+            generation,
+            node: key.public_key(),
+            lock_bytes: lock.to_json().len(),
+            recipients: recipients_hash(recipients),
+        };
+        let parcel = Parcel::sign(label, content, key);
+        if parcel.to_json().len() > MAX_BYTES {
+            Err(Error::Parcel("the cluster has too many validators for one"))
+        } else {
+            Ok(parcel)
+        }
+    }
+}
+
+/// A restored node that looks for newer key shares.
+pub struct Recovering<'a> {
+    /// Its present lock.
+    pub lock: &'a Lock,
+    /// The generation of that lock.
+    pub generation: Generation,
+    /// The proven end of its shares.
+    pub last_epoch: Option<Epoch>,
+    /// Its public key.
+    pub node: NodePublicKey,
+    /// The content of [`names::RECOVERY_SECRET`].
+    pub secret: &'a [u8],
+}
+
+impl Recovering<'_> {
+    /// Checks all that can be checked without the parcel's lock, and decrypts it.
+    ///
+    /// # Errors
+    /// [`Error::Parcel`]: it is of another node, outdated, or not sealed for this backup.
+    pub fn decrypt(&self, parcel: &Parcel) -> Result<Content, Error> {
+        let Label { generation, node, .. } = parcel.label();
+        if node != self.node {
+            return Err(Error::Parcel(
+                "it is that of another operator. Take the file with your number in the present cluster",
+            ));
+        }
+        if !generation.replaces(&self.generation, self.last_epoch) {
+            return Err(Error::Parcel("it is outdated, or no newer than the backup"));
+        }
+        let decrypt = || {
+            let identity: Identity = std::str::from_utf8(self.secret).ok()?.trim().parse().ok()?;
+            let decryptor = age::Decryptor::new_buffered(parcel.content()).ok()?;
+            let mut plain = Zeroizing::new(Vec::with_capacity(parcel.content().len()));
+            decryptor.decrypt(std::iter::once(&identity as _)).ok()?.read_to_end(&mut plain).ok()?;
+            let (shares, addresses) =
+                plain.split_at_checked(generation.validators.checked_mul(SHARE_BYTES)?)?;
+            let shares = shares.as_chunks().0.iter().map(|bytes| SecretKey::from_bytes(bytes).ok());
+            Some(Content {
+                shares: shares.collect::<Option<_>>()?,
+                addresses: serde_json::from_slice(addresses).ok()?,
+            })
+        };
+        decrypt().ok_or(Error::Parcel(
+            "it was not sealed for this backup. Restore your first backup, or your latest one",
+        ))
+    }
+
+    /// Opens a parcel, and checks it against its lock.
+    ///
+    /// # Errors
+    /// As [`Recovering::decrypt`]. Or the lock is another one or is not valid, lacks a validator, or has other shares.
+    pub fn open(&self, parcel: &Parcel, next: &Lock) -> Result<Content, Error> {
+        let (content, generation) = (self.decrypt(parcel)?, parcel.label().generation);
+        if Generation::of(next, generation.last_old_epoch) != generation {
+            return Err(Error::Parcel(
+                "it belongs to another cluster lock. The hash of its lock begins like the end of its file's name",
+            ));
+        }
+        next.verify_all_but_wallets().map_err(|_| Error::Parcel("its cluster lock is damaged"))?;
+        if self
+            .lock
+            .validators
+            .iter()
+            .zip(&next.validators)
+            .any(|(before, after)| before.group_key != after.group_key)
+        {
+            return Err(Error::Parcel("it is of a cluster with other validators"));
+        }
+        let position = next.share_index(&self.node).ok().map(|share| usize::from(share.number()) - 1);
+        let in_lock = next.validators.iter().map(|validator| Some(validator.shares.get(position?)?.0.0));
+        match in_lock.eq(content.shares.iter().map(|share| Some(share.public_key().to_bytes()))) {
+            true => Ok(content),
+            false => Err(Error::Parcel("its key shares are not those of this node in its lock")),
+        }
+    }
+
+    /// The signing history with which the node takes the lock of an opened parcel. What the lost machine has signed since, the peers
+    /// report in the rollback check.
+    pub fn history(&self, parcel: &Parcel, next: &Lock, slots_per_epoch: u64) -> Interchange {
+        let (generation, keys) =
+            (parcel.label().generation, next.validators.iter().map(|validator| validator.group_key));
+        if let Some(last) = generation.last_old_epoch.filter(|_| generation.shares != self.generation.shares)
+        {
+            return handover::initial_history(keys, last, slots_per_epoch);
+        }
+        let added = keys.skip(self.lock.validators.len());
+        let unsigned = added.map(|key| ValidatorHistory {
+            pubkey: key.0,
+            signed_blocks: Vec::new(),
+            signed_attestations: Vec::new(),
+        });
+        Interchange::new(Root::ZERO, unsigned.collect())
+    }
+}
+
+impl Backup {
+    /// Gives the backup a recovery key, whose secret exists nowhere else, and adds the public one to the node's.
+    pub fn add_recovery_key(&mut self, keys: &mut RecoveryKeys) {
+        let identity = Identity::generate();
+        keys.add(RecoveryKey { recipient: identity.to_public().to_string(), lock: self.manifest.lock_hash });
+        self.files.insert(names::RECOVERY_KEYS.to_owned(), keys.to_json().into());
+        self.files.insert(
+            names::RECOVERY_SECRET.to_owned(),
+            identity.to_string().expose_secret().as_bytes().to_vec().into(),
+        );
+        self.manifest.format = format_for(self.files.keys());
+    }
+
+    /// Checks a parcel and its lock, and adds them to what is restored. The node takes them at its start, as if a peer had sent them.
+    ///
+    /// # Errors
+    /// As [`Recovering::open`]. Or the backup is damaged, or has no recovery key.
+    pub fn bring(&mut self, parcel: &Parcel, next: &Lock) -> Result<(), Error> {
+        let (lock, node) = self.membership()?;
+        let secret = self
+            .file(names::RECOVERY_SECRET)
+            .ok_or(Error::Parcel("an earlier release has made the backup, without a key for parcels"))?;
+        let generation = recovery::generation_by(self.file(names::SHARES_BEGIN).unwrap_or_default(), &lock);
+        Recovering { lock: &lock, generation, last_epoch: None, node, secret }.open(parcel, next)?;
+        self.files.insert(names::BROUGHT_PARCEL.to_owned(), parcel.to_json().into());
+        self.files.insert(names::BROUGHT_LOCK.to_owned(), next.to_json().into());
+        Ok(())
+    }
+}
