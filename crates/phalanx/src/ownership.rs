@@ -14,7 +14,9 @@ use crate::settings::Settings;
 const MOST_ENTRIES: usize = 100_000;
 
 /// The directories of a node in which commands write.
-const DIRECTORIES: [&str; 7] = [
+const DIRECTORIES: [&str; 9] = [
+    names::NEXT,
+    names::PARCELS,
     names::KEYSTORES,
     names::EXITS,
     names::COMPLETE_EXITS,
@@ -49,7 +51,13 @@ pub(crate) fn of_files(settings: &Settings) -> Option<String> {
         .map(|entry| entry.path())
         .chain(settings.path("overrides-file"))
         .filter(|path| !is_foreign(path));
-    let needs = written.into_iter().map(|path| (path, 0o6)).chain(read.map(|path| (path, 0o4)));
+    // Keystores and certificates may be read-only on purpose.
+    let filled = DIRECTORIES.iter().filter(|name| ![names::KEYSTORES, names::NAMED_FILES].contains(name));
+    let needs = written
+        .into_iter()
+        .chain(filled.map(|name| directory.join(name)))
+        .map(|path| (path, 0o6))
+        .chain(read.map(|path| (path, 0o4)));
     let closed: std::collections::BTreeSet<PathBuf> =
         needs.filter(|(path, needed)| is_closed(path, *needed, &owner)).map(|(path, _)| path).collect();
     let (first, user) = (closed.first()?.display(), owner.uid());
@@ -59,6 +67,11 @@ pub(crate) fn of_files(settings: &Settings) -> Option<String> {
         cluster::words::count(closed.len(), "file"),
         directory.display()
     ))
+}
+
+/// The owner of the nearest directory above this path that is not root's.
+pub(crate) fn nearest_user(path: &Path) -> Option<u32> {
+    std::path::absolute(path).ok()?.ancestors().find_map(owner).map(|owner| owner.uid())
 }
 
 /// A directory's owner and group, unless it is root's.

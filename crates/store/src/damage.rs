@@ -10,7 +10,7 @@ use crate::{cluster_files, fees, names};
 /// The longest of these files that is read.
 const MAX_BYTES: usize = 16 << 20;
 
-/// Files of JSON beside the ledger, or directories of such files, each with what the node lacks without it.
+/// Files of JSON beside the ledger, or directories of exits, each with what the node lacks without it.
 const BESIDE_LEDGER: [(&str, &str); 6] = [
     (names::RECOVERY_KEYS, "earlier backups do not restore after the next change of the cluster"),
     (names::ENDS, "the node cannot tell former nodes that their key shares have ended"),
@@ -27,13 +27,22 @@ pub fn passed_over(ledger: &Path, overrides: &Path) -> Vec<String> {
     let mut found = Vec::from_iter(fees);
     for (name, consequence) in BESIDE_LEDGER {
         let place = ledger.with_file_name(name);
-        let inside = fs::read_dir(&place).into_iter().flatten().flatten().map(|entry| entry.path());
-        for path in inside.chain([place]).filter(|path| path.extension() == Some("json".as_ref())) {
-            let bytes = cluster_files::read("the file", &path, "", MAX_BYTES);
+        let is_directory = place.extension().is_none();
+        let paths = match fs::read_dir(&place) {
+            Ok(inside) => inside
+                .flatten()
+                .map(|entry| entry.path())
+                .filter(|path| path.extension() == Some("json".as_ref()))
+                .collect(),
+            Err(_) => vec![place],
+        };
+        let is_sound = |bytes: Vec<u8>| match is_directory {
+            true => serde_json::from_slice::<eth::SignedVoluntaryExit>(&bytes).is_ok(),
+            false => serde_json::from_slice::<IgnoredAny>(&bytes).is_ok(),
+        };
+        for path in paths {
             // A running node may have deleted the file meanwhile.
-            if !bytes.is_ok_and(|bytes| cluster::text::from_json::<IgnoredAny>(&bytes).is_ok())
-                && path.exists()
-            {
+            if !cluster_files::read("the file", &path, "", MAX_BYTES).is_ok_and(is_sound) && path.exists() {
                 found.push(format!(
                     "{} is damaged or cannot be read, so {consequence}. Put a copy back, or delete it",
                     path.display()

@@ -36,9 +36,16 @@ pub(super) fn failed_deletions(named: &[PathBuf]) -> Vec<String> {
         let answer =
             cluster::text::decode(&bytes).ok().and_then(|text| serde_json::from_str::<Answer>(&text).ok());
         let deletions = answer.into_iter().flat_map(|answer| answer.data).zip(1..);
-        for (Deletion { message, .. }, number) in
-            deletions.filter(|(one, _)| one.status.eq_ignore_ascii_case("error"))
+        for (Deletion { status, message }, number) in
+            deletions.filter(|(one, _)| ["error", "not_found"].contains(&one.status.to_lowercase().as_str()))
         {
+            if !status.eq_ignore_ascii_case("error") {
+                let path = path.display();
+                terminal::warn([format!(
+                    "{path} says that the validator client never had key {number} of the request. Stop the one that has it"
+                )]);
+                continue;
+            }
             let why: String = message.unwrap_or_default().chars().take(200).collect();
             failures.push(format!(
                 "{} says that the validator client could not delete key {number} of the request ({why:?}), so it may still sign with it",

@@ -328,6 +328,8 @@ fn an_exit_is_signed_without_a_network_kept_private_and_published_later_only_by_
         "validator 1001: the exit is published\n"
     );
     assert!(matches!(&scene.given()[..], [exit] if is_good(&scene, exit, 1)));
+    scene.sign(0, &["--validator-index=1000", "--yes"]).well();
+    scene.broadcast(&[&format!("--from={}", kept.display())]).refused(&["among partial exits of others"]);
 }
 
 #[test]

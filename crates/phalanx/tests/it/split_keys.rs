@@ -236,7 +236,7 @@ fn a_split_names_what_its_inputs_reveal() {
     };
     let not_deleted: Mistake = |place| {
         let path = history(place, &[7, 8]);
-        let data = json!([{ "status": "deleted" }, { "status": "error", "message": "read-only" }]);
+        let data = json!([{ "status": "deleted" }, { "status": "error", "message": "read-only" }, { "status": "not_found" }]);
         fs::write(&path, json!({ "data": data, "slashing_protection": read_json(&path) }).to_string())
             .expect("written");
         Some(path)
@@ -253,6 +253,8 @@ fn a_split_names_what_its_inputs_reveal() {
     };
     for (mistake, is_split, text) in [
         (shares, false, "is no whole key, but a key share"),
+        (|place| fs::write(place.join("cluster-lock.json"), "{").ok().and(None), false, "may be key shares"),
+        (not_deleted, false, "never had key 3"),
         (not_deleted, false, "could not delete key 2 of the request (\"read-only\")"),
         (|place| Some(history(place, &[7])), false, "of these validators:\n  0x"),
         (put_away, true, "more/keystore-insecure-0.json is left out"),

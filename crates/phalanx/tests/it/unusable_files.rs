@@ -29,7 +29,7 @@ fn backups_and_checks_name_each_damaged_file() {
     ];
     for name in damaged {
         fs::create_dir_all(node.join(name).with_file_name("")).expect("a directory");
-        fs::write(node.join(name), "{\"cut").expect("written");
+        fs::write(node.join(name), if name.contains("exits") { "{}" } else { "{\"cut" }).expect("written");
     }
     let beacon_node = beacon_node::start(HOODI);
     let checks = ["check", "config check"].map(|command| {
@@ -62,6 +62,7 @@ fn files_of_root_in_another_users_node_are_named_if_they_lock_it_out() {
         ("phalanx.toml", 0o644, false),
         ("phalanx.toml", 0o600, true),
         ("a-backup.tar.age", 0o600, false),
+        ("exits", 0o755, true),
         ("slashing-ledger.sqlite", 0o644, true),
         ("slashing-ledger.sqlite.lock", 0o644, true),
     ] {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::bail;
+use anyhow::{Context, bail};
 use cluster::NewCluster;
 use eth::PublicKeyBytes;
 use signer::{Keystore, LoadedKeystore};
@@ -14,8 +14,9 @@ use store::{cluster_files, names};
 
 /// What the operator reads after a split.
 pub(super) const AFTERWARDS: &str = "A split does not change a validator's withdrawal address: the one on the chain holds, whatever \
-    this lock says.\nNever run the split keys anywhere else again: delete the keystores listed above and their copies, except for a backup \
-    that nothing can run from. Start this cluster only after two epochs of silence.";
+    this lock says.\nNever run the split keys anywhere else again. When `phalanx validators` shows them on the chain, delete the keystores \
+    that stand after \"from\" above and their copies, except for a backup that nothing can run from. Keep those that were left out.\nStart \
+    this cluster only after two epochs of silence. If you start over, delete its directory first: two clusters with one key are slashed.";
 
 /// Longest file that is examined as a keystore. A keystore has about a thousand bytes.
 const MAX_KEYSTORE_BYTES: usize = 64 << 10;
@@ -42,6 +43,7 @@ pub(super) fn examine_directory(
     entries
         .iter()
         .chain(&above)
+        .chain(&[Path::new(".charon").join(names::LOCK)])
         .filter(|path| path.ends_with(names::LOCK))
         .try_for_each(|lock| refuse_shares(lock, &keys))?;
     let split: BTreeSet<&Path> = keys.values().copied().collect();
@@ -96,7 +98,11 @@ pub(super) fn examine_history(history: &Interchange, cluster: &NewCluster) -> Ve
 }
 
 fn refuse_shares(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> anyhow::Result<()> {
-    let Ok(lock) = cluster_files::load_lock(path) else { return Ok(()) };
+    if !path.exists() {
+        return Ok(());
+    }
+    let lock = cluster_files::load_lock(path)
+        .context("these keystores may be key shares of a cluster. If they are whole keys, move them away from this lock")?;
     for validator in &lock.validators {
         // The only operator of a cluster has the whole key as its share.
         let mut shares = validator.shares.iter().filter(|share| share.0 != validator.group_key.0);

@@ -32,6 +32,18 @@ pub(crate) fn broadcast(arguments: ExitBroadcast) -> anyhow::Result<ExitCode> {
     if partials.is_empty() && kept.is_empty() {
         bail!("there is no partial exit. `phalanx exit sign --output-dir DIR` makes one at each operator");
     }
+    // A pattern of the shell may catch an exit that was kept for later.
+    let is_among_partials =
+        |exit: &SignedVoluntaryExit| partials.iter().any(|(_, one)| one.signed_exit.message == exit.message);
+    if let Some((path, exit)) = kept.iter().find(|(_, exit)| !partials.is_empty() && !is_among_partials(exit))
+    {
+        bail!(
+            "nothing was published: {} is the complete exit of validator {}, among partial exits of others. Leave it out, or publish it \
+             in a command of its own",
+            path.display(),
+            exit.message.validator_index
+        );
+    }
     let runtime = runtime()?;
     runtime.block_on(async {
         let chain = terminal::asking_chain(ChainView::fetch(arguments.beacon.endpoints(), &lock, &arguments.node.lock_file)).await?;

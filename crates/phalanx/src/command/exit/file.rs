@@ -1,6 +1,7 @@
 //! Partial and complete exits as files that the operators exchange.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -46,7 +47,9 @@ pub(super) fn write(directory: &Path, name: &str, content: &impl Serialize) -> a
     let path = directory.join(name);
     let json = serde_json::to_vec_pretty(content).context("cannot write JSON")?;
     store::directory::replace_file(&path, &json, 0o600)?;
-    store::directory::give_to_owner_of_parent(&path);
+    if path.metadata().is_ok_and(|file| file.uid() == 0) && crate::ownership::nearest_user(&path).is_some() {
+        eprintln!("warning: only root can read {}: pass it on with `chown`", path.display());
+    }
     Ok(path)
 }
 
