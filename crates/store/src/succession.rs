@@ -233,6 +233,12 @@ impl Succession {
         remove_directory(&rest)
     }
 
+    /// Deletes what a kill has left of a removal. A journal in it would keep key shares beyond their time.
+    pub fn clear_leftovers(&self) {
+        // The next start tries again.
+        let _ = fs::remove_dir_all(self.directory.with_extension("removed"));
+    }
+
     /// Ends a ceremony that cannot end by itself, and returns where its files are kept. If the operator is mistaken and the lock
     /// exists after all, the journal is the only copy of this node's new shares.
     ///

@@ -28,6 +28,7 @@ pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
 /// Makes the switch that was due while the node did not run, or that a kill has interrupted.
 pub(crate) fn catch_up(config: &Config) -> Result<(), Error> {
     let succession = Succession::beside(&config.ledger_file);
+    succession.clear_leftovers();
     let Some(NextLock { lock, last_epoch }) = succession.next_lock()? else { return Ok(()) };
     let pending = match last_epoch {
         _ if succession.is_switching() => Pending::Interrupted,

@@ -1,5 +1,6 @@
 //! A backup gives back what its node had, and nothing else is taken for one.
 
+mod interruptions;
 mod parcels;
 
 use std::fs;
@@ -89,6 +90,19 @@ impl Node {
     async fn backup(&self) -> Backup {
         collect(&self.sources).await.expect("it is complete").backup
     }
+}
+
+/// The test cluster with new shares for node 2.
+fn next_cluster() -> NewCluster {
+    let mut next = crate::fixtures::cluster();
+    next.lock.lock_hash = Root([9; 32]);
+    for ((validator, share), number) in
+        next.lock.validators.iter_mut().zip(&mut next.nodes[2].shares).zip(11..)
+    {
+        *share = bls::SecretKey::from_wide_be(&[number]).expect("not zero");
+        validator.shares[2].0 = eth::PublicKeyBytes(share.public_key().to_bytes());
+    }
+    next
 }
 
 fn refusal<T>(result: Result<T, Error>) -> String {
@@ -198,14 +212,7 @@ async fn no_backup_is_made_until_a_ceremony_has_made_its_lock() {
 #[tokio::test]
 async fn a_backup_of_the_handover_has_both_kinds_of_shares_and_its_switch_does_not_take_the_new_ones_for_unused()
  {
-    let (node, mut next) = (Node::new(None), crate::fixtures::cluster());
-    next.lock.lock_hash = Root([9; 32]);
-    for ((validator, share), number) in
-        next.lock.validators.iter_mut().zip(&mut next.nodes[2].shares).zip(11..)
-    {
-        *share = bls::SecretKey::from_wide_be(&[number]).expect("not zero");
-        validator.shares[2].0 = eth::PublicKeyBytes(share.public_key().to_bytes());
-    }
+    let (node, next) = (Node::new(None), next_cluster());
     let succession = Succession::beside(&node.sources.ledger_file);
     succession.begin(change::Id(Root([1; 32])), &node.cluster.lock).expect("written");
     write_node(&succession.output(), &next, &HANDOVER.history(node.keys()), None);
