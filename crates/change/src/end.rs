@@ -3,7 +3,7 @@
 //! A newer lock proves neither an order nor an epoch. But if f + 1 operators of a lock report the same change, one of them is honest.
 //! These reports are verified against the ended lock alone, without a board or a clock, so any node can pass them on for ever.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::{Lock, NodeKey, NodePublicKey};
 use eth::{Epoch, Root};
@@ -15,6 +15,9 @@ use crate::statement::{Body, Id, Statement};
 
 /// The most locks that a node asks about at once.
 const ASKED_LOCKS: usize = 32;
+
+/// No chain gets beyond this epoch, and a ledger refuses numbers far above it.
+const LATEST_EPOCH: Epoch = Epoch(1 << 32);
 
 /// The most reports that are passed on at once. Those of one lock always fit.
 const PASSED_REPORTS: usize = 512;
@@ -59,6 +62,8 @@ pub struct Ends {
     node: NodePublicKey,
     /// The present lock is the first, and the oldest one the last.
     locks: Vec<(LockSummary, Reports)>,
+    /// The changes of which the operator has confirmed that they were given up.
+    void: BTreeSet<Id>,
 }
 
 /// Verified reports about one lock: of each operator one without an epoch, and one with it.
@@ -74,10 +79,10 @@ struct Stored {
 
 impl Reports {
     fn end(&self, lock: &LockSummary) -> Option<End> {
+        // Of three operators none may lie, but a stolen key must not stop the other two. Each of their ceremonies has two to report it.
+        let doubted = qbft::faults(lock.nodes.len()).max(usize::from(lock.nodes.len() > 2));
         let ends = || self.0.values().map(|(end, _)| *end);
-        ends()
-            .filter(|end| ends().filter(|other| other == end).count() > qbft::faults(lock.nodes.len()))
-            .max()
+        ends().filter(|end| ends().filter(|other| other == end).count() > doubted).max()
     }
 
     fn statements(&self) -> impl Iterator<Item = Statement> {
@@ -96,12 +101,12 @@ impl Reports {
 }
 
 impl Ends {
-    /// The knowledge of a node with this lock and key, from what [`Ends::to_json`] has made. Whatever is damaged is left out, since the
-    /// peers send it again.
+    /// The knowledge of a node with this lock and key, from what [`Ends::to_json`] has made. Whatever is damaged is left out. The
+    /// peers send the reports about the locks that are still known.
     pub fn open(present: LockSummary, key: NodeKey, json: &[u8]) -> Ends {
         let stored: Vec<Stored> = serde_json::from_slice(json).unwrap_or_default();
         let locks = stored.iter().map(|one| (one.lock.clone(), Reports::default())).collect();
-        let mut ends = Ends { node: key.public_key(), key, locks };
+        let mut ends = Ends { node: key.public_key(), key, locks, void: BTreeSet::new() };
         ends.begin(present);
         for report in stored.into_iter().flat_map(|one| one.reports) {
             let _ = ends.take(&[report]);
@@ -113,6 +118,12 @@ impl Ends {
     pub fn begin(&mut self, present: LockSummary) {
         self.locks.retain(|(lock, _)| lock.hash != present.hash);
         self.locks.insert(0, (present, Reports::default()));
+    }
+
+    /// Drops the reports of a change, now and later. A liar can complete the proof of a lock that all others have given up.
+    pub fn void(&mut self, id: Id) {
+        self.void.insert(id);
+        self.locks.iter_mut().for_each(|(_, held)| held.0.retain(|_, (end, _)| end.id != id));
     }
 
     /// What the node stores.
@@ -159,6 +170,9 @@ impl Ends {
         for report in reports.iter().take(PASSED_REPORTS) {
             let Some(at) = self.locks.iter().position(|(lock, _)| lock.hash == report.lock) else { continue };
             let Body::Changed { id, last_epoch } = report.body else { return Err(Refusal::Forged) };
+            if self.void.contains(&id) || last_epoch > Some(LATEST_EPOCH) {
+                continue;
+            }
             let ((lock, held), place) = (&self.locks[at], (report.operator, last_epoch.is_some()));
             let is_valid = held.0.get(&place).is_some_and(|(_, known)| known == report)
                 || lock.nodes.get(usize::from(report.operator)).is_some_and(|node| report.is_signed_by(node));
@@ -203,7 +217,7 @@ impl Ends {
 
     /// The other nodes of the present lock, and then those of the former ones.
     pub fn nodes(&self) -> Vec<NodePublicKey> {
-        let mut seen = std::collections::BTreeSet::from([self.node]);
+        let mut seen = BTreeSet::from([self.node]);
         self.locks
             .iter()
             .flat_map(|(lock, _)| &lock.nodes)

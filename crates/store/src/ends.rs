@@ -1,11 +1,14 @@
 //! The file with the ends of a node's locks. It outlives every switch, and backups have it.
 
-use std::path::Path;
+use std::fs;
+use std::path::{Path, PathBuf};
 
-use change::{Ends, LockSummary};
+use change::{Ends, Id, LockSummary};
 use cluster::{Lock, NodeKey};
 
 use crate::{Error, cluster_files, directory, ledger_setup, names};
+
+const VOID: &str = "void";
 
 /// The longest file. A change of seven operators adds about 3 KiB.
 const MAX_BYTES: usize = 16 << 20;
@@ -18,7 +21,26 @@ pub fn read(ledger: &Path, lock: &Lock, key: &NodeKey) -> Result<Ends, Error> {
     let path = ledger.with_file_name(names::ENDS);
     let read = || cluster_files::read("the ends of cluster locks", &path, "Delete the link", MAX_BYTES);
     let json = ledger_setup::exists(&path)?.then(read).transpose()?;
-    Ok(Ends::open(LockSummary::of(lock), key.clone(), &json.unwrap_or_default()))
+    let mut ends = Ends::open(LockSummary::of(lock), key.clone(), &json.unwrap_or_default());
+    abandoned(ledger).filter(|(_, kept)| kept.join(VOID).exists()).for_each(|(id, _)| ends.void(id));
+    Ok(ends)
+}
+
+/// The ceremonies that the node has given up, each with the directory that keeps its files.
+pub fn abandoned(ledger: &Path) -> impl Iterator<Item = (Id, PathBuf)> {
+    let entries = fs::read_dir(ledger.with_file_name(names::FORMER_LOCKS)).into_iter().flatten().flatten();
+    let with_id = |kept: PathBuf| {
+        Some((Id(fs::read_to_string(kept.join(names::SUGGESTION)).ok()?.parse().ok()?), kept))
+    };
+    entries.map(|entry| entry.path()).filter_map(with_id)
+}
+
+/// Notes in the directory of an [abandoned] ceremony that no proof of its end counts.
+///
+/// # Errors
+/// The note cannot be written.
+pub fn void(kept: &Path) -> Result<(), Error> {
+    directory::replace_file(&kept.join(VOID), &[], 0o644)
 }
 
 /// Stores them.

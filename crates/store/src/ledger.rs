@@ -273,6 +273,7 @@ impl<S: Store, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> LedgerThre
                 drop(ledger.map(|ledger| answer.send(Page::of(ledger, request))))
             }
             Message::Expire(last_epoch) => {
+                let last_epoch = expiry.map_or(last_epoch, |known| known.last_epoch.min(last_epoch));
                 let end = *expiry.insert(Handover { last_epoch, slots_per_epoch: present.slots_per_epoch });
                 // A failed write closes the ledger, and it is not opened again without the end.
                 if let Some(Err(error)) = ledger.map(|ledger| ledger.expire(end)) {

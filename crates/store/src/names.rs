@@ -70,6 +70,9 @@ pub const CHANGES: &str = "changes";
 /// Beside the ledger: the directory with the next lock and its keystores, until the node switches to them.
 pub const NEXT: &str = ".phalanx.next";
 
+/// In that directory: the hash of the suggestion that is carried out.
+pub const SUGGESTION: &str = "suggestion";
+
 /// Beside the ledger: when the node's new shares begin, until it has started with them.
 pub const FIRST_EPOCH: &str = "first-epoch.json";
 

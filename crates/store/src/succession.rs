@@ -29,11 +29,10 @@ use signer::KeystoreDirectory;
 pub use self::former::FormerShares;
 use crate::directory::{NodeFiles, replace_file, sync_directory, write_node};
 use crate::exits::ExitStore;
+use crate::names::SUGGESTION;
 use crate::peer_watermarks::WatermarkFile;
 use crate::{Error, backups, cluster_files, ends, ledger_setup, names, recovery};
 
-/// The file with the hash of the suggestion that is carried out.
-pub const SUGGESTION: &str = "suggestion";
 /// The file with the lock that is replaced.
 pub const FORMER_LOCK: &str = "former-lock.json";
 /// The directory with the ceremony's result.
@@ -294,8 +293,15 @@ impl Succession {
         // Some file systems have no locks.
         let _ = claim.lock();
         let Some(NextLock { lock, last_epoch }) = self.next_lock()? else { return Ok(()) };
-        self.decide_switch(&paths.ledger)?;
         let former = cluster_files::load_lock(&self.directory.join(FORMER_LOCK))?;
+        let mut known = ends::read(&paths.ledger, &former, key)?;
+        // A ledger whose shares have an end opens with no other lock.
+        if last_epoch.is_none() && known.last_epoch().is_some() && !self.is_switching() {
+            let kept = self.abandon(Id(lock.lock_hash))?;
+            tracing::warn!(topic = "change", kept = %kept.display(), "the lock of more validators is put away, because its key shares have ended");
+            return Ok(());
+        }
+        self.decide_switch(&paths.ledger)?;
         let archive = archive(&paths.ledger, &former)?;
         let (old, new) = (own_shares(&former, node), own_shares(&lock, node));
         let is_recovered = ledger_setup::exists(&self.directory.join(RECOVERED))?;
@@ -305,7 +311,6 @@ impl Succession {
             make_directory(&paths.keystores)?;
         } else if let Some(id) = self.suggestion() {
             // The node may have stopped before it reported this. A recovered lock proves no end, since it may lie several changes ahead.
-            let mut known = ends::read(&paths.ledger, &former, key)?;
             if known.report(End { last_epoch, id }) {
                 ends::write(&paths.ledger, &known)?;
             }
@@ -328,7 +333,9 @@ impl Succession {
         rename_if_there(&self.directory.join(addresses), &paths.ledger.with_file_name(addresses))?;
         remove_directory(&paths.ledger.with_file_name(names::CHANGES))?;
         replace_file(&paths.lock, &lock.to_json(), 0o444)?;
-        self.remove()
+        self.remove()?;
+        tracing::info!(topic = "change", "this node has switched to the new cluster lock");
+        Ok(())
     }
 
     /// Moves the ledger of the old shares away, and replaces what they have signed.

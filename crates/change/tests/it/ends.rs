@@ -41,6 +41,7 @@ fn only_two_operators_of_four_with_the_same_epoch_prove_an_end() {
 #[test]
 fn a_liar_neither_keeps_a_proof_out_nor_takes_it_back() {
     let mut ends = Ends::open(lock(1, 1), key(3), b"");
+    assert_eq!(ends.take(&[report(1, 0, 0, u64::MAX)]), Ok(false));
     assert_eq!(ends.take(&[report(1, 0, 0, 2)]), Ok(true));
     assert_eq!(ends.take(&[report(1, 0, 0, 9), report(1, 1, 1, 9)]), Ok(true));
     assert_eq!(ends.take(&[report(1, 0, 0, 99)]), Ok(false));
@@ -62,6 +63,17 @@ fn a_node_that_has_missed_more_validators_learns_from_one_peer_that_its_shares_e
     let mut stale = Ends::open(lock(1, 1), key(3), b"");
     assert_eq!(stale.take(&first.reports(&stale.unsettled())), Ok(true));
     assert_eq!(stale.last_epoch(), Some(Epoch(9)));
+}
+
+#[test]
+fn one_operator_of_three_proves_nothing_and_a_void_change_does_not_come_back() {
+    let mut three = lock(1, 1);
+    three.nodes.pop();
+    let (mut ends, reports) = (Ends::open(three, key(2), b""), [report(1, 0, 0, 9), report(1, 1, 1, 9)]);
+    assert_eq!((ends.take(&reports[..1]), ends.last_epoch()), (Ok(true), None));
+    assert_eq!((ends.take(&reports), ends.last_epoch()), (Ok(true), Some(Epoch(9))));
+    ends.void(ID);
+    assert_eq!((ends.take(&reports), ends.last_epoch()), (Ok(false), None));
 }
 
 /// Later releases have to read the sample.

@@ -215,8 +215,7 @@ impl Line {
     async fn talk(&self, asked: Asked<'_>) {
         let request = Request::News(self.context.ends.watch().borrow().unsettled());
         let news = asked.ask(&request).await.and_then(|answer| serde_json::from_slice::<News>(&answer).ok());
-        // A ledger that got an end now would refuse the lock of more validators to which the node is switching.
-        let Some(news) = news.filter(|_| !self.context.shutdown.is_cancelled()) else { return };
+        let Some(news) = news else { return };
         if !news.reports.is_empty()
             && block_in_place(|| self.context.ends.take(&news.reports)).is_err()
             && self.forgers.lock().insert(asked.peer)

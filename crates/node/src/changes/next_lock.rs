@@ -111,6 +111,10 @@ impl Waiting {
 
 async fn hand_over(context: Arc<Context>, next: Lock, last: Epoch) {
     let last_slot = Slot(context.spec.first_slot(Epoch(last.0 + 1)).0 - 1);
+    // A backup from before the ceremony has promised nothing.
+    if context.succession().is_recovered() {
+        context.ledger.expire(last).await;
+    }
     // Signing may keep a thread busy, which must not delay the switch.
     let exits = (context.epoch() <= last).then(|| tokio::spawn(keep_exits(Arc::clone(&context), next)));
     let _exits = exits.map(AbortOnDropHandle::new);

@@ -20,9 +20,7 @@ pub(super) fn unix_time(spec: &Spec, slot: Slot) -> u64 {
 /// Puts the next lock in the place of the present one. The node has stopped.
 pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
     let key = cluster_files::load_key(&config.private_key_file)?;
-    Succession::beside(&config.ledger_file).switch(&config.replaced_paths(), &key)?;
-    tracing::info!(topic = "change", "this node has switched to the new cluster lock");
-    Ok(())
+    Ok(Succession::beside(&config.ledger_file).switch(&config.replaced_paths(), &key)?)
 }
 
 /// Makes the switch that was due while the node did not run, or that a kill has interrupted.

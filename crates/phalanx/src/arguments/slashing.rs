@@ -81,6 +81,9 @@ pub(crate) struct SlashingResume {
     /// time, and the validators are slashed.
     #[arg(long, required = true)]
     pub(crate) no_new_shares: bool,
+    /// Do not ask if others have reported the end of a change that you had given up
+    #[arg(long)]
+    pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) node: NodeFiles,
 }

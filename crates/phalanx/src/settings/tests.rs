@@ -371,7 +371,7 @@ fn no_list_loses_an_empty_item_in_silence() {
 fn no_command_mixes_the_named_directory_with_another_nodes_lock() {
     let ((other, _), (_place, data_dir)) = (directory(&[]), directory(&[]));
     let file = other.path().join(names::CONFIGURATION);
-    let commands = flags(|flag| flag.get_long() == Some("lock-file"));
+    let commands = flags(|flag| flag.get_id() == "lock_file");
     for (command, ..) in
         commands.iter().filter(|(command, ..)| !["up", "check", "enr"].contains(&command.as_str()))
     {

@@ -117,3 +117,29 @@ fn a_restore_as_root_into_another_users_directory_says_who_owns_the_files() {
             .contains("`chown -R 1234`")
     );
 }
+
+/// The samples pin the formats: a backup of a cluster's first day, and its parcel after new shares.
+#[test]
+fn the_third_format_is_restored_with_a_parcel_that_fits_it_and_with_no_other() {
+    let place = tempfile::tempdir().expect("a directory");
+    let restore = |names: [&str; 3]| {
+        let [backup, parcel, lock] =
+            names.map(|name| format!("{}/tests/samples/{name}", env!("CARGO_MANIFEST_DIR")));
+        with_passphrase(
+            place.path(),
+            &["restore", &backup, "--parcel", &parcel, "--lock-file", &lock],
+            PASSPHRASE,
+        )
+    };
+    let (backup, parcel, lock) = ("backup-format-3.tar.age", "parcel.json", "lock-of-parcel.json");
+    restore([backup, lock, lock]).refused(&["nothing was restored", "another kind of file"]);
+    restore(["backup-format-1.tar.age", parcel, lock]).refused(&["an earlier release"]);
+    assert_eq!(fs::read_dir(place.path()).expect("readable").count(), 0);
+    assert!(
+        restore([backup, parcel, lock])
+            .well()
+            .stdout
+            .starts_with("The parcel has the key shares of 2 validators.")
+    );
+    assert!(!store::recovery::RecoveryKeys::read(&place.path().join(".charon/ledger")).is_empty());
+}

@@ -80,7 +80,7 @@ fn next_lock(backup: &Backup, lock: &Lock, node: &NodePublicKey) -> Option<Lock>
     let directory = in_result(names::KEYSTORES);
     let keystores =
         backup.files.keys().filter(|name| name.starts_with(&directory) && name.ends_with(".json"));
-    let is_whole = beside(succession::SUGGESTION).is_some()
+    let is_whole = beside(names::SUGGESTION).is_some()
         && Lock::parse(beside(succession::FORMER_LOCK)?).ok()?.lock_hash == lock.lock_hash
         && next.share_index(node).is_ok()
         && keystores.count() >= own_shares(&next, node).difference(&own_shares(lock, node)).count();

@@ -283,3 +283,26 @@ fn an_interrupted_switch_keeps_pending_and_complete_exits_and_does_not_bring_bac
         format!(r#"{{"message":{{"epoch":"7","validator_index":"8"}},"signature":"0x{}"}}"#, "03".repeat(96))
     );
 }
+
+#[test]
+fn a_lock_of_more_validators_is_put_away_if_its_shares_have_ended_and_only_an_abandoned_end_can_be_void() {
+    let changing = Changing::new();
+    let (ledger, NewCluster { lock, nodes, .. }) = (changing.file(names::LEDGER), &changing.cluster);
+    fs::write(
+        changing.succession().output().join(names::SIGNING_HISTORY),
+        directory::empty_history().to_json(),
+    )
+    .expect("written");
+    for node in &nodes[..2] {
+        let mut known = ends::read(&ledger, lock, &node.key).expect("readable");
+        known.report(End { last_epoch: Some(LAST), id: Id(Root([1; 32])) });
+        ends::write(&ledger, &known).expect("written");
+    }
+    assert_eq!(ends::abandoned(&ledger).count(), 0);
+    changing.switch().expect("it goes on");
+    assert_eq!(cluster_files::load_lock(&changing.file(names::LOCK)).expect("a lock"), *lock);
+    let last = || ends::read(&ledger, lock, &nodes[2].key).expect("readable").last_epoch();
+    assert_eq!(last(), Some(LAST));
+    ends::void(&ends::abandoned(&ledger).next().expect("it is kept").1).expect("written");
+    assert_eq!(last(), None);
+}

@@ -85,6 +85,10 @@ impl CatchUp {
         let newer = offered.iter().filter(|label| self.is_newer(label)).map(|label| label.generation);
         let outcome = match newer.max_by_key(|generation| (generation.last_old_epoch, generation.validators))
         {
+            // The cluster may have given that change up, and sign on with the shares of the backup.
+            Some(_) if !self.has_ended() => {
+                Err("it has a parcel, but no proof that the cluster has changed".into())
+            }
             Some(newest) => self.fetch(asked, newest).await,
             None if !self.has_ended() => return,
             None if offered.is_empty() => Err("it has no parcel of this node".into()),

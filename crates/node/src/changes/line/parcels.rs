@@ -177,6 +177,11 @@ impl Parcels {
         let (shares, _) = protection::open_shares(context.keystores(keystores), &own.lock, share)?;
         let content = Content { shares, addresses: addresses::by_node(&context.config, &own.lock, is_next) };
         let parcel = content.seal(&own.lock, own.generation, recipients, &context.key)?;
+        tracing::info!(
+            topic = "backup",
+            backups = recipients.len(),
+            "this node seals its key shares for its older backups"
+        );
         Ok(self.store.lock().put(PeerIndex(share.number() - 1), &parcel)?)
     }
 

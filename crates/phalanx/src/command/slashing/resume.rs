@@ -4,6 +4,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::bail;
+use change::End;
 use change::life::CONFIRMATION_S;
 use cluster::words::duration;
 use store::changes::StoredBoard;
@@ -30,6 +31,7 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
         )?;
         return Ok(ExitCode::SUCCESS);
     }
+    void_abandoned_end(arguments)?;
     require_no_end(&arguments.node)?;
     let Some(handover) = ledger.handover() else {
         bail!("the key shares of {} do not expire, so there is nothing to cancel", path.display());
@@ -44,15 +46,39 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// No word of one operator outweighs the proof that new key shares exist.
-fn require_no_end(node: &NodeFiles) -> anyhow::Result<()> {
-    if !exists(&node.ledger().with_file_name(names::ENDS))? {
-        return Ok(());
+/// The proven end of the node's lock. Release 0.2.0 has kept the reports only on the board.
+fn end(node: &NodeFiles) -> anyhow::Result<Option<End>> {
+    let ledger = node.ledger();
+    if !exists(&ledger.with_file_name(names::ENDS))? && !exists(&ledger.with_file_name(names::CHANGES))? {
+        return Ok(None);
     }
-    let key = cluster_files::load_key(&node.private_key_file)?;
-    if let Some(last) = store::ends::read(&node.ledger(), &node.lock()?, &key)?.last_epoch() {
+    let (lock, key) = (Arc::new(node.lock()?), cluster_files::load_key(&node.private_key_file)?);
+    let mut ends = store::ends::read(&ledger, &lock, &key)?;
+    ends.take(&StoredBoard::open(&ledger, lock, key, unix_now())?.board.reports())?;
+    Ok(ends.end())
+}
+
+/// A liar can complete the proof of a change long after the others have given it up. That must not stop them for good.
+fn void_abandoned_end(arguments: &SlashingResume) -> anyhow::Result<()> {
+    let (proven, ledger) = (end(&arguments.node)?.map(|end| end.id), arguments.node.ledger());
+    let Some((id, kept)) = store::ends::abandoned(&ledger).find(|(id, _)| Some(*id) == proven) else {
+        return Ok(());
+    };
+    eprintln!(
+        "You have given up suggestion {id}, but other operators report that it has made new key shares. If enough of them sign with \
+         those, the old shares GET THE VALIDATORS SLASHED. Ask every operator first."
+    );
+    if !arguments.yes {
+        terminal::confirm("Does the cluster go on with the old shares?", "old shares")?;
+    }
+    Ok(store::ends::void(&kept)?)
+}
+
+/// Otherwise no word of one operator outweighs the proof that new key shares exist.
+fn require_no_end(node: &NodeFiles) -> anyhow::Result<()> {
+    if let Some(last) = end(node)?.and_then(|end| end.last_epoch) {
         bail!(
-            "the other operators have proven that the cluster has new key shares, so those of this node end with epoch {last}. \
+            "the other operators have proven that the cluster has made new key shares, so those of this node end with epoch {last}. \
              `phalanx status` says what to do"
         );
     }
