@@ -4,6 +4,7 @@
 
 mod ceremonies;
 mod change_worlds;
+mod life_worlds;
 mod pairs;
 mod report;
 mod search;
@@ -61,6 +62,9 @@ struct Arguments {
     /// Run suggestions and approvals of changes instead of duties.
     #[arg(long, conflicts_with_all = ["only", "twice", "real_bls", "slots", "steer", "ceremonies", "paired"])]
     changes: bool,
+    /// Run the lives of clusters, with changes, backups and restores, instead of duties.
+    #[arg(long, conflicts_with_all = ["only", "twice", "real_bls", "slots", "steer", "ceremonies", "paired", "changes"])]
+    lives: bool,
     /// Run each world under the old rules and the new, and compare the duties that complete.
     #[arg(long, conflicts_with_all = ["only", "twice", "real_bls", "slots", "steer", "minutes", "ceremonies"])]
     paired: bool,
@@ -106,6 +110,8 @@ fn main() -> ExitCode {
         _ if arguments.ceremonies => ceremonies::sweep(&range),
         (None, None) if arguments.changes => change_worlds::one(arguments.seed, arguments.trace),
         _ if arguments.changes => change_worlds::sweep(&range),
+        (None, None) if arguments.lives => life_worlds::one(arguments.seed, arguments.trace),
+        _ if arguments.lives => life_worlds::sweep(&range),
         (None, None) => one(&arguments),
         (seeds, minutes) => sweep::sweep(&sweep::Range {
             first: arguments.seed,

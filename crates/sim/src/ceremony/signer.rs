@@ -22,14 +22,14 @@ pub struct Signer {
 
 impl Signer {
     /// Shares that have not signed yet.
-    pub(super) fn new(keys: &[GroupKey]) -> Signer {
+    pub(crate) fn new(keys: &[GroupKey]) -> Signer {
         let mut ledger = open(MemoryStore::new(Root::ZERO));
         ledger.register(keys.iter().copied()).expect("an empty disk can be written");
         Signer { ledger, keys: keys.to_vec(), clock: Epoch(1000), signed: BTreeSet::new() }
     }
 
     /// New shares, with the signing history that the ceremony declares for them.
-    pub(super) fn after(keys: &[GroupKey], last: Epoch) -> Signer {
+    pub(crate) fn after(keys: &[GroupKey], last: Epoch) -> Signer {
         let mut signer = Signer::new(keys);
         let history = handover(last).history(keys.iter().copied());
         signer.ledger.import(&history, Strategy::Complete).expect("an empty disk can be written");
@@ -53,7 +53,7 @@ impl Signer {
     }
 
     /// Whether it has signed such an object in that epoch.
-    pub(super) fn has_signed(&self, what: (Kind, Epoch)) -> bool {
+    pub(crate) fn has_signed(&self, what: (Kind, Epoch)) -> bool {
         self.signed.contains(&what)
     }
 
@@ -69,6 +69,11 @@ impl Signer {
     /// The disk fails; the promise may have reached it.
     pub fn promise_handover(&mut self, last: Epoch) -> Result<Result<(), Epoch>, Error> {
         self.ledger.promise_handover(handover(last))
+    }
+
+    /// Obeys the proof that its shares end with this epoch.
+    pub(crate) fn expire(&mut self, last: Epoch) {
+        self.ledger.expire(handover(last)).expect("its disk was not broken");
     }
 
     /// Withdraws the promise.
@@ -100,6 +105,18 @@ impl Signer {
     fn reopen(&mut self, change: impl FnOnce(MemoryStore) -> MemoryStore) {
         let ledger = std::mem::replace(&mut self.ledger, open(MemoryStore::new(Root::ZERO)));
         self.ledger = open(change(ledger.into_store()));
+    }
+}
+
+/// A copy of its disk.
+impl Clone for Signer {
+    fn clone(&self) -> Signer {
+        Signer {
+            ledger: open(self.ledger.store().clone()),
+            keys: self.keys.clone(),
+            clock: self.clock,
+            signed: BTreeSet::new(),
+        }
     }
 }
 

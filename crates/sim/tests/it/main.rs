@@ -7,6 +7,7 @@ mod endpoint_pairs;
 mod invalid_forks;
 mod lasting_faults;
 mod liars;
+mod lives;
 mod pairs;
 mod uplinks;
 mod worlds;
