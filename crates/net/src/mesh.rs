@@ -13,6 +13,7 @@ mod swarm;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use libp2p::{Multiaddr, StreamProtocol};
 use qbft::PeerIndex;
 use tokio::sync::{mpsc, watch};
@@ -54,7 +55,20 @@ pub(crate) struct Mesh {
 const REQUESTS: usize = 16;
 
 /// Keeps connections to all peers until the shutdown: its own, or those of the carrier of its lane.
-pub(crate) async fn start(
+///
+/// A future is compiled in each crate that polls it. With the box, libp2p's swarm is compiled only here.
+#[inline(never)]
+pub(crate) fn start<'a>(
+    host: &'a HostConfig,
+    software: Software<'a>,
+    protocols: Vec<StreamProtocol>,
+    metrics: &'a Metrics,
+    tasks: (&'a TaskTracker, &'a CancellationToken),
+) -> BoxFuture<'a, Result<Mesh, Error>> {
+    Box::pin(connect_or_share(host, software, protocols, metrics, tasks))
+}
+
+async fn connect_or_share(
     host: &HostConfig,
     software: Software<'_>,
     protocols: Vec<StreamProtocol>,

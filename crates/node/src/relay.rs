@@ -6,6 +6,7 @@ use axum::routing::get;
 use axum::{Json, Router};
 use beacon::server::{ServerConfig, serve};
 use cluster::{Enr, NodeKey};
+use futures::future::BoxFuture;
 use net::{RelayHost, RelayHostConfig};
 use prometheus_client::registry::Registry;
 use telemetry::monitor::Endpoint;
@@ -43,7 +44,13 @@ pub struct RelayOptions {
 ///
 /// # Errors
 /// When an address cannot be listened on.
-pub async fn run(options: RelayOptions, shutdown: CancellationToken) -> Result<(), Error> {
+#[inline(never)]
+pub fn run(options: RelayOptions, shutdown: CancellationToken) -> BoxFuture<'static, Result<(), Error>> {
+    // The box keeps its code in this crate, which is optimised.
+    Box::pin(relay(options, shutdown))
+}
+
+async fn relay(options: RelayOptions, shutdown: CancellationToken) -> Result<(), Error> {
     let _vital = telemetry::panics::Vital::begin();
     let shutdown = shutdown.child_token();
     let files = OpenFiles::of_process();

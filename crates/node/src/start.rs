@@ -12,6 +12,7 @@ use beacon::client::Client;
 use beacon::server::Tls;
 use cluster::GroupKey;
 use eth::{Graffiti, KnownChain};
+use futures::future::LocalBoxFuture;
 use net::peers;
 use qbft::PeerIndex;
 use store::chain_file::ChainFile;
@@ -44,6 +45,24 @@ const BEACON_REMINDER: Duration = Duration::from_secs(60);
 /// # Errors
 /// The node cannot start, or has lost a part; or it has shut down to be restarted ([`Error::RestartNeeded`]).
 pub async fn run(config: Config, stop: CancellationToken, prepared: impl FnOnce()) -> Result<(), Error> {
+    boxed(config, stop, Box::new(prepared)).await
+}
+
+/// A future is compiled in the crate that polls it. The box keeps the node in this one, which is optimised.
+#[inline(never)]
+fn boxed<'a>(
+    config: Config,
+    stop: CancellationToken,
+    prepared: Box<dyn FnOnce() + 'a>,
+) -> LocalBoxFuture<'a, Result<(), Error>> {
+    Box::pin(start_and_run(config, stop, prepared))
+}
+
+async fn start_and_run(
+    config: Config,
+    stop: CancellationToken,
+    prepared: impl FnOnce(),
+) -> Result<(), Error> {
     let _vital = telemetry::panics::Vital::begin();
     // Cancelled with `stop`, by parts of the node that have to end it, and when the start fails.
     let shutdown = stop.child_token();
