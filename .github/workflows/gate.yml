@@ -38,4 +38,8 @@ jobs:
           mkdir "$PHALANX_VECTORS"
           cp -r distributed-validator-specs/test_vectors "$PHALANX_VECTORS/dvspec"
           cp -r slashing-protection-interchange-tests/tests/generated "$PHALANX_VECTORS/eip3076"
+      # It keeps the built dependencies, and drops the workspace's own crates.
+      - uses: Swatinem/rust-cache@v2
+        with:
+          save-if: ${{ github.ref == 'refs/heads/main' }}
       - run: bash .ci/run
