@@ -24,7 +24,7 @@ course() {
     sleep 1
     epoch=$({ "$phalanx" rehearsal verdict --address "$(at 50)" || true; } | sed -n 's/^The chain is in epoch \([0-9]*\).*/\1/p')
     [ "$epoch" -lt 60 ] || { echo "the chain has activated no validator; see $dir/logs" >&2; return 1; }
-    allowed=$(sed -n 's/^your validators in epoch \([0-9]*\):.* active_ongoing.*/\1/p' "$dir/logs/bn.log" | awk 'NR == 1 { print $1 + 2 }')
+    allowed=$(sed -n 's/^your validators in epoch \([0-9]*\):.* active$/\1/p' "$dir/logs/bn.log" | awk 'NR == 1 { print $1 + 2 }')
   done
   for i in 0 1 2; do sign_exit "$i" 8 "$allowed"; done
   for _ in $(seq 1 30); do

@@ -21,6 +21,9 @@ pub struct Verdict {
     pub counted_until_slot: u64,
     /// How many validators have each status of the Beacon API, or are `deposited`: their first deposit waits in the queue.
     pub validators: BTreeMap<String, u64>,
+    /// How many of them are at each stage, by the names of `phalanx validators`.
+    #[serde(default)]
+    pub stages: BTreeMap<String, u64>,
     /// All duties so far.
     pub duties: Tally,
     /// The latest epochs with duties.

@@ -49,7 +49,7 @@ pub(crate) use exit::{Exit, ExitBroadcast, ExitDrop, ExitList, ExitSign};
 pub(crate) use fee_recipient::{FeeRecipient, FeeRecipientApply, FeeRecipientSign};
 pub(crate) use keys::{Keys, KeysDropFormer, KeysEncrypt, KeysPlace};
 pub(crate) use notify::{Notify, NotifyTest};
-pub(crate) use rehearsal::{REHEARSAL_ADDRESS, Rehearsal};
+pub(crate) use rehearsal::{REHEARSAL_ADDRESS, Rehearsal, RehearsalPace};
 pub(crate) use relay::Relay;
 pub(crate) use report::{Report, ReportTable};
 pub(crate) use secret::{Secret, without_stray_word};

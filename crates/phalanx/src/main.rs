@@ -17,7 +17,7 @@
 //!   phalanx fee-recipient … ─► other fee recipients and gas limits, when enough operators sign
 //!   phalanx combine        ──► the validators' whole keys, to end a cluster
 //!   phalanx devnet         ──► a complete cluster on an embedded chain
-//!   phalanx rehearsal …    ──► that chain alone, for a cluster that is set up by hand
+//!   phalanx rehearsal …    ──► a cluster to practise with, or its chain alone
 //! ```
 //!
 //! **Never here:** what a node does (`node`), what a cluster is (`cluster`). This crate parses arguments, talks to the operator

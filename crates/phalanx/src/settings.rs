@@ -27,6 +27,7 @@ use clap::{Arg, ArgMatches, Command, CommandFactory, FromArgMatches};
 use store::names;
 
 pub(crate) use self::file::{MADE_BY_UP, quoted};
+pub(crate) use self::last_start::first_beacon_node;
 use crate::arguments::{Arguments, help, unquoted, without_stray_word};
 
 /// Where a setting comes from.

@@ -1,7 +1,8 @@
 //! Counts the duties of the validators that came by a deposit.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
+use cluster::Balance;
 use eth::{Slot, ValidatorIndex};
 
 use super::super::constants::OTHERS;
@@ -56,12 +57,23 @@ impl ChainState {
             exits: self.schedule.leavers().filter_map(|leaver| self.departure(leaver)).collect(),
             ..self.verdict.clone()
         };
-        let queued = self.deposits.iter().map(|deposit| deposit.data.pubkey);
-        let unknown: BTreeSet<_> = queued.filter(|key| self.index(key).is_none()).collect();
-        let known =
-            (OTHERS..self.validator_count()).filter_map(|index| self.status(ValidatorIndex(index), epoch));
-        for status in known.chain(unknown.iter().map(|_| "deposited")) {
+        let mut queued = BTreeMap::<_, Vec<u64>>::new();
+        self.deposits.iter().for_each(|one| queued.entry(one.data.pubkey).or_default().push(one.data.amount));
+        let mut count = |status: &str, stage: &str| {
             *verdict.validators.entry(status.to_owned()).or_default() += 1;
+            *verdict.stages.entry(stage.to_owned()).or_default() += 1;
+        };
+        for (index, (key, _)) in (0..).map(ValidatorIndex).zip(&self.validators).skip(OTHERS as usize) {
+            let amounts = queued.remove(key).unwrap_or_default();
+            if let Some((status, stake)) = self.status(index, epoch).zip(self.stake(index)) {
+                count(
+                    status,
+                    stage(status, Balance { actual: stake.balance, effective: stake.effective }, &amounts),
+                );
+            }
+        }
+        for (first, later) in queued.values().filter_map(|amounts| amounts.split_first()) {
+            count("deposited", stage("deposited", Balance::of_first_deposit(*first), later));
         }
         verdict
     }
@@ -74,5 +86,34 @@ impl ChainState {
             withdrawal_address: cluster::withdrawal_address(&stake.credentials),
             withdrawn_gwei: stake.withdrawn,
         })
+    }
+}
+
+/// The stage of a validator with this status and balance, for which these further deposits wait.
+fn stage(status: &str, balance: Balance, queued: &[u64]) -> &'static str {
+    match status {
+        "pending_initialized" if balance.activates_with(&[]) => "activating",
+        "deposited" | "pending_initialized" if balance.activates_with(queued) => "queued",
+        "deposited" | "pending_initialized" => "underpaid",
+        "pending_queued" => "activating",
+        "active_ongoing" => "active",
+        "active_exiting" => "exiting",
+        "withdrawal_done" => "withdrawn",
+        _ => "exited",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::super::constants::GWEI_PER_ETH;
+    use super::*;
+
+    #[test]
+    fn a_validator_is_underpaid_until_enough_for_its_activation_is_queued() {
+        let one = Balance::of_first_deposit(GWEI_PER_ETH);
+        for status in ["deposited", "pending_initialized"] {
+            assert_eq!(stage(status, one, &[8 * GWEI_PER_ETH]), "underpaid");
+            assert_eq!(stage(status, one, &[31 * GWEI_PER_ETH]), "queued");
+        }
     }
 }

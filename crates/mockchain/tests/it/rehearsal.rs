@@ -74,7 +74,9 @@ async fn a_validator_goes_from_its_deposit_to_its_withdrawal_as_the_constants_sa
     let mut stages = Vec::new();
     for epoch in 0..17 {
         play(&driver, (4 * epoch).max(2)..4 * epoch + 4).await;
-        let stage = driver.chain.verdict().validators.into_keys().collect::<String>();
+        let verdict = driver.chain.verdict();
+        let stage =
+            verdict.validators.into_keys().chain(verdict.stages.into_keys()).collect::<Vec<_>>().join(" ");
         if stages.last().is_none_or(|(_, last)| *last != stage) {
             stages.push((epoch, stage));
         }
@@ -89,12 +91,12 @@ async fn a_validator_goes_from_its_deposit_to_its_withdrawal_as_the_constants_sa
     }
     play(&driver, 68..69).await;
     let expected = [
-        (0, "deposited"),
-        (4, "pending_initialized"),
-        (5, "pending_queued"),
-        (9, "active_ongoing"),
-        (12, "active_exiting"),
-        (15, "exited_unslashed"),
+        (0, "deposited queued"),
+        (4, "pending_initialized activating"),
+        (5, "pending_queued activating"),
+        (9, "active_ongoing active"),
+        (12, "active_exiting exiting"),
+        (15, "exited_unslashed exited"),
     ];
     assert_eq!(stages, expected.map(|(epoch, stage)| (epoch, stage.to_owned())));
     assert_eq!(driver.status(OURS).await, "withdrawal_done");

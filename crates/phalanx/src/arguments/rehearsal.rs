@@ -12,6 +12,11 @@ pub(crate) const REHEARSAL_ADDRESS: &str = "127.0.0.1:4652";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Rehearsal {
+    /// Be one operator of a running cluster, in this terminal
+    ///
+    /// It starts a chain and four nodes in a temporary directory, and plays the other operators. At its prompt you type the commands
+    /// of a real cluster. When you leave, it stops the nodes and deletes their files. It reads no configuration file.
+    Start(RehearsalPace),
     /// Run a chain that takes the place of the beacon nodes
     ///
     /// It has validators of its own, takes deposits, and lets validators wait only a few epochs. It tells how to go on, and what
@@ -19,12 +24,8 @@ pub(crate) enum Rehearsal {
     Chain {
         #[command(flatten)]
         chain: RehearsalChain,
-        /// The length of a slot in milliseconds. A busy machine needs longer ones
-        #[arg(long, value_name = "MS", default_value_t = 4000, value_parser = clap::value_parser!(u64).range(500..=60_000))]
-        slot_ms: u64,
-        /// The slots of an epoch
-        #[arg(long, value_name = "SLOTS", default_value_t = 4, value_parser = clap::value_parser!(u64).range(4..=32))]
-        slots_per_epoch: u64,
+        #[command(flatten)]
+        pace: RehearsalPace,
     },
     /// Pay the deposits of a file, in the place of a wallet
     Deposit {
@@ -57,4 +58,14 @@ pub(crate) struct RehearsalChain {
     /// The address of the chain's Beacon API
     #[arg(long, env = "PHALANX_ADDRESS", value_name = "IP:PORT", value_parser = listen_address, default_value = REHEARSAL_ADDRESS)]
     pub(crate) address: SocketAddr,
+}
+
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct RehearsalPace {
+    /// The length of a slot in milliseconds. A busy machine needs longer ones
+    #[arg(long, value_name = "MS", default_value_t = 4000, value_parser = clap::value_parser!(u64).range(500..=60_000))]
+    pub(crate) slot_ms: u64,
+    /// The slots of an epoch
+    #[arg(long, value_name = "SLOTS", default_value_t = 4, value_parser = clap::value_parser!(u64).range(4..=32))]
+    pub(crate) slots_per_epoch: u64,
 }

@@ -1,5 +1,12 @@
-//! `phalanx rehearsal`: an embedded chain for a cluster that its operator sets up and changes by hand.
+//! `phalanx rehearsal`: a cluster to practise with, or only its chain and a wallet for that chain.
 
+mod keyboard;
+mod line;
+mod machine;
+mod others;
+mod process;
+mod prompt;
+mod scene;
 mod text;
 
 use std::net::SocketAddr;
@@ -19,36 +26,43 @@ use super::cluster_files::runtime;
 use super::partials;
 use crate::arguments::Rehearsal;
 use crate::signals::StopSignals;
-use crate::terminal;
+use crate::{settings, terminal};
 
 /// The longest file: some 20,000 deposits.
 const MAX_BYTES: u64 = 16 << 20;
 
 pub(crate) fn run(command: Rehearsal) -> anyhow::Result<ExitCode> {
-    runtime()?.block_on(async {
-        match command {
-            Rehearsal::Chain { chain, slot_ms, slots_per_epoch } => {
-                serve(ChainConfig::rehearsal(
-                    chain.address,
-                    slot_ms,
-                    slots_per_epoch,
-                    store::clock::unix_now(),
-                ))
-                .await
-            }
-            Rehearsal::Deposit { file, chain } => deposit(&file, chain.address).await,
-            Rehearsal::Send { file, chain } => send(&file, chain.address).await,
-            Rehearsal::Verdict { json, chain } => {
-                let verdict = devnet::rehearsal::verdict(chain.address).await?;
-                terminal::say(&if json {
-                    serde_json::to_string_pretty(&verdict)?
-                } else {
-                    text::whole(&verdict)
-                })?;
-                Ok(if verdict.is_clean() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
-            }
+    match command {
+        Rehearsal::Start(pace) => prompt::run(pace),
+        Rehearsal::Chain { chain, pace } => {
+            let now = store::clock::unix_now();
+            runtime()?.block_on(serve(ChainConfig::rehearsal(
+                chain.address,
+                pace.slot_ms,
+                pace.slots_per_epoch,
+                now,
+            )))
         }
-    })
+        Rehearsal::Deposit { file, chain } => runtime()?.block_on(deposit(&file, chain.address)),
+        Rehearsal::Send { file, chain } => runtime()?.block_on(send(&file, chain.address)),
+        Rehearsal::Verdict { json, chain } => {
+            let verdict = runtime()?.block_on(devnet::rehearsal::verdict(chain.address))?;
+            terminal::say(&if json {
+                serde_json::to_string_pretty(&verdict)?
+            } else {
+                text::whole(&verdict)
+            })?;
+            Ok(if verdict.is_clean() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+        }
+    }
+}
+
+/// The command that pays a deposit file on the chain with which the node in `data` runs.
+pub(super) fn payment(file: &str, data: &Path) -> String {
+    let chain = settings::first_beacon_node(data).and_then(|url| url.socket_addrs(|| None).ok());
+    // The chain prints addresses of IPv4, and `localhost` may have another one first.
+    let chain = chain.into_iter().flatten().min_by_key(SocketAddr::is_ipv6);
+    format!("phalanx rehearsal deposit {file}{}", chain.map(text::address_flag).unwrap_or_default())
 }
 
 /// Tells what happens on the chain, until a signal ends it.
@@ -57,7 +71,11 @@ async fn serve(config: ChainConfig) -> anyhow::Result<ExitCode> {
     tokio::spawn(StopSignals::listen()?.cancel(stop.clone()));
     let chain = Chain::start(config).await.map_err(|why| anyhow::anyhow!("{why}. Name another --address"))?;
     let (spec, mut told) = (chain.spec(), Verdict::default());
-    terminal::say(&text::how_to_go_on(chain.address(), &spec))?;
+    let mut beacon_nodes = Vec::new();
+    for operator in 0..scene::OPERATORS {
+        beacon_nodes.push(scene::beacon_node(&chain, operator).await?);
+    }
+    terminal::say(&text::how_to_go_on(chain.address(), &beacon_nodes, &spec))?;
     let pause = Duration::from_millis(spec.slot_duration_ms / 2);
     while stop.run_until_cancelled(tokio::time::sleep(pause)).await.is_some() {
         let verdict = chain.verdict();

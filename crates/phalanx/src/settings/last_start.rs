@@ -131,6 +131,12 @@ impl Settings {
     }
 }
 
+/// The first beacon node with which the node in this directory last started.
+pub(crate) fn first_beacon_node(directory: &Path) -> Option<url::Url> {
+    let saved = file::read_toml(&directory.join(names::LAST_START), &mut Vec::new()).ok()?;
+    saved.iter().find(|(name, _)| name == ENDPOINTS)?.1.split(',').next()?.parse().ok()
+}
+
 /// Whether another process finds the same content there. From `/dev/stdin` it would take its own input for the passphrase.
 fn is_lasting_file(path: &Path) -> bool {
     let is_of_process =

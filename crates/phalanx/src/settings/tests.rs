@@ -94,7 +94,9 @@ fn every_command_flag_and_variable_of_the_releases_is_still_accepted() {
 
 #[test]
 fn a_key_of_a_commands_flag_counts_or_is_named() {
-    for (command, name, _) in flags(|_| true) {
+    // That command reads no file, since it may be typed beside a real node.
+    for (command, name, _) in flags(|_| true).into_iter().filter(|(command, ..)| command != "rehearsal start")
+    {
         let (settings, error) = with_file(&command, &format!("{name} = \"1\""));
         assert!(
             settings.given(&name).is_some() || warns(&settings, &name) || error.contains(&name),

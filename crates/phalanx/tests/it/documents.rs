@@ -36,11 +36,16 @@ pub(crate) fn metrics_table() -> String {
     table.split("\n### ").next().unwrap_or(table).to_owned()
 }
 
-/// The arguments of each `phalanx` command in a page's `sh` blocks.
-fn commands(page: &str) -> Vec<String> {
+/// The lines of a page's `sh` blocks.
+pub(crate) fn block_lines(page: &str) -> Vec<String> {
     let page = page.replace("\\\n", " ");
     let blocks = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
-    blocks.flat_map(str::lines).filter_map(arguments).collect()
+    blocks.flat_map(str::lines).map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect()
+}
+
+/// The arguments of each `phalanx` command in those blocks.
+fn commands(page: &str) -> Vec<String> {
+    block_lines(page).iter().filter_map(|line| arguments(line)).collect()
 }
 
 /// What a line passes to the program, also through a container.
@@ -69,7 +74,6 @@ fn filled(arguments: &str) -> String {
         .replace("0x…", &hex(20))
         .replace("enr:…", record)
         .replace("16Uiu2HA…", "16Uiu2HAmCge1MCtSGYsadDPDm1Su5nNBDnjiJvEyiuLBmXUwQVL5")
-        .replace("$n", "1")
 }
 
 /// Has the program parse its arguments, and do nothing. It refuses an unusable proxy after the parsing and before any command, whereas

@@ -3,7 +3,7 @@
 use crate::program::{phalanx, run};
 
 /// The commands with their arguments.
-pub(crate) const COMMANDS: [&[&str]; 67] = [
+pub(crate) const COMMANDS: [&[&str]; 68] = [
     &["backup"],
     &["restore"],
     &["up"],
@@ -62,6 +62,7 @@ pub(crate) const COMMANDS: [&[&str]; 67] = [
     &["relay"],
     &["combine"],
     &["devnet"],
+    &["rehearsal", "start"],
     &["rehearsal", "chain"],
     &["rehearsal", "deposit"],
     &["rehearsal", "send"],

@@ -46,6 +46,7 @@ mod service;
 mod settings;
 mod slashing_ledger;
 mod split_keys;
+mod terminal;
 mod unusable_files;
 mod up;
 mod validators;

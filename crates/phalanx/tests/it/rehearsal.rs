@@ -1,5 +1,8 @@
 //! Tests `phalanx rehearsal`: what its chain tells, and which deposit files it takes.
 
+#[cfg(target_os = "linux")]
+mod prompt;
+
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Stdio};
@@ -72,7 +75,7 @@ fn the_chain_takes_only_intact_deposits_of_its_own_network_and_tells_of_them() {
     assert!(chain.pay(&file).well().stdout.starts_with("The chain has queued 2 deposits with 64 ETH."));
     assert!(chain.pay(&file).well().stdout.contains("For 2 deposits the key was paid before"));
 
-    let text = "The chain is in epoch 0, and has finalized epoch 0.\nyour validators: 2 deposited\n\
+    let text = "The chain is in epoch 0, and has finalized epoch 0.\nyour validators: 2 queued\n\
                 CLEAN: 0 of 0 duties done, 0 slashable messages.\n";
     assert_eq!(chain.ask(&["verdict"]).well().stdout, text);
     let address = chain.1.clone();

@@ -208,7 +208,7 @@ fn first_deposits(advice: &Advice, lock: &Lock, reader: Reader, data: &Path) -> 
     };
     let (first, further) = advice.amounts.split_first().context("no deposit activates a validator")?;
     let (pools, how) = match network == cluster::network::REHEARSAL.name {
-        true => ("", format!("run `phalanx rehearsal deposit {}`", file(*first))),
+        true => ("", format!("run `{}`", crate::command::rehearsal::payment(&file(*first), data))),
         false => (POOLS, format!("give {} to the launchpad of {network}{launchpad}", file(*first))),
     };
     let whom = if count == 1 { "1 validator".to_owned() } else { format!("each of {count} validators") };

@@ -1,41 +1,78 @@
 //! What the operator of a rehearsal reads.
 
 use std::net::SocketAddr;
+use std::path::Path;
 
 use cluster::{shown_address, words};
 use eth::Spec;
 use mockchain::{Departure, Duty, EpochTally, FeeRecipient, Miss, Verdict};
+use telemetry::life::Stage;
 
+use super::scene::OWNER;
 use crate::arguments::REHEARSAL_ADDRESS;
 use crate::terminal::one_line;
 
 /// The most lines of one kind.
 const MAX_LISTED: usize = 10;
 
-/// The commands that set up a cluster of four on this machine, with ports that no real node has by default.
-pub(super) fn how_to_go_on(address: SocketAddr, spec: &Spec) -> String {
-    let named = if address.to_string() == REHEARSAL_ADDRESS {
-        String::new()
-    } else {
-        format!(" --address {address}")
-    };
-    let node = |n: u8, more: &str| {
+pub(super) const HELP: &str = "\
+phalanx …       a command of your node, such as `phalanx status`
+as N phalanx …  the same on the machine of operator N
+stop N          switches off the node of operator N, who then approves nothing
+start N         starts it again; `phalanx up` starts your own
+lose            destroys your node and its directory, but not your backups
+wait [STAGE]    waits for an epoch, or for a stage such as active or withdrawn
+log [N]         shows the end of a node's log
+help            shows this list
+quit            stops all nodes and deletes their files, as Ctrl-C does here";
+
+pub(super) const FAREWELL: &str = "The rehearsal is over: its nodes are stopped, and its files are deleted.";
+
+/// What the reader sees before the first prompt.
+pub(super) fn welcome(home: &Path, dashboard: SocketAddr, spec: &Spec) -> String {
+    format!(
+        "You are operator 0 of four. The others approve whatever you suggest.\n\
+         The chain's ETH is worth nothing. {}\n\
+         Your dashboard: http://{dashboard}/\n\
+         Your directory: {}\n\n\
+         {HELP}\n\n\
+         Begin with `phalanx status`, `phalanx backup my.backup` and `phalanx deposit check`.",
+        pace(spec),
+        one_line(&home.display().to_string())
+    )
+}
+
+fn pace(spec: &Spec) -> String {
+    let length = words::duration(spec.slots_per_epoch * spec.slot_duration_ms / 1000);
+    format!("An epoch has {} and takes {length}.", words::count(spec.slots_per_epoch, "slot"))
+}
+
+/// What a command needs to reach the chain at this address.
+pub(super) fn address_flag(address: SocketAddr) -> String {
+    if address.to_string() == REHEARSAL_ADDRESS { String::new() } else { format!(" --address {address}") }
+}
+
+/// The commands that set up a cluster on this machine, with ports that no real node has by default.
+pub(super) fn how_to_go_on(address: SocketAddr, beacon_nodes: &[SocketAddr], spec: &Spec) -> String {
+    let node = |(n, beacon_node): (usize, &SocketAddr)| {
+        let terms = match n {
+            0 => format!("--new --network rehearsal --withdrawal-addresses {OWNER} \\\n    "),
+            _ => String::new(),
+        };
         format!(
-            "  mkdir operator{n} && cd operator{n}\n  phalanx up {more}--beacon-node http://{address} --no-validator-api \\\n    \
-             --p2p-tcp-address 127.0.0.1:461{n} --monitoring-address 127.0.0.1:462{n}"
+            "  mkdir operator{n} && cd operator{n}\n  phalanx up {terms}--beacon-node http://{beacon_node} --no-validator-api \\\n    \
+             --p2p-tcp-address 127.0.0.1:461{n} --monitoring-address 127.0.0.1:462{n}\n\n"
         )
     };
+    let named = address_flag(address);
     format!(
-        "The chain of the network \"rehearsal\" runs at http://{address}. An epoch has {} and takes {}.\n\
+        "The chain of the network \"rehearsal\" runs at http://{address}. {}\n\
          Its ETH is worth nothing, and it keeps nothing when it ends. Keep it running.\n\n\
-         Each operator gets a terminal. Operator 0 begins:\n{}\n\
-         Operator 1 pastes its invitation into this, and operators 2 and 3 do the same with their numbers:\n{}\n\
+         Each operator gets a terminal and a beacon node. Operator 0 begins, and the others paste their invitations:\n\n{}\
          When operator 0 is told to make the deposits:\n  phalanx rehearsal deposit operator0/.charon/deposit-data.json{named}\n\
          What the chain has seen, at any time:\n  phalanx rehearsal verdict{named}\n",
-        words::count(spec.slots_per_epoch, "slot"),
-        words::duration(spec.slots_per_epoch * spec.slot_duration_ms / 1000),
-        node(0, &format!("--new --network rehearsal --withdrawal-addresses 0x{} \\\n    ", "11".repeat(20))),
-        node(1, ""),
+        pace(spec),
+        beacon_nodes.iter().enumerate().map(node).collect::<String>(),
     )
 }
 
@@ -44,7 +81,7 @@ pub(super) fn news(told: &Verdict, now: &Verdict, slots_per_epoch: u64) -> Vec<S
     let mut lines = Vec::new();
     let ended = told.counted_until_slot / slots_per_epoch..now.counted_until_slot / slots_per_epoch;
     lines.extend(now.epochs.iter().filter(|tally| ended.contains(&tally.epoch)).map(epoch));
-    if now.validators != told.validators {
+    if now.stages != told.stages {
         lines.push(format!("your validators in epoch {}: {}", now.epoch, validators(now)));
     }
     let is_new = |paid: &&FeeRecipient| !told.fee_recipients.contains(paid);
@@ -117,14 +154,19 @@ fn noun(duty: Duty) -> &'static str {
     }
 }
 
-/// With the statuses that a block explorer or a beacon node would show.
+/// How many validators are at each stage, the earliest first.
+pub(super) fn stages(verdict: &Verdict) -> Vec<(Stage, u64)> {
+    let known =
+        |(name, count): (&String, &u64)| Some((serde_json::from_value(name.as_str().into()).ok()?, *count));
+    let mut stages: Vec<_> = verdict.stages.iter().filter_map(known).collect();
+    stages.sort_unstable();
+    stages
+}
+
 fn validators(verdict: &Verdict) -> String {
-    let counts = verdict.validators.iter().map(|(status, count)| format!("{count} {}", one_line(status)));
-    if verdict.validators.is_empty() {
-        "none is paid".to_owned()
-    } else {
-        counts.collect::<Vec<_>>().join(", ")
-    }
+    let counts: Vec<_> =
+        stages(verdict).iter().map(|(stage, count)| format!("{count} {}", stage.name())).collect();
+    if counts.is_empty() { "none is paid".to_owned() } else { counts.join(", ") }
 }
 
 fn exit(exit: &Departure) -> String {
@@ -149,6 +191,7 @@ mod tests {
         let address = format!("0x{}", "11".repeat(20));
         let sample = json!({
             "epoch": 10, "finalized_epoch": 8, "counted_until_slot": 40, "validators": { "withdrawal_done": 1 },
+            "stages": { "active": 2, "queued": 3, "withdrawn": 1 },
             "duties": { "done": 4, "missed": 1 },
             "epochs": [{ "epoch": 9, "duties": {
                 "attestation": { "done": 1, "missed": 0 }, "block": { "done": 1, "missed": 0 },
@@ -167,7 +210,7 @@ mod tests {
     #[test]
     fn the_verdict_names_what_was_missed_and_where_the_money_went() {
         let expected = "The chain is in epoch 10, and has finalized epoch 8.
-your validators: 1 withdrawal_done
+your validators: 3 queued, 2 active, 1 withdrawn
 epoch 9: 1 attestation, 1 block, MISSED 1 of 2 sync committee messages, 1 aggregate
 missed in slot 37: sync committee message of validator 8
 0x1111111111111111111111111111111111111111 got the fees of 1 block, in slots 38 to 38
@@ -175,6 +218,12 @@ validator 8: exit in epoch 10, 32.5 ETH paid out to 0x11111111111111111111111111
 refused: exit of validator 9:\\ntoo young
 NOT CLEAN: 4 of 5 duties done, 0 slashable messages.";
         assert_eq!(whole(&sample()), expected);
+    }
+
+    #[test]
+    fn only_another_address_than_the_default_needs_a_flag() {
+        let flag = |address: &str| address_flag(address.parse().expect("an address"));
+        assert_eq!([flag(REHEARSAL_ADDRESS), flag("127.0.0.1:24000")], ["", " --address 127.0.0.1:24000"]);
     }
 
     #[test]

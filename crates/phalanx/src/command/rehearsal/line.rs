@@ -1,0 +1,197 @@
+//! What a line at the prompt of a rehearsal means. It refuses all that could reach a real node, its files or its chain.
+
+use std::net::SocketAddr;
+
+use anyhow::{Context, bail, ensure};
+use telemetry::life::Stage;
+
+/// The commands that make keys or start a service. Keys would be deleted with the rehearsal, and services take real ports.
+const OUTSIDE: [&[&str]; 9] = [
+    &["up"],
+    &["run"],
+    &["create"],
+    &["dkg"],
+    &["edit"],
+    &["relay"],
+    &["devnet"],
+    &["rehearsal", "start"],
+    &["rehearsal", "chain"],
+];
+
+/// The stages that come without anybody's doing.
+const AWAITED: [Stage; 5] =
+    [Stage::Activating, Stage::Active, Stage::Exiting, Stage::Exited, Stage::Withdrawn];
+
+/// Operators are named by their numbers.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Line {
+    Empty,
+    /// A command of the program on an operator's machine, perhaps with a file there for its output.
+    Command {
+        operator: u8,
+        words: Vec<String>,
+        output: Option<String>,
+    },
+    Start(u8),
+    Stop(u8),
+    Log(u8),
+    /// The reader's machine loses its disk.
+    Lose,
+    /// Until the validators have this stage, or else for an epoch.
+    Wait(Option<Stage>),
+    Help,
+    Quit,
+}
+
+impl Line {
+    /// `chain` has the addresses of the rehearsal's beacon nodes, which are the only ones that a command may name.
+    pub(super) fn parse(text: &str, chain: &[SocketAddr]) -> anyhow::Result<Line> {
+        let words: Vec<&str> = text.split_whitespace().take_while(|word| !word.starts_with('#')).collect();
+        Ok(match words[..] {
+            [] => Line::Empty,
+            ["phalanx", ref words @ ..] => command(0, words, chain)?,
+            ["as", operator, "phalanx", ref words @ ..] => command(number(operator)?, words, chain)?,
+            ["start", operator] => Line::Start(number(operator)?),
+            ["stop", operator] => Line::Stop(number(operator)?),
+            ["log"] => Line::Log(0),
+            ["log", operator] => Line::Log(number(operator)?),
+            ["lose"] => Line::Lose,
+            ["wait"] => Line::Wait(None),
+            ["wait", name] => Line::Wait(Some(stage(name)?)),
+            ["help"] => Line::Help,
+            ["quit"] => Line::Quit,
+            // It confirms an exit, and must not end the rehearsal if it comes after the question has gone.
+            ["exit"] => {
+                bail!("`quit` ends the rehearsal, and `phalanx suggest exit --all` exits its validators")
+            }
+            [word @ ("start" | "stop")] => bail!("name the operator, as in `{word} 2`. You are operator 0"),
+            _ => bail!(
+                "this is no shell: type a command that begins with `phalanx`, or `help` for the other words"
+            ),
+        })
+    }
+}
+
+fn number(word: &str) -> anyhow::Result<u8> {
+    word.parse()
+        .ok()
+        .with_context(|| format!("{word:?} is no operator's number: `phalanx status` lists them"))
+}
+
+fn stage(name: &str) -> anyhow::Result<Stage> {
+    let found = AWAITED.into_iter().find(|stage| stage.name() == name);
+    found.with_context(|| {
+        format!("cannot wait for {name:?}: name one of {}", AWAITED.map(Stage::name).join(", "))
+    })
+}
+
+fn command(operator: u8, words: &[&str], chain: &[SocketAddr]) -> anyhow::Result<Line> {
+    let (words, output) = match words {
+        ["up"] => return Ok(Line::Start(operator)),
+        [words @ .., ">", file] => (words, Some(*file)),
+        words => (words, None),
+    };
+    for word in words.iter().chain(&output) {
+        ensure!(
+            word.split(['=', ',']).all(|part| stays_inside(part, chain)),
+            "{word} is not taken here. To keep real nodes out of reach, a rehearsal takes only plain words, and no path or address \
+             outside of it"
+        );
+    }
+    let mut flags = words.iter().take_while(|word| **word != "--");
+    if words.first() != Some(&"help") && !flags.any(|word| ["-h", "--help"].contains(word)) {
+        // A flag may also stand before a command or between its words.
+        let has = |command: &&&[&str]| command.iter().all(|name| words.contains(name));
+        if let Some(command) = OUTSIDE.iter().find(has) {
+            bail!(
+                "`phalanx {}` is not for this prompt, where the cluster is made already. `phalanx up` without more words starts your \
+                 node, and `phalanx suggest` changes the cluster",
+                command.join(" ")
+            );
+        }
+    }
+    let words = words.iter().map(|word| (*word).to_owned()).collect();
+    Ok(Line::Command { operator, words, output: output.map(str::to_owned) })
+}
+
+/// Every address of a service has a colon. An empty value and `null` would bring back a default, which is a real node's.
+fn stays_inside(part: &str, chain: &[SocketAddr]) -> bool {
+    let is_plain = part.chars().all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c));
+    let is_unset = part.is_empty() || part.eq_ignore_ascii_case("null");
+    let leads_out = (part.starts_with(['/', '-']) && part.contains('/')) || part.contains("..");
+    (is_plain && !is_unset && !leads_out) || part.parse().is_ok_and(|address| chain.contains(&address))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(text: &str) -> Result<Line, String> {
+        Line::parse(text, &[([127, 0, 0, 1], 24_000).into()]).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_command_may_have_an_operator_a_file_and_a_comment() {
+        let words = ["validators", "compound", "8", "--json"].map(str::to_owned).to_vec();
+        assert_eq!(
+            parse("as 2 phalanx validators compound 8 --json > a.json  # /why"),
+            Ok(Line::Command { operator: 2, words, output: Some("a.json".to_owned()) })
+        );
+        assert_eq!(parse(" phalanx up\r\n"), Ok(Line::Start(0)));
+        for line in
+            ["phalanx rehearsal deposit .charon/a.json --address 127.0.0.1:24000", "phalanx up --help"]
+        {
+            assert!(matches!(parse(line), Ok(Line::Command { operator: 0, .. })), "{line}");
+        }
+    }
+
+    #[test]
+    fn no_line_names_a_file_or_an_address_outside_of_the_rehearsal() {
+        for words in [
+            "status --data-dir /var/lib/phalanx/.charon",
+            "status --data-dir=../../.charon",
+            "status --config-file ~/phalanx.toml",
+            "status --monitoring-address 127.0.0.1:3620",
+            "status --monitoring-address=",
+            "status --monitoring-address NULL",
+            "status --data-dir '/var'",
+            "exit broadcast --from=a,/b",
+            "exit sign -o/var",
+            "validators --beacon-node http://127.0.0.1:5052",
+            "version > /var/lib/phalanx/.charon/cluster-lock.json",
+        ] {
+            assert!(
+                parse(&format!("phalanx {words}")).is_err_and(|why| why.contains("out of reach")),
+                "{words}"
+            );
+        }
+    }
+
+    #[test]
+    fn no_line_makes_keys_or_starts_a_service() {
+        for words in [
+            "up --new",
+            "up -- --help",
+            "run",
+            "--use-proxy create cluster",
+            "rehearsal --use-proxy chain",
+            "relay > log",
+        ] {
+            let refused = parse(&format!("phalanx {words}"));
+            assert!(refused.is_err_and(|why| why.contains("not for this prompt")), "{words}");
+        }
+    }
+
+    #[test]
+    fn a_wrong_line_is_told_the_right_one() {
+        for (line, remedy) in [
+            ("exit", "`quit` ends"),
+            ("stop", "`stop 2`"),
+            ("stop anna", "`phalanx status` lists"),
+            ("wait long", "activating, active, exiting"),
+            ("rm -rf .charon", "`help`"),
+        ] {
+            assert!(parse(line).is_err_and(|why| why.contains(remedy)), "{line}");
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! One operator's machine in a rehearsal: a directory, ports, a beacon node, and the node that runs there.
+
+use std::fs::{self, File};
+use std::net::SocketAddr;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+
+use anyhow::{Context, ensure};
+use cluster::network::REHEARSAL;
+use store::changes::StoredBoard;
+use store::clock::unix_now;
+use store::{cluster_files, names, succession};
+
+use super::process::Process;
+
+const NODE_LOG: &str = "node.log";
+
+/// The variables that only change how output looks. All others may name a real node, its beacon node or a proxy.
+const INHERITED: [&str; 4] = ["TERM", "COLUMNS", "NO_COLOR", "LANG"];
+
+/// This program with none of the reader's settings.
+pub(super) fn program(directory: &Path) -> anyhow::Result<Command> {
+    let mut command = Command::new(std::env::current_exe().context("cannot find this program")?);
+    command.current_dir(directory).env_clear();
+    command.envs(INHERITED.into_iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
+    Ok(command)
+}
+
+/// Starts a command that leaves the terminal alone, and adds its output to a file.
+pub(super) fn in_background(mut command: Command, log: &Path) -> anyhow::Result<Process> {
+    let cannot_write = || format!("cannot write {}", log.display());
+    let file = File::options().append(true).create(true).open(log).with_context(cannot_write)?;
+    command.stdin(Stdio::null()).stdout(file.try_clone().with_context(cannot_write)?).stderr(file);
+    // In a group of its own, it does not get the Ctrl-C that is meant for the reader's command.
+    Process::start(command.process_group(0))
+}
+
+/// The last lines of a log. A missing one has none.
+pub(super) fn last_lines(log: &Path, count: usize) -> String {
+    let text = fs::read_to_string(log).unwrap_or_default();
+    let lines: Vec<&str> = text.lines().collect();
+    lines[lines.len().saturating_sub(count)..].join("\n")
+}
+
+pub(super) struct Machine {
+    /// Where its operator types commands.
+    pub(super) home: PathBuf,
+    pub(super) nickname: String,
+    pub(super) beacon_node: SocketAddr,
+    pub(super) peers: SocketAddr,
+    pub(super) monitoring: SocketAddr,
+    /// What a newcomer adds to `phalanx up`: its invitation, and later the number that it confirms.
+    pub(super) joining: Vec<String>,
+    pub(super) node: Option<Process>,
+}
+
+impl Machine {
+    /// A command on this machine. The addresses are variables, because a file would be gone after the machine is lost, and the
+    /// defaults are those of a real node.
+    pub(super) fn command(&self, words: &[impl AsRef<str>]) -> anyhow::Result<Command> {
+        let mut command = program(&self.home)?;
+        command.args(words.iter().map(AsRef::as_ref)).envs([
+            ("PHALANX_BEACON_NODE_ENDPOINTS", format!("http://{}", self.beacon_node)),
+            ("PHALANX_P2P_TCP_ADDRESS", self.peers.to_string()),
+            ("PHALANX_MONITORING_ADDRESS", self.monitoring.to_string()),
+            ("PHALANX_NO_VALIDATOR_API", "true".to_owned()),
+            ("PHALANX_NICKNAME", self.nickname.clone()),
+        ]);
+        // A node would warn of this one.
+        if words.first().is_some_and(|first| first.as_ref() == "rehearsal") {
+            command.env("PHALANX_ADDRESS", self.beacon_node.to_string());
+        }
+        Ok(command)
+    }
+
+    /// Starts the node with these further flags.
+    pub(super) fn start(&mut self, flags: &[&str]) -> anyhow::Result<()> {
+        ensure!(self.node.is_none(), "that node runs already");
+        if self.joining.is_empty() {
+            let lock = cluster_files::load_lock(&self.data().join(names::LOCK))
+                .context("this machine has no node: bring it back with `phalanx restore FILE`")?;
+            // Somebody may have copied a real backup here. Its node would call its real peers.
+            ensure!(
+                lock.definition.fork_version == REHEARSAL.genesis_fork_version,
+                "this node is not of a rehearsal, and must not run here. Type `lose` to delete it"
+            );
+        }
+        let mut command = self.command(&["up"])?;
+        command.args(&self.joining).args(flags);
+        self.node = Some(in_background(command, &self.log())?);
+        Ok(())
+    }
+
+    /// The node's directory.
+    pub(super) fn data(&self) -> PathBuf {
+        self.home.join(".charon")
+    }
+
+    pub(super) fn ledger(&self) -> PathBuf {
+        self.data().join(names::LEDGER)
+    }
+
+    pub(super) fn log(&self) -> PathBuf {
+        self.home.join(NODE_LOG)
+    }
+
+    /// The node's lock with its suggestions. `None` before it has joined, and after it has left or was lost.
+    pub(super) fn membership(&self) -> Option<(Arc<cluster::Lock>, StoredBoard)> {
+        let lock = Arc::new(cluster_files::load_lock(&self.data().join(names::LOCK)).ok()?);
+        if succession::left_lock(&self.ledger()) == Some(lock.lock_hash) {
+            return None;
+        }
+        let key = cluster_files::load_key(&self.data().join(names::PRIVATE_KEY)).ok()?;
+        Some((Arc::clone(&lock), StoredBoard::open(&self.ledger(), lock, key, unix_now()).ok()?))
+    }
+}

@@ -1,0 +1,164 @@
+//! Plays the other operators of a rehearsal. They type the commands that people would, on their own machines.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+use setup::joining::{PendingInvitation, fingerprint};
+use store::clock::unix_now;
+
+use super::machine::{self, Machine};
+use super::process::Process;
+use super::scene::Scene;
+
+/// The pause between two looks at the nodes' files.
+const PAUSE: Duration = Duration::from_millis(500);
+/// The pause of an operator whose command has failed. The cause mostly passes, as a conflict with another suggestion does.
+const RETRY: Duration = Duration::from_secs(5);
+
+const ERRAND_LOG: &str = "command.log";
+const PASSPHRASE: &str = "passphrase";
+
+/// A command that an operator has typed.
+struct Errand {
+    process: Process,
+    /// What it is for, as a verb with its object.
+    purpose: String,
+    /// What the reader is told when it has worked.
+    success: Option<String>,
+}
+
+/// What the operator of one machine is doing.
+#[derive(Default)]
+struct Operator {
+    errand: Option<Errand>,
+    rests_until: Option<Instant>,
+    /// How many commands in a row have failed.
+    failures: u32,
+}
+
+#[derive(Default)]
+pub(super) struct Others {
+    /// By the position of their machines.
+    operators: BTreeMap<usize, Operator>,
+    /// The invitations that a newcomer has taken.
+    invitations: BTreeSet<String>,
+    looked_at: Option<Instant>,
+    /// What the reader has not been told yet.
+    pub(super) news: Vec<String>,
+    /// What the reader needs to answer a question that may be on the screen.
+    pub(super) calls: Vec<String>,
+}
+
+impl Others {
+    /// Lets every operator take its next step. It waits for nothing.
+    pub(super) fn play(&mut self, scene: &mut Scene) -> anyhow::Result<()> {
+        if self.looked_at.is_some_and(|then| then.elapsed() < PAUSE) {
+            return Ok(());
+        }
+        self.looked_at = Some(Instant::now());
+        for (position, machine) in scene.machines.iter_mut().enumerate() {
+            self.notice_end(machine)?;
+            if position > 0 {
+                self.news.extend(self.operators.entry(position).or_default().act(machine)?);
+            }
+        }
+        let invitations: Vec<String> = scene.machines.iter().filter_map(invitation).collect();
+        for line in invitations.into_iter().filter(|line| self.invitations.insert(line.clone())) {
+            let newcomer = scene.add_machine()?;
+            newcomer.joining.push(line);
+            newcomer.start(&[])?;
+        }
+        Ok(())
+    }
+
+    fn notice_end(&mut self, machine: &mut Machine) -> anyhow::Result<()> {
+        if machine.node.take_if(|node| node.ended().is_some()).is_none() {
+            return Ok(());
+        }
+        // Without a terminal, a newcomer's node ends with the number that it wants confirmed.
+        let last_words = machine::last_lines(&machine.log(), 5);
+        if let Some(number) = number_in(&last_words).filter(|_| machine.joining.len() == 1) {
+            self.calls.push(format!(
+                "{} calls, and reads this number: {}",
+                machine.nickname,
+                number.replace('-', " ")
+            ));
+            machine.joining.push(format!("--accept-terms={number}"));
+            return machine.start(&[]);
+        }
+        let last = last_words.lines().last().unwrap_or_default();
+        self.news.push(format!("The node named \"{}\" has ended: {last}", machine.nickname));
+        Ok(())
+    }
+}
+
+impl Operator {
+    /// Returns what there is to tell. An operator whose node is stopped is away.
+    fn act(&mut self, machine: &Machine) -> anyhow::Result<Option<String>> {
+        let Some(errand) = &mut self.errand else {
+            if machine.node.is_some() && self.rests_until.is_none_or(|end| end <= Instant::now()) {
+                self.errand = next_errand(machine)?;
+                if self.errand.is_none() {
+                    self.failures = 0;
+                }
+            }
+            return Ok(None);
+        };
+        let Some(status) = errand.process.ended() else { return Ok(None) };
+        let news = if status.success() {
+            self.failures = 0;
+            errand.success.take()
+        } else {
+            self.rests_until = Some(Instant::now() + RETRY);
+            let why = machine::last_lines(&machine.home.join(ERRAND_LOG), 1);
+            self.failures += 1;
+            // One failure is no news: the others may have carried the suggestion out meanwhile.
+            (self.failures == 2)
+                .then(|| format!("{} cannot {}, and keeps trying: {why}", machine.nickname, errand.purpose))
+        };
+        self.errand = None;
+        Ok(news)
+    }
+}
+
+/// Starts the command that the node waits for, if there is one.
+fn next_errand(machine: &Machine) -> anyhow::Result<Option<Errand>> {
+    let Some((lock, stored)) = machine.membership() else { return Ok(None) };
+    let (board, log) = (&stored.board, machine.home.join(ERRAND_LOG));
+    if let Some(entry) = board.entries().into_iter().find(|entry| board.waits_for_me(entry, unix_now())) {
+        let mut command = machine.command(&["approve", &entry.id.hex(), "--yes"])?;
+        if !entry.content().newcomers(&lock).is_empty() {
+            command.args(["--number", &fingerprint(&entry.id.0)]);
+        }
+        return Ok(Some(Errand {
+            process: machine::in_background(command, &log)?,
+            purpose: format!("approve {}", entry.id),
+            success: Some(format!("{} has approved {}.", machine.nickname, entry.id)),
+        }));
+    }
+    if store::backups::has_shares(&machine.ledger(), lock.lock_hash) {
+        return Ok(None);
+    }
+    Ok(Some(Errand { process: back_up(machine)?, purpose: "make a backup".to_owned(), success: None }))
+}
+
+/// Starts `phalanx backup`. The reader's node advises against a deposit until all operators have one.
+pub(super) fn back_up(machine: &Machine) -> anyhow::Result<Process> {
+    let file = machine.home.join(PASSPHRASE);
+    fs::write(&file, "only for a rehearsal").with_context(|| format!("cannot write {}", file.display()))?;
+    let command = machine.command(&["backup", "--password-file", PASSPHRASE])?;
+    machine::in_background(command, &machine.home.join(ERRAND_LOG))
+}
+
+fn invitation(machine: &Machine) -> Option<String> {
+    PendingInvitation::unused(&machine.membership()?.1)?.line
+}
+
+/// The number in the advice to run `phalanx up` again with `--accept-terms`.
+fn number_in(log: &str) -> Option<&str> {
+    let after = log.split("--accept-terms ").skip(1);
+    let mut numbers = after.filter_map(|rest| rest.split(|c: char| !c.is_ascii_digit() && c != '-').next());
+    numbers.find(|number| !number.is_empty())
+}

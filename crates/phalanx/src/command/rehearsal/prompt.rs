@@ -1,0 +1,218 @@
+//! `phalanx rehearsal start`: the prompt at which the reader is one operator of a running cluster.
+//!
+//! It is no shell, because a shell reads the user's files and variables, which may name a real node.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, bail, ensure};
+use mockchain::Verdict;
+use serde_json::Value;
+use telemetry::life::Stage;
+
+use super::line::Line;
+use super::others::{self, Others};
+use super::process::Process;
+use super::scene::{OPERATORS, Scene};
+use super::{keyboard, machine, text};
+use crate::arguments::RehearsalPace;
+use crate::terminal;
+
+const PROMPT: &str = "rehearsal> ";
+const LOG_LINES: usize = 20;
+
+/// The pause between two looks at a command or at the keyboard.
+const GLANCE: Duration = Duration::from_millis(25);
+/// The pause between two questions to a node or to the chain.
+const PAUSE: Duration = Duration::from_millis(250);
+/// How long the prompt waits for starting nodes. After that `phalanx status` tells the reader what they lack.
+const WARM_UP: Duration = Duration::from_secs(20);
+
+/// Runs a rehearsal until the reader leaves it.
+pub(super) fn run(pace: RehearsalPace) -> anyhow::Result<ExitCode> {
+    keyboard::listen()?;
+    terminal::say("Making a chain and a cluster of four nodes.")?;
+    let mut prompt = Prompt { scene: Scene::new(pace)?, others: Others::default(), told: Verdict::default() };
+    if prompt.start_all()? {
+        let reader = &prompt.scene.machines[0];
+        terminal::say(&text::welcome(&reader.home, reader.monitoring, &prompt.scene.chain.spec()))?;
+        prompt.serve()?;
+    }
+    let verdict = prompt.scene.chain.verdict();
+    drop(prompt);
+    terminal::say(&format!("\n{}\n{}", text::whole(&verdict), text::FAREWELL))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+struct Prompt {
+    others: Others,
+    scene: Scene,
+    /// What the reader knows of the chain.
+    told: Verdict,
+}
+
+impl Prompt {
+    /// Returns `false` if a signal came first.
+    fn start_all(&mut self) -> anyhow::Result<bool> {
+        // One after the other, because each takes 256 MiB. One that fails is tried again when the node runs.
+        for position in 1..self.scene.machines.len() {
+            let mut backup = others::back_up(&self.scene.machines[position])?;
+            if !self.until(GLANCE, |_| Ok(backup.ended().is_some()))? {
+                return Ok(false);
+            }
+        }
+        // These ledgers are new, so the reader need not wait two epochs for the nodes' rollback check.
+        self.scene.machines.iter_mut().try_for_each(|machine| machine.start(&["--trust-ledger"]))?;
+        let began = Instant::now();
+        self.until(PAUSE, |prompt| {
+            let mut all_work = true;
+            for position in 0..OPERATORS {
+                let status = prompt.status(position)?;
+                all_work &= status.is_some_and(|status| status["verdict"]["margin"]["able"] == OPERATORS);
+            }
+            Ok(all_work || began.elapsed() > WARM_UP)
+        })
+    }
+
+    fn serve(&mut self) -> anyhow::Result<()> {
+        while let Some(typed) = self.ask()? {
+            let chain: Vec<_> = self.scene.machines.iter().map(|machine| machine.beacon_node).collect();
+            match Line::parse(&typed, &chain) {
+                Ok(Line::Quit) => break,
+                line => {
+                    if let Err(error) = line.and_then(|line| self.carry_out(line)) {
+                        terminal::say(&format!("error: {}", terminal::in_full(&error)))?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The next line, or `None` if the reader leaves. News wait for the prompt, so that they do not cut into what is being typed.
+    fn ask(&mut self) -> anyhow::Result<Option<String>> {
+        self.tell_news()?;
+        let mut output = std::io::stdout();
+        write!(output, "\n{PROMPT}")
+            .and_then(|()| output.flush())
+            .context("cannot write to standard output")?;
+        let line = keyboard::read_line()?;
+        let is_typed = self.until(GLANCE, |_| Ok(line.is_finished()))?;
+        Ok(is_typed.then(|| line.join().ok().flatten()).flatten())
+    }
+
+    fn carry_out(&mut self, line: Line) -> anyhow::Result<()> {
+        match line {
+            Line::Empty | Line::Quit => Ok(()),
+            Line::Help => terminal::say(text::HELP),
+            Line::Command { operator, words, output } => self.command(operator, &words, output),
+            Line::Start(operator) => {
+                let position = self.scene.find(operator)?;
+                self.scene.machines[position].start(&[])?;
+                let began = Instant::now();
+                self.until(PAUSE, |prompt| {
+                    Ok(prompt.status(position)?.is_some() || began.elapsed() > WARM_UP)
+                })?;
+                terminal::say(&format!("The node of operator {operator} runs in the background."))
+            }
+            Line::Stop(operator) => {
+                let position = self.scene.find(operator)?;
+                let was_running = self.scene.machines[position].node.take().is_some();
+                ensure!(was_running, "that node is stopped already: `start {operator}` starts it");
+                terminal::say(&format!(
+                    "The node of operator {operator} is off, until you type `start {operator}`."
+                ))
+            }
+            Line::Log(operator) => {
+                let log = self.scene.machines[self.scene.find(operator)?].log();
+                terminal::say(&machine::last_lines(&log, LOG_LINES))
+            }
+            Line::Lose => {
+                let reader = &mut self.scene.machines[0];
+                ensure!(
+                    reader.data().exists(),
+                    "your node is lost already: `phalanx restore FILE` brings it back"
+                );
+                reader.node = None;
+                fs::remove_dir_all(reader.data()).context("cannot delete your node's directory")?;
+                terminal::say(
+                    "Your node and its directory are gone. `phalanx restore FILE` brings them back from a backup.",
+                )
+            }
+            Line::Wait(stage) => self.wait(stage),
+        }
+    }
+
+    /// Runs a command at this terminal.
+    fn command(&mut self, operator: u8, words: &[String], output: Option<String>) -> anyhow::Result<()> {
+        let machine = &self.scene.machines[self.scene.find(operator)?];
+        let mut command = machine.command(words)?;
+        if let Some(name) = output {
+            command.stdout(
+                File::create(machine.home.join(&name)).with_context(|| format!("cannot write {name}"))?,
+            );
+        }
+        let mut process = Process::start(&mut command)?;
+        // The command gets Ctrl-C too, and decides itself when it ends.
+        while !keyboard::is_ended() && !self.until(GLANCE, |_| Ok(process.ended().is_some()))? {}
+        match process.ended().and_then(|status| status.code()) {
+            Some(code @ 1..) => terminal::say(&format!("(exit code {code})")),
+            _ => Ok(()),
+        }
+    }
+
+    fn wait(&mut self, stage: Option<Stage>) -> anyhow::Result<()> {
+        let end = self.scene.chain.verdict().counted_until_slot + self.scene.chain.spec().slots_per_epoch;
+        terminal::say("Ctrl-C ends the wait.")?;
+        let has_come = |prompt: &mut Prompt| {
+            prompt.tell_news()?;
+            let Some(stage) = stage else { return Ok(prompt.told.counted_until_slot >= end) };
+            let stages = text::stages(&prompt.told);
+            let (least, _) =
+                stages.first().context("no validator is paid: `phalanx deposit check` says what to pay")?;
+            Ok(*least >= stage)
+        };
+        self.until(PAUSE, has_come).map(drop)
+    }
+
+    /// The status of a node that was just started, or `None` while it does not answer.
+    fn status(&mut self, position: usize) -> anyhow::Result<Option<Value>> {
+        let machine = &mut self.scene.machines[position];
+        if machine.node.as_mut().is_none_or(|node| node.ended().is_some()) {
+            bail!("a node has not started. Its log ends with: {}", machine::last_lines(&machine.log(), 1));
+        }
+        Ok(self.scene.runtime.block_on(telemetry::fetch_status(machine.monitoring)).ok())
+    }
+
+    /// Plays the others until the condition holds. Returns `false` if a signal came first.
+    fn until(
+        &mut self,
+        pause: Duration,
+        mut holds: impl FnMut(&mut Prompt) -> anyhow::Result<bool>,
+    ) -> anyhow::Result<bool> {
+        loop {
+            // In this order, the Ctrl-C that has ended a command is used up.
+            let has_come = holds(self)?;
+            if keyboard::take_interrupt() || keyboard::is_ended() {
+                return Ok(false);
+            }
+            if has_come {
+                return Ok(true);
+            }
+            self.others.play(&mut self.scene)?;
+            self.others.calls.drain(..).try_for_each(|call| terminal::say(&format!("\n* {call}")))?;
+            std::thread::sleep(pause);
+        }
+    }
+
+    fn tell_news(&mut self) -> anyhow::Result<()> {
+        let mut verdict = self.scene.chain.verdict();
+        verdict.epochs.retain(|epoch| epoch.duties.values().any(|tally| tally.missed > 0));
+        let of_chain = text::news(&self.told, &verdict, self.scene.chain.spec().slots_per_epoch);
+        self.told = verdict;
+        let mut news = self.others.news.drain(..).chain(of_chain);
+        news.try_for_each(|line| terminal::say(&format!("* {}", terminal::one_line(&line))))
+    }
+}

@@ -1,0 +1,115 @@
+//! All that a rehearsal consists of: a chain, and the machines of a cluster in a temporary directory.
+
+use std::fs::{self, Permissions};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::os::unix::fs::PermissionsExt;
+use std::process::Stdio;
+
+use anyhow::{Context, ensure};
+use mockchain::{BeaconNode, Chain, ChainConfig, Clients};
+use tempfile::TempDir;
+use tokio::runtime::Runtime;
+
+use super::machine::{self, Machine};
+use crate::arguments::RehearsalPace;
+use crate::command::cluster_files::runtime;
+
+/// The operators at the beginning.
+pub(super) const OPERATORS: usize = 4;
+
+/// Who gets the stake and the fees.
+pub(super) const OWNER: &str = "0x1111111111111111111111111111111111111111";
+
+const NICKNAMES: [&str; OPERATORS] = ["you", "anna", "ben", "cleo"];
+
+/// The fields are dropped in this order, so no node writes into the directory while it is deleted.
+pub(super) struct Scene {
+    /// The first one is the reader's.
+    pub(super) machines: Vec<Machine>,
+    pub(super) chain: Chain,
+    pub(super) runtime: Runtime,
+    pub(super) directory: TempDir,
+}
+
+/// Serves the chain as the beacon node of one operator. Each claims other clients, as the manual advises for a real cluster.
+pub(super) async fn beacon_node(chain: &Chain, operator: usize) -> anyhow::Result<SocketAddr> {
+    let node = BeaconNode { clients: Some(Clients::diverse(operator)), ..BeaconNode::default() };
+    let port = chain.add_beacon_node(node).await?.url().port();
+    Ok(SocketAddr::new(chain.address().ip(), port.context("a beacon node has no port")?))
+}
+
+impl Scene {
+    /// Starts the chain on free ports, and makes a cluster with one unpaid validator. Its nodes do not run yet.
+    pub(super) fn new(pace: RehearsalPace) -> anyhow::Result<Scene> {
+        let directory = tempfile::Builder::new()
+            .prefix("phalanx-rehearsal-")
+            .permissions(Permissions::from_mode(0o700))
+            .tempdir()
+            .context("cannot make a temporary directory. Name a place for it in the variable TMPDIR")?;
+        let (runtime, now) = (runtime()?, store::clock::unix_now());
+        let config =
+            ChainConfig::rehearsal((Ipv4Addr::LOCALHOST, 0).into(), pace.slot_ms, pace.slots_per_epoch, now);
+        let chain = runtime.block_on(Chain::start(config))?;
+        let mut scene = Scene { machines: Vec::new(), chain, runtime, directory };
+        for _ in 0..OPERATORS {
+            scene.add_machine()?;
+        }
+        scene.make_cluster()?;
+        Ok(scene)
+    }
+
+    /// Adds a machine without a node.
+    pub(super) fn add_machine(&mut self) -> anyhow::Result<&mut Machine> {
+        let number = self.machines.len();
+        let nickname = NICKNAMES.get(number).map(|name| (*name).to_owned());
+        let nickname = nickname.unwrap_or_else(|| format!("newcomer{}", number + 1 - OPERATORS));
+        let home = self.directory.path().join(&nickname);
+        fs::create_dir(&home).with_context(|| format!("cannot make the directory {}", home.display()))?;
+        let ports = devnet::run::ports::free(2)?;
+        self.machines.push(Machine {
+            home,
+            nickname,
+            beacon_node: self.runtime.block_on(beacon_node(&self.chain, number))?,
+            peers: ports[0],
+            monitoring: ports[1],
+            joining: Vec::new(),
+            node: None,
+        });
+        Ok(&mut self.machines[number])
+    }
+
+    fn make_cluster(&self) -> anyhow::Result<()> {
+        let place = self.directory.path();
+        let peers: Vec<String> = self.machines.iter().map(|machine| machine.peers.to_string()).collect();
+        let made = machine::program(place)?
+            .args(["create", "cluster", "--network=rehearsal", "--name=rehearsal", "--cluster-dir=cluster"])
+            .args(["--withdrawal-addresses", OWNER, "--fee-recipient-addresses", OWNER])
+            .args(["--p2p-addresses", &peers.join(",")])
+            .stdin(Stdio::null())
+            .output()
+            .context("cannot start this program")?;
+        ensure!(
+            made.status.success(),
+            "cannot make the cluster in {}: {}",
+            place.display(),
+            String::from_utf8_lossy(&made.stderr).trim().trim_start_matches("error: ")
+        );
+        for (number, machine) in self.machines.iter().enumerate() {
+            fs::rename(place.join(format!("cluster/node{number}")), machine.data())
+                .with_context(|| format!("cannot make the directory {}", machine.data().display()))?;
+        }
+        Ok(())
+    }
+
+    /// The position in `machines` of the operator with this number. Changes of the cluster renumber operators, so each machine's
+    /// own lock says who it is. A replaced operator keeps its number until its node has left.
+    pub(super) fn find(&self, operator: u8) -> anyhow::Result<usize> {
+        let is_it = |machine: &Machine| {
+            machine.membership().is_some_and(|(_, stored)| stored.board.me().0 == operator)
+        };
+        // The reader's machine may be lost.
+        let found = self.machines.iter().position(is_it).or((operator == 0).then_some(0));
+        found
+            .with_context(|| format!("there is no operator {operator}: `phalanx status` lists the operators"))
+    }
+}
