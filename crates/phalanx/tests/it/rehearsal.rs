@@ -50,6 +50,13 @@ impl Drop for Chain {
 }
 
 #[test]
+fn a_rehearsal_without_a_temporary_directory_says_how_to_name_one() {
+    let place = tempfile::tempdir().expect("a directory");
+    program::finish(phalanx().args(["rehearsal", "start"]).env("TMPDIR", place.path().join("missing")))
+        .refused(&["cannot make a temporary directory", "TMPDIR"]);
+}
+
+#[test]
 fn the_chain_takes_only_intact_deposits_of_its_own_network_and_tells_of_them() {
     let (chain, place) = (Chain::start(), tempfile::tempdir().expect("a directory"));
     let cluster = place.path().join("cluster").display().to_string();

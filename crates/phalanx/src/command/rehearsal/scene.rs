@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use mockchain::{BeaconNode, Chain, ChainConfig, Clients};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
@@ -45,7 +45,9 @@ impl Scene {
             .prefix("phalanx-rehearsal-")
             .permissions(Permissions::from_mode(0o700))
             .tempdir()
-            .context("cannot make a temporary directory. Name a place for it in the variable TMPDIR")?;
+            .map_err(|why| {
+                anyhow!("cannot make a temporary directory: {why}. Name another place in the variable TMPDIR")
+            })?;
         let (runtime, now) = (runtime()?, store::clock::unix_now());
         let config =
             ChainConfig::rehearsal((Ipv4Addr::LOCALHOST, 0).into(), pace.slot_ms, pace.slots_per_epoch, now);

@@ -227,6 +227,32 @@ NOT CLEAN: 4 of 5 duties done, 0 slashable messages.";
     }
 
     #[test]
+    fn each_operator_is_told_a_beacon_node_of_its_own() {
+        let at = |port| SocketAddr::from(([127, 0, 0, 1], port));
+        let spec = mockchain::ChainConfig::rehearsal(at(24_000), 4000, 4, 0).spec();
+        let expected = r#"The chain of the network "rehearsal" runs at http://127.0.0.1:24000. An epoch has 4 slots and takes 16 seconds.
+Its ETH is worth nothing, and it keeps nothing when it ends. Keep it running.
+
+Each operator gets a terminal and a beacon node. Operator 0 begins, and the others paste their invitations:
+
+  mkdir operator0 && cd operator0
+  phalanx up --new --network rehearsal --withdrawal-addresses 0x1111111111111111111111111111111111111111 \
+    --beacon-node http://127.0.0.1:24001 --no-validator-api \
+    --p2p-tcp-address 127.0.0.1:4610 --monitoring-address 127.0.0.1:4620
+
+  mkdir operator1 && cd operator1
+  phalanx up --beacon-node http://127.0.0.1:24002 --no-validator-api \
+    --p2p-tcp-address 127.0.0.1:4611 --monitoring-address 127.0.0.1:4621
+
+When operator 0 is told to make the deposits:
+  phalanx rehearsal deposit operator0/.charon/deposit-data.json --address 127.0.0.1:24000
+What the chain has seen, at any time:
+  phalanx rehearsal verdict --address 127.0.0.1:24000
+"#;
+        assert_eq!(how_to_go_on(at(24_000), &[at(24_001), at(24_002)], &spec), expected);
+    }
+
+    #[test]
     fn news_are_told_once_and_an_epoch_when_it_is_counted_in_full() {
         let (partly, fully) = (Verdict { counted_until_slot: 39, ..sample() }, sample());
         assert_eq!(news(&Verdict::default(), &partly, 4).len(), 4);
