@@ -59,12 +59,12 @@ WITH_MARKUP = """
 return Promise.all([import("./dashboard.js"), import("./dashboard/parts.js")]).then(([{ show }, { status }]) => {
   const markup = "<u>`<u>`</u>", told = structuredClone(status);
   told.node = { ...told.node, operator: markup, network: "mainnet" };
-  told.verdict = { ...told.verdict, detail: markup, troubles: [{ title: markup, remedy: markup }] };
+  told.verdict = { ...told.verdict, title: markup, facts: [markup], advice: [markup] };
   told.peers.forEach((peer) => Object.assign(peer, { operator: markup, program: markup }));
   told.duties.forEach((duty) => { duty.reasons = { markup }; });
   told.beacon_nodes.own[0].clients = told.beacon_nodes.exposure.lines[0] = markup;
   told.earnings = { proposals: [{ slot: 7, time: 0, validator: 3, is_missed: true }], operators: [], note: markup,
-    losses: [{ time: 0, what: "", why: "", validator: null, lost_gwei: 1, missing: [markup] }] };
+    causes: [{ time: 0, what: "", why: "", validator: null, lost_gwei: 1, missing: [markup] }] };
   told.changes = [{ title: markup, author: markup, state: markup, waits_for_me: true, approved: [markup], missing: [],
     expires_s: 0 }];
   show(told);
@@ -223,7 +223,9 @@ class Examination:
         self.look("one-dead")
 
     def two_dead(self) -> None:
-        self.expect("#state.wrong", "stands still: 2 of 4")
+        self.expect("#state.wrong", "^The cluster stands still .*2 of 4 nodes can work.* Call the operators")
+        self.expect("#missed", "Too few nodes were connected")
+        self.expect("#next", "^(?!.*restart)")
         self.look("two-dead")
 
     def ended(self) -> None:

@@ -89,6 +89,9 @@ pub enum Verdict {
     Good,
     /// The node works with it, but may miss duties.
     Poor,
+    /// The node is starting, and does not work yet. JSON has no word for that, and scripts must not take it for a node that works.
+    #[serde(rename = "wrong")]
+    Starting,
     /// The node does not work with it.
     Wrong,
 }

@@ -155,6 +155,7 @@ impl Alerts {
             changes: &changes,
             earnings: earnings.as_deref(),
             validators: &validators,
+            own_exits: status.exits.own(),
         }))
     }
 

@@ -12,6 +12,7 @@ mod causes;
 mod figures;
 mod file;
 mod journal;
+mod losses;
 mod reader;
 mod tables;
 #[cfg(test)]
@@ -26,5 +27,6 @@ pub use figures::{
 };
 pub use file::{FileError, HistoryFile, Progress};
 pub use journal::{Journal, Seen, Signatures};
+pub use losses::{Cause, by_cause};
 pub use reader::Reader;
 pub use tables::Csv;

@@ -51,27 +51,40 @@ impl OpenExit {
 
 /// The open exits by validator. The engine limits how many a share can have.
 #[derive(Debug, Default)]
-pub struct Exits(Mutex<BTreeMap<GroupKey, OpenExit>>);
+pub struct Exits {
+    open: Mutex<BTreeMap<GroupKey, OpenExit>>,
+    /// The validators whose exit this node's operator has signed or approved. They stay when the chain has the exit.
+    own: Mutex<BTreeSet<GroupKey>>,
+}
 
 impl Exits {
     /// Notes a share's signature.
     pub fn signed(&self, key: GroupKey, share: u8, epoch: Epoch) {
-        self.0.lock().entry(key).or_default().signers.entry(epoch).or_default().insert(share);
+        self.open.lock().entry(key).or_default().signers.entry(epoch).or_default().insert(share);
+    }
+
+    /// Notes that this node's operator wants these validators to exit, so that no alert tells it that they do.
+    pub fn note_own(&self, keys: impl IntoIterator<Item = GroupKey>) {
+        self.own.lock().extend(keys);
+    }
+
+    pub(crate) fn own(&self) -> BTreeSet<GroupKey> {
+        self.own.lock().clone()
     }
 
     /// Notes what the beacon nodes said to a complete exit, and returns what they said before.
     pub fn set_outcome(&self, key: GroupKey, outcome: Outcome) -> Option<Outcome> {
-        self.0.lock().entry(key).or_default().outcome.replace(outcome)
+        self.open.lock().entry(key).or_default().outcome.replace(outcome)
     }
 
     /// Forgets the exits of validators that are leaving by now.
     pub fn forget(&self, is_leaving: impl Fn(&GroupKey) -> bool) {
-        self.0.lock().retain(|key, _| !is_leaving(key));
+        self.open.lock().retain(|key, _| !is_leaving(key));
     }
 
     /// All open exits, as `/exits.json` has them.
     pub fn all(&self) -> BTreeMap<GroupKey, OpenExit> {
-        self.0.lock().clone()
+        self.open.lock().clone()
     }
 }
 

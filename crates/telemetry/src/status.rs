@@ -1,6 +1,7 @@
 //! Whether the node is ready, with the codes that operators' alerts use, and what it waits for, in words.
 
 mod liveness;
+mod outages;
 mod peers;
 mod signing;
 #[cfg(test)]
@@ -24,6 +25,7 @@ use crate::history::History;
 use crate::life::ValidatorLife;
 
 pub(crate) use liveness::{BETWEEN_LOOKS, Liveness};
+pub(crate) use outages::{Outages, TOO_FEW_NODES};
 pub use peers::PeerReports;
 pub(crate) use peers::{PeerReport, program};
 pub use signing::SigningCoverage;
@@ -204,11 +206,13 @@ pub struct State {
 pub struct Status {
     /// How many other peers make a quorum with this node.
     needed: usize,
+    pub(crate) started: Time,
     state: Mutex<State>,
     /// The peers' locks, and whether they can do their duties.
     pub peers: PeerReports,
     /// Which of the connected peers answer.
     pub(crate) liveness: Liveness,
+    pub(crate) outages: Outages,
     /// What is signed with this node's key shares.
     pub signing: SigningCoverage,
     /// The exits that operators have signed.
@@ -251,8 +255,11 @@ const NAMED: usize = 3;
 impl Status {
     /// The status of a node that starts now. `needed` is the number of other peers in a quorum.
     pub fn new(needed: usize, now: Time) -> Status {
+        let outages = Outages::default();
+        outages.note(needed == 0, now);
         Status {
             needed,
+            started: now,
             state: Mutex::new(State {
                 connected: 0,
                 quorum_at: now,
@@ -273,6 +280,7 @@ impl Status {
             }),
             peers: PeerReports::default(),
             liveness: Liveness::default(),
+            outages,
             signing: SigningCoverage::default(),
             exits: Default::default(),
             history: History::since(now),
@@ -296,6 +304,10 @@ impl Status {
     /// Changes the state. Readers wait meanwhile, so `change` should only assign.
     pub fn update(&self, change: impl FnOnce(&mut State)) {
         change(&mut self.state.lock());
+    }
+
+    pub(crate) fn state(&self) -> State {
+        *self.state.lock()
     }
 
     /// Sets the node's own signers. Later calls have no effect.
@@ -487,6 +499,7 @@ impl Status {
 
     /// Records the number of connected peers.
     pub fn set_connected(&self, peers: usize, now: Time) {
+        self.outages.note(peers >= self.needed, now);
         let mut state = self.state.lock();
         let before = std::mem::replace(&mut state.connected, peers);
         if before.max(peers) >= self.needed {

@@ -2,16 +2,20 @@
 //! and the alerts all take it from [`Verdict::of`], which is pure.
 
 mod facts;
+mod stages;
 #[cfg(test)]
 pub(crate) mod tests;
 
-use cluster::words::count;
+use cluster::words::{count, duration};
+use cluster::{OperatorName, utc_time};
 use duty::Time;
 use eth::Spec;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::facts::{Facts, NodeFacts, Tally, operators};
+use self::facts::{Age, NodeFacts, Wait};
+pub(crate) use self::facts::{Facts, Tally, operators};
 use crate::beacon_nodes as words;
+use crate::life::Stage;
 use crate::metrics::Identity;
 use crate::status::{Readiness, Status};
 
@@ -24,7 +28,13 @@ const UNSIGNED_SLOTS: u64 = 3;
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Verdict {
     pub(crate) level: Level,
+    pub(crate) state: ClusterState,
     pub(crate) title: String,
+    /// What lies behind the title, one fact in each line.
+    pub(crate) facts: Vec<String>,
+    /// What to do, the most urgent first. Empty if there is nothing.
+    pub(crate) advice: Vec<String>,
+    /// The validators and their attestations in one line, which commands of earlier releases show.
     pub(crate) detail: String,
     /// Whether this node is ready, and has enough peers to do its duties.
     pub(crate) is_working: bool,
@@ -43,11 +53,26 @@ pub(crate) enum Level {
     Wrong,
 }
 
+/// What the cluster does, as far as this node can tell.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum ClusterState {
+    /// This node, or a peer that the cluster needs, waits after its start.
+    Starting,
+    /// It could work, and has no duty yet or any more.
+    Idle,
+    Working,
+    /// This node is not ready, or the cluster stands still.
+    Stopped,
+}
+
 /// How far the cluster is from standing still.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Margin {
     pub(crate) nodes: usize,
     pub(crate) able: usize,
+    /// The nodes that will be able without anybody's doing.
+    pub(crate) starting: usize,
     pub(crate) needed: usize,
     pub(crate) text: String,
 }
@@ -65,6 +90,8 @@ pub(crate) struct Node {
 #[serde(rename_all = "snake_case")]
 pub(crate) enum NodeState {
     Able,
+    /// It has just started and may not sign yet, or this node has and is still connecting to it.
+    Starting,
     Disconnected,
     /// It runs another cluster lock, so it or this node lacks key shares.
     OtherLock,
@@ -133,21 +160,34 @@ impl Verdict {
         let reached = facts.nodes.iter().enumerate().filter(is_reached).count();
         let has_quorum = reached >= facts.needed;
         let nodes: Vec<Node> = (0..facts.nodes.len()).map(|at| node(facts, at, has_quorum)).collect();
-        let able = nodes.iter().filter(|node| node.state == NodeState::Able).count();
-        let mut margin = Margin::of(nodes.len(), able, facts.needed);
+        let counted = |state| nodes.iter().filter(|node| node.state == state).count();
+        let (able, starting) = (counted(NodeState::Able), counted(NodeState::Starting));
+        let mut margin = Margin::of(nodes.len(), able, starting, facts.needed);
+        let is_connecting = (0..nodes.len()).any(|position| is_unmet(facts, position));
+        if is_connecting {
+            margin.text =
+                format!("This node has reached {} of {} so far", reached - 1, count(nodes.len() - 1, "peer"));
+        }
         // A node whose beacon node lags can still sign what others propose, so the duties have the last word.
-        let has_missed = facts.attestations.first().is_some_and(|latest| latest.succeeded == 0);
+        let has_missed = match facts.attestations.first() {
+            Some(latest) => latest.succeeded == 0,
+            None => facts.active > 0 && able + counted(NodeState::BeaconNodeFailing) < facts.needed,
+        };
         let stands_still = !has_quorum || (able < facts.needed && has_missed);
 
         let mut troubles = Vec::new();
         troubles.extend(slashed(facts));
         troubles.extend(own_lock(facts));
-        troubles.extend((able < facts.needed).then(|| standstill(&margin, reached, stands_still)));
+        troubles.extend(
+            (able + starting < facts.needed)
+                .then(|| standstill(reached == 1 && nodes.len() > 1, stands_still)),
+        );
         troubles.extend(not_ready(facts, has_quorum));
         troubles.extend(split(facts));
         let peers = nodes.iter().enumerate().filter(|(position, _)| *position != facts.me);
         troubles.extend(peers.filter_map(|(position, node)| peer(position, node)));
-        troubles.extend(missed_duties(facts));
+        // Too few nodes are the whole explanation.
+        troubles.extend(missed_duties(facts).filter(|_| able >= facts.needed && facts.wait.is_none()));
         troubles.extend(beacon_nodes(facts));
         troubles.extend(fork(facts));
         // The cluster has gone on without these key shares, so what this node sees of its peers says nothing.
@@ -156,30 +196,64 @@ impl Verdict {
             margin.text = "With expired key shares this node cannot tell how the cluster stands".to_owned();
         }
 
-        let (level, title) = match troubles.first() {
+        let is_working = facts.readiness.is_ready() && !stands_still;
+        let is_starting =
+            nodes[facts.me].state == NodeState::Starting || is_connecting || able < facts.needed;
+        let worst = troubles.first();
+        let (level, title) = match worst {
             Some(worst) if worst.level == Level::Wrong => (worst.level, worst.title.clone()),
+            _ if is_starting => (Level::Poor, starting_title(facts, &nodes, is_connecting)),
             _ if able < nodes.len() => (Level::Poor, margin.text.clone()),
             Some(worst) => (worst.level, worst.title.clone()),
-            None if facts.active == 0 => (Level::Poor, "No validator is active".to_owned()),
-            None if facts.attestations.is_empty() => {
-                (Level::Poor, "Waiting for the first attestation".to_owned())
+            None if facts.attestations.is_empty() || facts.active == 0 => {
+                (Level::Poor, idle_title(facts).to_owned())
             }
             None => (Level::Good, "Safe and earning".to_owned()),
         };
-        let is_working = facts.readiness.is_ready() && !stands_still;
-        Verdict { level, title, detail: detail(facts), is_working, margin, nodes, troubles }
+        let state = match () {
+            () if is_starting && level != Level::Wrong => ClusterState::Starting,
+            () if !is_working => ClusterState::Stopped,
+            () if facts.attestations.is_empty() || facts.active == 0 => ClusterState::Idle,
+            () => ClusterState::Working,
+        };
+        let mut lines = lines(facts, &margin, &nodes, &troubles);
+        lines.retain(|line| *line != title);
+        let (advice, detail) = (advice(facts, &troubles), detail(facts));
+        Verdict { level, state, title, facts: lines, advice, detail, is_working, margin, nodes, troubles }
+    }
+
+    /// Whether the cluster lacks nodes that will not come by themselves.
+    pub(crate) fn lacks_nodes(&self) -> bool {
+        self.troubles.iter().any(|trouble| trouble.key == Subject::Standstill)
+    }
+}
+
+impl Node {
+    fn in_words(&self) -> String {
+        capitalized(&format!("{} {}", self.operator, self.text))
     }
 }
 
 impl Margin {
-    fn of(nodes: usize, able: usize, needed: usize) -> Margin {
-        let more = if able < nodes { " more" } else { "" };
-        let outlook = match able.checked_sub(needed) {
-            None => format!("{needed} are needed"),
-            Some(0) => format!("one{more} failure stops the cluster"),
-            Some(spare) => format!("the cluster survives {}", count(spare, format!("{more} failure").trim())),
+    fn of(nodes: usize, able: usize, starting: usize, needed: usize) -> Margin {
+        let (all, more) = (count(nodes, "node"), if able < nodes { " more" } else { "" });
+        let text = match able.checked_sub(needed) {
+            _ if starting > 0 => {
+                let verb = if starting == 1 { "is" } else { "are" };
+                format!(
+                    "{able} of {all} can work, {starting} {verb} starting, and the cluster needs {needed}"
+                )
+            }
+            None => format!("{able} of {all} can work, and the cluster needs {needed}"),
+            Some(0) => format!("{able} of {all}: one{more} failure stops the cluster"),
+            Some(spare) => {
+                format!(
+                    "{able} of {all}: the cluster survives {}",
+                    count(spare, format!("{more} failure").trim())
+                )
+            }
         };
-        Margin { nodes, able, needed, text: format!("{able} of {}: {outlook}", count(nodes, "node")) }
+        Margin { nodes, able, starting, needed, text }
     }
 }
 
@@ -188,25 +262,40 @@ fn waits_for_peers(readiness: Readiness, has_quorum: bool) -> bool {
     readiness == Readiness::TooFewPeers || (readiness == Readiness::LedgerUnwitnessed && !has_quorum)
 }
 
+/// Whether this node has started too recently to miss the peer.
+fn is_unmet(facts: &Facts, position: usize) -> bool {
+    let node = &facts.nodes[position];
+    let is_known = position == facts.me || node.is_connected || node.has_reported || node.has_other_lock;
+    !is_known && facts.nodes[facts.me].age == Age::Connecting
+}
+
 fn node(facts: &Facts, position: usize, has_quorum: bool) -> Node {
     let (node, is_me) = (&facts.nodes[position], position == facts.me);
     let is_unable = match is_me {
         true => !facts.readiness.is_ready() && !waits_for_peers(facts.readiness, has_quorum),
         // Without a quorum every node says so.
-        false => node.says_unable && has_quorum,
+        false => node.says_unable && has_quorum && (!facts.is_quorum_new || node.age == Age::Connecting),
     };
     let failing = node.beacon_node.filter(|condition| words::remedy(*condition).is_some());
     let unsigned: Vec<u64> =
         node.signed.iter().take_while(|(_, has_signed)| !has_signed).map(|(slot, _)| slot.0).collect();
     let is_not_signing = matches!(unsigned[..], [last, .., first] if last - first + 1 >= UNSIGNED_SLOTS);
+    let is_starting = match node.age {
+        _ if is_me => facts.wait.is_some() && (has_quorum || node.age == Age::Connecting),
+        Age::Connecting => is_unable || !unsigned.is_empty(),
+        Age::Waiting => !is_unable && !unsigned.is_empty(),
+        Age::Settled => false,
+    };
     let (state, text) = match failing {
         _ if node.has_other_lock => (NodeState::OtherLock, "runs another cluster lock".to_owned()),
+        _ if is_unmet(facts, position) => (NodeState::Starting, "is not connected yet".to_owned()),
         _ if !is_me && !node.is_connected => (NodeState::Disconnected, "is not connected".to_owned()),
         _ if !is_me && node.is_silent => (NodeState::Silent, "does not answer".to_owned()),
         Some(condition) => (
             NodeState::BeaconNodeFailing,
             format!("has a beacon node that is {}", words::condition(condition)),
         ),
+        None if is_starting => (NodeState::Starting, "is starting".to_owned()),
         None if is_unable => (NodeState::Unable, "cannot do its duties".to_owned()),
         None if is_not_signing && !is_me => (NodeState::NotSigning, "does not sign".to_owned()),
         None => (NodeState::Able, "works".to_owned()),
@@ -228,29 +317,28 @@ fn slashed(facts: &Facts) -> Option<Trouble> {
 fn own_lock(facts: &Facts) -> Option<Trouble> {
     let others = facts.nodes.iter().filter(|node| node.has_other_lock).count();
     let title = format!("This node's cluster lock differs from that of {}", count(others, "peer"));
-    let remedy = "Unless you are all going over to a lock of `phalanx edit`, ask them which lock is newer. With the older one a node lacks \
+    let remedy = "Unless you are all going over to a lock of `phalanx edit`, ask the peers which lock is newer. With the older one a node lacks \
                   key shares and hears no suggestions. If that is this node, stop it and restore your latest backup. Without one, the \
                   others run `phalanx suggest replace-operator`. Delete no backup.";
     (others > qbft::faults(facts.nodes.len())).then(|| trouble(Subject::OwnLock, Level::Wrong, title, remedy))
 }
 
-fn standstill(margin: &Margin, reached: usize, stands_still: bool) -> Trouble {
-    let Margin { nodes, able, needed, .. } = margin;
+fn standstill(is_alone: bool, stands_still: bool) -> Trouble {
     let call = "Call the operators of the failed nodes now. Never start a second copy of a node.";
-    let (state, remedy) = match stands_still {
-        true if reached == 1 && *nodes > 1 => (
+    let (title, remedy) = match stands_still {
+        true if is_alone => (
             "This node is cut off, or the cluster stands still",
-            "It reaches no peer. Check its network first, and then call the other operators.",
+            "Check this node's network first, and then call the other operators.",
         ),
         true => ("The cluster stands still", call),
         false => ("The cluster may stop at any moment", call),
     };
-    let title = format!("{state}: {able} of {} can work, and it needs {needed}", count(*nodes, "node"));
     trouble(Subject::Standstill, Level::Wrong, title, remedy)
 }
 
 fn not_ready(facts: &Facts, has_quorum: bool) -> Option<Trouble> {
-    let is_meant = !facts.readiness.is_ready() && !waits_for_peers(facts.readiness, has_quorum);
+    let is_meant =
+        !facts.readiness.is_ready() && !waits_for_peers(facts.readiness, has_quorum) && facts.wait.is_none();
     is_meant.then(|| trouble(Subject::NotReady, Level::Wrong, "Not ready", sentence(&facts.explanation)))
 }
 
@@ -261,31 +349,36 @@ fn split(facts: &Facts) -> Option<Trouble> {
 }
 
 fn peer(position: usize, node: &Node) -> Option<Trouble> {
+    let operator = OperatorName::at(position);
     let (key, remedy) = match node.state {
-        NodeState::Able => return None,
-        NodeState::Disconnected | NodeState::Silent => {
-            (Subject::Peer(position), "Ask its operator to check that the node runs and has a network.")
-        }
+        NodeState::Able | NodeState::Starting => return None,
+        NodeState::Disconnected | NodeState::Silent => (
+            Subject::Peer(position),
+            format!("Ask {operator} to check that its node runs and has a network."),
+        ),
         NodeState::OtherLock => (
             Subject::Peer(position),
-            "Call its operator. Whoever has the older lock stops its node, and restores its latest backup or is replaced with `phalanx \
-             suggest replace-operator`.",
+            format!(
+                "Call {operator}. Whoever has the older lock stops its node, and restores its latest backup or is replaced with \
+                 `phalanx suggest replace-operator`."
+            ),
         ),
-        NodeState::Unable | NodeState::BeaconNodeFailing => {
-            (Subject::Peer(position), "Ask its operator to run `phalanx status`, which names the remedy.")
-        }
+        NodeState::Unable | NodeState::BeaconNodeFailing => (
+            Subject::Peer(position),
+            format!("Ask {operator} to run `phalanx status`, which names the remedy."),
+        ),
         NodeState::NotSigning => (
             Subject::PeerSigning(position),
-            "Unless the node has just started, ask its operator to check its log and its validator client.",
+            format!("Ask {operator} to check its log and its validator client."),
         ),
     };
-    Some(trouble(key, Level::Poor, capitalized(&format!("{} {}", node.operator, node.text)), remedy))
+    Some(trouble(key, Level::Poor, node.in_words(), remedy))
 }
 
 fn missed_duties(facts: &Facts) -> Option<Trouble> {
     let ((attestations, due), (blocks, due_blocks)) = (sum(&facts.attestations), sum(&facts.blocks));
     let is_missing = 100 * attestations < HEALTHY_PERCENT * due || blocks < due_blocks;
-    let remedy = "`phalanx status` lists them with their reasons.";
+    let remedy = "Read the reasons under \"Missed duties\".";
     is_missing.then(|| trouble(Subject::Duties, Level::Poor, "Missing duties", remedy))
 }
 
@@ -297,15 +390,89 @@ fn beacon_nodes(facts: &Facts) -> impl Iterator<Item = Trouble> {
 }
 
 fn fork(facts: &Facts) -> Option<Trouble> {
-    let remedy = "Install one before the fork begins, or its blocks are missed. The log names the epoch.";
+    let remedy =
+        "Install a newer release before the fork begins, or its blocks are missed. The log names the epoch.";
     (facts.readiness == Readiness::ForkAhead)
         .then(|| trouble(Subject::Fork, Level::Poor, "The next fork needs a newer release", remedy))
 }
 
+fn starting_title(facts: &Facts, nodes: &[Node], is_connecting: bool) -> String {
+    match facts.wait.filter(|_| nodes[facts.me].state == NodeState::Starting) {
+        Some(Wait::Ledger(Some(time))) => {
+            let time = utc_time(time);
+            format!("Starting: attests from {}", time.split_once(' ').map_or(&*time, |(_, of_day)| of_day))
+        }
+        _ if is_connecting => "Starting: connects to its peers".to_owned(),
+        Some(_) => "Starting: does not attest yet".to_owned(),
+        None => "Starting: the cluster waits for its restarted nodes".to_owned(),
+    }
+}
+
+fn idle_title(facts: &Facts) -> &'static str {
+    match () {
+        () if facts.active > 0 => "Waiting for the first attestation",
+        () if facts.stages.has([Stage::Queued, Stage::Activating]) => "Waiting for the activation",
+        () if facts.stages.has([Stage::Unpaid, Stage::Underpaid]) => "Waiting for the deposit",
+        () => "No validator is active",
+    }
+}
+
+/// The facts of the screens: the nodes, the other troubles, the validators, and their attestations.
+fn lines(facts: &Facts, margin: &Margin, nodes: &[Node], troubles: &[Trouble]) -> Vec<String> {
+    let mut lines = vec![margin.text.clone()];
+    lines.extend(facts.wait.filter(|_| nodes[facts.me].state == NodeState::Starting).map(
+        |wait| match wait {
+            Wait::Ledger(time) => {
+                let left =
+                    time.map(|time| format!(", for {} more", duration(time.saturating_sub(facts.now))));
+                format!("This node makes sure that it signs nothing twice{}", left.unwrap_or_default())
+            }
+            Wait::OtherClient => {
+                "This node watches whether another client still attests with the split keys".to_owned()
+            }
+            Wait::RestoredShares => {
+                "This node was restored, and makes sure that its key shares have not expired".to_owned()
+            }
+        },
+    ));
+    let is_named = |(position, node): &(usize, &Node)| {
+        node.state == NodeState::Starting && *position != facts.me && !is_unmet(facts, *position)
+    };
+    lines.extend(nodes.iter().enumerate().filter(is_named).map(|(_, node)| node.in_words()));
+    lines.extend(troubles.iter().filter_map(|trouble| match trouble.key {
+        // The stages and the attestations tell these.
+        Subject::Slashed | Subject::Duties => None,
+        _ => Some(trouble.title.clone()),
+    }));
+    lines.extend(facts.stages.lines(facts.now));
+    for (tallies, noun) in [(&facts.attestations, "attestation"), (&facts.blocks, "block")] {
+        let (done, due) = sum(tallies);
+        lines.extend(
+            (due > 0).then(|| format!("{done} of {} succeeded in the last epochs", count(due, noun))),
+        );
+    }
+    lines
+}
+
+fn advice(facts: &Facts, troubles: &[Trouble]) -> Vec<String> {
+    let lacks_nodes = troubles.iter().any(|trouble| trouble.key == Subject::Standstill);
+    let remedy = |trouble: &Trouble| match trouble.key {
+        Subject::Peer(_) | Subject::PeerSigning(_) if lacks_nodes => None,
+        Subject::BeaconNode(at) => {
+            Some(format!("The beacon node {}: {}", facts.beacon_nodes[at].0, trouble.remedy))
+        }
+        _ => Some(trouble.remedy.clone()),
+    };
+    let mut advice: Vec<String> = troubles.iter().filter_map(remedy).collect();
+    if facts.stages.has([Stage::Unpaid, Stage::Underpaid]) {
+        advice.push("Run `phalanx deposit check`, which says whether to pay, and what.".to_owned());
+    }
+    advice
+}
+
 fn detail(facts: &Facts) -> String {
-    let Facts { active, validators, inactive, .. } = facts;
-    let verb = if *validators == 1 { "is" } else { "are" };
-    let mut detail = format!("{active} of {} {verb} active{inactive}", count(*validators, "validator"));
+    let verb = if facts.validators == 1 { "is" } else { "are" };
+    let mut detail = format!("{} of {} {verb} active", facts.active, count(facts.validators, "validator"));
     let (attestations, due) = sum(&facts.attestations);
     if due > 0 {
         detail += &format!(", {attestations} of {} done", count(due, "attestation"));

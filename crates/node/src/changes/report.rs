@@ -50,6 +50,10 @@ impl Report {
             if is_news {
                 log(&view, &state);
             }
+            if entry.approved().contains(&board.me()) {
+                let exits = entry.content().exits(board.lock());
+                self.context.status.exits.note_own(exits.into_iter().map(|(key, _)| key));
+            }
             logged.insert(entry.id, state);
             views.push(view);
         }

@@ -117,6 +117,7 @@ impl Runtime {
 
     fn send_partials(&self, to: To, set: &PartialSet) {
         if set.duty.kind == DutyKind::Exit && to == To::All {
+            self.parts.status.exits.note_own(set.partials.keys().copied());
             let (exits, set) = (self.parts.exits.clone(), set.clone());
             self.tasks.spawn_blocking(move || exits.store(&set));
         }

@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use cluster::words::count;
 use setup::check::{Finding, Verdict};
 
 use crate::arguments::Check;
@@ -25,9 +26,9 @@ pub(crate) fn check(arguments: Check, settings: &Settings) -> anyhow::Result<Exi
     };
     match arguments.json {
         true => terminal::say(&serde_json::to_string_pretty(&findings)?)?,
-        false => findings.iter().try_for_each(|finding| terminal::say(&line(finding)))?,
+        false => terminal::say(&page(&findings))?,
     }
-    let is_wrong = findings.iter().any(|finding| finding.verdict == Verdict::Wrong);
+    let is_wrong = findings.iter().any(|finding| finding.verdict > Verdict::Poor);
     Ok(if is_wrong { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
@@ -56,11 +57,61 @@ pub(super) fn of_node(config: node::Config, uplink_mbit: Option<u32>) -> setup::
     }
 }
 
+/// The verdict, what is good, and last what needs a hand: there it does not scroll away.
+fn page(findings: &[Finding]) -> String {
+    let graded = |verdict| findings.iter().filter(move |finding| finding.verdict == verdict);
+    let (faults, warnings) =
+        (graded(Verdict::Wrong).count(), count(graded(Verdict::Poor).count(), "warning"));
+    let title = match findings.iter().map(|finding| finding.verdict).max() {
+        Some(Verdict::Wrong) => format!("Something is wrong: {} and {warnings}", count(faults, "fault")),
+        Some(Verdict::Starting) => format!("The node is starting: no fault and {warnings}"),
+        Some(Verdict::Poor) => format!("Nothing is wrong: no fault and {warnings}"),
+        Some(Verdict::Good) | None => "All is well".to_owned(),
+    };
+    let parts = [Verdict::Good, Verdict::Poor, Verdict::Starting, Verdict::Wrong]
+        .map(|verdict| graded(verdict).map(line).collect::<Vec<_>>().join("\n"));
+    [title].into_iter().chain(parts).filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n\n")
+}
+
 fn line(Finding { subject, verdict, text }: &Finding) -> String {
     let verdict = match verdict {
         Verdict::Good => "good ",
         Verdict::Poor => "poor ",
+        Verdict::Starting => "wait ",
         Verdict::Wrong => "WRONG",
     };
     terminal::one_line(&format!("{verdict}  {subject}: {text}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_verdict_comes_first_and_the_problems_last() {
+        let findings = [
+            ("clock", Verdict::Wrong),
+            ("port", Verdict::Poor),
+            ("disk", Verdict::Good),
+            ("spec", Verdict::Good),
+        ]
+        .map(|(subject, verdict)| Finding {
+            subject: subject.to_owned(),
+            verdict,
+            text: "seen".to_owned(),
+        });
+        assert_eq!(
+            page(&findings),
+            "Something is wrong: 1 fault and 1 warning
+
+good   disk: seen
+good   spec: seen
+
+poor   port: seen
+
+WRONG  clock: seen"
+        );
+        assert!(page(&findings[1..]).starts_with("Nothing is wrong: no fault and 1 warning\n"));
+        assert_eq!(page(&findings[3..]), "All is well\n\ngood   spec: seen");
+    }
 }

@@ -9,7 +9,7 @@ use cluster::utc_time;
 use cluster::words::{count, eth_cut};
 use serde::Serialize;
 use store::names;
-use telemetry::earnings::{Csv, Date, FileError, Loss, Reader, Report, Totals, reason_text};
+use telemetry::earnings::{Csv, Date, FileError, Reader, Report, Totals, by_cause};
 
 use crate::arguments::{self, ReportTable};
 
@@ -170,7 +170,7 @@ fn text(report: &Report, first: Date, last: Date) -> Vec<String> {
         proposals.collect(),
         Some("proposals"),
     ));
-    sections.push(losses(&report.losses));
+    sections.push(losses(report));
 
     let operators = report.operators.iter().map(|it| {
         vec![
@@ -214,23 +214,16 @@ fn missing_parts(report: &Report) -> Vec<String> {
     late.into_iter().chain(gaps).collect()
 }
 
-/// The losses by kind, reason and missing operators, the largest first, and what their reasons mean.
-fn losses(losses: &[Loss]) -> Vec<String> {
-    let mut sums: BTreeMap<_, (u64, i64, u64)> = BTreeMap::new();
-    for loss in losses {
-        let (duties, gwei, last) = sums.entry((loss.duty, &loss.reason, &loss.missing)).or_default();
-        (*duties, *gwei, *last) =
-            (duties.saturating_add(loss.count), gwei.saturating_add(loss.lost_gwei), loss.time.max(*last));
-    }
-    let mut sums: Vec<_> = sums.into_iter().collect();
-    sums.sort_by_key(|(_, (_, gwei, _))| std::cmp::Reverse(*gwei));
-    let rows = sums.iter().map(|((duty, reason, missing), (duties, gwei, last))| {
-        let missing = if missing.is_empty() { "-".to_owned() } else { missing.join(", ") };
-        vec![count(*duties, duty.noun()), (*reason).clone(), missing, Date::at(*last).to_string(), eth(*gwei)]
+/// The losses by their causes, the largest first, and what their reasons mean.
+fn losses(report: &Report) -> Vec<String> {
+    let mut causes = by_cause(&report.losses, &report.operators);
+    causes.sort_by_key(|cause| std::cmp::Reverse(cause.lost_gwei));
+    let rows = causes.iter().map(|it| {
+        let missing = if it.missing.is_empty() { "-".to_owned() } else { it.missing.join(", ") };
+        vec![it.what.clone(), it.reason.clone(), missing, Date::at(it.time).to_string(), eth(it.lost_gwei)]
     });
     let mut lines = table("Loss|Reason|Missing|Last on|Lost", 4, rows.collect(), Some("losses"));
-    let reasons: BTreeMap<_, _> =
-        sums.iter().take(ROWS).map(|((_, reason, _), _)| (reason, reason_text(reason))).collect();
+    let reasons: BTreeMap<_, _> = causes.iter().take(ROWS).map(|cause| (&cause.reason, cause.why)).collect();
     lines.extend(reasons.into_iter().map(|(reason, text)| format!("{reason}: {text}")));
     lines
 }

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use cluster::OperatorName;
+use cluster::words::count;
 use serde_json::Value;
 
 use crate::arguments::StatusOf;
@@ -10,18 +11,19 @@ use crate::command::changes::before_first_epoch;
 use crate::command::cluster_files::runtime;
 use crate::terminal;
 
-const KINDS: [&str; 7] = [
-    "proposer",
-    "attester",
-    "aggregator",
-    "sync_message",
-    "sync_contribution",
-    "execution_payload_envelope",
-    "payload_attestation",
+/// The kinds of duties, each with its name in JSON and in words.
+const KINDS: [(&str, &str); 7] = [
+    ("proposer", "block"),
+    ("attester", "attestation"),
+    ("aggregator", "aggregate"),
+    ("sync_message", "sync committee message"),
+    ("sync_contribution", "contribution"),
+    ("execution_payload_envelope", "payload"),
+    ("payload_attestation", "payload attestation"),
 ];
 
-/// Lines about missed duties, at most.
-const MAX_MISSED: usize = 10;
+/// The most causes of missed duties that are listed.
+const MAX_CAUSES: usize = 6;
 
 /// Prints the state of a running node. The exit code is 0 if the node can do its duties.
 pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
@@ -38,55 +40,76 @@ pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
     Ok(if is_working == true { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// What the dashboard shows, in its order.
+/// The verdict, its facts and what to do. The details follow in the order of the dashboard.
 fn page(status: &Value) -> String {
-    let (name, slot, ready) = (
-        text(status["node"].get("operator").unwrap_or(&status["node"]["name"])),
-        text(&status["slot"]),
-        text(&status["ready"]["text"]),
-    );
-    let mut lines = vec![format!("{name}, epoch {}, slot {slot}: {ready}", status["epoch"])];
-    // A node of an older release has none.
-    lines.extend(status.get("verdict").map(|verdict| {
-        // The first line has said why the node is not ready.
-        let detail = text(&verdict["detail"]);
-        format!(
-            "{}: {}",
-            text(&verdict["title"]),
-            detail.strip_suffix(&format!("; {ready}")).unwrap_or(&detail)
-        )
-    }));
     let (verdict, duties) = (&status["verdict"], list(&status["duties"]));
-    let margin = verdict["margin"].get("text").filter(|margin| **margin != verdict["title"]);
-    lines.extend(margin.map(text));
-    let sections: [(&str, Vec<String>); 11] = [
-        ("Trouble", list(&verdict["troubles"]).iter().map(trouble).collect()),
+    let Head { title, mut facts, mut advice } = Head::of(status);
+    let name = text(status["node"].get("operator").unwrap_or(&status["node"]["name"]));
+    facts.push(format!("This is {name}, in epoch {} and slot {}", status["epoch"], text(&status["slot"])));
+    advice.extend(list(&status["changes"]).iter().filter_map(answer));
+    advice.extend(status["backup_due"].as_str().map(terminal::one_line));
+    if advice.is_empty() {
+        advice.push("Nothing.".to_owned());
+    }
+    let keys = ["recovery", "former_shares"].iter().filter_map(|key| status[key].as_str());
+    let sections: [(&str, Vec<String>); 12] = [
+        (&title, facts),
+        ("What to do", advice),
         ("Changes", list(&status["changes"]).iter().flat_map(change).collect()),
-        (
-            "Backup",
-            ["recovery", "backup_due", "former_shares"]
-                .iter()
-                .filter_map(|key| status[key].as_str())
-                .map(terminal::one_line)
-                .collect(),
-        ),
-        ("Split", list(&status["beacon_nodes"]["split"]).iter().map(text).collect()),
-        ("Last epochs", KINDS.iter().filter_map(|kind| tally(duties, kind)).collect()),
+        ("Split", texts(&status["beacon_nodes"]["split"])),
         ("Operators", operators(list(&status["peers"]), list(&verdict["nodes"]))),
-        ("Protocol", list(&status["protocol"]["lines"]).iter().map(text).collect()),
+        ("Missed duties", missed(duties)),
+        ("Last epochs", tallies(duties)),
+        ("Next", texts(&status["next"]["lines"])),
+        ("Backup", keys.map(terminal::one_line).collect()),
         ("Beacon nodes", list(&status["beacon_nodes"]["own"]).iter().map(beacon_node).collect()),
         ("Clients", clients(&status["beacon_nodes"])),
-        ("Next", list(&status["next"]["lines"]).iter().map(text).collect()),
-        ("Missed duties", duties.iter().flat_map(missed).take(MAX_MISSED).collect()),
+        ("Protocol", texts(&status["protocol"]["lines"])),
     ];
-    for (heading, section) in sections.into_iter().filter(|(_, section)| !section.is_empty()) {
-        lines.push(format!("\n{heading}\n  {}", section.join("\n  ")));
-    }
-    lines.join("\n")
+    let sections = sections.into_iter().filter(|(_, lines)| !lines.is_empty());
+    sections
+        .map(|(heading, lines)| format!("{heading}\n  {}", lines.join("\n  ")))
+        .collect::<Vec<_>>()
+        .join("\n\n")
 }
 
-fn trouble(trouble: &Value) -> String {
-    format!("{}. {}", text(&trouble["title"]), text(&trouble["remedy"]))
+struct Head {
+    title: String,
+    facts: Vec<String>,
+    advice: Vec<String>,
+}
+
+impl Head {
+    /// A node of an older release has no facts, or no verdict at all. Its head is made from what it has.
+    fn of(status: &Value) -> Head {
+        let (verdict, ready) = (&status["verdict"], text(&status["ready"]["text"]));
+        let Some(title) = verdict.get("title").map(text) else {
+            let (title, advice) = match status["ready"]["is_ready"] == true {
+                true => ("Ready", None),
+                false => ("Not ready", Some(ready)),
+            };
+            return Head { title: title.to_owned(), facts: Vec::new(), advice: Vec::from_iter(advice) };
+        };
+        if let Some(facts) = verdict.get("facts") {
+            return Head { title, facts: texts(facts), advice: texts(&verdict["advice"]) };
+        }
+        let (troubles, detail) = (list(&verdict["troubles"]), text(&verdict["detail"]));
+        let mut facts = vec![text(&verdict["margin"]["text"])];
+        facts.extend(troubles.iter().map(|trouble| text(&trouble["title"])));
+        facts.extend(detail.splitn(2, "; ").map(str::to_owned));
+        facts.retain(|fact| !fact.is_empty() && *fact != title);
+        let mut advice: Vec<String> = troubles.iter().map(|trouble| text(&trouble["remedy"])).collect();
+        advice.dedup();
+        Head { title, facts, advice }
+    }
+}
+
+fn answer(change: &Value) -> Option<String> {
+    let until = cluster::utc_time(change["expires_s"].as_u64().unwrap_or(0));
+    let [id, title] = ["id", "title"].map(|key| text(&change[key]));
+    (change["waits_for_me"] == true).then(|| {
+        format!("Answer the suggestion to {title} by {until}: `phalanx approve {id}` shows it, and asks.")
+    })
 }
 
 fn change(change: &Value) -> Vec<String> {
@@ -99,22 +122,21 @@ fn change(change: &Value) -> Vec<String> {
         let names: Vec<String> = list(&change[key]).iter().map(text).collect();
         lines.extend((!names.is_empty()).then(|| format!("  {label} {}", names.join(", "))));
     }
-    if change["waits_for_me"] == true {
-        let until = cluster::utc_time(change["expires_s"].as_u64().unwrap_or(0));
-        lines.push(format!("  It waits for you until {until}: run `phalanx approve`"));
-    }
     lines
 }
 
-fn tally(duties: &[Value], kind: &str) -> Option<String> {
-    let ended = || duties.iter().filter(|duty| duty["kind"] == kind && duty["outcome"] != "open");
-    let sum = |name: &str| ended().filter_map(|duty| duty[name].as_u64()).sum::<u64>();
-    // A node of an older release may count a signature twice.
-    let expected = sum("expected");
-    let done = sum("done").min(expected);
-    let (included, left_out) =
-        (remark(sum("included").min(done), "included so far"), remark(sum("left_out"), "left out"));
-    (expected > 0).then(|| format!("{kind:<18} {done} of {expected} done{included}{left_out}"))
+fn tallies(duties: &[Value]) -> Vec<String> {
+    let tally = |(kind, noun): &(&str, &str)| {
+        let ended = || duties.iter().filter(|duty| duty["kind"] == *kind && duty["outcome"] != "open");
+        let sum = |name: &str| ended().filter_map(|duty| duty[name].as_u64()).sum::<u64>();
+        // A node of an older release may count a signature twice.
+        let expected = sum("expected");
+        let done = sum("done").min(expected);
+        let (included, left_out) =
+            (remark(sum("included").min(done), "included so far"), remark(sum("left_out"), "left out"));
+        (expected > 0).then(|| format!("{done} of {} done{included}{left_out}", count(expected, noun)))
+    };
+    KINDS.iter().filter_map(tally).collect()
 }
 
 /// `nodes` is the verdict on each of them, which a node of an older release lacks.
@@ -137,10 +159,15 @@ fn aligned(names: &[String], texts: impl Iterator<Item = String>) -> Vec<String>
 
 fn conduct(peer: &Value, node: &Value) -> String {
     let trouble = node.get("text").filter(|_| node["state"] != "able").or(peer.get("trouble"));
-    let trouble = trouble.map(|trouble| format!(", {}", text(trouble).to_uppercase())).unwrap_or_default();
+    let trouble = match trouble {
+        _ if node["state"] == "starting" => ", starting".to_owned(),
+        Some(trouble) => format!(", {}", text(trouble).to_uppercase()),
+        None => String::new(),
+    };
     let state = match () {
         () if peer["is_me"] == true => format!("this node{trouble}"),
         () if peer["is_connected"] == true => format!("connected{trouble}"),
+        () if node["state"] == "starting" => "not connected yet".to_owned(),
         () if node["state"] == "other_lock" => format!("NOT CONNECTED{trouble}"),
         () => "NOT CONNECTED".to_owned(),
     };
@@ -166,16 +193,49 @@ fn clients(nodes: &Value) -> Vec<String> {
     list(&nodes["exposure"]["lines"]).iter().map(text).chain(of_operators).collect()
 }
 
-fn missed(duty: &Value) -> impl Iterator<Item = String> {
+/// Two lines for each cause, the latest first: what it has cost, and what it is.
+fn missed(duties: &[Value]) -> Vec<String> {
+    let mut groups: Vec<(String, Vec<&Value>)> = Vec::new();
+    for (cause, duty) in duties.iter().filter_map(|duty| Some((cause(duty)?, duty))) {
+        match groups.iter_mut().find(|(known, _)| *known == cause) {
+            Some((_, group)) => group.push(duty),
+            None => groups.push((cause, vec![duty])),
+        }
+    }
+    let entry = |(cause, group): (String, Vec<&Value>)| {
+        let lost = |duty: &&Value| {
+            let [expected, done, left_out] =
+                ["expected", "done", "left_out"].map(|key| duty[key].as_u64().unwrap_or(0));
+            expected.saturating_sub(done.saturating_sub(left_out)).max(1)
+        };
+        let of_kind = |(kind, noun): &(&str, &str)| {
+            let sum: u64 = group.iter().filter(|duty| duty["kind"] == *kind).map(lost).sum();
+            (sum > 0).then(|| count(sum, noun))
+        };
+        let (first, last) = (text(&group[group.len() - 1]["slot"]), text(&group[0]["slot"]));
+        let slots = if first == last { format!("slot {first}") } else { format!("slots {first} to {last}") };
+        [
+            format!("{} in {slots}", Vec::from_iter(KINDS.iter().filter_map(of_kind)).join(", ")),
+            format!("  {cause}"),
+        ]
+    };
+    groups.into_iter().take(MAX_CAUSES).flat_map(entry).collect()
+}
+
+/// `None` unless the duty was missed.
+fn cause(duty: &Value) -> Option<String> {
     let reasons = duty["reasons"].as_object().into_iter().flatten();
-    let reasons = reasons.map(|(code, remedy)| format!("{}: {}", terminal::one_line(code), text(remedy)));
-    let leader = duty
-        .get("failed_operator")
-        .or(duty.get("failed_leader"))
-        .map(|name| format!(", led by {}", text(name)))
-        .unwrap_or_default();
-    let what = format!("{} of slot {}{leader}", text(&duty["kind"]), text(&duty["slot"]));
-    reasons.chain(duty.get("left_out_remedy").map(text)).map(move |why| format!("missed: {what}: {why}"))
+    let mut parts: Vec<String> =
+        reasons.map(|(code, remedy)| format!("{} ({})", text(remedy), terminal::one_line(code))).collect();
+    let leader = duty.get("failed_operator").or(duty.get("failed_leader"));
+    parts.extend(leader.map(|name| format!("The round was led by {}.", text(name))));
+    parts.extend(duty.get("left_out_remedy").map(text));
+    match duty.get("cause") {
+        Some(cause) => Some(text(cause)),
+        None if !parts.is_empty() => Some(parts.join(" ")),
+        None => (duty["outcome"] == "missed" || duty["outcome"] == "part")
+            .then(|| "The reason follows when the duty expires.".to_owned()),
+    }
 }
 
 fn remark(count: u64, what: &str) -> String {
@@ -184,6 +244,10 @@ fn remark(count: u64, what: &str) -> String {
 
 fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
+}
+
+fn texts(value: &Value) -> Vec<String> {
+    list(value).iter().map(text).collect()
 }
 
 fn text(value: &Value) -> String {
@@ -197,22 +261,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_protocol_is_shown_as_text_if_the_node_reports_one() {
-        let mut status =
-            json!({ "node": { "name": "a" }, "epoch": 1, "slot": "40", "ready": { "text": "ok" } });
-        assert_eq!(page(&status), "a, epoch 1, slot 40: ok");
-        status["protocol"] = json!({ "lines": ["The cluster uses Charon's protocol.", "It runs at: b\n"] });
+    fn a_node_without_a_verdict_has_a_head_too_and_its_text_stays_text() {
+        let status = json!({
+            "node": { "name": "a" }, "epoch": 1, "slot": "40", "ready": { "is_ready": false, "text": "it waits" },
+            "protocol": { "lines": ["It runs at: b\n"] },
+        });
         assert_eq!(
             page(&status),
-            "a, epoch 1, slot 40: ok\n\nProtocol\n  The cluster uses Charon's protocol.\n  It runs at: b\\n"
+            "Not ready\n  This is a, in epoch 1 and slot 40\n\nWhat to do\n  it waits\n\nProtocol\n  It runs at: b\\n"
         );
-    }
-
-    #[test]
-    fn the_verdict_does_not_repeat_the_first_line() {
-        let verdict = json!({ "title": "Not ready", "detail": "1 of 1 validator is active; it waits" });
-        let status = json!({ "node": { "name": "a" }, "epoch": 1, "slot": "40", "ready": { "text": "it waits" }, "verdict": verdict });
-        assert_eq!(page(&status), "a, epoch 1, slot 40: it waits\nNot ready: 1 of 1 validator is active");
     }
 
     #[test]
@@ -223,12 +280,10 @@ mod tests {
             "split": ["They have split."],
             "exposure": { "lines": ["A bug can stop it."] },
         });
-        let status = json!({ "node": { "name": "a" }, "epoch": 1, "slot": "40", "ready": { "text": "ok" }, "beacon_nodes": nodes });
-        assert_eq!(
-            page(&status),
-            "a, epoch 1, slot 40: ok\n\nSplit\n  They have split.\n\nBeacon nodes\n  one: main, Teku + Besu, healthy\n\nClients\n  \
-             A bug can stop it.\n  a    Teku + Besu; Prysm + Geth (spare)\n  bob  no report"
-        );
+        let page = page(&json!({ "beacon_nodes": nodes }));
+        let end = "\n\nSplit\n  They have split.\n\nBeacon nodes\n  one: main, Teku + Besu, healthy\n\nClients\n  \
+                   A bug can stop it.\n  a    Teku + Besu; Prysm + Geth (spare)\n  bob  no report";
+        assert!(page.ends_with(end), "{page}");
     }
 
     #[test]
@@ -247,9 +302,9 @@ mod tests {
     }
 
     #[test]
-    fn the_margin_the_troubles_and_what_waits_come_before_the_operators() {
+    fn the_verdict_of_an_older_release_becomes_facts_and_all_tasks_stand_together() {
         let change = json!({
-            "id": "7f3a", "title": "an exit", "author": "a", "state": "waits for approvals", "is_closed": false,
+            "id": "7f3a", "title": "exit 1 validator", "author": "a", "state": "waits for approvals", "is_closed": false,
             "waits_for_me": true, "approved": ["a"], "missing": ["b", "c"], "expires_s": 86_400,
         });
         let status = json!({
@@ -264,19 +319,45 @@ mod tests {
         });
         assert_eq!(
             page(&status),
-            "b, epoch 1, slot 40: ok\nNot ready: why\n3 of 4 nodes\n\nTrouble\n  A is silent. Ask.\n\nChanges\n  \
-             7f3a  an exit, suggested by a: waits for approvals\n    approved by a\n    no answer from b, c\n    \
-             It waits for you until 1970-01-02 00:00:00 UTC: run `phalanx approve`\n\nBackup\n  Make one.\n\n\
-             Operators\n  a  connected, DOES NOT ANSWER, signed 0 of 2 duties, Phalanx 0.2.0"
+            "Not ready
+  3 of 4 nodes
+  A is silent
+  why
+  This is b, in epoch 1 and slot 40
+
+What to do
+  Ask.
+  Answer the suggestion to exit 1 validator by 1970-01-02 00:00:00 UTC: `phalanx approve 7f3a` shows it, and asks.
+  Make one.
+
+Changes
+  7f3a  exit 1 validator, suggested by a: waits for approvals
+    approved by a
+    no answer from b, c
+
+Operators
+  a  connected, DOES NOT ANSWER, signed 0 of 2 duties, Phalanx 0.2.0"
         );
     }
 
     #[test]
-    fn a_leader_that_did_not_publish_is_named() {
-        let duty = json!({ "kind": "proposer", "slot": "40", "failed_leader": "b", "reasons": { "code": "Remedy." } });
+    fn missed_duties_with_one_cause_are_one_entry() {
+        let in_outage = |kind: &str, slot: &str| json!({ "kind": kind, "slot": slot, "expected": 2, "done": 0, "cause": "Too few.", "reasons": { kind: "Step." } });
+        let duties = [
+            json!({ "kind": "attester", "slot": "44", "outcome": "done", "expected": 1, "done": 1 }),
+            in_outage("attester", "43"),
+            in_outage("sync_message", "42"),
+            in_outage("attester", "41"),
+            json!({ "kind": "proposer", "slot": "40", "expected": 1, "failed_leader": "b", "reasons": { "code": "Remedy." } }),
+        ];
         assert_eq!(
-            missed(&duty).collect::<Vec<_>>(),
-            ["missed: proposer of slot 40, led by b: code: Remedy."]
+            missed(&duties),
+            [
+                "4 attestations, 2 sync committee messages in slots 41 to 43",
+                "  Too few.",
+                "1 block in slot 40",
+                "  Remedy. (code) The round was led by b."
+            ]
         );
     }
 }

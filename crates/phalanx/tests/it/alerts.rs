@@ -90,7 +90,7 @@ fn each_service_is_told_once_of_a_killed_node_and_once_of_its_return() {
     };
     let ask = |command| finish(&mut in_directory(&directory(0), &[command]));
     let [first, _second, third, fourth] = [0, 1, 2, 3].map(start);
-    wait_until(|| ask("status").stdout.contains("4 of 4 nodes") && !heartbeats.bodies().is_empty());
+    wait_until(|| ask("status").stdout.contains("4 of 4 nodes:") && !heartbeats.bodies().is_empty());
     let all_have = |count: usize| {
         let began = Instant::now();
         wait_until(|| inboxes.iter().all(|inbox| inbox.messages().len() >= count));
@@ -99,7 +99,7 @@ fn each_service_is_told_once_of_a_killed_node_and_once_of_its_return() {
 
     third.end("KILL");
     all_have(1);
-    assert!(ask("status").well().stdout.contains("3 of 4 nodes: one more failure stops the cluster"));
+    assert!(ask("status").well().stdout.starts_with("3 of 4 nodes: one more failure stops the cluster"));
     wait_until(|| {
         fs::read_to_string(directory(0).join("alerts.json")).is_ok_and(|told| told.contains("node/2"))
     });
@@ -133,7 +133,7 @@ fn each_service_is_told_once_of_a_killed_node_and_once_of_its_return() {
         Command::new("kill").args(["-STOP", &fourth.id().to_string()]).status().expect("it runs").success()
     );
     wait_until(|| ask("status").code == Some(1));
-    assert!(ask("status").stdout.contains("The cluster stands still: 2 of 4 nodes"));
+    assert!(ask("status").stdout.starts_with("The cluster stands still\n  2 of 4 nodes can work"));
     let checked = ask("check");
     assert!(checked.code == Some(1) && checked.stdout.contains("WRONG  verdict: The cluster stands still"));
 }

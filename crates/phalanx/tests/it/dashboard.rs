@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 use crate::beacon_node::{self, HOODI};
+use crate::process::wait_until;
 use crate::program::{PATIENCE, Running, keys, node_directory, run, run_in};
 use crate::run_ends::{free_address, get};
 
@@ -90,12 +91,15 @@ fn a_node_without_duties_keeps_sending_events() {
 #[test]
 fn status_has_the_verdict_and_what_comes_next_and_a_slashed_validator_is_not_active() {
     let (_node, address) = node();
-    let page = run(["status", "--monitoring-address", &address]).stdout;
+    let status = || run(["status", "--monitoring-address", &address]).stdout;
+    wait_until(|| status().contains("1 of 2 validators is slashed"));
+    let page = status();
     let parts = [
-        "1 of 2 validators slashed: 1 of 2 validators are active",
-        "NOT CONNECTED",
+        "1 of 2 validators slashed\n",
+        "1 of 2 validators is active",
+        "What to do",
+        "Operators",
         "No proposal",
-        "A restart now",
     ];
     assert!(parts.map(|part| page.find(part).expect(&page)).is_sorted(), "{page}");
 }

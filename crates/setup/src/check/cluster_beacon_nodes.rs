@@ -14,12 +14,15 @@ pub(super) fn findings(nodes: &Value) -> Vec<Finding> {
             text(&own["line"]),
         )
     });
-    let reported = list(&nodes["operators"]).iter().filter(|operator| !list(&operator["clients"]).is_empty());
+    let exposure = &nodes["exposure"];
+    // Clients that are not known are nothing good, and the exposure names their operators.
+    let reported = list(&nodes["operators"]).iter().filter(|operator| {
+        !list(&operator["clients"]).is_empty() && !list(&exposure["unknown"]).contains(&operator["name"])
+    });
     let clients = reported.map(|operator| {
         let clients: Vec<&str> = list(&operator["clients"]).iter().map(text).collect();
         Finding::good(format!("clients of {}", text(&operator["name"])), clients.join("; "))
     });
-    let exposure = &nodes["exposure"];
     let is_safe = exposure["harm"] == "nothing"
         && list(&exposure["unknown"]).is_empty()
         && exposure["lacks_second_client"] == false;
@@ -63,6 +66,8 @@ mod tests {
         );
         nodes["exposure"]["harm"] = "nothing".into();
         assert_eq!(findings(&nodes)[3].verdict, Verdict::Good);
+        nodes["exposure"]["unknown"] = json!(["a"]);
+        assert_eq!(findings(&nodes)[2], Finding::new("exposure", Verdict::Poor, "A bug."));
         assert!(findings(&Value::Null).is_empty(), "an earlier release has no such field");
     }
 }

@@ -10,13 +10,19 @@ pub(super) fn findings(verdict: &Value) -> Vec<Finding> {
     let Some(is_working) = verdict["is_working"].as_bool() else { return Vec::new() };
     let grade = |of: &Value| match of["level"].as_str() {
         Some("good") => Verdict::Good,
+        _ if of["state"] == "starting" && !is_working => Verdict::Starting,
         Some("wrong") if !is_working => Verdict::Wrong,
         _ => Verdict::Poor,
     };
     let margin = &verdict["margin"];
-    let is_full = margin["able"] == margin["nodes"];
+    let [able, starting] = ["able", "starting"].map(|key| margin[key].as_u64().unwrap_or(0));
+    let is_full = margin["nodes"] == able.saturating_add(starting);
     let troubles = verdict["troubles"].as_array().into_iter().flatten().map(|trouble| {
-        let words = format!("{}. {}", text(&trouble["title"]), text(&trouble["remedy"]));
+        let remedy = match trouble["key"] == "duties" {
+            true => "`phalanx status` lists them with their reasons.".to_owned(),
+            false => text(&trouble["remedy"]),
+        };
+        let words = format!("{}. {remedy}", text(&trouble["title"]));
         Finding::new("trouble", grade(trouble), words)
     });
     let mut findings = vec![Finding::new("verdict", grade(verdict), text(&verdict["title"]))];
@@ -43,5 +49,11 @@ mod tests {
         };
         assert_eq!([worst(true), worst(false)], [Some(Verdict::Poor), Some(Verdict::Wrong)]);
         assert_eq!(findings(&json!({ "level": "good" })), [], "an earlier release");
+    }
+
+    #[test]
+    fn a_node_that_is_starting_has_a_grade_of_its_own_which_scripts_read_as_wrong() {
+        let found = findings(&json!({ "level": "poor", "state": "starting", "is_working": false }));
+        assert_eq!((found[0].verdict, json!(found[0].verdict)), (Verdict::Starting, json!("wrong")));
     }
 }

@@ -1,5 +1,8 @@
 //! What is worth a message at one moment. It is pure, and knows nothing of what has been told.
 
+use std::collections::BTreeSet;
+
+use cluster::GroupKey;
 use cluster::words::{count, eth_cut};
 use duty::{DutyKind, Reason};
 use eth::{Slot, Spec};
@@ -10,8 +13,10 @@ use crate::changes::ChangeView;
 use crate::disk::{LITTLE_SPACE, TOO_LITTLE_SPACE};
 use crate::earnings::{self, PaidDuty, Proposal, Summary};
 use crate::life::{Stage, ValidatorLife};
-use crate::status::Readiness;
-use crate::verdict::{Facts, Level, NodeState, Subject, Tally, Trouble, Verdict, capitalized, sentence};
+use crate::status::{Readiness, TOO_FEW_NODES};
+use crate::verdict::{
+    ClusterState, Facts, Level, NodeState, Subject, Tally, Trouble, Verdict, capitalized, sentence,
+};
 
 /// For how many seconds a trouble lasts before it is told. A restart takes less.
 const PATIENCE_S: u64 = 20;
@@ -24,6 +29,12 @@ const BLOCK_DOUBT_SLOTS: u64 = 5;
 
 const OWN_NODE: &str = "not_ready";
 const VOTES: &str = "votes";
+const START: &str = "start";
+
+/// A start that takes more epochs than this is a trouble.
+const START_EPOCHS: u64 = 5;
+
+const ENOUGH_NODES: &str = "The cluster has enough nodes again";
 
 /// What the node knows. Changes, earnings and validators are empty until it has learnt them.
 pub(super) struct Sources<'a> {
@@ -39,6 +50,8 @@ pub(super) struct Sources<'a> {
     pub(super) changes: &'a [ChangeView],
     pub(super) earnings: Option<&'a Summary>,
     pub(super) validators: &'a [ValidatorLife],
+    /// The validators whose exit this operator has asked for.
+    pub(super) own_exits: BTreeSet<GroupKey>,
 }
 
 #[derive(Debug, Default)]
@@ -50,7 +63,9 @@ pub(super) struct Situation<'a> {
     pub(super) undecided: Vec<String>,
     /// What has happened, with its Unix time. It may have been told already.
     pub(super) news: Vec<(u64, Alert)>,
+    /// Empty while their news has to wait.
     pub(super) validators: &'a [ValidatorLife],
+    pub(super) own_exits: BTreeSet<GroupKey>,
     /// The names of the nodes, in the operators' order. Empty while the node starts.
     pub(super) peer_names: &'a [String],
     pub(super) margin: Option<String>,
@@ -95,14 +110,17 @@ impl<'a> Situation<'a> {
         let blind_until = if is_able { sources.blind_until } else { sources.slot };
         let seen = |tallies: &[Tally]| tallies.partition_point(|tally| tally.slot > blind_until);
         let mut concerns: Vec<Concern> =
-            verdict.troubles.iter().filter_map(|trouble| concern(trouble, &sources)).collect();
-        concerns.extend(votes(&facts.attestations[..seen(&facts.attestations)]));
+            verdict.troubles.iter().filter_map(|trouble| concern(trouble, &verdict, &sources)).collect();
+        concerns.extend(long_starts(&verdict, &sources));
+        // Too few nodes are one trouble, whatever they cost.
+        let has_enough_nodes = verdict.margin.able >= verdict.margin.needed;
+        concerns.extend(votes(&facts.attestations[..seen(&facts.attestations)]).filter(|_| has_enough_nodes));
         concerns.extend(sources.free_bytes.and_then(disk));
         concerns.extend(sources.changes.iter().filter(|change| change.waits_for_me).map(change));
-        concerns.extend(sources.backup_due.iter().map(|why| {
-            Concern::new("backup", Level::Poor, "A backup is due", why, "The backup is up to date")
-                .after(3_600)
-        }));
+        // Only the operator ends it, so its end is no news.
+        let backup =
+            |why: &String| Concern::new("backup", Level::Poor, "A backup is due", why, "").after(3_600);
+        concerns.extend(sources.backup_due.iter().map(backup));
 
         // Only the next signature shows that signing works again, and with few validators that takes an epoch.
         let unproven =
@@ -120,7 +138,9 @@ impl<'a> Situation<'a> {
             is_settled: sources.slots_since_start >= SETTLED_AFTER_SLOTS,
             undecided,
             news,
-            validators: sources.validators,
+            // Good news must not look like the end of a standstill.
+            validators: if verdict.state == ClusterState::Stopped { &[] } else { sources.validators },
+            own_exits: sources.own_exits,
             peer_names: sources.peer_names,
             margin: Some(verdict.margin.text),
             blind_until,
@@ -133,10 +153,33 @@ fn own_node(remedy: &str) -> Concern {
     Concern::new(OWN_NODE, Level::Wrong, "This node cannot do its duties", remedy, "This node works again")
 }
 
-fn concern(trouble: &Trouble, Sources { facts, spec, .. }: &Sources) -> Option<Concern> {
-    let epoch_s = spec.slots_per_epoch * spec.slot_duration_ms / 1_000;
-    let with =
-        |key: &str, ending: &str| Concern::new(key, trouble.level, &trouble.title, &trouble.remedy, ending);
+fn epoch_s(spec: &Spec) -> u64 {
+    spec.slots_per_epoch * spec.slot_duration_ms / 1_000
+}
+
+/// A start is no trouble unless it does not end. A standstill that was told lasts until the restarted nodes sign.
+fn long_starts(verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Vec<Concern> {
+    let patience_s = START_EPOCHS * epoch_s(spec);
+    let mut concerns = Vec::new();
+    if facts.wait.is_some() {
+        let concern = own_node(&sentence(&facts.explanation)).after(patience_s);
+        concerns.push(Concern { alert: Alert { key: START.to_owned(), ..concern.alert }, ..concern });
+    }
+    if verdict.margin.able < verdict.margin.needed && !verdict.lacks_nodes() {
+        let (key, title) =
+            (String::from(Subject::Standstill), "The cluster still waits for nodes that are starting");
+        let remedy = "Ask their operators to run `phalanx status`.";
+        concerns.push(Concern::new(&key, Level::Wrong, title, remedy, ENOUGH_NODES).after(patience_s));
+    }
+    concerns
+}
+
+fn concern(trouble: &Trouble, verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Option<Concern> {
+    let epoch_s = epoch_s(spec);
+    // The standstill's own remedy says whom to call.
+    let is_of_peer = matches!(trouble.key, Subject::Peer(_) | Subject::PeerSigning(_));
+    let remedy = if is_of_peer && verdict.lacks_nodes() { "" } else { &trouble.remedy };
+    let with = |key: &str, ending: &str| Concern::new(key, trouble.level, &trouble.title, remedy, ending);
     let own_as = |key: String| {
         let concern = own_node(&trouble.remedy);
         Concern { alert: Alert { key, ..concern.alert }, ..concern }
@@ -148,10 +191,10 @@ fn concern(trouble: &Trouble, Sources { facts, spec, .. }: &Sources) -> Option<C
         (Subject::OwnLock, _) => {
             with(&key, "This node's cluster lock no longer differs from that of its peers")
         }
-        (Subject::Standstill, _) => with(&key, "The cluster has enough nodes again"),
-        // These waits belong to a start, and end by themselves.
+        (Subject::Standstill, _) => with(&key, ENOUGH_NODES),
+        // These waits belong to a start, and may still end by themselves.
         (Subject::NotReady, Readiness::LedgerUnwitnessed | Readiness::DoppelgangerCheck) => {
-            own_as("start".to_owned()).after(5 * epoch_s)
+            own_as(START.to_owned()).after(START_EPOCHS * epoch_s)
         }
         (Subject::NotReady, Readiness::ValidatorClientSilent | Readiness::KeysMissing) => {
             own_as(Subject::PeerSigning(facts.me).into())
@@ -163,7 +206,7 @@ fn concern(trouble: &Trouble, Sources { facts, spec, .. }: &Sources) -> Option<C
         }
         (Subject::Split, _) => with(&key, "The beacon nodes agree again"),
         (Subject::Peer(position), _) => with(&key, &format!("{} is back", operator(position))),
-        // A node that has started may have to wait for two epochs.
+        // A peer that has just started may have been taken for a settled one: its clock or its program may hide its start.
         (Subject::PeerSigning(position), _) => {
             with(&key, &format!("{} signs again", operator(position))).after(2 * epoch_s)
         }
@@ -189,13 +232,14 @@ fn reason(tally: &Tally, kind: DutyKind) -> Option<&'static str> {
     let named = Reason::ALL.iter().find(|reason| Some(reason.code()) == tally.reason);
     let left_out =
         "It was published, but the chain does not include it. Check the beacon node and its peers.";
-    named.map(|reason| reason.text_for(kind)).or(tally.is_left_out.then_some(left_out))
+    let outage = tally.is_in_outage.then_some(TOO_FEW_NODES);
+    outage.or(named.map(|reason| reason.text_for(kind))).or(tally.is_left_out.then_some(left_out))
 }
 
 /// Votes are being missed if that happened in the latest slot with any, and in one of the three before.
 fn votes(attestations: &[Tally]) -> Option<Concern> {
     let (latest, earlier) = attestations.split_first()?;
-    if !is_missed(latest) || !earlier.iter().take(3).any(is_missed) {
+    if !is_missed(latest) || latest.is_in_outage || !earlier.iter().take(3).any(is_missed) {
         return None;
     }
     let why =
@@ -218,11 +262,9 @@ fn change(change: &ChangeView) -> Concern {
     let remedy = format!(
         "It comes from {author}. `phalanx approve` on this node's machine shows what it does, and asks."
     );
-    let (waits, ending) = (
-        format!("A change waits for your approval: {title}"),
-        format!("A change no longer waits for you: {title}"),
-    );
-    Concern::new(&format!("change/{}", change.id), Level::Poor, &waits, &remedy, &ending).after(0)
+    let waits = format!("A change waits for your approval: {title}");
+    // Mostly the operator's own answer ends it, so its end is no news.
+    Concern::new(&format!("change/{}", change.id), Level::Poor, &waits, &remedy, "").after(0)
 }
 
 /// The beacon node's rewards and this node's own view give the same key for a block, so it is told by whichever comes first.
@@ -260,6 +302,7 @@ fn seen_block(tally: &Tally, Sources { spec, slot, .. }: &Sources) -> Option<(u6
     let details = match is_missed {
         true if tally.reason == Some(Reason::StartedLate.code()) => return None,
         true if slot.0 < tally.slot.0 + BLOCK_DOUBT_SLOTS => return None,
+        true if tally.is_in_outage => TOO_FEW_NODES.to_owned(),
         true => format!("{} `phalanx replay --missed` shows each step.", reason(tally, DutyKind::Proposer)?),
         false if spec.epoch_of(*slot).0 < spec.epoch_of(tally.slot).0 + 2 => return None,
         false => "The beacon node has not told its reward.".to_owned(),
@@ -268,12 +311,24 @@ fn seen_block(tally: &Tally, Sources { spec, slot, .. }: &Sources) -> Option<(u6
     Some((time, block(tally.slot.0, is_missed, details)))
 }
 
+impl Situation<'_> {
+    /// Whether the validator's stage is worth a message. What the operator has paid or signed itself is not, and a slashing is told as
+    /// a trouble.
+    pub(super) fn is_news(&self, validator: &ValidatorLife) -> bool {
+        match validator.stage {
+            Stage::Unknown | Stage::Queued | Stage::Activating | Stage::Slashed => false,
+            Stage::Exiting => !self.own_exits.contains(&validator.key),
+            Stage::Unpaid | Stage::Underpaid | Stage::Active | Stage::Exited | Stage::Withdrawn => true,
+        }
+    }
+}
+
 /// The news that these validators have reached the stage of the first.
 pub(super) fn new_stage(validators: &[&ValidatorLife]) -> Option<Alert> {
     let first = validators.first()?;
     let subject = match (validators.len(), first.index) {
         (1, Some(index)) => format!("Validator {index} is"),
-        (1, None) => format!("Validator {} is", first.key),
+        (1, None) => format!("Validator {:.12}… is", first.key.to_string()),
         (number, _) => format!("{} are", count(number, "validator")),
     };
     let stage = first.stage.name();

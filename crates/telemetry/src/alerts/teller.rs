@@ -108,7 +108,7 @@ impl Teller {
         let begun = concerns.iter().map(|concern| concern.alert.clone());
         let mut alerts: Vec<Alert> = begun.chain(ended.iter().cloned()).collect();
         alerts.extend(news.iter().map(|(_, alert)| alert.clone()));
-        alerts.extend(self.new_stages(situation.validators));
+        alerts.extend(self.new_stages(situation));
         alerts.retain(|alert| !alert.title.is_empty());
         if alerts.is_empty() {
             self.due_since = None;
@@ -188,13 +188,10 @@ impl Teller {
         unheard
     }
 
-    fn new_stages(&self, validators: &[ValidatorLife]) -> Vec<Alert> {
+    fn new_stages(&self, situation: &Situation) -> Vec<Alert> {
         let mut by_stage: BTreeMap<Stage, Vec<&ValidatorLife>> = BTreeMap::new();
-        for (validator, before) in validators.iter().zip(&self.memory.stages) {
-            // A slashing is a trouble, and is told as one.
-            let is_news =
-                *before != Stage::Unknown && !matches!(validator.stage, Stage::Unknown | Stage::Slashed);
-            if is_news && validator.stage != *before {
+        for (validator, before) in situation.validators.iter().zip(&self.memory.stages) {
+            if *before != Stage::Unknown && validator.stage != *before && situation.is_news(validator) {
                 by_stage.entry(validator.stage).or_default().push(validator);
             }
         }

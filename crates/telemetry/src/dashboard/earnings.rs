@@ -3,7 +3,9 @@
 
 use serde::Serialize;
 
-use crate::earnings::{Day, EpochEarnings, Loss, Participation, Period, Proposal, Summary, reason_text};
+use crate::earnings::{
+    Cause, Day, EpochEarnings, Loss, Participation, Period, Proposal, Summary, by_cause, reason_text,
+};
 
 /// The days of the chart.
 const DAYS: usize = 30;
@@ -24,6 +26,8 @@ pub(super) struct Earnings {
     epochs: Vec<EpochEarnings>,
     proposals: Vec<Proposal>,
     losses: Vec<ExplainedLoss>,
+    /// The latest losses by their causes.
+    causes: Vec<Cause>,
     operators: Vec<Participation>,
 }
 
@@ -56,6 +60,7 @@ impl Earnings {
             epochs: summary.epochs.clone(),
             proposals: summary.proposals.iter().take(LISTED).cloned().collect(),
             losses: summary.losses.iter().take(LISTED).map(explained).collect(),
+            causes: by_cause(&summary.losses, &summary.operators).into_iter().take(LISTED).collect(),
             operators: summary.operators.clone(),
         }
     }
@@ -84,6 +89,7 @@ mod tests {
             ..Summary::default()
         });
         assert_eq!((shown.days.len(), shown.days[0].time, shown.losses.len()), (30, 335, 6));
+        assert_eq!(Vec::from_iter(shown.causes.iter().map(|cause| &cause.what)), ["100 attestations"]);
         assert_eq!(
             serde_json::json!(shown.losses[0]),
             serde_json::json!({

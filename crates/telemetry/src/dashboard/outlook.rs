@@ -21,7 +21,8 @@ pub(super) struct Outlook {
 }
 
 impl Outlook {
-    pub(super) fn of(known: &Known, slot: Slot, spec: &Spec) -> Outlook {
+    /// While no duty succeeds, nothing is said of a restart: that it costs nothing would read like good news.
+    pub(super) fn of(known: &Known, slot: Slot, spec: &Spec, is_working: bool) -> Outlook {
         let planned = known.planned.values().flat_map(|planned| planned.proposals.iter().copied());
         let mut proposals: Vec<_> = planned.filter(|(at, _)| *at > slot).collect();
         proposals.sort_unstable();
@@ -45,10 +46,10 @@ impl Outlook {
             (now, _) => lines.push(format!("Validators in the sync committee: {now}")),
         }
         let quiet_slots = quiet_slots(known, slot, spec);
-        lines.push(match quiet_slots {
+        lines.extend(is_working.then(|| match quiet_slots {
             0 => "A restart now may cost a duty".to_owned(),
             slots => format!("A restart now costs nothing for {}", time(slots)),
-        });
+        }));
         Outlook { proposals, sync_members, quiet_slots, lines }
     }
 }
@@ -112,7 +113,7 @@ mod tests {
             };
             history.happened(&Input::Resolved(duties), Time(0), &spec);
         };
-        let at = |slot| Outlook::of(&history.known(), Slot(slot), &spec);
+        let at = |slot| Outlook::of(&history.known(), Slot(slot), &spec, true);
         tell(vec![PayloadMember { slot: Slot(20), key, validator: ValidatorIndex(1) }], DutyKind::Proposer);
         assert_eq!(at(5).quiet_slots, 0, "a proposal may be due");
         tell(Vec::new(), DutyKind::PayloadAttestation);
@@ -122,6 +123,7 @@ mod tests {
             "A restart now costs nothing for 2 minutes",
             "168 seconds are not 3 minutes"
         );
+        assert_eq!(Outlook::of(&history.known(), Slot(5), &spec, false).lines, ["No proposal is known"]);
         let duty = Duty::new(Slot(4), DutyKind::Attester);
         history.noticed(&Notice::Expected { duty, key }, qbft::PeerIndex(0), Time(0), &spec);
         assert_eq!(at(5).quiet_slots, 0, "the vote of the slot before is not published yet");

@@ -16,7 +16,7 @@ use crate::changes::ChangeView;
 use crate::history::{Known, Outcome, Steps};
 use crate::metrics::Identity;
 use crate::protocol;
-use crate::status::{PeerReport, Readiness, Status, program};
+use crate::status::{PeerReport, Readiness, Status, TOO_FEW_NODES, program};
 use crate::verdict::{Verdict, operators};
 
 /// The part of a slot by which a signature may come after the others without being late: a second on mainnet.
@@ -99,6 +99,8 @@ struct Peer<'a> {
     program: Option<String>,
     is_me: bool,
     is_connected: bool,
+    /// Whether it still runs the former lock, and waits for its turn to take this node's.
+    is_switching: bool,
     /// How many duties of the last epochs this peer signed, of the `expected` ones that any node signed.
     signed: usize,
     expected: usize,
@@ -146,6 +148,9 @@ struct DutyState {
     left_out_remedy: Option<&'static str>,
     #[serde(flatten)]
     steps: Steps,
+    /// What explains a missed duty better than its reasons, which only name the step where it stopped.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cause: Option<&'static str>,
     /// Remedies by reason code.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     reasons: BTreeMap<&'static str, &'static str>,
@@ -184,14 +189,23 @@ impl<'a> Snapshot<'a> {
                 lock_hash: identity.lock_hash,
                 is_able,
                 has_backup,
-                next_lock_hash: None,
+                ..PeerReport::default()
             });
             peer.report = own.or_else(|| status.peers.get(PeerIndex(index)));
+            peer.is_switching = peer.is_connected
+                && !status.has_other_lock(PeerIndex(index))
+                && peer.report.is_some_and(|it| {
+                    it.lock_hash != identity.lock_hash && it.next_lock_hash == Some(identity.lock_hash)
+                });
             let own = peer.is_me.then(|| program("Phalanx", &identity.version, &identity.git_hash));
             peer.program = own.or_else(|| status.peers.program(PeerIndex(index)));
         }
-        let duty_state =
-            |(duty, steps): (&Duty, &Steps)| duty_state(*duty, steps, slot, &known, identity, &operators);
+        let duty_state = |(duty, steps): (&Duty, &Steps)| {
+            let state = duty_state(*duty, steps, slot, &known, identity, &operators);
+            let is_explained = state.outcome == Outcome::Missed && status.outages.covers(duty.slot, spec);
+            DutyState { cause: is_explained.then_some(TOO_FEW_NODES), ..state }
+        };
+        let next = Outlook::of(&known, slot, spec, verdict.is_working);
         let beacon_nodes = BeaconNodes::of(status, &operators);
         Snapshot {
             node: Node {
@@ -220,7 +234,7 @@ impl<'a> Snapshot<'a> {
             protocol: status.protocol().map(|used| Protocol::of(&used, identity, &operators)),
             beacon_nodes,
             colours: &COLOURS,
-            next: Outlook::of(&known, slot, spec),
+            next,
             duties: known.duties.iter().rev().map(duty_state).collect(),
         }
     }
@@ -267,6 +281,7 @@ fn peers<'a>(identity: &'a Identity, me: usize, known: &Known, slot: Slot, slot_
             program: None,
             is_me,
             is_connected,
+            is_switching: false,
             signed,
             expected,
             late,
@@ -301,6 +316,7 @@ fn duty_state(
         outcome: steps.outcome(duty.slot, now),
         left_out_remedy: (steps.inclusion.left_out > 0).then_some(LEFT_OUT),
         steps: shown,
+        cause: None,
         reasons: reasons.map(|reason| (reason.code(), reason.text_for(duty.kind))).collect(),
         failed_leader: failed_leader.map(|leader| name_of(&identity.peers, leader)),
         failed_operator: failed_leader.map(|leader| name_of(operators, leader)),

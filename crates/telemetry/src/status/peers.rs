@@ -32,6 +32,9 @@ pub(crate) struct PeerReport {
     /// The hash of the lock to which it waits to switch; zero if it reports that there is none.
     #[serde(skip)]
     pub(crate) next_lock_hash: Option<Root>,
+    /// When its process began, in Unix seconds by its own clock.
+    #[serde(skip)]
+    pub(crate) started_s: u64,
 }
 
 impl PeerReports {
@@ -43,6 +46,7 @@ impl PeerReports {
             is_able: info.is_able,
             has_backup: info.has_backup,
             next_lock_hash: info.next_lock_hash.as_deref().map(root),
+            started_s: u64::try_from(info.started_at_ns / 1_000_000_000).unwrap_or(0),
         };
         let program = match info.client.as_str() {
             "phalanx" => program("Phalanx", &info.release, &info.git_hash),

@@ -200,3 +200,14 @@ fn the_operator_reads_what_is_waited_for_and_until_when() {
         start_check_text(&StartCheck { answered: 3, is_time_confirmed: true, all_from: Epoch(4), ..check });
     assert!(text.starts_with("enough peers") && text.ends_with("attestations from epoch 4 on"), "{text}");
 }
+
+#[test]
+fn an_outage_covers_the_slots_that_mostly_lacked_a_quorum() {
+    let status = Status::new(2, slots(0));
+    for (peers, slot, ms) in [(3, 1, 100), (2, 2, 0), (1, 3, 2_000), (0, 4, 0), (2, 5, 1_000), (1, 7, 9_000)]
+    {
+        status.set_connected(peers, slots(slot).plus_ms(ms));
+    }
+    let covered = (0..10).filter(|slot| status.outages.covers(Slot(*slot), &spec()));
+    assert_eq!(Vec::from_iter(covered), [0, 3, 4, 8, 9]);
+}

@@ -1,20 +1,29 @@
 //! What the verdict follows from, at one moment.
 
-use std::collections::BTreeMap;
-
-use beacon::api::ValidatorStatus;
 use cluster::OperatorName;
 use duty::beacon_nodes::{BeaconReport, Condition};
 use duty::{DutyKind, Time};
-use eth::{Slot, Spec};
+use eth::{Epoch, Slot, Spec};
 use qbft::PeerIndex;
 
+use super::stages::Stages;
 use crate::history::{Known, Outcome, Steps};
 use crate::metrics::Identity;
-use crate::status::{Readiness, Status};
+use crate::status::{Readiness, State, Status};
+
+/// For how many seconds after its start a node may still be connecting to its peers.
+const CONNECTING_S: u64 = 30;
+
+/// Within so many seconds after an outage, the peers have been asked again whether they can do their duties.
+const RECOVERY_S: u64 = 12;
+
+/// For how many epochs after its start a node may have to wait until it attests, with the one in which it started.
+const WAITING_EPOCHS: u64 = 3;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Facts {
+    /// In Unix seconds.
+    pub(crate) now: u64,
     pub(crate) me: usize,
     /// How many nodes a signature needs.
     pub(crate) needed: usize,
@@ -22,23 +31,53 @@ pub(crate) struct Facts {
     pub(crate) readiness: Readiness,
     /// The readiness in words.
     pub(crate) explanation: String,
+    /// Why the node is not ready, if that belongs to its start.
+    pub(crate) wait: Option<Wait>,
     /// This node's beacon nodes by their names without secrets.
     pub(crate) beacon_nodes: Vec<(String, Condition)>,
     pub(crate) is_split: bool,
+    /// Whether a quorum has only just come back, so that peers may still report what its lack did to them.
+    pub(crate) is_quorum_new: bool,
     /// The lock's validators.
     pub(crate) validators: usize,
     pub(crate) active: usize,
     pub(crate) slashed: usize,
-    /// Where the validators stand that are not active, in brackets. With the active ones they add up to all.
-    pub(crate) inactive: String,
+    /// Empty until a beacon node has told them.
+    pub(crate) stages: Stages,
     /// The attestations of the last epochs that are over, by slot, the latest first.
     pub(crate) attestations: Vec<Tally>,
     pub(crate) blocks: Vec<Tally>,
 }
 
+/// What a node waits for after its start. It ends by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Wait {
+    /// The rollback check, with the Unix time from which the node attests if that is known yet.
+    Ledger(Option<u64>),
+    /// The doppelganger check of split keys.
+    OtherClient,
+    /// The same check of a restored node whose peers have all confirmed its lock.
+    RestoredShares,
+}
+
+/// How long a node has run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Age {
+    /// It may not have heard from its peers yet.
+    Connecting,
+    /// It may not attest yet.
+    Waiting,
+    /// Its start explains nothing any more, or is unknown.
+    #[default]
+    Settled,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NodeFacts {
     pub(crate) operator: String,
+    pub(crate) age: Age,
+    /// Whether it has told this process who it is.
+    pub(crate) has_reported: bool,
     pub(crate) is_connected: bool,
     pub(crate) is_silent: bool,
     /// Whether its lock differs from this node's, and no switch explains that. With other key shares it is not connected either.
@@ -61,6 +100,8 @@ pub(crate) struct Tally {
     pub(crate) reason: Option<&'static str>,
     /// Whether some were published, and the chain lacks them.
     pub(crate) is_left_out: bool,
+    /// Whether too few nodes were connected in its slot.
+    pub(crate) is_in_outage: bool,
 }
 
 impl Facts {
@@ -71,7 +112,21 @@ impl Facts {
         let operators = operators(identity, me, status);
         let (names, overview) = status.beacon_nodes();
         let overview = overview.unwrap_or_default();
+        let stages = Stages::of(&status.validators());
+        let age = |peer: PeerIndex| match usize::from(peer.0) == me {
+            true => Age::after(seconds_between(status.started, now), spec),
+            // A peer can claim any start, so its link has to be as young.
+            false => status.peers.get(peer).map_or(Age::Settled, |report| {
+                let linked = status.liveness.answers_since(peer, now).unwrap_or(now);
+                let claimed = unix_time(now, spec).saturating_sub(report.started_s);
+                Age::after(claimed.max(seconds_between(linked, now)), spec)
+            }),
+        };
+        let mut state = status.state();
         let mut known = status.history.known();
+        // A restored node also has to hear every peer that attests.
+        state.are_shares_confirmed &= known.connected.len() + 1 >= operators.len();
+        let wait = wait(&state, readiness, seconds_between(status.started, now), spec.epoch_of(slot), spec);
         known.activate(spec.epoch_of(slot));
         let node = |(peer, operator): (PeerIndex, String)| {
             let since = status.liveness.answers_since(peer, now);
@@ -84,6 +139,8 @@ impl Facts {
             let attested = known.duties.iter().rev().filter(|(duty, _)| duty.kind == DutyKind::Attester);
             NodeFacts {
                 operator,
+                age: age(peer),
+                has_reported: status.peers.get(peer).is_some(),
                 is_connected: known.connected.contains(&peer),
                 is_silent: since.is_none(),
                 has_other_lock: status.has_other_lock(peer),
@@ -96,24 +153,74 @@ impl Facts {
             }
         };
         let states = known.validators.iter().map(|validator| validator.status);
+        let is_in_outage = |slot| status.outages.covers(slot, spec);
         Facts {
+            now: unix_time(now, spec),
             me,
             needed: identity.threshold.max(qbft::quorum(operators.len())),
             nodes: (0..=u8::MAX).map(PeerIndex).zip(operators).map(node).collect(),
             readiness,
             explanation,
+            wait,
             beacon_nodes: names
                 .into_iter()
                 .zip(overview.local.iter().map(|own| own.report.condition))
                 .collect(),
+            is_quorum_new: status
+                .outages
+                .last_end()
+                .is_some_and(|end| seconds_between(end, now) < RECOVERY_S),
             is_split: !overview.split.is_empty(),
             validators: identity.validators,
             active: states.clone().filter(|status| status.is_active() && !status.is_slashed()).count(),
             slashed: states.filter(|status| status.is_slashed()).count(),
-            inactive: inactive(&known, identity.validators),
-            attestations: tallies(&known, DutyKind::Attester, slot),
-            blocks: tallies(&known, DutyKind::Proposer, slot),
+            stages,
+            attestations: tallies(&known, DutyKind::Attester, slot, is_in_outage),
+            blocks: tallies(&known, DutyKind::Proposer, slot, is_in_outage),
         }
+    }
+}
+
+impl Age {
+    fn after(seconds: u64, spec: &Spec) -> Age {
+        match seconds {
+            ..CONNECTING_S => Age::Connecting,
+            _ if seconds < WAITING_EPOCHS * spec.slots_per_epoch * spec.slot_duration_ms / 1_000 => {
+                Age::Waiting
+            }
+            _ => Age::Settled,
+        }
+    }
+}
+
+fn seconds_between(from: Time, until: Time) -> u64 {
+    u64::try_from(until.0.saturating_sub(from.0) / 1_000_000_000).unwrap_or(0)
+}
+
+fn unix_time(time: Time, spec: &Spec) -> u64 {
+    spec.genesis.genesis_time.saturating_add_signed(time.0 / 1_000_000_000)
+}
+
+/// `None` also if the wait may never end: then the operator has to read why.
+fn wait(state: &State, readiness: Readiness, age_s: u64, epoch: Epoch, spec: &Spec) -> Option<Wait> {
+    let is_connecting = age_s < CONNECTING_S;
+    let needs_answers = state.is_restored && !state.are_shares_confirmed;
+    match readiness {
+        Readiness::LedgerUnwitnessed | Readiness::DoppelgangerCheck
+            if state.is_checking_for_doppelgangers =>
+        {
+            let wait = if state.is_restored { Wait::RestoredShares } else { Wait::OtherClient };
+            (is_connecting || !needs_answers).then_some(wait)
+        }
+        Readiness::LedgerUnwitnessed => {
+            // Attestations that are still withheld in their first epoch wait for the chain to justify a source.
+            let ends = state.start_check.iter().filter(|check| check.is_time_confirmed);
+            let end = ends.flat_map(|check| [check.votes_from, check.all_from]).find(|from| *from > epoch);
+            let time = end.map(|end| unix_time(Time(spec.slot_start_ns(spec.first_slot(end))), spec));
+            (is_connecting || time.is_some()).then_some(Wait::Ledger(time))
+        }
+        Readiness::TooFewPeers if is_connecting => Some(Wait::Ledger(None)),
+        _ => None,
     }
 }
 
@@ -132,29 +239,7 @@ fn best_condition(report: &Option<BeaconReport>) -> Option<Condition> {
     report.as_ref()?.endpoints.iter().map(|endpoint| endpoint.condition).min()
 }
 
-fn inactive(known: &Known, all: usize) -> String {
-    let mut stages = BTreeMap::new();
-    for validator in &known.validators {
-        let stage = match validator.status {
-            ValidatorStatus::ActiveOngoing | ValidatorStatus::ActiveExiting => continue,
-            ValidatorStatus::PendingInitialized => "deposited but not yet queued for activation",
-            ValidatorStatus::PendingQueued => "queued for activation",
-            status if status.is_slashed() => "slashed",
-            _ => "exited",
-        };
-        *stages.entry(stage).or_insert(0) += 1;
-    }
-    let unlisted = match known.are_validators_told {
-        true => "without a processed deposit: `phalanx deposit check` tells whether one is in the queue",
-        false => "not yet reported by the beacon node",
-    };
-    let stages = stages.into_iter().chain([(unlisted, all.saturating_sub(known.validators.len()))]);
-    let stages: Vec<String> =
-        stages.filter(|(_, number)| *number > 0).map(|(stage, number)| format!("{number} {stage}")).collect();
-    if stages.is_empty() { String::new() } else { format!(" ({})", stages.join(", ")) }
-}
-
-fn tallies(known: &Known, kind: DutyKind, now: Slot) -> Vec<Tally> {
+fn tallies(known: &Known, kind: DutyKind, now: Slot, is_in_outage: impl Fn(Slot) -> bool) -> Vec<Tally> {
     let ended = known.duties.iter().rev().filter(|(duty, steps)| {
         duty.kind == kind && !matches!(steps.outcome(duty.slot, now), Outcome::Open | Outcome::None)
     });
@@ -164,40 +249,49 @@ fn tallies(known: &Known, kind: DutyKind, now: Slot) -> Vec<Tally> {
         expected: steps.expected,
         reason: steps.missed.first().copied(),
         is_left_out: steps.inclusion.left_out > 0,
+        is_in_outage: is_in_outage(duty.slot),
     };
     ended.map(tally).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use beacon::api::Validator;
-    use duty::Duty;
+    use duty::{Duty, StartCheck};
+    use eth::{Fork, Genesis, Preset, Root, Version};
 
     use super::*;
     use crate::history::Inclusion;
 
     #[test]
-    fn the_stages_of_the_validators_add_up_to_all() {
-        let validator = |(status, epoch)| Validator {
-            index: eth::ValidatorIndex(0),
-            pubkey: eth::PublicKeyBytes([1; 48]),
-            status,
-            balance: 0,
-            activation_epoch: Some(eth::Epoch(epoch)),
-            details: Default::default(),
+    fn a_wait_belongs_to_the_start_only_while_it_has_an_end() {
+        let genesis = Genesis {
+            genesis_time: 1_000,
+            genesis_validators_root: Root::ZERO,
+            genesis_fork_version: Version([1; 4]),
         };
-        let listed = [
-            (ValidatorStatus::PendingQueued, 5),
-            (ValidatorStatus::PendingQueued, 6),
-            (ValidatorStatus::WithdrawalDone, 1),
-        ];
-        let mut known =
-            Known { validators: listed.map(validator).into(), are_validators_told: true, ..Known::default() };
-        known.activate(eth::Epoch(5));
+        let spec = Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu);
+        let unwitnessed = |is_time_confirmed, age_s, epoch| {
+            let (blocks_from, votes_from, all_from) = (Slot(1), Epoch(1), Epoch(3));
+            let check =
+                StartCheck { answered: 0, needed: 2, is_time_confirmed, blocks_from, votes_from, all_from };
+            let mut state = Status::new(2, Time(0)).state();
+            state.start_check = Some(check);
+            wait(&state, Readiness::LedgerUnwitnessed, age_s, Epoch(epoch), &spec)
+        };
+        assert_eq!([unwitnessed(false, 5, 0), unwitnessed(false, 60, 0)], [Some(Wait::Ledger(None)), None]);
         assert_eq!(
-            inactive(&known, 5),
-            " (1 exited, 1 queued for activation, 2 without a processed deposit: `phalanx deposit check` tells whether one is in \
-             the queue)"
+            [0, 1, 3].map(|epoch| unwitnessed(true, 60, epoch)),
+            [Some(Wait::Ledger(Some(1_096))), Some(Wait::Ledger(Some(1_288))), None]
+        );
+        let watching = |is_restored, are_shares_confirmed| {
+            let mut state = Status::new(2, Time(0)).state();
+            state.is_checking_for_doppelgangers = true;
+            (state.is_restored, state.are_shares_confirmed) = (is_restored, are_shares_confirmed);
+            wait(&state, Readiness::DoppelgangerCheck, 60, Epoch(0), &spec)
+        };
+        assert_eq!(
+            [watching(false, false), watching(true, true), watching(true, false)],
+            [Some(Wait::OtherClient), Some(Wait::RestoredShares), None]
         );
     }
 
@@ -207,7 +301,8 @@ mod tests {
             let inclusion = Inclusion { left_out, ..Inclusion::default() };
             let steps = Steps { expected: 1, done, inclusion, ..Steps::default() };
             let duties = [(Duty::new(Slot(1), DutyKind::Attester), steps)].into();
-            let tallies = tallies(&Known { duties, ..Known::default() }, DutyKind::Attester, Slot(now));
+            let tallies =
+                tallies(&Known { duties, ..Known::default() }, DutyKind::Attester, Slot(now), |_| false);
             tallies.first().map(|tally| tally.succeeded)
         };
         assert_eq!(

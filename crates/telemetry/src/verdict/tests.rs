@@ -4,29 +4,45 @@ use duty::beacon_nodes::Condition;
 use eth::Slot;
 
 use super::*;
+use crate::life::NextStage;
 
 /// A cluster of so many nodes in which all is well, seen from the first.
 pub(crate) fn healthy(nodes: usize) -> Facts {
     let node = |position| NodeFacts {
         operator: format!("operator {position}"),
         is_connected: position > 0,
+        has_reported: position > 0,
         signed: vec![(Slot(9), true)],
         ..NodeFacts::default()
     };
     Facts {
+        now: 3_600,
         me: 0,
         needed: qbft::quorum(nodes),
         nodes: (0..nodes).map(node).collect(),
         readiness: Readiness::Ready,
         explanation: "ok".to_owned(),
+        wait: None,
         beacon_nodes: vec![("http://one".to_owned(), Condition::Healthy)],
         is_split: false,
+        is_quorum_new: false,
         validators: 1,
         active: 1,
         slashed: 0,
-        inactive: String::new(),
+        stages: [(Stage::Active, None)].into_iter().collect(),
         attestations: vec![tally(9, 1)],
         blocks: Vec::new(),
+    }
+}
+
+/// Lets these nodes wait after their start, as the first one sees it.
+pub(crate) fn restart(facts: &mut Facts, nodes: &[usize]) {
+    for position in nodes {
+        let node = &mut facts.nodes[*position];
+        (node.age, node.is_connected, node.signed) = (Age::Waiting, *position > 0, vec![(Slot(9), false)]);
+    }
+    if nodes.contains(&0) {
+        (facts.readiness, facts.wait) = (Readiness::LedgerUnwitnessed, Some(Wait::Ledger(Some(3_645))));
     }
 }
 
@@ -55,17 +71,20 @@ fn the_verdict_keeps_its_keys_and_has_the_margin() {
     let mut facts = healthy(3);
     facts.nodes[2].is_connected = false;
     let node = |position, state, text| serde_json::json!({ "operator": format!("operator {position}"), "state": state, "text": text });
+    let remedy = "Ask operator 2 to check that its node runs and has a network.";
     let margin = "2 of 3 nodes: one more failure stops the cluster";
     assert_eq!(
         serde_json::to_value(Verdict::of(&facts)).expect("JSON"),
         serde_json::json!({
             "level": "poor", "title": margin, "detail": "1 of 1 validator is active, 1 of 1 attestation done",
-            "is_working": true,
-            "margin": { "nodes": 3, "able": 2, "needed": 2, "text": margin },
+            "state": "working", "is_working": true,
+            "facts": ["Operator 2 is not connected", "1 of 1 validator is active", "1 of 1 attestation succeeded in the last epochs"],
+            "advice": [remedy],
+            "margin": { "nodes": 3, "able": 2, "starting": 0, "needed": 2, "text": margin },
             "nodes": [node(0, "able", "works"), node(1, "able", "works"), node(2, "disconnected", "is not connected")],
             "troubles": [{
                 "key": "node/2", "level": "poor", "title": "Operator 2 is not connected",
-                "remedy": "Ask its operator to check that the node runs and has a network.",
+                "remedy": remedy,
             }],
         })
     );
@@ -73,11 +92,11 @@ fn the_verdict_keeps_its_keys_and_has_the_margin() {
 
 #[test]
 fn the_margin_says_how_many_failures_are_left() {
-    let text = |nodes, able| Margin::of(nodes, able, qbft::quorum(nodes)).text;
+    let text = |nodes, able| Margin::of(nodes, able, 0, qbft::quorum(nodes)).text;
     assert_eq!(text(4, 4), "4 of 4 nodes: the cluster survives 1 failure");
     assert_eq!(text(10, 9), "9 of 10 nodes: the cluster survives 2 more failures");
     assert_eq!(text(2, 2), "2 of 2 nodes: one failure stops the cluster");
-    assert_eq!(text(4, 2), "2 of 4 nodes: 3 are needed");
+    assert_eq!(text(4, 2), "2 of 4 nodes can work, and the cluster needs 3");
     assert_eq!([1, 2, 4].map(|nodes| shown(nodes, |_| {})), [SAFE; 3]);
 }
 
@@ -102,7 +121,7 @@ fn too_few_peers_stop_the_cluster_at_once_and_the_others_are_not_blamed() {
         facts.nodes[1].says_unable = true;
         (facts.nodes[2].is_connected, facts.nodes[3].is_silent) = (false, true);
         let verdict = Verdict::of(&facts);
-        assert_eq!(verdict.title, "The cluster stands still: 2 of 4 nodes can work, and it needs 3");
+        assert_eq!(verdict.title, "The cluster stands still");
         assert_eq!((verdict.level, verdict.is_working), (Level::Wrong, false));
         let subjects: Vec<Subject> = verdict.troubles.iter().map(|trouble| trouble.key).collect();
         assert_eq!(subjects, [Subject::Standstill, Subject::Peer(2), Subject::Peer(3)]);
@@ -132,8 +151,8 @@ fn lagging_beacon_nodes_have_stopped_the_cluster_only_once_a_vote_is_missed() {
             facts.attestations.insert(0, tally(10, succeeded));
         })
     };
-    assert!(with_latest(1).starts_with("Wrong, working: The cluster may stop at any moment: 2 of 4"));
-    assert!(with_latest(0).starts_with("Wrong, stopped: The cluster stands still: 2 of 4"));
+    assert_eq!(with_latest(1), "Wrong, working: The cluster may stop at any moment");
+    assert_eq!(with_latest(0), "Wrong, stopped: The cluster stands still");
 }
 
 #[test]
@@ -176,4 +195,108 @@ fn a_peer_with_another_lock_counts_as_failed_on_both_sides() {
     }
     let outdated = shown(4, |facts| facts.nodes[1..].iter_mut().for_each(|node| node.has_other_lock = true));
     assert_eq!(outdated, "Wrong, working: This node's cluster lock differs from that of 3 peers");
+}
+
+#[test]
+fn a_node_that_has_seen_no_attestation_yet_still_knows_that_the_cluster_stands_still() {
+    let two_unable = shown(4, |facts| {
+        facts.nodes[2..].iter_mut().for_each(|node| node.says_unable = true);
+        facts.attestations.clear();
+    });
+    assert_eq!(two_unable, "Wrong, stopped: The cluster stands still");
+}
+
+#[test]
+fn what_peers_said_during_an_outage_is_no_alarm_for_the_node_that_ends_it() {
+    let back = shown(4, |facts| {
+        restart(facts, &[0]);
+        facts.nodes[1..3].iter_mut().for_each(|node| node.says_unable = true);
+        facts.is_quorum_new = true;
+    });
+    assert_eq!(back, "Poor, stopped: Starting: attests from 01:00:45 UTC");
+}
+
+#[test]
+fn a_start_excuses_a_peer_only_for_a_while() {
+    let state = |age, says_unable| {
+        let mut facts = healthy(4);
+        let signed = vec![(Slot(9), false), (Slot(1), false)];
+        facts.nodes[1] = NodeFacts { age, says_unable, signed, ..facts.nodes[1].clone() };
+        Verdict::of(&facts).nodes[1].state
+    };
+    let ages = [Age::Connecting, Age::Waiting, Age::Settled];
+    assert_eq!(ages.map(|age| state(age, true)), [NodeState::Starting, NodeState::Unable, NodeState::Unable]);
+    assert_eq!(
+        ages.map(|age| state(age, false)),
+        [NodeState::Starting, NodeState::Starting, NodeState::NotSigning]
+    );
+}
+
+/// `PHALANX_WRITE_SCREENS=1` writes the file anew.
+#[test]
+fn the_words_of_each_scene_are_those_of_the_snapshot() {
+    const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/verdict/scenes.txt");
+    fn next(stage: Stage, time: u64, is_fixed: bool) -> Option<NextStage> {
+        Some(NextStage { stage, time: Some(time), is_fixed })
+    }
+    fn idle(facts: &mut Facts, stage: Stage, next: Option<NextStage>) {
+        (facts.active, facts.attestations, facts.stages) =
+            (0, Vec::new(), [(stage, next)].into_iter().collect());
+    }
+    type Scene = (&'static str, fn(&mut Facts));
+    let scenes: [Scene; 12] = [
+        ("all is well", |_| {}),
+        ("this node has just started, and has met one peer", |facts| {
+            facts.nodes[2..]
+                .iter_mut()
+                .for_each(|node| (node.is_connected, node.has_reported) = (false, false));
+            (facts.nodes[0].age, facts.attestations) = (Age::Connecting, Vec::new());
+            (facts.readiness, facts.wait) = (Readiness::LedgerUnwitnessed, Some(Wait::Ledger(None)));
+        }),
+        ("this node waits for its first epoch", |facts| restart(facts, &[0])),
+        ("it does so while a peer is dead", |facts| {
+            restart(facts, &[0]);
+            facts.nodes[3].is_connected = false;
+        }),
+        ("one peer was restarted", |facts| restart(facts, &[2])),
+        ("two dead peers were restarted", |facts| {
+            restart(facts, &[2, 3]);
+            facts.attestations.insert(0, tally(10, 0));
+        }),
+        ("one peer is dead", |facts| facts.nodes[3].is_connected = false),
+        ("two peers are dead", |facts| {
+            facts.nodes[2..].iter_mut().for_each(|node| node.is_connected = false);
+            (facts.attestations, facts.blocks) = (vec![tally(10, 0), tally(9, 1)], vec![tally(10, 0)]);
+        }),
+        ("the only beacon node is syncing", |facts| {
+            (facts.readiness, facts.beacon_nodes[0].1) = (Readiness::BeaconNodeSyncing, Condition::Syncing);
+            facts.explanation = facts.readiness.text().to_owned();
+        }),
+        ("nothing is paid", |facts| idle(facts, Stage::Unpaid, None)),
+        ("the deposit is queued", |facts| idle(facts, Stage::Queued, next(Stage::Activating, 11_000, false))),
+        ("the validators are in several stages", |facts| {
+            let activating = |time| (Stage::Activating, next(Stage::Active, time, true));
+            let others = [
+                (Stage::Active, None),
+                (Stage::Unknown, None),
+                (Stage::Exiting, next(Stage::Exited, 0, true)),
+            ];
+            facts.stages = others.into_iter().chain([9_000, 3_900].map(activating)).collect();
+        }),
+    ];
+    let words = |(name, change): Scene| {
+        let mut facts = healthy(4);
+        change(&mut facts);
+        let Verdict { level, state, title, facts, advice, .. } = Verdict::of(&facts);
+        let lines = facts
+            .iter()
+            .map(|fact| format!("  {fact}\n"))
+            .chain(advice.iter().map(|it| format!("  > {it}\n")));
+        format!("# {name}: {level:?}, {state:?}\n{title}\n{}", lines.collect::<String>())
+    };
+    let all = scenes.map(words).join("\n");
+    if std::env::var_os("PHALANX_WRITE_SCREENS").is_some() {
+        std::fs::write(FILE, &all).expect("the snapshot can be written");
+    }
+    assert_eq!(all, std::fs::read_to_string(FILE).expect("the snapshot is there"));
 }

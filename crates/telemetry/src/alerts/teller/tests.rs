@@ -1,5 +1,8 @@
 //! Tests from the facts to the messages, second by second.
 
+use std::collections::BTreeSet;
+
+use cluster::GroupKey;
 use duty::Reason;
 use duty::beacon_nodes::Condition;
 use eth::{Fork, Genesis, Preset, Slot, Spec, ValidatorIndex};
@@ -10,7 +13,7 @@ use crate::changes::ChangeView;
 use crate::earnings::{Proposal, Summary};
 use crate::life::CredentialKind;
 use crate::status::Readiness;
-use crate::verdict::tests::{healthy, tally};
+use crate::verdict::tests::{healthy, restart, tally};
 use crate::verdict::{Facts, Tally};
 
 const START: u64 = 12_000;
@@ -28,6 +31,8 @@ struct Node {
     changes: Vec<ChangeView>,
     earnings: Summary,
     validators: Vec<ValidatorLife>,
+    own_exits: BTreeSet<GroupKey>,
+    backup_due: Option<String>,
     messages: Vec<Message>,
 }
 
@@ -44,6 +49,8 @@ impl Node {
             changes: Vec::new(),
             earnings: Summary::default(),
             validators: Vec::new(),
+            own_exits: BTreeSet::new(),
+            backup_due: None,
             messages: Vec::new(),
         }
     }
@@ -66,10 +73,11 @@ impl Node {
                 slots_since_start: (self.now - self.started) / 12,
                 blind_until: self.blind_until,
                 free_bytes: self.free_bytes,
-                backup_due: None,
+                backup_due: self.backup_due.clone(),
                 changes: &self.changes,
                 earnings: Some(&self.earnings),
                 validators: &self.validators,
+                own_exits: self.own_exits.clone(),
             });
             self.blind_until = situation.blind_until;
             self.messages.extend(self.teller.step(self.now, &situation));
@@ -102,7 +110,7 @@ fn a_dead_peer_is_told_once_with_the_margin_and_once_more_when_it_is_back() {
     assert_eq!(node.run(24), ["Operator 2 (＠all) is not connected"]);
     assert_eq!(
         node.last_text(),
-        "3 of 4 nodes: one more failure stops the cluster.\nAsk its operator to check that the node runs and has a network.\nFrom me."
+        "3 of 4 nodes: one more failure stops the cluster.\nAsk operator 2 to check that its node runs and has a network.\nFrom me."
     );
     assert_eq!(node.run(7_200), NOTHING);
     node.connect(&[2], true);
@@ -119,10 +127,45 @@ fn what_happens_together_is_one_message_with_the_worst_first() {
     node.connect(&[3], false);
     assert_eq!(
         node.run(60),
-        [
-            "The cluster stands still: 2 of 4 nodes can work, and it needs 3 + Operator 2 is not connected + Operator 3 is not connected"
-        ]
+        ["The cluster stands still + Operator 2 is not connected + Operator 3 is not connected"]
     );
+}
+
+#[test]
+fn a_standstill_is_one_short_message_and_ends_only_when_the_restarted_nodes_sign() {
+    let mut node = Node::new();
+    with_stages(&mut node, &[Stage::Activating]);
+    node.connect(&[2, 3], false);
+    let lost = |slot| Tally { reason: Some(Reason::Undecided.code()), is_in_outage: true, ..tally(slot, 0) };
+    node.facts.attestations = vec![lost(1_006), lost(1_005)];
+    node.run(30);
+    assert_eq!(
+        node.last_text(),
+        "2 of 4 nodes can work, and the cluster needs 3.\n\
+         Call the operators of the failed nodes now. Never start a second copy of a node.\n\
+         Operator 2 is not connected.\nOperator 3 is not connected.\nFrom me."
+    );
+    assert_eq!(with_stages(&mut node, &[Stage::Active]), "");
+    node.facts.blocks = vec![lost(1_006)];
+    assert_eq!(node.run(60), ["The block of slot 1006 was missed"]);
+    assert!(node.last_text().ends_with("\nToo few nodes were connected.\nFrom me."));
+    restart(&mut node.facts, &[2, 3]);
+    assert_eq!(node.run(2 * 96), ["Validator 0 is active now", "Operator 2 is back + Operator 3 is back"]);
+    node.facts.nodes = healthy(4).nodes;
+    assert_eq!(node.run(600), ["The cluster has enough nodes again"]);
+}
+
+#[test]
+fn a_start_is_told_only_if_it_does_not_end() {
+    for (nodes, title) in [
+        (&[0][..], "This node cannot do its duties"),
+        (&[2, 3], "The cluster still waits for nodes that are starting"),
+    ] {
+        let mut node = Node::new();
+        restart(&mut node.facts, nodes);
+        assert_eq!(node.run(5 * 96), NOTHING);
+        assert_eq!(node.run(10), [title]);
+    }
 }
 
 #[test]
@@ -304,7 +347,7 @@ fn a_filling_disk_is_told_again_when_it_is_nearly_full() {
 }
 
 #[test]
-fn a_change_is_told_while_it_waits_for_this_operator() {
+fn a_change_and_a_backup_are_told_when_they_wait_and_not_when_the_operator_has_acted() {
     let mut node = Node::new();
     node.changes.push(ChangeView {
         id: "a".to_owned(),
@@ -320,34 +363,67 @@ fn a_change_is_told_while_it_waits_for_this_operator() {
     assert_eq!(node.run(600), ["A change waits for your approval: exit ＠here"]);
     assert!(node.last_text().contains("`phalanx approve`"));
     node.changes[0].waits_for_me = false;
-    assert_eq!(node.run(600), ["A change no longer waits for you: exit ＠here"]);
+    node.backup_due = Some("Make one.".to_owned());
+    assert_eq!(node.run(4_000), ["A backup is due"]);
+    node.backup_due = None;
+    assert_eq!(node.run(600), NOTHING);
+    assert!(node.teller.memory().troubles.is_empty());
+}
+
+/// What is told within a minute after the validators have reached these stages.
+fn with_stages(node: &mut Node, stages: &[Stage]) -> String {
+    let validator = |(index, stage): (u64, &Stage)| ValidatorLife {
+        key: GroupKey(eth::PublicKeyBytes([index as u8; 48])),
+        index: (*stage > Stage::Queued).then_some(ValidatorIndex(index)),
+        stage: *stage,
+        next: None,
+        balance: 0,
+        queued: 0,
+        withdrawal_address: None,
+        credentials: CredentialKind::Execution,
+        consolidates_into: None,
+        fee_recipient: eth::Address([0; 20]),
+    };
+    node.validators = (0..).zip(stages).map(validator).collect();
+    node.run(60).concat()
 }
 
 #[test]
 fn new_stages_are_told_together_also_across_a_restart_and_a_gap() {
-    let mut node = Node::new();
-    let with = |node: &mut Node, stages: &[Stage]| {
-        let validator = |(index, stage): (u64, &Stage)| ValidatorLife {
-            key: cluster::GroupKey(eth::PublicKeyBytes([index as u8; 48])),
-            index: Some(ValidatorIndex(index)),
-            stage: *stage,
-            next: None,
-            balance: 0,
-            queued: 0,
-            withdrawal_address: None,
-            credentials: CredentialKind::Execution,
-            consolidates_into: None,
-            fee_recipient: eth::Address([0; 20]),
-        };
-        node.validators = (0..).zip(stages).map(validator).collect();
-        node.run(60).concat()
-    };
+    let (mut node, with) = (Node::new(), with_stages);
     assert_eq!(with(&mut node, &[Stage::Queued, Stage::Queued, Stage::Active]), "");
     node.restart();
     assert_eq!(with(&mut node, &[]) + &with(&mut node, &[Stage::Unknown, Stage::Queued, Stage::Active]), "");
     assert_eq!(
         with(&mut node, &[Stage::Active, Stage::Active, Stage::Exiting, Stage::Unpaid]),
         "2 validators are active now + Validator 2 is exiting now"
+    );
+}
+
+#[test]
+fn a_payment_and_the_operators_own_exit_are_no_news_and_no_title_has_a_whole_key() {
+    let mut node = Node::new();
+    node.own_exits.insert(GroupKey(eth::PublicKeyBytes([0; 48])));
+    let life = [
+        Stage::Unpaid,
+        Stage::Underpaid,
+        Stage::Queued,
+        Stage::Activating,
+        Stage::Active,
+        Stage::Exiting,
+        Stage::Exited,
+    ];
+    assert_eq!(
+        life.map(|stage| with_stages(&mut node, &[stage])),
+        [
+            "",
+            "Validator 0x0000000000… is underpaid now",
+            "",
+            "",
+            "Validator 0 is active now",
+            "",
+            "Validator 0 is exited now"
+        ]
     );
 }
 

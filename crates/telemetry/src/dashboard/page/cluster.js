@@ -4,17 +4,22 @@ import {
   byId, capital, faint, fill, icon, make, moment, percent, second, sentence, sign, state, status, table, timeOf, withAttributes,
 } from "./parts.js";
 
-export function showVerdict({ level, title, detail, margin, nodes, troubles = [] }) {
-  byId("state").className = level;
+const NODE_LEVELS = { able: "good", starting: "open" };
+
+export function showVerdict({ level, state: doing, title, facts = [], advice = [], margin, nodes, troubles = [] }) {
+  // A wait that ends by itself is no warning.
+  const isCalm = level === "poor" && troubles.length === 0 && (doing !== "working" || margin.starting > 0);
+  const shown = isCalm ? "open" : level;
+  byId("state").className = shown;
   document.title = `${title} – Phalanx`;
-  fill("sign", sign(level));
+  fill("sign", sign(shown));
   fill("verdict", title);
-  fill("detail", sentence(detail));
-  fill("troubles", troubles.map((trouble, position) => make("p", trouble.title !== title && [make("strong", trouble.title), ". "],
-    trouble.remedy !== troubles[position + 1]?.remedy && sentence(trouble.remedy))));
+  fill("facts", facts.filter((fact) => fact !== margin?.text).map((fact) => make("li", sentence(fact))));
+  fill("advice", advice.map((line) => make("p", sentence(line))),
+    isCalm && advice.length === 0 && !status.backup_due && !status.changes.some((it) => it.waits_for_me) && make("p", "Nothing to do."));
   if (!margin) return fill("margin");
   const shield = (node, position) => {
-    const itsLevel = node.state === "able" ? "good" : "wrong";
+    const itsLevel = NODE_LEVELS[node.state] ?? "wrong";
     const made = make(`span.shield.${itsLevel}`, icon(itsLevel), make("small", String(position)));
     return withAttributes(made, { role: "img", title: `${node.operator} ${node.text}` });
   };
@@ -38,6 +43,8 @@ export function showWaiting() {
   const others = status.changes.filter((it) => !it.waits_for_me).map(change);
   if (status.recovery) others.push(task("open", "Older backups", faint(sentence(status.recovery))));
   if (status.former_shares) others.push(task("open", "Former key shares", faint(sentence(status.former_shares))));
+  // "Nothing waits for you" would contradict the advice above it.
+  byId("waiting").hidden = mine.length + others.length === 0 && status.verdict.advice.length > 0;
   byId("waiting").classList.toggle("due", mine.length > 0);
   fill("waiting",
     mine.length > 0 ? [make("h2", "Waiting for you"), mine] : state("none", "Nothing waits for you."),
@@ -56,7 +63,7 @@ export function showOperators() {
     // What a node signed before it failed says nothing about now.
     if (node.state !== "able") {
       const last = status.duties.find((duty) => duty.signers.includes(position));
-      return [who, [state("wrong", node.text.replace(/^is /, "")), last && faint(`last signed ${second(timeOf(last.slot))}`)], make("td.figure", "–")];
+      return [who, [state(NODE_LEVELS[node.state] ?? "wrong", node.text.replace(/^is /, "")), last && faint(`last signed ${second(timeOf(last.slot))}`)], make("td.figure", "–")];
     }
     const month = status.earnings?.operators.find((it) => it.position === position);
     return [who,
@@ -69,6 +76,7 @@ export function showOperators() {
 
 export function showNext() {
   const { lines, quiet_slots: quietSlots } = status.next;
+  if (!status.verdict.is_working) return fill("next", faint(lines.join(". "), "."));
   // The last line is the one about a restart.
   fill("next", state(quietSlots > 0 && status.verdict.level === "good" ? "good" : "none", make("strong", lines.at(-1))), faint(lines.slice(0, -1).join(". "), "."));
 }

@@ -54,6 +54,7 @@ byId("grid").addEventListener("keydown", (event) => {
 });
 
 function reasonsOf(duty) {
+  if (duty.cause) return [duty.cause];
   const reasons = Object.entries(duty.reasons ?? {}).map(([code, text]) => `${text} (${code})`);
   if (duty.failed_operator) reasons.push(`The round was led by ${duty.failed_operator}.`);
   if (duty.left_out_remedy) reasons.push(duty.left_out_remedy);
@@ -115,7 +116,7 @@ export function showGrid() {
 function showMissed() {
   const byReason = new Map();
   // Those with a reason come first: in an outage, the latest duties have none yet.
-  for (const duty of status.duties.toSorted((a, b) => Boolean(b.reasons) - Boolean(a.reasons))) {
+  for (const duty of status.duties.toSorted((a, b) => Boolean(b.cause ?? b.reasons) - Boolean(a.cause ?? a.reasons))) {
     const reason = reasonsOf(duty).join(" ");
     if (reason) byReason.set(reason, [...(byReason.get(reason) ?? []), duty]);
   }

@@ -60,11 +60,14 @@ function sums(earnings) {
   const period = earnings[chosen];
   const { execution_reported_gwei: reported, execution_estimated_gwei: estimated } = period;
   const span = chosen === "today" ? " Days are those of UTC." : "";
+  // The chain tells of a duty two epochs later, so the figures of a cluster that has stopped still look healthy.
+  const isOutdated = status.verdict.state === "stopped";
   return [
+    isOutdated && state("poor", `These figures end at ${minute(earnings.until)}, and lack what has been missed since.`),
     make("div.total", make("p", coins(period.earned_gwei), " ", make("small", unit())),
       period.possible_gwei > 0 && make("span", make("strong", percent(period.earned_gwei, period.possible_gwei)), " of the possible", yearlyRate(period))),
     chart(earnings),
-    make("dl.facts",
+    !isOutdated && make("dl.facts",
       fact("Attestations included", percent(period.included, period.attestations)),
       fact("Correct heads", percent(period.correct_heads, period.heads_due)),
       fact("Blocks", period.missed_blocks > 0 ? `${number(period.blocks)} of ${number(period.blocks + period.missed_blocks)}` : number(period.blocks)),
@@ -86,7 +89,7 @@ function proposalRow(it) {
 
 const lossRow = (it) => [
   [
-    make("p", `${moment(it.time)}: ${it.what}`, it.validator !== null && [" of validator ", explored("validator", it.validator)]),
+    make("p", `${it.since < it.time ? `${moment(it.since)} to ` : ""}${moment(it.time)}: ${it.what}`, it.validator !== null && [" of validator ", explored("validator", it.validator)]),
     faint(capital(it.why).replace(/\.?$/, "."), it.missing.length > 0 && ` Missing: ${it.missing.join(", ")}.`),
   ],
   make("td.figure", it.lost_gwei === 0 ? "–" : amount(it.lost_gwei)),
@@ -103,5 +106,5 @@ export function showEarnings() {
     : make("div.empty", faint(isKnown ? none : "They appear with the first earnings.")));
   fill("proposals", list(["Time", "Outcome", make("th.figure", "Reward")], earnings?.proposals.map(proposalRow),
     "No block is recorded yet. The chain draws its proposers by lot, so a validator may wait for months."));
-  fill("losses", list(["What and why", make("th.figure", "Lost")], earnings?.losses.map(lossRow), "No loss is recorded."));
+  fill("losses", list(["What and why", make("th.figure", "Lost")], earnings?.causes.map(lossRow), "No loss is recorded."));
 }

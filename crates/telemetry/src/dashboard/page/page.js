@@ -21,9 +21,10 @@ export function show(told) {
   for (const section of [showValidators, showWaiting, showEarnings, showOperators, showNext, showClients, showDuties]) section();
 }
 
-function showStale(title, detail) {
+function showStale(title, facts, advice) {
   document.body.className = status ? "stale" : "loading";
-  showVerdict({ level: "wrong", title, detail: status ? `${detail} Below is what it told on ${moment(timeOf(status.slot))}.` : detail });
+  const age = status ? [`Below is what it told on ${moment(timeOf(status.slot))}`] : [];
+  showVerdict({ level: "wrong", title, facts: [...facts, ...age], advice });
   fill("next");
   fill("beacon", "Beacon nodes");
 }
@@ -47,10 +48,10 @@ async function load() {
     const answer = await get("status.json?brief=true");
     // A node that waits for its beacon node serves only its readiness.
     if (answer.ok) show(await answer.json());
-    else showStale("Not ready", `The node says: ${await (await get("readyz")).text()}.`);
+    else showStale("Not ready", [`The node says: ${await (await get("readyz")).text()}`], []);
   } catch (error) {
     console.warn(error);
-    showStale("The node does not answer", "Check that it runs and can be reached.");
+    showStale("The node does not answer", [], ["Check that it runs and can be reached."]);
   }
   isLoading = false;
   // A machine that loses power closes no connection, but a node that lives sends an event in every slot.

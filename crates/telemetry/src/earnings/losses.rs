@@ -1,0 +1,126 @@
+//! Losses with one cause as one entry.
+
+use std::collections::BTreeMap;
+
+use cluster::words::count;
+use duty::Reason;
+use serde::Serialize;
+
+use super::causes::reason_text;
+use super::figures::{Loss, PaidDuty, Participation};
+
+/// What stands for the reasons of a standstill, at which each kind of duty stops at another step.
+const TOO_FEW_NODES: (&str, &str) =
+    ("too_few_nodes", "more nodes were missing than the cluster can do without");
+const STEPS_OF_A_STANDSTILL: [Reason; 3] =
+    [Reason::Undecided, Reason::RandaoIncomplete, Reason::PartialsMissing];
+
+/// All losses with one reason and the same operators missing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Cause {
+    /// The duties in words, as in `1 block, 2 attestations`.
+    pub what: String,
+    /// The code of the reason, or `too_few_nodes`.
+    pub reason: String,
+    /// The reason in words.
+    pub why: &'static str,
+    /// The names of the operators who were missing.
+    pub missing: Vec<String>,
+    /// The Unix time of the first loss.
+    pub since: u64,
+    /// That of the last one.
+    pub time: u64,
+    /// The validator's index, if all are of one validator.
+    pub validator: Option<u64>,
+    /// Possible less earned.
+    pub lost_gwei: i64,
+}
+
+/// The causes of these losses. The one with the latest loss comes first.
+pub fn by_cause(losses: &[Loss], operators: &[Participation]) -> Vec<Cause> {
+    let nodes = operators.iter().filter(|operator| operator.position.is_some()).count().max(1);
+    let is_of_standstill = |loss: &Loss| {
+        loss.missing.len() + qbft::quorum(nodes) > nodes
+            && STEPS_OF_A_STANDSTILL.iter().any(|step| step.code() == loss.reason)
+    };
+    let mut groups: BTreeMap<_, Vec<&Loss>> = BTreeMap::new();
+    for loss in losses {
+        let reason =
+            if is_of_standstill(loss) { TOO_FEW_NODES } else { (&*loss.reason, reason_text(&loss.reason)) };
+        groups.entry((reason, &loss.missing)).or_default().push(loss);
+    }
+    let cause = |(reason, why): (&str, &'static str), missing: &[String], losses: &[&Loss]| {
+        let mut duties: BTreeMap<PaidDuty, u64> = BTreeMap::new();
+        for loss in losses {
+            let sum = duties.entry(loss.duty).or_default();
+            *sum = sum.saturating_add(loss.count);
+        }
+        let duties: Vec<String> = duties.iter().rev().map(|(duty, sum)| count(*sum, duty.noun())).collect();
+        let times = losses.iter().map(|loss| loss.time);
+        Cause {
+            what: duties.join(", "),
+            reason: reason.to_owned(),
+            why,
+            missing: missing.to_vec(),
+            since: times.clone().min().unwrap_or(0),
+            time: times.max().unwrap_or(0),
+            validator: losses[0]
+                .validator
+                .filter(|one| losses.iter().all(|loss| loss.validator == Some(*one))),
+            lost_gwei: losses.iter().map(|loss| loss.lost_gwei).fold(0, i64::saturating_add),
+        }
+    };
+    let mut causes: Vec<Cause> =
+        groups.iter().map(|((reason, missing), losses)| cause(*reason, missing, losses)).collect();
+    causes.sort_by_key(|cause| std::cmp::Reverse(cause.time));
+    causes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn loss(time: u64, duty: PaidDuty, reason: Reason, missing: &str) -> Loss {
+        let (reason, missing) = (reason.code().to_owned(), missing.split(' ').map(str::to_owned).collect());
+        Loss { slot: time, time, duty, count: 1, validator: Some(time % 2), lost_gwei: 10, reason, missing }
+    }
+
+    fn of_four(losses: &[Loss]) -> Vec<Cause> {
+        by_cause(
+            losses,
+            &[0, 1, 2, 3].map(|at| Participation { position: Some(at), ..Participation::default() }),
+        )
+    }
+
+    #[test]
+    fn duties_of_any_kind_and_epoch_are_one_entry_if_reason_and_absent_operators_are_the_same() {
+        let (attestation, block) = (PaidDuty::Attestation, PaidDuty::Block);
+        let losses = [(1, attestation, "a"), (2, block, "a"), (5, attestation, "a"), (7, block, "b")];
+        let causes =
+            of_four(&losses.map(|(time, duty, missing)| loss(time, duty, Reason::Undecided, missing)));
+        assert_eq!(
+            Vec::from_iter(causes.iter().map(|it| (
+                &*it.what,
+                it.since,
+                it.time,
+                it.validator,
+                it.lost_gwei
+            ))),
+            [("1 block", 7, 7, Some(1), 10), ("1 block, 2 attestations", 1, 5, None, 30)]
+        );
+        assert_eq!(causes[0].reason, "undecided");
+    }
+
+    #[test]
+    fn a_standstill_is_one_entry_at_whichever_step_its_duties_stopped() {
+        let causes = of_four(&[
+            loss(3, PaidDuty::Attestation, Reason::Undecided, "a b"),
+            loss(2, PaidDuty::Block, Reason::RandaoIncomplete, "a b"),
+            loss(1, PaidDuty::Block, Reason::BeaconNodeSilent, "a b"),
+        ]);
+        assert_eq!(
+            Vec::from_iter(causes.iter().map(|it| (&*it.what, &*it.reason))),
+            [("1 block, 1 attestation", "too_few_nodes"), ("1 block", "beacon_node_silent")]
+        );
+    }
+}
