@@ -83,6 +83,7 @@ impl Settings {
         {
             self.set_default("validator-keys-dir", &keystores);
         }
+        self.warn_of_dropped_settings(&directory);
         Ok(())
     }
 

@@ -1,5 +1,6 @@
 //! The settings with which the node last started. Other commands find the node by them, and a start that names no beacon node
-//! repeats them. A start that names one reads none of them, so a flag that was taken away stays away.
+//! repeats them. A start that names one reads none of them, so a flag that was taken away stays away. If the beacon node
+//! comes from a file or a variable, the operator has typed nothing anew, and a warning names what is dropped.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -57,6 +58,31 @@ impl Settings {
         Ok(true)
     }
 
+    /// Names the settings of the last start that this one goes without. It needs the defaults, since those were saved too.
+    pub(super) fn warn_of_dropped_settings(&mut self, directory: &Path) {
+        let starts = self.is_one_of(&["run", "up", "config check"]);
+        let is_stored = |it: &&Setting| !matches!(it.origin, Origin::Flag | Origin::LastStart(_));
+        let Some(beacon_node) = self.get(ENDPOINTS).filter(is_stored).filter(|_| starts) else { return };
+        let saved = file::read_toml(&directory.join(names::LAST_START), &mut Vec::new()).unwrap_or_default();
+        let mut saved: BTreeMap<String, String> = saved.into_iter().collect();
+        let (from_files, (now, _)) = (saved.remove(FROM_FILES).unwrap_or_default(), self.to_save(directory));
+        let is_dropped = |(name, value): &(&String, &String)| {
+            let is_decided = self.given(name).is_some() || self.emptied.contains(name);
+            let was_in_file = from_files.split(',').any(|listed| listed == *name);
+            self.flag(name).is_some() && !is_decided && !was_in_file && now.get(name.as_str()) != Some(value)
+        };
+        let dropped: Vec<String> =
+            saved.iter().filter(is_dropped).map(|(name, _)| format!("--{name}")).collect();
+        if !dropped.is_empty() {
+            self.warnings.push(format!(
+                "{beacon_node} names the beacon node, so the last start is not repeated, and the node goes without its {}. Write \
+                 what it still needs into {}",
+                dropped.join(", "),
+                directory.join(names::CONFIGURATION).display()
+            ));
+        }
+    }
+
     /// Whether this is the node's own directory of keystores, and not a copy that was named for this command alone.
     pub(crate) fn is_own_keystores(&self, named: &Path) -> bool {
         const FLAG: &str = "validator-keys-dir";
@@ -95,6 +121,16 @@ impl Settings {
     }
 
     fn saved_text(&self, directory: &Path) -> String {
+        let (values, from_files) = self.to_save(directory);
+        let mut text = format!("{HEAD}{FROM_FILES} = [{}]\n", from_files.join(", "));
+        for (name, value) in values {
+            writeln!(text, "{name} = {}", quoted(&value)).expect("a string takes all");
+        }
+        text
+    }
+
+    /// The values by their names, and the quoted names of those that come from files.
+    fn to_save(&self, directory: &Path) -> (BTreeMap<&str, String>, Vec<String>) {
         let whole = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.into());
         let (mut values, mut from_files) = (BTreeMap::new(), Vec::new());
         for Setting { name, value, origin } in &self.taken {
@@ -116,18 +152,14 @@ impl Settings {
                 // What is inside the directory moves with it.
                 let value = whole(value.as_ref());
                 let inside = value.strip_prefix(whole(directory)).map(|inside| Path::new(".").join(inside));
-                values.insert(name, inside.unwrap_or(value).display().to_string());
+                values.insert(name.as_str(), inside.unwrap_or(value).display().to_string());
             } else {
-                values.insert(name, self.joined(name));
+                values.insert(name.as_str(), self.joined(name));
             }
             from_files
                 .extend(matches!(origin, Origin::File(_) | Origin::CharonFile(_)).then(|| quoted(name)));
         }
-        let mut text = format!("{HEAD}{FROM_FILES} = [{}]\n", from_files.join(", "));
-        for (name, value) in values {
-            writeln!(text, "{name} = {}", quoted(&value)).expect("a string takes all");
-        }
-        text
+        (values, from_files)
     }
 }
 

@@ -325,6 +325,26 @@ fn another_beacon_node_gets_no_saved_header_and_a_start_with_one_nothing_saved()
 }
 
 #[test]
+fn a_beacon_node_in_a_file_drops_the_flags_of_the_last_start_with_a_warning() {
+    let file = "beacon-node-endpoints = \"http://a\"\nmonitoring-address = \"127.0.0.1:9\"";
+    let (_place, data_dir) = directory(&[(names::LAST_START, LAST_START), (names::CONFIGURATION, file)]);
+    let dropped = "goes without its --beacon-node-headers, --overrides-file, --p2p-tcp-address, --slashing-ledger-file, \
+                   --web3signer-url. Write";
+    for command in ["up", "run", "config check"] {
+        let settings = resolved(command, &[&data_dir]).0;
+        assert!(
+            warns(&settings, dropped) && !warns(&settings, "secret"),
+            "{command}: {:?}",
+            settings.warnings
+        );
+    }
+    assert!(!warns(&resolved("up", &[&data_dir, "--beacon-node=http://a"]).0, "goes without"));
+    assert!(!warns(&resolved("check", &[&data_dir]).0, "goes without"));
+    resolved("up", &[&data_dir]).0.save();
+    assert!(!warns(&resolved("up", &[&data_dir]).0, "goes without"), "defaults are not dropped");
+}
+
+#[test]
 fn the_file_of_up_means_its_own_directory_and_stops_no_node() {
     let text = "# Made by `phalanx up`. `phalanx run --config-file` takes it too.\nlock-file = \".charon/cluster-lock.json\"\n\
                 private-key-file = \".charon/charon-enr-private-key\"\nvalidator-keys-dir = \".charon/validator_keys\"\n\
