@@ -89,11 +89,11 @@ pub(crate) enum Command {
     ///
     /// That is its files, disk and clock, the beacon nodes, what signs, and the peers.
     /// It takes the flags of `phalanx run` and changes nothing. It works before a cluster is joined, and tells most while the
-    /// node runs. The exit code is 1 if something is wrong.
+    /// node runs. The exit code is 1 if something is wrong, or while the node is starting.
     Check(Box<Check>),
     /// Show the verdict, peers and duties of a running node
     ///
-    /// The exit code is 1 if the node is not ready, or if the cluster stands still.
+    /// The exit code is 1 if the node is starting or not ready, or if the cluster stands still.
     Status(StatusOf),
     /// Try the alerts
     #[command(subcommand, arg_required_else_help = true)]
@@ -119,8 +119,11 @@ pub(crate) enum Command {
     Approve(Box<Approve>),
     /// Decline a suggestion, also after approving it
     Decline(Decline),
-    /// Withdraw your own suggestion or invitation
-    Withdraw(Decline),
+    /// Take back your own suggestion or invitation
+    ///
+    /// `phalanx withdraw` does the same. To take out ETH, see `phalanx validators`.
+    #[command(alias = "withdraw")]
+    Retract(Decline),
     /// List the suggestions and their state
     Changes(Changes),
     /// Create a cluster, or the identity of a node.

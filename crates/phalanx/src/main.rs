@@ -131,7 +131,7 @@ fn run(settings: &mut Settings) -> anyhow::Result<ExitCode> {
         Command::Suggest(suggest) => command::changes::suggest(&suggest),
         Command::Approve(approve) => command::changes::approve(&approve),
         Command::Decline(decline) => command::changes::decline(&decline),
-        Command::Withdraw(withdraw) => command::changes::withdraw(&withdraw),
+        Command::Retract(retract) => command::changes::retract(&retract),
         Command::Changes(changes) => command::changes::list(&changes),
         Command::Create(Create::Cluster(create)) => command::create_cluster::run(*create),
         Command::Create(Create::Dkg(create)) => command::create_dkg::run(*create),

@@ -83,6 +83,17 @@ pub(crate) fn confirm(question: &str, word: &str) -> anyhow::Result<()> {
     if answer.trim() == word { Ok(()) } else { bail!("stopped: nothing was done") }
 }
 
+/// A moment to come, and the time until then.
+pub(crate) fn deadline(unix_seconds: u64) -> String {
+    let left = unix_seconds.saturating_sub(store::clock::unix_now());
+    format!("{}, in {}", cluster::utc_time(unix_seconds), time_left(left))
+}
+
+/// A duration in words. It gets a hundredth more, so that a week does not read as six days from its first second on.
+pub(crate) fn time_left(seconds: u64) -> String {
+    cluster::words::duration(seconds.saturating_add(seconds / 100))
+}
+
 /// Without what people leave out or add when they copy.
 pub(crate) fn plain(name: &str) -> String {
     let name = name.trim().trim_start_matches("0x").to_lowercase();

@@ -4,10 +4,12 @@
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
 
+use change::switch::own_turn;
 use cluster::funding::{NodeState, Observation};
 use cluster::{Lock, OperatorName};
-use eth::{Root, Slot};
+use eth::{Epoch, Root, Slot};
 use futures::future::join_all;
+use qbft::PeerIndex;
 use serde::Deserialize;
 use store::clock::Clock;
 use telemetry::fetch_status;
@@ -20,6 +22,7 @@ use crate::chain_view::{self, Endpoints};
 pub struct ClusterView {
     genesis_time: u64,
     slot_ms: NonZeroU64,
+    slots_per_epoch: Option<NonZeroU64>,
     peers: Vec<Peer>,
 }
 
@@ -27,6 +30,9 @@ pub struct ClusterView {
 struct Peer {
     is_me: bool,
     is_connected: bool,
+    /// A node of an older release does not tell.
+    #[serde(default)]
+    is_switching: bool,
     lock_hash: Option<Root>,
     is_able: Option<bool>,
     has_backup: Option<bool>,
@@ -68,6 +74,18 @@ impl ClusterView {
                 (_, Some(true)) => NodeState::Able,
             };
         self.peers.iter().map(state).collect()
+    }
+
+    /// The operators whose nodes still wait for their turns to take the lock of the node that was asked, and the Unix time of the last
+    /// of their next turns. `None` if there are none.
+    pub fn switching(&self) -> Option<(Vec<OperatorName>, u64)> {
+        let positions =
+            (0..=u8::MAX).zip(&self.peers).filter(|(_, peer)| peer.is_switching).map(|(at, _)| at);
+        let slots_per_epoch = self.slots_per_epoch?;
+        let now = Epoch(self.present().0 / slots_per_epoch);
+        let last = positions.clone().map(|at| own_turn(PeerIndex(at), self.peers.len(), now)).max()?;
+        let ms = last.0.saturating_mul(slots_per_epoch.get()).saturating_mul(self.slot_ms.get());
+        Some((positions.map(OperatorName::at).collect(), self.genesis_time.saturating_add(ms / 1_000)))
     }
 
     /// The operators that are not known to have a backup of their key shares of this lock.

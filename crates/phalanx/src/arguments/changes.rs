@@ -1,4 +1,4 @@
-//! The arguments of `phalanx suggest`, `approve`, `decline`, `withdraw` and `changes`.
+//! The arguments of `phalanx suggest`, `approve`, `decline`, `retract` and `changes`.
 
 use std::time::Duration;
 
@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use eth::Address;
 use setup::life::Named;
 
+use super::shared::RunningNode;
 use super::values::{address, duration, gas, item, validator};
 use super::{BeaconNodes, NodeFiles, Signing};
 
@@ -100,6 +101,9 @@ pub(crate) struct InviteFlags {
     /// Print the invitation and end. `phalanx approve` goes on when the newcomer has joined
     #[arg(long)]
     pub(crate) no_wait: bool,
+    /// Also show the invitation as a QR code
+    #[arg(long)]
+    pub(crate) qr: bool,
     /// How long the invitation is valid
     #[arg(long, env = "PHALANX_INVITATION_VALIDITY", value_name = "TIME", default_value = "24h", value_parser = duration)]
     pub(crate) invitation_validity: Duration,
@@ -111,6 +115,8 @@ pub(crate) struct InviteFlags {
 #[derive(Debug, Args)]
 #[command(mut_arg("beacon_node_endpoints", |flag| flag.required(false)))]
 pub(crate) struct Approver {
+    #[command(flatten)]
+    pub(crate) running: RunningNode,
     #[command(flatten)]
     pub(crate) node: NodeFiles,
     #[command(flatten)]
@@ -141,7 +147,7 @@ pub(crate) struct Approve {
     pub(crate) approver: Approver,
 }
 
-/// Flags of `phalanx decline` and `phalanx withdraw`.
+/// Flags of `phalanx decline` and `phalanx retract`.
 #[derive(Debug, Args)]
 pub(crate) struct Decline {
     #[command(flatten)]

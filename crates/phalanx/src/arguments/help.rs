@@ -4,21 +4,18 @@ use clap::{Arg, Command, CommandFactory};
 
 use super::Arguments;
 
-/// The commands that the program's short help only names.
-const RARE: [&str; 12] = [
-    "dkg",
-    "edit",
-    "relay",
-    "enr",
-    "keys",
-    "cluster",
-    "combine",
-    "replay",
-    "config",
-    "completions",
-    "manual",
-    "version",
+/// The program's commands by their purposes, a staker's first.
+const GROUPS: [(&str, &str); 6] = [
+    ("Set up and watch your node", "up status check deposit validators report backup restore notify"),
+    ("Change the cluster together", "suggest approve decline retract changes"),
+    ("Practise without money", "rehearsal devnet"),
+    ("Take each step by hand, as with Charon", "run create dkg edit exit fee-recipient cluster enr relay"),
+    ("Keys and repairs", "keys slashing combine replay config"),
+    ("The program", "version completions manual"),
 ];
+
+/// The short help describes the commands of so many groups, and only names the others.
+const COMMON_GROUPS: usize = 3;
 
 /// Each command, the flags of its short help, and an example. The help of a group has the first example of its commands.
 #[rustfmt::skip]
@@ -41,7 +38,7 @@ const SHORT: &[(&str, &str, &str)] = &[
     ("suggest remove-operator", "helping yes data-dir", "4"),
     ("approve", "yes number data-dir", "3f9a61c2"),
     ("decline", "yes data-dir", "3f9a61c2"),
-    ("withdraw", "yes data-dir", "3f9a61c2"),
+    ("retract", "yes data-dir", "3f9a61c2"),
     ("changes", "json data-dir", "--json"),
     ("create cluster", "network nodes num-validators withdrawal-addresses fee-recipient-addresses cluster-dir",
         "--network hoodi \\\n    --withdrawal-addresses 0x… --fee-recipient-addresses 0x…"),
@@ -128,6 +125,27 @@ pub(crate) fn with_short_usage(command: Command, path: &str) -> Command {
     command.override_usage(format!("phalanx {path} [OPTIONS]{arguments}"))
 }
 
+/// Clap has one heading for all commands, so they are listed here.
+fn with_groups(program: Command, is_short: bool) -> Command {
+    let (header, literal) = (*program.get_styles().get_header(), *program.get_styles().get_literal());
+    let (described, named) = GROUPS.split_at(if is_short { COMMON_GROUPS } else { GROUPS.len() });
+    let row = |name: &str| {
+        let about = program.find_subcommand(name).and_then(Command::get_about).map(ToString::to_string);
+        format!("  {literal}{name:<13}{literal:#}  {}\n", about.unwrap_or_default().trim_end_matches('.'))
+    };
+    let group = |(heading, names): &(&str, &str)| {
+        format!("{header}{heading}:{header:#}\n{}\n", names.split(' ').map(row).collect::<String>())
+    };
+    let mut commands: String = described.iter().map(group).collect();
+    if is_short {
+        let names: String = named.iter().flat_map(|(_, names)| ["  ", names, "\n"]).collect();
+        commands += &format!("{header}More commands, which --help describes:{header:#}\n{names}\n");
+    }
+    let options = format!("{header}Options:{header:#}\n{{options}}{{after-help}}");
+    program
+        .help_template(format!("{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{commands}{options}"))
+}
+
 fn with_help(mut command: Command, path: &str, is_short: bool) -> Command {
     let is_below = |name: &str| path.is_empty() || name == path || name.starts_with(&format!("{path} "));
     let Some((name, flags, example)) = SHORT.iter().find(|(name, ..)| is_below(name)) else { return command };
@@ -135,12 +153,8 @@ fn with_help(mut command: Command, path: &str, is_short: bool) -> Command {
     if is_short {
         command = command.term_width(80);
     }
-    if is_short && path.is_empty() {
-        let example = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-        command = command
-            .after_help(format!("More commands, which --help describes:\n  {}\n\n{example}", RARE.join(" ")));
-        command =
-            RARE.iter().fold(command, |command, name| command.mut_subcommand(name, |rare| rare.hide(true)));
+    if path.is_empty() {
+        command = with_groups(command, is_short);
     }
     if is_short && !command.has_subcommands() {
         command = with_short_usage(command, path).mut_args(|flag| {
@@ -157,6 +171,16 @@ fn with_help(mut command: Command, path: &str, is_short: bool) -> Command {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_command_is_in_one_group() {
+        let program = Arguments::command();
+        let mut all: Vec<&str> = program.get_subcommands().map(Command::get_name).collect();
+        let mut grouped: Vec<&str> = GROUPS.iter().flat_map(|(_, names)| names.split(' ')).collect();
+        all.sort_unstable();
+        grouped.sort_unstable();
+        assert_eq!(grouped, all);
+    }
 
     #[test]
     fn the_short_help_and_the_examples_name_only_flags_of_their_command() {

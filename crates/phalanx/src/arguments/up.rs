@@ -75,6 +75,12 @@ pub(crate) struct TermsFlags {
     /// How long an invitation is valid
     #[arg(long, env = "PHALANX_INVITATION_VALIDITY", default_value = "24h", value_parser = duration)]
     pub(crate) invitation_validity: Duration,
+    /// Also show the invitations as QR codes
+    #[arg(long)]
+    pub(crate) qr: bool,
+    /// Also show the hash of the terms, with which your own machines can confirm by --accept-terms
+    #[arg(long)]
+    pub(crate) show_terms_hash: bool,
     /// Write the invitations into this directory, a file for each of your other machines. Nobody is asked to confirm
     #[arg(long, env = "PHALANX_SEATS", value_name = "DIR")]
     pub(crate) seats: Option<PathBuf>,

@@ -1,4 +1,4 @@
-//! `phalanx suggest`, `approve`, `decline`, `withdraw` and `changes`: the operator's side of a change of a running cluster.
+//! `phalanx suggest`, `approve`, `decline`, `retract` and `changes`: the operator's side of a change of a running cluster.
 //!
 //! ```text
 //!   checks ──► screen ──► question ──► signatures ──► `store::changes` ──► the node
@@ -14,7 +14,7 @@ mod list;
 mod screen;
 mod suggest;
 
-pub(crate) use answer::{approve, decline, withdraw};
+pub(crate) use answer::{approve, decline, retract};
 pub(super) use desk::before_first_epoch;
 pub(crate) use list::list;
 pub(super) use screen::{comparison, operators, whole_keys};

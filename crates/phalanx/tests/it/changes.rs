@@ -1,4 +1,4 @@
-//! `phalanx suggest`, `approve`, `decline`, `withdraw` and `changes`. The tests carry the statements, as nodes would.
+//! `phalanx suggest`, `approve`, `decline`, `retract` and `changes`. The tests carry the statements, as nodes would.
 
 mod consequences;
 mod newcomers;
@@ -116,7 +116,7 @@ fn an_approver_sees_old_and_new_and_who_has_answered_and_its_shares_sign_just_th
     let expected = format!(
         "Suggestion {id}: change the fee recipient or gas limit of 2 validators
   author      operator 0, at {}
-  expires     {}, in 6 days
+  expires     {}, in 7 days
   needs       3 of the 4 operators
   approved    operator 0
   declined    operator 3
@@ -127,7 +127,8 @@ fn an_approver_sees_old_and_new_and_who_has_answered_and_its_shares_sign_just_th
   {}
   {}
 
-You have approved it. The nodes carry it out as soon as it is approved by operator 2:
+You have approved it. The nodes carry it out as soon as it is approved by operator 2.
+Ask them to type this at their own nodes:
   phalanx approve {id}
 ",
         time("created_s"),
@@ -135,7 +136,7 @@ You have approved it. The nodes carry it out as soon as it is approved by operat
         keys(&scene.node(0), 0).0,
         keys(&scene.node(0), 1).0
     );
-    assert_eq!(said.stdout.replace("7 days", "6 days"), expected);
+    assert_eq!(said.stdout, expected);
     assert_has(&said.stderr, &["node does not run"]);
     for (key, value) in [
         ("state", json!("open")),
@@ -211,7 +212,8 @@ fn of_two_suggestions_that_conflict_an_operator_approves_one_at_a_time() {
     );
     scene.at(2, &format!("approve {second} --yes")).well();
     scene.at(2, &format!("approve {first} --yes")).refused(&[&format!("phalanx decline {second}")]);
-    scene.at(2, &format!("withdraw {second} --yes")).refused(&["only its author, operator 1"]);
+    scene.at(2, "withdraw").refused(&["moves no ETH"]);
+    scene.at(2, &format!("retract {second} --yes")).refused(&["only its author, operator 1"]);
     assert_has(
         &scene.at(1, &format!("withdraw {second} --yes")).well().stdout,
         &["It is withdrawn by its author."],

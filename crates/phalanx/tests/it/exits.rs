@@ -240,7 +240,7 @@ fn invalid_options_are_refused_with_a_remedy() {
 }
 
 #[test]
-fn the_list_shows_the_status_and_the_signers() {
+fn the_list_shows_the_stage_and_the_signers() {
     let scene = Scene::new();
     scene.sign(1, &["--all", "--exit-epoch=1", "--yes"]).well();
     scene.sign(3, &["--validator-index=1001", "--exit-epoch=1", "--yes"]).well();
@@ -250,9 +250,9 @@ fn the_list_shows_the_status_and_the_signers() {
     assert_eq!(
         run(["exit", "list", &scene.lock(), &scene.beacon(), &from]).well().stdout,
         format!(
-            "     index  status                signed by operator  validator\n\
-             \x20     1000  active_ongoing        1 (1 of 3)          {first}\n\
-             \x20     1001  active_ongoing        1,3 (2 of 3)        {second}\n"
+            "     index  stage       signed by operator  validator\n\
+             \x20     1000  active      1 (1 of 3)          {first}\n\
+             \x20     1001  active      1,3 (2 of 3)        {second}\n"
         )
     );
     let rows: Value = serde_json::from_str(&list("--json")).expect("JSON");

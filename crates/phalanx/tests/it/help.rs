@@ -17,7 +17,7 @@ pub(crate) const COMMANDS: [&[&str]; 68] = [
     &["suggest", "remove-operator"],
     &["approve"],
     &["decline"],
-    &["withdraw"],
+    &["retract"],
     &["changes"],
     &["dkg"],
     &["edit", "add-validators"],

@@ -40,6 +40,7 @@ mod released;
 mod report;
 mod run_ends;
 mod run_refuses;
+mod screens;
 mod secrets;
 #[cfg(target_os = "linux")]
 mod service;

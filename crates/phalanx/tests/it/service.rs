@@ -111,4 +111,7 @@ fn a_peer_is_reached_by_its_host_name_and_shown_by_number_and_nickname() {
     for operator in ["operator 0 (anna, a)", "operator 1 (anna, b)", "operator 2 (c)"] {
         assert!(page.contains(operator), "{page}");
     }
+    let suggest = ["suggest", "fee-recipient", "--gas-limit=50000000", "--yes", "--data-dir"];
+    let screen = run(suggest.into_iter().chain(cluster.join("node0").to_str())).well().stdout;
+    assert!(screen.contains("author      operator 0 (anna, a), at"), "{screen}");
 }

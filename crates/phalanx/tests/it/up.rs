@@ -117,7 +117,11 @@ fn four_machines_of_one_owner_need_one_command_each() {
 fn operators_compare_a_number_before_keys_are_made() {
     let machines = Machines::new();
     let page = machines.place.path().join("page");
-    let first = machines.first(&[]).stdout(File::create(&page).expect("a file")).spawn().expect("it starts");
+    let first = machines
+        .first(&["--show-terms-hash"])
+        .stdout(File::create(&page).expect("a file"))
+        .spawn()
+        .expect("it starts");
     let told = written(&page, |text| text.contains(INSTRUCTION));
     let invitations: Vec<&str> = told.lines().filter(|line| line.starts_with("PHALANX1")).collect();
     assert_eq!(invitations.len(), 3, "{told}");
@@ -203,7 +207,7 @@ fn modules_below(line: &str, screen: &str, width: usize) -> Vec<bool> {
 #[test]
 fn operators_at_terminals_get_qr_codes_paste_them_and_type_yes() {
     let machines = Machines { beacon_node: beacon_node::start_with_queue(vec![], vec![]), ..Machines::new() };
-    let mut terminals = vec![Terminal::start(&machines.first(&[]))];
+    let mut terminals = vec![Terminal::start(&machines.first(&["--qr"]))];
     for (invitation, machine) in terminals[0].invitations().iter().zip(1..) {
         let code =
             qrcode::QrCode::with_error_correction_level(invitation, qrcode::EcLevel::L).expect("it fits");
@@ -252,6 +256,8 @@ fn corrected_terms_and_newer_invitations_count_until_somebody_relies_on_the_earl
     let mut mistaken = machines.up(0, &["--new", "--network=hoodi", OTHER]);
     let first = Terminal::start(&mistaken);
     let earlier = first.invitations();
+    let screen = first.shows(INSTRUCTION);
+    assert!(["█", "--seat", "--accept-terms"].iter().all(|unasked| !screen.contains(unasked)), "{screen}");
     first.stop();
 
     let first = Terminal::start(&machines.first(&[]));

@@ -1,4 +1,4 @@
-//! `phalanx approve`, `decline` and `withdraw`.
+//! `phalanx approve`, `decline` and `retract`.
 
 use std::process::ExitCode;
 
@@ -25,7 +25,11 @@ pub(crate) fn approve(Approve { chosen, number, approver }: &Approve) -> anyhow:
     let (now, me) = (unix_now(), desk.board().me());
     require_open(&entry)?;
     if entry.has_consent() && entry.approved().contains(&me) {
-        terminal::say(&format!("You have approved {} already. {}", entry.id, consent::what_follows(&entry)))?;
+        terminal::say(&format!(
+            "You have approved {} already. {}",
+            entry.id,
+            consent::what_follows(&desk, &entry)
+        ))?;
         desk.warn_unless_running();
         return Ok(ExitCode::SUCCESS);
     }
@@ -48,7 +52,7 @@ pub(crate) fn decline(arguments: &Decline) -> anyhow::Result<ExitCode> {
 }
 
 /// Withdraws this operator's own suggestion, or its invitation.
-pub(crate) fn withdraw(arguments: &Decline) -> anyhow::Result<ExitCode> {
+pub(crate) fn retract(arguments: &Decline) -> anyhow::Result<ExitCode> {
     let (mut desk, chosen) = (Desk::open(&arguments.node)?, &arguments.chosen);
     let fits = |board: &Board, entry: &Entry| screen::is_open(entry) && entry.author == board.me();
     let has_only_invitation = PendingInvitation::unused(&desk.stored).is_some()
@@ -63,7 +67,9 @@ pub(crate) fn withdraw(arguments: &Decline) -> anyhow::Result<ExitCode> {
         terminal::say("The invitation is withdrawn, and does not work any more.")?;
         return Ok(ExitCode::SUCCESS);
     }
-    let entry = desk.choose(chosen, fits, "no suggestion of yours waits")?;
+    let none =
+        "no suggestion of yours waits. This command moves no ETH: for that, see `phalanx validators --help`";
+    let entry = desk.choose(chosen, fits, none)?;
     ensure!(
         entry.author == desk.board().me(),
         "only its author, {}, can withdraw it. You can decline it: `phalanx decline {}`",
@@ -86,7 +92,7 @@ fn say_no(desk: &mut Desk<'_>, entry: &Entry, yes: bool) -> anyhow::Result<ExitC
     };
     let cannot = || format!("cannot {verb} {id}");
     desk.board().clone().decline(id, unix_now()).with_context(cannot)?;
-    consent::show(&screen::head(desk.board(), entry), !yes)?;
+    consent::show(&screen::head(desk.board(), entry, &[]), !yes)?;
     if !yes {
         terminal::confirm(question, "yes")?;
     }

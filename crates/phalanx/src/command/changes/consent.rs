@@ -26,6 +26,8 @@ use crate::terminal;
 /// A change that this node has checked and can do its part of.
 #[derive(Default)]
 pub(super) struct Checked {
+    /// The operators' names, if the node has told them.
+    operators: Vec<String>,
     /// What changes, as far as it does not concern the operators.
     lines: Vec<String>,
     /// What follows from it.
@@ -61,6 +63,10 @@ pub(super) fn chain(desk: &Desk<'_>, approver: &Approver) -> anyhow::Result<Chai
 }
 
 impl Checked {
+    fn new(desk: &Desk<'_>, approver: &Approver) -> Checked {
+        Checked { operators: desk.operators(approver), ..Checked::default() }
+    }
+
     /// Checks a change of any kind.
     pub(super) fn of(desk: &Desk<'_>, approver: &Approver, content: &Content) -> anyhow::Result<Checked> {
         match content {
@@ -82,7 +88,7 @@ impl Checked {
     ) -> anyhow::Result<Checked> {
         let keys: Vec<_> = content.registrations(&desk.lock).iter().map(|one| GroupKey(one.pubkey)).collect();
         let signer = Some(signer(desk, approver, &keys)?);
-        Ok(Checked { lines: vec![text], warnings, signer, ..Checked::default() })
+        Ok(Checked { lines: vec![text], warnings, signer, ..Checked::new(desk, approver) })
     }
 
     pub(super) fn of_exits(
@@ -95,7 +101,7 @@ impl Checked {
         let warnings = exit::compare(&exits, &chain)?;
         let signer = Some(signer(desk, approver, &exits.iter().map(|(key, _)| *key).collect::<Vec<_>>())?);
         let lines = vec![desk.runtime.block_on(exit::consequences(&exits, &chain))];
-        Ok(Checked { lines, warnings, signer, spec: Some(chain.spec), ..Checked::default() })
+        Ok(Checked { lines, warnings, signer, spec: Some(chain.spec), ..Checked::new(desk, approver) })
     }
 
     fn of_ceremony(desk: &Desk<'_>, approver: &Approver, content: &Content) -> anyhow::Result<Checked> {
@@ -103,7 +109,7 @@ impl Checked {
         if content.check(lock, unix_now())?.operators.contains(&me) {
             require_able(desk, approver).context("this node cannot take part in the ceremony")?;
         }
-        let mut checked = Checked::default();
+        let mut checked = Checked::new(desk, approver);
         if let Content::Validators(groups) = content {
             let paid = groups
                 .iter()
@@ -162,7 +168,7 @@ impl Checked {
         let number = screen::number(lock, entry);
         let warnings: Vec<_> = warnings.iter().map(|warning| format!("warning: {warning}")).collect();
         let mut parts = vec![
-            screen::head(desk.board(), entry),
+            screen::head(desk.board(), entry, &self.operators),
             lines.join("\n"),
             self.notes.join("\n"),
             warnings.join("\n"),
@@ -199,7 +205,7 @@ impl Checked {
         } else {
             "It is suggested, and does not need your approval."
         };
-        terminal::say(&format!("\n{done} {}", what_follows(entry)))?;
+        terminal::say(&format!("\n{done} {}", what_follows(desk, entry)))?;
         desk.warn_unless_running();
         Ok(())
     }
@@ -235,14 +241,21 @@ pub(super) fn show(text: &str, asks: bool) -> anyhow::Result<()> {
 }
 
 /// Who has to do what next.
-pub(super) fn what_follows(entry: &Entry) -> String {
+pub(super) fn what_follows(desk: &Desk<'_>, entry: &Entry) -> String {
     let (missing, id) = (entry.missing(), entry.id);
     let who = match entry.needed.count.saturating_sub(entry.approved().len()) {
         0 => return "Enough operators have approved, so the nodes carry it out. `phalanx status` shows how far they are.".to_owned(),
         all if all >= missing.len() => screen::names(&missing),
         some => format!("{some} more of {}", screen::names(&missing)),
     };
-    format!("The nodes carry it out as soon as it is approved by {who}:\n  phalanx approve {id}")
+    let typist = if missing.contains(&desk.board().me()) {
+        "Type this here, and ask the others to type it"
+    } else {
+        "Ask them to type this"
+    };
+    format!(
+        "The nodes carry it out as soon as it is approved by {who}.\n{typist} at their own nodes:\n  phalanx approve {id}"
+    )
 }
 
 fn ask(word: &str, number: Option<&str>, given: Given<'_>, is_asked: bool) -> anyhow::Result<()> {

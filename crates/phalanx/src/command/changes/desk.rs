@@ -12,12 +12,15 @@ use store::ledger_control::LedgerControl;
 use store::{cluster_files, succession};
 use tokio::runtime::Runtime;
 
-use crate::arguments::{Chosen, NodeFiles};
+use crate::arguments::{Approver, Chosen, NodeFiles};
 use crate::command::cluster_files::runtime;
 use crate::terminal;
 
 /// How long a command waits for a suggestion that may be on its way to the node.
 const ARRIVAL: Duration = Duration::from_secs(5);
+
+/// How long a command waits for the nicknames, without which it works too.
+const NAMES: Duration = Duration::from_secs(3);
 
 /// The pause between two looks at the files.
 pub(super) const PAUSE: Duration = Duration::from_millis(250);
@@ -59,6 +62,27 @@ impl<'a> Desk<'a> {
 
     pub(super) fn is_node_running(&self) -> bool {
         self.runtime.block_on(self.ledger().is_node_running())
+    }
+
+    /// The operators with their nicknames, which only the running node knows. Empty if it does not answer.
+    pub(super) fn operators(&self, approver: &Approver) -> Vec<String> {
+        if !self.is_node_running() {
+            return Vec::new();
+        }
+        let asked = async {
+            tokio::time::timeout(NAMES, telemetry::fetch_status(approver.running.monitoring_address)).await
+        };
+        let status = self.runtime.block_on(asked).ok().and_then(Result::ok).unwrap_or_default();
+        let peers = status["peers"].as_array().map_or(&[][..], Vec::as_slice);
+        // The node of another cluster may answer at that address.
+        let lock_hash = serde_json::json!(self.lock.lock_hash);
+        let is_ours = peers.iter().any(|peer| peer["is_me"] == true && peer["lock_hash"] == lock_hash);
+        peers
+            .iter()
+            .filter(|_| is_ours)
+            .map_while(|peer| peer["operator"].as_str())
+            .map(terminal::one_line)
+            .collect()
     }
 
     /// Why the node takes no part in suggestions now, if so.

@@ -58,9 +58,12 @@ pub(super) fn invite(flags: &InviteFlags, replaces: Option<u8>) -> anyhow::Resul
             fresh.save(&desk.stored)?;
         }
     }
-    let pending = opened(&mut desk)?;
+    let (pending, after) = (opened(&mut desk)?, example.new_definition(&desk.lock)?);
     if let Some(line) = pending.line.as_ref().filter(|_| pending.suggestion.is_none()) {
-        terminal::say(&invitation(line, pending.expires))?;
+        if let Some(gain) = after.and_then(|after| screen::gained_safety(&desk.lock.definition, &after)) {
+            terminal::say(&format!("Before you invite somebody: {gain}.\n"))?;
+        }
+        terminal::say(&invitation(line, pending.expires, flags.qr))?;
         if flags.no_wait {
             return terminal::say("When the newcomer has joined, run `phalanx approve`.");
         }
@@ -74,7 +77,7 @@ pub(super) fn invite(flags: &InviteFlags, replaces: Option<u8>) -> anyhow::Resul
         return checked.approve(&mut desk, (&entry, None), Given::default());
     }
     checked.show(&desk, &entry, false)?;
-    terminal::say(&consent::what_follows(&entry))
+    terminal::say(&consent::what_follows(&desk, &entry))
 }
 
 /// The invitation for this place that is still of use, if there is one. A node has one invitation at a time.
@@ -86,7 +89,7 @@ fn waiting(desk: &Desk<'_>, replaces: Option<u8>) -> anyhow::Result<Option<Pendi
     let pending = PendingInvitation::load(&desk.stored).ok().flatten().filter(is_of_use);
     ensure!(
         pending.as_ref().is_none_or(|pending| pending.replaces == replaces),
-        "you have invited a newcomer for another place, and the cluster takes one at a time: wait for it, or run `phalanx withdraw`"
+        "you have invited a newcomer for another place, and the cluster takes one at a time: wait for it, or run `phalanx retract`"
     );
     Ok(pending)
 }
@@ -131,8 +134,8 @@ fn joined(desk: &mut Desk<'_>, pending: &PendingInvitation) -> anyhow::Result<En
     }
 }
 
-fn invitation(line: &str, expires: u32) -> String {
-    let picture = std::io::stdout().is_terminal().then(|| terminal::qr_code(line)).flatten();
+fn invitation(line: &str, expires: u32, has_picture: bool) -> String {
+    let picture = has_picture.then(|| terminal::qr_code(line)).flatten();
     format!(
         "{}The invitation:\n{line}\n\nSend it to the newcomer, in a way that nobody else reads. It serves one machine, and expires \
          at {}.\nKeep your node running. The newcomer pastes the invitation into:\n  phalanx up --beacon-node http://…",

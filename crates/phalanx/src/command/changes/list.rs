@@ -32,7 +32,7 @@ pub(crate) fn list(arguments: &Changes) -> anyhow::Result<ExitCode> {
         if let Some(pending) = PendingInvitation::unused(&desk.stored) {
             let until = utc_time(pending.expires.into());
             terminal::say(&format!(
-                "An invitation waits for its newcomer until {until}. `phalanx withdraw invitation` ends it."
+                "An invitation waits for its newcomer until {until}. `phalanx retract invitation` ends it."
             ))?;
         }
     }

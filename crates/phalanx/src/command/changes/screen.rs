@@ -1,24 +1,30 @@
-//! What an operator reads of a suggestion. All of it is made from numbers, keys and addresses, never from text of its author.
+//! What an operator reads of a suggestion. All of it is made from numbers, keys and addresses. The only text of its author is the
+//! nickname, which follows the operator's number.
 
 use std::collections::BTreeSet;
 
 use change::{Board, Content, Entry, Kind, State};
-use cluster::words::{count, duration};
+use cluster::words::count;
 use cluster::{Definition, GroupKey, Lock, OperatorName, utc_time};
 use eth::SignedVoluntaryExit;
 use qbft::PeerIndex;
 use setup::joining::{fingerprint, listed};
 use store::clock::unix_now;
 
-/// Who has suggested what, and who has answered.
-pub(super) fn head(board: &Board, entry: &Entry) -> String {
-    let (now, expires, needed) = (unix_now(), entry.suggestion.expires, &entry.needed);
+use crate::terminal;
+
+/// Who has suggested what, and who has answered. `operators` are their full names, if the node has told them.
+pub(super) fn head(board: &Board, entry: &Entry, operators: &[String]) -> String {
+    let name = |operator: PeerIndex| {
+        operators
+            .get(usize::from(operator.0))
+            .cloned()
+            .unwrap_or_else(|| OperatorName::at(operator.0).to_string())
+    };
+    let needed = &entry.needed;
     let mut rows = vec![
-        (
-            "author",
-            format!("{}, at {}", OperatorName::at(entry.author.0), utc_time(entry.suggestion.created)),
-        ),
-        ("expires", format!("{}, in {}", utc_time(expires), duration(expires.saturating_sub(now)))),
+        ("author", format!("{}, at {}", name(entry.author), utc_time(entry.suggestion.created))),
+        ("expires", terminal::deadline(entry.suggestion.expires)),
         (
             "needs",
             match needed.count == needed.operators.len() {
@@ -34,7 +40,7 @@ pub(super) fn head(board: &Board, entry: &Entry) -> String {
         ("missing", entry.missing()),
     ];
     rows.extend(answers.iter().filter(|(_, who)| !who.is_empty()).map(|(what, who)| (*what, names(who))));
-    rows.push(("you are", OperatorName::at(board.me().0).to_string()));
+    rows.push(("you are", name(board.me())));
     let rows = rows.into_iter().map(|(what, value)| format!("\n  {what:<12}{value}"));
     format!("Suggestion {}: {}{}", entry.id, entry.content().title(), rows.collect::<String>())
 }
@@ -81,7 +87,7 @@ pub(super) fn table(board: &Board, entries: &[&Entry]) -> String {
         let id = if has_twin { entry.id.hex() } else { short };
         let mut state = entry.state_text(now);
         if entry.state(now) == State::Open {
-            let left = duration(entry.suggestion.expires - now);
+            let left = terminal::time_left(entry.suggestion.expires - now);
             state.push_str(&format!("; no answer from {}; expires in {left}", names(&entry.missing())));
         }
         if entry.state(now) == State::Done && entry.content().changes_lock() {
@@ -124,7 +130,22 @@ pub(in crate::command) fn operators(lock: &Lock, content: &Content, after: &Defi
         true => format!("as before, {} operators make a signature", signers(after)),
         false => format!("operators that make a signature: {} → {}", signers(before), signers(after)),
     });
+    lines.extend(gained_safety(before, after));
     lines
+}
+
+/// What more operators are worth; `None` unless there are more.
+pub(super) fn gained_safety(before: &Definition, after: &Definition) -> Option<String> {
+    let (old, new) = (before.operators.len(), after.operators.len());
+    let (faults, survived) = (qbft::faults(new), count(qbft::faults(new), "faulty node"));
+    (new > old).then(|| match faults > qbft::faults(old) {
+        true => format!("{new} nodes survive {survived}, instead of {}", qbft::faults(old)),
+        false => format!(
+            "{new} nodes survive {survived}, exactly as {old} can, and more machines can fail: it takes {} nodes to survive {}",
+            3 * (faults + 1) + 1,
+            faults + 1
+        ),
+    })
 }
 
 /// A warning if the cluster survives fewer failed nodes afterwards.

@@ -28,6 +28,14 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
     }
     let runtime = runtime()?;
     let view = runtime.block_on(ClusterView::fetch(arguments.running.monitoring_address))?;
+    if let Some((operators, time)) = view.switching() {
+        terminal::say(&format!(
+            "Pay nothing yet: the nodes restart in turns to take the new validators.\nStill to come: {}.\nAsk again after {}.",
+            setup::joining::listed(&operators),
+            cluster::utc_time(time)
+        ))?;
+        return Ok(ExitCode::FAILURE);
+    }
     let chain =
         runtime.block_on(terminal::asking_chain(view.observe_chain(&arguments.beacon.endpoints(), &lock)));
     let nodes = view.nodes(&lock);

@@ -87,16 +87,10 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
 
 fn table(rows: &[Row], threshold: u64) -> String {
     let mut lines =
-        vec![format!("{:>10}  {:<20}  {:<18}  validator", "index", "status", "signed by operator")];
+        vec![format!("{:>10}  {:<10}  {:<18}  validator", "index", "stage", "signed by operator")];
     let mut remarks = Vec::new();
     for row in rows {
         let index = row.index.map_or_else(|| "-".to_owned(), |index| index.to_string());
-        let status = match (row.status, row.stage) {
-            (Some(status), _) => status.name(),
-            (None, Stage::Unknown) => "not on the chain",
-            (None, Stage::Unpaid) => "no deposit",
-            (None, _) => "deposit in the queue",
-        };
         // Only signatures for one epoch count together.
         let most = row.exit.signers.values().max_by_key(|shares| shares.len());
         let signed = most.map_or_else(
@@ -107,7 +101,7 @@ fn table(rows: &[Row], threshold: u64) -> String {
                 format!("{} ({} of {threshold})", operators.join(","), shares.len())
             },
         );
-        lines.push(format!("{index:>10}  {status:<20}  {signed:<18}  {}", row.public_key.0));
+        lines.push(format!("{index:>10}  {:<10}  {signed:<18}  {}", row.stage.name(), row.public_key.0));
         let signers = row.exit.signers_text();
         remarks.extend(match row.outcome {
             _ if row.stage > Stage::Active => None,

@@ -57,7 +57,7 @@ fn wait_for_advice(data: &Path, monitoring: SocketAddr, endpoints: &Endpoints) -
         let Ok(view) = runtime.block_on(ClusterView::fetch(monitoring)) else { continue };
         let nodes = view.nodes(&lock);
         let running_for = running_since.get_or_insert_with(Instant::now).elapsed();
-        if !nodes.iter().all(|node| node.counts()) && running_for < PATIENCE {
+        if view.switching().is_some() || (!nodes.iter().all(|node| node.counts()) && running_for < PATIENCE) {
             continue;
         }
         // The chain is looked at once even without enough nodes, since mostly all is paid.

@@ -51,6 +51,8 @@ pub(super) struct Person {
     consent: Consent,
     /// The hash of the terms.
     terms: String,
+    shows_terms_hash: bool,
+    shows_qr_codes: bool,
     seats: Option<PathBuf>,
     /// This operator's position.
     me: u8,
@@ -74,6 +76,8 @@ impl Person {
             place: place.clone(),
             consent,
             terms: terms.to_string(),
+            shows_terms_hash: arguments.terms.show_terms_hash,
+            shows_qr_codes: arguments.terms.qr,
             seats: arguments.terms.seats.clone(),
             me,
             summary,
@@ -87,7 +91,10 @@ impl Operator for Person {
         let said = match progress {
             Progress::Invitations(invitations) => match &self.seats {
                 Some(directory) => text::write_seats(&invitations, directory),
-                None => terminal::say(&text::invitations(&invitations, &self.terms, &self.summary)),
+                None => {
+                    let hash = self.shows_terms_hash.then_some(self.terms.as_str());
+                    terminal::say(&text::invitations(&invitations, &self.summary, self.shows_qr_codes, hash))
+                }
             },
             Progress::Terms(terms) => terminal::say(&text::terms(&terms)),
             Progress::Missing(operators) => {

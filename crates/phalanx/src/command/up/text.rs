@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::IsTerminal;
 use std::path::Path;
 
 use anyhow::Context;
-use cluster::{Definition, Lock, OperatorName, utc_time, words};
+use cluster::{Definition, Lock, OperatorName, words};
 use qbft::PeerIndex;
 use setup::burn;
 use setup::joining::{Invitation, Terms};
@@ -27,17 +26,20 @@ pub(super) const UNCOMPARED: &str = "WARNING: whoever confirms with the hash of 
 /// The invitations, for people to pass on. What the operator needs comes last, where it does not scroll away.
 pub(super) fn invitations(
     invitations: &BTreeMap<PeerIndex, Invitation>,
-    terms: &str,
     summary: &str,
+    has_pictures: bool,
+    terms_hash: Option<&str>,
 ) -> String {
     let mut lines = Vec::new();
-    for (operator, invitation) in invitations.iter().filter(|_| std::io::stdout().is_terminal()) {
+    for (operator, invitation) in invitations.iter().filter(|_| has_pictures) {
         let picture = terminal::qr_code(&invitation.to_string());
         lines.extend(picture.map(|picture| {
             format!("The invitation of {} as a picture:\n{picture}", OperatorName::at(operator.0))
         }));
     }
-    lines.push(format!("{UNCOMPARED}\nThe hash of the terms, for --accept-terms: {terms}\n"));
+    lines.extend(
+        terms_hash.map(|hash| format!("{UNCOMPARED}\nThe hash of the terms, for --accept-terms: {hash}\n")),
+    );
     lines.extend(
         invitations.iter().map(|(operator, invitation)| format!("Operator {operator}:\n{invitation}")),
     );
@@ -53,7 +55,7 @@ pub(super) fn invitations(
 fn expiry(invitations: &BTreeMap<PeerIndex, Invitation>) -> String {
     let expires =
         invitations.values().map(|invitation| u64::from(invitation.expires)).min().unwrap_or_default();
-    format!("{}, in {}", utc_time(expires), words::duration(expires.saturating_sub(store::clock::unix_now())))
+    terminal::deadline(expires)
 }
 
 /// Writes a file for each of the operator's other machines.
@@ -98,6 +100,10 @@ pub(super) fn network(definition: &Definition) -> String {
 pub(super) fn agreement(definition: &Definition, number: &str, me: u8) -> String {
     let kind = if definition.compounding { ", compounding" } else { "" };
     let row = |what: &str, value: String| format!("  {what:<12}{value}");
+    let names = net::peers::names(&definition.nodes().unwrap_or_default(), &[]);
+    let operators = (0..=u8::MAX).zip(&names).map(|(position, name)| {
+        format!("{}{}", OperatorName::at(position).peer_name(name), if position == me { ": you" } else { "" })
+    });
     let mut lines = vec![
         "All operators have joined. No key is made yet.\n".to_owned(),
         row("network", network(definition)),
@@ -105,6 +111,7 @@ pub(super) fn agreement(definition: &Definition, number: &str, me: u8) -> String
             "nodes",
             format!("{}, of which {} make a signature", definition.operators.len(), definition.threshold),
         ),
+        row("operators", operators.collect::<Vec<_>>().join(&format!("\n{}", row("", String::new())))),
         row("validators", format!("{}{kind}", definition.validator_count)),
         row("deposit", format!("{} for each validator\n", payments(definition))),
         recipients(definition),
@@ -178,5 +185,11 @@ The stake goes to 2 withdrawal addresses:
 ";
         let screen = agreement(&definition, "12345", 1);
         assert!(screen.contains(expected), "{screen}");
+        let names = net::peers::names(&definition.nodes().expect("good records"), &[]);
+        let operators = format!(
+            "  operators   operator 0 ({})\n              operator 1 ({}): you\n",
+            names[0], names[1]
+        );
+        assert!(screen.contains(&operators), "{screen}");
     }
 }

@@ -6,6 +6,8 @@ use super::{OLD, Scene, assert_has};
 use crate::beacon_node::{HOODI, nowhere, start};
 use crate::program::{Running, finish, phalanx, run_in};
 
+const NO_GAIN: &str = "5 nodes survive 1 faulty node, exactly as 4 can, and more machines can fail: it takes 7 nodes to survive 2";
+
 fn free_address() -> String {
     nowhere().replace("http://", "").replace('/', "")
 }
@@ -75,6 +77,12 @@ fn all_see_one_number_and_a_script_approves_a_newcomer_only_with_it() {
 fn an_invitation_serves_one_node_and_can_be_withdrawn() {
     let scene = Scene::new();
     let (_node, beacon) = inviter(&scene, true);
+    let said = scene.at(0, "suggest add-operator --no-wait").well().stdout;
+    assert!(
+        said.starts_with(&format!("Before you invite somebody: {NO_GAIN}.\n\nThe invitation:\n")),
+        "{said}"
+    );
+    assert_has(&scene.at(0, "suggest add-operator --no-wait --qr").well().stdout, &["█"]);
     let withdrawn = invite(&scene, "add-operator");
     assert_has(&scene.at(0, "changes").well().stdout, &["An invitation waits"]);
     scene.at(0, "withdraw").well();
@@ -82,7 +90,7 @@ fn an_invitation_serves_one_node_and_can_be_withdrawn() {
     let mut late = Running::start(&mut up(&scene, "late", &beacon, &withdrawn));
 
     let said = finish(&mut up(&scene, "anna", &beacon, &line)).refused(&["--accept-terms"]);
-    assert_has(&said.stdout, &["joins as operator 4", "3 of 4 → 4 of 5"]);
+    assert_has(&said.stdout, &["joins as operator 4", "3 of 4 → 4 of 5", NO_GAIN]);
     finish(&mut up(&scene, "other", &beacon, &line)).refused(&["another node has used this invitation"]);
     assert_eq!(scene.listed(0)[0]["state"], "withdrawn");
     late.wait_for("not withdrawn?");

@@ -273,7 +273,7 @@ impl Admission {
         let told = timeout(FAREWELL, async { while self.call.ask(&request).await.is_none() {} }).await;
         self.end(match told {
             Ok(()) => "you do not accept, and the suggestion is withdrawn",
-            Err(_) => "you do not accept. The inviting node could not be told: ask its operator to run `phalanx withdraw`",
+            Err(_) => "you do not accept. The inviting node could not be told: ask its operator to run `phalanx retract`",
         })
     }
 
