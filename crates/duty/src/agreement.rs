@@ -215,6 +215,14 @@ impl Agreement {
         self.may_skip.then(|| Time(rules::strict_until(&self.config).0.saturating_add(delay_ns)))
     }
 
+    /// Whether the value of the current proposal has arrived, and this node has not refused it.
+    pub(crate) fn has_unrefused_proposal(&self) -> bool {
+        self.instance.proposal().is_some_and(|hash| {
+            self.values.get(&hash).is_some()
+                && !matches!(self.values.status(&hash), Some(ValueStatus::Refused(_)))
+        })
+    }
+
     /// Whether this is round 1, or a round that was reached by skipping within the time of round 1.
     pub(crate) fn is_first_round(&self, now: Time) -> bool {
         self.round == Round::FIRST

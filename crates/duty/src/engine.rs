@@ -38,6 +38,7 @@ use crate::config::{Config, share_of};
 use crate::doppelganger::DoppelgangerCheck;
 use crate::duties::Duties;
 use crate::kinds::{View, randao_reveal, steps};
+use crate::leader_shares::LeaderShares;
 use crate::missed::{Progress, miss_cause};
 use crate::presence::Presence;
 use crate::priority::CommonPriorities;
@@ -140,6 +141,7 @@ pub struct Engine {
     connected: BTreeSet<PeerIndex>,
     presence: Presence,
     announced: statuses::Announced,
+    leader_shares: LeaderShares,
     /// For each peer that has reported it: whether the peer accepts several sync contributions for one validator.
     plural_readers: BTreeMap<PeerIndex, bool>,
     /// What the nodes' priorities have in common, as last agreed on.
@@ -203,6 +205,7 @@ impl Engine {
             beacon: beacon_nodes::BeaconWatch::new(&config, &window),
             presence: Presence::new(config.peers),
             announced: statuses::Announced::default(),
+            leader_shares: LeaderShares::default(),
             window,
             config,
             now,

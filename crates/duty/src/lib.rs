@@ -51,6 +51,7 @@ mod held_payload;
 mod input;
 mod judge;
 mod kinds;
+mod leader_shares;
 mod missed;
 mod notice;
 mod output;
@@ -81,6 +82,7 @@ pub use input::{
     Answer, BeaconNodeId, BlockPosition, BlockStatus, Combination, EpochDuties, FetchInfo, Head, Input,
     JobId, PayloadMember, ProposerSlot, Question, RequestId, Submission, SyncMember,
 };
+pub use leader_shares::LeaderShare;
 pub use notice::{DutyFault, DutyReport, Notice, SkipCause, Tally};
 pub use output::{Combine, Fetch, Marker, Output, Publication, To, Verify, WantedContribution};
 pub use partial::{Partial, PartialSet, Seat, Signed};

@@ -13,7 +13,8 @@ use slashing::{Refusal, Watermark};
 use crate::beacon_nodes::{Condition, Exposure, Overview, Side};
 use crate::priority::CommonPriorities;
 use crate::{
-    BeaconNodeId, ClusterProtocol, DoppelgangerEnd, DuplicateStatus, Duty, InstanceId, Reason, TrustReason,
+    BeaconNodeId, ClusterProtocol, DoppelgangerEnd, DuplicateStatus, Duty, InstanceId, LeaderShare, Reason,
+    TrustReason,
 };
 
 /// An event to count or to log. A notice steers nothing: a caller that drops all notices does its duties just the same.
@@ -71,6 +72,8 @@ pub enum Notice {
         /// Time since this node started the instance, in nanoseconds; none when it never did.
         duration_ns: Option<i64>,
     },
+    /// A node has led a block in another's turn, and has led clearly more of the latest blocks than it had turns.
+    SkewedShare(LeaderShare),
     /// This node needs a value that votes have named, and no peer has sent it on request. The duty continues if it still arrives.
     ValueMissing {
         /// The duty.

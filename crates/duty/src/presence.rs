@@ -160,22 +160,41 @@ impl Presence {
 
     /// The round trip to the farthest peer of the nearest quorum.
     pub(crate) fn round_trip_ns(&self, now: Time) -> i64 {
-        let speaking = self.peers.values().filter(|peer| peer.status(now).is_some());
-        let mut round_trips: Vec<i64> = speaking.map(Peer::round_trip_ns).collect();
+        let mut round_trips: Vec<i64> = self.round_trips_ns(now).collect();
         round_trips.sort_unstable();
         self.needed
             .checked_sub(1)
             .map_or(0, |last| round_trips.get(last).copied().unwrap_or(LONGEST_ROUND_TRIP_NS))
     }
 
-    /// How long a round may take before this node first asks to skip it. A round needs two round trips; the rest is for checking the value.
+    /// How long a round may take before this node first asks to skip it.
     pub(crate) fn patience_ns(&self, now: Time) -> i64 {
-        3 * self.round_trip_ns(now) + 100_000_000
+        patience_ns(self.round_trip_ns(now))
+    }
+
+    /// The same for a block. The nearest quorum may include a Byzantine peer that withholds its votes in order to lead the next round
+    /// itself, so the farthest peer gets the time to vote too.
+    pub(crate) fn block_patience_ns(&self, now: Time) -> i64 {
+        patience_ns(self.round_trip_ns(now).max(self.farthest_ns(now)))
+    }
+
+    /// The round trip to the farthest peer whose statuses arrive.
+    fn farthest_ns(&self, now: Time) -> i64 {
+        self.round_trips_ns(now).max().unwrap_or(0)
+    }
+
+    fn round_trips_ns(&self, now: Time) -> impl Iterator<Item = i64> {
+        self.peers.values().filter(move |peer| peer.status(now).is_some()).map(Peer::round_trip_ns)
     }
 
     fn those(&self, is_meant: impl Fn(&Peer) -> bool) -> impl Iterator<Item = PeerIndex> {
         self.peers.iter().filter(move |(_, peer)| is_meant(peer)).map(|(index, _)| *index)
     }
+}
+
+/// A round needs two round trips; the rest is for checking the value.
+fn patience_ns(round_trip_ns: i64) -> i64 {
+    3 * round_trip_ns + 100_000_000
 }
 
 #[cfg(test)]

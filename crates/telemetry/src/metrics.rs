@@ -318,6 +318,7 @@ impl Metrics {
             | Notice::Undecided(_)
             | Notice::Decided { .. }
             | Notice::ValueRefused { .. }
+            | Notice::SkewedShare(_)
             | Notice::ValueMissing { .. }
             | Notice::Protocol(_) => self.consensus.count(notice, now, spec),
             // Not a refusal: the beacon node may verify the block within the round.

@@ -5,7 +5,7 @@ mod rollback;
 mod start;
 
 use cluster::words::count;
-use duty::{DoppelgangerEnd, Duty, DutyKind, DutyReport, Notice, Reason, SkipCause};
+use duty::{DoppelgangerEnd, Duty, DutyKind, DutyReport, LeaderShare, Notice, Reason, SkipCause};
 use eth::Epoch;
 use qbft::{PeerIndex, Round};
 use slashing::{Handover, Refusal};
@@ -106,6 +106,11 @@ pub fn log(
                 tracing::warn!(topic = "qbft", %duty, ?peers, "peers voted for a value and did not send it on request");
             }
         }
+        Notice::SkewedShare(LeaderShare { leader, led, turns, blocks }) => tracing::warn!(
+            topic = "qbft", peer = %peer_name(*leader), led, turns, blocks,
+            "one node leads more blocks than it has turns, and so chooses their builders. The beacon nodes of the leaders before it may be \
+             slow, or it keeps its votes from them: compare the operators' settings for builders, and the logs of skipped rounds"
+        ),
         Notice::BlockCopied { duty, to } => tracing::info!(
             topic = "bcast", %duty, peer = %peer_name(*to),
             "peers have not seen this node's block yet, so one of them gets a copy to publish. If this happens often, check the beacon \
@@ -334,6 +339,14 @@ mod tests {
         assert_eq!(level(DutyKind::SyncContribution, Reason::ThinAggregate), "INFO");
         assert_eq!(level(DutyKind::Aggregator, Reason::OmitsValidators), "INFO");
         assert_eq!(level(DutyKind::Attester, Reason::OmitsValidators), "WARN");
+    }
+
+    #[test]
+    fn a_skewed_share_of_blocks_is_a_warning_that_names_the_node() {
+        let share = LeaderShare { leader: PeerIndex(2), led: 7, turns: 3, blocks: 12 };
+        let line = logged(&ClusterProtocol::default(), &[Notice::SkewedShare(share)]).concat();
+        assert!(line.starts_with("WARN one node leads more blocks than it has turns"), "{line}");
+        assert!(line.ends_with("peer=node-2 led=7 turns=3 blocks=12"), "{line}");
     }
 
     #[test]

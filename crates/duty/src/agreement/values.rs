@@ -33,6 +33,8 @@ struct Entry {
     senders: Vec<PeerIndex>,
     /// The peer that first signed the hash of the missing value. It is charged for the value when that arrives.
     namer: Option<PeerIndex>,
+    /// The first leader that this node has seen propose the value. Later leaders may be bound to propose it again.
+    proposer: Option<PeerIndex>,
 }
 
 #[derive(Debug, Default)]
@@ -144,6 +146,17 @@ impl ValueStore {
     /// The peer that has first named a value which was missing.
     pub(crate) fn namer(&self, hash: &Hash) -> Option<PeerIndex> {
         self.entries.get(hash)?.namer
+    }
+
+    pub(crate) fn note_proposer(&mut self, hash: &Hash, leader: PeerIndex) {
+        if let Some(entry) = self.entries.get_mut(hash) {
+            entry.proposer.get_or_insert(leader);
+        }
+    }
+
+    /// The first leader that this node has seen propose the value.
+    pub(crate) fn proposer(&self, hash: &Hash) -> Option<PeerIndex> {
+        self.entries.get(hash)?.proposer
     }
 
     /// Notes who supports which value in the message and in its justification. True if a value that is still to be judged has

@@ -15,7 +15,8 @@ use crate::kinds::{Proposed, steps};
 use crate::permit::{self, PermitStatus};
 use crate::state::{DutyState, Phase};
 use crate::{
-    ConsensusMessage, Content, Duty, DutyFault, DutyKind, Notice, Output, PeerMessage, Reason, To, Value,
+    ConsensusMessage, Content, Duty, DutyFault, DutyKind, LeaderShare, Notice, Output, PeerMessage, Reason,
+    To, Value,
 };
 
 impl Engine {
@@ -140,6 +141,7 @@ impl Engine {
             }
             qbft::Output::Check { value, round } => {
                 agreement.count_turn(round);
+                agreement.values.note_proposer(&value, agreement.leader_of(round));
                 agreement.values.open_for_judging(&value);
                 // A block that is withheld must cost no more than one that is refused.
                 if duty.kind == DutyKind::Proposer && agreement.values.is_missing(&value) {
@@ -306,6 +308,9 @@ impl Engine {
         self.note_time(duty, |times| &mut times.decided);
         self.duties.state(duty).is_decided_while_ailing = self.beacon.local.are_all_ailing();
         self.report_withheld_values(duty, value, out);
+        if duty.kind == DutyKind::Proposer {
+            out.extend(self.count_block(duty, value).map(Notice::SkewedShare).map(Output::Notice));
+        }
         let agreement = self.agreement(duty);
         agreement.decide(value);
         let duration_ns = agreement.started.map(|started| self.now.0 - started.0);
@@ -315,6 +320,16 @@ impl Engine {
         }
         self.duties.state(duty).phase = Phase::DecidedWithoutValue { round, leader };
         self.want_value(duty, value);
+    }
+
+    /// Counts a decided block for the node that proposed it first. A block whose proposal this node has not seen is left out.
+    fn count_block(&mut self, duty: Duty, value: Hash) -> Option<LeaderShare> {
+        let agreement = self.duties.agreement(&duty)?;
+        let leader = agreement.values.proposer(&value)?;
+        let rounds = (1..=self.config.peers as u64).filter_map(Round::new);
+        let is_able = |node: &PeerIndex| *node == leader || self.is_present(*node, duty, agreement);
+        let turn = rounds.map(|round| agreement.leader_of(round)).find(is_able)?;
+        self.leader_shares.count(turn, leader)
     }
 
     /// The checks of a value that need no beacon node.

@@ -11,8 +11,13 @@ use crate::{Duty, DutyKind, Notice, Output, SkipCause};
 /// How long after the start of the slot a leader may take to propose its block, however soon this node has its own.
 const BUILD_BUDGET_MS: i64 = 500;
 
-/// The same if the cluster takes blocks of builders, for whose bids beacon nodes wait up to a second.
-const BUILD_BUDGET_WITH_BUILDERS_MS: i64 = 1_100;
+/// The same if the cluster takes blocks of builders: the whole first round of the timer. Beacon nodes wait up to a second for bids, and
+/// whoever leads in place of a skipped leader can keep the block's fees.
+const BUILD_BUDGET_WITH_BUILDERS_MS: i64 = 1_500;
+
+/// The least patience with a block that has arrived and is not refused. Without the vote of a Byzantine peer it needs that of the slowest
+/// honest one, whose round trip does not show how long its checks take.
+const BLOCK_VOTES_NS: i64 = 1_000_000_000;
 
 /// The time that a byte takes on the uplink of a home, at 25 Mbit/s.
 const BYTE_NS: i64 = 320;
@@ -92,17 +97,24 @@ impl Engine {
         let (now, due, faults) = (self.now, self.window.due(duty), qbft::faults(self.config.peers));
         let own = self.agreement(duty).own.value.as_ref().map_or(0, |value| value.bytes.len());
         let sent = i64::try_from(own * (self.config.peers - 1)).unwrap_or(i64::MAX);
-        let first_ns = self.presence.patience_ns(now).saturating_add(sent.saturating_mul(BYTE_NS));
-        let budget_ms = if duty.kind == DutyKind::Proposer { self.build_budget_ms() } else { 0 };
+        let (lines_ns, budget_ms, least_ns) = match duty.kind {
+            DutyKind::Proposer => {
+                let least_ns = if self.agreement(duty).has_unrefused_proposal() { BLOCK_VOTES_NS } else { 0 };
+                (self.presence.block_patience_ns(now), self.build_budget_ms(), least_ns)
+            }
+            _ => (self.presence.patience_ns(now), 0, 0),
+        };
+        let first_ns = lines_ns.saturating_add(sent.saturating_mul(BYTE_NS));
         let agreement = self.agreement(duty);
         let unchanged_since =
             agreement.patience.unchanged_since(agreement.round, agreement.instance.proposal(), now);
         let begins = unchanged_since.max(due).max(agreement.own.answered_at?);
-        let ends = Time(begins.0.saturating_add(agreement.patience.length_ns(first_ns, faults)));
+        let ends =
+            Time(begins.0.saturating_add(agreement.patience.length_ns(first_ns, faults).max(least_ns)));
         Some(ends.max(due.plus_ms(budget_ms)))
     }
 
-    pub(super) fn build_budget_ms(&self) -> i64 {
+    fn build_budget_ms(&self) -> i64 {
         if self.config.takes_builders { BUILD_BUDGET_WITH_BUILDERS_MS } else { BUILD_BUDGET_MS }
     }
 
@@ -116,7 +128,7 @@ impl Engine {
             .find(|round| self.is_present(agreement.leader_of(*round), duty, agreement))
     }
 
-    fn is_present(&self, node: PeerIndex, duty: Duty, agreement: &Agreement) -> bool {
+    pub(super) fn is_present(&self, node: PeerIndex, duty: Duty, agreement: &Agreement) -> bool {
         match node == self.config.me {
             true => !agreement.own.has_failed(),
             false => self.presence.is_present(node, duty, self.now),

@@ -26,8 +26,12 @@ const NEWER_HEAD_MS: i64 = 500;
 /// reserve is asked for a block, and peers are told not to wait for this node's attestation data.
 const LAST_RESORT_MS: i64 = 2_000;
 
-/// The part of the time for building a block that is left for the proposal's way to the peers.
-const PROPOSAL_TRAVEL_MS: i64 = 100;
+/// How long after the start of the slot the blocks of further beacon nodes are waited for. The rest of a leader's budget is for the
+/// proposal's way to the peers.
+const BUILDING_MS: i64 = 400;
+
+/// The same if the cluster takes blocks of builders, for whose bids beacon nodes wait up to a second.
+const BUILDING_WITH_BUILDERS_MS: i64 = 1_000;
 
 /// What an inquiry does next.
 enum Next {
@@ -214,7 +218,8 @@ impl Engine {
             return Next::Ask(unasked(&ranking.preferred));
         }
         let first_at = fit.iter().filter_map(|(id, _)| inquiry.request(*id)?.ended_at).min();
-        let budget_ends = self.window.due(duty).plus_ms(self.build_budget_ms() - PROPOSAL_TRAVEL_MS);
+        let building_ms = if self.config.takes_builders { BUILDING_WITH_BUILDERS_MS } else { BUILDING_MS };
+        let budget_ends = self.window.due(duty).plus_ms(building_ms);
         let until =
             first_at.map_or(since.plus_ms(LAST_RESORT_MS), |at| at.plus_ms(GRACE_MS).max(budget_ends));
         let is_awaited = |id: BeaconNodeId| is_fit(id) || (fit.is_empty() && unfit.is_empty());

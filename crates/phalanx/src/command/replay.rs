@@ -278,6 +278,9 @@ fn describe(notice: &Notice, is_fast: bool) -> Option<String> {
         Notice::ValueMissing { duty, senders, .. } => {
             format!("{duty}: a value has not arrived; asked in vain: {}", peers(senders))
         }
+        Notice::SkewedShare(duty::LeaderShare { leader, led, turns, blocks }) => {
+            format!("peer {} has led {led} of the last {blocks} blocks, and had {turns} turns", leader.0)
+        }
         Notice::BlockCopied { duty, to } => {
             format!("{duty}: peers lack the block, and peer {} gets a copy", to.0)
         }

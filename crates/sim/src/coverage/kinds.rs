@@ -196,6 +196,7 @@ kinds! {
         Notice::Exposure(_) => Exposure,
         Notice::Decided { duration_ns: Some(_), .. } => Decided,
         Notice::Decided { duration_ns: None, .. } => DecidedWithoutStart,
+        Notice::SkewedShare(_) => SkewedShare,
         Notice::ValueMissing { .. } => ValueMissing,
         Notice::BlockCopied { .. } => BlockCopied,
         Notice::ValueRefused { .. } => ValueRefused,

@@ -83,12 +83,14 @@ impl World {
     /// How many milliseconds a message takes from one node to the other.
     pub(super) fn delay_ms(&mut self, from: usize, to: usize) -> i64 {
         let (least, greatest) = self.settings.delay_ms;
-        match self.settings.paired {
-            Some(_) => {
-                Random::new(self.settings.seed << 16 ^ (from << 8 ^ to) as u64).between(least, greatest)
+        let far = self.settings.far_node.filter(|(node, _)| [from, to].contains(node));
+        far.map_or(0, |(_, more_ms)| more_ms)
+            + match self.settings.paired {
+                Some(_) => {
+                    Random::new(self.settings.seed << 16 ^ (from << 8 ^ to) as u64).between(least, greatest)
+                }
+                None => self.random.between(least, greatest),
             }
-            None => self.random.between(least, greatest),
-        }
     }
 
     /// Plans a part of a node's slot. In paired worlds each part draws from a stream of its own, which no message has used.

@@ -47,6 +47,8 @@ pub struct Settings {
     pub asks_who_aggregates: bool,
     /// Least and greatest delay of a message.
     pub delay_ms: (i64, i64),
+    /// A node that is far from the others, and how much longer each message to it or from it takes.
+    pub far_node: Option<(usize, i64)>,
     /// The bandwidth of each node's uplink in Mbit/s. None if messages take no time to send, which is faster to simulate.
     pub uplink_mbit: Option<u64>,
     /// Messages in a thousand that arrive twice.
@@ -126,6 +128,7 @@ impl Default for Settings {
             one_selection_per_request: false,
             asks_who_aggregates: false,
             delay_ms: (5, 60),
+            far_node: None,
             uplink_mbit: None,
             duplicated: 0,
             lost: 0,

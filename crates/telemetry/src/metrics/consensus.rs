@@ -63,6 +63,7 @@ pub(super) struct ConsensusMetrics {
     skips: Family<OfCause, Counter>,
     values_refused: Family<OfValueRefused, Counter>,
     values_withheld: Family<OfPeer, Counter>,
+    skewed_shares: Family<OfNode, Counter>,
     is_fast: Gauge,
     is_old: Family<OfNode, Gauge>,
     needs_full_blocks: Family<OfNode, Gauge>,
@@ -83,6 +84,7 @@ impl ConsensusMetrics {
             skips: Family::default(),
             values_refused: Family::default(),
             values_withheld: Family::default(),
+            skewed_shares: Family::default(),
             is_fast: Gauge::default(),
             is_old: Family::default(),
             needs_full_blocks: Family::default(),
@@ -110,6 +112,8 @@ impl ConsensusMetrics {
         );
         let withheld = "Values that a peer voted for and did not send on request";
         registry.register("phalanx_values_withheld", withheld, metrics.values_withheld.clone());
+        let skewed = "Blocks that a node led in another's turn while it had clearly more blocks than turns";
+        registry.register("phalanx_blocks_beyond_turns", skewed, metrics.skewed_shares.clone());
         let fast = "1 while the cluster uses the fast protocol";
         registry.register("phalanx_fast_protocol", fast, metrics.is_fast.clone());
         let old = "1 while this peer keeps the cluster on Charon's protocol";
@@ -154,6 +158,11 @@ impl ConsensusMetrics {
                 for peer in senders.iter().filter_map(|peer| self.peers.get(usize::from(peer.0))) {
                     let label = OfPeer { duty: duty.kind.name(), peer: peer.clone() };
                     self.values_withheld.get_or_create(&label).inc();
+                }
+            }
+            Notice::SkewedShare(share) => {
+                if let Some(peer) = self.peers.get(usize::from(share.leader.0)) {
+                    self.skewed_shares.get_or_create(&OfNode { peer: peer.clone() }).inc();
                 }
             }
             Notice::Protocol(ref protocol) => self.show(protocol),
@@ -230,8 +239,11 @@ mod tests {
             cause: SkipCause::ViewsDiffer,
         };
         let missing = Notice::ValueMissing { duty: VOTE, value: Hash([1; 32]), senders: vec![PeerIndex(1)] };
-        let (_, lines) = after(&[protocol(true), protocol(false), skip, missing], 0);
+        let skewed =
+            Notice::SkewedShare(duty::LeaderShare { leader: PeerIndex(1), led: 5, turns: 3, blocks: 9 });
+        let (_, lines) = after(&[protocol(true), protocol(false), skip, missing, skewed], 0);
         for series in [
+            "phalanx_blocks_beyond_turns_total{peer=b} 1",
             "phalanx_skips_asked_total{duty=attester,cause=views_differ} 1",
             "phalanx_values_withheld_total{duty=attester,peer=b} 1",
             "phalanx_fast_protocol 0",
