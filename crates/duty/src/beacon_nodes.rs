@@ -25,8 +25,8 @@ pub(crate) use self::cluster::ClusterBeaconNodes;
 pub use self::cluster::Side;
 pub use self::condition::Condition;
 pub use self::exposure::{ClientRisk, Exposure, Harm};
-pub(crate) use self::local::LocalBeaconNodes;
 pub use self::local::{EndpointDetail, Ranking};
+pub(crate) use self::local::{LocalBeaconNodes, OtherTarget};
 pub use self::report::{BeaconReport, BeaconRules, Checkpoints, EndpointReport, Role, SyncStatus};
 
 /// All that a node knows of the cluster's beacon nodes.

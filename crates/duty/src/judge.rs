@@ -85,6 +85,8 @@ pub(crate) struct AttesterView<'a> {
     pub(crate) head: Option<BlockStatus>,
     /// The checkpoint that the proposed head descends from, if the local beacon node has that block on another branch than its own head.
     pub(crate) checkpoint_of_head: Option<Root>,
+    /// Whether the proposed target may differ from the own one, because the local beacon nodes have verified it as their head.
+    pub(crate) is_target_tolerated: bool,
     /// Whether the weaker rules hold, which takes at least f + 1 rounds. Validators may then be left out, and any head is accepted that
     /// the local beacon node does not know to be unverified.
     pub(crate) is_late: bool,
@@ -102,7 +104,8 @@ pub(crate) fn attester(set: &BTreeMap<GroupKey, AttesterDatum>, view: &AttesterV
     }
     match view.own {
         None => Judgement::Wait(Reason::OwnViewMissing),
-        Some(own) if own.source != first.data.source || own.target != first.data.target => {
+        Some(own) if own.source != first.data.source => Judgement::Refuse(Reason::CheckpointsDiffer),
+        Some(own) if own.target != first.data.target && !view.is_target_tolerated => {
             Judgement::Refuse(Reason::CheckpointsDiffer)
         }
         Some(own) => match head(&first.data, own, view) {
@@ -116,7 +119,8 @@ pub(crate) fn attester(set: &BTreeMap<GroupKey, AttesterDatum>, view: &AttesterV
 /// that the local beacon node knows to be unverified is not accepted in any round: otherwise one execution client could decide for the
 /// whole cluster.
 fn head(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_>) -> Judgement {
-    if [own.beacon_block_root, own.target.root].contains(&data.beacon_block_root) {
+    let is_own = data.beacon_block_root == own.beacon_block_root && data.target == own.target;
+    if is_own || data.beacon_block_root == data.target.root {
         return Judgement::Accept;
     }
     // No honest beacon node produces such an attestation and the network rejects it, so this rule holds in every round.

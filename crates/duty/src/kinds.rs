@@ -123,6 +123,8 @@ pub(crate) struct Proposed<'a> {
     pub(crate) is_late: bool,
     /// Whether f + 1 peers have prepared the value, so that an honest peer has accepted it.
     pub(crate) is_vouched_for: bool,
+    /// Whether the value is attestation data with another target than this node's, and the beacon nodes' heads vouch for that target.
+    pub(crate) is_target_tolerated: bool,
 }
 
 /// What the validator client has signed for one validator.

@@ -56,6 +56,8 @@ pub enum Fault {
         /// How much later the last one does.
         spread_ms: i64,
     },
+    /// The beacon nodes repeat their first attestation data of each slot.
+    CachesAnswers,
     /// The beacon node follows another chain.
     OtherFork,
     /// The beacon node sees another head.
@@ -136,6 +138,7 @@ impl Fault {
             Fault::OtherRelease => "other release",
             Fault::BuildsSlowly(_) => "builds slowly",
             Fault::LateBlocks { .. } => "late blocks",
+            Fault::CachesAnswers => "caches answers",
             Fault::Isolated => "isolated",
             Fault::Split(_) => "split",
             Fault::OneWayLoss => "one-way loss",
@@ -294,6 +297,7 @@ impl World {
             Fault::BeaconUp => self.repair_beacon(node),
             Fault::BeaconSlow(delay_ms) => it.beacon.delay_ms = delay_ms,
             Fault::BuildsSlowly(build_ms) => it.beacon.build_ms = build_ms,
+            Fault::CachesAnswers => it.beacons_mut().for_each(|beacon| beacon.caches = true),
             Fault::OtherFork => it.beacon.fork ^= 1,
             Fault::OtherHead => it.beacon.head = (it.beacon.head + 1) % 3,
             Fault::OtherDuties => it.beacon.shuffling = Some(self.chain.shuffling() + 1),

@@ -122,6 +122,7 @@ impl Plan {
     pub fn new(seed: u64, slots: u64) -> Plan {
         let mut plan = Plan::of_single_beacon_nodes(seed, slots);
         plan.draw_beacon_nodes(variant(seed, 0));
+        plan.draw_caches(variant(seed, 0));
         plan
     }
 

@@ -160,13 +160,13 @@ impl ValueStore {
     }
 
     /// Notes who supports which value in the message and in its justification. True if a value that is still to be judged has
-    /// become vouched for.
+    /// become vouched for, or backed by a quorum.
     pub(crate) fn note_supporters(&mut self, message: &Message) -> bool {
-        let (enough, mut is_news) = (qbft::faults(self.peers) + 1, false);
+        let (enough, mut is_news) = ([qbft::faults(self.peers) + 1, qbft::quorum(self.peers)], false);
         for vote in with_justification(message).filter(|vote| usize::from(vote.source.0) < self.peers) {
             if let Some(entry) = vote.value.and_then(|hash| self.entries.get_mut(&hash)) {
                 let is_new = entry.supporters.insert(vote.source);
-                is_news |= is_new && entry.supporters.len() == enough && entry.is_open();
+                is_news |= is_new && enough.contains(&entry.supporters.len()) && entry.is_open();
             }
         }
         is_news
@@ -175,6 +175,11 @@ impl ValueStore {
     /// Whether f + 1 nodes have proposed the value or voted for it, so that an honest node has accepted it.
     pub(crate) fn is_vouched_for(&self, hash: &Hash) -> bool {
         self.entries.get(hash).is_some_and(|entry| entry.supporters.len() > qbft::faults(self.peers))
+    }
+
+    /// Whether a quorum has proposed the value or voted for it, so that later leaders may be bound to it.
+    pub(crate) fn is_backed_by_quorum(&self, hash: &Hash) -> bool {
+        self.entries.get(hash).is_some_and(|entry| entry.supporters.len() >= qbft::quorum(self.peers))
     }
 
     pub(crate) fn get(&self, hash: &Hash) -> Option<&Value> {

@@ -69,14 +69,20 @@ impl ClusterBeaconNodes {
     }
 
     /// Whether two different consensus clients and two different execution clients have reported these checkpoints.
-    pub(crate) fn is_diverse(&mut self, checkpoints: Checkpoints) -> bool {
+    pub(crate) fn is_diverse(&self, checkpoints: Checkpoints) -> bool {
         let endpoints = self.reports.iter().flatten().flat_map(|report| &report.endpoints);
         let confirming = endpoints.filter(|endpoint| endpoint.checkpoints == Some(checkpoints));
-        if !self.diverse.contains(&checkpoints) && are_diverse(confirming.map(|endpoint| endpoint.clients)) {
+        self.diverse.contains(&checkpoints) || are_diverse(confirming.map(|endpoint| endpoint.clients))
+    }
+
+    /// The same, and the answer stays when the reports move on.
+    pub(crate) fn remember_if_diverse(&mut self, checkpoints: Checkpoints) -> bool {
+        let is_diverse = self.is_diverse(checkpoints);
+        if is_diverse && !self.diverse.contains(&checkpoints) {
             self.diverse.push_front(checkpoints);
             self.diverse.truncate(REMEMBERED);
         }
-        self.diverse.contains(&checkpoints)
+        is_diverse
     }
 
     /// The newest slot that the head of an honest peer has reached for certain.

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use eth::{AttestationData, Epoch, Root, Slot};
+use eth::{AttestationData, Checkpoint, Epoch, Root, Slot};
 use qbft::Time;
 
 use super::clients::Clients;
 use super::condition::{Condition, Steady};
-use super::report::{Role, SyncStatus};
+use super::report::{Checkpoints, Role, SyncStatus};
 use crate::window::Window;
 use crate::{BeaconNodeId, Head};
 
@@ -211,6 +211,24 @@ impl Endpoint {
 
     pub(super) fn vote(&self, epoch: Epoch) -> Option<&AttestationData> {
         self.votes.get(&epoch)
+    }
+
+    /// The checkpoints that it would name for the epoch now. They differ from its vote if it has verified the epoch's first block only
+    /// after that vote: some beacon nodes repeat their first attestation data for the rest of the slot.
+    pub(super) fn present_checkpoints(&self, epoch: Epoch, window: &Window) -> Option<Checkpoints> {
+        let vote = self.vote(epoch)?;
+        let first_slot = window.spec().first_slot(epoch);
+        let mut since_target = self.heads.iter().take_while(|head| head.root != vote.target.root);
+        let late = since_target.find(|head| head.slot == first_slot && !head.is_optimistic);
+        let late = late.filter(|_| vote.beacon_block_root == vote.target.root);
+        let root = late.map_or(vote.target.root, |head| head.root);
+        Some(Checkpoints { source: vote.source, target: Checkpoint { epoch, root } })
+    }
+
+    /// Whether the block was its verified head before the epoch's first block, so that it would have named it as the target.
+    pub(super) fn had_as_target(&self, target: Checkpoint, window: &Window) -> bool {
+        let first_slot = window.spec().first_slot(target.epoch);
+        self.announced(target.root).is_some_and(|head| head.slot < first_slot && !head.is_optimistic)
     }
 
     pub(super) fn latest_vote(&self) -> Option<&AttestationData> {

@@ -50,6 +50,15 @@ pub struct EndpointDetail {
     pub latency_ns: Option<i64>,
 }
 
+/// How a target that the beacon nodes have not named in their attestation data stands to their chain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OtherTarget {
+    /// They would name it now.
+    Present,
+    /// They would have named it before they had the epoch's first block.
+    Former,
+}
+
 /// A node's beacon nodes.
 #[derive(Debug)]
 pub(crate) struct LocalBeaconNodes {
@@ -273,6 +282,23 @@ impl LocalBeaconNodes {
     /// The epoch's checkpoints, if this node's own beacon nodes confirm any.
     pub(crate) fn confirmed(&self, epoch: Epoch, now: Time) -> Option<Checkpoints> {
         elect(&self.checkpoint_ballots(epoch, now), self.rules.quorum)
+    }
+
+    /// What the beacon nodes' verified heads say of checkpoints that are not the confirmed ones. The same beacon nodes decide as for
+    /// those, so one that has verified an invalid block is outvoted here too. The source must be the confirmed one.
+    pub(crate) fn other_target(&self, checkpoints: Checkpoints, now: Time) -> Option<OtherTarget> {
+        let epoch = checkpoints.target.epoch;
+        self.confirmed(epoch, now).filter(|confirmed| confirmed.source == checkpoints.source)?;
+        let is_elected = |holds: &dyn Fn(&Endpoint) -> bool| {
+            let choice = |endpoint: &Endpoint| endpoint.vote(epoch).map(|_| holds(endpoint));
+            let ballots: Vec<_> = self.ballots(epoch, now, choice).map(|(_, ballot)| ballot).collect();
+            elect(&ballots, self.rules.quorum) == Some(true)
+        };
+        if is_elected(&|endpoint| endpoint.present_checkpoints(epoch, &self.window) == Some(checkpoints)) {
+            return Some(OtherTarget::Present);
+        }
+        is_elected(&|endpoint| endpoint.had_as_target(checkpoints.target, &self.window))
+            .then_some(OtherTarget::Former)
     }
 
     /// Whether no beacon node answers, and none has to.

@@ -195,7 +195,9 @@ impl Engine {
         };
         let (is_late, is_vouched_for) =
             (agreement.is_late(&value.hash, self.now), agreement.values.is_vouched_for(&value.hash));
-        let proposed = Proposed { content: &value.content, agreement, is_late, is_vouched_for };
+        let is_target_tolerated = self.tolerates_target(duty, value);
+        let proposed =
+            Proposed { content: &value.content, agreement, is_late, is_vouched_for, is_target_tolerated };
         steps(duty.kind).judge(self.view(), duty.slot, &proposed)
     }
 

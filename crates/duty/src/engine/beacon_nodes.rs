@@ -8,8 +8,8 @@ use qbft::{PeerIndex, Time};
 use super::Engine;
 use crate::agreement::ValueStatus;
 use crate::beacon_nodes::{
-    BeaconReport, Checkpoints, ClientRisk, ClusterBeaconNodes, Exposure, LocalBeaconNodes, Overview, Ranking,
-    SyncStatus,
+    BeaconReport, Checkpoints, ClientRisk, ClusterBeaconNodes, Exposure, LocalBeaconNodes, OtherTarget,
+    Overview, Ranking, SyncStatus,
 };
 use crate::config::Config;
 use crate::permit::PermitStatus;
@@ -153,6 +153,8 @@ impl Engine {
             let confirmed = self.beacon.local.confirmed(self.window.spec().epoch_of(duty.slot), self.now);
             self.withdraw_unless(duty, confirmed, out);
             self.inquire(duty, out);
+            // A head that is not followed, or a peer's report, may complete the evidence for another target.
+            self.judge(duty, out);
         }
     }
 
@@ -166,10 +168,11 @@ impl Engine {
             (agreement.own.attestation, agreement.own.value) = (None, None);
             agreement.ask_again(now);
         }
-        let values = &agreement.values;
+        let Some(values) = self.duties.agreement(&duty).map(|agreement| &agreement.values) else { return };
         let is_withdrawn = |value: &&Value| {
             matches!(values.status(&value.hash), Some(ValueStatus::Accepted | ValueStatus::Consulting))
                 && value.content.attestation_data().is_some_and(is_outdated)
+                && !self.tolerates_target(duty, value)
         };
         for hash in values.iter().filter(is_withdrawn).map(|value| value.hash).collect::<Vec<_>>() {
             self.agreement(duty).values.set_status(&hash, ValueStatus::Waiting);
@@ -177,10 +180,33 @@ impl Engine {
         }
     }
 
+    /// Whether this node prepares the attestation data although its own has another target, which a late first block of an epoch causes.
+    /// A former target is a wrong vote that earns only the reward for the source. It is taken only from a quorum, since later leaders may
+    /// then be unable to propose anything else.
+    pub(super) fn tolerates_target(&self, duty: Duty, value: &Value) -> bool {
+        let (Some(agreement), Some(data)) = (self.duties.agreement(&duty), value.content.attestation_data())
+        else {
+            return false;
+        };
+        let checkpoints = Checkpoints::from(data);
+        if duty.kind != DutyKind::Attester
+            || agreement.own.attestation.as_ref().map(Checkpoints::from) == Some(checkpoints)
+        {
+            return false;
+        }
+        let is_on_own_chain = match self.beacon.local.other_target(checkpoints, self.now) {
+            Some(OtherTarget::Present) => true,
+            Some(OtherTarget::Former) => agreement.values.is_backed_by_quorum(&value.hash),
+            None => false,
+        };
+        is_on_own_chain
+            && (!self.config.beacon_nodes.two_clients || self.beacon.cluster.is_diverse(checkpoints))
+    }
+
     /// The checkpoints that this node proposes and prepares in the slot's epoch.
     pub(super) fn confirmed_checkpoints(&mut self, slot: Slot) -> Option<Checkpoints> {
         let confirmed = self.beacon.local.confirmed(self.window.spec().epoch_of(slot), self.now)?;
-        (!self.config.beacon_nodes.two_clients || self.beacon.cluster.is_diverse(confirmed))
+        (!self.config.beacon_nodes.two_clients || self.beacon.cluster.remember_if_diverse(confirmed))
             .then_some(confirmed)
     }
 

@@ -61,7 +61,16 @@ fn judged(set: &BTreeMap<GroupKey, AttesterDatum>, own: Option<AttestationData>,
     let (on_duty, own, head) = (Some(&on_duty), own.as_ref(), KNOWN);
     attester(
         set,
-        &AttesterView { spec: &spec, slot: SLOT, on_duty, own, head, checkpoint_of_head: None, is_late },
+        &AttesterView {
+            spec: &spec,
+            slot: SLOT,
+            on_duty,
+            own,
+            head,
+            checkpoint_of_head: None,
+            is_target_tolerated: false,
+            is_late,
+        },
     )
 }
 
@@ -117,6 +126,33 @@ fn attestation_data_is_judged_field_by_field() {
     }
 }
 
+#[test]
+fn a_tolerated_target_changes_nothing_about_the_source_and_needs_a_head_that_descends_from_it() {
+    let (spec, on_duty, late) = (spec(), on_duty(), Root([8; 32]));
+    let own = AttestationData { beacon_block_root: data().target.root, ..data() };
+    let judged = |head: Root, source: Root| {
+        let mut set = set();
+        each(&mut set, |datum| {
+            (datum.data.beacon_block_root, datum.data.source.root, datum.data.target.root) =
+                (head, source, late);
+        });
+        let view = AttesterView {
+            spec: &spec,
+            slot: SLOT,
+            on_duty: Some(&on_duty),
+            own: Some(&own),
+            head: KNOWN,
+            checkpoint_of_head: Some(head),
+            is_target_tolerated: true,
+            is_late: true,
+        };
+        attester(&set, &view)
+    };
+    assert_eq!(judged(late, own.source.root), Judgement::Accept);
+    assert_eq!(judged(late, late), Judgement::Refuse(Reason::CheckpointsDiffer));
+    assert_eq!(judged(own.beacon_block_root, own.source.root), Judgement::Refuse(Reason::HeadOffTarget));
+}
+
 /// From Gloas on the index says whether the block's payload was there (EIP-7732).
 #[test]
 fn the_index_of_attestation_data_has_two_values_from_gloas_on() {
@@ -159,7 +195,16 @@ fn what_a_vote_says_of_a_payload_is_held_against_the_block_and_the_own_view() {
         let (on_duty, own) = (Some(&on_duty), Some(&own));
         attester(
             &set,
-            &AttesterView { spec: &spec, slot: SLOT, on_duty, own, head, checkpoint_of_head: None, is_late },
+            &AttesterView {
+                spec: &spec,
+                slot: SLOT,
+                on_duty,
+                own,
+                head,
+                checkpoint_of_head: None,
+                is_target_tolerated: false,
+                is_late,
+            },
         )
     };
     let own_head = data().beacon_block_root;
@@ -197,6 +242,7 @@ fn what_is_not_known_is_waited_for() {
         own: Some(&own),
         head,
         checkpoint_of_head: None,
+        is_target_tolerated: false,
         is_late,
     };
     assert_eq!(attester(&set(), &view), Judgement::Wait(Reason::DutiesUnknown));
@@ -214,7 +260,16 @@ fn a_vote_for_a_block_that_nobody_knows_is_not_cast() {
         let (on_duty, own) = (Some(&on_duty), Some(&own));
         attester(
             set,
-            &AttesterView { spec: &spec, slot: SLOT, on_duty, own, head, checkpoint_of_head: None, is_late },
+            &AttesterView {
+                spec: &spec,
+                slot: SLOT,
+                on_duty,
+                own,
+                head,
+                checkpoint_of_head: None,
+                is_target_tolerated: false,
+                is_late,
+            },
         )
     };
     let unknown = Some(BlockStatus::Unknown);
@@ -242,7 +297,16 @@ fn a_head_that_does_not_descend_from_the_target_is_refused_in_every_round() {
             let (on_duty, own, head) = (Some(&on_duty), Some(&own), KNOWN);
             attester(
                 &set,
-                &AttesterView { spec: &spec, slot: SLOT, on_duty, own, head, checkpoint_of_head, is_late },
+                &AttesterView {
+                    spec: &spec,
+                    slot: SLOT,
+                    on_duty,
+                    own,
+                    head,
+                    checkpoint_of_head,
+                    is_target_tolerated: false,
+                    is_late,
+                },
             )
         };
         assert_eq!(judged(Some(own.target.root)), Judgement::Accept);

@@ -37,6 +37,7 @@ impl Steps for Attester {
             own: proposed.agreement.own.attestation.as_ref(),
             head: head.and_then(|head| view.block_status(slot, proposed.agreement, &head)),
             checkpoint_of_head: head.and_then(|head| proposed.agreement.position(&head).checkpoint),
+            is_target_tolerated: proposed.is_target_tolerated,
             is_late: proposed.is_late,
         };
         judge::attester(set, &view)

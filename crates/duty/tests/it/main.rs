@@ -33,6 +33,7 @@ mod homes;
 mod info_sync;
 mod last_moments;
 mod late_answers;
+mod late_first_blocks;
 mod leader_shares;
 mod leaders;
 mod ledgers;

@@ -35,6 +35,23 @@ impl Plan {
         }
         self.faults.sort_by_key(|planned| planned.at);
     }
+
+    /// In one world of eight, blocks come when attestations are due, and the beacon nodes of some operators keep their first answer.
+    pub(super) fn draw_caches(&mut self, base: u64) {
+        let mut random = Random::new(base ^ 0x0cac_4ed0);
+        if !random.one_in(8) {
+            return;
+        }
+        let late = Fault::LateBlocks {
+            first_ms: random.between(3_500, 4_000),
+            spread_ms: random.between(300, 1_500),
+        };
+        for fault in std::iter::repeat_n(Fault::CachesAnswers, self.settings.nodes).chain([late]) {
+            let node = random.below(self.settings.nodes);
+            self.faults.push(Planned { number: self.faults.len(), at: Time(0), node, fault });
+        }
+        self.faults.sort_by_key(|planned| planned.at);
+    }
 }
 
 /// The beacon nodes of one operator have different clients, so that it can meet the two-client rule beside old peers too.

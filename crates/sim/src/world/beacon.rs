@@ -66,7 +66,11 @@ impl Chain {
         if let Some(invalid_data) = beacon.invalid_data {
             invalid_data.apply(&mut data);
         }
-        beacon.serves_duties().then_some(data)
+        if beacon.caches {
+            data = beacon.cached.get().filter(|first| first.slot >= slot).unwrap_or(data);
+            beacon.cached.set(Some(data));
+        }
+        (beacon.serves_duties() && !(beacon.caches && data.slot > slot)).then_some(data)
     }
 
     /// The attestation data with that root, on any branch.

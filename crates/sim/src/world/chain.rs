@@ -259,6 +259,8 @@ impl Chain {
             (block, branch) if block < self.spec.first_slot(epoch) || branch == INVALID => {
                 Checkpoint { epoch, root: block_root(block, branch) }
             }
+            // The other branches share the checkpoints of the first.
+            (block, _) if beacon.fork == 0 => Checkpoint { epoch, root: block_root(block, 0) },
             _ => Checkpoint {
                 epoch,
                 root: Root(hash(&[b"checkpoint", &epoch.0.to_le_bytes(), &[beacon.fork]])),

@@ -255,6 +255,11 @@ impl World {
         let beacon = self.nodes[node].beacon_at_mut(position);
         beacon.lacks_block.take_if(|lacked| *lacked == slot);
         if beacon.responds() && self.settings.head_ms.is_some() {
+            // A verified head reports a target too, whether or not the beacon node is asked again.
+            let beacon = self.nodes[node].beacon_at(position);
+            if self.is_honest(node) && !beacon.is_optimistic() {
+                self.checks.reported(&self.chain.attestation_data(slot, beacon));
+            }
             self.announce_head(node, position, slot, 0);
         }
     }

@@ -1,5 +1,7 @@
 //! The state of a beacon node, and its faults.
 
+use std::cell::Cell;
+
 use eth::{Address, AttestationData, Slot};
 
 /// The cluster's fee recipient.
@@ -32,6 +34,10 @@ pub struct Beacon {
     pub block_ms: Option<i64>,
     /// The slot whose block it does not have yet.
     pub lacks_block: Option<Slot>,
+    /// Whether it repeats its first attestation data of a slot, and gives none for earlier slots.
+    pub caches: bool,
+    /// Its first attestation data of the latest slot, if it caches.
+    pub cached: Cell<Option<AttestationData>>,
     /// The branch of its head. Honest beacon nodes may differ.
     pub head: u8,
     /// The fork of its checkpoints.
@@ -166,6 +172,8 @@ impl Default for Beacon {
             build_ms: 0,
             block_ms: None,
             lacks_block: None,
+            caches: false,
+            cached: Cell::new(None),
             head: 0,
             fork: 0,
             shuffling: None,
