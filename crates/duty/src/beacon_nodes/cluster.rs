@@ -87,10 +87,19 @@ impl ClusterBeaconNodes {
 
     /// The newest slot that the head of an honest peer has reached for certain.
     pub(crate) fn peers_head_slot(&self, me: PeerIndex) -> Option<Slot> {
+        self.head_slot_of_more_than(qbft::faults(self.reports.len()), me)
+    }
+
+    /// The newest slot that the heads of so many peers have reached that every quorum has one of them. They are more than f.
+    pub(crate) fn unavoidable_head_slot(&self, me: PeerIndex) -> Option<Slot> {
+        self.head_slot_of_more_than(self.reports.len() - qbft::quorum(self.reports.len()), me)
+    }
+
+    fn head_slot_of_more_than(&self, count: usize, me: PeerIndex) -> Option<Slot> {
         let peers = self.reports.iter().enumerate().filter(|(node, _)| *node != usize::from(me.0));
         let mut slots: Vec<Slot> = peers.filter_map(|(_, report)| report.as_ref()?.head_slot).collect();
         slots.sort_unstable();
-        slots.into_iter().nth_back(qbft::faults(self.reports.len()))
+        slots.into_iter().nth_back(count)
     }
 
     /// The sides of the split, the one with most nodes first. Empty if there is no split.
@@ -177,6 +186,21 @@ mod tests {
         let mut cluster = ClusterBeaconNodes::new(4);
         for (epoch, targets) in [(1, "AABB"), (1, "BBBB"), (2, "CCD"), (2, "DDD"), (2, "DDD"), (2, "DDD")] {
             assert_eq!(review(&mut cluster, epoch, targets), None, "{targets}");
+        }
+    }
+
+    #[test]
+    fn a_head_is_unavoidable_only_if_the_other_nodes_are_no_quorum() {
+        for (nodes, needed) in [(2, 1), (3, 2), (4, 2), (5, 2), (6, 3), (7, 3)] {
+            let mut cluster = ClusterBeaconNodes::new(nodes);
+            let first = (1..nodes as u8).find(|peer| {
+                cluster.hear(
+                    PeerIndex(*peer),
+                    BeaconReport { head_slot: Some(Slot(9)), ..BeaconReport::default() },
+                );
+                cluster.unavoidable_head_slot(PeerIndex(0)).is_some()
+            });
+            assert_eq!(first, Some(needed), "{nodes} nodes");
         }
     }
 

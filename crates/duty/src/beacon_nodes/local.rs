@@ -1,6 +1,6 @@
 //! A node's own beacon nodes, compared with each other: which checkpoints they confirm, whose heads are followed, and whom to ask first.
 
-use eth::{AttestationData, Epoch, Root, Slot};
+use eth::{AttestationData, Checkpoint, Epoch, Root, Slot};
 use qbft::Time;
 
 use super::clients::Clients;
@@ -289,16 +289,27 @@ impl LocalBeaconNodes {
     pub(crate) fn other_target(&self, checkpoints: Checkpoints, now: Time) -> Option<OtherTarget> {
         let epoch = checkpoints.target.epoch;
         self.confirmed(epoch, now).filter(|confirmed| confirmed.source == checkpoints.source)?;
-        let is_elected = |holds: &dyn Fn(&Endpoint) -> bool| {
-            let choice = |endpoint: &Endpoint| endpoint.vote(epoch).map(|_| holds(endpoint));
-            let ballots: Vec<_> = self.ballots(epoch, now, choice).map(|(_, ballot)| ballot).collect();
-            elect(&ballots, self.rules.quorum) == Some(true)
-        };
+        let is_elected = |holds: &dyn Fn(&Endpoint) -> bool| self.is_elected(epoch, now, holds);
         if is_elected(&|endpoint| endpoint.present_checkpoints(epoch, &self.window) == Some(checkpoints)) {
             return Some(OtherTarget::Present);
         }
         is_elected(&|endpoint| endpoint.had_as_target(checkpoints.target, &self.window))
             .then_some(OtherTarget::Former)
+    }
+
+    /// Whether the beacon nodes would name another target than this one now.
+    pub(crate) fn is_outdated(&self, target: Checkpoint, now: Time) -> bool {
+        let present = |endpoint: &Endpoint| endpoint.present_checkpoints(target.epoch, &self.window);
+        self.is_elected(target.epoch, now, |endpoint| {
+            present(endpoint).is_some_and(|present| present.target != target)
+        })
+    }
+
+    /// Whether the beacon nodes that decide on the epoch's checkpoints say so.
+    fn is_elected(&self, epoch: Epoch, now: Time, holds: impl Fn(&Endpoint) -> bool) -> bool {
+        let choice = |endpoint: &Endpoint| endpoint.vote(epoch).map(|_| holds(endpoint));
+        let ballots: Vec<_> = self.ballots(epoch, now, choice).map(|(_, ballot)| ballot).collect();
+        elect(&ballots, self.rules.quorum) == Some(true)
     }
 
     /// Whether no beacon node answers, and none has to.
@@ -325,6 +336,14 @@ impl LocalBeaconNodes {
     fn best_slot(&self, now: Time) -> Option<Slot> {
         let believed = self.ids().filter(|id| self.is_believed(*id));
         believed.filter_map(|id| self.head_slot(id)).filter(|slot| *slot <= self.window.slot_at(now)).max()
+    }
+
+    /// Whether all beacon nodes lack blocks that peers have had for some time. `of_peers` is a slot that their heads have reached.
+    pub(crate) fn are_behind(&self, of_peers: Option<Slot>, now: Time) -> bool {
+        // The present slot's block may be on its way, after any number of empty slots.
+        let present = self.window.slot_at(now);
+        lag(self.best_slot(now), of_peers.map(|slot| slot.min(Slot(present.0.saturating_sub(1)))))
+            >= BEHIND_SLOTS
     }
 
     /// The slot that a head should have reached. `of_peers` is one that an honest peer has reached.

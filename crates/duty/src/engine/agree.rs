@@ -9,7 +9,7 @@ use qbft::{Hash, PeerIndex, Role, Round};
 use slashing::{Permit, Refusal};
 
 use super::{Config, Engine};
-use crate::agreement::{Excess, ValueStatus, namer_in, signer_names_stray_value};
+use crate::agreement::{Agreement, Excess, ValueStatus, namer_in, signer_names_stray_value};
 use crate::judge::{self, Judgement};
 use crate::kinds::{Proposed, steps};
 use crate::permit::{self, PermitStatus};
@@ -118,11 +118,15 @@ impl Engine {
 
     /// Proposes this node's value if it leads the round. Not earlier, because the value may still change.
     pub(super) fn offer(&mut self, duty: Duty, out: &mut Vec<Output>) {
-        let me = self.config.me;
-        let agreement = self.agreement(duty);
-        if agreement.leader() != me || agreement.decided.is_some() {
+        let leads = |agreement: &Agreement| {
+            agreement.leader() == self.config.me
+                && agreement.decided.is_none()
+                && !self.cannot_lead(agreement)
+        };
+        if !self.duties.agreement(&duty).is_some_and(leads) {
             return;
         }
+        let agreement = self.agreement(duty);
         if let Some(value) = agreement.own.value.clone() {
             let hash = value.hash;
             agreement.values.hold(value);

@@ -6,7 +6,7 @@ use eth::{AttestationData, Slot};
 use qbft::{PeerIndex, Time};
 
 use super::Engine;
-use crate::agreement::ValueStatus;
+use crate::agreement::{Agreement, ValueStatus};
 use crate::beacon_nodes::{
     BeaconReport, Checkpoints, ClientRisk, ClusterBeaconNodes, Exposure, LocalBeaconNodes, OtherTarget,
     Overview, Ranking, SyncStatus,
@@ -201,6 +201,28 @@ impl Engine {
         };
         is_on_own_chain
             && (!self.config.beacon_nodes.two_clients || self.beacon.cluster.is_diverse(checkpoints))
+    }
+
+    /// Whether the peers' heads show that all local beacon nodes lack the latest blocks, as one without gossip does while it calls itself
+    /// synced. This node then leads no round: its block would begin a fork, and its attestation data would name an old head.
+    pub(super) fn is_behind(&self) -> bool {
+        self.beacon.local.are_behind(self.beacon.cluster.unavoidable_head_slot(self.config.me), self.now)
+    }
+
+    /// Whether this node has nothing good to propose in the agreement, and so wants its rounds skipped.
+    pub(super) fn cannot_lead(&self, agreement: &Agreement) -> bool {
+        agreement.own.has_failed() || self.is_behind() || self.has_outdated_target(agreement)
+    }
+
+    /// Whether the epoch's first block has come after this node's attestation data, and a peer may still propose the right target. Peers that
+    /// have it would refuse this node's value, whose proposal doubles its round by the timer. After half a slot that value is better than none.
+    pub(super) fn has_outdated_target(&self, agreement: &Agreement) -> bool {
+        agreement.own.attestation.is_some_and(|own| {
+            let due = self.window.due(Duty::new(own.slot, DutyKind::Attester));
+            own.beacon_block_root == own.target.root
+                && self.now.0 < due.0.saturating_add(self.window.slot_ns() / 2)
+                && self.beacon.local.is_outdated(own.target, self.now)
+        })
     }
 
     /// The checkpoints that this node proposes and prepares in the slot's epoch.

@@ -46,11 +46,15 @@ impl Engine {
         // With a new head, the beacon node may now know a missing block or return other data.
         for duty in self.running_in(|duty, _| duty.slot.0 <= head.slot.0.saturating_add(1)) {
             let now = self.now;
+            let has_outdated_target =
+                self.duties.agreement(&duty).is_some_and(|agreement| self.has_outdated_target(agreement));
             let agreement = self.agreement(duty);
             // A skipped round is over before this node would have found out by a refusal that its data is out of date.
             let is_outdated =
                 |own: AttestationData| own.slot == head.slot && own.beacon_block_root != head.root;
-            if agreement.patience.is_on && agreement.own.attestation.is_some_and(is_outdated) {
+            if has_outdated_target
+                || (agreement.patience.is_on && agreement.own.attestation.is_some_and(is_outdated))
+            {
                 agreement.ask_again(now);
             }
             agreement.ask_now(now);
@@ -280,7 +284,10 @@ impl Engine {
                 agreement.own.votes_since.get_or_insert((agreement.round, now));
             }
         }
+        // A block is requested once, and must not be proposed when the beacon node has caught up.
+        let is_stale = duty.kind == DutyKind::Proposer && self.is_behind();
         match self.judgement(duty, &value) {
+            _ if is_stale => self.refuse_own(duty, Reason::StaleParent, out),
             Judgement::Refuse(reason) => self.refuse_own(duty, reason, out),
             Judgement::Accept | Judgement::Wait(_) => {
                 let own = &mut self.agreement(duty).own;

@@ -130,7 +130,7 @@ impl Engine {
 
     pub(super) fn is_present(&self, node: PeerIndex, duty: Duty, agreement: &Agreement) -> bool {
         match node == self.config.me {
-            true => !agreement.own.has_failed(),
+            true => !self.cannot_lead(agreement),
             false => self.presence.is_present(node, duty, self.now),
         }
     }

@@ -110,7 +110,7 @@ impl Engine {
     fn failed_duties(&self) -> Vec<Duty> {
         let has_failed = |state: &DutyState| {
             state.is_agreeing()
-                && state.agreement.as_ref().is_some_and(|agreement| agreement.own.has_failed())
+                && state.agreement.as_ref().is_some_and(|agreement| self.cannot_lead(agreement))
         };
         self.duties.waiting(has_failed).into_iter().rev().take(PeerStatus::MOST_FAILED).collect()
     }

@@ -33,7 +33,7 @@ pub(crate) struct ProposerView<'a> {
     pub(crate) min_bid_gwei: u64,
     /// The block that this node would propose.
     pub(crate) alternative: Alternative,
-    /// Whether an honest peer has accepted the block, or an honest leader has had its round in vain. An old parent and a low
+    /// Whether an honest peer has accepted the block, or an honest leader has had its round in vain. A skipped block and a low
     /// payment are then honest differences between beacon nodes, and this block is better than none.
     pub(crate) is_lenient: bool,
     /// Whether this is the first round.
@@ -107,18 +107,19 @@ fn compared(proposal: &Proposal, view: &ProposerView<'_>) -> Judgement {
         && proposal.bid_gwei().is_some()
         && matches!(view.alternative, Alternative::Built(_));
     match view.is_lenient {
+        _ if is_stale(proposal, view) => Judgement::Refuse(Reason::StaleParent),
         true if !insists => Judgement::Accept,
-        false if is_stale(proposal, view) => Judgement::Refuse(Reason::StaleParent),
         _ => payment(proposal, view),
     }
 }
 
 /// Whether the block skips more of the local chain than one late block, which beacon nodes skip deliberately. A timely block has its
-/// slot's attestations, so the chain would keep it and orphan the cluster's.
+/// slot's attestations, so the chain would keep it and orphan the cluster's. The weaker rules let one timely block pass, about which honest
+/// nodes can differ. A block that skips two is lost in any case, and would only give its beacon node a fork of its own.
 fn is_stale(proposal: &Proposal, view: &ProposerView<'_>) -> bool {
     let is_own_parent =
         matches!(view.alternative, Alternative::Built(own) if own.parent == proposal.parent_root());
-    let too_many = if view.is_head_timely { 1 } else { BlockPosition::MOST_LATER_BLOCKS };
+    let too_many = if view.is_head_timely && !view.is_lenient { 1 } else { BlockPosition::MOST_LATER_BLOCKS };
     view.later_blocks >= too_many && !is_own_parent
 }
 

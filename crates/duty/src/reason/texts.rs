@@ -251,7 +251,8 @@ impl Reason {
             Reason::StaleParent => (
                 "stale_parent",
                 "The leader's block leaves out a block that this node's beacon node got in time, or two blocks, so the chain \
-                 would probably orphan it. The leader's beacon node may be behind: tell its operator.",
+                 would probably orphan it. A node also refuses its own block while its peers' heads are two slots ahead. The leader's \
+                 beacon node may be behind or without peers: tell its operator.",
             ),
             Reason::PaysTooLittle => (
                 "pays_too_little",

@@ -148,7 +148,10 @@ fn honest_differences_between_beacon_nodes_cost_a_block_one_round_at_most() {
                 (0..4)
                     .filter(|node| differing >> node & 1 == 1)
                     .for_each(|node| differ(&mut world.nodes[node].beacon));
-                let block = published_by(&mut world, AFTER_ONE_ROUND_MS);
+                // A block that skips three would be orphaned, so each such leader costs its round.
+                let is_behind = |round| world.nodes[leader(proposing(SLOT), round, 4)].beacon.skips == 3;
+                let more_ms = if is_behind(1) && is_behind(2) { 1_000 } else { 0 };
+                let block = published_by(&mut world, AFTER_ONE_ROUND_MS + more_ms);
                 assert!(
                     block.is_some(),
                     "{name} at {differing:04b}, Gloas {is_gloas}, builders {takes_builders}"

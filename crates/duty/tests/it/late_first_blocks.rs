@@ -141,3 +141,14 @@ fn the_former_target_is_prepared_only_after_a_quorum_and_only_if_it_was_the_own_
         assert_eq!(proposed.consulted().len(), usize::from(is_accepted));
     }
 }
+
+#[test]
+fn the_former_target_is_proposed_after_half_a_slot_if_no_node_has_a_better_one() {
+    let settings =
+        Settings { rules: ConsensusRules::CHARON, propose_every: 0, uplink_mbit: None, ..homes(4) };
+    let mut world = running(settings, 1);
+    world.nodes.iter_mut().for_each(|node| (node.beacon.block_ms, node.beacon.caches) = (Some(4_400), true));
+    world.run_until_slot(FIRST + 1);
+    assert_eq!(world.vote_in(FIRST).map(|vote| vote.target.root), Some(block_root(Slot(FIRST - 1), 0)));
+    assert_eq!(world.decided_in(0, attesting(FIRST)), Some(7), "it is the first round that begins after 6 s");
+}

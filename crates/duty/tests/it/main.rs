@@ -38,6 +38,7 @@ mod leader_shares;
 mod leaders;
 mod ledgers;
 mod limits;
+mod mute_beacon_nodes;
 mod names;
 mod node;
 mod order;

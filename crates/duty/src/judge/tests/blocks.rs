@@ -106,7 +106,9 @@ fn a_block_may_leave_out_only_one_late_block() {
         (2, 1, false, false, Judgement::Accept),
         (2, 1, true, false, Judgement::Refuse(Reason::StaleParent)),
         (2, 2, false, false, Judgement::Refuse(Reason::StaleParent)),
-        (2, 2, true, true, Judgement::Accept),
+        (2, 1, true, true, Judgement::Accept),
+        (2, 2, true, true, Judgement::Refuse(Reason::StaleParent)),
+        (2, 2, false, true, Judgement::Refuse(Reason::StaleParent)),
         // The own beacon node builds on it too.
         (1, 2, true, false, Judgement::Accept),
     ] {
