@@ -109,11 +109,13 @@ impl OwnView {
 }
 
 impl Agreement {
+    /// `doublings` are those of patience that earlier instances have needed.
     pub(crate) fn new(
         duty: Duty,
         me: PeerIndex,
         config: Config,
         protocol: Protocol,
+        doublings: u32,
         window: &Window,
     ) -> Agreement {
         Agreement {
@@ -130,7 +132,7 @@ impl Agreement {
             refused: None,
             values: ValueStore::new(config.peers),
             requests: ValueRequests::default(),
-            patience: Patience::default(),
+            patience: Patience::new(qbft::faults(config.peers), doublings),
             own_vote: None,
             owes_old_peers: false,
             may_skip: protocol == Protocol::Fast,
@@ -146,6 +148,11 @@ impl Agreement {
 
     pub(crate) fn leader_of(&self, round: Round) -> PeerIndex {
         self.config.leader(round)
+    }
+
+    /// When the timer of the wire ends the round unless a proposal doubles it.
+    pub(crate) fn end_of(&self, round: Round) -> Time {
+        self.config.timer.deadline(round, false)
     }
 
     /// Makes the round the current one.
@@ -331,7 +338,7 @@ mod tests {
         let window = Window::new(Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu));
         let duty = Duty::new(Slot(10), DutyKind::Attester);
         let config = ConsensusRules::CHARON.instance(duty, 4, Role::Voter, &window);
-        (Agreement::new(duty, PeerIndex(0), config, Protocol::Charon, &window), window.answer_by(duty))
+        (Agreement::new(duty, PeerIndex(0), config, Protocol::Charon, 0, &window), window.answer_by(duty))
     }
 
     #[test]

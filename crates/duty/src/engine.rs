@@ -49,7 +49,7 @@ use crate::selections::Selections;
 use crate::state::DutyState;
 use crate::window::Window;
 use crate::{
-    Answer, Content, Duty, Input, JobId, Notice, Output, Partial, Question, Reason, RequestId, Seat,
+    Answer, Content, Duty, DutyKind, Input, JobId, Notice, Output, Partial, Question, Reason, RequestId, Seat,
 };
 
 /// The most jobs that the workers may have at the same time. A submission beyond that is refused.
@@ -142,6 +142,8 @@ pub struct Engine {
     presence: Presence,
     announced: statuses::Announced,
     leader_shares: LeaderShares,
+    /// For each kind of duty: how often patience had to double lately.
+    doublings: BTreeMap<DutyKind, u32>,
     /// For each peer that has reported it: whether the peer accepts several sync contributions for one validator.
     plural_readers: BTreeMap<PeerIndex, bool>,
     /// What the nodes' priorities have in common, as last agreed on.
@@ -206,6 +208,7 @@ impl Engine {
             presence: Presence::new(config.peers),
             announced: statuses::Announced::default(),
             leader_shares: LeaderShares::default(),
+            doublings: BTreeMap::new(),
             window,
             config,
             now,
@@ -504,7 +507,7 @@ impl Engine {
 
     /// The agreement on the duty, created at its first use.
     fn agreement(&mut self, duty: Duty) -> &mut Agreement {
-        let Engine { duties, config, window, began, first_connected, rollback, .. } = self;
+        let Engine { duties, config, window, began, first_connected, rollback, doublings, .. } = self;
         duties.state(duty).agreement.get_or_insert_with(|| {
             // A restarted node has forgotten its votes, and a duplicate node may be voting. Both join as observers.
             let observes_until = rollback::observes_until(config.peers, *began, *first_connected, window);
@@ -512,7 +515,8 @@ impl Engine {
             let is_observer = is_too_late || rollback.own_duplicates.forbid_signing();
             let role = if is_observer { Role::Observer } else { Role::Voter };
             let instance = config.rules.instance(duty, config.peers, role, window);
-            Box::new(Agreement::new(duty, config.me, instance, config.rules.protocol, window))
+            let doublings = doublings.get(&duty.kind).copied().unwrap_or(0);
+            Box::new(Agreement::new(duty, config.me, instance, config.rules.protocol, doublings, window))
         })
     }
 

@@ -293,7 +293,7 @@ mod tests {
         let window = Window::new(Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu));
         let duty = Duty::new(SLOT, kind);
         let config = crate::ConsensusRules::CHARON.instance(duty, 4, Role::Voter, &window);
-        let mut agreement = Agreement::new(duty, PeerIndex(0), config, crate::Protocol::Charon, &window);
+        let mut agreement = Agreement::new(duty, PeerIndex(0), config, crate::Protocol::Charon, 0, &window);
         agreement.started = Some(Time(0));
         change(&mut agreement);
         let mut state = DutyState::new(duty);

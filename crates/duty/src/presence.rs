@@ -12,9 +12,11 @@ pub(crate) const STATUS_INTERVAL_MS: i64 = 1_000;
 /// A peer is absent once it has sent no status for this long, which allows one status to be missing.
 const SILENCE_MS: i64 = 2_500;
 
-/// The round trip that is assumed for a peer until it has been measured. It is also the longest that counts, which limits the first
-/// patience to a second.
-const LONGEST_ROUND_TRIP_NS: i64 = 300_000_000;
+/// The round trip that is assumed for a peer until it has been measured. It gives a first patience of a second.
+const ASSUMED_ROUND_TRIP_NS: i64 = 300_000_000;
+
+/// The longest round trip that counts.
+const LONGEST_ROUND_TRIP_NS: i64 = 3_000_000_000;
 
 /// The median of so many round trips counts, so that one status which waited behind a block changes nothing.
 const SAMPLES: usize = 5;
@@ -57,7 +59,7 @@ impl Peer {
     fn round_trip_ns(&self) -> i64 {
         let mut sorted: Vec<i64> = self.round_trips_ns.iter().copied().collect();
         sorted.sort_unstable();
-        sorted.get(sorted.len().saturating_sub(1) / 2).copied().unwrap_or(LONGEST_ROUND_TRIP_NS)
+        sorted.get(sorted.len().saturating_sub(1) / 2).copied().unwrap_or(ASSUMED_ROUND_TRIP_NS)
     }
 }
 
@@ -164,7 +166,7 @@ impl Presence {
         round_trips.sort_unstable();
         self.needed
             .checked_sub(1)
-            .map_or(0, |last| round_trips.get(last).copied().unwrap_or(LONGEST_ROUND_TRIP_NS))
+            .map_or(0, |last| round_trips.get(last).copied().unwrap_or(ASSUMED_ROUND_TRIP_NS))
     }
 
     /// How long a round may take before this node first asks to skip it.
@@ -173,9 +175,14 @@ impl Presence {
     }
 
     /// The same for a block. The nearest quorum may include a Byzantine peer that withholds its votes in order to lead the next round
-    /// itself, so the farthest peer gets the time to vote too.
+    /// itself, so the farthest peer gets the time to vote too. It may be that peer, so it cannot raise the patience above a second.
     pub(crate) fn block_patience_ns(&self, now: Time) -> i64 {
-        patience_ns(self.round_trip_ns(now).max(self.farthest_ns(now)))
+        patience_ns(self.round_trip_ns(now).max(self.farthest_ns(now).min(ASSUMED_ROUND_TRIP_NS)))
+    }
+
+    /// The longest that a round can need for its messages, whichever peers its quorum has.
+    pub(crate) fn longest_round_ns(&self, now: Time) -> i64 {
+        patience_ns(self.farthest_ns(now))
     }
 
     /// The round trip to the farthest peer whose statuses arrive.
@@ -274,15 +281,19 @@ mod tests {
     }
 
     #[test]
-    fn patience_follows_the_nearest_quorum_and_is_at_most_a_second() {
+    fn patience_follows_the_nearest_quorum_and_for_a_block_the_farthest_peer_up_to_a_second() {
         let patience_ms = |round_trips: [i64; 3]| {
             let mut presence = hearing(3);
             for (peer, ms) in (1..).zip(round_trips) {
                 presence.hear(PeerIndex(peer), PeerStatus { echo: Some(at(-ms)), ..ready() }, at(0));
             }
-            presence.patience_ns(at(0)) / 1_000_000
+            [Presence::patience_ns, Presence::block_patience_ns, Presence::longest_round_ns]
+                .map(|patience_ns| patience_ns(&presence, at(0)) / 1_000_000)
         };
-        assert_eq!([[10, 50, 200], [9_000; 3], [-5; 3]].map(patience_ms), [250, 1_000, 1_000]);
+        assert_eq!(patience_ms([10, 50, 200]), [250, 700, 700]);
+        assert_eq!(patience_ms([10, 50, 2_000]), [250, 1_000, 6_100]);
+        assert_eq!([[3_000; 3], [9_000; 3]].map(patience_ms), [[9_100; 3]; 2]);
+        assert_eq!(patience_ms([-5; 3]), [1_000; 3], "nothing is measured");
     }
 
     #[test]

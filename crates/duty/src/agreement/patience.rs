@@ -6,7 +6,7 @@ use qbft::{Hash, Round, Time};
 const MOST_DOUBLINGS: u32 = 10;
 
 /// One node's patience with the rounds of one instance.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Patience {
     /// Whether this node asks to skip rounds. Once it does, it goes on doing so in this instance: after skipped rounds the timer of the
     /// wire is far away, and a peer that begins to pose as an old one must not be able to leave the cluster to it.
@@ -15,11 +15,20 @@ pub(crate) struct Patience {
     pub(crate) check_at: Option<Time>,
     /// The current round with its proposal, and since when this node has seen them.
     progress: Option<((Round, Option<Hash>), Time)>,
+    /// How often patience had to double in earlier instances of this kind of duty.
+    remembered: u32,
     /// In how many rounds patience has run out.
     exhausted: u32,
+    /// One more than the nodes that may be faulty: so many leaders in a row include an honest one.
+    leaders: u32,
 }
 
 impl Patience {
+    pub(crate) fn new(faults: usize, remembered: u32) -> Patience {
+        let leaders = u32::try_from(faults).unwrap_or(u32::MAX).saturating_add(1);
+        Patience { is_on: false, check_at: None, progress: None, remembered, exhausted: 0, leaders }
+    }
+
     /// Since when the instance has been in this round with this proposal. A proposal renews the patience, so that a leader which was a
     /// little late is not skipped while the votes for its value are on their way.
     pub(crate) fn unchanged_since(&mut self, round: Round, proposal: Option<Hash>, now: Time) -> Time {
@@ -27,14 +36,31 @@ impl Patience {
         self.progress.get_or_insert(((round, proposal), now)).1
     }
 
+    /// Since when patience has been waiting in that round, if it is the latest one.
+    pub(crate) fn waiting_since(&self, round: Round) -> Option<Time> {
+        self.progress.filter(|((latest, _), _)| *latest == round).map(|(_, since)| since)
+    }
+
     /// The patience for the current round. It doubles whenever it has run out f + 1 times, since an honest leader was among those rounds.
-    pub(crate) fn length_ns(&self, first_ns: i64, faults: usize) -> i64 {
-        let leaders = u32::try_from(faults).unwrap_or(u32::MAX).saturating_add(1);
-        first_ns << (self.exhausted / leaders).min(MOST_DOUBLINGS)
+    pub(crate) fn length_ns(&self, first_ns: i64) -> i64 {
+        first_ns.saturating_mul(1 << self.doublings())
+    }
+
+    fn doublings(&self) -> u32 {
+        self.remembered.saturating_add(self.exhausted / self.leaders).min(MOST_DOUBLINGS)
     }
 
     pub(crate) fn run_out(&mut self) {
         self.exhausted = self.exhausted.saturating_add(1);
+    }
+
+    /// The doublings with which the next instance begins, after a round that has decided within `took_ns`.
+    ///
+    /// They are those that this round has needed, so an outage teaches nothing, and one quick round takes back only one. They are never more
+    /// than this instance had, so Byzantine peers that delay each round to its last moment cannot raise them.
+    pub(crate) fn to_remember(&self, first_ns: i64, took_ns: i64) -> u32 {
+        let is_enough = |doublings: &u32| first_ns.saturating_mul(1 << doublings) >= took_ns;
+        (self.remembered.saturating_sub(1)..self.doublings()).find(is_enough).unwrap_or(self.doublings())
     }
 }
 
@@ -44,9 +70,9 @@ mod tests {
 
     #[test]
     fn patience_doubles_after_f_plus_one_rounds_up_to_a_limit() {
-        let mut patience = Patience::default();
+        let mut patience = Patience::new(2, 0);
         let mut next = || {
-            let length = patience.length_ns(1, 2);
+            let length = patience.length_ns(1);
             patience.run_out();
             length
         };
@@ -56,11 +82,29 @@ mod tests {
 
     #[test]
     fn a_new_round_and_a_proposal_each_renew_patience() {
-        let (mut patience, first, value) = (Patience::default(), Round::FIRST, Some(Hash([1; 32])));
+        let (mut patience, first, value) = (Patience::new(1, 0), Round::FIRST, Some(Hash([1; 32])));
         let states = [(first, None), (first, None), (first, value), (first, value), (first.next(), None)];
         let since = (0..)
             .zip(states)
             .map(|(now, (round, value))| patience.unchanged_since(round, value, Time(now)).0);
         assert_eq!(since.collect::<Vec<_>>(), [0, 0, 2, 2, 4]);
+    }
+
+    #[test]
+    fn only_doublings_that_were_reached_and_needed_are_remembered_and_they_fade_one_by_one() {
+        // What was remembered, the rounds in which patience has run out, how long the last round took, and what is remembered now.
+        for (remembered, exhausted, took_ns, expected) in [
+            (0, 0, 9_000, 0),
+            (0, 6, 9_000, 3),
+            (0, 6, 400, 2),
+            (0, 6, 401, 3),
+            (0, 20, 100, 0),
+            (3, 0, 1, 2),
+            (3, 0, 800, 3),
+        ] {
+            let mut patience = Patience::new(1, remembered);
+            (0..exhausted).for_each(|_| patience.run_out());
+            assert_eq!(patience.to_remember(100, took_ns), expected, "{remembered} {exhausted} {took_ns}");
+        }
     }
 }

@@ -314,6 +314,7 @@ impl Engine {
         self.note_time(duty, |times| &mut times.decided);
         self.duties.state(duty).is_decided_while_ailing = self.beacon.local.are_all_ailing();
         self.report_withheld_values(duty, value, out);
+        self.remember_patience(duty, round);
         if duty.kind == DutyKind::Proposer {
             out.extend(self.count_block(duty, value).map(Notice::SkewedShare).map(Output::Notice));
         }

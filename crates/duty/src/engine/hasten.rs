@@ -17,7 +17,7 @@ const BUILD_BUDGET_WITH_BUILDERS_MS: i64 = 1_500;
 
 /// The least patience with a block that has arrived and is not refused. Without the vote of a Byzantine peer it needs that of the slowest
 /// honest one, whose round trip does not show how long its checks take.
-const BLOCK_VOTES_NS: i64 = 1_000_000_000;
+const BLOCK_VOTES_MS: i64 = 1_000;
 
 /// The time that a byte takes on the uplink of a home, at 25 Mbit/s.
 const BYTE_NS: i64 = 320;
@@ -30,6 +30,7 @@ impl Engine {
         }
         if self.is_fast() {
             self.agreement(duty).patience.is_on = true;
+            self.prolong_first_round(duty);
             self.prepare_own_value(duty, out);
         }
         self.skip_if_due(duty, out);
@@ -40,6 +41,14 @@ impl Engine {
     fn voting(&self, duty: Duty) -> Option<&Agreement> {
         let state = self.duties.get(&duty).filter(|state| state.is_agreeing())?;
         state.agreement.as_deref().filter(|agreement| agreement.instance.round() == Some(agreement.round))
+    }
+
+    /// Gives round 1 the time that slow lines need. All nodes begin it together, whereas they must agree on a later round that is long enough.
+    fn prolong_first_round(&mut self, duty: Duty) {
+        if let Some(needed_ns) = self.voting(duty).and_then(|agreement| self.long_round_ns(duty, agreement)) {
+            let until = Time(self.window.due(duty).0.saturating_add(needed_ns));
+            self.agreement(duty).instance.prolong_first_round(until);
+        }
     }
 
     /// Has this node's own value judged like a proposal, and prepared in round 1 once it is accepted.
@@ -66,52 +75,102 @@ impl Engine {
         if self.voting(duty).is_none_or(|agreement| !agreement.patience.is_on) {
             return;
         }
-        let patience_ends = self.patience_ends(duty);
-        self.agreement(duty).patience.check_at = None;
+        let agreement = self.agreement(duty);
+        let since = agreement.patience.unchanged_since(agreement.round, agreement.instance.proposal(), now);
+        agreement.patience.check_at = None;
         let Some(agreement) = self.voting(duty).filter(|agreement| agreement.instance.wish().is_none())
         else {
             return;
         };
-        let Some(target) = self.next_present_round(duty, agreement) else { return };
         let (round, leader) = (agreement.round, agreement.leader());
+        let long_round_ns = self.long_round_ns(duty, agreement);
+        let is_too_short = |needed_ns: i64| {
+            round > Round::FIRST
+                && agreement.instance.proposal().is_none()
+                && agreement.end_of(round).0 < since.0.saturating_add(needed_ns)
+        };
         // Hopeless rounds pass within a round trip. They are limited, or an instance that cannot decide would send messages without end.
         let may_hurry = round.number() <= 2 * self.config.peers as u64;
         let hopeless = self.why_hopeless(duty, agreement).filter(|_| may_hurry);
-        let patience = &mut self.agreement(duty).patience;
-        let cause = match (hopeless, patience_ends) {
+        let cause = match (hopeless, self.patience_ends(duty, agreement, since)) {
             (Some(cause), _) => cause,
-            (None, Some(end)) if end <= now => {
-                patience.run_out();
-                SkipCause::PatienceOver
-            }
-            (None, end) => return patience.check_at = end,
+            (None, Some(end)) if end <= now => SkipCause::PatienceOver,
+            _ if long_round_ns.is_some_and(is_too_short) => SkipCause::RoundTooShort,
+            (None, end) => return self.agreement(duty).patience.check_at = end,
         };
+        // The leader of a round that is too short has had no turn, and keeps it.
+        let keeps_turn = cause == SkipCause::RoundTooShort && self.is_present(leader, duty, agreement);
+        let next = if keeps_turn { Some(round) } else { self.next_present_round(duty, agreement) };
+        let Some(next) = next else { return };
+        // The wishes themselves take up to a round's time to agree.
+        let until = long_round_ns.map(|needed_ns| Time(now.0.saturating_add(needed_ns.saturating_mul(2))));
+        let target = until.map_or(next, |until| self.round_lasting_until(agreement, next, until));
+        if cause == SkipCause::PatienceOver {
+            self.agreement(duty).patience.run_out();
+        }
         out.push(Output::Notice(Notice::SkipAsked { duty, round, leader, cause }));
         self.drive(duty, qbft::Input::Skip { from: self.config.me, round: target }, out);
     }
 
-    /// When this node's patience with the current round ends. It does not begin before the local beacon node has answered, since the
-    /// leader's beacon node is probably no faster. It includes the time to send each peer a value as large as this node's, which round
-    /// trips do not show: a full block would otherwise be skipped while it travels, and so would the next leader's.
-    fn patience_ends(&mut self, duty: Duty) -> Option<Time> {
-        let (now, due, faults) = (self.now, self.window.due(duty), qbft::faults(self.config.peers));
-        let own = self.agreement(duty).own.value.as_ref().map_or(0, |value| value.bytes.len());
+    /// When this node's patience with the current round ends, which has not changed `since`. It does not begin before the local beacon node
+    /// has answered, since the leader's beacon node is probably no faster.
+    fn patience_ends(&self, duty: Duty, agreement: &Agreement, since: Time) -> Option<Time> {
+        let begins = self.patience_begins(duty, agreement, since)?;
+        let ends = Time(
+            begins.0.saturating_add(agreement.patience.length_ns(self.first_patience_ns(duty, agreement))),
+        );
+        if duty.kind != DutyKind::Proposer {
+            return Some(ends);
+        }
+        let for_votes = agreement.has_unrefused_proposal().then(|| begins.plus_ms(BLOCK_VOTES_MS));
+        Some(ends.max(self.window.due(duty).plus_ms(self.build_budget_ms())).max(for_votes.unwrap_or(ends)))
+    }
+
+    fn patience_begins(&self, duty: Duty, agreement: &Agreement, since: Time) -> Option<Time> {
+        Some(since.max(self.window.due(duty)).max(agreement.own.answered_at?))
+    }
+
+    /// The patience before any doubling. It includes the time to send each peer a value as large as this node's, which round trips do not
+    /// show: a full block would otherwise be skipped while it travels, and so would the next leader's.
+    fn first_patience_ns(&self, duty: Duty, agreement: &Agreement) -> i64 {
+        let own = agreement.own.value.as_ref().map_or(0, |value| value.bytes.len());
         let sent = i64::try_from(own * (self.config.peers - 1)).unwrap_or(i64::MAX);
-        let (lines_ns, budget_ms, least_ns) = match duty.kind {
-            DutyKind::Proposer => {
-                let least_ns = if self.agreement(duty).has_unrefused_proposal() { BLOCK_VOTES_NS } else { 0 };
-                (self.presence.block_patience_ns(now), self.build_budget_ms(), least_ns)
-            }
-            _ => (self.presence.patience_ns(now), 0, 0),
-        };
-        let first_ns = lines_ns.saturating_add(sent.saturating_mul(BYTE_NS));
-        let agreement = self.agreement(duty);
-        let unchanged_since =
-            agreement.patience.unchanged_since(agreement.round, agreement.instance.proposal(), now);
-        let begins = unchanged_since.max(due).max(agreement.own.answered_at?);
-        let ends =
-            Time(begins.0.saturating_add(agreement.patience.length_ns(first_ns, faults).max(least_ns)));
-        Some(ends.max(due.plus_ms(budget_ms)))
+        self.patience_with_lines_ns(duty).saturating_add(sent.saturating_mul(BYTE_NS))
+    }
+
+    fn patience_with_lines_ns(&self, duty: Duty) -> i64 {
+        match duty.kind {
+            DutyKind::Proposer => self.presence.block_patience_ns(self.now),
+            _ => self.presence.patience_ns(self.now),
+        }
+    }
+
+    /// The time that a round needs, if that is more than the timer of the wire gives each round. Only measured round trips count for it:
+    /// patience also grows while beacon nodes disagree or too few nodes run, and the timer must go on bounding those rounds.
+    fn long_round_ns(&self, duty: Duty, agreement: &Agreement) -> Option<i64> {
+        let patience_ns = agreement.patience.length_ns(self.patience_with_lines_ns(duty));
+        let needed_ns = patience_ns.min(self.presence.longest_round_ns(self.now));
+        Some(needed_ns).filter(|needed_ns| *needed_ns > i64::from(self.config.rules.round_ms) * 1_000_000)
+    }
+
+    /// The first round from this one on that has the same leader, and whose timer runs until that time. Deadlines are absolute, so a
+    /// distant round is a long one, also for peers that only echo the wish.
+    fn round_lasting_until(&self, agreement: &Agreement, first: Round, until: Time) -> Round {
+        let turn_after = |round: &Round| Round::new(round.number().checked_add(self.config.peers as u64)?);
+        std::iter::successors(Some(first), turn_after)
+            .find(|round| agreement.end_of(*round) >= until)
+            .unwrap_or(first)
+    }
+
+    /// Keeps for the next instance of this kind how much patience the deciding round has needed.
+    pub(super) fn remember_patience(&mut self, duty: Duty, decided: Round) {
+        let Some(agreement) = self.duties.agreement(&duty) else { return };
+        let since = agreement.patience.waiting_since(decided);
+        if let Some(began) = since.and_then(|since| self.patience_begins(duty, agreement, since)) {
+            let (first_ns, took_ns) =
+                (self.first_patience_ns(duty, agreement), self.now.0.saturating_sub(began.0));
+            self.doublings.insert(duty.kind, agreement.patience.to_remember(first_ns, took_ns));
+        }
     }
 
     fn build_budget_ms(&self) -> i64 {

@@ -64,6 +64,7 @@ mod selections;
 mod several;
 mod shortcuts;
 mod shown_proofs;
+mod slow_lines;
 mod sweep;
 mod sync_committee;
 mod times;

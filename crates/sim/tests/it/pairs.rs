@@ -41,8 +41,8 @@ fn sync_committee_messages_of_late_blocks_are_found_as_gains() {
 }
 
 #[test]
-fn duties_on_lines_that_are_slower_than_patience_are_found_as_an_exception() {
+fn lines_with_delays_of_up_to_a_second_and_a_half_cost_no_more_than_under_the_old_rules() {
     let comparison = paired::compare(&paired::plan(7002)).expect("all invariants hold");
     assert!(comparison.lost.is_empty(), "{comparison:?}");
-    assert!(comparison.counts.contains_key(&Difference::SlowLines), "{comparison:?}");
+    assert!(!comparison.counts.contains_key(&Difference::SlowLines), "{comparison:?}");
 }
