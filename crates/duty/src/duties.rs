@@ -101,6 +101,11 @@ impl Duties {
         }
     }
 
+    /// Has the timers of all duties looked at again.
+    pub(crate) fn forget_cached_times(&mut self) {
+        (self.waiting, self.quiet_until) = (self.all.keys().copied().collect(), None);
+    }
+
     /// Whether no timer of any duty is due at `now`.
     pub(crate) fn is_quiet(&mut self, now: Time, window: &Window) -> bool {
         let Duties { all, waiting, quiet_until } = self;

@@ -316,6 +316,13 @@ impl Engine {
         others.into_iter().flatten().fold(earliest, Time::min)
     }
 
+    /// Drops what the engine remembers only to save work: which duties wait, and until when nothing is due. That must change no output and
+    /// no deadline, which the simulator checks.
+    pub fn forget_cached_times(&mut self) {
+        self.schedule.forget_cached_times();
+        self.duties.forget_cached_times();
+    }
+
     /// The open duties. If the caller finds one on the chain, because peers have published it, it steps with [`Input::Published`].
     pub fn open_duties(&self) -> Vec<OpenDuty> {
         let open = |(duty, state): (&Duty, &DutyState)| {

@@ -142,6 +142,11 @@ impl Presence {
         self.those(move |peer| peer.is_old(now))
     }
 
+    /// The connected peers that have sent no status on this connection. One that was fast before may have come back as an old one.
+    pub(crate) fn possibly_old(&self) -> impl Iterator<Item = PeerIndex> {
+        self.those(|peer| peer.connected_at.is_some() && peer.status.is_none())
+    }
+
     /// The old peers, without those whose first status may be on its way.
     pub(crate) fn surely_old(&self, now: Time) -> impl Iterator<Item = PeerIndex> {
         self.those(move |peer| peer.is_surely_old(now))

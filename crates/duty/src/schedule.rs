@@ -453,6 +453,10 @@ impl Schedule {
         }
     }
 
+    pub(crate) fn forget_cached_times(&mut self) {
+        self.quiet_until = None;
+    }
+
     /// When something may begin next.
     pub(crate) fn next_event(&self, window: &Window, now: Time) -> Time {
         if let Some(until) = self.quiet_until.filter(|until| now < *until) {

@@ -482,6 +482,9 @@ impl World {
             }
             it.stepped_at = it.clock.local(self.now);
             engine.step(it.stepped_at, next, &mut outputs);
+            if self.settings.recomputes_times {
+                engine.forget_cached_times();
+            }
             for output in outputs.drain(..) {
                 if !self.survives_until(node, &output) {
                     return self.crash(node);

@@ -133,7 +133,7 @@ impl Engine {
     /// Repeats this node's messages to old peers once their values have arrived. Those peers get no message without its values.
     pub(super) fn values_completed(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if std::mem::take(&mut self.agreement(duty).owes_old_peers) {
-            for peer in self.presence.old(self.now).collect::<Vec<_>>() {
+            for peer in self.presence.possibly_old().collect::<Vec<_>>() {
                 self.drive(duty, qbft::Input::Connected(peer), out);
             }
         }

@@ -29,7 +29,7 @@ enum Event {
     Commit,
 }
 
-fn orders<T: Copy>(events: &[T]) -> Vec<Vec<T>> {
+pub(crate) fn orders<T: Copy>(events: &[T]) -> Vec<Vec<T>> {
     let Some((first, rest)) = events.split_first() else { return vec![Vec::new()] };
     let with_first = |order: Vec<T>| {
         (0..=order.len()).map(move |place| [&order[..place], &[*first], &order[place..]].concat())

@@ -1,6 +1,6 @@
 //! Nodes of the fast protocol for tests: a cluster in several homes, and one engine whose peers are all ready.
 
-use duty::{ConsensusRules, Duty, Input, Notice, Output, PeerMessage, PeerStatus, Time, To};
+use duty::{Config, ConsensusRules, Duty, Input, Notice, Output, PeerMessage, PeerStatus, Time, To};
 use eth::{Fork, Slot};
 use qbft::PeerIndex;
 use sim::world::{Settings, World};
@@ -42,25 +42,40 @@ pub(crate) fn ms_into(world: &World, duty: Duty, at: Time) -> i64 {
 }
 
 /// An engine at that moment, which has just heard from its three peers.
-pub(crate) fn fast_node(fork: Fork, (slot, ms): (u64, i64)) -> Node {
+pub(crate) fn fast_node(fork: Fork, moment: (u64, i64)) -> Node {
+    node_at_a_distance(fork, moment, [ROUND_TRIP_MS; 3], |_| {})
+}
+
+/// The same with these round trips to the peers.
+pub(crate) fn node_at_a_distance(
+    fork: Fork,
+    (slot, ms): (u64, i64),
+    round_trips_ms: [i64; 3],
+    change: impl FnOnce(&mut Config),
+) -> Node {
     let mut node = Node::started(&settings(), (slot - 1, 6_000), |config| {
         (config.rules, config.spec) = (ConsensusRules::FAST, spec(fork));
+        change(config);
     });
     (0..3).for_each(|epoch| _ = node.resolve(epoch));
     node.at(slot, ms);
-    for peer in 1..4 {
+    for (peer, round_trip_ms) in (1..).zip(round_trips_ms) {
         node.step(Input::Connected(PeerIndex(peer)));
-        let echo = Some(node.now.plus_ms(-ROUND_TRIP_MS));
-        let status = PeerStatus {
-            votes_from: Some(Slot(0)),
-            failed: Vec::new(),
-            needs_full_blocks: false,
-            sent_at: node.now,
-            echo,
-        };
-        tell(&mut node, peer, PeerMessage::Status(status));
+        is_ready(&mut node, peer, round_trip_ms);
     }
     node
+}
+
+/// The peer sends a status that shows this round trip.
+pub(crate) fn is_ready(node: &mut Node, peer: u8, round_trip_ms: i64) -> Outputs {
+    let status = PeerStatus {
+        votes_from: Some(Slot(0)),
+        failed: Vec::new(),
+        needs_full_blocks: false,
+        sent_at: node.now,
+        echo: Some(node.now.plus_ms(-round_trip_ms)),
+    };
+    tell(node, peer, PeerMessage::Status(status))
 }
 
 pub(crate) fn tell(node: &mut Node, peer: u8, message: PeerMessage) -> Outputs {

@@ -98,7 +98,7 @@ fn peers_are_heard_from_the_first_allowed_moment_on_and_not_before() {
 }
 
 /// Everything happens at once, from the decision to the threshold of signatures.
-fn all_at_once(scene: &mut Scene, sample: &Sample) {
+pub(crate) fn all_at_once(scene: &mut Scene, sample: &Sample) {
     if sample.value.is_some() {
         scene.fulfil(sample);
         scene.client_asks(sample);

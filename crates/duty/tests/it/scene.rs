@@ -140,6 +140,16 @@ impl Scene {
         self.with(|_| Outputs(Vec::new()));
     }
 
+    /// The parties answer what has waited for them, each time the one that `choose` picks among so many. They go on being held back.
+    pub(crate) fn answer_waiting(&mut self, mut choose: impl FnMut(usize) -> usize) {
+        while !self.waiting.0.is_empty() {
+            let output = Outputs(vec![self.waiting.0.remove(choose(self.waiting.0.len()))]);
+            let next = self.answer(&output);
+            self.log.0.extend(output.0);
+            self.with(|_| next);
+        }
+    }
+
     /// Lets the time pass without waking the engine in between.
     pub(crate) fn jump_to(&mut self, time: Time) {
         self.node.now = time;

@@ -136,3 +136,16 @@ fn a_decided_node_answers_sixteen_wishes_of_a_peer_and_has_none_itself() {
     assert_eq!(node.receive(round_change(0, 200)), [], "ROUND_CHANGEs share the limit");
     assert_eq!(sent(&node.skip(1, 2)), [(PeerIndex(1), Kind::Decided, 1)], "each peer has its own");
 }
+
+#[test]
+fn only_round_1_is_prolonged_and_never_shortened() {
+    let mut node = Node::started(3);
+    let deadlines = [500, 3_000, 2_000].map(|ms| {
+        node.instance.prolong_first_round(qbft::Time(0).plus_ms(ms));
+        node.deadline_ms()
+    });
+    assert_eq!(deadlines, [1_000, 3_000, 3_000].map(Some));
+    node.skip(0, 2);
+    node.skip(1, 2);
+    assert_eq!(node.deadline_ms(), Some(2_000), "the timer of round 2");
+}

@@ -61,6 +61,8 @@ pub struct Settings {
     pub most_liars: usize,
     /// Whether each node's actions are recorded for assertions. The checker does not need that.
     pub is_observed: bool,
+    /// Whether engines compute their times anew after every step. That is slower, and must change no event.
+    pub recomputes_times: bool,
     /// When in the slot beacon nodes report a new head. None if they never do.
     pub head_ms: Option<i64>,
     /// The epoch in which the chain forks from Fulu to Gloas. None if it does not.
@@ -135,6 +137,7 @@ impl Default for Settings {
             has_real_signatures: false,
             most_liars: 1,
             is_observed: true,
+            recomputes_times: false,
             head_ms: Some(2_000),
             gloas_from: None,
             split_keys: None,

@@ -31,3 +31,14 @@ fn a_world_with_one_fault_less_differs() {
     assert_eq!(fewer.faults.len() + 1, plan.faults.len());
     assert_ne!(run(&plan, false).hash, run(&fewer, false).hash);
 }
+
+#[test]
+fn times_that_engines_cache_are_those_that_they_would_compute() {
+    for seed in 0..2 * SEEDS {
+        let mut plan = Plan::new(seed, 20);
+        let cached = run(&plan, false);
+        plan.settings.recomputes_times = true;
+        let recomputed = run(&plan, false);
+        assert_eq!((cached.hash, cached.events), (recomputed.hash, recomputed.events), "seed {seed}");
+    }
+}
