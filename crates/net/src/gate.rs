@@ -2,7 +2,7 @@
 //!
 //! The check runs when the security handshake has proved the peer's identity.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::net::{IpAddr, Ipv6Addr};
 use std::task::{Context, Poll};
@@ -24,38 +24,17 @@ use crate::visitors::Visitors;
 #[error("{0} is not a peer of this cluster")]
 pub(crate) struct UnknownPeer(pub(crate) PeerId);
 
-/// Too many connections from one address are still in their handshake.
-#[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("too many pending connections from this address")]
-pub(crate) struct TooManyPending;
-
 pub(crate) struct Behaviour {
     allowed: BTreeSet<PeerId>,
     pub(crate) visitors: Visitors,
     /// Relays that this node may dial. They have no reason to dial it.
     relays: BTreeSet<PeerId>,
-    /// The most pending connections from one source, so that one source cannot use up all of them.
-    per_source: usize,
-    /// The sources of pending connections.
-    pending: BTreeMap<ConnectionId, Source>,
-}
-
-/// Where a connection comes from.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Source {
-    Address(IpAddr),
-    /// Through the relay with this address.
-    Relay(Multiaddr),
 }
 
 impl Behaviour {
-    pub(crate) fn new(
-        allowed: impl IntoIterator<Item = PeerId>,
-        visitors: Visitors,
-        per_source: usize,
-    ) -> Behaviour {
+    pub(crate) fn new(allowed: impl IntoIterator<Item = PeerId>, visitors: Visitors) -> Behaviour {
         let allowed = allowed.into_iter().collect();
-        Behaviour { allowed, visitors, relays: BTreeSet::new(), per_source, pending: BTreeMap::new() }
+        Behaviour { allowed, visitors, relays: BTreeSet::new() }
     }
 
     pub(crate) fn allow(&mut self, guest: PeerId) {
@@ -84,34 +63,13 @@ impl NetworkBehaviour for Behaviour {
     type ConnectionHandler = dummy::ConnectionHandler;
     type ToSwarm = Infallible;
 
-    fn handle_pending_inbound_connection(
-        &mut self,
-        connection: ConnectionId,
-        local: &Multiaddr,
-        remote: &Multiaddr,
-    ) -> Result<(), ConnectionDenied> {
-        let source = match local.iter().any(|part| part == Protocol::P2pCircuit) {
-            true => Source::Relay(local.clone()),
-            false => match remote.iter().find_map(ip) {
-                Some(address) => Source::Address(address),
-                None => return Ok(()),
-            },
-        };
-        if self.pending.values().filter(|other| **other == source).count() >= self.per_source {
-            return Err(ConnectionDenied::new(TooManyPending));
-        }
-        self.pending.insert(connection, source);
-        Ok(())
-    }
-
     fn handle_established_inbound_connection(
         &mut self,
-        connection: ConnectionId,
+        _connection: ConnectionId,
         peer: PeerId,
         _local: &Multiaddr,
         _remote: &Multiaddr,
     ) -> Result<THandler<Self>, ConnectionDenied> {
-        self.pending.remove(&connection);
         if self.visitors.admit(&peer, Instant::now()) {
             return Ok(dummy::ConnectionHandler);
         }
@@ -132,11 +90,7 @@ impl NetworkBehaviour for Behaviour {
         self.admit(peer)
     }
 
-    fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
-        if let FromSwarm::ListenFailure(failure) = event {
-            self.pending.remove(&failure.connection_id);
-        }
-    }
+    fn on_swarm_event(&mut self, _: FromSwarm<'_>) {}
 
     fn on_connection_handler_event(&mut self, _: PeerId, _: ConnectionId, event: THandlerOutEvent<Self>) {
         match event {}

@@ -40,6 +40,7 @@ mod event;
 mod fault;
 mod frame;
 mod gate;
+mod handshakes;
 mod host;
 mod lane;
 mod limits;

@@ -6,14 +6,13 @@ use crate::error::Error;
 
 /// Limits of size, number and time.
 ///
-/// Most limits are per peer, so a peer that floods or stalls this node only harms itself. One hostile peer can occupy
-/// `bytes_per_peer` for frames, and in addition what it sends on streams that are not being read: the windows of one
-/// connection are at most 272 MiB together (`multiplexer.rs`).
+/// Most limits are per peer, so a peer that floods or stalls this node only harms itself. What one peer sends occupies at most
+/// `unread_per_peer` and `bytes_per_peer`, which are 64 MiB together, however many connections it has.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// Connections of one peer. When another one is made, the oldest is closed. As many again may still be closing.
     pub connections_per_peer: usize,
-    /// Inbound connections of all addresses that are still in their handshake.
+    /// Inbound connections of all addresses that are still in their handshake. Another one displaces an older one (`handshakes.rs`).
     pub pending_connections: u32,
     /// How many of these may come from one IPv4 address or IPv6 network. Nodes behind one router, or on one machine,
     /// share the limit.
@@ -24,6 +23,8 @@ pub struct Limits {
     pub streams_per_peer: usize,
     /// Bytes of inbound frames of one peer that are being read or verified, or wait for the node. At least the largest frame.
     pub bytes_per_peer: usize,
+    /// Bytes that one peer has sent on all its connections and nobody has read yet. The connection that would exceed them is closed.
+    pub unread_per_peer: usize,
     /// The largest consensus frame, in bytes (docs/protocol/wire.md 2.4).
     pub consensus_frame: usize,
     /// The largest frame of partial signatures, in bytes.
@@ -109,7 +110,8 @@ impl Default for Limits {
             pending_per_source: 32,
             negotiating_streams: 128,
             streams_per_peer: 128,
-            bytes_per_peer: 64 * MIB,
+            bytes_per_peer: 48 * MIB,
+            unread_per_peer: 16 * MIB,
             consensus_frame: 32 * MIB,
             partials_frame: 32 * MIB,
             peer_info_frame: MIB,

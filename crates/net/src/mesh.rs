@@ -9,6 +9,7 @@ mod relaying;
 mod relays;
 mod security;
 mod swarm;
+mod transport;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -133,7 +134,7 @@ async fn connect(
 ) -> Result<Mesh, Error> {
     let others: Vec<_> = roster.others().filter_map(|peer| roster.id(peer)).collect();
     let (behaviour, control, inbound) = streams::Behaviour::new(protocols, &others, host.limits);
-    let started = swarm::start((host, software), &others, behaviour).await?;
+    let started = swarm::start((host, software), &others, behaviour, metrics).await?;
     let listening = started.listening.clone();
     let (dial_requests, dials) = mpsc::channel(REQUESTS);
     let (requests, lanes) = mpsc::channel(REQUESTS);

@@ -112,6 +112,7 @@ pub(crate) struct Metrics {
     pub(crate) connections_made: Family<Peer, Counter>,
     pub(crate) addresses: Family<Peer, Gauge>,
     pub(crate) strangers: Counter,
+    pub(crate) dropped_handshakes: Counter,
     pub(crate) reachability: Gauge,
     pub(crate) relay_connections: Family<Peer, Gauge>,
     pub(crate) received_bytes: Family<Traffic, Counter>,
@@ -150,6 +151,7 @@ impl Metrics {
             connections_made: Family::default(),
             addresses: Family::default(),
             strangers: Counter::default(),
+            dropped_handshakes: Counter::default(),
             reachability: Gauge::default(),
             relay_connections: Family::default(),
             received_bytes: Family::default(),
@@ -179,6 +181,11 @@ impl Metrics {
         to.register("p2p_peer_connection", "Connections made", m.connections_made);
         to.register("p2p_peer_addresses", "Addresses at which a peer may be dialled", m.addresses);
         to.register("p2p_refused_strangers", "Secured connections refused to strangers", m.strangers);
+        to.register(
+            "p2p_dropped_handshakes",
+            "Inbound handshakes that had to make room for newer ones",
+            m.dropped_handshakes,
+        );
         to.register(
             "p2p_reachability_status",
             "1 once a peer has connected from another network, 0 while that is unknown",

@@ -2,6 +2,8 @@
 //!
 //! libp2p's own adapter cannot set that limit, and lets the windows of one connection grow to 1 GiB.
 
+mod unread;
+
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -11,25 +13,31 @@ use futures::future::{Ready, ok};
 use futures::{AsyncRead, AsyncWrite};
 use libp2p::core::muxing::{StreamMuxer, StreamMuxerEvent};
 use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo};
-use yamux::{ConnectionError, Mode, Stream};
+use yamux::{ConnectionError, Mode};
+
+pub(crate) use self::unread::{Allowance, Allowances, Charge, EXCESS};
+use self::unread::{Frames, Metered, Stream};
 
 /// Bytes by which the windows of all streams of a connection may grow together, beyond the 256 KiB with which the protocol
-/// opens each. That is enough for 1 Gbit/s at a round trip of 130 ms.
-const WINDOW_GROWTH: usize = 16 << 20;
+/// opens each. That is enough for 500 Mbit/s at a round trip of 130 ms, and half of what a peer may have unread.
+const WINDOW_GROWTH: usize = 8 << 20;
 
 /// Streams that the other side has opened and that libp2p has not taken yet. Further ones are reset.
 const BACKLOG: usize = 256;
 
 /// Turns a secured connection into a [`Connection`].
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(crate) struct Yamux {
     /// The most streams that are open at once.
     pub(crate) streams: usize,
+    /// What the other side may have sent and nobody has read.
+    pub(crate) unread: Allowance,
 }
 
 /// A connection that carries streams.
 pub(crate) struct Connection<C> {
-    yamux: yamux::Connection<C>,
+    yamux: yamux::Connection<Metered<C>>,
+    frames: Frames,
     backlog: VecDeque<Stream>,
     /// Waits for a stream in the backlog.
     taker: Option<Waker>,
@@ -41,8 +49,10 @@ impl Yamux {
         config.set_max_num_streams(self.streams);
         let first_windows = self.streams * yamux::DEFAULT_CREDIT as usize;
         config.set_max_connection_receive_window(Some(first_windows + WINDOW_GROWTH));
+        let frames = Frames::default();
         Connection {
-            yamux: yamux::Connection::new(socket, config, mode),
+            yamux: yamux::Connection::new(Metered::new(socket, self.unread, frames.clone()), config, mode),
+            frames,
             backlog: VecDeque::new(),
             taker: None,
         }
@@ -81,8 +91,10 @@ impl<C: AsyncRead + AsyncWrite + Unpin> OutboundConnectionUpgrade<C> for Yamux {
 impl<C: AsyncRead + AsyncWrite + Unpin> Connection<C> {
     /// Reads and writes the frames of all streams, until the socket has to wait or the other side opens a stream.
     fn exchange(&mut self, cx: &mut Context<'_>) -> Result<(), ConnectionError> {
-        let Poll::Ready(opened) = self.yamux.poll_next_inbound(cx) else { return Ok(()) };
-        let stream = opened.unwrap_or(Err(ConnectionError::Closed))?;
+        let Poll::Ready(opened) = self.frames.during(|| self.yamux.poll_next_inbound(cx)) else {
+            return Ok(());
+        };
+        let stream = self.frames.count(opened.unwrap_or(Err(ConnectionError::Closed))?);
         if self.backlog.len() < BACKLOG {
             self.backlog.push_back(stream);
             self.taker.take().into_iter().for_each(Waker::wake);
@@ -118,7 +130,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> StreamMuxer for Connection<C> {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Result<Stream, ConnectionError>> {
-        self.yamux.poll_new_outbound(cx)
+        self.yamux.poll_new_outbound(cx).map_ok(|stream| self.frames.count(stream))
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), ConnectionError>> {

@@ -20,7 +20,7 @@ use self::metrics::Metrics;
 use crate::containment;
 use crate::error::Error;
 use crate::mesh;
-use crate::multiplexer::Yamux;
+use crate::multiplexer::{Allowance, Yamux};
 use crate::relay::Contained;
 use crate::roster::key_pair;
 
@@ -200,7 +200,8 @@ impl Relaying {
 fn build(config: &RelayHostConfig) -> Result<Swarm<Behaviour>, Error> {
     let limits = config.limits;
     let transport = |error: &dyn std::fmt::Display| Error::Transport(error.to_string());
-    let muxer = || Yamux { streams: STREAMS_PER_CONNECTION };
+    // A relay holds what slow receivers have not taken yet, which only the windows of its few streams bound.
+    let muxer = || Yamux { streams: STREAMS_PER_CONNECTION, unread: Allowance::of_its_own(usize::MAX) };
     let keys = key_pair(&config.key);
     let (public_key, version) = (keys.public(), config.version.clone());
     let relay = relay::Behaviour::new(public_key.to_peer_id(), relay_config(&limits));

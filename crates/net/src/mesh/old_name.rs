@@ -21,7 +21,7 @@ use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade,
 
 use super::batched::Batched;
 use crate::class::OLD_PRIORITIES;
-use crate::multiplexer::{Connection, Yamux};
+use crate::multiplexer::{Charge, Connection, Yamux};
 
 /// The place of a protocol name's first letter in a stream: after `/multistream/1.0.0` and a line feed, and after the
 /// lengths of that line and of the name.
@@ -34,7 +34,21 @@ const LETTER: u8 = b'c';
 pub(super) struct Multiplexer(pub(super) Yamux);
 
 /// A connection with the name changed in its streams.
-pub(super) struct Muxer<M>(pub(super) M);
+pub(super) struct Muxer<M> {
+    inner: M,
+    /// The receive window, for a multiplexer whose unread bytes are not counted one by one.
+    _window: Option<Charge>,
+}
+
+impl<M> Muxer<M> {
+    fn new(inner: M) -> Muxer<M> {
+        Muxer { inner, _window: None }
+    }
+
+    pub(super) fn with_window(inner: M, window: Charge) -> Muxer<M> {
+        Muxer { inner, _window: Some(window) }
+    }
+}
 
 /// A stream with the name changed.
 pub(super) struct Substream<S> {
@@ -61,7 +75,7 @@ impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrad
     type Future = Wrapped<<Yamux as InboundConnectionUpgrade<Batched<C>>>::Future, Connection<Batched<C>>>;
 
     fn upgrade_inbound(self, connection: C, info: &'static str) -> Self::Future {
-        self.0.upgrade_inbound(Batched::new(connection), info).map_ok(Muxer as fn(_) -> _)
+        self.0.upgrade_inbound(Batched::new(connection), info).map_ok(Muxer::new as fn(_) -> _)
     }
 }
 
@@ -71,7 +85,7 @@ impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> OutboundConnectionUpgra
     type Future = Wrapped<<Yamux as OutboundConnectionUpgrade<Batched<C>>>::Future, Connection<Batched<C>>>;
 
     fn upgrade_outbound(self, connection: C, info: &'static str) -> Self::Future {
-        self.0.upgrade_outbound(Batched::new(connection), info).map_ok(Muxer as fn(_) -> _)
+        self.0.upgrade_outbound(Batched::new(connection), info).map_ok(Muxer::new as fn(_) -> _)
     }
 }
 
@@ -83,22 +97,22 @@ impl<M: StreamMuxer<Substream: Unpin> + Unpin> StreamMuxer for Muxer<M> {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Result<Self::Substream, M::Error>> {
-        Pin::new(&mut self.0).poll_inbound(cx).map_ok(Substream::new)
+        Pin::new(&mut self.inner).poll_inbound(cx).map_ok(Substream::new)
     }
 
     fn poll_outbound(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Result<Self::Substream, M::Error>> {
-        Pin::new(&mut self.0).poll_outbound(cx).map_ok(Substream::new)
+        Pin::new(&mut self.inner).poll_outbound(cx).map_ok(Substream::new)
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), M::Error>> {
-        Pin::new(&mut self.0).poll_close(cx)
+        Pin::new(&mut self.inner).poll_close(cx)
     }
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<StreamMuxerEvent, M::Error>> {
-        Pin::new(&mut self.0).poll(cx)
+        Pin::new(&mut self.inner).poll(cx)
     }
 }
 

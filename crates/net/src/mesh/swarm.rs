@@ -1,29 +1,24 @@
-//! The libp2p swarm: transports, protocols and listeners.
+//! The libp2p swarm: protocols and listeners.
 
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::num::NonZeroU32;
 use std::time::Duration;
 
 use futures::StreamExt;
-use libp2p::core::muxing::StreamMuxerBox;
-use libp2p::core::upgrade::{SelectUpgrade, Version};
+use libp2p::core::upgrade::Version;
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
-use libp2p::{
-    Multiaddr, PeerId, Swarm, SwarmBuilder, Transport as _, connection_limits, dcutr, identify, noise, ping,
-    quic, relay, tcp, tls,
-};
+use libp2p::{Multiaddr, PeerId, Swarm, SwarmBuilder, connection_limits, dcutr, identify, ping, relay};
 
-use super::old_name::{Multiplexer, Muxer};
-use super::security::EitherHandshake;
+use super::transport;
 use crate::config::{HostConfig, Software};
 use crate::error::Error;
+use crate::handshakes::Handshakes;
 use crate::lane::MAX_GUESTS;
 use crate::limits::Limits;
-use crate::multiplexer::Yamux;
-use crate::name_lookup::WithNames;
+use crate::metrics::Metrics;
 use crate::relay::Contained;
-use crate::roster::key_pair;
+use crate::roster::{key_pair, peer_id};
 use crate::visitors::Visitors;
 use crate::{containment, gate, streams};
 
@@ -40,8 +35,6 @@ pub(crate) struct Behaviour {
     hole_punching: Contained<dcutr::Behaviour>,
 }
 
-/// Streams per connection. More than both sides keep open at once.
-const STREAMS_PER_CONNECTION: usize = 1024;
 /// How often peers are asked to identify themselves again.
 const IDENTIFY_INTERVAL: Duration = Duration::from_secs(300);
 
@@ -59,8 +52,9 @@ pub(crate) async fn start(
     (host, software): (&HostConfig, Software<'_>),
     others: &[PeerId],
     streams: streams::Behaviour,
+    metrics: &Metrics,
 ) -> Result<ListeningSwarm, Error> {
-    let mut swarm = build((host, software), others, streams)?;
+    let mut swarm = build((host, software), others, streams, metrics)?;
     let early = listen(&mut swarm, &host.listen).await?;
     // libp2p would announce the addresses behind relays too, which peers do not need and a relay could make too many.
     for address in swarm.listeners().cloned().collect::<Vec<_>>() {
@@ -93,19 +87,17 @@ fn build(
     (host, software): (&HostConfig, Software<'_>),
     others: &[PeerId],
     streams: streams::Behaviour,
+    metrics: &Metrics,
 ) -> Result<Swarm<Behaviour>, Error> {
     let limits = host.limits;
     let keys = key_pair(&host.key);
-    let transport = |error: &dyn std::fmt::Display| Error::Transport(error.to_string());
-    let muxer = || Multiplexer(Yamux { streams: STREAMS_PER_CONNECTION });
     let public_key = keys.public();
     let me = public_key.to_peer_id();
     let visitors = Visitors::default();
     let behaviour = |relay_client| Behaviour {
-        gate: gate::Behaviour::new(others.iter().copied(), visitors.clone(), limits.pending_per_source),
+        gate: gate::Behaviour::new(others.iter().copied(), visitors.clone()),
         limits: connection_limits::Behaviour::new(
             connection_limits::ConnectionLimits::default()
-                .with_max_pending_incoming(Some(limits.pending_connections))
                 // Closing connections count too. A connection writes its pending data before it closes, which a peer
                 // that does not read can delay, and a dead one for a quarter of an hour.
                 .with_max_established_per_peer(u32::try_from(8 * limits.connections_per_peer).ok()),
@@ -127,26 +119,14 @@ fn build(
         relay_server: relay_server(me, others.len() + MAX_GUESTS, visitors),
         hole_punching: Contained(dcutr::Behaviour::new(me)),
     };
-    let handshakes = SelectUpgrade::new(
-        tls::Config::new(&keys).map_err(|error| transport(&error))?,
-        noise::Config::new(&keys).map_err(|error| transport(&error))?,
-    );
-    let tcp = tcp::tokio::Transport::new(tcp::Config::default())
-        .upgrade(Version::V1Lazy)
-        .authenticate(EitherHandshake(handshakes))
-        .multiplex(muxer())
-        .boxed();
-    let quic = quic::tokio::Transport::new(quic::Config::new(&keys))
-        .map(|(peer, connection), _| (peer, StreamMuxerBox::new(Muxer(connection))));
-    let direct = WithNames::new(tcp.or_transport(quic).map(|either, _| either.into_inner()).boxed());
-    let builder = SwarmBuilder::with_existing_identity(keys)
-        .with_tokio()
-        .with_other_transport(|_| direct)
-        .map_err(|error| transport(&error))?
-        .with_relay_client((tls::Config::new, noise::Config::new), muxer)
-        .map_err(|error| transport(&error))?
-        .with_behaviour(|_, relay_client| behaviour(relay_client))
-        .map_err(|error| transport(&error))?;
+    let (circuits, relay_client) = relay::client::new(me);
+    let peers = host.peers.iter().map(|peer| (peer_id(&peer.public_key), &peer.addresses[..]));
+    let handshakes =
+        Handshakes::new(peers.filter(|(id, _)| *id != me), &limits, metrics.dropped_handshakes.clone());
+    let transports = transport::build(&keys, circuits, &handshakes, &limits)?;
+    let Ok(builder) =
+        SwarmBuilder::with_existing_identity(keys).with_tokio().with_other_transport(|_| transports);
+    let Ok(builder) = builder.with_behaviour(|_| behaviour(relay_client));
     Ok(builder
         .with_swarm_config(|_| swarm_limits(containment::swarm_config(), &limits))
         .with_connection_timeout(limits.dial_deadline)

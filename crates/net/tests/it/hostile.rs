@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::AsyncWriteExt;
 use net::{Class, Config, Event, Limits, To};
 use tokio::io::copy_bidirectional;
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -54,23 +54,6 @@ async fn an_unknown_peer_is_refused_and_counted() {
     stranger.wait_until_closed().await;
     assert_eq!(node.metric("p2p_refused_strangers_total", ""), 1.0);
     assert!(node.host.connected().is_empty());
-}
-
-/// A silent connection occupies a slot for some seconds.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn silent_connections_take_only_the_slots_of_their_address() {
-    let limits = Limits { pending_connections: 8, pending_per_source: 4, ..Limits::default() };
-    let mut node = start(with_host(config(0, 2), |host| host.limits = limits)).await;
-    let address = node.host.listening()[0].clone();
-    let port = address.to_string().rsplit('/').next().and_then(|port| port.parse().ok()).expect("a port");
-    let mut silent = Vec::new();
-    for _ in 0..16 {
-        let socket = TcpSocket::new_v4().expect("a socket");
-        socket.bind(([127, 0, 0, 2], 0).into()).expect("an address of this machine");
-        silent.push(socket.connect(([127, 0, 0, 1], port).into()).await.expect("the host listens"));
-    }
-    let _peer = RawPeer::connect(&key(1), &address).await;
-    node.wait_for_connected(1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -4,6 +4,7 @@
 
 mod ceremony;
 mod cluster;
+mod crowding;
 mod dialects;
 mod hostile;
 mod hosts;

@@ -84,21 +84,25 @@ impl RawPeer {
 
     /// Opens a stream and claims a protocol, without waiting for the answer.
     pub(crate) async fn open(&self, protocol: &str) -> SubstreamBox {
-        let mut stream = self.open_bare().await;
+        self.try_open(protocol).await.expect("the connection is open")
+    }
+
+    /// The same; `None` if the connection has ended.
+    pub(crate) async fn try_open(&self, protocol: &str) -> Option<SubstreamBox> {
+        let mut stream = self.open_bare().await?;
         for line in ["/multistream/1.0.0", protocol] {
             let length = u8::try_from(line.len() + 1).expect("short lines");
             let framed = [&[length], line.as_bytes(), b"\n"].concat();
-            stream.write_all(&framed).await.expect("the connection is open");
+            stream.write_all(&framed).await.ok()?;
         }
-        stream.flush().await.expect("the connection is open");
-        stream
+        stream.flush().await.ok().map(|()| stream)
     }
 
     /// Opens a stream without negotiating a protocol.
-    pub(crate) async fn open_bare(&self) -> SubstreamBox {
+    async fn open_bare(&self) -> Option<SubstreamBox> {
         let (reply, stream) = oneshot::channel();
-        self.opens.send(reply).await.expect("the connection is open");
-        stream.await.expect("the connection is open")
+        self.opens.send(reply).await.ok()?;
+        stream.await.ok()
     }
 
     /// Opens a stream, writes `bytes` and ends it.

@@ -1,0 +1,103 @@
+//! Strangers that occupy the port, and a peer that sends all that it can and lets nothing be read.
+
+use std::time::Duration;
+
+use futures::AsyncWriteExt;
+use libp2p::core::muxing::SubstreamBox;
+use net::{Class, Event, Limits, Multiaddr};
+use tokio::net::TcpSocket;
+
+use crate::cluster::{config, start, wait_until, with_host};
+use crate::raw_peer::{RawPeer, frame};
+use crate::samples::{key, prepare};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_peer_at_an_unknown_address_connects_while_silent_strangers_have_all_places() {
+    // No handshake ends by its time, so only dropping one can make room.
+    let dial_deadline = Duration::from_secs(3_600);
+    let limits = Limits { pending_connections: 8, pending_per_source: 4, dial_deadline, ..Limits::default() };
+    let mut node = start(with_host(config(0, 2), |host| host.limits = limits)).await;
+    let address = node.host.listening()[0].clone();
+    let port = address.to_string().rsplit('/').next().and_then(|port| port.parse().ok()).expect("a port");
+    let mut silent = Vec::new();
+    for number in 0..24 {
+        let socket = TcpSocket::new_v4().expect("a socket");
+        socket.bind(([127, 0, 0, 2 + number / 6], 0).into()).expect("an address of this machine");
+        silent.push(socket.connect(([127, 0, 0, 1], port).into()).await.expect("the host listens"));
+    }
+    wait_until(|| node.metric("p2p_dropped_handshakes_total", "") == 16.0).await;
+    let _peer = RawPeer::connect(&key(1), &address).await;
+    node.wait_for_connected(1).await;
+    assert_eq!(node.metric("p2p_dropped_handshakes_total", ""), 17.0);
+}
+
+/// Limits under which no stalled message and no unanswered ping ends anything.
+fn patient(limits: Limits) -> Limits {
+    let hour = Duration::from_secs(3_600);
+    Limits { receive_deadline: hour, ping_timeout: hour, ..limits }
+}
+
+/// Announces a message of so many MiB on a new stream, and sends so many KiB of it. `None` once the connection has ended.
+async fn begin_message(peer: &RawPeer, mib: usize, kib: usize) -> Option<SubstreamBox> {
+    let mut stream = peer.try_open(Class::Consensus.id()).await?;
+    stream.write_all(unsigned_varint::encode::usize(mib << 20, &mut Default::default())).await.ok()?;
+    for _ in 0..kib / 16 {
+        stream.write_all(&[7; 16 << 10]).await.ok()?;
+    }
+    stream.flush().await.ok().map(|()| stream)
+}
+
+/// Uses up the budget for frames with two messages that never end, and then fills the first window of 120 streams on each of four
+/// connections. Returns the connections with their streams.
+async fn flood(address: &Multiaddr) -> Vec<(RawPeer, Vec<SubstreamBox>)> {
+    let mut connections = Vec::new();
+    for number in 0..4 {
+        let (peer, mut streams) = (RawPeer::connect(&key(1), address).await, Vec::new());
+        let messages: &[usize] = if number == 0 { &[32, 16] } else { &[] };
+        for mib in messages {
+            streams.extend(begin_message(&peer, *mib, (mib << 10) - 16).await);
+        }
+        for _ in 0..if number == 0 { 0 } else { 120 } {
+            let Some(stream) = begin_message(&peer, 32, 240).await else { break };
+            streams.push(stream);
+        }
+        connections.push((peer, streams));
+    }
+    connections
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_peer_that_exceeds_its_unread_bytes_loses_those_connections_and_harms_no_other() {
+    let mut node = start(with_host(config(0, 3), |host| host.limits = patient(Limits::default()))).await;
+    let address = node.host.listening()[0].clone();
+    let mut connections = flood(&address).await;
+    for (peer, _) in &mut connections[1..] {
+        peer.wait_until_closed().await;
+    }
+    let other = RawPeer::connect(&key(2), &address).await;
+    other.send(Class::Consensus.id(), &frame(&wire::charon::encode_consensus(&prepare(2, 5)))).await;
+    node.wait_for(|event| matches!(event, Event::Consensus { .. }).then_some(())).await;
+}
+
+/// The most memory that this process has had, in MiB.
+fn peak_mib() -> usize {
+    let status = std::fs::read_to_string("/proc/self/status").expect("this is Linux");
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).expect("it has a peak");
+    line.trim().trim_end_matches(" kB").parse::<usize>().expect("a number") >> 10
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "it measures the whole process, and so has to run alone"]
+#[expect(clippy::print_stdout, reason = "the figure is what it is run for")]
+async fn a_flooding_peer_takes_little_more_memory_than_its_budget() {
+    let node = start(with_host(config(0, 2), |host| host.limits = patient(Limits::default()))).await;
+    let address = node.host.listening()[0].clone();
+    RawPeer::connect(&key(1), &address).await.send(Class::Consensus.id(), &frame(b"garbage")).await;
+    let before = peak_mib();
+    for (peer, _) in &mut flood(&address).await[1..] {
+        peer.wait_until_closed().await;
+    }
+    let grown = peak_mib() - before;
+    println!("the process, with the flooding peer in it, has grown by {grown} MiB");
+    assert!((60..80).contains(&grown), "{grown} MiB");
+}
