@@ -43,6 +43,7 @@ mod keys;
 mod lock;
 mod operator;
 mod operator_name;
+mod signed;
 mod version;
 mod workers;
 
@@ -70,5 +71,6 @@ pub use lock::{BatchContext, CHECKS, Check, Lock, Validator, ValidatorKeys};
 pub use network::Network;
 pub use operator::Operator;
 pub use operator_name::OperatorName;
+pub use signed::{Seat, Signed};
 pub use version::FormatVersion;
 pub use workers::{Sequential, Workers};
