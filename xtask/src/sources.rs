@@ -21,6 +21,9 @@ const WORLD: &[&str] = &[
     "async fn",
 ];
 
+/// The crates that call C libraries. They deny `unsafe` outside the modules that say why they need it; all others forbid it.
+const WITH_UNSAFE: &[&str] = &["bls", "signer", "node", "phalanx"];
+
 /// Words that no tracked file may contain: marks of unfinished work and paths of one machine.
 fn unwanted() -> Vec<String> {
     ["todo", "unimplemented"]
@@ -33,6 +36,7 @@ fn unwanted() -> Vec<String> {
 pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
     for package in packages(root) {
         check_crate_docs(&package, complaints);
+        check_unsafe(&package, complaints);
         for file in sources(&package.join("src")) {
             check_source(root, &package, &file, complaints);
         }
@@ -51,6 +55,16 @@ fn check_crate_docs(package: &Path, complaints: &mut Vec<String>) {
     let library = package.join("src/lib.rs");
     if library.exists() && !read(&library).contains("Never here") {
         complaints.push(format!("crates/{}/src/lib.rs does not say what is never here", name(package)));
+    }
+}
+
+fn check_unsafe(package: &Path, complaints: &mut Vec<String>) {
+    let name = name(package);
+    let level = if WITH_UNSAFE.contains(&name.as_str()) { "deny" } else { "forbid" };
+    let file = if package.join("src/lib.rs").exists() { "src/lib.rs" } else { "src/main.rs" };
+    let attribute = format!("#![{level}(unsafe_code)]");
+    if !read(&package.join(file)).lines().any(|line| line == attribute) {
+        complaints.push(format!("crates/{name}/{file} lacks {attribute}"));
     }
 }
 

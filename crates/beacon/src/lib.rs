@@ -19,6 +19,7 @@
 //!
 //! Read next: `api.rs`, `client/failover.rs`, `server/routes.rs`.
 
+#![forbid(unsafe_code)]
 #![allow(clippy::disallowed_types, reason = "this crate does I/O and needs a clock")]
 
 pub mod api;

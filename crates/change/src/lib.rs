@@ -12,6 +12,8 @@
 //!
 //! **Read next:** [`Board`], then [`Entry::state`].
 
+#![forbid(unsafe_code)]
+
 pub mod life;
 pub mod limits;
 pub mod parcel;

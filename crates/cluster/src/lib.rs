@@ -20,6 +20,8 @@
 //!
 //! **Read next:** [`Lock::verify`], then [`create`](mod@create), then [`hash`].
 
+#![forbid(unsafe_code)]
+
 pub mod create;
 pub mod funding;
 pub mod hash;

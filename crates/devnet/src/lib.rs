@@ -19,6 +19,7 @@
 //!
 //! **Read next:** [`run`], then [`vc`] and the crate `mockchain`; [`inclusion`] for real chains.
 
+#![forbid(unsafe_code)]
 // This crate may read the clock.
 #![allow(clippy::disallowed_types, clippy::disallowed_methods)]
 

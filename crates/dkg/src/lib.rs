@@ -26,6 +26,8 @@
 //! **Read next:** [`Input`], [`Output`], then `ceremony.rs`, then `frost.rs`; for changes `plan/change.rs`, then `pedersen.rs`
 //! and `pedersen/instance.rs`.
 
+#![forbid(unsafe_code)]
+
 mod announcements;
 mod ceremony;
 mod commitment;

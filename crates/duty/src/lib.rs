@@ -38,6 +38,8 @@
 //! `engine/hasten.rs`. `rollback.rs` decides whether the ledger may be trusted, `clocks.rs` whether the time may be trusted, and
 //! `doppelganger.rs` whether another client still attests with the validators' keys.
 
+#![forbid(unsafe_code)]
+
 mod agreement;
 pub mod beacon_nodes;
 pub mod chain;

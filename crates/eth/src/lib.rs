@@ -23,6 +23,7 @@
 //!
 //! **Read next:** [`spec`], [`container`], [`attestation`], [`proposal`], [`containers`].
 
+#![forbid(unsafe_code)]
 // The files of `containers/sized` are compiled once for each preset.
 #![allow(clippy::duplicate_mod)]
 

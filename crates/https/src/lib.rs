@@ -5,6 +5,7 @@
 //!
 //! **Never here:** an address or the meaning of a response. The crates that talk to beacon nodes, signers and relays have those.
 
+#![forbid(unsafe_code)]
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "this crate does I/O")]
 
 mod backoff;

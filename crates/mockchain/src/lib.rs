@@ -19,6 +19,7 @@
 //!
 //! **Read next:** [`Chain`], then `validation.rs` and `state.rs`.
 
+#![forbid(unsafe_code)]
 // This crate may read the clock; the files of `contents/sized` are compiled once for each preset.
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, clippy::duplicate_mod)]
 

@@ -26,6 +26,8 @@
 //! quorum of COMMITs for it can exist; the *liar* is the Byzantine node.
 //!
 //! Read next: docs/protocol/model.md, then [`Action`] and `rules.rs`.
+
+#![forbid(unsafe_code)]
 #![allow(clippy::disallowed_types, reason = "the explorer looks states up and never iterates over the table")]
 
 mod action;

@@ -22,6 +22,7 @@
 //!
 //! **Read next:** [`Host`], then `receive.rs`, `mesh.rs` and `streams.rs`.
 
+#![forbid(unsafe_code)]
 #![allow(clippy::disallowed_types)] // This crate does I/O and needs a clock.
 
 pub mod ceremony;

@@ -15,6 +15,7 @@
 //!
 //! **Read next:** `start/node.rs` for what a node consists of, then `runtime.rs`.
 
+#![deny(unsafe_code)]
 #![allow(
     clippy::disallowed_types,
     clippy::disallowed_methods,

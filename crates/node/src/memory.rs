@@ -1,5 +1,7 @@
 //! Gives freed memory back to the system. Left to itself, glibc would keep all that the largest blocks ever took.
 
+#![allow(unsafe_code, reason = "the allocator is tuned through its C interface")]
+
 use std::sync::Arc;
 
 use duty::Time;

@@ -1,5 +1,7 @@
 //! What the program asks of the operating system and of the C library: limits, open files and listeners.
 
+#![allow(unsafe_code, reason = "limits and signals of the process are set through the C library")]
+
 use std::io;
 use std::net::SocketAddr;
 use std::sync::OnceLock;

@@ -24,6 +24,7 @@
 //! and sets exit codes: 0 success, 1 failure, 2 wrong usage, an unreadable file for `phalanx cluster verify`, or the start of a node that
 //! has left its cluster.
 
+#![deny(unsafe_code)]
 #![allow(
     clippy::disallowed_types,
     clippy::disallowed_methods,

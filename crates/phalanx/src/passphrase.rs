@@ -3,6 +3,8 @@
 //! It is never in an argument, a variable or any output. What cannot be read twice is kept for the life of the process, and goes
 //! through a pipe to the program that replaces it.
 
+#![allow(unsafe_code, reason = "the terminal and inherited descriptors are used through the C library")]
+
 use std::fs::{File, OpenOptions};
 use std::io::{self, IsTerminal, Read, Write};
 use std::os::fd::{AsRawFd, FromRawFd, IntoRawFd, RawFd};

@@ -1,5 +1,7 @@
 //! Handles the signals that end a process, Ctrl-C and SIGTERM, and SIGHUP, which ends a service only with its terminal.
 
+#![allow(unsafe_code, reason = "signals are set and sent through the C library")]
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

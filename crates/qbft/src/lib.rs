@@ -33,6 +33,8 @@
 //!
 //! Read next: [`Input`] and [`Output`], then `instance.rs` and the algorithms beneath it.
 
+#![forbid(unsafe_code)]
+
 mod ballots;
 mod config;
 mod input;

@@ -11,6 +11,7 @@
 //!
 //! **Read next:** [`joining`], then [`ceremony`].
 
+#![forbid(unsafe_code)]
 #![allow(
     clippy::disallowed_types,
     clippy::disallowed_methods,

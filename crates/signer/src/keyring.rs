@@ -1,5 +1,7 @@
 //! Key shares in this process's memory.
 
+#![allow(unsafe_code, reason = "only the C library leaves memory out of core dumps")]
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;

@@ -25,6 +25,7 @@
 //!
 //! Read next: [`SqliteStore`] and the tables in `ledger_file/schema.rs`, then [`Keystore`] and [`Keyring`].
 
+#![deny(unsafe_code)]
 #![allow(clippy::disallowed_types, reason = "this crate does I/O and needs a clock")]
 
 mod ceremony_journal;

@@ -25,6 +25,8 @@
 //!
 //! Read next: [`plan`], [`faults`], [`checker`] with its invariants, then [`world`].
 
+#![forbid(unsafe_code)]
+
 pub mod byzantine;
 pub mod ceremony;
 pub mod changes;

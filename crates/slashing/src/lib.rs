@@ -21,6 +21,8 @@
 //!
 //! Read next: [`Request`], [`Ledger`], then the rules in `history.rs`, then [`Store`] and [`Interchange`].
 
+#![forbid(unsafe_code)]
+
 mod error;
 mod former;
 mod handover;

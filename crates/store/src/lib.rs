@@ -13,6 +13,7 @@
 //!
 //! **Read next:** [`names`], then [`ledger_setup`] and [`ledger`].
 
+#![forbid(unsafe_code)]
 #![allow(
     clippy::disallowed_types,
     clippy::disallowed_methods,

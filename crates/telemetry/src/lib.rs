@@ -13,6 +13,7 @@
 //!
 //! **Read next:** [`status`], then [`metrics`] and [`monitor`].
 
+#![forbid(unsafe_code)]
 #![allow(
     clippy::disallowed_types,
     clippy::disallowed_methods,

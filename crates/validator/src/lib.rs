@@ -16,6 +16,7 @@
 //!
 //! Read next: [`Node`], then `attesting.rs`.
 
+#![forbid(unsafe_code)]
 #![allow(clippy::disallowed_types, reason = "this crate waits for slots and needs a clock")]
 
 mod attesting;

@@ -13,6 +13,8 @@
 //!
 //! **Read next:** [`charon::Codec`], then `charon/consensus.rs` and `charon/partials.rs`.
 
+#![forbid(unsafe_code)]
+
 pub mod ceremony;
 pub mod charon;
 #[cfg(feature = "fuzzing")]

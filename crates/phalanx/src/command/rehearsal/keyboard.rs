@@ -1,5 +1,7 @@
 //! The lines and the signals that reach the prompt of a rehearsal, which shares its terminal with the commands that it runs.
 
+#![allow(unsafe_code, reason = "signal handlers are set through the C library")]
+
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::fd::AsFd;

@@ -1,5 +1,7 @@
 //! Processes that do not outlive the rehearsal.
 
+#![allow(unsafe_code, reason = "a child is tied to its parent through the C library")]
+
 use std::process::{Child, Command, ExitStatus};
 
 use anyhow::Context;

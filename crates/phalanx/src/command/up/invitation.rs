@@ -1,5 +1,7 @@
 //! Reads the invitation that an operator gives: from a file, the command line, standard input, or the terminal.
 
+#![allow(unsafe_code, reason = "the terminal is polled through the C library")]
+
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, stdin};
 use std::os::fd::{AsFd, AsRawFd};
