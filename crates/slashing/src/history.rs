@@ -118,6 +118,18 @@ impl History {
                 self.prune_blocks();
             }
         }
+        self.assert_sound();
+    }
+
+    /// What the rules rely on. [`record`](History::record) establishes it for any records in any order, so no stored ledger can break it.
+    fn assert_sound(&self) {
+        assert!(self.votes.is_sorted() && self.blocks.is_sorted(), "records are out of order");
+        assert!(
+            self.votes.len() <= RETAINED_VOTES && self.blocks.len() <= RETAINED_BLOCKS,
+            "records were not pruned"
+        );
+        assert!(self.votes.is_empty() || self.floor.vote.is_some(), "votes have no floor");
+        assert!(self.blocks.is_empty() || self.floor.block.is_some(), "blocks have no floor");
     }
 
     fn prune_votes(&mut self) {
@@ -241,5 +253,20 @@ fn insert<T: Ord>(sorted: &mut Vec<T>, element: T) {
         // Doubling would leave half of each validator's records unused for good.
         sorted.reserve_exact(1);
         sorted.insert(place, element);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[should_panic = "blocks have no floor"]
+    fn a_history_that_has_lost_its_floor_takes_no_record() {
+        let mut history = History::default();
+        history.record(Record { what: Signable::Block { slot: Slot(1) }, signing_root: None });
+        history.floor = Floor::default();
+        let what = Signable::Attestation { source: Epoch(0), target: Epoch(1) };
+        history.record(Record { what, signing_root: None });
     }
 }

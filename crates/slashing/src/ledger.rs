@@ -3,6 +3,7 @@
 mod export;
 mod handover;
 mod import;
+mod invariants;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -80,12 +81,13 @@ impl<S: Store> Ledger<S> {
     pub fn open(mut store: S) -> Result<Ledger<S>, Error> {
         let contents = store.load()?;
         let mut histories = BTreeMap::<GroupKey, History>::new();
-        for (key, floor) in contents.validators {
-            histories.entry(key).or_default().raise(floor);
+        for (key, floor) in &contents.validators {
+            histories.entry(*key).or_default().raise(*floor);
         }
-        for (key, record) in contents.records {
-            histories.entry(key).or_default().record(record);
+        for (key, record) in &contents.records {
+            histories.entry(*key).or_default().record(*record);
         }
+        invariants::assert_all_read(&histories, &contents);
         // A map that is built at once has full nodes, and takes about half the memory of one that has grown.
         let histories: BTreeMap<GroupKey, History> = histories.into_iter().collect();
         let genesis_validators_root = contents.genesis_validators_root;
@@ -332,7 +334,9 @@ impl<S: Store> Ledger<S> {
 
     fn record(&mut self, item: &Item) -> Record {
         let record = Record { what: item.what, signing_root: Some(item.signing_root) };
-        self.histories.entry(item.key).or_default().record(record);
+        let history = self.histories.entry(item.key).or_default();
+        invariants::assert_not_slashable(history, &record);
+        history.record(record);
         record
     }
 
@@ -343,6 +347,7 @@ impl<S: Store> Ledger<S> {
             return Ok(());
         }
         self.is_closed = true;
+        invariants::assert_only_restricts(&self.histories, batch);
         self.store.commit(batch).map_err(|error| Refusal::StoreFailed { cause: error.to_string() })?;
         self.is_closed = false;
         Ok(())

@@ -1,0 +1,93 @@
+//! Assertions after the ledger is read and before it is written. A node that ends misses duties; one that goes on may be slashed.
+//!
+//! Each can fail only by a bug of this crate. None judges what a store holds, since an import may add any records.
+
+use std::collections::BTreeMap;
+
+use cluster::GroupKey;
+
+use crate::history::History;
+use crate::{Batch, Contents, Record, Watermark};
+
+/// Reading prunes old records, and must lose nothing that they forbid.
+pub(super) fn assert_all_read(histories: &BTreeMap<GroupKey, History>, contents: &Contents) {
+    let floors = contents.validators.iter().map(|(key, floor)| (key, Watermark::from(*floor)));
+    let records = contents.records.iter().map(|(key, record)| (key, Watermark::of(record.what)));
+    let mut stored = BTreeMap::<&GroupKey, Watermark>::new();
+    for (key, mark) in floors.chain(records) {
+        let highest = stored.entry(key).or_default();
+        *highest = highest.raised_to(mark);
+    }
+    let read = histories.iter().map(|(key, history)| (key, history.watermark()));
+    assert!(read.eq(stored), "the watermarks in memory are not those of the store");
+}
+
+/// A signature that is permitted for the first time is slashable with no record.
+pub(super) fn assert_not_slashable(history: &History, record: &Record) {
+    assert_eq!(history.conflict(record), None, "a slashable signature was about to be permitted");
+}
+
+/// No commit starts a validator anew, lowers a floor, or writes for an unknown validator.
+pub(super) fn assert_only_restricts(histories: &BTreeMap<GroupKey, History>, batch: &Batch) {
+    assert!(
+        !batch.validators.iter().any(|key| histories.contains_key(key)),
+        "a validator was about to start anew"
+    );
+    assert!(batch.records.iter().all(|(key, _)| histories.contains_key(key)), "a record has no validator");
+    for (key, floor) in &batch.floors {
+        let (old, new) =
+            (histories.get(key).expect("a floor has a validator").floor(), Watermark::from(*floor));
+        assert_eq!(new.raised_to(old.into()), new, "a floor was about to fall");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use eth::{PublicKeyBytes, Root, Slot};
+
+    use super::*;
+    use crate::{Floor, Signable};
+
+    const KEY: GroupKey = GroupKey(PublicKeyBytes([1; 48]));
+
+    fn block(slot: u64, root: u8) -> Record {
+        Record { what: Signable::Block { slot: Slot(slot) }, signing_root: Some(Root([root; 32])) }
+    }
+
+    /// A validator that has signed a block in slot 5.
+    fn histories() -> BTreeMap<GroupKey, History> {
+        let mut history = History::default();
+        history.record(block(5, 1));
+        [(KEY, history)].into()
+    }
+
+    #[test]
+    #[should_panic = "not those of the store"]
+    fn a_stored_record_that_was_not_read_is_noticed() {
+        let (validators, records) =
+            (vec![(KEY, Floor::default())], vec![(KEY, block(5, 1)), (KEY, block(6, 1))]);
+        assert_all_read(
+            &histories(),
+            &Contents { genesis_validators_root: Root::ZERO, validators, records, handover: None },
+        );
+    }
+
+    #[test]
+    #[should_panic = "a slashable signature"]
+    fn a_second_block_of_a_slot_is_noticed() {
+        assert_not_slashable(&histories()[&KEY], &block(5, 2));
+    }
+
+    #[test]
+    #[should_panic = "about to fall"]
+    fn a_lower_floor_is_noticed() {
+        let floors = vec![(KEY, Floor { vote: None, block: Some(Slot(4)) })];
+        assert_only_restricts(&histories(), &Batch { floors, ..Batch::default() });
+    }
+
+    #[test]
+    #[should_panic = "start anew"]
+    fn a_second_registration_is_noticed() {
+        assert_only_restricts(&histories(), &Batch { validators: vec![KEY], ..Batch::default() });
+    }
+}
