@@ -17,6 +17,7 @@ mod crash_sweep;
 mod cycles;
 mod dist;
 mod flags;
+mod keys;
 mod known_bugs;
 mod layers;
 mod mutants;
@@ -54,6 +55,7 @@ fn main() -> ExitCode {
 fn tidy(root: &Path) -> ExitCode {
     let mut complaints = Vec::new();
     layers::check(root, &mut complaints);
+    keys::check(root, &mut complaints);
     cycles::check(root, &mut complaints);
     known_bugs::check(root, &mut complaints);
     sources::check(root, &mut complaints);

@@ -20,6 +20,7 @@
 mod api;
 mod duties;
 mod events;
+mod exiting;
 mod node;
 mod registering;
 mod setup;
@@ -30,7 +31,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bls::SecretKey;
-use eth::{Address, Epoch, PublicKeyBytes, Slot, Spec, ValidatorIndex};
+use eth::{Address, Epoch, PublicKeyBytes, Slot, Spec, ValidatorIndex, VoluntaryExit};
 use signer::Keyring;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
@@ -107,7 +108,7 @@ impl ValidatorClient {
     /// The client is not ready or has no key of the validator, or the node refuses the exit.
     pub async fn exit(&self, validator: ValidatorIndex, epoch: Epoch) -> Result<(), Failure> {
         let session = self.session.get().ok_or_else(|| Failure::Own("it is not ready".to_owned()))?;
-        session.client.exit(validator, epoch).await.map_err(|why| Failure::Own(why.to_string()))
+        exiting::exit(session, VoluntaryExit { epoch, validator_index: validator }).await
     }
 
     /// Ends the client.

@@ -18,8 +18,8 @@ use std::sync::Arc;
 
 use duty::{DutyKind, EpochDuties, Head};
 use eth::{ProposerDuty, PtcDuty, Spec, SyncCommitteePosition, SyncDuty};
-use signer::{RemoteSigner, Signer, Signers};
-use slashing::{Permit, Refusal, Request};
+use signer::{RemoteSigner, Signer, Signers, SigningPermit};
+use slashing::{Refusal, Request};
 use store::clock::Clock;
 use store::ledger::LedgerHandle;
 use tokio::task::JoinHandle;
@@ -57,7 +57,7 @@ impl OwnSigning {
         let remote = remote_signers.iter().map(|signer| Arc::clone(signer) as Arc<dyn Signer>);
         let signers = Arc::new(Signers::new(own.chain(remote).collect()));
         let (status, validators) = (Arc::clone(&chain.config.status), chain.config.fee_recipients.len());
-        status.set_signers(Arc::clone(&signers));
+        status.set_signers(signers.assignment());
         let client = Client::new(Parts {
             node: backend,
             signer: Arc::<Signers>::clone(&signers),
@@ -183,8 +183,8 @@ impl Drop for OwnSigning {
 struct ClientPermits(LedgerHandle);
 
 impl Permits for ClientPermits {
-    fn permit(&self, request: Request) -> futures::future::BoxFuture<'_, Result<Permit, Refusal>> {
-        Box::pin(self.0.permit_again(request))
+    fn permit(&self, request: Request) -> futures::future::BoxFuture<'_, Result<SigningPermit, Refusal>> {
+        Box::pin(self.0.permit_to_sign(request))
     }
 }
 

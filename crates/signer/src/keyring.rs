@@ -11,9 +11,10 @@ use cluster::{GroupKey, ShareKey};
 use eth::{PublicKeyBytes, Root, SignatureBytes};
 use futures::future::BoxFuture;
 use parking_lot::RwLock;
+use slashing::Permit;
 
 use crate::key_table::Decoded;
-use crate::{Error, KeyTable, Signer, SignerError, SigningOrder};
+use crate::{Error, KeyTable, Signer, SignerError, SigningOrder, SigningPermit};
 
 /// The result for each message of an order.
 type Signatures = Vec<Result<SignatureBytes, SignerError>>;
@@ -22,6 +23,8 @@ type Signatures = Vec<Result<SignatureBytes, SignerError>>;
 pub struct Keyring {
     validators: Lookup,
     secrets: RwLock<Secrets>,
+    /// The validators whose whole keys it was made of. A node's keyring has none.
+    whole_keys: BTreeSet<GroupKey>,
 }
 
 /// Secrets in memory that is neither swapped to disk nor written into core dumps, where the system allows that.
@@ -94,7 +97,7 @@ impl Keyring {
     pub fn new(validators: &[(GroupKey, ShareKey)]) -> Keyring {
         let validators = Lookup::new(validators);
         let secrets = RwLock::new(Secrets::with_capacity(validators.by_share.len()));
-        Keyring { validators, secrets }
+        Keyring { validators, secrets, whole_keys: BTreeSet::new() }
     }
 
     /// A keyring of whole keys, each its own validator's.
@@ -102,11 +105,17 @@ impl Keyring {
         let keyed = |secret: SecretKey| (GroupKey(PublicKeyBytes(secret.public_key().to_bytes())), secret);
         let secrets: BTreeMap<_, _> = secrets.into_iter().map(keyed).collect();
         let validators: Vec<_> = secrets.keys().map(|key| (*key, ShareKey(key.0))).collect();
-        let keyring = Keyring::new(&validators);
+        let keyring = Keyring { whole_keys: secrets.keys().copied().collect(), ..Keyring::new(&validators) };
         let mut held = keyring.secrets.write();
         secrets.into_iter().for_each(|(key, secret)| held.insert(key, secret));
         drop(held);
         keyring
+    }
+
+    /// Takes the word of any ledger for the validators whose whole keys are here, as the validator client of a test network does. Whoever
+    /// has a whole key can sign without a permit anyway. Grants for all other validators are left out.
+    pub fn permit_whole_keys(&self, permit: &Permit) -> SigningPermit {
+        SigningPermit::new(permit, |key| self.whole_keys.contains(key))
     }
 
     /// Adds a secret, and returns the validator it belongs to.
@@ -159,11 +168,11 @@ impl Keyring {
     ) -> Signatures {
         let (secrets, messages) = (self.secrets.read(), order.messages());
         let mut results: Signatures =
-            messages.iter().map(|message| Err(SignerError::NoShare { key: message.key })).collect();
+            messages.iter().map(|message| Err(SignerError::NoShare { key: message.key() })).collect();
         let mut by_root: BTreeMap<Root, Vec<(usize, &SecretKey)>> = BTreeMap::new();
         for (place, message) in messages.iter().enumerate() {
-            if let Some(secret) = secrets.get(&message.key) {
-                by_root.entry(message.signing_root).or_default().push((place, secret));
+            if let Some(secret) = secrets.get(&message.key()) {
+                by_root.entry(message.signing_root()).or_default().push((place, secret));
             }
         }
         for (root, signers) in by_root {
@@ -172,7 +181,7 @@ impl Keyring {
             for ((place, _), signature) in signers.into_iter().zip(signatures) {
                 let bytes = SignatureBytes(signature.to_bytes());
                 made(
-                    messages[place].key,
+                    messages[place].key(),
                     root,
                     bytes,
                     Decoded { signature, message: Some(Arc::clone(&message)) },

@@ -1,7 +1,8 @@
 //! Key shares, and the ledger's file.
 //!
 //! A [`Signer`] signs what a [`SigningOrder`] names: [`Keyring`] in this process, [`RemoteSigner`] elsewhere. Blocks and
-//! attestations get into an order only with a permit. Commands sign exits, deposits and registrations with a [`ShareSigner`].
+//! attestations get into an order only with a [`SigningPermit`]. Commands sign exits, deposits and registrations with a [`ShareSigner`],
+//! which needs a [`Consent`].
 //!
 //! ```text
 //!   slashing::Ledger ──commit──► SqliteStore ──► one SQLite file, one sync, then
@@ -28,18 +29,24 @@
 #![deny(unsafe_code)]
 #![allow(clippy::disallowed_types, reason = "this crate does I/O and needs a clock")]
 
+mod assignment;
 mod ceremony_journal;
+mod consent;
 mod error;
 mod key_table;
 mod keyring;
 mod keystore;
 mod ledger_file;
 mod order;
+mod permit;
 mod remote;
 mod share_signer;
+mod signer_error;
 mod signers;
 
+pub use assignment::{Assignment, VALIDATOR_CLIENT};
 pub use ceremony_journal::{CeremonyJournal, Entry};
+pub use consent::Consent;
 pub use error::{Error, remedy};
 pub use key_table::{KeyTable, OwnSignature, ValidatorKeys, batch_seed};
 pub use keyring::Keyring;
@@ -48,7 +55,9 @@ pub use keystore::{
     has_keystores, load_directory, load_directory_with, write_directory, write_directory_unless,
 };
 pub use ledger_file::{Owner, SqliteStore};
-pub use order::{Message, NeedsPermit, OrderedMessage, Signer, SignerError, SigningOrder};
+pub use order::{Message, NeedsProof, OrderedMessage, Signer, SigningOrder};
+pub use permit::{LedgerStore, SigningPermit};
 pub use remote::{RemoteKeys, RemoteSigner, RemoteSignerConfig};
 pub use share_signer::{Share, ShareSigner, ShareSources};
-pub use signers::{Signers, VALIDATOR_CLIENT};
+pub use signer_error::SignerError;
+pub use signers::Signers;

@@ -4,14 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Instant;
 
-use cluster::GroupKey;
-use duty::Signed;
+use cluster::{GroupKey, Signed};
 use eth::{
     AttestationData, Container as _, DepositMessage, DomainType, OwnPayload, Root, SignatureBytes, Spec,
-    ValidatorRegistration, Version,
+    ValidatorRegistration, Version, VoluntaryExit,
 };
 use futures::future::BoxFuture;
-use slashing::Permit;
+use slashing::{Item, Signable};
+
+use crate::consent::Consent;
+use crate::permit::SigningPermit;
+use crate::signer_error::SignerError;
 
 /// Has key shares and signs with them: in this process, or elsewhere.
 pub trait Signer: Send + Sync + fmt::Debug {
@@ -31,23 +34,20 @@ pub trait Signer: Send + Sync + fmt::Debug {
     fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Vec<Result<SignatureBytes, SignerError>>>;
 }
 
-/// Messages to be signed. Blocks and attestations get in only with the ledger's permit, which that consumes.
+/// Messages to be signed. Blocks and attestations get in only with the ledger's permit, which that consumes; exits, registrations and
+/// deposits only with the operator's consent.
 #[derive(Debug)]
 pub struct SigningOrder {
     messages: Vec<OrderedMessage>,
     until: Instant,
 }
 
-/// A message to be signed with a validator's key share.
+/// A message to be signed with a validator's key share. Its fields cannot be set, so the signing root is always that of the message.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct OrderedMessage {
-    /// The validator.
-    pub key: GroupKey,
-    /// The message.
-    pub message: Message,
-    /// What the signature is over.
-    pub signing_root: Root,
+    key: GroupKey,
+    message: Message,
+    signing_root: Root,
 }
 
 impl OrderedMessage {
@@ -66,6 +66,34 @@ impl OrderedMessage {
         };
         messages.into_iter().map(order).collect()
     }
+
+    /// The validator.
+    pub fn key(&self) -> GroupKey {
+        self.key
+    }
+
+    /// The message.
+    pub fn message(&self) -> &Message {
+        &self.message
+    }
+
+    /// What the signature is over.
+    pub fn signing_root(&self) -> Root {
+        self.signing_root
+    }
+
+    /// What the ledger has to permit, if the message can be slashed.
+    pub fn item(&self) -> Option<Item> {
+        let what = match &self.message {
+            Message::Duty(Signed::Attestation { data, .. }) => {
+                Signable::Attestation { source: data.source.epoch, target: data.target.epoch }
+            }
+            Message::Duty(Signed::Block(proposal)) => Signable::Block { slot: proposal.slot() },
+            Message::Duty(Signed::BlockRoot { slot, .. }) => Signable::Block { slot: *slot },
+            _ => return None,
+        };
+        Some(Item { key: self.key, what, signing_root: self.signing_root })
+    }
 }
 
 /// Everything that a key share signs.
@@ -82,41 +110,53 @@ pub enum Message {
     Deposit(DepositMessage, Version),
 }
 
-/// A block or an attestation was to be signed without a permit.
+/// A message was to be signed without the proof that it needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("blocks and attestations are signed only with a permit of the slashing ledger")]
-pub struct NeedsPermit;
+pub enum NeedsProof {
+    /// A block or an attestation.
+    #[error("blocks and attestations are signed only with a permit of the slashing ledger")]
+    Permit,
+    /// An exit, a registration or a deposit.
+    #[error("exits, registrations and deposits are signed only with the operator's consent")]
+    Consent,
+}
 
 impl SigningOrder {
-    /// An order of messages that cannot be slashed.
+    /// An order of duties' messages that cannot be slashed.
     ///
     /// # Errors
-    /// One of them is a block or an attestation.
+    /// One of them needs a permit or the operator's consent.
     pub fn unslashable(
         messages: impl IntoIterator<Item = (GroupKey, Message)>,
         spec: &Spec,
         until: Instant,
-    ) -> Result<SigningOrder, NeedsPermit> {
+    ) -> Result<SigningOrder, NeedsProof> {
         let messages = OrderedMessage::all(messages, spec);
-        match messages.iter().any(|ordered| ordered.message.is_slashable()) {
-            true => Err(NeedsPermit),
-            false => Ok(SigningOrder { messages, until }),
+        match messages.iter().find_map(|ordered| ordered.message.needs()) {
+            Some(proof) => Err(proof),
+            None => Ok(SigningOrder { messages, until }),
         }
     }
 
+    /// An order of exits.
+    pub fn exits(exits: &Consent<(GroupKey, VoluntaryExit)>, spec: &Spec, until: Instant) -> SigningOrder {
+        let messages = exits.messages().iter().map(|(key, exit)| (*key, Signed::Exit(*exit).into()));
+        SigningOrder { messages: OrderedMessage::all(messages, spec), until }
+    }
+
     /// An order of deposits, for which the chain need not be known.
-    pub(crate) fn deposits(messages: &[DepositMessage], genesis: Version, until: Instant) -> SigningOrder {
+    pub fn deposits(deposits: &Consent<DepositMessage>, genesis: Version, until: Instant) -> SigningOrder {
         let order = |message: &DepositMessage| OrderedMessage {
             key: GroupKey(message.pubkey),
             message: Message::Deposit(*message, genesis),
             signing_root: deposit_root(message, genesis),
         };
-        SigningOrder { messages: messages.iter().map(order).collect(), until }
+        SigningOrder { messages: deposits.messages().iter().map(order).collect(), until }
     }
 
     /// An order of registrations, likewise.
-    pub(crate) fn registrations(
-        messages: &[ValidatorRegistration],
+    pub fn registrations(
+        registrations: &Consent<ValidatorRegistration>,
         genesis: Version,
         until: Instant,
     ) -> SigningOrder {
@@ -125,7 +165,7 @@ impl SigningOrder {
             message: Message::Registration(*message),
             signing_root: registration_root(message, genesis),
         };
-        SigningOrder { messages: messages.iter().map(order).collect(), until }
+        SigningOrder { messages: registrations.messages().iter().map(order).collect(), until }
     }
 
     /// The messages at these places, for another attempt. A key share has only one signature of a message, whoever makes it.
@@ -134,12 +174,20 @@ impl SigningOrder {
     }
 
     /// An order of what the permit grants. Of `messages`, those that it does not grant are left out.
-    pub fn permitted(permit: Permit, mut messages: Vec<OrderedMessage>, until: Instant) -> SigningOrder {
-        let mut granted: BTreeMap<GroupKey, Root> =
-            permit.granted().iter().map(|item| (item.key, item.signing_root)).collect();
+    ///
+    /// The ledger believes the epochs and the slot that it is told with a signing root. So a grant counts only for a message that has
+    /// these, and no other message gets in under the name of an attestation.
+    pub fn permitted(
+        permit: SigningPermit,
+        mut messages: Vec<OrderedMessage>,
+        until: Instant,
+    ) -> SigningOrder {
+        let mut granted: BTreeMap<GroupKey, Item> =
+            permit.granted().iter().map(|item| (item.key, *item)).collect();
         // Removed, so that a permit is worth one signature.
-        messages.retain(|OrderedMessage { key, signing_root, .. }| {
-            granted.get(key) == Some(signing_root) && granted.remove(key).is_some()
+        messages.retain(|message| {
+            let is_granted = message.item().is_some_and(|item| granted.get(&item.key) == Some(&item));
+            is_granted && granted.remove(&message.key).is_some()
         });
         SigningOrder { messages, until }
     }
@@ -171,12 +219,29 @@ impl SigningOrder {
 }
 
 impl Message {
-    /// Whether two of them can be slashed.
-    pub fn is_slashable(&self) -> bool {
-        matches!(
-            self,
-            Message::Duty(Signed::Attestation { .. } | Signed::Block(_) | Signed::BlockRoot { .. })
-        )
+    /// The proof without which it is not signed. Every kind is named, so that a new one has to be judged here.
+    fn needs(&self) -> Option<NeedsProof> {
+        match self {
+            Message::Duty(Signed::Attestation { .. } | Signed::Block(_) | Signed::BlockRoot { .. }) => {
+                Some(NeedsProof::Permit)
+            }
+            Message::Duty(Signed::Exit(_)) | Message::Registration(_) | Message::Deposit(..) => {
+                Some(NeedsProof::Consent)
+            }
+            Message::Payload(_)
+            | Message::Duty(
+                Signed::Randao { .. }
+                | Signed::CommitteeSelection { .. }
+                | Signed::Aggregate(_)
+                | Signed::SyncMessage { .. }
+                | Signed::SyncSelection { .. }
+                | Signed::Contribution(_)
+                | Signed::Payload { .. }
+                | Signed::PayloadAttestation { .. }
+                | Signed::ProposerPreferences(_)
+                | Signed::BuilderRequest(_),
+            ) => None,
+        }
     }
 
     /// The 32 bytes that the signature is over.
@@ -215,175 +280,5 @@ impl From<Signed> for Message {
 impl From<OwnPayload> for Message {
     fn from(payload: OwnPayload) -> Message {
         Message::Payload(payload)
-    }
-}
-
-/// Why a message was not signed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum SignerError {
-    /// There is no key share of the validator.
-    #[error("there is no key share of validator {key} here: add its keystore")]
-    NoShare {
-        /// The validator.
-        key: GroupKey,
-    },
-    /// The remote signer cannot be reached, or broke the connection.
-    #[error("the remote signer {signer} cannot be reached ({why}): check that it runs, and its address")]
-    Unreachable {
-        /// Its address.
-        signer: String,
-        /// What went wrong.
-        why: String,
-    },
-    /// The remote signer or this node does not accept the other's certificate.
-    #[error("no connection to the remote signer {signer}, because a certificate is not accepted: {why}")]
-    Certificate {
-        /// Its address.
-        signer: String,
-        /// Whose, why, and what to do.
-        why: String,
-    },
-    /// The remote signer did not answer by the duty's deadline.
-    #[error("the remote signer {signer} did not answer in time: check its load, and the way to it")]
-    TimedOut {
-        /// Its address.
-        signer: String,
-    },
-    /// The remote signer does not have the key share (404).
-    #[error("the remote signer {signer} does not have the key share of validator {key}: load it there")]
-    UnknownKey {
-        /// Its address.
-        signer: String,
-        /// The validator.
-        key: GroupKey,
-    },
-    /// The remote signer has the whole key of a validator.
-    #[error(
-        "the remote signer {signer} has the whole key of validator {key}, not only a share: remove it there; it must never \
-         sign while the cluster runs"
-    )]
-    WholeKey {
-        /// Its address.
-        signer: String,
-        /// The validator.
-        key: GroupKey,
-    },
-    /// The remote signer's own slashing protection refuses (412).
-    #[error(
-        "the slashing protection of the remote signer {signer} refuses to sign for validator {key} ({message}): make sure that \
-         nothing else signs with this key share"
-    )]
-    SlashingProtection {
-        /// Its address.
-        signer: String,
-        /// The validator.
-        key: GroupKey,
-        /// What it says.
-        message: String,
-    },
-    /// The remote signer answers with another error.
-    #[error("the remote signer {signer} answers with status {status} ({message}): {}", status_remedy(*.status, .message))]
-    Failed {
-        /// Its address.
-        signer: String,
-        /// The HTTP status.
-        status: u16,
-        /// What it says.
-        message: String,
-    },
-    /// The remote signer refuses the kinds of messages that Gloas brings.
-    #[error(
-        "the remote signer {signer} refuses a message of Gloas with status {status} ({message}). From that fork on it would sign \
-         no payloads, votes on payloads or proposer preferences: update it to a release that knows Gloas on this network \
-         (Web3Signer: later than 26.7.0)"
-    )]
-    LacksGloas {
-        /// Its address.
-        signer: String,
-        /// The HTTP status.
-        status: u16,
-        /// What it says.
-        message: String,
-    },
-    /// The remote signer's answer is no signature.
-    #[error(
-        "the answer of the remote signer {signer} is no signature ({why}): check that a signer is at this address"
-    )]
-    NoSignature {
-        /// Its address.
-        signer: String,
-        /// What is wrong with it.
-        why: String,
-    },
-    /// The remote signer's signature is not by the key share.
-    #[error(
-        "the signature of the remote signer {signer} is not by this node's key share of validator {key}: check the signer's \
-         keystores and its network"
-    )]
-    WrongSignature {
-        /// Its address.
-        signer: String,
-        /// The validator.
-        key: GroupKey,
-    },
-    /// This release cannot ask a remote signer to sign such a message.
-    #[error("this release cannot ask the remote signer {signer} to sign this: install a newer one")]
-    NoRequest {
-        /// Its address.
-        signer: String,
-    },
-    /// The remote signer does not say which keys it has.
-    #[error(
-        "the answer of the remote signer {signer} is no list of keys ({why}): check that a signer is at this address"
-    )]
-    NoKeyList {
-        /// Its address.
-        signer: String,
-        /// What is wrong with the answer.
-        why: String,
-    },
-}
-
-/// What to do about an HTTP status.
-fn status_remedy(status: u16, message: &str) -> &'static str {
-    match status {
-        300..=399 => "it redirects to another address; name that one",
-        401 => "check the user and the password in its address",
-        403 if message.contains("Host not authorized") => {
-            "add the host name of its address to Web3Signer's --http-host-allowlist, which by default has only localhost and 127.0.0.1"
-        }
-        403 => {
-            "check the user and the password in its address; Web3Signer also has to list the host name of that address in \
-             --http-host-allowlist"
-        }
-        404 => "check the path in its address",
-        429 | 503 => "it has too much to do or is still starting; see its log",
-        _ => "see its log",
-    }
-}
-
-impl SignerError {
-    /// Whether the signer will not sign because that would be unsafe. No other signer is asked then.
-    pub(crate) fn is_refusal(&self) -> bool {
-        matches!(self, SignerError::SlashingProtection { .. } | SignerError::WholeKey { .. })
-    }
-
-    /// The reason as one word, for metrics and logs.
-    pub fn code(&self) -> &'static str {
-        match self {
-            SignerError::NoShare { .. } => "no_share",
-            SignerError::Unreachable { .. } => "signer_unreachable",
-            SignerError::Certificate { .. } => "signer_certificate",
-            SignerError::TimedOut { .. } => "signer_timed_out",
-            SignerError::UnknownKey { .. } => "signer_unknown_key",
-            SignerError::WholeKey { .. } => "signer_whole_key",
-            SignerError::SlashingProtection { .. } => "signer_slashing_protection",
-            SignerError::Failed { .. } => "signer_failed",
-            SignerError::LacksGloas { .. } => "signer_lacks_gloas",
-            SignerError::NoSignature { .. } => "signer_no_signature",
-            SignerError::WrongSignature { .. } => "signer_wrong_signature",
-            SignerError::NoKeyList { .. } => "signer_no_key_list",
-            SignerError::NoRequest { .. } => "signer_no_request",
-        }
     }
 }

@@ -201,7 +201,7 @@ impl RemoteSigner {
     }
 
     async fn sign_one(&self, message: &OrderedMessage) -> Result<SignatureBytes, SignerError> {
-        let key = message.key;
+        let key = message.key();
         let share = self.shares.get(&key).ok_or(SignerError::NoShare { key })?;
         let signer = || self.connection.signer.clone();
         if self.listed.read().whole_keys.contains(&key) {
@@ -280,7 +280,8 @@ impl fmt::Debug for RemoteSigner {
 fn is_by(share: &ShareKey, message: &OrderedMessage, signature: &SignatureBytes) -> bool {
     let key = bls::PublicKey::from_bytes(share.0.as_bytes()).ok();
     let signature = bls::Signature::from_bytes(signature.as_bytes()).ok();
-    key.zip(signature).is_some_and(|(key, signature)| signature.verify(message.signing_root.as_bytes(), &key))
+    key.zip(signature)
+        .is_some_and(|(key, signature)| signature.verify(message.signing_root().as_bytes(), &key))
 }
 
 /// Signers answer with JSON (`{"signature":"0x…"}`) or with the signature alone.

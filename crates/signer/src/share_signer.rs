@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 use bls::{SecretKey, ShareIndex};
 use cluster::{GroupKey, Lock, ShareKey};
-use duty::Signed;
 use eth::{
     DepositMessage, PublicKeyBytes, SignatureBytes, Spec, ValidatorRegistration, Version, VoluntaryExit,
 };
@@ -15,8 +14,8 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 
 use crate::{
-    Error, Keyring, KeystoreDirectory, LoadedKeystore, Passphrase, RemoteSigner, RemoteSignerConfig, Signer,
-    SignerError, Signers, SigningOrder, has_keystores, load_directory_with,
+    Consent, Error, Keyring, KeystoreDirectory, LoadedKeystore, Passphrase, RemoteSigner, RemoteSignerConfig,
+    Signer, SignerError, Signers, SigningOrder, has_keystores, load_directory_with,
 };
 
 /// The time for an order, and for each of its messages on top.
@@ -210,23 +209,19 @@ impl ShareSigner {
     /// No signer signs one of them.
     pub async fn exits(
         &self,
-        exits: &[(GroupKey, VoluntaryExit)],
+        exits: &Consent<(GroupKey, VoluntaryExit)>,
         spec: &Spec,
     ) -> Result<Vec<SignatureBytes>, Error> {
         self.remote.iter().for_each(|signer| signer.learn(spec));
-        let messages = exits.iter().map(|(key, exit)| (*key, Signed::Exit(*exit).into()));
-        self.sign(
-            SigningOrder::unslashable(messages, spec, until(exits.len())).expect("an exit cannot be slashed"),
-        )
-        .await
+        self.sign(SigningOrder::exits(exits, spec, until(exits))).await
     }
 
     /// Signs deposits on the lock's network.
     ///
     /// # Errors
     /// No signer signs one of them.
-    pub async fn deposits(&self, messages: &[DepositMessage]) -> Result<Vec<SignatureBytes>, Error> {
-        self.sign(SigningOrder::deposits(messages, self.genesis_fork_version, until(messages.len()))).await
+    pub async fn deposits(&self, messages: &Consent<DepositMessage>) -> Result<Vec<SignatureBytes>, Error> {
+        self.sign(SigningOrder::deposits(messages, self.genesis_fork_version, until(messages))).await
     }
 
     /// Signs registrations with builders on the lock's network.
@@ -235,10 +230,9 @@ impl ShareSigner {
     /// No signer signs one of them.
     pub async fn registrations(
         &self,
-        messages: &[ValidatorRegistration],
+        messages: &Consent<ValidatorRegistration>,
     ) -> Result<Vec<SignatureBytes>, Error> {
-        self.sign(SigningOrder::registrations(messages, self.genesis_fork_version, until(messages.len())))
-            .await
+        self.sign(SigningOrder::registrations(messages, self.genesis_fork_version, until(messages))).await
     }
 
     async fn sign(&self, order: SigningOrder) -> Result<Vec<SignatureBytes>, Error> {
@@ -246,8 +240,8 @@ impl ShareSigner {
     }
 }
 
-fn until(messages: usize) -> Instant {
-    Instant::now() + TIME_LIMIT.0 + TIME_LIMIT.1 * u32::try_from(messages).unwrap_or(u32::MAX)
+fn until<M: Clone>(consent: &Consent<M>) -> Instant {
+    Instant::now() + TIME_LIMIT.0 + TIME_LIMIT.1 * u32::try_from(consent.messages().len()).unwrap_or(u32::MAX)
 }
 
 /// The signers of all nodes whose shares suffice, and where they were looked for.

@@ -10,10 +10,7 @@ use eth::{SignatureBytes, ValidatorIndex};
 use futures::future::{BoxFuture, join_all};
 use parking_lot::RwLock;
 
-use crate::{Signer, SignerError, SigningOrder};
-
-/// What signs for a validator of which no signer has a share.
-pub const VALIDATOR_CLIENT: &str = "the validator client";
+use crate::{Assignment, Signer, SignerError, SigningOrder};
 
 /// How long a signer has at first, if another one could sign. A block has to be out within four seconds.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -27,12 +24,9 @@ type Signatures = Vec<Result<SignatureBytes, SignerError>>;
 /// The signers of a node, in order of preference.
 pub struct Signers {
     signers: Vec<Arc<dyn Signer>>,
-    /// Which of them have a validator's key share.
-    assigned: RwLock<BTreeMap<GroupKey, Vec<usize>>>,
+    assignment: Arc<Assignment>,
     /// Until when those that have failed are asked last.
     resting: RwLock<BTreeMap<usize, Instant>>,
-    /// Which of them last had a validator's key share, also if it has lost it.
-    last: RwLock<BTreeMap<GroupKey, usize>>,
     /// The validators on the chain.
     validators: RwLock<BTreeMap<ValidatorIndex, GroupKey>>,
 }
@@ -40,13 +34,9 @@ pub struct Signers {
 impl Signers {
     /// Takes the signers in order of preference, and assigns the validators to them.
     pub fn new(signers: Vec<Arc<dyn Signer>>) -> Signers {
-        let signers = Signers {
-            signers,
-            assigned: RwLock::default(),
-            resting: RwLock::default(),
-            last: RwLock::default(),
-            validators: RwLock::default(),
-        };
+        let assignment = Arc::new(Assignment::new(signers.iter().map(|signer| signer.name()).collect()));
+        let signers =
+            Signers { signers, assignment, resting: RwLock::default(), validators: RwLock::default() };
         signers.assign();
         signers
     }
@@ -54,16 +44,7 @@ impl Signers {
     /// Assigns each validator to the signers that have its key share. To be called when a signer has other shares than
     /// before.
     pub fn assign(&self) {
-        // Held throughout, so that an older assignment of another thread cannot replace this one.
-        let mut last = self.last.write();
-        let mut assigned: BTreeMap<GroupKey, Vec<usize>> = BTreeMap::new();
-        for (position, signer) in self.signers.iter().enumerate() {
-            for key in signer.validators() {
-                assigned.entry(key).or_default().push(position);
-            }
-        }
-        last.extend(assigned.iter().map(|(key, holders)| (*key, holders[0])));
-        *self.assigned.write() = assigned;
+        self.assignment.update(|position| self.signers[position].validators());
     }
 
     /// Sets the validators on the chain.
@@ -74,17 +55,13 @@ impl Signers {
     /// Whether one of them signs for the validator.
     pub fn sign_for(&self, validator: ValidatorIndex) -> bool {
         let validators = self.validators.read();
-        let assigned = self.assigned.read();
+        let assigned = self.assignment.holders.read();
         validators.get(&validator).is_some_and(|key| assigned.contains_key(key))
     }
 
-    /// What should sign for a validator, for operators. If no signer ever had its key share, any of them may be meant to.
-    pub fn name_for(&self, key: &GroupKey) -> String {
-        if let Some(position) = self.last.read().get(key) {
-            return self.signers[*position].name();
-        }
-        let names = self.signers.iter().map(|signer| signer.name());
-        names.chain([VALIDATOR_CLIENT.to_owned()]).collect::<Vec<_>>().join(" or ")
+    /// Which signer has which key shares, now and later.
+    pub fn assignment(&self) -> Arc<Assignment> {
+        Arc::clone(&self.assignment)
     }
 
     /// Asks these signers one after the other, each for what is still unsigned. One that was only cut short is asked again later,
@@ -136,7 +113,7 @@ impl Signers {
 }
 
 fn unsigned(order: &SigningOrder) -> Signatures {
-    order.messages().iter().map(|message| Err(SignerError::NoShare { key: message.key })).collect()
+    order.messages().iter().map(|message| Err(SignerError::NoShare { key: message.key() })).collect()
 }
 
 impl Signer for Signers {
@@ -146,13 +123,13 @@ impl Signer for Signers {
     }
 
     fn validators(&self) -> BTreeSet<GroupKey> {
-        self.assigned.read().keys().copied().collect()
+        self.assignment.holders.read().keys().copied().collect()
     }
 
     fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Signatures> {
         let mut results = unsigned(&order);
         let parts: Vec<_> = {
-            let assigned = self.assigned.read();
+            let assigned = self.assignment.holders.read();
             let parts = order.split(|key| assigned.get(key)).into_iter();
             parts.filter_map(|(holders, part)| Some((holders?.clone(), part))).collect()
         };
@@ -202,11 +179,11 @@ mod tests {
     fn a_signer_that_is_away_or_has_lost_a_key_share_is_named() {
         let (key, signer) = (GroupKey(eth::PublicKeyBytes([1; 48])), Arc::new(Listing::default()));
         let signers = Signers::new(vec![Arc::<Listing>::clone(&signer)]);
-        assert_eq!(signers.name_for(&key), "the remote signer or the validator client");
+        assert_eq!(signers.assignment().name_for(&key), "the remote signer or the validator client");
         for listed in [BTreeSet::from([key]), BTreeSet::new()] {
             signer.0.lock().expect("no panic").clone_from(&listed);
             signers.assign();
-            assert_eq!((signers.validators(), signers.name_for(&key)), (listed, signer.name()));
+            assert_eq!((signers.validators(), signers.assignment().name_for(&key)), (listed, signer.name()));
         }
     }
 
@@ -237,8 +214,11 @@ mod tests {
         let signers = Signers::new(vec![Arc::<Numbered>::clone(&first), Arc::new(Numbered(Mutex::new(2)))]);
         let who_signs = async || {
             let message = eth::ValidatorRegistration { pubkey: KEY.0, ..Default::default() };
-            let order =
-                SigningOrder::registrations(&[message], eth::Version([0; 4]), Instant::now() + 10 * REST);
+            let order = SigningOrder::registrations(
+                &crate::Consent::given_by_operator(&[message]),
+                eth::Version([0; 4]),
+                Instant::now() + 10 * REST,
+            );
             signers.sign(order).await.remove(0).expect("signed").0[0]
         };
         assert_eq!(who_signs().await, 2);

@@ -11,7 +11,7 @@
 //!   until it is reopened from disk                node releases decided data
 //! ```
 //!
-//! Never here: disk, clock, keys, threads, the fork choice, or a way to make a [`Permit`] without a durable record.
+//! Never here: disk, clock, keys, threads, the fork choice, or a way to make a [`Permit`] without a record in the store.
 //! Safety depends on this crate alone: it never permits two signatures of one validator that are slashable together, whatever
 //! consensus, a leader, the beacon node or the clock do.
 //!

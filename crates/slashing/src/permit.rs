@@ -4,10 +4,11 @@ use cluster::GroupKey;
 
 use crate::{DutyId, Item, Refusal};
 
-/// The right to sign the granted items, once.
+/// A ledger's answer: the items that it has recorded, and those that it refuses.
 ///
-/// The ledger makes it after the records are durable. It cannot be copied and has no public constructor. Its holder may sign
-/// exactly what it lists. A request for the same items gives another one.
+/// The ledger makes it after its store has committed the records. It cannot be copied and has no public constructor. A request for the same
+/// items gives another one. The store may be in memory, as in a simulation or a replay, so no key share signs for this type:
+/// that takes a `SigningPermit`, which only the ledger's file makes.
 ///
 /// ```compile_fail,E0599
 /// fn sign_twice(permit: slashing::Permit) -> (slashing::Permit, slashing::Permit) { (permit.clone(), permit) }

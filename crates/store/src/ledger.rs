@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::GroupKey;
 use eth::Epoch;
+use signer::{LedgerStore, SigningPermit};
 use slashing::{
     Behind, Error, Handover, Inherited, Ledger, Permit, Present, Refusal, Request, Store, Watermark,
 };
@@ -29,7 +30,7 @@ pub struct LedgerHandle {
 enum Message {
     Check(Request, oneshot::Sender<Vec<Result<(), Refusal>>>),
     Permit(Request, oneshot::Sender<Result<Permit, Refusal>>),
-    PermitAgain(Request, oneshot::Sender<Result<Permit, Refusal>>),
+    PermitToSign(Request, oneshot::Sender<Result<SigningPermit, Refusal>>),
     FastForward(Vec<(GroupKey, Watermark)>, oneshot::Sender<Result<Vec<Behind>, Refusal>>),
     Command(Command, EpochClock, oneshot::Sender<Reply>),
     Slashed(BTreeSet<GroupKey>),
@@ -44,7 +45,7 @@ impl LedgerHandle {
     /// Starts the thread. Nothing is permitted beyond the present of `clock`. `reopen` opens the ledger again from its file.
     pub fn start<S, F, E>(ledger: Ledger<S>, clock: EpochClock, reopen: F) -> LedgerHandle
     where
-        S: Store + Send + 'static,
+        S: LedgerStore + Send + 'static,
         F: Fn() -> Result<Ledger<S>, E> + Send + 'static,
         E: std::fmt::Display,
     {
@@ -84,12 +85,12 @@ impl LedgerHandle {
         self.ask(|answer| Message::Permit(request, answer)).await
     }
 
-    /// Permits the items that are on record already, and leaves out the others.
+    /// Lets the items be signed that are on record in the ledger's file, and leaves out the others.
     ///
     /// # Errors
     /// [`Refusal::LedgerClosed`]: the disk has failed.
-    pub async fn permit_again(&self, request: Request) -> Result<Permit, Refusal> {
-        self.ask(|answer| Message::PermitAgain(request, answer)).await
+    pub async fn permit_to_sign(&self, request: Request) -> Result<SigningPermit, Refusal> {
+        self.ask(|answer| Message::PermitToSign(request, answer)).await
     }
 
     /// Replaces the set of slashed validators, for which nothing is permitted. Since the set is replaced, a wrong response of a
@@ -189,7 +190,7 @@ struct LedgerThread<S: Store, F> {
     slashed: BTreeSet<GroupKey>,
 }
 
-impl<S: Store, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> LedgerThread<S, F> {
+impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> LedgerThread<S, F> {
     fn new(ledger: Ledger<S>, clock: EpochClock, reopen: F) -> LedgerThread<S, F> {
         let known = ledger.validators().filter_map(|key| Some((*key, ledger.watermark(key)?))).collect();
         let (promised_handover, inherited) = (ledger.handover(), ledger.inherited().clone());
@@ -238,10 +239,10 @@ impl<S: Store, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> LedgerThre
                 }
                 let _ = answer.send(permit);
             }
-            Message::PermitAgain(request, answer) => {
+            Message::PermitToSign(request, answer) => {
                 let _ = answer.send(ledger.map_or(Err(Refusal::LedgerClosed), |ledger| {
                     ledger.set_slashed(slashed.clone());
-                    ledger.permit_again(request)
+                    S::permit_to_sign(ledger, request)
                 }));
             }
             Message::FastForward(seen, answer) => {

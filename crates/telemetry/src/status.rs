@@ -17,7 +17,7 @@ use duty::{ClusterProtocol, DutyKind, Reason, StartCheck, Time};
 use eth::{Epoch, Slot, Spec, ValidatorIndex};
 use parking_lot::Mutex;
 use qbft::PeerIndex;
-use signer::{Signer, Signers, VALIDATOR_CLIENT};
+use signer::{Assignment, VALIDATOR_CLIENT};
 use tokio::sync::watch;
 
 use crate::earnings::Summary;
@@ -219,8 +219,8 @@ pub struct Status {
     pub exits: crate::exits::Exits,
     /// What became of the last epochs' duties.
     pub history: History,
-    /// The node's own signers, if it has any.
-    signers: OnceLock<Arc<Signers>>,
+    /// The names and validators of the node's own signers, if it has any.
+    signers: OnceLock<Arc<Assignment>>,
     /// The newest slot of which attestations are published.
     pub attested: watch::Sender<Slot>,
     /// The latest head that peers had before the local beacon node, for the event streams of validator clients.
@@ -311,7 +311,7 @@ impl Status {
     }
 
     /// Sets the node's own signers. Later calls have no effect.
-    pub fn set_signers(&self, signers: Arc<Signers>) {
+    pub fn set_signers(&self, signers: Arc<Assignment>) {
         let _ = self.signers.set(signers);
     }
 
@@ -520,7 +520,7 @@ impl Status {
         if !self.readiness_with(&state, may_wait_for_ever, now, spec).is_ready() {
             return Some(false);
         }
-        self.signers.get().map(|signers| signers.validators().len() >= validators)
+        self.signers.get().map(|signers| signers.validator_count() >= validators)
     }
 
     /// Whether the node is ready now.
@@ -531,7 +531,7 @@ impl Status {
 
     /// Whether the keystores stay locked, and no remote signer stands in.
     fn is_locked_out(&self, state: &State) -> bool {
-        state.are_keystores_locked && self.signers.get().is_none_or(|signers| signers.validators().is_empty())
+        state.are_keystores_locked && self.signers.get().is_none_or(|signers| signers.validator_count() == 0)
     }
 
     fn readiness_with(&self, state: &State, is_unwitnessed: bool, now: Time, spec: &Spec) -> Readiness {

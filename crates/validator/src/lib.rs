@@ -22,7 +22,6 @@
 mod attesting;
 mod clock;
 mod duties;
-mod exiting;
 mod failure;
 mod heads;
 mod payload_attesting;

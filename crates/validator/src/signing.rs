@@ -8,15 +8,15 @@ use cluster::GroupKey;
 use duty::Signed;
 use eth::{PublicKeyBytes, SignatureBytes, Slot};
 use futures::future::BoxFuture;
-use signer::{Message, OrderedMessage, SignerError, SigningOrder};
-use slashing::{DutyId, Item, Permit, Refusal, Request, Signable};
+use signer::{Message, OrderedMessage, SignerError, SigningOrder, SigningPermit};
+use slashing::{DutyId, Refusal, Request};
 
 use crate::{Client, Failure, Node};
 
 /// The slashing ledger as the client sees it.
 pub trait Permits: Send + Sync + fmt::Debug {
     /// Permits what is on record, or can be recorded. It may leave out items without a refusal.
-    fn permit(&self, request: Request) -> BoxFuture<'_, Result<Permit, Refusal>>;
+    fn permit(&self, request: Request) -> BoxFuture<'_, Result<SigningPermit, Refusal>>;
 }
 
 impl<N: Node> Client<N> {
@@ -34,7 +34,7 @@ impl<N: Node> Client<N> {
     ) -> Vec<(usize, SignatureBytes)> {
         let messages = messages.into_iter().map(|(pubkey, message)| (GroupKey(pubkey), message.into()));
         let order = SigningOrder::unslashable(messages, &self.parts.spec, self.end_of(slot));
-        let order = order.expect("no block or attestation is signed here");
+        let order = order.expect("nothing is signed here that needs a permit or consent");
         let signatures = self.parts.signer.sign(order).await;
         let good = |(position, signature): (usize, Result<SignatureBytes, SignerError>)| match signature {
             Ok(signature) => Some((position, signature)),
@@ -55,17 +55,13 @@ impl<N: Node> Client<N> {
         let spec = &self.parts.spec;
         let messages = messages.into_iter().map(|(pubkey, signed)| (GroupKey(pubkey), Message::from(signed)));
         let messages = OrderedMessage::all(messages, spec);
-        let item = |ordered: &OrderedMessage| {
-            let OrderedMessage { key, message, signing_root, .. } = ordered;
-            Some(Item { key: *key, what: signable(message)?, signing_root: *signing_root })
-        };
-        let request = Request { duty, items: messages.iter().filter_map(item).collect() };
+        let request = Request { duty, items: messages.iter().filter_map(OrderedMessage::item).collect() };
         let permit = self.parts.permits.permit(request).await.map_err(Failure::Ledger)?;
         for (_, refusal) in permit.refused() {
             report(duty.slot, &Failure::Ledger(refusal.clone()));
         }
         let order = SigningOrder::permitted(permit, messages, self.end_of(duty.slot));
-        let keys: Vec<PublicKeyBytes> = order.messages().iter().map(|message| message.key.0).collect();
+        let keys: Vec<PublicKeyBytes> = order.messages().iter().map(|message| message.key().0).collect();
         let mut signed = Vec::with_capacity(keys.len());
         for (key, signature) in keys.into_iter().zip(self.parts.signer.sign(order).await) {
             match signature {
@@ -81,18 +77,6 @@ impl<N: Node> Client<N> {
         let end_ns = self.parts.spec.slot_start_ns(Slot(slot.0.saturating_add(1)));
         let left_ns = end_ns.saturating_sub(self.parts.clock.now_ns());
         Instant::now() + Duration::from_nanos(left_ns.max(0).unsigned_abs())
-    }
-}
-
-/// What of a message can be slashed.
-fn signable(message: &Message) -> Option<Signable> {
-    match message {
-        Message::Duty(Signed::Attestation { data, .. }) => {
-            Some(Signable::Attestation { source: data.source.epoch, target: data.target.epoch })
-        }
-        Message::Duty(Signed::Block(proposal)) => Some(Signable::Block { slot: proposal.slot() }),
-        Message::Duty(Signed::BlockRoot { slot, .. }) => Some(Signable::Block { slot: *slot }),
-        _ => None,
     }
 }
 

@@ -3,9 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cluster::GroupKey;
 use eth::{Container, PublicKeyBytes, SignedValidatorRegistration, ValidatorRegistration};
-use signer::{Message, Signer as _, SigningOrder};
+use signer::{Consent, Signer as _, SigningOrder};
 
 use super::Session;
 use super::api::Failure;
@@ -25,9 +24,10 @@ pub(super) async fn register(session: &Arc<Session>) -> Result<(), Failure> {
         pubkey,
     };
     let messages: Vec<_> = session.validators().into_values().map(message).collect();
-    let keyed = messages.iter().map(|message| (GroupKey(message.pubkey), Message::Registration(*message)));
-    let order = SigningOrder::unslashable(keyed, &session.spec, Instant::now() + TIMEOUT);
-    let signatures = session.signer.sign(order.expect("registrations cannot be slashed")).await;
+    let (consent, genesis) =
+        (Consent::given_by_operator(&messages), session.spec.genesis.genesis_fork_version);
+    let signatures =
+        session.signer.sign(SigningOrder::registrations(&consent, genesis, Instant::now() + TIMEOUT)).await;
     let signed = messages.into_iter().zip(signatures).filter_map(|(message, signature)| {
         Some(SignedValidatorRegistration { message, signature: signature.ok()? })
     });

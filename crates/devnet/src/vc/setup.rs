@@ -11,8 +11,8 @@ use mockchain::Clock;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use signer::{Keyring, Signer as _};
-use slashing::{Ledger, MemoryStore, Permit, Refusal, Request};
+use signer::{Keyring, Signer as _, SigningPermit};
+use slashing::{Ledger, MemoryStore, Refusal, Request};
 use validator::{Client, Parts, Permits};
 
 use super::api::{Api, Failure};
@@ -44,7 +44,7 @@ pub(super) async fn start(config: ValidatorClientConfig) -> Session {
     let client = Client::new(Parts {
         node: node.clone(),
         signer: Arc::new(Arc::clone(&signer)),
-        permits: Arc::new(OwnLedger(Mutex::new(ledger))),
+        permits: Arc::new(OwnLedger { ledger: Mutex::new(ledger), keys: Arc::clone(&signer) }),
         spec: Arc::clone(&spec),
         clock: Arc::new(ChainClock(clock.clone())),
         signs_ahead: false,
@@ -54,11 +54,14 @@ pub(super) async fn start(config: ValidatorClientConfig) -> Session {
 
 /// The client's own slashing protection, in memory.
 #[derive(Debug)]
-struct OwnLedger(Mutex<Ledger<MemoryStore>>);
+struct OwnLedger {
+    ledger: Mutex<Ledger<MemoryStore>>,
+    keys: Arc<Keyring>,
+}
 
 impl Permits for OwnLedger {
-    fn permit(&self, request: Request) -> BoxFuture<'_, Result<Permit, Refusal>> {
-        let permit = self.0.lock().permit(request);
+    fn permit(&self, request: Request) -> BoxFuture<'_, Result<SigningPermit, Refusal>> {
+        let permit = self.ledger.lock().permit(request).map(|permit| self.keys.permit_whole_keys(&permit));
         Box::pin(std::future::ready(permit))
     }
 }

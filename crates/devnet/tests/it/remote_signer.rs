@@ -21,8 +21,11 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig};
 use serde_json::{Value, json};
-use signer::{Message, OrderedMessage, RemoteSigner, RemoteSignerConfig, Signer, SignerError, SigningOrder};
-use slashing::{DutyId, Item, Ledger, MemoryStore, Permit, Request, Signable};
+use signer::{
+    Consent, LedgerStore, Message, OrderedMessage, Owner, RemoteSigner, RemoteSignerConfig, Signer,
+    SignerError, SigningOrder, SigningPermit, SqliteStore,
+};
+use slashing::{DutyId, Item, Ledger, Request, Signable};
 use tokio::net::TcpListener;
 
 const NETWORK: Root = Root([7; 32]);
@@ -78,15 +81,19 @@ fn vote(target: u64) -> Message {
 }
 
 /// A new ledger's permit for these validators to sign this.
-fn permit(validators: &[(GroupKey, ShareKey)], what: Signable, signing_root: Root) -> Permit {
-    let mut ledger = Ledger::open(MemoryStore::new(NETWORK)).expect("an empty memory");
-    ledger.register(validators.iter().map(|(key, _)| *key)).expect("memory");
+fn permit(validators: &[(GroupKey, ShareKey)], what: Signable, signing_root: Root) -> SigningPermit {
+    let (place, keys) = (tempfile::tempdir().expect("a directory"), validators.iter().map(|(key, _)| *key));
+    let owner = Owner { genesis_validators_root: NETWORK, lock_hash: Root::ZERO, validators: keys.collect() };
+    let file = SqliteStore::create(&place.path().join("ledger"), &owner).expect("a new ledger");
+    let mut ledger = Ledger::open(file).expect("it loads");
     let slot = match what {
         Signable::Block { slot } => slot,
         Signable::Attestation { .. } => Slot(0),
     };
     let items = validators.iter().map(|(key, _)| Item { key: *key, what, signing_root }).collect();
-    ledger.permit(Request { duty: DutyId { slot, kind: what.kind() }, items }).expect("memory")
+    let request = Request { duty: DutyId { slot, kind: what.kind() }, items };
+    assert_eq!(ledger.permit(request.clone()).expect("the disk works").refused(), []);
+    SqliteStore::permit_to_sign(&mut ledger, request).expect("it is open")
 }
 
 /// Every validator of the lock is to sign this.
@@ -98,10 +105,24 @@ fn order(lock: &Lock, message: &Message, patience: Duration) -> SigningOrder {
             Signable::Attestation { source: data.source.epoch, target: data.target.epoch }
         }
         Message::Duty(Signed::Block(proposal)) => Signable::Block { slot: proposal.slot() },
+        Message::Duty(Signed::Exit(exit)) => {
+            let exits: Vec<_> = wanted.map(|(key, _)| (key, *exit)).collect();
+            return SigningOrder::exits(&Consent::given_by_operator(&exits), &spec, until);
+        }
+        Message::Registration(registration) => {
+            let each: Vec<_> =
+                wanted.map(|(key, _)| ValidatorRegistration { pubkey: key.0, ..*registration }).collect();
+            return SigningOrder::registrations(
+                &Consent::given_by_operator(&each),
+                spec.genesis.genesis_fork_version,
+                until,
+            );
+        }
         _ => return SigningOrder::unslashable(wanted, &spec, until).expect("harmless"),
     };
     let permit = permit(&lock.validators, what, message.signing_root(&spec));
-    SigningOrder::permitted(permit, OrderedMessage::all(wanted, &spec), until)
+    // The disk has taken its time.
+    SigningOrder::permitted(permit, OrderedMessage::all(wanted, &spec), Instant::now() + patience)
 }
 
 async fn sign(
@@ -152,8 +173,10 @@ async fn every_type_is_signed_with_the_shares() {
     let keys = lock.client(&server).refresh().await.expect("a list of keys");
     assert_eq!((keys.found.len(), keys.missing.len()), (2, 0));
     for (kind, message) in messages() {
-        let root = message.signing_root(&spec());
-        for (signature, (_, share)) in sign(&lock, &server, &message).await.iter().zip(&lock.validators) {
+        let order = order(&lock, &message, Duration::from_secs(60));
+        let roots: Vec<Root> = order.messages().iter().map(OrderedMessage::signing_root).collect();
+        let signed = lock.client(&server).sign(order).await;
+        for ((signature, root), (_, share)) in signed.iter().zip(roots).zip(&lock.validators) {
             assert!(is_by(signature.as_ref().expect(kind), share, root), "{kind}");
         }
         assert_eq!(server.tallies()[kind], Tally { signed: 2, refused: 0 }, "{kind}");

@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use change::switch::{self, PASSED_TURNS};
 use cluster::{GroupKey, Lock, utc_time};
-use duty::{Signed, Verify};
 use eth::{Epoch, SignedVoluntaryExit, Slot, VoluntaryExit};
 use parking_lot::Mutex;
-use signer::ShareSigner;
+use signer::{Consent, ShareSigner};
 use store::exits::ExitStore;
 use store::names;
 use store::succession::{self, NextLock};
@@ -215,22 +214,16 @@ async fn sign_again(
     exits: &[(GroupKey, SignedVoluntaryExit)],
 ) -> Result<(), crate::Error> {
     // Only the old share's signature shows that the operator has wanted an exit.
-    let claim = |(key, exit): &(GroupKey, SignedVoluntaryExit)| Verify {
-        key: *key,
-        share: bls::ShareIndex::new(context.me.0 + 1),
-        signing_root: Signed::Exit(exit.message).signing_root(&context.spec),
-        signature: exit.signature,
-    };
-    let verdicts =
-        tokio::task::block_in_place(|| context.keys.verify(&exits.iter().map(claim).collect::<Vec<_>>()));
-    let valid = exits.iter().zip(verdicts).filter(|(_, is_valid)| *is_valid);
-    let exits: Vec<(GroupKey, VoluntaryExit)> = valid.map(|((key, exit), _)| (*key, exit.message)).collect();
+    let share = context.lock.share_index(&context.key.public_key()).expect("a running node is in its lock");
+    let consent =
+        tokio::task::block_in_place(|| Consent::signed_before(exits, &context.lock, share, &context.spec));
+    let exits = consent.messages();
     let succession = context.succession();
     let sources = context.keystores(succession.output().join(names::KEYSTORES));
     let signer =
         ShareSigner::open(&sources, next, &exits.iter().map(|(key, _)| *key).collect::<Vec<_>>()).await?;
     let store = succession.exits();
-    for ((key, message), signature) in exits.iter().zip(signer.exits(&exits, &context.spec).await?) {
+    for ((key, message), signature) in exits.iter().zip(signer.exits(&consent, &context.spec).await?) {
         store.sign_anew(key, SignedVoluntaryExit { message: *message, signature })?;
     }
     Ok(())

@@ -15,7 +15,7 @@ use store::cluster_files::Membership;
 use super::*;
 use crate::Error;
 use crate::fixtures::cluster;
-use crate::testing::{config, in_memory, vote, vote_request};
+use crate::testing::{config, vote, vote_request};
 
 struct World {
     place: tempfile::TempDir,
@@ -57,7 +57,13 @@ impl World {
 #[tokio::test]
 async fn the_own_client_gets_only_the_permits_that_the_engine_has() {
     let key = cluster::GroupKey(eth::PublicKeyBytes([1; 48]));
-    let permits = ClientPermits(in_memory(&[key]));
+    let place = tempfile::tempdir().expect("a directory");
+    let owner =
+        signer::Owner { genesis_validators_root: Root::ZERO, lock_hash: Root::ZERO, validators: vec![key] };
+    let file = signer::SqliteStore::create(&place.path().join("ledger"), &owner).expect("a new ledger");
+    let (ledger, clock) =
+        (slashing::Ledger::open(file).expect("it loads"), store::clock::EpochClock::of(&spec()));
+    let permits = ClientPermits(LedgerHandle::start(ledger, clock, || Err("it never closes")));
     let granted = async || permits.permit(vote_request(key, 1)).await.expect("it is open").granted().len();
     assert_eq!(granted().await, 0);
     assert_eq!(vote(&permits.0, key, 1).await, Ok(()));
@@ -112,7 +118,7 @@ async fn each_validator_is_signed_for_by_a_signer_that_has_its_share() {
     let wanted = keys.iter().rev().map(|key| (*key, reveal.clone()));
     let order = SigningOrder::unslashable(wanted, &spec, Instant::now() + Duration::from_secs(60));
     let order = order.expect("it cannot be slashed");
-    let root = order.messages()[0].signing_root;
+    let root = order.messages()[0].signing_root();
     let signed = signers.sign(order).await;
     for (signature, validator) in signed.iter().zip([2, 1, 0]) {
         let expected = world.own(validator).sign(root.as_bytes()).to_bytes();
@@ -132,7 +138,7 @@ async fn the_worker_is_told_what_the_keystores_sign() {
     let reveal = [(key, Message::Duty(duty::Signed::Randao { epoch: Epoch(1) }))];
     let order = SigningOrder::unslashable(reveal, &spec(), Instant::now() + Duration::from_secs(60));
     let order = order.expect("it cannot be slashed");
-    let signing_root = order.messages()[0].signing_root;
+    let signing_root = order.messages()[0].signing_root();
     let signature = signer.sign(order).await.remove(0).expect("signed");
     let item = [duty::Verify { key, share: bls::ShareIndex::new(2), signing_root, signature }];
     assert_eq!(keys.verify(&item), [true]);

@@ -125,7 +125,7 @@ struct SyncVote {
 impl<'a> Request<'a> {
     /// None for what this release cannot ask a remote signer to sign. Deposits and registrations need no `spec`.
     pub(super) fn new(message: &'a OrderedMessage, spec: Option<&Spec>) -> Option<Request<'a>> {
-        let (content, domain) = match &message.message {
+        let (content, domain) = match message.message() {
             Message::Duty(Signed::BuilderRequest(request)) => {
                 let builder_request_auth =
                     Versioned { version: spec?.fork_at(spec?.epoch_of(request.slot)), data: request };
@@ -152,7 +152,7 @@ impl<'a> Request<'a> {
             fork: spec.fork_versions(purpose, epoch),
             genesis_validators_root: spec.genesis.genesis_validators_root,
         });
-        Some(Request { fork_info, signing_root: message.signing_root, content })
+        Some(Request { fork_info, signing_root: message.signing_root(), content })
     }
 
     /// The same as signers know it that lack the newer type, if there is one.

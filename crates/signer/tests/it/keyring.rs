@@ -11,9 +11,10 @@ use eth::{
     SignatureBytes, Slot, Spec, ValidatorRegistration, Version, registration_domain, signing_root,
 };
 use signer::{
-    Error, Keyring, Message, NeedsPermit, OrderedMessage, Signer, SignerError, SigningOrder, SqliteStore,
+    Error, Keyring, LedgerStore, Message, NeedsProof, OrderedMessage, Signer, SignerError, SigningOrder,
+    SigningPermit,
 };
-use slashing::{DutyId, Item, Kind, Ledger, Permit, Request, Signable};
+use slashing::{DutyId, Item, Kind, Ledger, MemoryStore, Request, Signable};
 
 use crate::setting::*;
 
@@ -54,16 +55,15 @@ pub(crate) fn reveal(epoch: u64) -> Message {
     Message::Duty(Signed::Randao { epoch: Epoch(epoch) })
 }
 
-/// The permit for a vote of these validators, whose ledger is new.
-fn permit(lock: &[(GroupKey, ShareKey)], target: u64, signing_root: Root) -> Permit {
-    let directory = fast_directory();
-    let owner = owner(lock.iter().map(|(key, _)| *key));
-    let store = SqliteStore::create(&directory.path().join("ledger.sqlite"), &owner).expect("a new ledger");
-    let mut ledger = Ledger::open(store).expect("loads");
+/// The request for a vote of these validators.
+fn request(lock: &[(GroupKey, ShareKey)], target: u64, signing_root: Root) -> Request {
     let what = Signable::Attestation { source: Epoch(0), target: Epoch(target) };
     let items = lock.iter().map(|(key, _)| Item { key: *key, what, signing_root }).collect();
-    let duty = DutyId { slot: Slot(target * 8), kind: Kind::Attestation };
-    ledger.permit(Request { duty, items }).expect("the disk works")
+    Request { duty: DutyId { slot: Slot(target * 8), kind: Kind::Attestation }, items }
+}
+
+fn permit(lock: &[(GroupKey, ShareKey)], target: u64, signing_root: Root) -> SigningPermit {
+    signing_permit(request(lock, target, signing_root))
 }
 
 fn is_by(signature: &SignatureBytes, share: &ShareKey, root: Root) -> bool {
@@ -125,8 +125,48 @@ fn a_permit_is_worth_what_it_grants_and_only_once() {
     ];
     let order = SigningOrder::permitted(permit(&one, 2, root), OrderedMessage::all(wanted, &spec()), soon());
     let ordered: Vec<_> =
-        order.messages().iter().map(|message| (message.key, message.signing_root)).collect();
+        order.messages().iter().map(|message| (message.key(), message.signing_root())).collect();
     assert_eq!(ordered, [(one[0].0, root)]);
+}
+
+#[test]
+fn a_permit_for_other_epochs_signs_neither_a_vote_nor_an_exit() {
+    let lock = lock(1);
+    for message in [vote(3), Signed::Exit(eth::VoluntaryExit::default()).into()] {
+        let permit = permit(&lock, 2, message.signing_root(&spec()));
+        assert_eq!(permit.granted().len(), 1, "the ledger cannot tell what a root stands for");
+        let order =
+            SigningOrder::permitted(permit, OrderedMessage::all([(lock[0].0, message)], &spec()), soon());
+        assert!(order.messages().is_empty());
+    }
+}
+
+#[test]
+fn a_ledger_in_memory_lets_no_key_share_sign() {
+    let lock = lock(2);
+    let (request, keyring) = (request(&lock, 2, root(1)), Keyring::new(&lock));
+    keyring.add(secret(1)).expect("of this lock");
+    let mut ledger = Ledger::open(MemoryStore::new(NETWORK)).expect("an empty store");
+    ledger.register(lock.iter().map(|(key, _)| *key)).expect("memory");
+    let permit = ledger.permit(request.clone()).expect("memory");
+    assert_eq!(permit.granted().len(), 2);
+    assert_eq!(MemoryStore::permit_to_sign(&mut ledger, request.clone()).expect("it is open").granted(), []);
+    assert_eq!(keyring.permit_whole_keys(&permit).granted(), []);
+    let whole = Keyring::of_whole_keys([secret(1), secret(72)]);
+    assert_eq!(whole.permit_whole_keys(&permit).granted(), &request.items[1..]);
+}
+
+#[test]
+fn exits_registrations_and_deposits_need_consent() {
+    let key = lock(1)[0].0;
+    for message in [
+        Signed::Exit(eth::VoluntaryExit::default()).into(),
+        Message::Registration(ValidatorRegistration::default()),
+        Message::Deposit(eth::DepositMessage::default(), Version([0; 4])),
+    ] {
+        let refused = SigningOrder::unslashable([(key, reveal(1)), (key, message)], &spec(), soon());
+        assert_eq!(refused.expect_err("no consent"), NeedsProof::Consent);
+    }
 }
 
 #[tokio::test]
@@ -134,17 +174,11 @@ async fn harmless_messages_need_no_permit_and_slashable_ones_do() {
     let lock = lock(2);
     let (one, two) = (lock[0].0, lock[1].0);
     let refused = SigningOrder::unslashable([(one, reveal(1)), (one, vote(2))], &spec(), soon());
-    assert_eq!(refused.expect_err("a vote"), NeedsPermit);
-    let registration = Message::Registration(ValidatorRegistration {
-        fee_recipient: eth::Address([1; 20]),
-        gas_limit: 1,
-        timestamp: 1,
-        pubkey: one.0,
-    });
-    let wanted = [(one, reveal(1)), (two, reveal(1)), (two, reveal(2)), (one, registration)];
+    assert_eq!(refused.expect_err("a vote"), NeedsProof::Permit);
+    let wanted = [(one, reveal(1)), (two, reveal(1)), (two, reveal(2))];
     let order = SigningOrder::unslashable(wanted, &spec(), soon()).expect("harmless");
     let expected: Vec<_> =
-        order.messages().iter().map(|message| (message.key, message.signing_root)).collect();
+        order.messages().iter().map(|message| (message.key(), message.signing_root())).collect();
     let keyring = Arc::new(Keyring::new(&lock));
     keyring.add(secret(1)).expect("of this lock");
     keyring.add(secret(2)).expect("of this lock");
@@ -175,7 +209,7 @@ fn parts_of_an_order_know_their_places() {
         parts.values().map(|(places, _)| places.clone()).collect::<Vec<_>>(),
         [vec![0, 2, 3, 5], vec![1, 4]]
     );
-    assert!(parts[&true].1.messages().iter().all(|message| message.key == lock[1].0));
+    assert!(parts[&true].1.messages().iter().all(|message| message.key() == lock[1].0));
 }
 
 #[test]

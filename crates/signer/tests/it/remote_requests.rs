@@ -12,8 +12,8 @@ use eth::{
     ValidatorIndex, ValidatorRegistration, VoluntaryExit,
 };
 use serde_json::{Value, json};
-use signer::{Message, OrderedMessage, RemoteSigner, Signer, SigningOrder};
-use slashing::{DutyId, Item, Ledger, MemoryStore, Request, Signable};
+use signer::{Consent, Message, OrderedMessage, RemoteSigner, Signer, SigningOrder};
+use slashing::{DutyId, Item, Request, Signable};
 
 use crate::remote::{PATIENCE, config, lock, spec};
 use crate::remote_server::{Server, answer};
@@ -21,7 +21,7 @@ use crate::setting::*;
 
 const PROOF: SignatureBytes = SignatureBytes([3; 96]);
 
-/// An order of one message, with a permit if it needs one.
+/// An order of one message, with the permit or consent that it needs.
 fn order(message: Message) -> SigningOrder {
     let (spec, until) = (spec(), Instant::now() + PATIENCE);
     let what = match &message {
@@ -29,16 +29,24 @@ fn order(message: Message) -> SigningOrder {
             Signable::Attestation { source: data.source.epoch, target: data.target.epoch }
         }
         Message::Duty(Signed::Block(proposal)) => Signable::Block { slot: proposal.slot() },
+        Message::Duty(Signed::Exit(exit)) => {
+            return SigningOrder::exits(&Consent::given_by_operator(&[(key(1), *exit)]), &spec, until);
+        }
+        Message::Registration(registration) => {
+            return SigningOrder::registrations(
+                &Consent::given_by_operator(&[*registration]),
+                spec.genesis.genesis_fork_version,
+                until,
+            );
+        }
         _ => return SigningOrder::unslashable([(key(1), message)], &spec, until).expect("harmless"),
     };
     let slot = match what {
         Signable::Block { slot } => slot,
         Signable::Attestation { .. } => Slot(0),
     };
-    let mut ledger = Ledger::open(MemoryStore::new(NETWORK)).expect("an empty memory");
-    ledger.register([key(1)]).expect("memory");
     let items = vec![Item { key: key(1), what, signing_root: message.signing_root(&spec) }];
-    let permit = ledger.permit(Request { duty: DutyId { slot, kind: what.kind() }, items }).expect("memory");
+    let permit = signing_permit(Request { duty: DutyId { slot, kind: what.kind() }, items });
     SigningOrder::permitted(permit, OrderedMessage::all([(key(1), message)], &spec), until)
 }
 

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use cluster::GroupKey;
 use eth::{Epoch, PublicKeyBytes, Root, Slot};
-use signer::{Owner, SqliteStore};
+use signer::{LedgerStore, Owner, SigningPermit, SqliteStore};
 use slashing::{DutyId, Interchange, Item, Kind, Ledger, Permit, Refusal, Request, Signable};
 
 pub(crate) const NETWORK: Root = Root([7; 32]);
@@ -33,6 +33,15 @@ pub(crate) fn create(path: &Path, owner: &Owner) -> Ledger<SqliteStore> {
 
 pub(crate) fn open(path: &Path, owner: &Owner) -> Ledger<SqliteStore> {
     Ledger::open(SqliteStore::open(path, owner).expect("the owner's ledger")).expect("loads")
+}
+
+/// The permit of a new ledger that has recorded the request.
+pub(crate) fn signing_permit(request: Request) -> SigningPermit {
+    let directory = fast_directory();
+    let mut ledger =
+        create(&directory.path().join("ledger"), &owner(request.items.iter().map(|item| item.key)));
+    assert_eq!(ledger.permit(request.clone()).expect("the disk works").refused(), []);
+    SqliteStore::permit_to_sign(&mut ledger, request).expect("it is open")
 }
 
 /// The history in a ledger file, if it opens.

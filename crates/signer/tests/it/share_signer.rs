@@ -11,7 +11,7 @@ use eth::{
     ValidatorIndex, ValidatorRegistration, VoluntaryExit,
 };
 use serde_json::{Value, json};
-use signer::{Error, Passphrase, Protection, ShareSigner, ShareSources, write_directory_unless};
+use signer::{Consent, Error, Passphrase, Protection, ShareSigner, ShareSources, write_directory_unless};
 use tempfile::TempDir;
 
 use crate::remote::{config, spec};
@@ -86,9 +86,9 @@ async fn keystores_and_remote_signers_make_the_same_signatures() {
     for sources in [local, remote(&[&honest]), remote(&[&wrong, &honest])] {
         let signer = ShareSigner::open(&sources, &cluster.lock, &keys).await.expect("it has the shares");
         let signed = [
-            signer.exits(&[(keys[1], exit)], &spec()).await,
-            signer.deposits(&[deposit]).await,
-            signer.registrations(&[registration]).await,
+            signer.exits(&Consent::given_by_operator(&[(keys[1], exit)]), &spec()).await,
+            signer.deposits(&Consent::given_by_operator(&[deposit])).await,
+            signer.registrations(&Consent::given_by_operator(&[registration])).await,
         ];
         assert_eq!(
             signed.map(|one| one.expect("signed")[0].0),
@@ -109,7 +109,11 @@ async fn keystores_and_remote_signers_make_the_same_signatures() {
 
     let signer =
         ShareSigner::open(&remote(&[&wrong]), &cluster.lock, &keys).await.expect("it lists the shares");
-    let refused = signer.deposits(&[deposit]).await.expect_err("by another key").to_string();
+    let refused = signer
+        .deposits(&Consent::given_by_operator(&[deposit]))
+        .await
+        .expect_err("by another key")
+        .to_string();
     assert!(refused.contains("is not by this node's key share"), "{refused}");
 }
 
@@ -160,5 +164,26 @@ async fn secrets_come_from_keystores_and_never_from_a_remote_signer() {
     assert!(
         refused.starts_with("a change needs the key shares themselves") && server.received().is_empty(),
         "{refused}"
+    );
+}
+
+#[test]
+fn only_the_own_signature_of_an_exit_is_consent_to_it() {
+    let (cluster, keys) = cluster();
+    let exit = |epoch| VoluntaryExit { epoch: Epoch(epoch), validator_index: ValidatorIndex(7) };
+    let signed = |node: usize, validator: usize, epoch| {
+        let root = Signed::Exit(exit(epoch)).signing_root(&spec());
+        eth::SignatureBytes(cluster.nodes[node].shares[validator].sign(root.as_bytes()).to_bytes())
+    };
+    // By another node, for another validator, for another epoch, no signature at all, and the right one.
+    let signatures =
+        [signed(1, 1, 5), signed(2, 0, 5), signed(2, 1, 6), eth::SignatureBytes::ZERO, signed(2, 1, 5)];
+    let exits =
+        signatures.map(|signature| (keys[1], eth::SignedVoluntaryExit { message: exit(5), signature }));
+    let share = bls::ShareIndex::new(3).expect("not zero");
+    assert_eq!(Consent::signed_before(&exits[..4], &cluster.lock, share, &spec()).messages(), []);
+    assert_eq!(
+        Consent::signed_before(&exits, &cluster.lock, share, &spec()).messages(),
+        [(keys[1], exit(5))]
     );
 }

@@ -44,7 +44,7 @@ fn each_vote_of_an_order_has_the_signing_root_of_its_own_data() {
             committee: CommitteeIndex(0),
         });
         let ordered = OrderedMessage::all(votes.iter().map(|vote| (key(1), vote.clone().into())), &spec);
-        let roots: Vec<Root> = ordered.iter().map(|message| message.signing_root).collect();
+        let roots: Vec<Root> = ordered.iter().map(|message| message.signing_root()).collect();
         assert_eq!(roots, votes.map(|vote| vote.signing_root(&spec)), "{other:?}");
     }
 }

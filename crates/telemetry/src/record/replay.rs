@@ -261,7 +261,7 @@ impl Actor {
 }
 
 /// Recreates a recorded permit. Only a ledger can make a permit, so a ledger in memory is prepared to grant and refuse the same
-/// validators.
+/// validators. No key share signs for its permits.
 fn permit(request: Option<Request>, granted: &[GroupKey], spec: &Spec) -> Result<Permit, Refusal> {
     let Some(request) = request else { return Err(Refusal::LedgerClosed) };
     let closed = |_| Refusal::LedgerClosed;

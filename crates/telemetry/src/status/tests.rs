@@ -128,14 +128,18 @@ fn problems_of_the_beacon_node_come_first() {
     assert_eq!(status.readiness(slots(0), &spec()), Readiness::BeaconNodeAlone);
 }
 
+fn keystores_of(key: GroupKey) -> Arc<Assignment> {
+    let assignment = Assignment::new(vec!["this node's keystores".to_owned()]);
+    assignment.update(|_| [key].into());
+    Arc::new(assignment)
+}
+
 #[test]
 fn a_node_that_signs_itself_is_able_only_with_all_key_shares() {
     let status = Status::new(0, Time(0));
     let is_able = |validators| status.is_able(Time(0), &spec(), validators);
     assert_eq!(is_able(2), None, "a validator client may never have run");
-    let secret = bls::SecretKey::from_bytes(&[1; 32]).expect("a secret key");
-    let keyring = Arc::new(signer::Keyring::of_whole_keys([secret]));
-    status.set_signers(Arc::new(Signers::new(vec![Arc::new(keyring)])));
+    status.set_signers(keystores_of(GroupKey(eth::PublicKeyBytes([1; 48]))));
     assert_eq!((is_able(1), is_able(2)), (Some(true), Some(false)));
     status.update(|state| state.beacon = BeaconNode::Down);
     assert_eq!(is_able(1), Some(false));
@@ -166,10 +170,8 @@ fn a_node_that_has_just_started_is_able_as_soon_as_its_wait_has_an_end() {
 #[test]
 fn the_only_signer_is_named_when_it_signs_nothing() {
     let (spec, status) = (spec(), Status::new(0, Time(0)));
-    let secret = bls::SecretKey::from_bytes(&[1; 32]).expect("a secret key");
-    let key = GroupKey(eth::PublicKeyBytes(secret.public_key().to_bytes()));
-    let keyring = Arc::new(signer::Keyring::of_whole_keys([secret]));
-    status.set_signers(Arc::new(Signers::new(vec![Arc::new(keyring)])));
+    let key = GroupKey(eth::PublicKeyBytes([1; 48]));
+    status.set_signers(keystores_of(key));
     (1..=2).for_each(|epoch| status.signing.permitted(Epoch(epoch), [key]));
     let now = Time(spec.slot_start_ns(spec.first_slot(Epoch(3))));
     // The node itself goes on asking what to sign.

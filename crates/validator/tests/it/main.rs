@@ -18,8 +18,8 @@ use eth::{
 };
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use signer::{Keyring, Signer, SignerError, SigningOrder};
-use slashing::{DutyId, Item, Kind, Ledger, MemoryStore, Permit, Refusal, Request, Signable};
+use signer::{Keyring, Signer, SignerError, SigningOrder, SigningPermit};
+use slashing::{DutyId, Item, Kind, Ledger, MemoryStore, Refusal, Request, Signable};
 use validator::{Attesters, Client, Head, Parts, Permits};
 
 use crate::node::{FakeNode, TestClock, spec};
@@ -36,7 +36,7 @@ fn key(validator: u8) -> PublicKeyBytes {
 }
 
 #[derive(Debug)]
-struct TestLedger(Mutex<Ledger<MemoryStore>>);
+struct TestLedger(Mutex<Ledger<MemoryStore>>, Keyring);
 
 impl TestLedger {
     fn new() -> TestLedger {
@@ -44,13 +44,13 @@ impl TestLedger {
         ledger
             .register((0..VALIDATORS).map(|validator| GroupKey(key(validator))))
             .expect("memory can be written");
-        TestLedger(Mutex::new(ledger))
+        TestLedger(Mutex::new(ledger), Keyring::of_whole_keys((0..VALIDATORS).map(secret)))
     }
 }
 
 impl Permits for TestLedger {
-    fn permit(&self, request: Request) -> BoxFuture<'_, Result<Permit, Refusal>> {
-        let permit = self.0.lock().permit(request);
+    fn permit(&self, request: Request) -> BoxFuture<'_, Result<SigningPermit, Refusal>> {
+        let permit = self.0.lock().permit(request).map(|permit| self.1.permit_whole_keys(&permit));
         Box::pin(std::future::ready(permit))
     }
 }
@@ -75,7 +75,7 @@ impl Signer for ForgetfulSigner {
 
     fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Vec<Result<SignatureBytes, SignerError>>> {
         Box::pin(async move {
-            let keys: Vec<GroupKey> = order.messages().iter().map(|message| message.key).collect();
+            let keys: Vec<GroupKey> = order.messages().iter().map(|message| message.key()).collect();
             let signed = self.keyring.sign(order).await.into_iter().zip(keys);
             let is_away = self.is_away.swap(false, Ordering::SeqCst);
             let forget = |(signature, key)| match is_away || key == self.forgotten {

@@ -10,7 +10,7 @@ use dkg::NOTICE_EPOCHS;
 use eth::{SignatureBytes, Spec};
 use setup::burn::{self, Money};
 use setup::chain_view::ChainView;
-use signer::ShareSigner;
+use signer::{Consent, ShareSigner};
 use store::chain_file::ChainFile;
 use store::clock::{EpochClock, unix_now};
 use store::exits::ExitStore;
@@ -221,12 +221,12 @@ impl Checked {
 
     fn sign(&self, desk: &Desk<'_>, content: &Content) -> anyhow::Result<Vec<SignatureBytes>> {
         Ok(match (&self.signer, &self.spec) {
-            (Some(signer), Some(spec)) => {
-                desk.runtime.block_on(signer.exits(&content.exits(&desk.lock), spec))?
-            }
-            (Some(signer), None) => {
-                desk.runtime.block_on(signer.registrations(&content.registrations(&desk.lock)))?
-            }
+            (Some(signer), Some(spec)) => desk
+                .runtime
+                .block_on(signer.exits(&Consent::given_by_operator(&content.exits(&desk.lock)), spec))?,
+            (Some(signer), None) => desk.runtime.block_on(
+                signer.registrations(&Consent::given_by_operator(&content.registrations(&desk.lock))),
+            )?,
             (None, _) => Vec::new(),
         })
     }

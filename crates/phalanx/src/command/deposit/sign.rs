@@ -8,6 +8,7 @@ use cluster::words::count;
 use cluster::{GroupKey, Lock, OperatorName};
 use eth::{Address, DepositMessage};
 use setup::burn::{self, Money};
+use signer::Consent;
 
 use super::PartialDeposits;
 use crate::arguments::DepositSign;
@@ -23,7 +24,7 @@ pub(crate) fn sign(arguments: &DepositSign) -> anyhow::Result<ExitCode> {
     keys.dedup();
     let runtime = runtime()?;
     let signer = runtime.block_on(partials::signer(&arguments.node, &arguments.signing, &lock, &keys))?;
-    let signatures = runtime.block_on(signer.deposits(&messages))?;
+    let signatures = runtime.block_on(signer.deposits(&Consent::given_by_operator(&messages)))?;
     let deposits =
         messages.iter().zip(signatures).map(|(message, signature)| message.sign(signature)).collect();
     let index = signer.index();

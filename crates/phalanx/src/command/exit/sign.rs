@@ -7,7 +7,7 @@ use cluster::words::count;
 use cluster::{GroupKey, Lock};
 use eth::{Epoch, SignedVoluntaryExit, Spec, ValidatorIndex, VoluntaryExit};
 use setup::chain_view::{ChainView, Endpoints, submit_exit_to_node};
-use signer::ShareSigner;
+use signer::{Consent, ShareSigner};
 use store::chain_file::ChainFile;
 use store::clock::EpochClock;
 use store::exits::ExitStore;
@@ -51,9 +51,10 @@ async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
     if !arguments.yes {
         terminal::confirm("Sign?", "exit")?;
     }
+    let consent = Consent::given_by_operator(&exits);
     for signer in signers {
         for (done, ((key, message), signature)) in
-            exits.iter().zip(signer.exits(&exits, &spec).await?).enumerate()
+            exits.iter().zip(signer.exits(&consent, &spec).await?).enumerate()
         {
             let signed_exit = SignedVoluntaryExit { message: *message, signature };
             let partial =

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use anyhow::bail;
 use cluster::{GroupKey, Lock, OperatorName};
 use eth::SignedValidatorRegistration;
+use signer::Consent;
 
 use super::PartialRegistrations;
 use super::review::{Change, Fees, Review};
@@ -28,7 +29,8 @@ pub(crate) fn sign(arguments: &FeeRecipientSign) -> anyhow::Result<ExitCode> {
     let runtime = runtime()?;
     let signer = runtime.block_on(partials::signer(&arguments.node, &arguments.signing, &lock, &wanted))?;
     confirm(&review, arguments.yes)?;
-    let (index, signatures) = (signer.index(), runtime.block_on(signer.registrations(&change.messages))?);
+    let consent = Consent::given_by_operator(&change.messages);
+    let (index, signatures) = (signer.index(), runtime.block_on(signer.registrations(&consent))?);
     let signed = |(message, signature)| SignedValidatorRegistration { message, signature };
     let partial = PartialRegistrations {
         share_index: index.number(),

@@ -1,0 +1,173 @@
+//! Why a signer did not sign, and what to do about it.
+
+use cluster::GroupKey;
+
+/// Why a message was not signed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SignerError {
+    /// There is no key share of the validator.
+    #[error("there is no key share of validator {key} here: add its keystore")]
+    NoShare {
+        /// The validator.
+        key: GroupKey,
+    },
+    /// The remote signer cannot be reached, or broke the connection.
+    #[error("the remote signer {signer} cannot be reached ({why}): check that it runs, and its address")]
+    Unreachable {
+        /// Its address.
+        signer: String,
+        /// What went wrong.
+        why: String,
+    },
+    /// The remote signer or this node does not accept the other's certificate.
+    #[error("no connection to the remote signer {signer}, because a certificate is not accepted: {why}")]
+    Certificate {
+        /// Its address.
+        signer: String,
+        /// Whose, why, and what to do.
+        why: String,
+    },
+    /// The remote signer did not answer by the duty's deadline.
+    #[error("the remote signer {signer} did not answer in time: check its load, and the way to it")]
+    TimedOut {
+        /// Its address.
+        signer: String,
+    },
+    /// The remote signer does not have the key share (404).
+    #[error("the remote signer {signer} does not have the key share of validator {key}: load it there")]
+    UnknownKey {
+        /// Its address.
+        signer: String,
+        /// The validator.
+        key: GroupKey,
+    },
+    /// The remote signer has the whole key of a validator.
+    #[error(
+        "the remote signer {signer} has the whole key of validator {key}, not only a share: remove it there; it must never \
+         sign while the cluster runs"
+    )]
+    WholeKey {
+        /// Its address.
+        signer: String,
+        /// The validator.
+        key: GroupKey,
+    },
+    /// The remote signer's own slashing protection refuses (412).
+    #[error(
+        "the slashing protection of the remote signer {signer} refuses to sign for validator {key} ({message}): make sure that \
+         nothing else signs with this key share"
+    )]
+    SlashingProtection {
+        /// Its address.
+        signer: String,
+        /// The validator.
+        key: GroupKey,
+        /// What it says.
+        message: String,
+    },
+    /// The remote signer answers with another error.
+    #[error("the remote signer {signer} answers with status {status} ({message}): {}", status_remedy(*.status, .message))]
+    Failed {
+        /// Its address.
+        signer: String,
+        /// The HTTP status.
+        status: u16,
+        /// What it says.
+        message: String,
+    },
+    /// The remote signer refuses the kinds of messages that Gloas brings.
+    #[error(
+        "the remote signer {signer} refuses a message of Gloas with status {status} ({message}). From that fork on it would sign \
+         no payloads, votes on payloads or proposer preferences: update it to a release that knows Gloas on this network \
+         (Web3Signer: later than 26.7.0)"
+    )]
+    LacksGloas {
+        /// Its address.
+        signer: String,
+        /// The HTTP status.
+        status: u16,
+        /// What it says.
+        message: String,
+    },
+    /// The remote signer's answer is no signature.
+    #[error(
+        "the answer of the remote signer {signer} is no signature ({why}): check that a signer is at this address"
+    )]
+    NoSignature {
+        /// Its address.
+        signer: String,
+        /// What is wrong with it.
+        why: String,
+    },
+    /// The remote signer's signature is not by the key share.
+    #[error(
+        "the signature of the remote signer {signer} is not by this node's key share of validator {key}: check the signer's \
+         keystores and its network"
+    )]
+    WrongSignature {
+        /// Its address.
+        signer: String,
+        /// The validator.
+        key: GroupKey,
+    },
+    /// This release cannot ask a remote signer to sign such a message.
+    #[error("this release cannot ask the remote signer {signer} to sign this: install a newer one")]
+    NoRequest {
+        /// Its address.
+        signer: String,
+    },
+    /// The remote signer does not say which keys it has.
+    #[error(
+        "the answer of the remote signer {signer} is no list of keys ({why}): check that a signer is at this address"
+    )]
+    NoKeyList {
+        /// Its address.
+        signer: String,
+        /// What is wrong with the answer.
+        why: String,
+    },
+}
+
+/// What to do about an HTTP status.
+fn status_remedy(status: u16, message: &str) -> &'static str {
+    match status {
+        300..=399 => "it redirects to another address; name that one",
+        401 => "check the user and the password in its address",
+        403 if message.contains("Host not authorized") => {
+            "add the host name of its address to Web3Signer's --http-host-allowlist, which by default has only localhost and 127.0.0.1"
+        }
+        403 => {
+            "check the user and the password in its address; Web3Signer also has to list the host name of that address in \
+             --http-host-allowlist"
+        }
+        404 => "check the path in its address",
+        429 | 503 => "it has too much to do or is still starting; see its log",
+        _ => "see its log",
+    }
+}
+
+impl SignerError {
+    /// Whether the signer will not sign because that would be unsafe. No other signer is asked then.
+    pub(crate) fn is_refusal(&self) -> bool {
+        matches!(self, SignerError::SlashingProtection { .. } | SignerError::WholeKey { .. })
+    }
+
+    /// The reason as one word, for metrics and logs.
+    pub fn code(&self) -> &'static str {
+        match self {
+            SignerError::NoShare { .. } => "no_share",
+            SignerError::Unreachable { .. } => "signer_unreachable",
+            SignerError::Certificate { .. } => "signer_certificate",
+            SignerError::TimedOut { .. } => "signer_timed_out",
+            SignerError::UnknownKey { .. } => "signer_unknown_key",
+            SignerError::WholeKey { .. } => "signer_whole_key",
+            SignerError::SlashingProtection { .. } => "signer_slashing_protection",
+            SignerError::Failed { .. } => "signer_failed",
+            SignerError::LacksGloas { .. } => "signer_lacks_gloas",
+            SignerError::NoSignature { .. } => "signer_no_signature",
+            SignerError::WrongSignature { .. } => "signer_wrong_signature",
+            SignerError::NoKeyList { .. } => "signer_no_key_list",
+            SignerError::NoRequest { .. } => "signer_no_request",
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! Checks that only the listed files can do what the types alone cannot forbid.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use crate::sources::sources;
+use crate::{packages, read};
+
+/// Names that only some files of the program may use. Tests may use all.
+struct Rule {
+    /// What a file does that uses one of the names.
+    deed: &'static str,
+    names: &'static [&'static str],
+    /// Paths below `crates`, each with its reason. One that ends with a slash stands for all below it.
+    places: &'static [(&'static str, &'static str)],
+}
+
+const RULES: &[Rule] = &[CONSENT];
+
+const CONSENT: Rule = Rule {
+    deed: "speaks for the operator",
+    names: &["given_by_operator"],
+    places: &[
+        ("signer/src/consent.rs", "defines it"),
+        ("phalanx/src/command/exit/sign.rs", "`exit sign`"),
+        ("phalanx/src/command/fee_recipient/sign.rs", "`fee-recipient sign`"),
+        ("phalanx/src/command/deposit/sign.rs", "`deposit sign`"),
+        ("phalanx/src/command/changes/consent.rs", "`suggest` and `approve`"),
+        ("devnet/src/vc/", "the validator client of a test network"),
+    ],
+};
+
+pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
+    let crates = root.join("crates");
+    let files = packages(root).into_iter().flat_map(|package| sources(&package.join("src")));
+    let named =
+        files.filter_map(|file| Some((file.strip_prefix(&crates).ok()?.to_str()?.to_owned(), read(&file))));
+    let files: Vec<(String, String)> = named.collect();
+    complaints.extend(RULES.iter().flat_map(|rule| rule.complaints(&files)));
+}
+
+impl Rule {
+    /// The files that break the rule, and the places that need not be listed any more.
+    fn complaints(&self, files: &[(String, String)]) -> Vec<String> {
+        let (mut complaints, mut needed) = (Vec::new(), BTreeSet::new());
+        for (path, text) in files.iter().filter(|(path, _)| !is_test(path)) {
+            let Some(name) = words(text).find(|word| self.names.contains(word)) else { continue };
+            let covers = |place: &str| path == place || (place.ends_with('/') && path.starts_with(place));
+            match self.places.iter().find(|(place, _)| covers(place)) {
+                Some((place, _)) => _ = needed.insert(place),
+                None => complaints.push(format!(
+                    "crates/{path} {} (`{name}`), which only the places in xtask/src/keys.rs may",
+                    self.deed
+                )),
+            }
+        }
+        let outdated = self.places.iter().filter(|(place, _)| !needed.contains(place));
+        complaints.extend(outdated.map(|(place, reason)| {
+            format!("crates/{place} ({reason}) no longer {}: remove it from xtask/src/keys.rs", self.deed)
+        }));
+        complaints
+    }
+}
+
+/// Whether a file is by its name compiled only for tests.
+fn is_test(path: &str) -> bool {
+    path.trim_end_matches(".rs").split('/').any(|part| ["tests", "testing", "fixtures"].contains(&part))
+}
+
+/// The words of a file, without its comment lines and its module of tests.
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    let mut is_in_tests = false;
+    let code = text.lines().filter(move |line| {
+        is_in_tests = *line == "mod tests {" || (is_in_tests && *line != "}");
+        !is_in_tests && !line.trim_start().starts_with("//")
+    });
+    code.flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && c != '_'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const RULE: Rule = Rule {
+        deed: "holds a key",
+        names: &["Key"],
+        places: &[("a/src/", "its home"), ("b/src/one.rs", "an exception")],
+    };
+
+    fn complaints(path: &str, text: &str) -> Vec<String> {
+        let files = [("a/src/deep/keys.rs", "struct Key;"), ("b/src/one.rs", "use a::Key;"), (path, text)];
+        RULE.complaints(&files.map(|(path, text)| (path.to_owned(), text.to_owned())))
+    }
+
+    #[test]
+    fn a_name_outside_its_places_is_refused() {
+        for text in ["use a::{Key as Other};", "#[cfg(test)]\nmod tests {\n}\nfn late(_: a::Key) {}"] {
+            let expected =
+                "crates/b/src/two.rs holds a key (`Key`), which only the places in xtask/src/keys.rs may";
+            assert_eq!(complaints("b/src/two.rs", text), [expected]);
+        }
+    }
+
+    #[test]
+    fn comments_tests_and_longer_names_are_free() {
+        for (path, text) in [
+            ("b/src/two.rs", "/// No Key.\nstruct PublicKey;"),
+            ("b/src/two.rs", "#[cfg(test)]\nmod tests {\n    use a::Key;\n}"),
+            ("b/src/two/tests/more.rs", "use a::Key;"),
+        ] {
+            assert_eq!(complaints(path, text), [""; 0], "{text}");
+        }
+    }
+
+    #[test]
+    fn an_exception_that_is_not_needed_is_refused() {
+        let complaints = RULE.complaints(&[("a/src/lib.rs".to_owned(), "struct Key;".to_owned())]);
+        assert_eq!(
+            complaints,
+            ["crates/b/src/one.rs (an exception) no longer holds a key: remove it from xtask/src/keys.rs"]
+        );
+    }
+}
