@@ -286,7 +286,7 @@ impl History {
         if !KINDS.contains(&duty.kind) || (is_before_start && duty.kind != DutyKind::Proposer) {
             return;
         }
-        let at_ms = (now.0 - spec.slot_start_ns(duty.slot)) / 1_000_000;
+        let at_ms = now.0.saturating_sub(spec.slot_start_ns(duty.slot)) / 1_000_000;
         let mut known = self.known();
         if !known.duties.contains_key(&duty) {
             let epoch = spec.epoch_of(spec.slot_at_ns(now.0));

@@ -26,12 +26,21 @@ impl Spec {
         let forks = answer.forks()?;
         check_genesis(&forks, &genesis)?;
         check_order(&forks)?;
+        let (slot_duration_ms, slots_per_epoch) =
+            (answer.slot_duration_ms()?, answer.positive("SLOTS_PER_EPOCH")?);
+        if slot_duration_ms.saturating_mul(slots_per_epoch) > LONGEST_EPOCH_MS {
+            return Err(malformed(
+                "SLOT_DURATION_MS",
+                slot_duration_ms,
+                "at most a year for all SLOTS_PER_EPOCH",
+            ));
+        }
         Ok(Spec {
             preset,
             config_name: answer.text("CONFIG_NAME").unwrap_or(preset.name()).to_owned(),
             genesis,
-            slot_duration_ms: answer.slot_duration_ms()?,
-            slots_per_epoch: answer.positive("SLOTS_PER_EPOCH")?,
+            slot_duration_ms,
+            slots_per_epoch,
             epochs_per_sync_committee_period: answer.positive("EPOCHS_PER_SYNC_COMMITTEE_PERIOD")?,
             shard_committee_period: answer.shard_committee_period(preset)?,
             forks,
@@ -63,6 +72,9 @@ fn check_order(forks: &[ScheduledFork]) -> Result<(), SpecError> {
     }
     Ok(())
 }
+
+/// Timers count some epochs in nanoseconds, which must not overflow whatever a beacon node says.
+const LONGEST_EPOCH_MS: u64 = 365 * 86_400_000;
 
 /// The newest fork that every usable beacon node must know.
 const NEWEST_REQUIRED: Fork = Fork::Electra;

@@ -147,6 +147,16 @@ fn contradictions_are_refused() {
 }
 
 #[test]
+fn epochs_so_long_that_timers_would_overflow_are_refused() {
+    for key in ["SLOT_DURATION_MS", "SLOTS_PER_EPOCH"] {
+        for value in [1_000_000_000, u64::MAX] {
+            let refused = Spec::from_api(&with(key, json!(value.to_string())), genesis()).expect_err(key);
+            assert!(refused.to_string().contains("at most a year"), "{refused}");
+        }
+    }
+}
+
+#[test]
 fn slots_and_epochs_convert_without_overflow() {
     let spec = Spec::from_api(&mainnet(), genesis()).expect("mainnet's answer");
     assert_eq!(spec.epoch_of(Slot(63)), Epoch(1));

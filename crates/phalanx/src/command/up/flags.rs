@@ -79,7 +79,7 @@ pub(super) fn warn_of_late(arguments: &Up, settings: &mut Settings) {
         ),
         (
             "deposit-amounts",
-            terms.deposit_amounts.iter().any(|eth| !amounts.contains(&(eth * 1_000_000_000))),
+            terms.deposit_amounts.iter().any(|eth| !amounts.contains(&eth.saturating_mul(1_000_000_000))),
             "phalanx deposit",
         ),
         ("compounding", terms.compounding != made.compounding, "phalanx cluster show"),
