@@ -1,7 +1,7 @@
 //! Files from other programs: keystores and slashing histories.
 
+use custody::{Keystore, Protection};
 use eth::{PublicKeyBytes, Root};
-use signer::{Keystore, Protection};
 use slashing::{
     Interchange, Ledger, MemoryStore, SignedAttestation, SignedBlock, Strategy, ValidatorHistory,
 };

@@ -15,13 +15,70 @@ struct Rule {
     places: &'static [(&'static str, &'static str)],
 }
 
-const RULES: &[Rule] = &[CONSENT];
+const RULES: &[Rule] = &[SECRETS, CONSENT];
+
+/// The type of a secret key, and all that hands one out or lets one be decrypted without naming that type.
+const SECRETS: Rule = Rule {
+    deed: "handles a secret key",
+    names: &[
+        "SecretKey",
+        "SecretShare",
+        "LoadedKeystore",
+        "Keystore",
+        "load_directory",
+        "load_directory_with",
+        "with_passwords",
+        "secret_shares",
+        "all_secrets_of",
+        "open_shares",
+        "CeremonyJournal",
+        "CeremonyResult",
+        "RunningCluster",
+        "NewCluster",
+        "Recovering",
+        "write_node",
+        "write_node_with",
+    ],
+    places: &[
+        ("custody/src/", "holds the key shares"),
+        ("bls/src/", "the arithmetic"),
+        ("dkg/src/", "the ceremony's mathematics"),
+        // Commands whose purpose is to handle keys.
+        ("cluster/src/lib.rs", "exports what `create cluster` makes"),
+        ("cluster/src/create.rs", "`create cluster` splits whole keys"),
+        ("cluster/src/create/options.rs", "`create cluster`"),
+        ("phalanx/src/command/create_cluster.rs", "`create cluster`"),
+        ("phalanx/src/command/create_cluster/split.rs", "`create cluster`"),
+        ("phalanx/src/command/combine.rs", "`combine` puts whole keys together"),
+        ("phalanx/src/command/keys.rs", "`keys` copies keystores"),
+        ("setup/src/keymanager.rs", "the upload to a validator client"),
+        ("setup/src/backup/keystores.rs", "a backup has the keystores with their passwords"),
+        // The ceremony and the parcels, whose shares pass through a running node.
+        ("setup/src/ceremony/journaled.rs", "runs the ceremony on its journal"),
+        ("setup/src/ceremony/local_jobs.rs", "stores the ceremony's result"),
+        ("store/src/directory.rs", "writes a node's directory with its keystores"),
+        ("store/src/succession.rs", "writes the directory of the next lock"),
+        ("phalanx/src/command/up/newcomer.rs", "joins a ceremony, without old shares"),
+        ("phalanx/src/command/edit.rs", "gives the old shares to a ceremony"),
+        ("node/src/changes/protection.rs", "opens the shares for a ceremony or a parcel"),
+        ("node/src/changes/ceremony.rs", "gives the old shares to a ceremony"),
+        ("node/src/changes/line/parcels.rs", "has the shares sealed in a parcel"),
+        ("node/src/changes/line/catch_up.rs", "stores the shares of a parcel"),
+        ("setup/src/backup/parcel.rs", "seals and opens parcels"),
+        // No validator's real key.
+        ("cluster/src/k1.rs", "the node's identity key"),
+        ("net/src/roster.rs", "the node's identity key"),
+        ("mockchain/src/keys.rs", "the public test keys"),
+        ("devnet/src/", "test networks"),
+        ("sim/src/", "the simulator"),
+    ],
+};
 
 const CONSENT: Rule = Rule {
     deed: "speaks for the operator",
     names: &["given_by_operator"],
     places: &[
-        ("signer/src/consent.rs", "defines it"),
+        ("custody/src/consent.rs", "defines it"),
         ("phalanx/src/command/exit/sign.rs", "`exit sign`"),
         ("phalanx/src/command/fee_recipient/sign.rs", "`fee-recipient sign`"),
         ("phalanx/src/command/deposit/sign.rs", "`deposit sign`"),

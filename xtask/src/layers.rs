@@ -15,23 +15,32 @@ const ALLOWED: &[(&str, &str)] = &[
     ("change", "eth bls qbft cluster dkg"),
     ("duty", "eth bls qbft cluster slashing"),
     ("wire", "eth bls qbft cluster dkg duty"),
+    // No engine and no network: see also `CUSTODY_MAY_USE`.
+    ("custody", "eth bls cluster slashing"),
     ("https", ""),
     ("beacon", "eth bls cluster https"),
-    ("signer", "eth bls cluster slashing duty https"),
+    ("signer", "eth bls cluster duty custody https"),
     ("net", "eth bls qbft cluster dkg duty wire https"),
-    ("validator", "eth bls cluster slashing duty beacon signer"),
-    ("store", "eth bls qbft cluster slashing change duty wire https signer"),
+    ("validator", "eth bls cluster slashing duty custody beacon"),
+    ("store", "eth bls qbft cluster slashing change duty wire custody https signer"),
+    // Without `custody`, monitoring cannot order a signature.
     ("telemetry", "eth bls qbft cluster slashing duty wire https beacon signer net store"),
-    ("setup", "eth bls qbft cluster dkg slashing change wire https beacon signer net store telemetry"),
+    (
+        "setup",
+        "eth bls qbft cluster dkg slashing change wire custody https beacon signer net store telemetry",
+    ),
     (
         "node",
-        "eth bls qbft cluster dkg slashing change duty wire https beacon signer net validator store telemetry setup",
+        "eth bls qbft cluster dkg slashing change duty wire custody https beacon signer net validator store telemetry setup",
     ),
     ("mockchain", "eth bls cluster"),
-    ("devnet", "eth bls cluster slashing duty https beacon signer validator store telemetry mockchain"),
+    (
+        "devnet",
+        "eth bls cluster slashing duty custody https beacon signer validator store telemetry mockchain",
+    ),
     (
         "phalanx",
-        "eth bls qbft cluster dkg slashing change duty https signer net store telemetry setup node mockchain devnet",
+        "eth bls qbft cluster dkg slashing change duty custody https signer net store telemetry setup node mockchain devnet",
     ),
     ("sim", "eth bls qbft cluster dkg slashing change duty wire"),
     // Only the tests of the model use other crates, to compare the two.
@@ -58,6 +67,10 @@ const OUTSIDE: &[&str] = &[
     "prost",
 ];
 
+/// All outside crates that `custody` may use. They run beside the key shares, so a new one needs a reason.
+const CUSTODY_MAY_USE: &str = "tokio futures parking_lot rusqlite serde serde_json const-hex thiserror sha2 aes aes-gcm ctr scrypt pbkdf2 \
+                               unicode-normalization uuid zeroize region libc getrandom subtle tracing saphyr-parser";
+
 pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
     for package in packages(root) {
         let name = name(&package);
@@ -73,6 +86,12 @@ pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
                 complaints.push(format!(
                     "crates/{name} may not use {dependency}, which is in the same or a higher layer"
                 ));
+            }
+            if name == "custody"
+                && !is_package
+                && !CUSTODY_MAY_USE.split(' ').any(|allowed| allowed == dependency)
+            {
+                complaints.push(format!("crates/custody holds the key shares and may not use {dependency}"));
             }
             let is_encoder = name == "wire" && dependency == "prost";
             if CORE.contains(&name.as_str()) && OUTSIDE.contains(&dependency.as_str()) && !is_encoder {

@@ -14,7 +14,7 @@ use std::time::Instant;
 use crate::read;
 
 /// The crates that are tested so, each by its own tests.
-const CRATES: [&str; 6] = ["qbft", "slashing", "bls", "signer", "dkg", "duty"];
+const CRATES: [&str; 7] = ["qbft", "slashing", "bls", "custody", "signer", "dkg", "duty"];
 
 /// Survivors that no test can detect.
 const ACCEPTED: &str = "xtask/accepted-mutants.txt";

@@ -21,8 +21,12 @@ const WORLD: &[&str] = &[
     "async fn",
 ];
 
+/// Ways to a socket or another process that the standard library, tokio and the C library offer to `custody`.
+const SOCKETS: &[&str] =
+    &["net::", "Tcp", "Udp", "UnixStream", "UnixListener", "UnixDatagram", "socket(", "process::Command"];
+
 /// The crates that call C libraries. They deny `unsafe` outside the modules that say why they need it; all others forbid it.
-const WITH_UNSAFE: &[&str] = &["bls", "signer", "node", "phalanx"];
+const WITH_UNSAFE: &[&str] = &["bls", "custody", "node", "phalanx"];
 
 /// Words that no tracked file may contain: marks of unfinished work and paths of one machine.
 fn unwanted() -> Vec<String> {
@@ -78,13 +82,16 @@ fn check_source(root: &Path, package: &Path, file: &Path, complaints: &mut Vec<S
     if lines > MAX_LINES {
         complaints.push(format!("{shown} has {lines} lines, more than {MAX_LINES}: it has two subjects"));
     }
-    if CORE.contains(&name(package).as_str()) {
-        let code = text.split("#[cfg(test)]").next().unwrap_or_default();
-        let in_code =
-            |word: &&&str| code.lines().any(|line| line.contains(**word) && !line.trim().starts_with("//"));
-        for word in WORLD.iter().filter(in_code) {
-            complaints.push(format!("{shown} does no I/O and may not use {word}"));
-        }
+    let (rule, unwanted) = match name(package).as_str() {
+        "custody" => ("knows no network", SOCKETS),
+        name if CORE.contains(&name) => ("does no I/O", WORLD),
+        _ => return,
+    };
+    let code = text.split("#[cfg(test)]").next().unwrap_or_default();
+    let in_code =
+        |word: &&&str| code.lines().any(|line| line.contains(**word) && !line.trim().starts_with("//"));
+    for word in unwanted.iter().filter(in_code) {
+        complaints.push(format!("{shown} {rule} and may not use {word}"));
     }
 }
 

@@ -8,7 +8,7 @@
 //!                                   Action: release signatures, or begin a ceremony (`dkg`)
 //! ```
 //!
-//! **Never here:** a clock, a file or a connection; the ceremony and the handover (`dkg`); signatures of key shares (`signer`).
+//! **Never here:** a clock, a file or a connection; the ceremony and the handover (`dkg`); signatures of key shares (`custody`).
 //!
 //! **Read next:** [`Board`], then [`Entry::state`].
 

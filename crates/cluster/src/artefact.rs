@@ -27,7 +27,7 @@ const PRIVATE: u32 = 0o600;
 impl Lock {
     /// The files of the node with this key: the lock, the node key, and the deposits of the last `new` validators of
     /// the lock. Deposits of older validators are left out, because an operator who pays a deposit file pays every
-    /// deposit in it. The `signer` crate makes the keystores.
+    /// deposit in it. The `custody` crate makes the keystores.
     pub fn artefacts(&self, key: &NodeKey, network: &Network, new: usize) -> Vec<Artefact> {
         let key = Artefact::new("charon-enr-private-key", PRIVATE, key.to_text().as_bytes().to_vec());
         let lock = Artefact::new("cluster-lock.json", READ_ONLY, self.to_json());

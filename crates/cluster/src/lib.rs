@@ -11,7 +11,7 @@
 //!   create() makes all of it on one machine
 //! ```
 //!
-//! **Never here:** disk, clock, randomness, threads (they enter as arguments), keystores and their passwords (`signer`),
+//! **Never here:** disk, clock, randomness, threads (they enter as arguments), keystores and their passwords (`custody`),
 //! sockets (`net`), BLS itself (`bls`).
 //!
 //! **Terms.** The *group key* is a validator's key on the chain; a *share key* is one node's part of it. Each

@@ -31,8 +31,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bls::SecretKey;
+use custody::Keyring;
 use eth::{Address, Epoch, PublicKeyBytes, Slot, Spec, ValidatorIndex, VoluntaryExit};
-use signer::Keyring;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 use url::Url;

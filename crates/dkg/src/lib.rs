@@ -16,7 +16,7 @@
 //! the same state. A node writes its inputs to a journal and resumes from it after a crash.
 //!
 //! **Never here:** clock, sockets, disk, randomness of its own, protobuf (`net` encodes, and hands in the digests of
-//! announcements), keystores (`signer`).
+//! announcements), keystores (`custody`).
 //!
 //! **Terms.** A *dealer* distributes shares of its secret polynomial to the *members*. All operators are both, except that an
 //! operator that joins a running cluster does not deal, and one that leaves is no member. An *announcement* is the same message

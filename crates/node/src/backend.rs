@@ -439,7 +439,7 @@ mod tests {
     async fn a_client_signs_neither_for_the_nodes_own_validators_nor_for_slashed_ones() {
         let secret = bls::SecretKey::from_bytes(&[1; 32]).expect("a secret key");
         let key = cluster::GroupKey(eth::PublicKeyBytes(secret.public_key().to_bytes()));
-        let signers = Signers::new(vec![Arc::new(Arc::new(signer::Keyring::of_whole_keys([secret])))]);
+        let signers = Signers::new(vec![Arc::new(Arc::new(custody::Keyring::of_whole_keys([secret])))]);
         signers.set_validators([(ValidatorIndex(1), key)].into());
         let (asks, mut asked) = mpsc::channel(1);
         let backend = backend(asks).for_clients(Some(Arc::new(signers)));

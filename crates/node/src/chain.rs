@@ -33,9 +33,9 @@ use tokio::task::JoinSet;
 
 pub(crate) use self::builders::{Builder, Builders};
 use crate::config::OptionalRequests;
+use custody::LedgerHandle;
 use store::exits::ExitStore;
 use store::fees::{PreferenceStore, Registrations};
-use store::ledger::LedgerHandle;
 use telemetry::metrics::Metrics;
 use telemetry::status::Status;
 

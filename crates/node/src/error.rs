@@ -64,7 +64,7 @@ pub enum Error {
     Peers(#[from] net::peers::SettingError),
     /// A keystore or a remote signer cannot be used.
     #[error(transparent)]
-    Signer(#[from] signer::Error),
+    Signer(#[from] custody::Error),
     /// A file of the data directory cannot be used.
     #[error(transparent)]
     Store(#[from] store::Error),

@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use custody::LedgerHandle;
 use duty::{
     Answer, ConsensusMessage, Engine, Input, Output, PartialSet, PeerMemory, Reason, RequestId, StartCheck,
     WatermarkQueryId,
@@ -21,7 +22,6 @@ use eth::SignedVoluntaryExit;
 use signer::KeyTable;
 use store::clock::Clock;
 use store::exits::ExitStore;
-use store::ledger::LedgerHandle;
 use store::selections::SelectionStore;
 use telemetry::metrics::Metrics;
 use telemetry::record::Recorder;

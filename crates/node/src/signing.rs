@@ -16,12 +16,12 @@ mod trusted;
 
 use std::sync::Arc;
 
+use custody::{LedgerHandle, Signer, SigningPermit};
 use duty::{DutyKind, EpochDuties, Head};
 use eth::{ProposerDuty, PtcDuty, Spec, SyncCommitteePosition, SyncDuty};
-use signer::{RemoteSigner, Signer, Signers, SigningPermit};
+use signer::{RemoteSigner, Signers};
 use slashing::{Refusal, Request};
 use store::clock::Clock;
-use store::ledger::LedgerHandle;
 use tokio::task::JoinHandle;
 use validator::{Attesters, Client, Parts, Permits};
 

@@ -81,7 +81,7 @@ async fn start_and_run(
     let known = file.known(membership.lock.definition.fork_version)?;
     let client = Client::new(settings::client(&config, membership, known.clone()), &mut registry)?;
     let mut prepared = Some(prepared);
-    if let Some(prepared) = prepared.take_if(|_| !signer::SqliteStore::is_in_use(&config.ledger_file)) {
+    if let Some(prepared) = prepared.take_if(|_| !custody::SqliteStore::is_in_use(&config.ledger_file)) {
         prepared();
     }
     let beacon_nodes = BeaconNodes { client, main: config.beacon_node_endpoints.len(), file };

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use cluster::{GroupKey, NewCluster};
+use custody::LedgerHandle;
 use slashing::{Ledger, Request};
 use store::clock::EpochClock;
-use store::ledger::LedgerHandle;
 
 use crate::Config;
 

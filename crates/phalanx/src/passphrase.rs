@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, bail, ensure};
-use signer::{KeystoreDirectory, Passphrase};
+use custody::{KeystoreDirectory, Passphrase};
 use zeroize::Zeroizing;
 
 /// The name of the systemd credential.

@@ -53,7 +53,7 @@ pub(crate) fn in_full(error: &anyhow::Error) -> String {
         if text.contains(&cause) { text } else { format!("{text}: {cause}") }
     });
     let refusal = error.chain().find_map(|cause| cause.downcast_ref::<io::Error>());
-    let text = match refusal.and_then(signer::remedy) {
+    let text = match refusal.and_then(custody::remedy) {
         Some(remedy) if !text.contains(remedy) => format!("{text}. {remedy}"),
         _ => text,
     };

@@ -27,12 +27,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::{Lock, NodePublicKey, OperatorName};
+use custody::Protection;
 use dkg::{Plan, Stage};
 use net::RelaySource;
 use net::ceremony::Host;
 use net::{PeerAddress, peers};
 use qbft::PeerIndex;
-use signer::Protection;
 use store::ledger_control::LedgerControl;
 use store::names;
 use store::{cluster_files, directory};
@@ -71,7 +71,7 @@ pub struct Options {
     /// How strongly keystores are encrypted.
     pub protection: Protection,
     /// The passphrase of the keystores and the journal. Without one, each keystore gets a password file.
-    pub passphrase: Option<signer::Passphrase>,
+    pub passphrase: Option<custody::Passphrase>,
     /// The minor version of Charon whose ceremony protocol is used. All operators must use the same.
     pub charon_version: CharonVersion,
     /// This node's name among its peers.

@@ -49,7 +49,7 @@ pub struct Config {
     /// The directory of this node's keystores, if the node signs with its own key shares.
     pub validator_keys_dir: Option<PathBuf>,
     /// The passphrase of keystores that have no password file.
-    pub validator_keys_passphrase: Option<signer::Passphrase>,
+    pub validator_keys_passphrase: Option<custody::Passphrase>,
     /// Remote signers that have this node's key shares, or a part of them.
     pub remote_signers: Vec<RemoteSignerConfig>,
     /// The address of metrics and health.

@@ -88,7 +88,7 @@ pub enum Error {
     ExecutionNode(#[from] https::execution::Error),
     /// The journal of the ceremony cannot be used.
     #[error(transparent)]
-    Journal(#[from] signer::Error),
+    Journal(#[from] custody::Error),
     /// The status of a running node cannot be fetched.
     #[error(transparent)]
     Status(#[from] telemetry::Error),

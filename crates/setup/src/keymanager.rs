@@ -5,9 +5,9 @@ use std::fmt;
 use std::path::Path;
 
 use cluster::text::shown;
+use custody::{Keystore, Passphrase, Protection};
 use https::web;
 use serde::{Deserialize, Serialize};
-use signer::{Keystore, Passphrase, Protection};
 use url::{Host, Url};
 use zeroize::Zeroizing;
 
@@ -74,8 +74,8 @@ impl KeyManager {
     /// accepted before. A keystore that it already has is no error.
     pub async fn import(&self, directory: &Path, passphrase: Option<&Passphrase>) -> Result<usize, Error> {
         let (mut keystores, mut passwords) = (Vec::new(), Vec::new());
-        for signer::LoadedKeystore { path, secret } in signer::load_directory_with(directory, passphrase)? {
-            let failed = |fault| signer::Error::Keystore { path: path.clone(), fault: Box::new(fault) };
+        for custody::LoadedKeystore { path, secret } in custody::load_directory_with(directory, passphrase)? {
+            let failed = |fault| custody::Error::Keystore { path: path.clone(), fault: Box::new(fault) };
             let password = Passphrase::random().map_err(failed)?;
             keystores.push(
                 Keystore::encrypt(&secret, password.expose(), Protection::Pbkdf2).map_err(failed)?.to_json(),

@@ -8,6 +8,7 @@ use bls::{
     Signature,
 };
 use cluster::{GroupKey, Lock, ShareKey};
+use custody::{Keyring, Made, SignerError, SigningOrder};
 use duty::{Combination, Combine, Verify};
 use eth::{Root, SignatureBytes};
 use parking_lot::Mutex;
@@ -45,10 +46,10 @@ struct StoredKeys {
 
 /// What is known of a signature's bytes.
 #[derive(Debug)]
-pub(crate) struct Decoded {
-    pub(crate) signature: Signature,
+struct Decoded {
+    signature: Signature,
     /// The root that was signed and its point, if the signature was made here. Hashing takes as long as signing.
-    pub(crate) message: Option<Arc<(Root, HashedMessage)>>,
+    message: Option<Arc<(Root, HashedMessage)>>,
 }
 
 /// The public keys of one validator.
@@ -119,8 +120,23 @@ impl KeyTable {
         }
     }
 
+    /// Has the keyring sign, and [`trust`](KeyTable::trust)s the signatures. The table then neither decodes them nor hashes their messages
+    /// again. `share` is the number of the keyring's shares.
+    pub async fn sign_trusted(
+        self: Arc<Self>,
+        keyring: Arc<Keyring>,
+        order: SigningOrder,
+        share: ShareIndex,
+    ) -> Vec<Result<SignatureBytes, SignerError>> {
+        let take = move |Made { key, bytes, signature, message }| {
+            self.trust([(key, share, message.0, bytes)]);
+            self.keep([(bytes, Decoded { signature, message: Some(message) })]);
+        };
+        keyring.sign_telling(order, take).await
+    }
+
     /// Keeps decoded signatures until they are combined.
-    pub(crate) fn keep(&self, signatures: impl IntoIterator<Item = (SignatureBytes, Decoded)>) {
+    fn keep(&self, signatures: impl IntoIterator<Item = (SignatureBytes, Decoded)>) {
         let mut decoded = self.decoded.lock();
         for (bytes, signature) in signatures {
             if decoded.len() >= MOST_DECODED {

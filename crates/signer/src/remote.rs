@@ -11,8 +11,8 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use cluster::{GroupKey, ShareKey};
-use duty::Signed;
+use cluster::{GroupKey, ShareKey, Signed};
+use custody::{Error, OrderedMessage, Signer, SignerError, SigningOrder};
 use eth::{
     Epoch, FAR_FUTURE_EPOCH, Fork, PayloadAttestationData, PublicKeyBytes, SignatureBytes, Spec,
     ValidatorIndex,
@@ -26,8 +26,6 @@ use url::Url;
 
 use self::connection::{Answer, Connection, shown};
 use self::request::Request;
-use crate::order::OrderedMessage;
-use crate::{Error, Signer, SignerError, SigningOrder};
 
 /// Messages of one order that are signed at the same time.
 const AT_ONCE: usize = 32;

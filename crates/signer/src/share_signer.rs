@@ -1,22 +1,17 @@
 //! Signs for commands, with whatever signs for the node: exits, deposits and registrations, and nothing that can be slashed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bls::{SecretKey, ShareIndex};
+use bls::ShareIndex;
 use cluster::{GroupKey, Lock, ShareKey};
-use eth::{
-    DepositMessage, PublicKeyBytes, SignatureBytes, Spec, ValidatorRegistration, Version, VoluntaryExit,
-};
+use custody::{Consent, Error, Passphrase, ShareDirectory, Signer, SignerError, SigningOrder, has_keystores};
+use eth::{DepositMessage, SignatureBytes, Spec, ValidatorRegistration, Version, VoluntaryExit};
 use futures::future::join_all;
-use parking_lot::Mutex;
 
-use crate::{
-    Consent, Error, Keyring, KeystoreDirectory, LoadedKeystore, Passphrase, RemoteSigner, RemoteSignerConfig,
-    Signer, SignerError, Signers, SigningOrder, has_keystores, load_directory_with,
-};
+use crate::{RemoteSigner, RemoteSignerConfig, Signers};
 
 /// The time for an order, and for each of its messages on top.
 const TIME_LIMIT: (Duration, Duration) = (Duration::from_secs(30), Duration::from_millis(50));
@@ -37,47 +32,19 @@ pub struct ShareSources {
     pub share: Option<ShareIndex>,
 }
 
-/// A secret share with its validator and number.
-#[derive(Debug)]
-pub struct Share {
-    /// The validator.
-    pub validator: GroupKey,
-    /// The share's number.
-    pub index: ShareIndex,
-    /// The secret.
-    pub secret: SecretKey,
-}
-
 impl ShareSources {
-    /// The secrets of all keystores, for work that no signature can do. `purpose` names it.
+    /// The keystores, for a change of the cluster, which needs more than signatures.
     ///
     /// # Errors
-    /// Only a remote signer has the shares; or a keystore cannot be opened; or one is no share of the lock, and a share is missing.
-    pub fn secrets(&self, lock: &Lock, purpose: &'static str) -> Result<Vec<Share>, Error> {
-        let is_local = |directory: &&PathBuf| self.remote_signers.is_empty() || has_keystores(directory);
-        let directory = self.keystores.as_ref().filter(is_local).ok_or(Error::SharesAreRemote { purpose })?;
-        let places = places(lock);
-        let loaded = load_directory_with(directory, self.passphrase.as_ref())?;
-        let mut foreign = None;
-        let known = |loaded| {
-            share_of(loaded, &places, lock).map_err(|error| foreign = foreign.take().or(Some(error))).ok()
-        };
-        let shares: Vec<Share> = loaded.into_iter().filter_map(known).collect();
-        let validators: BTreeSet<GroupKey> = shares.iter().map(|share| share.validator).collect();
-        foreign.filter(|_| validators.len() < lock.validators.len()).map_or(Ok(shares), Err)
+    /// Only a remote signer has the shares.
+    pub fn for_change(&self) -> Result<ShareDirectory<'_>, Error> {
+        let is_local =
+            |directory: &ShareDirectory<'_>| self.remote_signers.is_empty() || has_keystores(directory.path);
+        self.directory().filter(is_local).ok_or(Error::SharesAreRemote { purpose: "a change of the cluster" })
     }
 
-    /// The secrets with this number of all validators, in the lock's order, for a change of the cluster. The numbers in the names of
-    /// the keystores do not matter.
-    ///
-    /// # Errors
-    /// As [`ShareSources::secrets`], or a share is missing.
-    pub fn all_secrets_of(&self, lock: &Lock, own: ShareIndex) -> Result<Vec<SecretKey>, Error> {
-        let held =
-            self.secrets(lock, "a change of the cluster")?.into_iter().filter(|share| share.index == own);
-        let mut held: BTreeMap<_, _> = held.map(|share| (share.validator, share.secret)).collect();
-        let keys = lock.validators.iter().map(|validator| validator.group_key);
-        keys.map(|key| held.remove(&key).ok_or(Error::ShareLacks { key })).collect()
+    fn directory(&self) -> Option<ShareDirectory<'_>> {
+        Some(ShareDirectory { path: self.keystores.as_deref()?, passphrase: self.passphrase.as_ref() })
     }
 
     /// Where shares are looked for, for operators.
@@ -85,72 +52,6 @@ impl ShareSources {
         let directory = self.keystores.iter().map(|directory| directory.display().to_string());
         let names: Vec<String> = directory.chain(remote.iter().map(Signer::name)).collect();
         if names.is_empty() { "this node's settings".to_owned() } else { names.join(" or ") }
-    }
-
-    /// Decrypts the keystores of these validators. Adds what cannot be used to `problems`.
-    fn decrypt(
-        &self,
-        lock: &Lock,
-        wanted: &BTreeSet<GroupKey>,
-        problems: &mut Vec<String>,
-    ) -> Result<Vec<Share>, Error> {
-        let Some(directory) = &self.keystores else { return Ok(Vec::new()) };
-        let (mut found, mut failures) = match KeystoreDirectory::read(directory, self.passphrase.as_ref()) {
-            Ok(read) => read,
-            Err(error) => {
-                problems.push(error.to_string());
-                return Ok(Vec::new());
-            }
-        };
-        let places = places(lock);
-        let foreign = found
-            .declared()
-            .filter_map(|(path, key)| Some((path, key.filter(|key| !places.contains_key(key))?)));
-        failures.extend(foreign.map(|(path, key)| no_share(path.to_owned(), key, lock)));
-        found.retain(|key| places.get(key).is_some_and(|(validator, _)| wanted.contains(validator)));
-        let results = Mutex::new(Vec::new());
-        found.decrypt_each(std::thread::available_parallelism().map_or(1, usize::from), |loaded| {
-            let share = loaded.and_then(|loaded| share_of(loaded, &places, lock));
-            results.lock().push(share);
-        });
-        let mut shares = Vec::new();
-        for result in results.into_inner().into_iter().chain(failures.into_iter().map(Err)) {
-            match result {
-                Ok(share) => shares.push(share),
-                Err(whole_key @ Error::InFile { .. }) => return Err(whole_key),
-                Err(error) => problems.push(error.to_string()),
-            }
-        }
-        Ok(shares)
-    }
-}
-
-/// The validator and the number of each share key.
-type Places = BTreeMap<PublicKeyBytes, (GroupKey, ShareIndex)>;
-
-fn places(lock: &Lock) -> Places {
-    let mut places = Places::new();
-    for validator in &lock.validators {
-        let numbered = validator.shares.iter().zip((1..=u8::MAX).filter_map(ShareIndex::new));
-        places.extend(numbered.map(|(share, index)| (share.0, (validator.group_key, index))));
-    }
-    places
-}
-
-fn share_of(
-    LoadedKeystore { path, secret }: LoadedKeystore,
-    places: &Places,
-    lock: &Lock,
-) -> Result<Share, Error> {
-    let key = PublicKeyBytes(secret.public_key().to_bytes());
-    let (validator, index) = *places.get(&key).ok_or_else(|| no_share(path, key, lock))?;
-    Ok(Share { validator, index, secret })
-}
-
-fn no_share(path: PathBuf, key: PublicKeyBytes, lock: &Lock) -> Error {
-    match lock.validators.iter().any(|validator| validator.group_key.0 == key) {
-        true => Error::InFile { path, why: Box::new(Error::WholeKey { key: GroupKey(key) }) },
-        false => Error::ForeignKeystore { path },
     }
 }
 
@@ -251,7 +152,8 @@ async fn find(
     wanted: &[GroupKey],
 ) -> Result<(Vec<ShareSigner>, String), Error> {
     let (wanted, mut problems) = (wanted.iter().copied().collect::<BTreeSet<_>>(), Vec::new());
-    let shares = sources.decrypt(lock, &wanted, &mut problems)?;
+    let keyrings = sources.directory().map(|directory| directory.keyrings(lock, &wanted, &mut problems));
+    let mut keyrings = keyrings.transpose()?.unwrap_or_default();
     let asked = sources.remote_signers.iter().map(|config| RemoteSigner::for_command(config, &[]));
     let asked = asked.collect::<Result<Vec<_>, _>>()?;
     let mut listings = Vec::new();
@@ -264,22 +166,19 @@ async fn find(
         }
     }
     problems.truncate(MOST_CAUSES);
-    let listed =
-        places(lock).into_iter().filter(|(key, _)| listings.iter().any(|(_, keys)| keys.contains(key)));
-    let indices: BTreeSet<ShareIndex> =
-        listed.map(|(_, (_, index))| index).chain(shares.iter().map(|share| share.index)).collect();
+    let is_listed = |share: &ShareKey| listings.iter().any(|(_, keys)| keys.contains(&share.0));
+    let numbered = lock
+        .validators
+        .iter()
+        .flat_map(|validator| validator.shares.iter().zip((1..=u8::MAX).filter_map(ShareIndex::new)));
+    let listed = numbered.filter(|(share, _)| is_listed(share)).map(|(_, index)| index);
+    let indices: BTreeSet<ShareIndex> = listed.chain(keyrings.keys().copied()).collect();
     let (mut complete, mut least_missing) = (Vec::new(), Vec::from_iter(wanted.iter().copied()));
     for index in indices {
-        let of_node = |validator: &cluster::Validator| {
-            Some((validator.group_key, *validator.shares.get(usize::from(index.number()) - 1)?))
-        };
-        let validators: Vec<(GroupKey, ShareKey)> = lock.validators.iter().filter_map(of_node).collect();
+        let validators = custody::share_keys(lock, index);
         let (mut signers, mut remote) = (Vec::<Arc<dyn Signer>>::new(), Vec::new());
-        let mut own = shares.iter().filter(|share| share.index == index).peekable();
-        if own.peek().is_some() {
-            let keyring = Arc::new(Keyring::new(&validators));
-            own.try_for_each(|share| keyring.add(share.secret.clone()).map(drop))?;
-            signers.push(Arc::new(keyring));
+        if let Some(keyring) = keyrings.remove(&index) {
+            signers.push(Arc::new(Arc::new(keyring)));
         }
         for (config, keys) in &listings {
             let signer = Arc::new(RemoteSigner::for_command(config, &validators)?);

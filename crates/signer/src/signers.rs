@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cluster::GroupKey;
+use custody::{Signer, SignerError, SigningOrder};
 use eth::{SignatureBytes, ValidatorIndex};
 use futures::future::{BoxFuture, join_all};
 use parking_lot::RwLock;
 
-use crate::{Assignment, Signer, SignerError, SigningOrder};
+use crate::Assignment;
 
 /// How long a signer has at first, if another one could sign. A block has to be out within four seconds.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -215,7 +216,7 @@ mod tests {
         let who_signs = async || {
             let message = eth::ValidatorRegistration { pubkey: KEY.0, ..Default::default() };
             let order = SigningOrder::registrations(
-                &crate::Consent::given_by_operator(&[message]),
+                &custody::Consent::given_by_operator(&[message]),
                 eth::Version([0; 4]),
                 Instant::now() + 10 * REST,
             );

@@ -9,7 +9,7 @@ use crate::{Floor, Handover, HandoverChange, Record, StoreError};
 
 pub use memory::{Fault, MemoryStore};
 
-/// Keeps a ledger's records. Implemented by the `signer` crate on SQLite and here in memory.
+/// Keeps a ledger's records. Implemented by the `custody` crate on SQLite and here in memory.
 ///
 /// A store is opened for one network and holds its exclusive lock as long as it lives.
 pub trait Store {

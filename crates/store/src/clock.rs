@@ -1,14 +1,11 @@
-//! The node's clock, which is monotonic, anchored to wall time and counted from genesis; and the current epoch by wall time.
-//!
-//! They are in this crate because the ledger's thread permits nothing beyond the present.
+//! The node's clock, which is monotonic, anchored to wall time and counted from genesis.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use cluster::Network;
+pub use custody::EpochClock;
 use duty::Time;
-use eth::{Epoch, Slot, Spec};
 
 /// Limits one correction. Wall clocks jump; slots must not.
 const MAX_CORRECTION_NS: i64 = 50_000_000;
@@ -76,53 +73,6 @@ impl Clock {
     fn wall_ns(&self) -> i64 {
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         i64::try_from(since_epoch.as_nanos() as i128 - self.genesis_ns).unwrap_or(i64::MAX)
-    }
-}
-
-/// The constants that turn wall time into an epoch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct EpochClock {
-    /// Unix time of slot 0, seconds.
-    pub genesis_time: u64,
-    /// Duration of a slot, milliseconds; never zero.
-    pub slot_duration_ms: u64,
-    /// Slots in an epoch; never zero.
-    pub slots_per_epoch: u64,
-}
-
-impl EpochClock {
-    /// The clock of a chain whose configuration is known.
-    pub fn of(spec: &Spec) -> EpochClock {
-        EpochClock {
-            genesis_time: spec.genesis.genesis_time,
-            slot_duration_ms: spec.slot_duration_ms,
-            slots_per_epoch: spec.slots_per_epoch,
-        }
-    }
-
-    /// The clock of a public network. `None` for other networks: cluster files do not hold their slot times.
-    pub fn of_network(network: &Network) -> Option<EpochClock> {
-        let (slot_duration_ms, slots_per_epoch) = match &*network.name {
-            "mainnet" | "goerli" | "sepolia" | "hoodi" => (12_000, 32),
-            "gnosis" | "chiado" => (5_000, 16),
-            _ => return None,
-        };
-        Some(EpochClock { genesis_time: network.genesis_time, slot_duration_ms, slots_per_epoch })
-    }
-
-    /// The current epoch; epoch 0 before genesis.
-    pub fn current_epoch(&self) -> Epoch {
-        Epoch(self.current_slot().0 / self.slots_per_epoch)
-    }
-
-    /// The current slot; slot 0 before genesis.
-    pub(crate) fn current_slot(&self) -> Slot {
-        self.slot_at(Clock::new(self.genesis_time).now())
-    }
-
-    /// The slot of a time since genesis.
-    pub(crate) fn slot_at(&self, time: Time) -> Slot {
-        Slot(u64::try_from(time.0 / 1_000_000).unwrap_or(0) / self.slot_duration_ms)
     }
 }
 

@@ -10,7 +10,7 @@ use std::sync::atomic::AtomicBool;
 
 use bls::SecretKey;
 use cluster::{Artefact, Lock, Network, NewCluster, NodeKey};
-use signer::{Passphrase, Protection};
+use custody::{Passphrase, Protection};
 use slashing::Interchange;
 
 use crate::{Error, names};
@@ -149,7 +149,7 @@ fn fill_node(directory: &Path, node: &NodeFiles<'_>) -> Result<(), Error> {
     if let Some(history) = node.history {
         write_file(&directory.join(names::SIGNING_HISTORY), history.to_json().as_bytes(), 0o644)?;
     }
-    signer::write_directory_unless(
+    custody::write_directory_unless(
         &keystores,
         node.shares,
         node.protection,
@@ -232,7 +232,7 @@ pub fn write_new(
             write_file(&draft.join(path), bytes, *mode)?;
         }
         let is_complete =
-            signer::write_directory_unless(draft, keys, Protection::Pbkdf2, passphrase, is_stopped)?;
+            custody::write_directory_unless(draft, keys, Protection::Pbkdf2, passphrase, is_stopped)?;
         sync_directory(draft).map(|()| is_complete)
     })
 }

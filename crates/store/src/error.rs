@@ -30,7 +30,7 @@ pub enum Error {
     },
     /// A file cannot be written.
     #[error(
-        "cannot write {}: {cause}. {}", path.display(), signer::remedy(cause).unwrap_or("Check the path and the disk")
+        "cannot write {}: {cause}. {}", path.display(), custody::remedy(cause).unwrap_or("Check the path and the disk")
     )]
     Write {
         /// Its path.
@@ -132,7 +132,7 @@ pub enum Error {
     /// The declared history is imported but cannot be marked so.
     #[error(
         "imported the signing history {} into the slashing ledger, but cannot rename it: {cause}. {}",
-        path.display(), signer::remedy(cause).unwrap_or("Make its directory writable")
+        path.display(), custody::remedy(cause).unwrap_or("Make its directory writable")
     )]
     Marking {
         /// The declared history.
@@ -164,7 +164,7 @@ pub enum Error {
     },
     /// The slashing ledger cannot be opened.
     #[error(transparent)]
-    Ledger(#[from] signer::Error),
+    Ledger(#[from] custody::Error),
     /// The slashing ledger cannot be read or written.
     #[error("slashing ledger {}: {cause}", path.display())]
     LedgerRules {
@@ -197,7 +197,7 @@ pub enum Error {
 fn read_remedy(cause: &io::Error, missing: &'static str) -> &'static str {
     match cause.kind() {
         io::ErrorKind::NotFound => missing,
-        _ => signer::remedy(cause).unwrap_or("Check the path and the disk"),
+        _ => custody::remedy(cause).unwrap_or("Check the path and the disk"),
     }
 }
 

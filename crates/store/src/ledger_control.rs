@@ -13,8 +13,9 @@ mod server;
 
 use std::path::PathBuf;
 
+use custody::SqliteStore;
+use custody::handover::{self, Command, Reply};
 use eth::{Epoch, Root};
-use signer::SqliteStore;
 use slashing::Ledger;
 
 pub use reading::{LedgerContents, read};
@@ -22,7 +23,6 @@ pub use server::ControlServer;
 
 use crate::Error;
 use crate::clock::EpochClock;
-use crate::handover::{self, Command, Reply};
 use crate::ledger_setup::exists;
 
 /// Controls the ledger of the old key shares.

@@ -23,7 +23,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use cluster::GroupKey;
-use signer::{Owner, SqliteStore};
+use custody::{Owner, SqliteStore};
 use slashing::{Imported, Interchange, Ledger, MemoryStore, Strategy};
 
 use crate::{Error, directory};

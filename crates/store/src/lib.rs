@@ -1,17 +1,17 @@
-//! The data directory of a node: every file in it, how it is written safely, and the thread that owns the slashing ledger.
+//! The data directory of a node: every file in it, and how it is written safely.
 //!
 //! | subject | modules |
 //! |---|---|
 //! | which files there are | [`names`] |
 //! | writing completely or not at all | [`directory`] |
 //! | the cluster and its chain | [`cluster_files`], [`chain_file`], [`clock`] |
-//! | the slashing ledger | [`ledger_setup`], [`ledger`], [`ledger_control`], [`ledger_page`], [`handover`] |
+//! | the slashing ledger | [`ledger_setup`], [`ledger_control`] |
 //! | what a node remembers for its next start | [`backups`], [`exits`], [`selections`], [`peer_watermarks`], [`fees`] |
 //!
-//! **Never here:** the rules of what may be signed (`slashing`), the tables of the ledger and the format of keystores (`signer`),
+//! **Never here:** the rules of what may be signed (`slashing`), the ledger's tables and thread and the format of keystores (`custody`),
 //! a connection to a peer or a beacon node.
 //!
-//! **Read next:** [`names`], then [`ledger_setup`] and [`ledger`].
+//! **Read next:** [`names`], then [`ledger_setup`].
 
 #![forbid(unsafe_code)]
 #![allow(
@@ -33,10 +33,7 @@ pub mod exits;
 pub mod fees;
 #[cfg(test)]
 mod fixtures;
-pub mod handover;
-pub mod ledger;
 pub mod ledger_control;
-pub mod ledger_page;
 pub mod ledger_setup;
 pub mod names;
 pub mod parcels;
@@ -47,4 +44,5 @@ pub mod recovery;
 pub mod selections;
 pub mod succession;
 
+pub use custody::remedy;
 pub use error::Error;

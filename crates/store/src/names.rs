@@ -1,7 +1,7 @@
 //! The name of every file in a node's data directory. Operators and earlier releases rely on them, so they never change.
 //!
 //! Lower crates make the numbered names: `cluster` those of the deposit files (`deposit-data.json`, `deposit-data-1eth.json`), and
-//! `signer` those of the keystores and their passwords (`keystore-0.json`, `keystore-0.txt`).
+//! `custody` those of the keystores and their passwords (`keystore-0.json`, `keystore-0.txt`).
 
 // What the creation of a cluster writes.
 

@@ -22,9 +22,9 @@ use std::path::{Path, PathBuf};
 
 use change::{End, Id};
 use cluster::{Lock, NodeKey, NodePublicKey};
+use custody::KeystoreDirectory;
 use eth::{Epoch, PublicKeyBytes, Root};
 use serde::{Deserialize, Serialize};
-use signer::KeystoreDirectory;
 
 pub use self::former::FormerShares;
 use crate::directory::{NodeFiles, replace_file, sync_directory, write_node};

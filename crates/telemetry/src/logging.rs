@@ -197,6 +197,13 @@ fn timestamp() -> String {
     time
 }
 
+/// The crates and modules that an operator's filter means too when it names one of these crates.
+const PARTS: [(&str, &[&str]); 3] = [
+    ("node", &["store", "telemetry", "setup", "signer::signers", "net::peers", "custody::ledger_thread"]),
+    ("store", &["custody::ledger_thread"]),
+    ("signer", &["custody::keyring", "custody::keystore", "custody::ledger_file"]),
+];
+
 /// Makes a filter from a level. Libraries log only errors, unless the operator names them; `yamux` logs an error
 /// whenever a peer disconnects.
 fn filter(level: &str) -> Result<EnvFilter, String> {
@@ -210,6 +217,7 @@ fn filter(level: &str) -> Result<EnvFilter, String> {
         "net",
         "beacon",
         "signer",
+        "custody",
         "validator",
         "mockchain",
         "devnet",
@@ -233,12 +241,11 @@ fn filter(level: &str) -> Result<EnvFilter, String> {
             .iter()
             .fold("warn,libp2p=error,yamux=off".to_owned(), |all, name| format!("{all},{name}={lower}"))
     } else {
-        // To an operator these crates and modules are parts of `node`. A directive that names one of them comes later, and wins.
-        let of_node = level.split(',').filter_map(|part| part.strip_prefix("node"));
-        let levels = of_node.filter(|rest| rest.is_empty() || rest.starts_with('='));
-        let parts = levels.flat_map(|rest| {
-            ["store", "telemetry", "setup", "signer::signers", "net::peers"]
-                .map(|name| format!("{name}{rest},"))
+        // A directive that names one of the parts comes later, and wins.
+        let parts = PARTS.iter().flat_map(|(whole, parts)| {
+            let of_whole = level.split(',').filter_map(move |part| part.strip_prefix(whole));
+            let levels = of_whole.filter(|rest| rest.is_empty() || rest.starts_with('='));
+            levels.flat_map(move |rest| parts.iter().map(move |name| format!("{name}{rest},")))
         });
         parts.collect::<String>() + level
     };
@@ -247,7 +254,7 @@ fn filter(level: &str) -> Result<EnvFilter, String> {
 
 fn open(path: &Path) -> Result<LogFile, String> {
     LogFile::open(path).map_err(|error| {
-        let remedy = signer::remedy(&error).unwrap_or("Name a file in a directory that exists");
+        let remedy = store::remedy(&error).unwrap_or("Name a file in a directory that exists");
         format!("--log-output-path: cannot write {}: {error}. {remedy}", path.display())
     })
 }
@@ -400,7 +407,9 @@ mod tests {
     fn a_filter_for_the_node_covers_the_crates_of_its_parts() {
         let directives = filter("node=debug,store=trace,warn").expect("a filter").to_string();
         let directives: Vec<&str> = directives.split(',').collect();
-        for expected in ["node=debug", "setup=debug", "telemetry=debug", "store=trace"] {
+        for expected in
+            ["node=debug", "setup=debug", "telemetry=debug", "store=trace", "custody::ledger_thread=trace"]
+        {
             assert!(directives.contains(&expected), "{directives:?}");
         }
         assert!(!directives.contains(&"store=debug"), "{directives:?}");

@@ -276,12 +276,12 @@ pub fn report_handover(promised: Option<Handover>, epoch: Epoch, ledger: &std::p
 
 #[cfg(test)]
 mod tests {
+    use custody::LedgerHandle;
+    use custody::handover::{Command, Reply};
     use duty::{ClusterProtocol, Time};
     use eth::{Fork, Genesis, Preset, Root, Spec, Version};
     use slashing::{Ledger, MemoryStore};
     use store::clock::EpochClock;
-    use store::handover::{Command, Reply};
-    use store::ledger::LedgerHandle;
 
     use super::*;
     use crate::status::Readiness;

@@ -1,8 +1,8 @@
 //! Why a duty failed.
 
 use beacon::server::ApiError;
+use custody::SignerError;
 use duty::Reason;
-use signer::SignerError;
 use slashing::Refusal;
 
 /// Why the client's part of a duty failed.

@@ -34,8 +34,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use beacon::server::{ApiError, Backend};
+use custody::Signer;
 use eth::{PublicKeyBytes, Root, SignedBuilderRequestAuth, Slot, Spec};
-use signer::Signer;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 

@@ -5,10 +5,10 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 use cluster::GroupKey;
+use custody::{Message, OrderedMessage, SignerError, SigningOrder, SigningPermit};
 use duty::Signed;
 use eth::{PublicKeyBytes, SignatureBytes, Slot};
 use futures::future::BoxFuture;
-use signer::{Message, OrderedMessage, SignerError, SigningOrder, SigningPermit};
 use slashing::{DutyId, Refusal, Request};
 
 use crate::{Client, Failure, Node};

@@ -6,7 +6,7 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use signer::Protection;
+use custody::Protection;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -21,7 +21,7 @@ fn main() -> ExitCode {
     let keys: Vec<_> = (first..first + count).map(mockchain::interop_key).collect();
     let directory = Path::new(directory);
     let written = std::fs::create_dir_all(directory).map_err(|error| error.to_string()).and_then(|()| {
-        signer::write_directory(directory, &keys, Protection::Pbkdf2).map_err(|error| error.to_string())
+        custody::write_directory(directory, &keys, Protection::Pbkdf2).map_err(|error| error.to_string())
     });
     match written {
         Ok(()) => ExitCode::SUCCESS,

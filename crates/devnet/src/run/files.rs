@@ -6,10 +6,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use bls::{SecretKey, ShareIndex};
 use cluster::{GroupKey, Lock, Network, NewCluster, Secrets};
+use custody::Protection;
 use eth::{Address, Epoch, KnownChain, Spec, Version};
 use mockchain::{ChainConfig, interop_key};
 use parking_lot::Mutex;
-use signer::Protection;
 use store::chain_file::{self, ChainFile};
 use store::directory::{self, WriteOptions};
 use store::names;
@@ -159,7 +159,7 @@ pub(super) fn gather(directory: PathBuf, temporary: Option<TempDir>, lock: &Lock
 }
 
 fn load_shares(node: &Path) -> Result<Vec<SecretKey>, Error> {
-    let loaded = signer::load_directory(&node.join(names::KEYSTORES)).map_err(store::Error::from)?;
+    let loaded = custody::load_directory(&node.join(names::KEYSTORES)).map_err(store::Error::from)?;
     Ok(loaded.into_iter().map(|found| found.secret).collect())
 }
 

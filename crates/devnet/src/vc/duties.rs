@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use cluster::GroupKey;
+use custody::Signer as _;
 use eth::{
     AttesterDuty, BuilderRequestAuth, Epoch, Fork, ProposerDuty, ProposerPreferences, PtcDuty, Root, Slot,
     SyncDuty, ValidatorIndex, is_aggregator,
 };
 use futures::future::join;
 use serde_json::{Value, json};
-use signer::Signer as _;
 use tokio::task::JoinSet;
 use validator::Attesters;
 

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use beacon::server::Backend as _;
 use cluster::GroupKey;
+use custody::{Consent, Signer as _, SigningOrder};
 use eth::{SignedVoluntaryExit, VoluntaryExit};
-use signer::{Consent, Signer as _, SigningOrder};
 
 use super::Session;
 use super::api::Failure;

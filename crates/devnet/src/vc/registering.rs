@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use custody::{Consent, Signer as _, SigningOrder};
 use eth::{Container, PublicKeyBytes, SignedValidatorRegistration, ValidatorRegistration};
-use signer::{Consent, Signer as _, SigningOrder};
 
 use super::Session;
 use super::api::Failure;

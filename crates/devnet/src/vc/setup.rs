@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::GroupKey;
+use custody::{Keyring, Signer as _, SigningPermit};
 use eth::{Genesis, PublicKeyBytes, Spec, ValidatorIndex};
 use futures::future::BoxFuture;
 use mockchain::Clock;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use signer::{Keyring, Signer as _, SigningPermit};
 use slashing::{Ledger, MemoryStore, Refusal, Request};
 use validator::{Client, Parts, Permits};
 

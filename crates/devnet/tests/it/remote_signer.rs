@@ -5,6 +5,10 @@ use std::time::{Duration, Instant};
 
 use bls::{PublicKey, SecretKey, Signature};
 use cluster::{GroupKey, ShareKey};
+use custody::{
+    Consent, LedgerStore, Message, OrderedMessage, Owner, Signer, SignerError, SigningOrder, SigningPermit,
+    SqliteStore,
+};
 use devnet::{SignerFaults, SigningServer, Tally};
 use duty::Signed;
 use eth::containers::minimal::fulu::BlockContents;
@@ -21,10 +25,7 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig};
 use serde_json::{Value, json};
-use signer::{
-    Consent, LedgerStore, Message, OrderedMessage, Owner, RemoteSigner, RemoteSignerConfig, Signer,
-    SignerError, SigningOrder, SigningPermit, SqliteStore,
-};
+use signer::{RemoteSigner, RemoteSignerConfig};
 use slashing::{DutyId, Item, Ledger, Request, Signable};
 use tokio::net::TcpListener;
 

@@ -282,7 +282,7 @@ fn options(context: &Context, content: &Content) -> Result<Options, setup::Error
         journal_file: succession.journal(),
         output_directory: succession.output(),
         // All nodes start with the new keystores at the same moment, so these have to open at once.
-        protection: signer::Protection::Pbkdf2Together,
+        protection: custody::Protection::Pbkdf2Together,
         passphrase,
         charon_version: CharonVersion::V1_11,
         nickname: config.nickname.clone(),

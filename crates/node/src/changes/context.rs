@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use cluster::{Lock, NodeKey};
+use custody::LedgerHandle;
 use eth::{Epoch, Spec};
 use qbft::PeerIndex;
 use signer::{KeyTable, ShareSources};
 use store::clock::Clock;
 use store::fees::Registrations;
-use store::ledger::LedgerHandle;
 use store::succession::Succession;
 use telemetry::status::Status;
 use tokio_util::sync::CancellationToken;

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use change::{Board, Body, End, Ends, Refusal, Statement};
+use custody::LedgerHandle;
 use store::cluster_files::Membership;
-use store::ledger::LedgerHandle;
 use telemetry::status::Status;
 use tokio::sync::watch;
 

@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use change::switch::{self, PASSED_TURNS};
 use cluster::{GroupKey, Lock, utc_time};
+use custody::Consent;
 use eth::{Epoch, SignedVoluntaryExit, Slot, VoluntaryExit};
 use parking_lot::Mutex;
-use signer::{Consent, ShareSigner};
+use signer::ShareSigner;
 use store::exits::ExitStore;
 use store::names;
 use store::succession::{self, NextLock};

@@ -5,20 +5,21 @@ use std::path::Path;
 
 use bls::{SecretKey, ShareIndex};
 use cluster::{Lock, NodeKey};
+use custody::{CeremonyJournal, Passphrase};
 use eth::Root;
-use signer::{CeremonyJournal, Passphrase, ShareSources};
+use signer::ShareSources;
 
 /// This node's shares in the lock's order, and the passphrase if one of their keystores does not open without it.
 pub(super) fn open_shares(
     mut sources: ShareSources,
     lock: &Lock,
     own: ShareIndex,
-) -> Result<(Vec<SecretKey>, Option<Passphrase>), signer::Error> {
+) -> Result<(Vec<SecretKey>, Option<Passphrase>), custody::Error> {
     let passphrase = sources.passphrase.take();
-    let mut shares = sources.all_secrets_of(lock, own);
+    let mut shares = sources.for_change()?.all_secrets_of(lock, own);
     if shares.is_err() && passphrase.is_some() {
         sources.passphrase = passphrase;
-        shares = sources.all_secrets_of(lock, own);
+        shares = sources.for_change()?.all_secrets_of(lock, own);
     }
     Ok((shares?, sources.passphrase))
 }
@@ -31,7 +32,7 @@ pub(super) fn journal_needs(passphrase: &Passphrase, journal: &Path, key: &NodeK
 
 #[cfg(test)]
 mod tests {
-    use signer::Protection;
+    use custody::Protection;
 
     use super::*;
 
@@ -48,7 +49,7 @@ mod tests {
             [(None, Some(false)), (Some(passphrase()), Some(true)), (Some(another), None)]
         {
             let place = tempfile::tempdir().expect("a directory");
-            signer::write_directory_unless(
+            custody::write_directory_unless(
                 place.path(),
                 shares,
                 Protection::Insecure,

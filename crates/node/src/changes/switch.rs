@@ -40,7 +40,7 @@ pub(crate) fn catch_up(config: &Config) -> Result<(), Error> {
         }
     };
     // A second process must not take the files from under the node that runs.
-    if pending.is_due() && !signer::SqliteStore::is_in_use(&config.ledger_file) {
+    if pending.is_due() && !custody::SqliteStore::is_in_use(&config.ledger_file) {
         to_next_lock(config)
     } else {
         Ok(())

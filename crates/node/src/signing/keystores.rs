@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use signer::{Error as SignerFileError, Keyring, KeystoreDirectory, Passphrase};
+use custody::{Error as SignerFileError, Keyring, KeystoreDirectory, Passphrase};
 use store::cluster_files::Membership;
 use tokio::time::Instant;
 
@@ -92,11 +92,7 @@ impl Keystores {
         let (ready, began) = (AtomicUsize::new(0), Instant::now());
         let reported = parking_lot::Mutex::new(began);
         let next_use = parking_lot::Mutex::new(began);
-        self.directory.decrypt_each(processors.saturating_sub(1), |loaded| {
-            let added = loaded.and_then(|loaded| {
-                let added = self.signer.keyring.add(loaded.secret);
-                added.map_err(|why| SignerFileError::InFile { path: loaded.path, why: Box::new(why) })
-            });
+        self.directory.decrypt_into(&self.signer.keyring, processors.saturating_sub(1), |added| {
             match added {
                 Ok(_) => {
                     ready.fetch_add(1, Ordering::Relaxed);

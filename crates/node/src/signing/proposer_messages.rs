@@ -109,10 +109,10 @@ mod tests {
 
     use axum::Router;
     use cluster::GroupKey;
+    use custody::{Signer, SignerError, SigningOrder};
     use duty::{Answer, ProposerSlot, Submission};
     use eth::{Fork, Root, SignatureBytes, ValidatorIndex};
     use futures::future::BoxFuture;
-    use signer::{Signer, SignerError, SigningOrder};
     use store::clock::Clock;
     use tokio::sync::mpsc;
 

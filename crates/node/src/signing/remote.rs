@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use signer::{RemoteSigner, Signer as _, SignerError};
+use custody::{Signer as _, SignerError};
+use signer::RemoteSigner;
 
 /// The pause between two requests for the signer's keys. It may restart with others.
 const PAUSE: Duration = Duration::from_secs(12);

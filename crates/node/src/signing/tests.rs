@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use bls::SecretKey;
 use cluster::NewCluster;
+use custody::{Message, Protection, Signer as _, SigningOrder, write_directory};
 use eth::{Epoch, Fork, Genesis, Preset, Root, Spec, Version};
-use signer::{Message, Protection, Signer as _, SigningOrder, write_directory};
 use store::cluster_files::Membership;
 
 use super::*;
@@ -59,8 +59,8 @@ async fn the_own_client_gets_only_the_permits_that_the_engine_has() {
     let key = cluster::GroupKey(eth::PublicKeyBytes([1; 48]));
     let place = tempfile::tempdir().expect("a directory");
     let owner =
-        signer::Owner { genesis_validators_root: Root::ZERO, lock_hash: Root::ZERO, validators: vec![key] };
-    let file = signer::SqliteStore::create(&place.path().join("ledger"), &owner).expect("a new ledger");
+        custody::Owner { genesis_validators_root: Root::ZERO, lock_hash: Root::ZERO, validators: vec![key] };
+    let file = custody::SqliteStore::create(&place.path().join("ledger"), &owner).expect("a new ledger");
     let (ledger, clock) =
         (slashing::Ledger::open(file).expect("it loads"), store::clock::EpochClock::of(&spec()));
     let permits = ClientPermits(LedgerHandle::start(ledger, clock, || Err("it never closes")));
@@ -105,7 +105,7 @@ async fn each_validator_is_signed_for_by_a_signer_that_has_its_share() {
     let spec = spec();
     let keys: Vec<_> = world.cluster.lock.validators.iter().map(|validator| validator.group_key).collect();
     let [first, second] = [[0, 1], [1, 2]].map(|validators| {
-        let keyring = Arc::new(signer::Keyring::new(&world.membership.shares()));
+        let keyring = Arc::new(custody::Keyring::new(&world.membership.shares()));
         for validator in validators {
             keyring.add(world.own(validator)).expect("its share");
         }

@@ -7,9 +7,10 @@ use std::sync::Arc;
 
 use bls::ShareIndex;
 use cluster::GroupKey;
+use custody::{Keyring, Signer, SignerError, SigningOrder};
 use eth::SignatureBytes;
 use futures::future::BoxFuture;
-use signer::{KeyTable, Keyring, Signer, SignerError, SigningOrder};
+use signer::KeyTable;
 
 /// A keyring that enters its signatures in the [`KeyTable`] as valid. It holds only key shares whose public keys are this node's in
 /// the lock.
@@ -30,7 +31,7 @@ impl Signer for TrustedKeyring {
     }
 
     fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Vec<Result<SignatureBytes, SignerError>>> {
-        Box::pin(Arc::clone(&self.keyring).sign_trusted(order, Arc::clone(&self.keys), self.share))
+        Box::pin(Arc::clone(&self.keys).sign_trusted(Arc::clone(&self.keyring), order, self.share))
     }
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use beacon::server::Server;
+use custody::LedgerHandle;
 use duty::{Engine, PeerMemory};
 use eth::{KnownChain, Spec};
 use futures::future::select_all;
@@ -12,7 +13,6 @@ use store::clock::{Clock, EpochClock};
 use store::cluster_files::Membership;
 use store::exits::ExitStore;
 use store::fees::{PreferenceStore, Registrations};
-use store::ledger::LedgerHandle;
 use store::ledger_control::ControlServer;
 use store::ledger_setup;
 use store::peer_watermarks::WatermarkFile;

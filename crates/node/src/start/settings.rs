@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use beacon::client::ClientConfig;
 use beacon::server::{ServerConfig, Shares, Tls};
+use custody::Owner;
 use duty::Time;
 use eth::{KnownChain, Spec, Version};
 use net::peers;
 use prometheus_client::registry::Registry;
-use signer::{Owner, RemoteSigner, RemoteSignerConfig};
+use signer::{RemoteSigner, RemoteSignerConfig};
 use store::clock::unix_now;
 use store::cluster_files::Membership;
 use store::ledger_setup;

@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use custody::Passphrase;
 use setup::chain_view::Endpoints;
-use signer::{Passphrase, RemoteSignerConfig, ShareSources};
+use signer::{RemoteSignerConfig, ShareSources};
 use store::names;
 use url::Url;
 

@@ -9,9 +9,9 @@ use std::process::ExitCode;
 use anyhow::{Context, bail, ensure};
 use cluster::words::count;
 use cluster::{OperatorName, utc_time};
+use custody::Passphrase;
 use indicatif::ProgressBar;
 use setup::backup::{self, Collected, Sealed, Sources};
-use signer::Passphrase;
 use store::recovery::RecoveryKeys;
 use store::{backups, directory, names};
 

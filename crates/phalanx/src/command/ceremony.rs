@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use cluster::{Lock, Network, OperatorName, utc_time};
+use custody::Protection;
 use dkg::{Plan, Stage};
 use indicatif::{ProgressBar, ProgressStyle};
 use setup::ceremony::{self, Options, Progress};
 use setup::keymanager::KeyManager;
-use signer::Protection;
 use store::{cluster_files, names};
 use tokio_util::sync::CancellationToken;
 

@@ -103,9 +103,9 @@ fn recover(lock: &Lock, nodes: &[PathBuf], password_file: Option<&Path>) -> anyh
     for node in nodes {
         let keystores = node.join(names::KEYSTORES);
         let passphrase = passphrase::for_further_keystores(&keystores, password_file)?;
-        let sources = signer::ShareSources { keystores: Some(keystores), passphrase, ..Default::default() };
-        let shares = sources.secrets(lock, "putting keys together").map_err(|error| match error {
-            signer::Error::ForeignKeystore { .. } => anyhow::anyhow!("{error}. {LEAVE_IT_OUT}"),
+        let directory = custody::ShareDirectory { path: &keystores, passphrase: passphrase.as_ref() };
+        let shares = directory.secret_shares(lock).map_err(|error| match error {
+            custody::Error::ForeignKeystore { .. } => anyhow::anyhow!("{error}. {LEAVE_IT_OUT}"),
             error => error.into(),
         });
         for share in shares? {

@@ -74,7 +74,7 @@ fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<node::Config>
 /// The node starts without its passphrase too, as it always has, but is of no use then.
 fn require_open_keystores(config: &node::Config) -> anyhow::Result<()> {
     let Some(directory) = &config.validator_keys_dir else { return Ok(()) };
-    let read = signer::KeystoreDirectory::read(directory, config.validator_keys_passphrase.as_ref());
+    let read = custody::KeystoreDirectory::read(directory, config.validator_keys_passphrase.as_ref());
     let Some((found, _)) = read.ok().filter(|(found, _)| !found.accepts_passphrase()) else { return Ok(()) };
     let (open, locked) = found.own_passwords();
     let why = format!(

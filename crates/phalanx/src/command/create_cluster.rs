@@ -10,9 +10,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use anyhow::{Context, bail};
 use cluster::create::Endpoint;
 use cluster::{Network, Options, Secrets};
+use custody::{Owner, Protection};
 use indicatif::{ProgressBar, ProgressStyle};
 use setup::burn;
-use signer::{Owner, Protection};
 use slashing::Interchange;
 use store::directory::{self, WriteOptions};
 use store::ledger_setup;
@@ -111,7 +111,7 @@ fn secrets(arguments: &CreateCluster) -> anyhow::Result<(Secrets, Vec<PathBuf>)>
     }
     let passphrase =
         passphrase::for_keystores(directory, arguments.keystores.validator_keys_password_file.as_deref())?;
-    let keys = signer::load_directory_with(directory, passphrase.as_ref())?;
+    let keys = custody::load_directory_with(directory, passphrase.as_ref())?;
     if keys.is_empty() {
         bail!("there are no keystores (keystore-*.json) in {}", directory.display());
     }

@@ -154,7 +154,7 @@ fn options(common: &EditFlags, lock: Lock, change: Change) -> anyhow::Result<Opt
     let slots_per_epoch = clock.map_or(common.testnet_slots_per_epoch, |clock| clock.slots_per_epoch);
     let own = lock.share_index(&key.public_key()).ok();
     let shares = match own {
-        Some(own) => common.signing.sources(&common.node, &lock)?.all_secrets_of(&lock, own)?,
+        Some(own) => common.signing.sources(&common.node, &lock)?.for_change()?.all_secrets_of(&lock, own)?,
         None => Vec::new(),
     };
     let overrides_file = common.node.overrides();

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::Context;
+use custody::{KeystoreDirectory, Passphrase};
 use indicatif::{ProgressBar, ProgressStyle};
-use signer::{KeystoreDirectory, Passphrase};
 use store::directory;
 
 use crate::arguments::{Keys, KeysEncrypt, KeysPlace};
@@ -36,7 +36,7 @@ fn protect(
     let (from, file) = (&place.validator_keys_dir, place.validator_keys_password_file.as_deref());
     let (found, broken) = KeystoreDirectory::read(from, None)?;
     let none =
-        || found.declared().next().is_none().then(|| signer::Error::NoKeystores { directory: from.clone() });
+        || found.declared().next().is_none().then(|| custody::Error::NoKeystores { directory: from.clone() });
     if let Some(error) = broken.into_iter().next().or_else(none) {
         return Err(error.into());
     }
@@ -105,7 +105,7 @@ fn convert(directory: &Path, old: Option<&Passphrase>, new: Option<&Passphrase>)
         .context("the progress bar")?;
     let bar = ProgressBar::new(1).with_style(style);
     bar.tick();
-    let converted = signer::convert_directory(directory, old, new, |done, all| {
+    let converted = custody::convert_directory(directory, old, new, |done, all| {
         bar.set_length(all as u64);
         bar.set_position(done as u64);
     });
@@ -117,9 +117,9 @@ fn copy(from: &Path, to: &Path, old: Option<&Passphrase>, new: Option<&Passphras
     let spinner = ProgressBar::new_spinner().with_message("copying keystores; each may take a second");
     spinner.enable_steady_tick(std::time::Duration::from_millis(200));
     let keys: Vec<_> =
-        signer::load_directory_with(from, old)?.into_iter().map(|loaded| loaded.secret).collect();
+        custody::load_directory_with(from, old)?.into_iter().map(|loaded| loaded.secret).collect();
     directory::write_new(to, &[], &keys, new, &*signals::stop_flag()?)?;
-    let again = signer::load_directory_with(to, new)?;
+    let again = custody::load_directory_with(to, new)?;
     spinner.finish_and_clear();
     let is_same = again.iter().map(|loaded| &loaded.secret).eq(&keys);
     anyhow::ensure!(

@@ -9,13 +9,13 @@ use std::process::ExitCode;
 use anyhow::{Context, bail};
 use cluster::words::count;
 use cluster::{GroupKey, Lock, Network};
+use custody::ledger_page::{Detail, watermark};
+use custody::{Owner, SqliteStore};
 use eth::{Epoch, KnownChain, Root};
-use signer::{Owner, SqliteStore};
 use slashing::{Interchange, Ledger, Strategy, Watermark};
 use store::chain_file::ChainFile;
 use store::clock::EpochClock;
 use store::ledger_control::{self, LedgerContents};
-use store::ledger_page::{Detail, watermark};
 use store::{directory, ledger_setup, names};
 
 pub(crate) use self::resume::resume;

@@ -79,7 +79,7 @@ impl Settings {
             false => Some(first(&[Some(directory.clone()), named, default], names::KEYSTORES)),
         };
         if let Some(keystores) =
-            keystores.filter(|path| self.get("web3signer-url").is_none() || signer::has_keystores(path))
+            keystores.filter(|path| self.get("web3signer-url").is_none() || custody::has_keystores(path))
         {
             self.set_default("validator-keys-dir", &keystores);
         }

@@ -92,7 +92,7 @@ fn the_second_format_is_restored_with_its_next_lock_and_no_confirmation_withdraw
     let node = place.path().join(".charon");
     assert!(node.join(".phalanx.next/recovered").exists());
     assert_eq!(
-        signer::load_directory(&node.join(".phalanx.next/node/validator_keys")).expect("they open").len(),
+        custody::load_directory(&node.join(".phalanx.next/node/validator_keys")).expect("they open").len(),
         2
     );
     assert_eq!(fs::read_to_string(node.join("backed-up-shares")).expect("it is noted").lines().count(), 2);

@@ -68,7 +68,7 @@ impl Operators {
         for node in 0..4 {
             assert_eq!(lock(&self.result(node)), first);
             let keystores =
-                signer::load_directory(&self.result(node).join("validator_keys")).expect("they decrypt");
+                custody::load_directory(&self.result(node).join("validator_keys")).expect("they decrypt");
             let held: Vec<_> = keystores.iter().map(|found| found.secret.public_key().to_bytes()).collect();
             let shares: Vec<_> =
                 first.validators.iter().map(|validator| validator.shares[node].0.0).collect();

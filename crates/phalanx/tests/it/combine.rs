@@ -52,7 +52,7 @@ fn a_threshold_of_nodes_recovers_the_whole_keys_and_their_history() {
         "two ledgers of four have seen everything: {}",
         said.stderr
     );
-    let whole = signer::load_directory(&output).expect("they decrypt");
+    let whole = custody::load_directory(&output).expect("they decrypt");
     let found: Vec<String> =
         whole.iter().map(|key| const_hex::encode_prefixed(key.secret.public_key().to_bytes())).collect();
     assert_eq!(found, [0, 1].map(|index| keys(&cluster.join("node0"), index).0));
@@ -74,7 +74,7 @@ fn declare(cluster: &Path, node: usize, epoch: u64) {
     let lock = cluster::Lock::parse(&fs::read(directory.join("cluster-lock.json")).expect("a lock"))
         .expect("a lock");
     let keys = lock.validators.iter().map(|validator| validator.group_key);
-    let declared = store::handover::initial_history(keys, eth::Epoch(epoch), 32);
+    let declared = custody::handover::initial_history(keys, eth::Epoch(epoch), 32);
     let path = directory.join("signing-history.json");
     fs::remove_file(&path).and_then(|()| fs::write(&path, declared.to_json())).expect("a file");
 }
@@ -158,7 +158,7 @@ fn the_history_of_former_shares_is_not_called_complete() {
     let (place, cluster) = create(&["--num-validators=2"]);
     signed_up_to(&cluster, 0, 20, 600);
     let store =
-        signer::SqliteStore::open_unowned(&cluster.join("node0/slashing-ledger.sqlite")).expect("a ledger");
+        custody::SqliteStore::open_unowned(&cluster.join("node0/slashing-ledger.sqlite")).expect("a ledger");
     let handover = slashing::Handover { last_epoch: eth::Epoch(30), slots_per_epoch: 32 };
     assert_eq!(
         slashing::Ledger::open(store).expect("sound").promise_handover(handover).expect("written"),

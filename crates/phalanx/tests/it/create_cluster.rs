@@ -53,7 +53,7 @@ fn the_lock_verifies_and_the_keystores_hold_its_shares() {
     for node in 0..4 {
         let directory = cluster.join(format!("node{node}"));
         assert_eq!(fs::read(directory.join("cluster-lock.json")).expect("a lock"), text);
-        let keystores = signer::load_directory(&directory.join("validator_keys")).expect("they decrypt");
+        let keystores = custody::load_directory(&directory.join("validator_keys")).expect("they decrypt");
         let held: Vec<_> = keystores.iter().map(|found| found.secret.public_key().to_bytes()).collect();
         let shares: Vec<_> = lock.validators.iter().map(|validator| validator.shares[node].0.0).collect();
         assert_eq!(held, shares, "node {node}");

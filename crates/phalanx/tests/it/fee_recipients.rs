@@ -208,11 +208,11 @@ fn a_cluster_whose_file_has_the_last_timestamp_can_change_its_fee_recipient() {
     let scene = Scene::new();
     let lock = store::cluster_files::load_lock(&scene.node(0).join("cluster-lock.json")).expect("a lock");
     let shares =
-        (0..3).map(|node| signer::load_directory(&scene.node(node).join("validator_keys")).expect("shares"));
+        (0..3).map(|node| custody::load_directory(&scene.node(node).join("validator_keys")).expect("shares"));
     let mut message = lock.validators[0].builder_registration.expect("there is one").message;
     (message.fee_recipient, message.timestamp) = (eth::Address::ZERO, u64::MAX);
     let root = store::fees::root(&message, lock.definition.fork_version);
-    let partial = |(number, shares): (u8, Vec<signer::LoadedKeystore>)| {
+    let partial = |(number, shares): (u8, Vec<custody::LoadedKeystore>)| {
         let share = bls::ShareIndex::new(number).expect("not zero");
         (share, eth::SignatureBytes(shares[0].secret.sign(root.as_bytes()).to_bytes()))
     };

@@ -123,7 +123,7 @@ impl Cluster {
 
 fn keystores(directory: &Path) -> Vec<String> {
     let found =
-        signer::KeystoreDirectory::read(&directory.join("validator_keys"), None).expect("it is there").0;
+        custody::KeystoreDirectory::read(&directory.join("validator_keys"), None).expect("it is there").0;
     found.declared().map(|(_, key)| key.expect("it is declared").to_string()).collect()
 }
 

@@ -7,7 +7,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 
-use signer::Passphrase;
+use custody::Passphrase;
 
 use crate::beacon_node;
 use crate::program::{create, finish, phalanx};
@@ -27,7 +27,7 @@ fn keys(place: &Path, arguments: &[&str]) -> Command {
 /// The number of files of a directory whose keystores open like this.
 fn files_that_open(directory: &Path, passphrase: Option<&str>) -> usize {
     let passphrase = passphrase.map(|text| Passphrase::new(text.to_owned()));
-    assert_eq!(signer::load_directory_with(directory, passphrase.as_ref()).expect("they open").len(), 1);
+    assert_eq!(custody::load_directory_with(directory, passphrase.as_ref()).expect("they open").len(), 1);
     fs::read_dir(directory).expect("a directory").count()
 }
 

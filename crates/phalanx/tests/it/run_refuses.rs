@@ -143,12 +143,12 @@ fn the_ledger_of_another_cluster_or_network() {
 
     fs::remove_file(ledger(place.path())).expect("it was there");
     fs::remove_file(place.path().join("signing-history.json")).expect("it was there");
-    let owner = signer::Owner {
+    let owner = custody::Owner {
         genesis_validators_root: eth::Root([0x77; 32]),
         lock_hash: eth::Root([9; 32]),
         validators: vec![cluster::GroupKey(keys(place.path(), 0).0.parse().expect("a key"))],
     };
-    drop(signer::SqliteStore::create(&ledger(place.path()), &owner).expect("a ledger"));
+    drop(custody::SqliteStore::create(&ledger(place.path()), &owner).expect("a ledger"));
     finish(&mut run_in(place.path(), &url)).refused(&[
         "of another network",
         &"77".repeat(32),
@@ -161,7 +161,7 @@ fn a_ledger_another_process_holds() {
     let place = node_directory();
     import(place.path(), &GENESIS_VALIDATORS_ROOT.to_string());
     let held =
-        signer::SqliteStore::open_unowned(&place.path().join("slashing-ledger.sqlite")).expect("ours now");
+        custody::SqliteStore::open_unowned(&place.path().join("slashing-ledger.sqlite")).expect("ours now");
     finish(&mut run_in(place.path(), &beacon_node::start(HOODI)))
         .refused(&["in use by another process", "stop the other"]);
     slashing(place.path(), &["show"]).refused(&["in use by another process"]);
@@ -177,12 +177,12 @@ fn a_validator_the_ledger_does_not_know() {
     let path = place.path().join("slashing-ledger.sqlite");
     let (known, unknown) = (keys(place.path(), 0).0, keys(place.path(), 1).0);
     let key = cluster::GroupKey(known.parse().expect("a key"));
-    let owner = signer::Owner {
+    let owner = custody::Owner {
         genesis_validators_root: GENESIS_VALIDATORS_ROOT,
         lock_hash: eth::Root([9; 32]),
         validators: vec![key],
     };
-    drop(signer::SqliteStore::create(&path, &owner).expect("a ledger"));
+    drop(custody::SqliteStore::create(&path, &owner).expect("a ledger"));
     let declaration = place.path().join("signing-history.json");
     fs::remove_file(&declaration).expect("it was there");
     let url = beacon_node::start(HOODI);

@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use custody::SqliteStore;
 use eth::Epoch;
 use serde_json::{Value, json};
-use signer::SqliteStore;
 use slashing::{Handover, Ledger};
 
 use crate::beacon_node::GENESIS_VALIDATORS_ROOT;

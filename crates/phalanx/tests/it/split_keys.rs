@@ -4,8 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use bls::SecretKey;
+use custody::Protection;
 use serde_json::json;
-use signer::Protection;
 use tempfile::TempDir;
 
 use crate::beacon_node::GENESIS_VALIDATORS_ROOT;
@@ -26,7 +26,7 @@ fn pubkey(number: u8) -> String {
 fn keystores() -> TempDir {
     let place = tempfile::tempdir().expect("a temporary directory");
     fs::create_dir(place.path().join("keys")).expect("a directory");
-    signer::write_directory(&place.path().join("keys"), &[secret(7), secret(8)], Protection::Insecure)
+    custody::write_directory(&place.path().join("keys"), &[secret(7), secret(8)], Protection::Insecure)
         .expect("keystores");
     place
 }
@@ -177,7 +177,7 @@ fn every_node_gets_the_history_and_the_shares_match_the_keys() {
         let declared = read_json(&directory.join("signing-history.json"));
         assert_eq!(declared["data"][1]["signed_attestations"][0]["target_epoch"], "19");
         assert!(!directory.join("deposit-data.json").exists(), "the validators have their deposits");
-        let shares = signer::load_directory(&directory.join("validator_keys")).expect("they decrypt");
+        let shares = custody::load_directory(&directory.join("validator_keys")).expect("they decrypt");
         assert!(shares.iter().all(|share| share.secret.public_key() != secret(7).public_key()));
     }
 }
@@ -243,7 +243,7 @@ fn a_split_names_what_its_inputs_reveal() {
     };
     let put_away: Mistake = |place| {
         fs::create_dir(place.join("keys/more")).expect("made");
-        signer::write_directory(&place.join("keys/more"), &[secret(9)], Protection::Insecure)
+        custody::write_directory(&place.join("keys/more"), &[secret(9)], Protection::Insecure)
             .expect("written");
         None
     };

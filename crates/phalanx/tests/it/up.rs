@@ -72,7 +72,7 @@ impl Machines {
             assert!(!self.place.path().join(format!("node{machine}-setup")).exists());
             assert!(!self.data(machine).join(".phalanx.setup").exists());
             let keys =
-                signer::load_directory(&self.data(machine).join("validator_keys")).expect("they decrypt");
+                custody::load_directory(&self.data(machine).join("validator_keys")).expect("they decrypt");
             assert_eq!(keys[0].secret.public_key().to_bytes(), first.validators[0].shares[machine].0.0);
         }
     }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use age::DecryptError;
 use age::secrecy::SecretString;
-use signer::Passphrase;
+use custody::Passphrase;
 use unicode_normalization::UnicodeNormalization;
 use zeroize::Zeroizing;
 

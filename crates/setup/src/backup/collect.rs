@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 
 use cluster::Lock;
 use cluster::words::count;
+use custody::Passphrase;
+use custody::ledger_page::Detail;
 use eth::{PublicKeyBytes, Root};
-use signer::Passphrase;
 use store::ledger_control::{self, LedgerContents};
-use store::ledger_page::Detail;
 use store::ledger_setup::{self, exists};
 use store::succession::{self, Succession, own_shares};
 use store::{cluster_files, names};

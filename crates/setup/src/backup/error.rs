@@ -25,7 +25,7 @@ pub enum Error {
     Unsupported(String),
     /// A keystore or a password cannot be read.
     #[error(transparent)]
-    Keystores(#[from] signer::Error),
+    Keystores(#[from] custody::Error),
     /// A file cannot be read or written.
     #[error(transparent)]
     Store(#[from] store::Error),

@@ -1,12 +1,11 @@
 //! Reads the keystores for a backup. Each one is opened, because peers delete their former key shares on the word of a backup.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 use std::path::Path;
-use std::sync::mpsc;
 
+use custody::{KeystoreDirectory, Passphrase};
 use eth::PublicKeyBytes;
-use signer::{KeystoreDirectory, Passphrase};
 use zeroize::Zeroizing;
 
 use super::error::Error;
@@ -38,15 +37,9 @@ impl Keystores {
         found.retain(|key| shares.contains(key));
         read.are_locked = !found.accepts_passphrase();
         read.needs_passphrase = found.own_passwords().1 > 0;
-        let (sender, opened) = mpsc::channel();
         // The node may run meanwhile, and keeps half of the processors.
         let threads = std::thread::available_parallelism().map_or(1, NonZeroUsize::get) / 2;
-        found.decrypt_each(threads, |loaded| {
-            drop(loaded.map(|loaded| {
-                sender.send((loaded.path, PublicKeyBytes(loaded.secret.public_key().to_bytes())))
-            }));
-        });
-        let (opened, mut seen, mut number) = (BTreeMap::from_iter(opened.try_iter()), BTreeSet::new(), 0);
+        let (opened, mut seen, mut number) = (found.opened_keys(threads), BTreeSet::new(), 0);
         for ((path, declared), keystore) in found.declared().zip(found.with_passwords()) {
             let (keystore, password) = keystore?;
             let unfit = |why: &str| Err(Error::Unfit(format!("the keystore {} {why}", path.display())));

@@ -8,10 +8,11 @@ use age::secrecy::ExposeSecret;
 use bls::SecretKey;
 use change::parcel::{Generation, Label, MAX_BYTES, Parcel};
 use cluster::{Lock, NodeKey, NodePublicKey};
+use custody::handover;
 use eth::{Epoch, Root};
 use slashing::{Interchange, ValidatorHistory};
+use store::names;
 use store::recovery::{self, RecoveryKey, RecoveryKeys};
-use store::{handover, names};
 use zeroize::Zeroizing;
 
 use super::content::{Backup, format_for};

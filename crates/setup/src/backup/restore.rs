@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use cluster::{GroupKey, Lock, NodeKey, NodePublicKey};
-use signer::{Owner, SqliteStore};
+use custody::{Owner, SqliteStore};
 use slashing::{Handover, Interchange, Ledger, Strategy};
 use store::succession::{self, Succession, own_shares};
 use store::{backups, directory, names};

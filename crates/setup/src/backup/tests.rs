@@ -8,8 +8,8 @@ use std::io::Write;
 use std::path::Path;
 
 use cluster::{GroupKey, NewCluster};
+use custody::{Owner, Passphrase, Protection};
 use eth::{Epoch, Root, Slot};
-use signer::{Owner, Passphrase, Protection};
 use slashing::{Handover, Ledger, VoteMark, Watermark};
 use store::directory::{self, NodeFiles};
 use store::exits::ExitStore;
@@ -80,7 +80,7 @@ impl Node {
         self.cluster.lock.validators.iter().map(|validator| validator.group_key).collect()
     }
 
-    fn open(&self, ledger: &Path, lock: &Path) -> Ledger<signer::SqliteStore> {
+    fn open(&self, ledger: &Path, lock: &Path) -> Ledger<custody::SqliteStore> {
         let lock_hash = self.cluster.lock.lock_hash;
         let owner = Owner { genesis_validators_root: Root([7; 32]), lock_hash, validators: self.keys() };
         ledger_setup::open_ledger(ledger, &lock.with_file_name(names::SIGNING_HISTORY), &owner)
@@ -144,7 +144,7 @@ async fn a_restored_node_has_the_shares_the_history_and_the_promise_of_the_old_o
     let restored = restore(&backup, &new).expect("restored");
     assert_eq!((restored.operator, restored.validators), (2, 3));
     assert_eq!(fs::read_to_string(new.join(&exit)).expect("it is there"), exit);
-    let shares = signer::load_directory(&new.join(names::KEYSTORES)).expect("they open");
+    let shares = custody::load_directory(&new.join(names::KEYSTORES)).expect("they open");
     assert!(shares.iter().map(|loaded| &loaded.secret).eq(&node.cluster.nodes[2].shares));
     let path = new.join(names::LEDGER);
     assert!(backups::is_restored(&path) && backups::due(&path, node.cluster.lock.lock_hash, None).is_none());
@@ -231,7 +231,7 @@ async fn a_backup_of_the_handover_has_both_kinds_of_shares_and_its_switch_does_n
     assert!(backups::has_shares(&paths.ledger, next.lock.lock_hash));
     let former = FormerShares::all(&paths.ledger, next.lock.lock_hash).expect("readable");
     for (directory, cluster) in [(&paths.keystores, &next), (&former[0].keystores, &node.cluster)] {
-        let shares = signer::load_directory(directory).expect("they open");
+        let shares = custody::load_directory(directory).expect("they open");
         assert!(shares.iter().map(|loaded| &loaded.secret).eq(&cluster.nodes[2].shares));
     }
 

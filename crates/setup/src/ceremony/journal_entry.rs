@@ -1,9 +1,9 @@
 //! The entries of the ceremony's journal. An entry is a letter for its kind, the peer's number, and the content.
 
+use custody::Entry;
 use dkg::Input;
 use eth::Epoch;
 use qbft::PeerIndex;
-use signer::Entry;
 use wire::ceremony::{Channel, Codec, IncomingMessage};
 use zeroize::Zeroizing;
 

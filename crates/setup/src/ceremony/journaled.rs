@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::Path;
 
 use cluster::{FormatVersion, Lock};
+use custody::CeremonyJournal;
 use dkg::{Ceremony, Input, Output, Plan, Seed, Stage, Waiting, is_end};
 use eth::Epoch;
 use net::ceremony::Config;
 use qbft::PeerIndex;
 use sha2::{Digest, Sha256};
-use signer::CeremonyJournal;
 use wire::ceremony::{Channel, Codec, IncomingMessage};
 use zeroize::Zeroizing;
 
@@ -39,7 +39,7 @@ impl JournaledCeremony {
         plan: Plan,
         config: &Config,
         path: &Path,
-        passphrase: Option<&signer::Passphrase>,
+        passphrase: Option<&custody::Passphrase>,
     ) -> Result<(JournaledCeremony, Vec<Output>), Error> {
         let (mut journal, entries) = CeremonyJournal::open(path, &plan.key, passphrase, plan.id())?;
         let damaged = || Error::Ceremony {
@@ -191,8 +191,8 @@ mod tests {
 
     use cluster::Network;
     use cluster::create::{self, Secrets, create};
+    use custody::Protection;
     use eth::Address;
-    use signer::Protection;
 
     use super::*;
     use crate::ceremony::{CharonVersion, Options, network};

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use cluster::{GroupKey, Lock};
+use custody::handover;
 use dkg::{CeremonyResult, Output};
 use eth::{Epoch, Root, SignedValidatorRegistration};
 use net::ceremony::Host;
 use slashing::{Interchange, ValidatorHistory};
 use store::directory::{self, NodeFiles};
 use store::ledger_control::LedgerControl;
-use store::{cluster_files, handover, names};
+use store::{cluster_files, names};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 

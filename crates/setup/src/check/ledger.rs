@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use cluster::Lock;
+use custody::{Owner, SqliteStore};
 use eth::Spec;
-use signer::{Owner, SqliteStore};
 use store::{Error, ledger_setup, names};
 use telemetry::status::Readiness;
 use tempfile::TempDir;

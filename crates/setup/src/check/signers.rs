@@ -6,10 +6,11 @@ use std::sync::OnceLock;
 use std::time::Instant;
 
 use cluster::GroupKey;
+use custody::{Keyring, KeystoreDirectory, Passphrase};
 use eth::Spec;
 use futures::future::join_all;
 use https::web;
-use signer::{Keyring, KeystoreDirectory, Passphrase, RemoteSigner, RemoteSignerConfig};
+use signer::{RemoteSigner, RemoteSignerConfig};
 use store::cluster_files::Membership;
 
 use super::{Config, Finding, Verdict};
@@ -80,7 +81,7 @@ fn where_passwords_are(
     }
 }
 
-fn keystores(found: &KeystoreDirectory, broken: &[signer::Error], membership: &Membership) -> Shares {
+fn keystores(found: &KeystoreDirectory, broken: &[custody::Error], membership: &Membership) -> Shares {
     if let Some(error) = broken.first() {
         return Err(error.to_string());
     }
@@ -88,12 +89,7 @@ fn keystores(found: &KeystoreDirectory, broken: &[signer::Error], membership: &M
     let (keyring, failure) = (Keyring::new(&shares), OnceLock::new());
     // A running node needs processors too.
     let threads = std::thread::available_parallelism().map_or(1, usize::from) / 2;
-    found.decrypt_each(threads, |loaded| {
-        let added = loaded.and_then(|loaded| {
-            keyring
-                .add(loaded.secret)
-                .map_err(|why| signer::Error::InFile { path: loaded.path, why: Box::new(why) })
-        });
+    found.decrypt_into(&keyring, threads, |added| {
         if let Err(error) = added {
             failure.get_or_init(|| error.to_string());
         }

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use custody::{Error, SignerError};
 use https::innermost;
 use parking_lot::RwLock;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
@@ -11,7 +12,6 @@ use tokio::sync::Semaphore;
 use url::Url;
 
 use super::{RemoteSignerConfig, trust};
-use crate::{Error, SignerError};
 
 /// Longest wait for a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);

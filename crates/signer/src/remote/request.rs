@@ -1,6 +1,7 @@
 //! The JSON of a signing request: the whole message, from which the signer computes itself what it signs.
 
-use duty::Signed;
+use cluster::Signed;
+use custody::{Message, OrderedMessage};
 use eth::containers::gloas::ExecutionPayloadEnvelope;
 use eth::{
     AggregateAndProof, AttestationData, BeaconBlockHeader, BuilderRequestAuth, ContributionAndProof,
@@ -8,9 +9,6 @@ use eth::{
     Slot, Spec, SyncAggregatorSelectionData, ValidatorRegistration, Version, VoluntaryExit,
 };
 use serde::{Serialize, Serializer};
-
-use crate::Message;
-use crate::order::OrderedMessage;
 
 /// The body of a signing request.
 #[derive(Serialize)]

@@ -4,13 +4,13 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
+use custody::Error;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{AlertDescription, CertificateError, ClientConfig};
 
 use super::RemoteSignerConfig;
-use crate::Error;
 
 /// Reads the certificates.
 ///
@@ -112,5 +112,5 @@ fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, String> {
-    fs::read(path).map_err(|cause| Error::io(path, "read", cause).to_string())
+    fs::read(path).map_err(|cause| Error::Io { path: path.to_owned(), action: "read", cause }.to_string())
 }

@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bls::{GroupPublicKey, SecretKey, ShareIndex, SharePublicKey};
 use cluster::{GroupKey, ShareKey};
+use custody::{Keyring, Message, SigningOrder};
 use duty::{Combine, Verify};
 use eth::{PublicKeyBytes, Root, SignatureBytes};
-use signer::{KeyTable, Keyring, SigningOrder, ValidatorKeys};
+use signer::{KeyTable, ValidatorKeys};
 
-use crate::keyring::{reveal, soon, spec};
+use crate::remote::spec;
 
 const ROOT: Root = Root([5; 32]);
 const STRANGER: GroupKey = GroupKey(PublicKeyBytes([9; 48]));
@@ -172,10 +174,11 @@ async fn signatures_of_a_message_signed_here_combine_for_its_root_and_for_no_oth
     let keyring =
         Arc::new(Keyring::new(&[(key, ShareKey(PublicKeyBytes(own_secret.public_key().to_bytes())))]));
     keyring.add(own_secret).expect("its share");
-    let root = reveal(1).signing_root(&spec());
+    let reveal = Message::Duty(duty::Signed::Randao { epoch: eth::Epoch(1) });
+    let (root, until) = (reveal.signing_root(&spec()), Instant::now() + Duration::from_secs(60));
     for signing_root in [root, ROOT] {
-        let order = SigningOrder::unslashable([(key, reveal(1))], &spec(), soon()).expect("harmless");
-        let made = Arc::clone(&keyring).sign_trusted(order, Arc::clone(&table), own).await;
+        let order = SigningOrder::unslashable([(key, reveal.clone())], &spec(), until).expect("harmless");
+        let made = Arc::clone(&table).sign_trusted(Arc::clone(&keyring), order, own).await;
         // Shares 1, 2 and 4 need a division.
         let peers = [1, 3].map(|peer| (shares[peer].0, sign(&shares[peer].1, root)));
         let partials = vec![(own, *made[0].as_ref().expect("signed")), peers[0], peers[1]];

@@ -3,10 +3,11 @@
 use std::time::{Duration, Instant};
 
 use cluster::{GroupKey, ShareKey};
+use custody::{Error, Message, Signer, SignerError, SigningOrder};
 use duty::Signed;
 use eth::{Epoch, Fork, Genesis, Preset, PublicKeyBytes, SignatureBytes, Spec, Version};
 use serde_json::json;
-use signer::{Error, Message, RemoteSigner, RemoteSignerConfig, Signer, SignerError, SigningOrder};
+use signer::{RemoteSigner, RemoteSignerConfig};
 use tokio::net::{TcpSocket, TcpStream};
 use url::Url;
 

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
+use custody::{Consent, Message, OrderedMessage, Signer, SigningOrder};
 use duty::Signed;
 use eth::containers::minimal::fulu::BlockContents;
 use eth::{
@@ -12,7 +13,7 @@ use eth::{
     ValidatorIndex, ValidatorRegistration, VoluntaryExit,
 };
 use serde_json::{Value, json};
-use signer::{Consent, Message, OrderedMessage, RemoteSigner, Signer, SigningOrder};
+use signer::RemoteSigner;
 use slashing::{DutyId, Item, Request, Signable};
 
 use crate::remote::{PATIENCE, config, lock, spec};

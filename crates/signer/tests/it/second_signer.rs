@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use custody::Signer;
 use eth::SignatureBytes;
 use serde_json::json;
-use signer::{RemoteSigner, Signer, Signers};
+use signer::{RemoteSigner, Signers};
 
 use crate::remote::{PATIENCE, config, lock, reveals, share, spec};
 use crate::remote_server::{Received, Reply, Server, answer};

@@ -5,13 +5,14 @@ use std::sync::atomic::AtomicBool;
 use bls::{SecretKey, ShareIndex};
 use cluster::create::{Options, Secrets, create};
 use cluster::{GroupKey, Network, NewCluster};
+use custody::{Consent, Error, Passphrase, Protection, write_directory_unless};
 use duty::Signed;
 use eth::{
     Address, Container as _, DepositMessage, DomainType, Epoch, PublicKeyBytes, Root, SignatureBytes,
     ValidatorIndex, ValidatorRegistration, VoluntaryExit,
 };
 use serde_json::{Value, json};
-use signer::{Consent, Error, Passphrase, Protection, ShareSigner, ShareSources, write_directory_unless};
+use signer::{ShareSigner, ShareSources};
 use tempfile::TempDir;
 
 use crate::remote::{config, spec};
@@ -150,40 +151,17 @@ async fn secrets_come_from_keystores_and_never_from_a_remote_signer() {
     let (cluster, _) = cluster();
     let shares = &cluster.nodes[1].shares;
     let (_place, local) = keystores(shares);
-    assert!(
-        local
-            .secrets(&cluster.lock, "a change")
-            .expect("they open")
-            .iter()
-            .map(|share| &share.secret)
-            .eq(shares)
+    let own = ShareIndex::new(2).expect("not zero");
+    assert_eq!(
+        &local.for_change().expect("they are here").all_secrets_of(&cluster.lock, own).expect("they open"),
+        shares
     );
     let server = serve(shares, shares).await;
     let sources = ShareSources { keystores: Some("nowhere".into()), ..remote(&[&server]) };
-    let refused = sources.secrets(&cluster.lock, "a change").expect_err("remote").to_string();
+    let refused = sources.for_change().expect_err("remote").to_string();
     assert!(
-        refused.starts_with("a change needs the key shares themselves") && server.received().is_empty(),
+        refused.starts_with("a change of the cluster needs the key shares themselves")
+            && server.received().is_empty(),
         "{refused}"
-    );
-}
-
-#[test]
-fn only_the_own_signature_of_an_exit_is_consent_to_it() {
-    let (cluster, keys) = cluster();
-    let exit = |epoch| VoluntaryExit { epoch: Epoch(epoch), validator_index: ValidatorIndex(7) };
-    let signed = |node: usize, validator: usize, epoch| {
-        let root = Signed::Exit(exit(epoch)).signing_root(&spec());
-        eth::SignatureBytes(cluster.nodes[node].shares[validator].sign(root.as_bytes()).to_bytes())
-    };
-    // By another node, for another validator, for another epoch, no signature at all, and the right one.
-    let signatures =
-        [signed(1, 1, 5), signed(2, 0, 5), signed(2, 1, 6), eth::SignatureBytes::ZERO, signed(2, 1, 5)];
-    let exits =
-        signatures.map(|signature| (keys[1], eth::SignedVoluntaryExit { message: exit(5), signature }));
-    let share = bls::ShareIndex::new(3).expect("not zero");
-    assert_eq!(Consent::signed_before(&exits[..4], &cluster.lock, share, &spec()).messages(), []);
-    assert_eq!(
-        Consent::signed_before(&exits, &cluster.lock, share, &spec()).messages(),
-        [(keys[1], exit(5))]
     );
 }

@@ -5,15 +5,14 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use custody::handover::{Command, Reply};
+use custody::ledger_page::{Page, PageRequest};
 use eth::Root;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
-
-use crate::handover::{Command, Reply};
-use crate::ledger_page::{Page, PageRequest};
 
 /// Longest request that is read.
 const MAX_REQUEST_BYTES: u64 = 16 << 10;

@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
+use custody::SqliteStore;
+use custody::ledger_page::{Detail, Page, PageRequest};
 use eth::Root;
-use signer::SqliteStore;
 use slashing::{Handover, Interchange, Ledger};
 
 use super::codec::{self, PageReply};
 use super::server::socket_path;
 use crate::Error;
-use crate::ledger_page::{Detail, Page, PageRequest};
 
 /// What a ledger holds. Beside a running node, each validator's history is at least as new as the call.
 #[derive(Clone, Debug)]

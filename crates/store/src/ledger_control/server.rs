@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
+use custody::LedgerHandle;
+use custody::handover::{Command, Reply};
 use eth::Root;
 use tokio::net::{UnixListener, UnixSocket, UnixStream};
 use tokio::task::JoinHandle;
 
 use super::codec::{self, PageReply, Question, Request};
 use crate::clock::EpochClock;
-use crate::handover::{Command, Reply};
-use crate::ledger::LedgerHandle;
 use crate::names;
 use crate::succession::Succession;
 

@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use signer::Owner;
+use custody::Owner;
 use slashing::Interchange;
 
 use super::{check_import, exists, in_file, read_history};

@@ -2,12 +2,12 @@
 
 use bls::SecretKey;
 use cluster::{GroupKey, NewCluster, ShareKey};
+use custody::{Protection, handover};
 use duty::PeerMemory;
 use qbft::PeerIndex;
-use signer::Protection;
 
 use super::*;
-use crate::{directory, fixtures, handover};
+use crate::{directory, fixtures};
 
 const LAST: Epoch = Epoch(12);
 
@@ -84,7 +84,7 @@ impl Changing {
     }
 
     fn shares(&self) -> BTreeSet<[u8; 48]> {
-        let loaded = signer::load_directory(&self.file(names::KEYSTORES)).expect("all open");
+        let loaded = custody::load_directory(&self.file(names::KEYSTORES)).expect("all open");
         loaded.iter().map(|loaded| loaded.secret.public_key().to_bytes()).collect()
     }
 
@@ -101,7 +101,7 @@ impl Changing {
         let former = self.file(names::FORMER_LOCKS).join(Id(self.cluster.lock.lock_hash).to_string());
         assert_eq!(fs::read_to_string(former.join(names::LEDGER)).expect("it is kept"), "old ledger");
         assert!(!self.file(names::LEDGER).exists() && !self.succession().directory().exists());
-        let kept = signer::load_directory(&former.join(names::KEYSTORES)).expect("the old keystores open");
+        let kept = custody::load_directory(&former.join(names::KEYSTORES)).expect("the old keystores open");
         assert!(kept.iter().map(|loaded| &loaded.secret).eq(&self.cluster.nodes[2].shares));
         assert_eq!(fs::read_to_string(former.join("last-epoch")).expect("it is noted"), "12\n");
         let known =
@@ -175,7 +175,7 @@ fn only_the_own_expired_keystores_are_put_away() {
     let (foreign, elsewhere) =
         (SecretKey::from_wide_be(&[99]).expect("not zero"), changing.file("elsewhere"));
     fs::create_dir(&elsewhere).expect("made");
-    signer::write_directory(&elsewhere, std::slice::from_ref(&foreign), Protection::Insecure)
+    custody::write_directory(&elsewhere, std::slice::from_ref(&foreign), Protection::Insecure)
         .expect("written");
     for ending in ["json", "txt"] {
         let target = changing.file(&format!("validator_keys/keystore-0.{ending}"));
@@ -193,7 +193,7 @@ fn only_the_own_expired_keystores_are_put_away() {
         [None, Some(LAST)].into()
     );
     for shares in kept() {
-        assert_eq!(signer::load_directory(&shares.keystores).expect("they open").len(), 3);
+        assert_eq!(custody::load_directory(&shares.keystores).expect("they open").len(), 3);
         shares.delete().expect("deleted");
     }
     assert_eq!(kept(), []);

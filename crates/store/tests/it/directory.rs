@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
 use cluster::{Network, NewCluster, Options, Secrets};
-use signer::Protection;
+use custody::Protection;
 use store::Error;
 use store::directory::{
     NodeFiles, WriteOptions, empty_history, replace_file, write_cluster, write_file, write_new, write_node,
@@ -157,7 +157,7 @@ fn a_nodes_directory_is_completed_after_a_killed_attempt() {
     );
     write_node(&link, &node).expect("it is written");
     assert!(!real.join(".phalanx.draft").exists() && real.join("cluster-lock.json").exists());
-    assert_eq!(signer::load_directory(&real.join("validator_keys")).expect("keystores").len(), 1);
+    assert_eq!(custody::load_directory(&real.join("validator_keys")).expect("keystores").len(), 1);
 }
 
 #[test]

@@ -5,14 +5,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
 use cluster::GroupKey;
+use custody::ledger_page::{Detail, watermark};
+use custody::{LedgerHandle, Owner, SqliteStore, handover};
 use eth::{Epoch, PublicKeyBytes, Root, Slot};
-use signer::{Owner, SqliteStore};
 use slashing::{DutyId, Handover, Item, Kind, Ledger, Request, Signable};
 use store::clock::EpochClock;
-use store::ledger::LedgerHandle;
 use store::ledger_control::{ControlServer, LedgerControl, read};
-use store::ledger_page::{Detail, watermark};
-use store::{Error, handover, ledger_setup};
+use store::{Error, ledger_setup};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
@@ -123,7 +122,7 @@ async fn a_running_node_without_a_control_socket_keeps_its_ledger_locked() {
     let ledger = setup.ledger();
     let refused =
         setup.control.promise_handover(Epoch(6)).await.expect_err("another process holds the ledger");
-    assert!(matches!(refused, Error::Ledger(signer::Error::LedgerInUse { .. })), "{refused}");
+    assert!(matches!(refused, Error::Ledger(custody::Error::LedgerInUse { .. })), "{refused}");
     assert_eq!(verdict(&ledger, vote(6, 7)).await, "granted");
 }
 

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::PathBuf;
 
 use cluster::GroupKey;
+use custody::{Owner, SqliteStore};
 use eth::{Epoch, PublicKeyBytes, Root, Slot};
-use signer::{Owner, SqliteStore};
 use slashing::{Interchange, Ledger, SignedAttestation, SignedBlock, Strategy, ValidatorHistory};
 use store::{Error, directory, ledger_setup};
 use tempfile::TempDir;

@@ -7,6 +7,5 @@
 
 mod chain_file;
 mod directory;
-mod ledger;
 mod ledger_control;
 mod ledger_setup;

@@ -12,13 +12,13 @@ use std::time::Duration;
 
 use bls::SecretKey;
 use cluster::GroupKey;
+use custody::{Keyring, Signer, SignerError, SigningOrder, SigningPermit};
 use eth::{
     AttesterDuty, CommitteeIndex, Epoch, Fork, ProposerDuty, ProposerPreferences, PtcDuty, PublicKeyBytes,
     Root, SignatureBytes, Slot, SyncDuty, ValidatorIndex,
 };
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use signer::{Keyring, Signer, SignerError, SigningOrder, SigningPermit};
 use slashing::{DutyId, Item, Kind, Ledger, MemoryStore, Refusal, Request, Signable};
 use validator::{Attesters, Client, Head, Parts, Permits};
 

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use cluster::GroupKey;
+use custody::SqliteStore;
 use eth::Root;
-use signer::SqliteStore;
 use slashing::{Floor, Ledger, Signable};
 
 use crate::call::{Call, Target};

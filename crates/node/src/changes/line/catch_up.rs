@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use change::parcel::{Generation, Label, Parcel};
 use cluster::Lock;
+use custody::{KeystoreDirectory, Passphrase, Protection};
 use parking_lot::Mutex;
 use setup::backup::parcel::Recovering;
-use signer::{KeystoreDirectory, Passphrase, Protection};
 use store::directory::NodeFiles;
 use store::exits::ExitStore;
 use store::{backups, cluster_files, names, recovery};

@@ -160,7 +160,7 @@ fn key() -> GroupKey {
 async fn signer_of(holder: Holder, spec: &Spec) -> (Arc<dyn Signer>, Arc<Mutex<Vec<Value>>>) {
     let asked = Arc::<Mutex<Vec<Value>>>::default();
     let Holder::Remote(listed, status) = holder else {
-        return (Arc::new(Arc::new(signer::Keyring::of_whole_keys([secret()]))), asked);
+        return (Arc::new(Arc::new(custody::Keyring::of_whole_keys([secret()]))), asked);
     };
     let keys = match listed {
         Listed::Share => Ok(Json(json!([SHARE.0]))),

@@ -6,11 +6,12 @@ use anyhow::{Context, bail, ensure};
 use change::{Content, Entry, NewValidators, Statement};
 use cluster::words::{count, duration};
 use cluster::{GroupKey, shown_address};
+use custody::Consent;
 use dkg::NOTICE_EPOCHS;
 use eth::{SignatureBytes, Spec};
 use setup::burn::{self, Money};
 use setup::chain_view::ChainView;
-use signer::{Consent, ShareSigner};
+use signer::ShareSigner;
 use store::chain_file::ChainFile;
 use store::clock::{EpochClock, unix_now};
 use store::exits::ExitStore;
@@ -300,7 +301,8 @@ fn require_able(desk: &Desk<'_>, Approver { node, signing, .. }: &Approver) -> a
     eprintln!("checking this node's key shares of {}", count(desk.lock.validators.len(), "validator"));
     signing
         .sources(node, &desk.lock)?
-        .all_secrets_of(&desk.lock, desk.lock.share_index(&desk.key.public_key())?)?;
+        .for_change()?
+        .require_all_of(&desk.lock, desk.lock.share_index(&desk.key.public_key())?)?;
     NodePaths::new(&node.lock_file, &node.ledger(), signing.validator_keys_dir.as_deref())
         .require_replaceable()?;
     // A ledger that has promised a handover to `phalanx edit` belongs to an outdated lock. A stopped node checks that itself.

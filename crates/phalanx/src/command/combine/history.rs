@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use anyhow::bail;
 use cluster::{GroupKey, Lock};
+use custody::SqliteStore;
 use eth::{Epoch, Root};
-use signer::SqliteStore;
 use slashing::{Interchange, Ledger, MemoryStore, Strategy};
 use store::{ledger_setup, names};
 

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use cluster::NewCluster;
+use custody::{Keystore, LoadedKeystore};
 use eth::PublicKeyBytes;
-use signer::{Keystore, LoadedKeystore};
 use slashing::Interchange;
 use store::clock::EpochClock;
 use store::{cluster_files, names};

@@ -6,9 +6,9 @@ use std::process::ExitCode;
 use anyhow::{Context, bail};
 use cluster::words::count;
 use cluster::{GroupKey, Lock, OperatorName};
+use custody::Consent;
 use eth::{Address, DepositMessage};
 use setup::burn::{self, Money};
-use signer::Consent;
 
 use super::PartialDeposits;
 use crate::arguments::DepositSign;

@@ -6,8 +6,8 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 use cluster::{GroupKey, Lock, OperatorName};
+use custody::Consent;
 use eth::SignedValidatorRegistration;
-use signer::Consent;
 
 use super::PartialRegistrations;
 use super::review::{Change, Fees, Review};

@@ -18,7 +18,7 @@ pub(super) fn directories(node: &NodeFiles) -> anyhow::Result<Vec<PathBuf>> {
     let Ok(lock) = node.lock() else { return Ok(Vec::new()) };
     let former =
         FormerShares::all(&node.ledger(), lock.lock_hash)?.into_iter().map(|shares| shares.keystores);
-    Ok(former.filter(|directory| signer::has_keystores(directory)).collect())
+    Ok(former.filter(|directory| custody::has_keystores(directory)).collect())
 }
 
 /// Shows what is known of the present key shares, asks, and deletes the former ones.
@@ -41,7 +41,7 @@ pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
         if !backups::has_shares(&ledger, lock_hash) {
             // Only key shares that are kept elsewhere, such as in a remote signer, cannot be in a backup.
             ensure!(
-                !signer::has_keystores(&arguments.node.lock_file.with_file_name(store::names::KEYSTORES)),
+                !custody::has_keystores(&arguments.node.lock_file.with_file_name(store::names::KEYSTORES)),
                 "nothing was deleted: the latest backup is not known to have the present key shares. Run `phalanx backup` again, and \
                  mend what it warns of"
             );

@@ -7,9 +7,9 @@ use anyhow::bail;
 use change::End;
 use change::life::CONFIRMATION_S;
 use cluster::words::duration;
+use custody::ledger_page::Detail;
 use store::changes::StoredBoard;
 use store::clock::unix_now;
-use store::ledger_page::Detail;
 use store::succession::Succession;
 use store::{backups, cluster_files, names};
 

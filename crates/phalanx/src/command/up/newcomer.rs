@@ -110,7 +110,7 @@ async fn agree(
         finished_lock: finished.as_deref().map(cluster_files::load_lock).transpose()?,
         slots_per_epoch: spec.slots_per_epoch,
         // The other nodes count on this one from the first slot of the new shares, so its keystores have to open at once.
-        protection: signer::Protection::Pbkdf2Together,
+        protection: custody::Protection::Pbkdf2Together,
         ..options_of(arguments, place, plan, peers, relays)?
     };
     Ok((admission, entry, options))

@@ -7,12 +7,12 @@ use std::path::Path;
 
 use anyhow::Context;
 use cluster::NodeKey;
+use custody::Passphrase;
 use dkg::{Plan, Stage};
 use net::peers::ListenError;
 use net::{PeerAddress, RelaySource};
 use setup::ceremony::{self, Progress};
 use setup::joining::{AgreedDefinition, BeaconNodes, Connection, Other};
-use signer::Passphrase;
 use tokio_util::sync::CancellationToken;
 
 use super::machine::Machine;

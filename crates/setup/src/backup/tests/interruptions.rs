@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use cluster::NewCluster;
+use custody::{Protection, SqliteStore};
 use eth::{Epoch, Root};
-use signer::{Protection, SqliteStore};
 use slashing::{Handover, Ledger};
 use store::directory::NodeFiles;
 use store::succession::{NodePaths, Succession};
@@ -96,7 +96,7 @@ fn meaning(place: &Path) -> BTreeMap<PathBuf, String> {
             // A switch goes on if it cannot carry these over. The node then vouches for nothing from before.
             "witness.json" | "witness.draft" => return None,
             _ if name.starts_with("keystore-") => {
-                let opened = signer::load_directory(path.parent()?).expect("all keystores open");
+                let opened = custody::load_directory(path.parent()?).expect("all keystores open");
                 format!(
                     "{:?}",
                     opened.iter().find(|one| one.path == path).map(|one| one.secret.public_key().to_bytes())

@@ -44,7 +44,7 @@ async fn confirm(place: &TempDir) -> Options {
             .expect("an operator's key"),
         journal_file: place.path().join("one/ceremony-journal.sqlite"),
         output_directory: place.path().join("one/node"),
-        protection: signer::Protection::Insecure,
+        protection: custody::Protection::Insecure,
         passphrase: None,
         charon_version: CharonVersion::V1_11,
         nickname: String::new(),

@@ -5,18 +5,19 @@
 //! process has permitted, learned from peers and promised.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Instant, SystemTime};
 
 use cluster::GroupKey;
 use eth::Epoch;
-use signer::{LedgerStore, SigningPermit};
 use slashing::{
     Behind, Error, Handover, Inherited, Ledger, Permit, Present, Refusal, Request, Store, Watermark,
 };
 use tokio::sync::{mpsc, oneshot};
 
-use crate::clock::{Clock, EpochClock};
+use crate::epoch_clock::EpochClock;
 use crate::handover::{self, Command, Reply};
 use crate::ledger_page::{Page, PageRequest};
+use crate::permit::{LedgerStore, SigningPermit};
 
 /// Requests that may wait for the thread. There are a handful in each slot.
 const CAPACITY: usize = 256;
@@ -144,7 +145,10 @@ impl LedgerHandle {
     }
 
     /// A page of the histories.
-    pub(crate) async fn page(&self, request: PageRequest) -> Result<Page, Refusal> {
+    ///
+    /// # Errors
+    /// The ledger cannot be opened.
+    pub async fn page(&self, request: PageRequest) -> Result<Page, Refusal> {
         let (answer, answered) = oneshot::channel();
         self.requests.send(Message::Page(request, answer)).await.map_err(|_| Refusal::LedgerClosed)?;
         answered.await.map_err(|_| Refusal::LedgerClosed)
@@ -175,8 +179,8 @@ struct LedgerThread<S: Store, F> {
     ledger: Option<Ledger<S>>,
     reopen: F,
     clock: EpochClock,
-    /// Runs on from the wall time at the start, whatever the machine's time is set to.
-    steady_clock: Clock,
+    /// The start of the thread. Its own time runs on from there, whatever the machine's time is set to.
+    started: (SystemTime, Instant),
     /// For each validator, the watermark that a reopened ledger must reach.
     known: BTreeMap<GroupKey, Watermark>,
     /// What the ledger held before this process permitted anything.
@@ -198,7 +202,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
             ledger: Some(ledger),
             reopen,
             clock,
-            steady_clock: Clock::new(clock.genesis_time),
+            started: (SystemTime::now(), Instant::now()),
             known,
             inherited,
             promised_handover,
@@ -210,7 +214,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
 
     /// The present by wall time. If that is set back for a while, the node keeps its own time, and so does the ledger.
     fn present(&self) -> Present {
-        let slot = self.clock.current_slot().max(self.clock.slot_at(self.steady_clock.now()));
+        let slot = self.clock.slot_at(SystemTime::now().max(self.started.0 + self.started.1.elapsed()));
         Present { slot, slots_per_epoch: self.clock.slots_per_epoch }
     }
 

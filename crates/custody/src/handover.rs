@@ -8,7 +8,7 @@ use eth::Epoch;
 use serde::{Deserialize, Serialize};
 use slashing::{Handover, Interchange, Ledger, Store};
 
-use crate::clock::EpochClock;
+use crate::epoch_clock::EpochClock;
 
 /// What a ceremony asks of the ledger of the old key shares. The names are those on the control socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,7 +39,10 @@ pub enum Reply {
 }
 
 /// Executes a command on the ledger.
-pub(crate) fn execute<S: Store>(
+///
+/// # Errors
+/// No chain reaches the epoch; or the store fails, or has failed before.
+pub fn execute<S: Store>(
     ledger: &mut Ledger<S>,
     command: Command,
     clock: &EpochClock,
@@ -80,7 +83,7 @@ pub(crate) fn execute_after_end<S: Store>(
 
 /// A ceremony checks this before its own promise, so an existing promise belongs to another ceremony. Two changes of one lock
 /// would make two sets of new shares that do not know of each other.
-pub(crate) fn require_no_promise<S: Store>(ledger: &Ledger<S>) -> Reply {
+pub fn require_no_promise<S: Store>(ledger: &Ledger<S>) -> Reply {
     match ledger.handover() {
         None => Reply::Done,
         Some(Handover { last_epoch: last, .. }) => Reply::Refused(format!(

@@ -4,13 +4,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bls::SecretKey;
-use cluster::GroupKey;
-use duty::Signed;
+use cluster::{GroupKey, Signed};
+use custody::{Keyring, Message, OrderedMessage, Signer, SigningOrder};
 use eth::{
     AttestationData, CommitteeIndex, Fork, Genesis, Preset, PublicKeyBytes, Root, SignatureBytes, Slot, Spec,
     ValidatorIndex, Version,
 };
-use signer::{Keyring, Message, OrderedMessage, Signer, SigningOrder};
 
 use crate::setting::*;
 

@@ -1,7 +1,7 @@
 //! Whatever a ledger has been told, in whatever order, its file gives the same ledger back.
 
+use custody::SqliteStore;
 use eth::{Epoch, Slot};
-use signer::SqliteStore;
 use slashing::{Handover, Ledger, MemoryStore, Store, Strategy, VoteMark, Watermark};
 
 use crate::setting::*;

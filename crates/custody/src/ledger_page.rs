@@ -22,24 +22,27 @@ pub enum Detail {
 
 /// Names a page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct PageRequest {
+pub struct PageRequest {
     /// The last validator of the page before.
-    pub(crate) after: Option<PublicKeyBytes>,
-    pub(crate) detail: Detail,
+    pub after: Option<PublicKeyBytes>,
+    /// How much of each history it has.
+    pub detail: Detail,
 }
 
 /// Some validators' histories, and what holds for the whole ledger.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Page {
-    pub(crate) genesis_validators_root: Root,
+pub struct Page {
+    /// The network.
+    pub genesis_validators_root: Root,
     /// The last epoch and the slots in an epoch.
     handover: Option<(Epoch, u64)>,
     /// In rising order of their keys; empty after the last validator.
-    pub(crate) histories: Vec<ValidatorHistory>,
+    pub histories: Vec<ValidatorHistory>,
 }
 
 impl Page {
-    pub(crate) fn of<S: Store>(ledger: &Ledger<S>, request: PageRequest) -> Page {
+    /// Reads a page.
+    pub fn of<S: Store>(ledger: &Ledger<S>, request: PageRequest) -> Page {
         let histories = ledger.export_after(request.after.map(GroupKey)).take(VALIDATORS);
         Page {
             genesis_validators_root: ledger.genesis_validators_root(),
@@ -51,7 +54,8 @@ impl Page {
         }
     }
 
-    pub(crate) fn handover(&self) -> Option<Handover> {
+    /// The promised handover, if there is one.
+    pub fn handover(&self) -> Option<Handover> {
         self.handover.map(|(last_epoch, slots_per_epoch)| Handover { last_epoch, slots_per_epoch })
     }
 }

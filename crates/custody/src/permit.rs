@@ -9,8 +9,8 @@ use crate::SqliteStore;
 /// ledger's file, and [`Keyring::permit_whole_keys`](crate::Keyring::permit_whole_keys), which no key share honours.
 ///
 /// ```compile_fail,E0308
-/// fn sign(of_any_ledger: slashing::Permit, until: std::time::Instant) -> signer::SigningOrder {
-///     signer::SigningOrder::permitted(of_any_ledger, Vec::new(), until)
+/// fn sign(of_any_ledger: slashing::Permit, until: std::time::Instant) -> custody::SigningOrder {
+///     custody::SigningOrder::permitted(of_any_ledger, Vec::new(), until)
 /// }
 /// ```
 #[derive(Debug)]

@@ -4,11 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use cluster::GroupKey;
+use custody::handover::{Command, Reply};
+use custody::{EpochClock, LedgerHandle};
 use eth::{Epoch, PublicKeyBytes, Root, Slot};
 use slashing::{DutyId, Fault, Handover, Item, Kind, Ledger, MemoryStore, Refusal, Request, Signable};
-use store::clock::EpochClock;
-use store::handover::{Command, Reply};
-use store::ledger::LedgerHandle;
 
 const KEY: GroupKey = GroupKey(PublicKeyBytes([1; 48]));
 const CLOCK: EpochClock = EpochClock { genesis_time: 0, slot_duration_ms: 12_000, slots_per_epoch: 32 };

@@ -4,15 +4,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bls::{PublicKey, SecretKey, Signature};
-use cluster::{GroupKey, ShareKey};
-use duty::Signed;
+use cluster::{GroupKey, ShareKey, Signed};
+use custody::{
+    Error, Keyring, LedgerStore, Message, NeedsProof, OrderedMessage, Signer, SignerError, SigningOrder,
+    SigningPermit,
+};
 use eth::{
     AttestationData, CommitteeIndex, Container as _, Epoch, Fork, Genesis, Preset, PublicKeyBytes, Root,
     SignatureBytes, Slot, Spec, ValidatorRegistration, Version, registration_domain, signing_root,
-};
-use signer::{
-    Error, Keyring, LedgerStore, Message, NeedsProof, OrderedMessage, Signer, SignerError, SigningOrder,
-    SigningPermit,
 };
 use slashing::{DutyId, Item, Kind, Ledger, MemoryStore, Request, Signable};
 
@@ -41,7 +40,7 @@ pub(crate) fn spec() -> Spec {
     Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu)
 }
 
-pub(crate) fn soon() -> Instant {
+fn soon() -> Instant {
     Instant::now() + Duration::from_secs(60)
 }
 
@@ -51,7 +50,7 @@ fn vote(target: u64) -> Message {
     Message::Duty(Signed::Attestation { data, validator: None, committee: CommitteeIndex(0) })
 }
 
-pub(crate) fn reveal(epoch: u64) -> Message {
+fn reveal(epoch: u64) -> Message {
     Message::Duty(Signed::Randao { epoch: Epoch(epoch) })
 }
 

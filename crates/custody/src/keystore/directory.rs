@@ -1,9 +1,11 @@
 //! Reads and decrypts the keystores of a directory.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
 use bls::SecretKey;
+use cluster::GroupKey;
 use eth::PublicKeyBytes;
 use parking_lot::Mutex;
 
@@ -14,6 +16,7 @@ use super::layout::{self, Found};
 use super::passphrase::Passphrase;
 use super::{Keystore, KeystoreFault};
 use crate::Error;
+use crate::keyring::Keyring;
 
 /// Memory that decrypting may take at once, over all threads.
 const MAX_MEMORY_BYTES: u64 = 1 << 30;
@@ -92,8 +95,34 @@ impl KeystoreDirectory {
         first.is_none_or(|found| self.decrypt(found).is_ok())
     }
 
-    /// Decrypts the keystores on so many threads, or fewer if memory is short, and hands over each as soon as it is ready.
-    pub fn decrypt_each(&self, threads: usize, take: impl Fn(Result<LoadedKeystore, Error>) + Sync) {
+    /// Decrypts the keystores into a keyring, on so many threads or fewer if memory is short. Tells `added` of each as soon as it can sign, or
+    /// why it cannot.
+    pub fn decrypt_into(
+        &self,
+        keyring: &Keyring,
+        threads: usize,
+        added: impl Fn(Result<GroupKey, Error>) + Sync,
+    ) {
+        self.decrypt_each(threads, |loaded| {
+            added(loaded.and_then(|LoadedKeystore { path, secret }| {
+                keyring.add(secret).map_err(|why| Error::InFile { path, why: Box::new(why) })
+            }));
+        });
+    }
+
+    /// The public key of the secret in each keystore that opens.
+    pub fn opened_keys(&self, threads: usize) -> BTreeMap<PathBuf, PublicKeyBytes> {
+        let keys = Mutex::new(BTreeMap::new());
+        self.decrypt_each(threads, |loaded| {
+            let opened =
+                loaded.map(|loaded| (loaded.path, PublicKeyBytes(loaded.secret.public_key().to_bytes())));
+            keys.lock().extend(opened);
+        });
+        keys.into_inner()
+    }
+
+    /// Hands over each keystore as soon as it is decrypted.
+    pub(crate) fn decrypt_each(&self, threads: usize, take: impl Fn(Result<LoadedKeystore, Error>) + Sync) {
         let done = in_parallel(&self.keystores, self.threads(threads), |_, found| {
             take(self.decrypt(found));
             Ok(())

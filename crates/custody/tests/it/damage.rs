@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use signer::{Error, SqliteStore};
+use custody::{Error, SqliteStore};
 use slashing::Interchange;
 
 use crate::setting::*;

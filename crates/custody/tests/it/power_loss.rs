@@ -1,7 +1,7 @@
 //! Granted signatures are on disk after a power loss at any time.
 
+use custody::SqliteStore;
 use eth::Epoch;
-use signer::SqliteStore;
 use slashing::{Handover, Interchange, Ledger};
 
 use crate::disk::Disk;

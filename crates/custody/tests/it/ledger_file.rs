@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
+use custody::{Error, Owner, SqliteStore};
 use eth::{Epoch, Slot};
-use signer::{Error, Owner, SqliteStore};
 use slashing::{
     DutyId, Interchange, Item, Kind, Ledger, Request, Signable, SignedAttestation, Strategy, ValidatorHistory,
 };

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
+use custody::{Error, Owner, SqliteStore};
 use eth::Epoch;
-use signer::{Error, Owner, SqliteStore};
 use slashing::{Handover, Ledger};
 
 use crate::setting::*;

@@ -4,11 +4,12 @@ use std::fs;
 use std::sync::Mutex;
 
 use bls::SecretKey;
-use eth::PublicKeyBytes;
-use signer::{
-    Error, Keystore, KeystoreDirectory, KeystoreFault, Passphrase, Protection, load_directory,
+use cluster::{GroupKey, ShareKey};
+use custody::{
+    Error, Keyring, Keystore, KeystoreDirectory, KeystoreFault, Passphrase, Protection, load_directory,
     write_directory,
 };
+use eth::PublicKeyBytes;
 
 use crate::setting::fast_directory;
 
@@ -129,13 +130,14 @@ fn files_at_fault_are_told_and_the_others_decrypted() {
     assert_eq!(declared, secrets(3).iter().map(public).collect::<Vec<_>>());
 
     let decrypted = Mutex::new(Vec::new());
-    found.decrypt_each(2, |result| decrypted.lock().expect("no panic").push(result));
+    let validators: Vec<_> = declared.iter().map(|key| (GroupKey(*key), ShareKey(*key))).collect();
+    let keyring = Keyring::new(&validators);
+    found.decrypt_into(&keyring, 2, |result| decrypted.lock().expect("no panic").push(result));
     let (ready, refused): (Vec<_>, Vec<_>) =
         decrypted.into_inner().expect("no panic").into_iter().partition(Result::is_ok);
-    let mut ready: Vec<_> = ready.into_iter().flatten().map(|loaded| (loaded.path, loaded.secret)).collect();
-    ready.sort_by(|(one, _), (other, _)| one.cmp(other));
+    assert_eq!((ready.len(), keyring.missing()), (2, vec![validators[2].0]));
     let expected = ["keystore-insecure-0.json", "keystore-insecure-1.json"].map(path);
-    assert_eq!(ready, expected.into_iter().zip(secrets(2)).collect::<Vec<_>>());
+    assert_eq!(found.opened_keys(2), expected.into_iter().zip(declared).collect());
     let [Err(refused)] = &refused[..] else { panic!("{refused:?}") };
     assert!(refused.to_string().contains("keystore-insecure-2.json"), "{refused}");
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
-use signer::{Error, Keystore, Passphrase, Protection, has_keystores, load_directory, load_directory_with};
+use custody::{Error, Keystore, Passphrase, Protection, has_keystores, load_directory, load_directory_with};
 
 use crate::keystore_directory::secrets;
 use crate::setting::fast_directory;
@@ -165,6 +165,6 @@ fn a_key_that_lighthouse_has_disabled_is_left_out_and_named() {
         root.path(),
         &[("validators/0xKEY/a.json", "KEYSTORE"), ("validators/validator_definitions.yml", definitions)],
     );
-    let (found, left_out) = signer::KeystoreDirectory::read(root.path(), None).expect("readable");
+    let (found, left_out) = custody::KeystoreDirectory::read(root.path(), None).expect("readable");
     assert!(found.declared().next().is_none() && matches!(left_out[..], [Error::Disabled { .. }]));
 }

@@ -2,8 +2,8 @@
 
 use std::io::{self, ErrorKind};
 
+use custody::{Error, remedy};
 use rusqlite::ffi;
-use signer::{Error, remedy};
 
 #[test]
 fn each_reason_of_the_system_has_its_remedy() {

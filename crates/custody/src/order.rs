@@ -169,7 +169,8 @@ impl SigningOrder {
     }
 
     /// The messages at these places, for another attempt. A key share has only one signature of a message, whoever makes it.
-    pub(crate) fn part(&self, places: &[usize], until: Instant) -> SigningOrder {
+    #[must_use]
+    pub fn part(&self, places: &[usize], until: Instant) -> SigningOrder {
         SigningOrder { messages: places.iter().map(|place| self.messages[*place].clone()).collect(), until }
     }
 

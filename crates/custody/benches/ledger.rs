@@ -1,14 +1,14 @@
 //! The cost of a permit: one durable commit for each duty, for any number of validators.
 //!
 //! The directory is on disk (`TMPDIR`, else the system's), because the sync is what takes time. Run with
-//! `cargo bench -p signer`.
+//! `cargo bench -p custody`.
 
 #![allow(missing_docs)]
 
 use cluster::GroupKey;
 use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
+use custody::{Owner, SqliteStore};
 use eth::{Epoch, PublicKeyBytes, Root, Slot};
-use signer::{Owner, SqliteStore};
 use slashing::{DutyId, Item, Kind, Ledger, Request, Signable};
 
 /// Attesters of a slot with about 32, 1,000 and 10,000 validators.

@@ -3,8 +3,8 @@
 use std::fs;
 
 use cluster::NodeKey;
+use custody::{CeremonyJournal, Entry, Error, Passphrase};
 use eth::Root;
-use signer::{CeremonyJournal, Entry, Error, Passphrase};
 use zeroize::Zeroizing;
 
 const CEREMONY: Root = Root([7; 32]);

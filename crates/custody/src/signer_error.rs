@@ -148,7 +148,7 @@ fn status_remedy(status: u16, message: &str) -> &'static str {
 
 impl SignerError {
     /// Whether the signer will not sign because that would be unsafe. No other signer is asked then.
-    pub(crate) fn is_refusal(&self) -> bool {
+    pub fn is_refusal(&self) -> bool {
         matches!(self, SignerError::SlashingProtection { .. } | SignerError::WholeKey { .. })
     }
 

@@ -1,6 +1,6 @@
 //! EIP-2335: the EIP's own examples, and files that were not meant to be opened.
 
-use signer::{Keystore, KeystoreFault, Protection};
+use custody::{Keystore, KeystoreFault, Protection};
 
 const PASSWORD: &str = "𝔱𝔢𝔰𝔱𝔭𝔞𝔰𝔰𝔴𝔬𝔯𝔡🔑";
 const SECRET: &str = "000000000019d6689c085ae165831e934ff763ae46a2a6c172b3f1b60a8ce26f";

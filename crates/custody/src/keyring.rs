@@ -6,15 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use bls::{HashedMessage, SecretKey, ShareIndex};
+use bls::{HashedMessage, SecretKey, Signature};
 use cluster::{GroupKey, ShareKey};
 use eth::{PublicKeyBytes, Root, SignatureBytes};
 use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use slashing::Permit;
 
-use crate::key_table::Decoded;
-use crate::{Error, KeyTable, Signer, SignerError, SigningOrder, SigningPermit};
+use crate::{Error, Signer, SignerError, SigningOrder, SigningPermit};
 
 /// The result for each message of an order.
 type Signatures = Vec<Result<SignatureBytes, SignerError>>;
@@ -25,6 +24,19 @@ pub struct Keyring {
     secrets: RwLock<Secrets>,
     /// The validators whose whole keys it was made of. A node's keyring has none.
     whole_keys: BTreeSet<GroupKey>,
+}
+
+/// A signature that a keyring has just made, with the points that it has computed for it. Nothing of it is secret.
+#[derive(Debug)]
+pub struct Made {
+    /// The validator.
+    pub key: GroupKey,
+    /// The signature.
+    pub bytes: SignatureBytes,
+    /// Its point.
+    pub signature: Signature,
+    /// The signing root and its point.
+    pub message: Arc<(Root, HashedMessage)>,
 }
 
 /// Secrets in memory that is neither swapped to disk nor written into core dumps, where the system allows that.
@@ -142,30 +154,20 @@ impl Keyring {
         self.validators.by_share.values().filter(|key| secrets.get(key).is_none()).copied().collect()
     }
 
-    /// Signs as the [`Signer`] does, and has the table [`trust`](KeyTable::trust) the signatures. The table then neither decodes them nor
-    /// hashes their messages again. `share` is the number of this keyring's shares.
-    pub async fn sign_trusted(
+    /// Signs as the [`Signer`] does, and passes each signature to `made`, which then need not decode it or hash its message again.
+    pub async fn sign_telling(
         self: Arc<Self>,
         order: SigningOrder,
-        keys: Arc<KeyTable>,
-        share: ShareIndex,
+        made: impl Fn(Made) + Send + 'static,
     ) -> Signatures {
-        let sign = move || {
-            self.sign_here(&order, |key, root, bytes, decoded| {
-                keys.trust([(key, share, root, bytes)]);
-                keys.keep([(bytes, decoded)]);
-            })
-        };
-        tokio::task::spawn_blocking(sign).await.expect("signing does not panic")
+        tokio::task::spawn_blocking(move || self.sign_here(&order, made))
+            .await
+            .expect("signing does not panic")
     }
 
     /// Signs on this thread, and passes each signature to `made`. Equal messages are signed together wherever they stand in the order,
     /// which takes a small part of the time: the selection proofs of a whole sync committee have only four different roots.
-    fn sign_here(
-        &self,
-        order: &SigningOrder,
-        made: impl Fn(GroupKey, Root, SignatureBytes, Decoded),
-    ) -> Signatures {
+    fn sign_here(&self, order: &SigningOrder, made: impl Fn(Made)) -> Signatures {
         let (secrets, messages) = (self.secrets.read(), order.messages());
         let mut results: Signatures =
             messages.iter().map(|message| Err(SignerError::NoShare { key: message.key() })).collect();
@@ -180,12 +182,7 @@ impl Keyring {
             let signatures = message.1.sign_with_all(signers.iter().map(|(_, secret)| *secret));
             for ((place, _), signature) in signers.into_iter().zip(signatures) {
                 let bytes = SignatureBytes(signature.to_bytes());
-                made(
-                    messages[place].key(),
-                    root,
-                    bytes,
-                    Decoded { signature, message: Some(Arc::clone(&message)) },
-                );
+                made(Made { key: messages[place].key(), bytes, signature, message: Arc::clone(&message) });
                 results[place] = Ok(bytes);
             }
         }
@@ -203,11 +200,7 @@ impl Signer for Arc<Keyring> {
     }
 
     fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Signatures> {
-        let keyring = Arc::clone(self);
-        Box::pin(async move {
-            let signed = tokio::task::spawn_blocking(move || keyring.sign_here(&order, |_, _, _, _| {}));
-            signed.await.expect("signing does not panic")
-        })
+        Box::pin(Arc::clone(self).sign_telling(order, drop))
     }
 }
 

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use signer::{
+use custody::{
     Error, Passphrase, Protection, convert_directory, load_directory_with, write_directory,
     write_directory_unless,
 };

@@ -1,0 +1,62 @@
+//! A node's key shares and its slashing ledger: all that decides whether a share signs.
+//!
+//! ```text
+//!   LedgerHandle ──► its thread ──► slashing::Ledger ──commit──► SqliteStore: one file, one sync
+//!         │
+//!         ▼
+//!   SigningPermit ──┐  blocks, attestations
+//!   Consent ────────┼─ exits, registrations, deposits ──► SigningOrder ──► Signer::sign ──► partial signatures
+//!   no proof ───────┘  other messages of duties                               ▲
+//!                                                                             │
+//!   keystores, Passphrase ──► KeystoreDirectory::decrypt_into ─────────► Keyring
+//!
+//!   dkg::Ceremony's inputs ──► CeremonyJournal     encrypted, until the keys are made
+//!   a ceremony's commands ───► handover            the ledger promises the last epoch of the old shares
+//! ```
+//!
+//! Never here: a socket, the engine, slashing rules (`slashing`), the arithmetic of signatures (`bls`), an empty ledger without a request,
+//! a secret in an error or a log line. `xtask/src/keys.rs` lists the files outside that still see a secret key.
+//!
+//! Words: the *ledger file* is the signing history on disk; its *owner* the network and lock that a node runs; a *key
+//! share* is this node's part of a validator's key; the *whole key* is what no node ever has.
+//!
+//! Read next: [`SigningOrder`], [`SigningPermit`] and [`Consent`]; then [`LedgerHandle`], [`SqliteStore`] and the tables in
+//! `ledger_file/schema.rs`; then [`Keyring`] and [`Keystore`].
+
+#![deny(unsafe_code)]
+#![allow(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "this crate needs a clock and threads"
+)]
+
+mod ceremony_journal;
+mod consent;
+mod epoch_clock;
+mod error;
+pub mod handover;
+mod keyring;
+mod keystore;
+mod ledger_file;
+pub mod ledger_page;
+mod ledger_thread;
+mod order;
+mod permit;
+mod shares;
+mod signer_error;
+
+pub use ceremony_journal::{CeremonyJournal, Entry};
+pub use consent::Consent;
+pub use epoch_clock::EpochClock;
+pub use error::{Error, remedy};
+pub use keyring::{Keyring, Made};
+pub use keystore::{
+    Keystore, KeystoreDirectory, KeystoreFault, LoadedKeystore, Passphrase, Protection, convert_directory,
+    has_keystores, load_directory, load_directory_with, write_directory, write_directory_unless,
+};
+pub use ledger_file::{Owner, SqliteStore};
+pub use ledger_thread::LedgerHandle;
+pub use order::{Message, NeedsProof, OrderedMessage, Signer, SigningOrder};
+pub use permit::{LedgerStore, SigningPermit};
+pub use shares::{SecretShare, ShareDirectory, share_keys};
+pub use signer_error::SignerError;
