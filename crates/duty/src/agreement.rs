@@ -306,20 +306,6 @@ impl Agreement {
         self.own.ask_at = self.own.ask_at.map(|_| now);
         self.own.pause_ms = 0;
     }
-
-    /// When the next timer of the agreement fires.
-    pub(crate) fn deadline(&self) -> Option<Time> {
-        let times = [
-            self.instance.deadline(),
-            self.own.ask_at,
-            self.own.compare_at,
-            self.own.inquiry.check_at,
-            self.follow_at,
-            self.patience.check_at,
-            self.relax_at,
-        ];
-        times.into_iter().flatten().min().filter(|_| self.decided.is_none())
-    }
 }
 
 #[cfg(test)]
@@ -351,13 +337,13 @@ mod tests {
         agreement.ask_again(Time(0));
         let planned = Some(Time(0).plus_ms(FIRST_PAUSE_MS));
         agreement.ask_again(Time(7));
-        assert_eq!((agreement.own.ask_at, agreement.deadline()), (planned, planned));
+        assert_eq!(agreement.own.ask_at, planned);
         agreement.ask_now(Time(9));
         assert_eq!(agreement.own.ask_at, Some(Time(9)));
         agreement.decide(Hash([1; 32]));
         agreement.ask_again(Time(10));
         agreement.ask_now(Time(10));
-        assert_eq!((agreement.own.ask_at, agreement.deadline()), (None, None), "it is decided");
+        assert_eq!(agreement.own.ask_at, None, "it is decided");
     }
 
     #[test]

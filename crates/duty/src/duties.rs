@@ -7,6 +7,7 @@ use qbft::{Hash, PeerIndex, Time};
 
 use crate::agreement::{Agreement, Excess};
 use crate::state::{DutyState, Phase};
+use crate::timers::Timer;
 use crate::window::Window;
 use crate::{Duty, DutyKind, Question, RequestId, Seat, Value};
 
@@ -64,6 +65,14 @@ impl Duties {
     /// The waiting duties whose state satisfies the predicate.
     pub(crate) fn waiting(&self, is_meant: impl Fn(&DutyState) -> bool) -> Vec<Duty> {
         self.waiting_states().filter(|(_, state)| is_meant(state)).map(|(duty, _)| duty).collect()
+    }
+
+    /// The duties of which one of these timers has fired.
+    pub(crate) fn due(&self, timers: &[Timer], now: Time, window: &Window) -> Vec<Duty> {
+        let is_due = |(duty, state): &(Duty, &DutyState)| {
+            timers.iter().any(|timer| state.time_of(*timer, *duty, window).is_some_and(|at| at <= now))
+        };
+        self.waiting_states().filter(is_due).map(|(duty, _)| duty).collect()
     }
 
     fn waiting_states(&self) -> impl Iterator<Item = (Duty, &DutyState)> {

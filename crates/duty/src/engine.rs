@@ -8,6 +8,7 @@ mod chain;
 mod delays;
 mod doppelganger;
 mod follow;
+mod gate;
 mod gather;
 mod hasten;
 mod inquire;
@@ -21,6 +22,7 @@ mod serve;
 mod statuses;
 mod submit;
 mod sync_head;
+mod timers;
 mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -305,17 +307,6 @@ impl Engine {
         self.advance(out);
     }
 
-    /// When to call [`step`](Engine::step) with [`Input::Tick`] if no other input comes first. Every step can change this time. An
-    /// earlier tick does no harm.
-    pub fn deadline(&self, now: Time) -> Time {
-        let earliest =
-            self.schedule.next_event(&self.window, now).min(self.rollback.deadline(now, &self.window));
-        let earliest = earliest.min(self.duties.deadline(&self.window));
-        let watch = self.beacon.deadline(now.max(self.now), &self.window);
-        let others = [self.selections.deadline(), self.announced.next_at, watch];
-        others.into_iter().flatten().fold(earliest, Time::min)
-    }
-
     /// Drops what the engine remembers only to save work: which duties wait, and until when nothing is due. That must change no output and
     /// no deadline, which the simulator checks.
     pub fn forget_cached_times(&mut self) {
@@ -364,52 +355,19 @@ impl Engine {
         }
     }
 
-    /// Does what is due.
-    fn advance(&mut self, out: &mut Vec<Output>) {
-        let now = self.now;
-        if !self.schedule.is_quiet(now) {
-            out.extend(self.schedule.wanted(&self.window, now).into_iter().map(Output::Resolve));
-            for duty in self.schedule.begin(&self.window, now) {
-                self.begin(duty, out);
-            }
-            self.schedule.settle(&self.window, now);
-        }
-        self.advance_rollback_check(out);
-        self.advance_doppelganger_check(out);
-        self.announce_if_due(out);
-        // The review can make timers due. The survey comes after them, so that it leaves out the beacon nodes that they ask.
-        self.review_if_due(out);
-        if !self.duties.is_quiet(now, &self.window) {
-            self.fire_timers(out);
-            self.expire_requests(out);
-        }
-        self.survey_if_due(out);
-        self.expire_selections(out);
-        let slot = self.window.slot_at(now);
-        if slot != self.swept {
-            self.swept = slot;
-            self.sweep(out);
-            self.exchange_priorities_if_due(slot, out);
-        }
-    }
-
     /// Refuses requests that have waited long enough, with a reason that shows how far their duty came.
-    fn expire_requests(&mut self, out: &mut Vec<Output>) {
-        let mut expired = self.duties.asked_for();
-        expired.retain(|duty| self.window.answer_by(*duty) <= self.now);
-        for duty in expired {
-            let proposer = self.schedule.proposer(&self.window, duty.slot);
-            let progress = Progress {
-                duties_known: self.schedule.knows(&self.window, duty),
-                randao_incomplete: proposer
-                    .is_some_and(|proposer| randao_reveal(self.view(), duty.slot, &proposer.key).is_none()),
-                prerequisite: steps(duty.kind).missing(self.view(), duty.slot, None),
-                delays: self.delays(duty, None),
-                ..Progress::default()
-            };
-            let reason = miss_cause(duty, None, self.duties.get(&duty), progress).reason;
-            self.refuse_held(duty, reason, out);
-        }
+    fn expire_requests(&mut self, duty: Duty, out: &mut Vec<Output>) {
+        let proposer = self.schedule.proposer(&self.window, duty.slot);
+        let progress = Progress {
+            duties_known: self.schedule.knows(&self.window, duty),
+            randao_incomplete: proposer
+                .is_some_and(|proposer| randao_reveal(self.view(), duty.slot, &proposer.key).is_none()),
+            prerequisite: steps(duty.kind).missing(self.view(), duty.slot, None),
+            delays: self.delays(duty, None),
+            ..Progress::default()
+        };
+        let reason = miss_cause(duty, None, self.duties.get(&duty), progress).reason;
+        self.refuse_held(duty, reason, out);
     }
 
     /// Ends all requests held for the duty.

@@ -31,6 +31,8 @@
 //! differs from kind to kind is in `kinds/`, one file for each (a new kind: docs/develop/adding-a-duty.md). `engine.rs`
 //! routes each input to its handler in `engine/`. The documentation of [`Engine`] has the contract with its caller.
 //!
+//! Whether this node may sign is decided in `engine/gate.rs` alone. Every timer has a name in `timers.rs` or `engine/timers.rs`.
+//!
 //! `agreement.rs` holds one duty's consensus instance, with the cluster's rules in `agreement/rules.rs` and the proposed values in
 //! `agreement/values.rs`. `judge.rs` decides which values are accepted, `chain.rs` which responses of a beacon node count, and
 //! `beacon_nodes.rs` what several of them confirm.
@@ -71,6 +73,7 @@ mod schedule;
 mod selections;
 mod state;
 mod sync_heads;
+mod timers;
 mod value;
 mod window;
 

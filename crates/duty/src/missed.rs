@@ -169,6 +169,10 @@ fn stopped_at<'a>(
         Phase::Decided(PermitStatus::Unavailable { refusal, .. }) => {
             MissCause { reason: Reason::LedgerUnavailable, refusal: Some(refusal) }
         }
+        Phase::Decided(PermitStatus::Denied(refused)) => match seat.map(|seat| refused.get(&seat.key)) {
+            Some(None) => Reason::OmitsValidators.into(),
+            refusal => MissCause { reason: Reason::LedgerRefused, refusal: refusal.flatten() },
+        },
         Phase::Decided(PermitStatus::Granted { roots, refused }) => match seat {
             Some(seat) if !roots.contains_key(&seat.key) => match refused.get(&seat.key) {
                 Some(refusal) => MissCause { reason: Reason::LedgerRefused, refusal: refusal.as_ref() },

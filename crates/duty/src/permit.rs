@@ -27,6 +27,8 @@ pub(crate) enum PermitStatus {
     /// The decision does not fit its duty: more peers are Byzantine than the cluster tolerates, or the operators have configured their
     /// nodes differently. No permit is requested.
     Refused(Reason),
+    /// The engine has refused each validator itself, and the ledger has recorded nothing.
+    Denied(BTreeMap<GroupKey, Refusal>),
     /// The ledger has recorded `roots`, so signatures over them may leave the process. `refused` has the validators that may not sign,
     /// each with the reason, or with `None` if its permit was granted and then revoked.
     Granted { roots: BTreeMap<GroupKey, Root>, refused: BTreeMap<GroupKey, Option<Refusal>> },
@@ -62,6 +64,8 @@ impl PermitStatus {
             PermitStatus::Asked => Err(Reason::Undecided),
             PermitStatus::Unavailable { .. } => Err(Reason::LedgerUnavailable),
             PermitStatus::Withheld(reason) | PermitStatus::Refused(reason) => Err(*reason),
+            PermitStatus::Denied(refused) if refused.contains_key(key) => Err(Reason::LedgerRefused),
+            PermitStatus::Denied(_) => Err(Reason::NotOurDuty),
             PermitStatus::Granted { roots, refused } => match roots.get(key) {
                 Some(granted) if *granted == signing_root => Ok(()),
                 Some(_) => Err(Reason::NotTheDecidedValue),

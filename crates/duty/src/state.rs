@@ -9,7 +9,7 @@ use crate::held_payload::WholeBlocks;
 use crate::partials::PartialSignatures;
 use crate::permit::PermitStatus;
 use crate::sync_heads::SyncHeads;
-use crate::window::Window;
+use crate::timers::PlannedStep;
 use crate::{Content, Duty, Question, Reason, RequestId, Seat};
 
 /// The state of one duty, from its first message or event until it is over.
@@ -23,9 +23,8 @@ pub(crate) struct DutyState {
     pub(crate) signatures: PartialSignatures,
     /// Requests of the validator client that wait for the decision.
     pub(crate) requests: Vec<(RequestId, Question)>,
-    /// When to request the data of a payload attestation again because the last response was not final, when to look again for
-    /// the head of sync committee messages, when to send a block's payload envelope at the latest, or when to request a whole block.
-    pub(crate) poll_at: Option<Time>,
+    /// A step of this kind of duty that waits, and until when.
+    pub(crate) planned: Option<(PlannedStep, Time)>,
     /// Of a proposal: the whole blocks that belong to blinded ones.
     pub(crate) whole_blocks: WholeBlocks,
     /// Of a payload: whether its block is decided, and the envelope has not arrived. The state of the block ends before this duty is
@@ -119,28 +118,11 @@ impl DutyState {
             || self.is_agreeing()
             || is_unpermitted
             || !self.requests.is_empty()
-            || self.poll_at.is_some()
+            || self.planned.is_some()
     }
 
     pub(crate) fn lacks_decided_value(&self) -> bool {
         matches!(self.phase, Phase::DecidedWithoutValue { .. })
-    }
-
-    /// When to ask the next peer for a value.
-    pub(crate) fn request_deadline(&self) -> Option<Time> {
-        let is_needed = self.is_agreeing() || self.lacks_decided_value();
-        self.agreement.as_deref().filter(|_| is_needed)?.requests.deadline()
-    }
-
-    /// When the duty's next timer fires.
-    pub(crate) fn deadline(&self, duty: Duty, window: &Window) -> Option<Time> {
-        let phase = match &self.phase {
-            Phase::Agreeing => self.agreement.as_deref().and_then(Agreement::deadline),
-            Phase::Decided(PermitStatus::Unavailable { ask_at, .. }) => *ask_at,
-            _ => None,
-        };
-        let answer = (!self.requests.is_empty()).then(|| window.answer_by(duty));
-        [phase, answer, self.poll_at, self.request_deadline()].into_iter().flatten().min()
     }
 
     /// Expects the duty of that seat; false when it was expected before.

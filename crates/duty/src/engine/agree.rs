@@ -1,12 +1,11 @@
-//! Agreement: consensus messages, the check of proposed values, and the ledger's permit for decisions.
+//! Agreement: consensus messages, the check of proposed values, and decisions.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use cluster::GroupKey;
 use qbft::{Hash, PeerIndex, Role, Round};
-use slashing::{Permit, Refusal};
+use slashing::Refusal;
 
 use super::{Config, Engine};
 use crate::agreement::{Agreement, Excess, ValueStatus, namer_in, signer_names_stray_value};
@@ -378,85 +377,6 @@ impl Engine {
         }
     }
 
-    /// Requests the ledger's permit for the decision. No signature over the decision leaves before the permit is on disk. Validators of
-    /// other clusters are left out.
-    pub(super) fn ask_permit(&mut self, duty: Duty, out: &mut Vec<Output>) {
-        if let Some(reason) = self.doubt_of_source(duty, out) {
-            self.duties.state(duty).phase = Phase::Decided(PermitStatus::Withheld(reason));
-            return;
-        }
-        let Some(content) = self.decision(duty) else { return };
-        let mut request = permit::request(duty, content, self.window.spec());
-        request.items.retain(|item| self.config.validators.contains_key(&item.key));
-        // The check of a restored node usually ends with the peers' signatures of this very duty, so the duty waits.
-        let after_restore = if self.waits_after_restore() { Err(Reason::LedgerUnwitnessed) } else { Ok(()) };
-        if let Err(reason) = self.rollback.allows(&request.items).and(after_restore) {
-            self.duties.state(duty).phase = Phase::Decided(PermitStatus::Withheld(reason));
-            self.has_withheld = true;
-            return;
-        }
-        if let Some(check) = &self.doppelganger {
-            let refused = request.items.iter().map(|item| (item.key, check.refusal(&item.key))).collect();
-            return self.refuse_all(duty, refused, out);
-        }
-        let state = self.duties.state(duty);
-        // Clients give up with the duty's slot at the latest.
-        if self.window.slot_at(self.now) > duty.slot {
-            state.withheld_too_long = state.turned_away();
-        }
-        state.phase = Phase::Decided(PermitStatus::Asked);
-        self.note_time(duty, |times| &mut times.permit_asked);
-        out.push(Output::Permit { duty, request });
-    }
-
-    /// Whether this node has turned away the validator client before the permit came. Few clients ask again, so it is not their
-    /// fault if they sign nothing.
-    pub fn has_turned_away(&self, duty: Duty) -> bool {
-        self.duties.get(&duty).is_some_and(|state| state.turned_away().is_some())
-    }
-
-    /// Signs nothing of the decision, and records nothing in the ledger.
-    fn refuse_all(&mut self, duty: Duty, refused: Vec<(GroupKey, Refusal)>, out: &mut Vec<Output>) {
-        out.extend(signing_refused(duty, &refused));
-        let refused = refused.into_iter().map(|(key, refusal)| (key, Some(refusal))).collect();
-        self.duties.state(duty).phase =
-            Phase::Decided(PermitStatus::Granted { roots: BTreeMap::new(), refused });
-        self.answer_held(duty, out);
-    }
-
-    pub(super) fn permitted(&mut self, duty: Duty, permit: Result<Permit, Refusal>, out: &mut Vec<Output>) {
-        if !matches!(self.permit(duty), Some(PermitStatus::Asked)) {
-            return;
-        }
-        match &permit {
-            Ok(permit) => out.extend(signing_refused(duty, permit.refused())),
-            Err(refusal) => {
-                out.push(Output::Notice(Notice::SigningRefused {
-                    duty,
-                    key: None,
-                    refusal: refusal.clone(),
-                }));
-            }
-        }
-        if permit.is_ok() {
-            self.note_time(duty, |times| &mut times.permitted);
-        }
-        let outdated = permit.as_ref().map(|permit| self.outdated(permit)).unwrap_or_default();
-        let mut status = PermitStatus::from_permit(permit, self.now, self.window.answer_by(duty));
-        status.revoke(&outdated);
-        self.duties.state(duty).phase = Phase::Decided(status);
-        self.answer_held(duty, out);
-    }
-
-    /// Repeats the requests for permits that the ledger could not write, since its disk may have space by now.
-    pub(super) fn consult_again_if_due(&mut self, out: &mut Vec<Output>) {
-        let now = self.now;
-        let is_due = |state: &DutyState| matches!(state.permit(), Some(PermitStatus::Unavailable { ask_at: Some(at), .. }) if now >= *at);
-        for duty in self.duties.waiting(is_due) {
-            self.ask_permit(duty, out);
-        }
-    }
-
     pub(super) fn peer_connected(&mut self, peer: PeerIndex, out: &mut Vec<Output>) {
         let is_known = usize::from(peer.0) < self.config.peers && peer != self.config.me;
         if !is_known || !self.connected.insert(peer) {
@@ -484,13 +404,4 @@ impl Engine {
         self.send_payload_again(peer, out);
         self.send_own_partials_again(recent, peer, out);
     }
-}
-
-fn signing_refused(duty: Duty, refused: &[(GroupKey, Refusal)]) -> impl Iterator<Item = Output> {
-    let notice = move |(key, refusal): &(GroupKey, Refusal)| Notice::SigningRefused {
-        duty,
-        key: Some(*key),
-        refusal: refusal.clone(),
-    };
-    refused.iter().map(notice).map(Output::Notice)
 }

@@ -6,6 +6,7 @@ use eth::{AttestationData, Slot};
 use qbft::{PeerIndex, Time};
 
 use super::Engine;
+use super::timers::EngineTimer;
 use crate::agreement::{Agreement, ValueStatus};
 use crate::beacon_nodes::{
     BeaconReport, Checkpoints, ClientRisk, ClusterBeaconNodes, Exposure, LocalBeaconNodes, OtherTarget,
@@ -27,7 +28,7 @@ pub(super) struct BeaconWatch {
     next_review: Slot,
     ranking: Ranking,
     /// Whether the local beacon nodes have contradicted the last decided source on which they had a say.
-    disputes_source: bool,
+    pub(super) disputes_source: bool,
     reported_risks: (Vec<ClientRisk>, bool),
 }
 
@@ -45,18 +46,15 @@ impl BeaconWatch {
     }
 
     /// Checkpoints are requested when attestations are due, since the slot's block is there by then.
-    fn survey_at(&self, now: Time, window: &Window) -> Time {
-        window.due(Duty::new(self.next_survey.max(window.slot_at(now)), DutyKind::Attester))
+    pub(super) fn survey_at(&self, now: Time, window: &Window) -> Option<Time> {
+        let slot = self.next_survey.max(window.slot_at(now));
+        (self.local.len() > 0).then(|| window.due(Duty::new(slot, DutyKind::Attester)))
     }
 
     /// The review comes when the responses and the peers' reports of them have arrived.
-    fn review_at(&self, now: Time, window: &Window) -> Time {
+    pub(super) fn review_at(&self, now: Time, window: &Window) -> Option<Time> {
         let start = window.slot_start(self.next_review.max(window.slot_at(now)));
-        Time(start.0.saturating_add(window.slot_ns() / 4 * 3))
-    }
-
-    pub(super) fn deadline(&self, now: Time, window: &Window) -> Option<Time> {
-        (self.local.len() > 0).then(|| self.survey_at(now, window).min(self.review_at(now, window)))
+        (self.local.len() > 0).then(|| Time(start.0.saturating_add(window.slot_ns() / 4 * 3)))
     }
 }
 
@@ -232,27 +230,7 @@ impl Engine {
             .then_some(confirmed)
     }
 
-    /// Why this node must not sign a decided attestation yet. A threshold above the quorum is a veto only if each signer compares the source
-    /// with its own beacon nodes', since a quorum can decide without it.
-    pub(super) fn doubt_of_source(&mut self, duty: Duty, out: &mut Vec<Output>) -> Option<Reason> {
-        let source = self.decision(duty)?.attestation_data()?.source;
-        let (epoch, local) = (self.window.spec().epoch_of(duty.slot), &self.beacon.local);
-        if self.config.threshold <= qbft::quorum(self.config.peers) {
-            return None;
-        }
-        match local.confirmed(epoch, self.now) {
-            Some(confirmed) => self.beacon.disputes_source = confirmed.source != source,
-            // Beacon nodes that fail after they have contradicted the cluster have not changed their mind.
-            None if local.has_no_opinion(epoch, self.now) => {}
-            None => {
-                self.survey(duty.slot.min(self.slot_at(self.now)), out);
-                return Some(Reason::CheckpointsUnconfirmed);
-            }
-        }
-        self.beacon.disputes_source.then_some(Reason::SourceContradicted)
-    }
-
-    fn survey(&mut self, slot: Slot, out: &mut Vec<Output>) {
+    pub(super) fn survey(&mut self, slot: Slot, out: &mut Vec<Output>) {
         for source in self.beacon.local.unasked(slot, self.now) {
             self.beacon.local.note_request(source, slot, self.now);
             out.push(Output::Survey { source, slot });
@@ -260,7 +238,7 @@ impl Engine {
     }
 
     pub(super) fn survey_if_due(&mut self, out: &mut Vec<Output>) {
-        if self.beacon.local.len() > 0 && self.now >= self.beacon.survey_at(self.now, &self.window) {
+        if self.has_fired(EngineTimer::Survey) {
             let slot = self.slot_at(self.now);
             self.beacon.next_survey = Slot(slot.0.saturating_add(1));
             self.survey(slot, out);
@@ -268,7 +246,7 @@ impl Engine {
     }
 
     pub(super) fn review_if_due(&mut self, out: &mut Vec<Output>) {
-        if self.beacon.local.len() > 0 && self.now >= self.beacon.review_at(self.now, &self.window) {
+        if self.has_fired(EngineTimer::Review) {
             let slot = self.slot_at(self.now);
             self.beacon.next_review = Slot(slot.0.saturating_add(1));
             self.review_beacon_nodes(slot, out);

@@ -8,6 +8,7 @@ use qbft::{PeerIndex, Time};
 
 use super::Engine;
 use crate::held_payload::needs_payload;
+use crate::timers::PlannedStep;
 use crate::{Duty, DutyFault, DutyKind, Notice, Output, PeerMessage, To};
 
 /// The part of a slot that a signed block gets to reach this node's beacon nodes.
@@ -24,7 +25,7 @@ impl Engine {
             let after = |time: Time, part: i64| Time(time.0.saturating_add(self.window.slot_ns() / part));
             let at =
                 after(self.now, SPREADING_PART).max(after(self.window.slot_start(duty.slot), EARLIEST_PART));
-            self.duties.state(duty).poll_at = Some(at);
+            self.duties.state(duty).planned = Some((PlannedStep::RequestBlock, at));
         }
     }
 

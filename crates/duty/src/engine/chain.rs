@@ -7,6 +7,7 @@ use crate::chain::{self, PAYLOAD_POLL_MS};
 use crate::judge::{Judgement, OwnBlock};
 use crate::kinds::steps;
 use crate::state::{DutyState, Phase};
+use crate::timers::PlannedStep;
 use crate::window::Window;
 use crate::{
     BeaconNodeId, BlockPosition, BlockStatus, Content, Duty, DutyKind, EpochDuties, FetchInfo, Head, Notice,
@@ -99,7 +100,7 @@ impl Engine {
         out.extend(self.fetch_request(duty));
     }
 
-    fn fetch_request(&self, duty: Duty) -> Option<Output> {
+    pub(super) fn fetch_request(&self, duty: Duty) -> Option<Output> {
         let what = steps(duty.kind).fetch(self.view(), duty.slot)?;
         Some(Output::Fetch { duty, what, head: self.schedule.head().copied(), source: None })
     }
@@ -161,7 +162,7 @@ impl Engine {
         let (now, is_decided) = (self.now, agreement.decided.is_some());
         agreement.own.fetching = true;
         agreement.own.ask_at = None;
-        self.duties.state(duty).poll_at = None;
+        self.duties.state(duty).planned = None;
         if self.is_inquired(duty) && !is_decided {
             self.agreement(duty).own.inquiry.open(now);
             return self.inquire(duty, out);
@@ -230,24 +231,7 @@ impl Engine {
     /// Plans the next request for the data of a payload attestation.
     fn poll_again(&mut self, duty: Duty) {
         if let Some(state) = self.duties.get_mut(&duty) {
-            state.poll_at = Some(self.now.plus_ms(PAYLOAD_POLL_MS));
-        }
-    }
-
-    fn poll_if_due(&mut self, out: &mut Vec<Output>) {
-        let now = self.now;
-        for duty in self.duties.waiting(|state| state.poll_at.is_some_and(|at| at <= now)) {
-            let state = self.duties.state(duty);
-            state.poll_at = None;
-            if duty.kind == DutyKind::SyncMessage {
-                self.pass_on_peers_head(duty, out);
-                self.choose_sync_head(duty, out);
-            } else if duty.kind == DutyKind::Proposer {
-                self.send_payload(duty, out);
-                self.request_block(duty, out);
-            } else if state.permit().is_none() {
-                out.extend(self.fetch_request(duty));
-            }
+            state.planned = Some((PlannedStep::FetchPayloadVote, self.now.plus_ms(PAYLOAD_POLL_MS)));
         }
     }
 
@@ -354,32 +338,7 @@ impl Engine {
         self.judge(duty, out);
     }
 
-    /// Fires the timers that are due: round timeouts, and requests to repeat.
-    pub(super) fn fire_timers(&mut self, out: &mut Vec<Output>) {
-        let now = self.now;
-        let is_due = |state: &DutyState| {
-            let agreement = state.agreement.as_ref().filter(|_| state.is_agreeing());
-            agreement.and_then(|agreement| agreement.deadline()).is_some_and(|at| at <= now)
-        };
-        for duty in self.duties.waiting(is_due) {
-            self.drive(duty, qbft::Input::Tick, out);
-            self.follow_if_due(duty, out);
-            let agreement = self.agreement(duty);
-            let is_past = |timer: &mut Option<qbft::Time>| timer.take_if(|at| *at <= now).is_some();
-            if is_past(&mut agreement.own.compare_at) | is_past(&mut agreement.relax_at) {
-                self.judge(duty, out);
-            }
-            if is_past(&mut self.agreement(duty).own.inquiry.check_at) {
-                self.inquire(duty, out);
-            }
-            self.ask_again_if_due(duty, out);
-        }
-        self.request_values_if_due(out);
-        self.poll_if_due(out);
-        self.consult_again_if_due(out);
-    }
-
-    fn ask_again_if_due(&mut self, duty: Duty, out: &mut Vec<Output>) {
+    pub(super) fn ask_again_if_due(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
         if agreement.decided.is_some() || agreement.own.ask_at.is_none_or(|at| self.now < at) {
             return;

@@ -11,6 +11,22 @@ use crate::{Duty, DutyKind, PartialSet, Seat};
 const SIGNING_PART: i64 = 12;
 
 impl Engine {
+    /// Notes that the duty's permit is requested now, and why it was withheld if the validator client has given up meanwhile. Clients do
+    /// that with the duty's slot at the latest.
+    pub(super) fn note_permit_asked(&mut self, duty: Duty) {
+        let state = self.duties.state(duty);
+        if self.window.slot_at(self.now) > duty.slot {
+            state.withheld_too_long = state.turned_away();
+        }
+        self.note_time(duty, |times| &mut times.permit_asked);
+    }
+
+    /// Whether this node has turned away the validator client before the permit came. Few clients ask again, so it is not their
+    /// fault if they sign nothing.
+    pub fn has_turned_away(&self, duty: Duty) -> bool {
+        self.duties.get(&duty).is_some_and(|state| state.turned_away().is_some())
+    }
+
     /// What delayed the duty, for one seat where one is named.
     pub(super) fn delays(&self, duty: Duty, seat: Option<&Seat>) -> Delays {
         let Some(state) = self.duties.get(&duty) else { return Delays::default() };

@@ -8,7 +8,7 @@ use qbft::PeerIndex;
 use slashing::Refusal;
 
 use super::{Engine, Job, MAX_JOBS};
-use crate::doppelganger::{DoppelgangerCheck, is_sign_of_life};
+use crate::doppelganger::is_sign_of_life;
 use crate::missed::MissCause;
 use crate::{DoppelgangerEnd, Duty, DutyKind, Marker, Notice, Output, Partial, Reason, Verify};
 
@@ -22,15 +22,6 @@ impl Engine {
     /// Whether the doppelganger check keeps this node from signing attestations and blocks.
     pub fn is_checking_for_doppelgangers(&self) -> bool {
         self.doppelganger.is_some()
-    }
-
-    pub(super) fn waits_after_restore(&self) -> bool {
-        self.doppelganger.as_ref().is_some_and(|check| check.is_restored)
-    }
-
-    /// Why the check holds back these signatures now, although they cannot be slashed.
-    pub(super) fn holds_back(&self, kind: DutyKind) -> Option<Reason> {
-        self.doppelganger.as_ref().filter(|_| is_sign_of_life(kind)).map(DoppelgangerCheck::reason)
     }
 
     /// The check as the cause of a miss, if it has held back the validator's signature for the duty.

@@ -8,6 +8,7 @@ use qbft::PeerIndex;
 
 use super::Engine;
 use crate::kinds;
+use crate::timers::PlannedStep;
 use crate::{
     Answer, Content, Duty, DutyFault, DutyKind, Notice, Output, PeerMessage, Question, Reason, RequestId, To,
 };
@@ -20,7 +21,8 @@ impl Engine {
     /// Plans the latest time at which the envelope leaves, if this node has built the decided block.
     pub(super) fn plan_to_send_payload(&mut self, duty: Duty) {
         if self.own_payload(duty).is_some() {
-            self.duties.state(duty).poll_at = Some(self.now.plus_ms(ENVELOPE_DELAY_MS));
+            self.duties.state(duty).planned =
+                Some((PlannedStep::SendEnvelope, self.now.plus_ms(ENVELOPE_DELAY_MS)));
         }
     }
 

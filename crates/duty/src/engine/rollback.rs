@@ -1,22 +1,16 @@
-//! The rollback check: queries and their replies, the signatures seen from peers, and whether this node may sign.
+//! The rollback check: queries and their replies, the signatures seen from peers, and what follows for the ledger.
 
-use std::collections::BTreeSet;
-
-use cluster::GroupKey;
 use eth::Slot;
 use qbft::{PeerIndex, Time};
-use slashing::{Behind, Item, Permit, Refusal, Signable, Watermark};
+use slashing::{Behind, Refusal, Signable, Watermark};
 
 use super::{Config, Engine};
-use crate::permit::{self, PermitStatus};
 use crate::rollback::own_duplicates::DuplicateStatus;
 use crate::rollback::trust::{ChainTime, ClusterSize, Found, StartCheck, Trust, TrustReason};
 use crate::rollback::{InstanceId, PeerMemory, RollbackCheck};
-use crate::state::DutyState;
 use crate::window::Window;
 use crate::{
-    Duty, Marker, Notice, Output, PeerWatermarks, Reason, Signed, WatermarkQuery, WatermarkQueryId,
-    WatermarkReply,
+    Marker, Notice, Output, PeerWatermarks, Signed, WatermarkQuery, WatermarkQueryId, WatermarkReply,
 };
 
 /// The rollback check of a node that starts now.
@@ -130,7 +124,7 @@ impl Engine {
     }
 
     /// The slot that lies `slots` after the current one, and its epoch.
-    fn present(&self, slots: u64) -> ChainTime {
+    pub(super) fn present(&self, slots: u64) -> ChainTime {
         let slot = Slot(self.window.slot_at(self.now).0.saturating_add(slots));
         ChainTime { epoch: self.window.spec().epoch_of(slot), slot }
     }
@@ -150,35 +144,6 @@ impl Engine {
             seen: highest(&mut behind.iter().map(|one| one.seen)),
             peers: claimants,
         }));
-    }
-
-    /// Revokes those permits of these validators that may conflict with what another process signed. Higher permits stay.
-    fn revoke_outdated(&mut self, keys: &BTreeSet<GroupKey>) {
-        let outdated = |(duty, state): (&Duty, &DutyState)| {
-            let signed = permit::signables(state.decision()?);
-            let is_outdated = |(key, what): &(GroupKey, Signable)| {
-                keys.contains(key) && self.rollback.is_foreign(key, *what)
-            };
-            let outdated: BTreeSet<GroupKey> =
-                signed.into_iter().filter(is_outdated).map(|(key, _)| key).collect();
-            (!outdated.is_empty()).then_some((*duty, outdated))
-        };
-        for (duty, keys) in self.duties.iter().filter_map(outdated).collect::<Vec<_>>() {
-            self.duties.revoke(duty, &keys);
-        }
-    }
-
-    /// The validators in the permit whose signatures may conflict with what another process signed. The ledger granted the permit
-    /// before it learned of that process.
-    pub(super) fn outdated(&self, permit: &Permit) -> BTreeSet<GroupKey> {
-        let is_outdated = |item: &&Item| self.rollback.is_foreign(&item.key, item.what);
-        permit.granted().iter().filter(is_outdated).map(|item| item.key).collect()
-    }
-
-    /// Whether a verified partial signature may still be sent. The ledger may have learned meanwhile that another process signed at
-    /// that height.
-    pub(super) fn may_leave(&self, key: &GroupKey, signed: &Signed) -> bool {
-        slashable(signed).is_none_or(|what| !self.rollback.is_foreign(key, what))
     }
 
     pub(super) fn query_watermarks(&self, to: PeerIndex, out: &mut Vec<Output>) {
@@ -239,14 +204,6 @@ impl Engine {
         }
     }
 
-    pub(super) fn ask_for_withheld(&mut self, out: &mut Vec<Output>) {
-        self.has_withheld = false;
-        let is_withheld = |state: &DutyState| matches!(state.permit(), Some(PermitStatus::Withheld(_)));
-        for duty in self.duties.waiting(is_withheld) {
-            self.ask_permit(duty, out);
-        }
-    }
-
     /// Forgets processes that have ended, and stores what was seen.
     pub(super) fn sweep_rollback_check(&mut self, out: &mut Vec<Output>) {
         self.report_duplicates(out);
@@ -263,11 +220,6 @@ impl Engine {
     pub fn start_check(&self) -> Option<StartCheck> {
         self.rollback.trust.check(&self.clocks, &self.window)
     }
-
-    /// Why attestations of the current epoch may not be signed; none if they may.
-    pub fn withholds(&self) -> Option<Reason> {
-        self.rollback.withholds(self.present(0).epoch)
-    }
 }
 
 /// The watermark of a slashable message; none for any other message.
@@ -276,7 +228,7 @@ pub(super) fn reached(signed: &Signed) -> Option<Watermark> {
 }
 
 /// The message as the ledger describes it; none if it is not slashable.
-fn slashable(signed: &Signed) -> Option<Signable> {
+pub(super) fn slashable(signed: &Signed) -> Option<Signable> {
     match signed {
         Signed::Attestation { data, .. } => {
             Some(Signable::Attestation { source: data.source.epoch, target: data.target.epoch })

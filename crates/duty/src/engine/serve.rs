@@ -151,7 +151,12 @@ impl Engine {
     fn is_answerable(&self, duty: Duty) -> bool {
         matches!(
             self.permit(duty),
-            Some(PermitStatus::NotAsked | PermitStatus::Granted { .. } | PermitStatus::Refused(_))
+            Some(
+                PermitStatus::NotAsked
+                    | PermitStatus::Granted { .. }
+                    | PermitStatus::Denied(_)
+                    | PermitStatus::Refused(_)
+            )
         )
     }
 
@@ -160,6 +165,7 @@ impl Engine {
         let none = BTreeMap::new();
         let permitted = match self.permit(duty) {
             Some(PermitStatus::Refused(reason)) => return Err(*reason),
+            Some(PermitStatus::Denied(_)) => return Err(Reason::LedgerRefused),
             Some(PermitStatus::Granted { roots, .. }) if roots.is_empty() => {
                 return Err(Reason::LedgerRefused);
             }

@@ -78,14 +78,8 @@ impl Engine {
         if !self.window.admits(duty, self.now) {
             return Err(Reason::Expired);
         }
-        if let Some(reason) = self.holds_back(duty.kind) {
-            return Err(reason);
-        }
         let signing_root = roots.of(&signed);
-        if duty.kind.is_slashable() {
-            let permit = self.permit(duty).ok_or(Reason::NotTheDecidedValue)?;
-            permit.allows(&key, signing_root)?;
-        }
+        self.admit_signature(duty, &key, signing_root)?;
         match self.signature_status(duty, &signed.seat(key), signing_root, &signature) {
             SignatureStatus::Known => Ok(SubmittedItem::Known),
             SignatureStatus::Otherwise => Err(Reason::SignedOtherwise),

@@ -5,6 +5,7 @@ use qbft::{PeerIndex, Time};
 
 use super::Engine;
 use crate::sync_heads::Choice;
+use crate::timers::PlannedStep;
 use crate::{Answer, Duty, DutyKind, Head, Output, PeerMessage, Question, RequestId, SyncHead, To};
 
 /// A client asks for the head to sign no earlier than this part of a slot before the messages are due, unless the slot's block has come.
@@ -96,8 +97,8 @@ impl Engine {
         });
         let state = self.duties.state(duty);
         state.sync_heads.chosen = chosen;
-        state.poll_at =
-            chosen.is_none().then_some(patient_until.map_or(last_moment, |until| until.min(last_moment)));
+        let again_at = patient_until.map_or(last_moment, |until| until.min(last_moment));
+        state.planned = chosen.is_none().then_some((PlannedStep::ChooseSyncHead, again_at));
         let Some(root) = chosen else { return };
         self.claim_sync_head(duty, root, out);
         for (request, _) in self.duties.release(duty) {
@@ -112,7 +113,7 @@ impl Engine {
         let (now, first_moment) = (self.now, self.first_moment(duty));
         let state = self.duties.state(duty);
         if now < first_moment {
-            state.poll_at = Some(first_moment);
+            state.planned = Some((PlannedStep::ChooseSyncHead, first_moment));
         } else if !std::mem::replace(&mut state.sync_heads.is_passed_on, true) {
             out.push(Output::AnnounceHead(head));
         }

@@ -4,7 +4,6 @@ use qbft::{Draft, Hash, Kind, PeerIndex, Round, Time};
 
 use super::Engine;
 use crate::agreement::{Agreement, Reply, Search};
-use crate::state::DutyState;
 use crate::{Duty, DutyFault, DutyKind, Notice, Output, PeerMessage, To, Value};
 
 /// The time for a peer to handle a request, or for the local beacon node to answer, on top of a round trip.
@@ -42,15 +41,12 @@ impl Engine {
     }
 
     /// Asks the next peer for each value whose last request has not been answered in time.
-    pub(super) fn request_values_if_due(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn request_values(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let now = self.now;
-        let is_due = |state: &DutyState| state.request_deadline().is_some_and(|at| at <= now);
-        for duty in self.duties.waiting(is_due) {
-            let Agreement { requests, values, .. } = self.agreement(duty);
-            requests.retain(|hash| values.get(hash).is_none());
-            for hash in requests.due(now) {
-                self.request_value(duty, hash, out);
-            }
+        let Agreement { requests, values, .. } = self.agreement(duty);
+        requests.retain(|hash| values.get(hash).is_none());
+        for hash in requests.due(now) {
+            self.request_value(duty, hash, out);
         }
     }
 

@@ -1,0 +1,141 @@
+//! The engine's timers: when it has to be woken, and what it does then, in which order.
+
+use qbft::Time;
+
+use super::Engine;
+use crate::timers::{PlannedStep, Timer};
+use crate::{Duty, Output};
+
+/// A timer that belongs to no single duty.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum EngineTimer {
+    /// A slot or a duty begins.
+    Schedule,
+    /// The rollback check queries the peers, or has waited long enough.
+    RollbackCheck,
+    /// The peers get this node's status.
+    Status,
+    /// The beacon nodes are reviewed.
+    Review,
+    /// The first [`Timer`] of any duty fires.
+    Duties,
+    /// The beacon nodes are asked for their checkpoints.
+    Survey,
+    /// A request for selection proofs has waited long enough.
+    Selections,
+}
+
+impl EngineTimer {
+    const ALL: [EngineTimer; 7] = [
+        EngineTimer::Schedule,
+        EngineTimer::RollbackCheck,
+        EngineTimer::Status,
+        EngineTimer::Review,
+        EngineTimer::Duties,
+        EngineTimer::Survey,
+        EngineTimer::Selections,
+    ];
+}
+
+impl Engine {
+    fn time_of(&self, timer: EngineTimer, now: Time) -> Option<Time> {
+        match timer {
+            EngineTimer::Schedule => Some(self.schedule.next_event(&self.window, now)),
+            EngineTimer::RollbackCheck => Some(self.rollback.deadline(now, &self.window)),
+            EngineTimer::Status => self.announced.next_at,
+            EngineTimer::Review => self.beacon.review_at(now.max(self.now), &self.window),
+            EngineTimer::Duties => Some(self.duties.deadline(&self.window)),
+            EngineTimer::Survey => self.beacon.survey_at(now.max(self.now), &self.window),
+            EngineTimer::Selections => self.selections.deadline(),
+        }
+    }
+
+    pub(super) fn has_fired(&self, timer: EngineTimer) -> bool {
+        self.time_of(timer, self.now).is_some_and(|at| at <= self.now)
+    }
+
+    /// When to call [`step`](Engine::step) with [`Input::Tick`](crate::Input::Tick) if no other input comes first. Every step can change
+    /// this time. An earlier tick does no harm.
+    pub fn deadline(&self, now: Time) -> Time {
+        EngineTimer::ALL
+            .into_iter()
+            .filter_map(|timer| self.time_of(timer, now))
+            .fold(Time(i64::MAX), Time::min)
+    }
+
+    /// Does what is due.
+    pub(super) fn advance(&mut self, out: &mut Vec<Output>) {
+        let now = self.now;
+        if !self.schedule.is_quiet(now) {
+            out.extend(self.schedule.wanted(&self.window, now).into_iter().map(Output::Resolve));
+            for duty in self.schedule.begin(&self.window, now) {
+                self.begin(duty, out);
+            }
+            self.schedule.settle(&self.window, now);
+        }
+        self.advance_rollback_check(out);
+        self.advance_doppelganger_check(out);
+        self.announce_if_due(out);
+        // The review can make timers due. The survey comes after them, so that it leaves out the beacon nodes that they ask.
+        self.review_if_due(out);
+        if !self.duties.is_quiet(now, &self.window) {
+            self.fire_timers_of_duties(out);
+        }
+        self.survey_if_due(out);
+        self.expire_selections(out);
+        let slot = self.window.slot_at(now);
+        if slot != self.swept {
+            self.swept = slot;
+            self.sweep(out);
+            self.exchange_priorities_if_due(slot, out);
+        }
+    }
+
+    fn fire_timers_of_duties(&mut self, out: &mut Vec<Output>) {
+        type Handler = fn(&mut Engine, Duty, &mut Vec<Output>);
+        const HANDLERS: [(&[Timer], Handler); 5] = [
+            (&Timer::OF_AGREEMENT, Engine::advance_agreement),
+            (&[Timer::ValueRequest], Engine::request_values),
+            (&[Timer::Step], Engine::take_planned_step),
+            // The ledger's disk may have space by now.
+            (&[Timer::PermitRetry], Engine::ask_permit),
+            (&[Timer::Answer], Engine::expire_requests),
+        ];
+        for (timers, handle) in HANDLERS {
+            for duty in self.duties.due(timers, self.now, &self.window) {
+                handle(self, duty, out);
+            }
+        }
+    }
+
+    /// Each of these steps can move the other timers, so each looks at its own time again.
+    fn advance_agreement(&mut self, duty: Duty, out: &mut Vec<Output>) {
+        let now = self.now;
+        // This serves the round and patience.
+        self.drive(duty, qbft::Input::Tick, out);
+        self.follow_if_due(duty, out);
+        let agreement = self.agreement(duty);
+        let is_past = |timer: &mut Option<Time>| timer.take_if(|at| *at <= now).is_some();
+        if is_past(&mut agreement.own.compare_at) | is_past(&mut agreement.relax_at) {
+            self.judge(duty, out);
+        }
+        if is_past(&mut self.agreement(duty).own.inquiry.check_at) {
+            self.inquire(duty, out);
+        }
+        self.ask_again_if_due(duty, out);
+    }
+
+    fn take_planned_step(&mut self, duty: Duty, out: &mut Vec<Output>) {
+        let Some((step, _)) = self.duties.state(duty).planned.take() else { return };
+        match step {
+            PlannedStep::FetchPayloadVote if self.permit(duty).is_some() => {}
+            PlannedStep::FetchPayloadVote => out.extend(self.fetch_request(duty)),
+            PlannedStep::ChooseSyncHead => {
+                self.pass_on_peers_head(duty, out);
+                self.choose_sync_head(duty, out);
+            }
+            PlannedStep::SendEnvelope => self.send_payload(duty, out),
+            PlannedStep::RequestBlock => self.request_block(duty, out),
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! The timers of a duty, each with its name. `engine/timers.rs` has those of the engine, and what happens when one fires.
+
+use qbft::Time;
+
+use crate::Duty;
+use crate::permit::PermitStatus;
+use crate::state::DutyState;
+use crate::window::Window;
+
+/// A timer of one duty.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Timer {
+    /// The timer of the wire ends the round.
+    Round,
+    /// Patience with the round runs out.
+    Patience,
+    /// Peers' signatures may show a decision whose COMMITs have not come.
+    Follow,
+    /// The verdict on a leader's block stops waiting for the own block.
+    OwnBlock,
+    /// The weaker rules for values begin.
+    WeakerRules,
+    /// The inquiry among several beacon nodes stops waiting for one of them.
+    Inquiry,
+    /// The beacon node is asked again for a value or about a block.
+    AskAgain,
+    /// The next peer is asked for a missing value.
+    ValueRequest,
+    /// The duty's own step that waits for a moment.
+    Step,
+    /// A ledger that could not write is asked again.
+    PermitRetry,
+    /// The validator client's requests have waited long enough.
+    Answer,
+}
+
+impl Timer {
+    /// Those that run while the cluster agrees.
+    pub(crate) const OF_AGREEMENT: [Timer; 7] = [
+        Timer::Round,
+        Timer::Patience,
+        Timer::Follow,
+        Timer::OwnBlock,
+        Timer::WeakerRules,
+        Timer::Inquiry,
+        Timer::AskAgain,
+    ];
+
+    const OTHERS: [Timer; 4] = [Timer::ValueRequest, Timer::Step, Timer::PermitRetry, Timer::Answer];
+}
+
+/// What [`Timer::Step`] does. No duty waits for two of them at once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PlannedStep {
+    /// Requests the data of a payload attestation again, because the last response was not final.
+    FetchPayloadVote,
+    /// Looks again for the head of the sync committee messages.
+    ChooseSyncHead,
+    /// Sends the envelope of the own decided block, although the own client has not signed the block.
+    SendEnvelope,
+    /// Requests a copy of the decided block, which has not appeared on the chain.
+    RequestBlock,
+}
+
+impl DutyState {
+    /// When the timer fires, if it runs.
+    pub(crate) fn time_of(&self, timer: Timer, duty: Duty, window: &Window) -> Option<Time> {
+        let agreement = self.agreement.as_deref();
+        let undecided = || agreement.filter(|agreement| self.is_agreeing() && agreement.decided.is_none());
+        match timer {
+            Timer::Round => undecided()?.instance.deadline(),
+            Timer::Patience => undecided()?.patience.check_at,
+            Timer::Follow => undecided()?.follow_at,
+            Timer::OwnBlock => undecided()?.own.compare_at,
+            Timer::WeakerRules => undecided()?.relax_at,
+            Timer::Inquiry => undecided()?.own.inquiry.check_at,
+            Timer::AskAgain => undecided()?.own.ask_at,
+            Timer::ValueRequest => {
+                agreement.filter(|_| self.is_agreeing() || self.lacks_decided_value())?.requests.deadline()
+            }
+            Timer::Step => self.planned.map(|(_, at)| at),
+            Timer::PermitRetry => match self.permit()? {
+                PermitStatus::Unavailable { ask_at, .. } => *ask_at,
+                _ => None,
+            },
+            Timer::Answer => (!self.requests.is_empty()).then(|| window.answer_by(duty)),
+        }
+    }
+
+    /// When the duty's next timer fires.
+    pub(crate) fn deadline(&self, duty: Duty, window: &Window) -> Option<Time> {
+        let timers = Timer::OF_AGREEMENT.into_iter().chain(Timer::OTHERS);
+        timers.filter_map(|timer| self.time_of(timer, duty, window)).min()
+    }
+}
