@@ -23,7 +23,7 @@ pub struct Limits {
     pub streams_per_peer: usize,
     /// Bytes of inbound frames of one peer that are being read or verified, or wait for the node. At least the largest frame.
     pub bytes_per_peer: usize,
-    /// Bytes that one peer has sent on all its connections and nobody has read yet. The connection that would exceed them is closed.
+    /// Bytes that one peer has sent on all its connections and nobody has read yet. Beyond them, the stream that holds most is reset.
     pub unread_per_peer: usize,
     /// The largest consensus frame, in bytes (docs/protocol/wire.md 2.4).
     pub consensus_frame: usize,

@@ -2,11 +2,13 @@
 //!
 //! libp2p's own adapter cannot set that limit, and lets the windows of one connection grow to 1 GiB.
 
+mod allowance;
 mod unread;
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use futures::future::{Ready, ok};
@@ -15,8 +17,9 @@ use libp2p::core::muxing::{StreamMuxer, StreamMuxerEvent};
 use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo};
 use yamux::{ConnectionError, Mode};
 
-pub(crate) use self::unread::{Allowance, Allowances, Charge, EXCESS};
-use self::unread::{Frames, Metered, Stream};
+use self::allowance::Share;
+pub(crate) use self::allowance::{Allowance, Allowances, Window};
+use self::unread::{Metered, Stream};
 
 /// Bytes by which the windows of all streams of a connection may grow together, beyond the 256 KiB with which the protocol
 /// opens each. That is enough for 500 Mbit/s at a round trip of 130 ms, and half of what a peer may have unread.
@@ -37,7 +40,7 @@ pub(crate) struct Yamux {
 /// A connection that carries streams.
 pub(crate) struct Connection<C> {
     yamux: yamux::Connection<Metered<C>>,
-    frames: Frames,
+    share: Arc<Share>,
     backlog: VecDeque<Stream>,
     /// Waits for a stream in the backlog.
     taker: Option<Waker>,
@@ -49,10 +52,10 @@ impl Yamux {
         config.set_max_num_streams(self.streams);
         let first_windows = self.streams * yamux::DEFAULT_CREDIT as usize;
         config.set_max_connection_receive_window(Some(first_windows + WINDOW_GROWTH));
-        let frames = Frames::default();
+        let share = Arc::new(self.unread.connect());
         Connection {
-            yamux: yamux::Connection::new(Metered::new(socket, self.unread, frames.clone()), config, mode),
-            frames,
+            yamux: yamux::Connection::new(Metered::new(socket, Arc::clone(&share)), config, mode),
+            share,
             backlog: VecDeque::new(),
             taker: None,
         }
@@ -91,10 +94,10 @@ impl<C: AsyncRead + AsyncWrite + Unpin> OutboundConnectionUpgrade<C> for Yamux {
 impl<C: AsyncRead + AsyncWrite + Unpin> Connection<C> {
     /// Reads and writes the frames of all streams, until the socket has to wait or the other side opens a stream.
     fn exchange(&mut self, cx: &mut Context<'_>) -> Result<(), ConnectionError> {
-        let Poll::Ready(opened) = self.frames.during(|| self.yamux.poll_next_inbound(cx)) else {
+        let Poll::Ready(opened) = self.share.during(|| self.yamux.poll_next_inbound(cx)) else {
             return Ok(());
         };
-        let stream = self.frames.count(opened.unwrap_or(Err(ConnectionError::Closed))?);
+        let stream = Stream::new(opened.unwrap_or(Err(ConnectionError::Closed))?, &self.share, true);
         if self.backlog.len() < BACKLOG {
             self.backlog.push_back(stream);
             self.taker.take().into_iter().for_each(Waker::wake);
@@ -130,7 +133,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> StreamMuxer for Connection<C> {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Result<Stream, ConnectionError>> {
-        self.yamux.poll_new_outbound(cx).map_ok(|stream| self.frames.count(stream))
+        self.yamux.poll_new_outbound(cx).map_ok(|stream| Stream::new(stream, &self.share, false))
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), ConnectionError>> {

@@ -27,7 +27,6 @@ use crate::gate::UnknownPeer;
 use crate::lane::{Opening, Request};
 use crate::limits::Limits;
 use crate::metrics::{self, Metrics};
-use crate::multiplexer::EXCESS;
 use crate::redial::Redial;
 use crate::relay::Queries;
 use crate::roster::Roster;
@@ -292,14 +291,6 @@ impl Driver {
             }
             SwarmEvent::ConnectionClosed { peer_id, connection_id, cause, .. } => {
                 tracing::debug!(%peer_id, ?cause, "connection closed");
-                let is_excess = cause.is_some_and(|cause| cause.to_string().contains(EXCESS));
-                if let Some(peer) = self.members.index(&peer_id).filter(|_| is_excess) {
-                    tracing::warn!(
-                        topic = "p2p",
-                        peer = self.members.name(peer),
-                        "closed a connection: {EXCESS}"
-                    );
-                }
                 self.on_closed(peer_id, connection_id);
             }
             SwarmEvent::IncomingConnectionError {

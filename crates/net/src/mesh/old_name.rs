@@ -21,7 +21,7 @@ use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade,
 
 use super::batched::Batched;
 use crate::class::OLD_PRIORITIES;
-use crate::multiplexer::{Charge, Connection, Yamux};
+use crate::multiplexer::{Connection, Window, Yamux};
 
 /// The place of a protocol name's first letter in a stream: after `/multistream/1.0.0` and a line feed, and after the
 /// lengths of that line and of the name.
@@ -37,7 +37,7 @@ pub(super) struct Multiplexer(pub(super) Yamux);
 pub(super) struct Muxer<M> {
     inner: M,
     /// The receive window, for a multiplexer whose unread bytes are not counted one by one.
-    _window: Option<Charge>,
+    _window: Option<Window>,
 }
 
 impl<M> Muxer<M> {
@@ -45,7 +45,7 @@ impl<M> Muxer<M> {
         Muxer { inner, _window: None }
     }
 
-    pub(super) fn with_window(inner: M, window: Charge) -> Muxer<M> {
+    pub(super) fn with_window(inner: M, window: Window) -> Muxer<M> {
         Muxer { inner, _window: Some(window) }
     }
 }

@@ -1,5 +1,7 @@
 //! The transports of a host: TCP, QUIC and circuits through relays, each secured, multiplexed and within the limits of its peer.
 
+use std::io;
+
 use futures::{AsyncRead, AsyncWrite};
 use libp2p::core::muxing::StreamMuxerBox;
 use libp2p::core::transport::Boxed;
@@ -29,7 +31,7 @@ pub(super) fn build(
     let allowances = Allowances::new(limits.unread_per_peer);
     let tcp = secured(tcp::tokio::Transport::new(tcp::Config::default()), keys, allowances.clone())?;
     let circuits = secured(circuits, keys, allowances.clone())?;
-    let quic = quic(keys, allowances, limits.unread_per_peer / limits.connections_per_peer);
+    let quic = quic(keys, allowances, limits.unread_per_peer / (2 * limits.connections_per_peer));
     let direct = WithNames::new(handshakes.limit(either(tcp, quic)).boxed());
     Ok(either(handshakes.limit(circuits).boxed(), direct.boxed()))
 }
@@ -67,8 +69,14 @@ fn quic(keys: &Keypair, allowances: Allowances, window: usize) -> Secured {
     let mut config = quic::Config::new(keys);
     config.max_connection_data = u32::try_from(window).unwrap_or(u32::MAX);
     config.max_stream_data = config.max_connection_data / 2;
-    let charged = move |(peer, connection), _| {
-        (peer, StreamMuxerBox::new(Muxer::with_window(connection, allowances.of(peer).charge(window))))
+    let counted = move |(peer, connection), _| {
+        let reserved = allowances
+            .of(peer)
+            .reserve(window)
+            .ok_or_else(|| io::Error::other("the peer has too many QUIC connections"));
+        std::future::ready(
+            reserved.map(|window| (peer, StreamMuxerBox::new(Muxer::with_window(connection, window)))),
+        )
     };
-    quic::tokio::Transport::new(config).map(charged).boxed()
+    quic::tokio::Transport::new(config).and_then(counted).boxed()
 }

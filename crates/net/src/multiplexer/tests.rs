@@ -110,60 +110,104 @@ fn streams_that_nobody_takes_do_not_pile_up() {
 const ALLOWANCE: usize = 1 << 20;
 const PIECE: u32 = 100_000;
 
-/// Opens a stream with a piece of data, and takes it. `None` if the connection has ended for the excess.
-fn opened(socket: &Socket, connection: &mut Connection<Socket>, number: u32) -> Option<Stream> {
+/// Lets the connection work until nothing more changes, and takes the stream that the other side has opened.
+fn settle(connection: &mut Connection<Socket>) -> Option<Stream> {
     let cx = &mut Context::from_waker(Waker::noop());
-    socket.deliver(DATA, SYN, 2 * number + 1, PIECE);
-    match Pin::new(&mut *connection).poll_inbound(cx) {
-        Poll::Ready(Ok(stream)) => connection.exchange(cx).ok().map(|()| stream),
-        Poll::Ready(Err(error)) if error.to_string().contains(EXCESS) => None,
-        _ => panic!("neither a stream nor the excess"),
+    (0..10).for_each(|_| connection.exchange(cx).expect("it stays open"));
+    connection.backlog.pop_front()
+}
+
+/// Opens a stream with so many bytes. `None` if the connection reads no more.
+fn opened(socket: &Socket, connection: &mut Connection<Socket>, number: u32, bytes: u32) -> Option<Stream> {
+    socket.deliver(DATA, SYN, 2 * number + 1, bytes);
+    settle(connection)
+}
+
+/// The bytes that the stream holds. `None` if it was reset.
+fn read(stream: &mut Stream) -> Option<usize> {
+    let (cx, mut total) = (&mut Context::from_waker(Waker::noop()), 0);
+    while let Poll::Ready(count) = Pin::new(&mut *stream).poll_read(cx, &mut [0; 7_000]) {
+        total += count.ok()?;
     }
+    Some(total)
 }
 
 #[test]
-fn all_connections_of_a_peer_share_one_allowance_until_their_streams_are_gone() {
+fn the_fullest_stream_of_any_connection_of_a_peer_is_reset_and_no_other() {
     let (allowances, peer) = (Allowances::new(ALLOWANCE), libp2p::PeerId::random());
-    let fill = |peer, most| {
-        let socket = Socket::default();
-        let mut connection = over(&socket, &allowances.of(peer));
-        (0..most).map_while(|number| opened(&socket, &mut connection, number)).collect::<Vec<Stream>>()
-    };
-    let first = fill(peer, 6);
-    assert_eq!([first.len(), fill(peer, 99).len(), fill(libp2p::PeerId::random(), 99).len()], [6, 4, 10]);
-    drop(first);
-    assert_eq!(fill(peer, 99).len(), 10);
+    let sockets = [(); 3].map(|()| Socket::default());
+    let [mut first, mut second, mut of_other] = [(0, peer), (1, peer), (2, libp2p::PeerId::random())]
+        .map(|(place, peer)| over(&sockets[place], &allowances.of(peer)));
+    let mut streams =
+        vec![opened(&sockets[2], &mut of_other, 0, 250_000), opened(&sockets[0], &mut first, 0, 2 * PIECE)];
+    streams.extend((0..9).map(|number| opened(&sockets[1], &mut second, number, PIECE)));
+    settle(&mut first);
+    streams.push(opened(&sockets[1], &mut second, 9, PIECE));
+    let held: Vec<_> = streams.iter_mut().map(|stream| read(stream.as_mut().expect("it opens"))).collect();
+    assert_eq!(held, [vec![Some(250_000), None], vec![Some(PIECE as usize); 10]].concat());
+    assert_eq!(allowances.of(peer).held(), 0);
+}
+
+/// A relay forwards what a stranger sends on a circuit, and must not lose its connection for that.
+#[test]
+fn frames_of_one_byte_count_with_what_it_takes_to_keep_them_and_cost_only_their_stream() {
+    let socket = Socket::default();
+    let mut connection = over(&socket, &Allowance::of_its_own(ALLOWANCE));
+    let [mut good, mut circuit] =
+        [0, 1].map(|number| opened(&socket, &mut connection, number, PIECE).expect("it opens"));
+    (0..10_000).for_each(|_| socket.deliver(DATA, 0, 3, 1));
+    socket.deliver(DATA, 0, 1, 7);
+    settle(&mut connection);
+    assert_eq!((read(&mut good), read(&mut circuit)), (Some(PIECE as usize + 7), None));
 }
 
 #[test]
-fn what_was_read_or_dropped_counts_no_longer() {
-    let (socket, cx) = (Socket::default(), &mut Context::from_waker(Waker::noop()));
-    let (mut connection, mut kept) = (over(&socket, &Allowance::of_its_own(ALLOWANCE)), Vec::new());
-    for number in 0..100 {
-        let mut stream = opened(&socket, &mut connection, number).expect("nothing else is unread");
-        if number % 2 == 0 {
-            while Pin::new(&mut stream).poll_read(cx, &mut [0; 7_000]).is_ready() {}
-            kept.push(stream);
-        } else if number > 1 {
-            socket.deliver(DATA, 0, 3, PIECE);
-        }
-    }
+fn what_was_dropped_counts_no_longer_also_after_its_connection() {
+    let (socket, allowance) = (Socket::default(), Allowance::of_its_own(ALLOWANCE));
+    let mut connection = over(&socket, &allowance);
+    drop(opened(&socket, &mut connection, 0, PIECE));
+    settle(&mut connection);
+    socket.deliver(DATA, 0, 1, PIECE);
+    settle(&mut connection);
+    assert_eq!(allowance.held(), 0);
+    let [early, late] = [1, 2].map(|number| opened(&socket, &mut connection, number, PIECE));
+    drop((early, connection));
+    assert_eq!(allowance.held() / PIECE as usize, 1);
+    drop(late);
+    assert_eq!(allowance.held(), 0);
 }
 
 /// The multiplexer keeps a dropped stream, with its data, until it has written the stream's end.
 #[test]
-fn a_peer_that_reads_nothing_stays_charged_for_dropped_streams() {
+fn a_peer_that_reads_nothing_is_not_read_beyond_its_allowance_until_it_does() {
     let socket = Socket::default();
     socket.is_blocked.set(true);
     let mut connection = over(&socket, &Allowance::of_its_own(ALLOWANCE));
-    assert_eq!((0..100).map_while(|number| opened(&socket, &mut connection, number)).count(), 10);
+    assert_eq!((0..100).map_while(|number| opened(&socket, &mut connection, number, PIECE)).count(), 11);
+    socket.is_blocked.set(false);
+    assert!(settle(&mut connection).is_some());
 }
 
 #[test]
-fn frames_of_one_byte_count_with_what_it_takes_to_keep_them() {
-    let (socket, cx) = (Socket::default(), &mut Context::from_waker(Waker::noop()));
-    let mut connection = over(&socket, &Allowance::of_its_own(ALLOWANCE));
-    let _stream = opened(&socket, &mut connection, 0);
-    (0..10_000).for_each(|_| socket.deliver(DATA, 0, 1, 1));
-    assert!(connection.exchange(cx).is_err_and(|error| error.to_string().contains(EXCESS)));
+fn a_stream_with_the_number_of_a_dropped_one_is_counted_too() {
+    const RST: u8 = 8;
+    let (socket, allowance) = (Socket::default(), Allowance::of_its_own(ALLOWANCE));
+    let mut connection = over(&socket, &allowance);
+    let first = opened(&socket, &mut connection, 0, 1);
+    socket.deliver(DATA, RST, 1, 0);
+    settle(&mut connection);
+    drop(first);
+    let _again = opened(&socket, &mut connection, 0, PIECE).expect("the number is free");
+    socket.deliver(DATA, 0, 1, PIECE);
+    settle(&mut connection);
+    assert_eq!(allowance.held() / PIECE as usize, 2);
+}
+
+#[test]
+fn windows_leave_a_quarter_of_the_allowance_to_streams() {
+    let allowance = Allowance::of_its_own(ALLOWANCE);
+    let windows: Vec<Window> = (0..100).map_while(|_| allowance.reserve(ALLOWANCE / 8)).collect();
+    assert_eq!(windows.len(), 6);
+    drop(windows);
+    assert_eq!(allowance.held(), 0);
 }

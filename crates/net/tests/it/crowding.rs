@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use futures::AsyncWriteExt;
+use futures::stream::FuturesUnordered;
+use futures::{AsyncReadExt, AsyncWriteExt, StreamExt};
 use libp2p::core::muxing::SubstreamBox;
 use net::{Class, Event, Limits, Multiaddr};
 use tokio::net::TcpSocket;
 
-use crate::cluster::{config, start, wait_until, with_host};
+use crate::cluster::{TIMEOUT, config, start, wait_until, with_host};
 use crate::raw_peer::{RawPeer, frame};
 use crate::samples::{key, prepare};
 
@@ -37,14 +38,15 @@ fn patient(limits: Limits) -> Limits {
     Limits { receive_deadline: hour, ping_timeout: hour, ..limits }
 }
 
-/// Announces a message of so many MiB on a new stream, and sends so many KiB of it. `None` once the connection has ended.
-async fn begin_message(peer: &RawPeer, mib: usize, kib: usize) -> Option<SubstreamBox> {
-    let mut stream = peer.try_open(Class::Consensus.id()).await?;
-    stream.write_all(unsigned_varint::encode::usize(mib << 20, &mut Default::default())).await.ok()?;
+/// Announces a message of so many MiB on a new stream, and sends so many KiB of it. The host may reset the stream meanwhile.
+async fn begin_message(peer: &RawPeer, mib: usize, kib: usize) -> SubstreamBox {
+    let mut stream = peer.open(Class::Consensus.id()).await;
+    _ = stream.write_all(unsigned_varint::encode::usize(mib << 20, &mut Default::default())).await;
     for _ in 0..kib / 16 {
-        stream.write_all(&[7; 16 << 10]).await.ok()?;
+        _ = stream.write_all(&[7; 16 << 10]).await;
     }
-    stream.flush().await.ok().map(|()| stream)
+    _ = stream.flush().await;
+    stream
 }
 
 /// Uses up the budget for frames with two messages that never end, and then fills the first window of 120 streams on each of four
@@ -55,25 +57,34 @@ async fn flood(address: &Multiaddr) -> Vec<(RawPeer, Vec<SubstreamBox>)> {
         let (peer, mut streams) = (RawPeer::connect(&key(1), address).await, Vec::new());
         let messages: &[usize] = if number == 0 { &[32, 16] } else { &[] };
         for mib in messages {
-            streams.extend(begin_message(&peer, *mib, (mib << 10) - 16).await);
+            streams.push(begin_message(&peer, *mib, (mib << 10) - 16).await);
         }
         for _ in 0..if number == 0 { 0 } else { 120 } {
-            let Some(stream) = begin_message(&peer, 32, 240).await else { break };
-            streams.push(stream);
+            streams.push(begin_message(&peer, 32, 240).await);
         }
         connections.push((peer, streams));
     }
     connections
 }
 
+/// Waits until the host has reset so many of the streams.
+async fn until_reset(connections: &mut [(RawPeer, Vec<SubstreamBox>)], count: usize) {
+    let streams = connections.iter_mut().flat_map(|(_, streams)| streams);
+    let ends: FuturesUnordered<_> =
+        streams.map(|stream| async move { stream.read_to_end(&mut Vec::new()).await }).collect();
+    tokio::time::timeout(TIMEOUT, ends.take(count).count()).await.expect("they are reset in time");
+}
+
+/// Of 360 streams with 240 KiB each, fewer than 70 fit into 16 MiB.
+const BEYOND_THE_ALLOWANCE: usize = 290;
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_peer_that_exceeds_its_unread_bytes_loses_those_connections_and_harms_no_other() {
+async fn a_peer_that_exceeds_its_unread_bytes_loses_those_streams_and_harms_no_other() {
     let mut node = start(with_host(config(0, 3), |host| host.limits = patient(Limits::default()))).await;
     let address = node.host.listening()[0].clone();
     let mut connections = flood(&address).await;
-    for (peer, _) in &mut connections[1..] {
-        peer.wait_until_closed().await;
-    }
+    until_reset(&mut connections, BEYOND_THE_ALLOWANCE).await;
+    assert_eq!(node.metric("p2p_peer_connection_types", "direct"), 4.0);
     let other = RawPeer::connect(&key(2), &address).await;
     other.send(Class::Consensus.id(), &frame(&wire::charon::encode_consensus(&prepare(2, 5)))).await;
     node.wait_for(|event| matches!(event, Event::Consensus { .. }).then_some(())).await;
@@ -94,9 +105,7 @@ async fn a_flooding_peer_takes_little_more_memory_than_its_budget() {
     let address = node.host.listening()[0].clone();
     RawPeer::connect(&key(1), &address).await.send(Class::Consensus.id(), &frame(b"garbage")).await;
     let before = peak_mib();
-    for (peer, _) in &mut flood(&address).await[1..] {
-        peer.wait_until_closed().await;
-    }
+    until_reset(&mut flood(&address).await, BEYOND_THE_ALLOWANCE).await;
     let grown = peak_mib() - before;
     println!("the process, with the flooding peer in it, has grown by {grown} MiB");
     assert!((60..80).contains(&grown), "{grown} MiB");

@@ -84,18 +84,14 @@ impl RawPeer {
 
     /// Opens a stream and claims a protocol, without waiting for the answer.
     pub(crate) async fn open(&self, protocol: &str) -> SubstreamBox {
-        self.try_open(protocol).await.expect("the connection is open")
-    }
-
-    /// The same; `None` if the connection has ended.
-    pub(crate) async fn try_open(&self, protocol: &str) -> Option<SubstreamBox> {
-        let mut stream = self.open_bare().await?;
+        let mut stream = self.open_bare().await.expect("the connection is open");
         for line in ["/multistream/1.0.0", protocol] {
             let length = u8::try_from(line.len() + 1).expect("short lines");
             let framed = [&[length], line.as_bytes(), b"\n"].concat();
-            stream.write_all(&framed).await.ok()?;
+            stream.write_all(&framed).await.expect("the connection is open");
         }
-        stream.flush().await.ok().map(|()| stream)
+        stream.flush().await.expect("the connection is open");
+        stream
     }
 
     /// Opens a stream without negotiating a protocol.

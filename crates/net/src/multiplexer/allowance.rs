@@ -1,0 +1,285 @@
+//! What a peer has sent on the streams of all its connections and nobody has read yet, and what happens when that is too much.
+//!
+//! The stream that holds most is reset, and the connection stays. The excess need not be the peer's doing: it may relay a circuit for
+//! somebody else. To stop reading instead would hold up the votes behind that stream.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll, Waker};
+
+use libp2p::PeerId;
+use parking_lot::Mutex;
+
+/// What it takes to keep a frame beside its data, here and in the multiplexer. Frames of one byte would otherwise cost nearly nothing.
+const FRAME_OVERHEAD: usize = 160;
+
+/// A stream, until its user drops it or it is reset.
+pub(super) type Slot = Arc<Mutex<Option<yamux::Stream>>>;
+
+/// The allowance of each connected peer.
+#[derive(Clone)]
+pub(crate) struct Allowances {
+    limit: usize,
+    all: Arc<Mutex<BTreeMap<PeerId, Weak<Mutex<Account>>>>>,
+}
+
+impl Allowances {
+    pub(crate) fn new(limit: usize) -> Allowances {
+        Allowances { limit, all: Arc::default() }
+    }
+
+    /// The allowance that all connections of the peer share, also those that are closing.
+    pub(crate) fn of(&self, peer: PeerId) -> Allowance {
+        let mut all = self.all.lock();
+        all.retain(|_, account| account.strong_count() > 0);
+        let new =
+            || Arc::new(Mutex::new(Account { limit: self.limit, to_name: Some(peer), ..Account::default() }));
+        let account = all.get(&peer).and_then(Weak::upgrade).unwrap_or_else(new);
+        all.insert(peer, Arc::downgrade(&account));
+        Allowance(account)
+    }
+}
+
+/// How many unread bytes a peer may have, and has.
+#[derive(Clone)]
+pub(crate) struct Allowance(Arc<Mutex<Account>>);
+
+#[derive(Default)]
+struct Account {
+    limit: usize,
+    /// The bytes of all streams and windows.
+    held: usize,
+    windows: usize,
+    /// The peer, until the log has named it.
+    to_name: Option<PeerId>,
+    /// Streams and connections have keys of their own, since a peer can use a stream's number again.
+    next_key: u64,
+    streams: BTreeMap<u64, Unread>,
+    connections: BTreeMap<u64, Link>,
+}
+
+/// The frames that the multiplexer holds for a stream. It keeps each until its last byte is read.
+struct Unread {
+    connection: u64,
+    number: u32,
+    /// `None` once the stream is dropped or reset.
+    slot: Option<Slot>,
+    lengths: VecDeque<usize>,
+    /// How much of the first frame is read.
+    read: usize,
+    bytes: usize,
+}
+
+#[derive(Default)]
+struct Link {
+    /// The key of each stream, by its number.
+    keys: BTreeMap<u32, u64>,
+    /// Streams that have ended here. The multiplexer goes on filling them until it can write their end.
+    ended: Vec<u64>,
+    /// The length of the frame that has just opened a stream, which has no key yet.
+    opening: usize,
+    /// Whether the latest write had to wait.
+    is_blocked: bool,
+    /// Waits until the peer is within its allowance again.
+    reader: Option<Waker>,
+}
+
+impl Account {
+    fn new_key(&mut self) -> u64 {
+        self.next_key += 1;
+        self.next_key
+    }
+
+    fn add(&mut self, key: u64, length: usize) {
+        if let Some(stream) = self.streams.get_mut(&key).filter(|_| length > 0) {
+            stream.lengths.push_back(length);
+            stream.bytes += length + FRAME_OVERHEAD;
+            self.held += length + FRAME_OVERHEAD;
+        }
+    }
+
+    fn release(&mut self, bytes: usize) {
+        let was_exceeded = self.held > self.limit;
+        self.held -= bytes;
+        if was_exceeded {
+            self.connections.values_mut().filter_map(|link| link.reader.take()).for_each(Waker::wake);
+        }
+    }
+
+    /// Drops the stream. Its bytes count until its connection has let go of them.
+    fn end(&mut self, key: u64) {
+        let Some(stream) = self.streams.get_mut(&key) else { return };
+        let Some(slot) = stream.slot.take() else { return };
+        drop(slot.lock().take());
+        match self.connections.get_mut(&stream.connection) {
+            Some(link) => link.ended.push(key),
+            None => self.forget(key),
+        }
+    }
+
+    fn forget(&mut self, key: u64) {
+        let Some(stream) = self.streams.remove(&key) else { return };
+        if let Some(link) = self
+            .connections
+            .get_mut(&stream.connection)
+            .filter(|link| link.keys.get(&stream.number) == Some(&key))
+        {
+            link.keys.remove(&stream.number);
+        }
+        self.release(stream.bytes);
+    }
+
+    /// Resets the stream that holds most, unless more than that is about to be freed anyway.
+    fn make_room(&mut self) {
+        let ended: usize =
+            self.streams.values().filter(|stream| stream.slot.is_none()).map(|stream| stream.bytes).sum();
+        let open = self.streams.iter().filter(|(_, stream)| stream.slot.is_some() && stream.bytes > ended);
+        let Some((&key, _)) = open.max_by_key(|(_, stream)| stream.bytes) else { return };
+        self.end(key);
+        if let Some(peer) = self.to_name.take() {
+            tracing::warn!(topic = "p2p", %peer, "a peer has sent more than this node may hold unread, so its fullest streams are reset");
+        }
+    }
+}
+
+impl Allowance {
+    /// An allowance that nothing else shares.
+    pub(crate) fn of_its_own(limit: usize) -> Allowance {
+        Allowance(Arc::new(Mutex::new(Account { limit, ..Account::default() })))
+    }
+
+    /// Counts the receive window of a connection that bounds its unread bytes itself. `None` if such windows would take more than three
+    /// quarters of the allowance.
+    pub(crate) fn reserve(&self, bytes: usize) -> Option<Window> {
+        let mut account = self.0.lock();
+        (account.windows + bytes <= account.limit / 4 * 3).then(|| {
+            (account.windows, account.held) = (account.windows + bytes, account.held + bytes);
+            Window { allowance: self.clone(), bytes }
+        })
+    }
+
+    pub(super) fn connect(&self) -> Share {
+        let mut account = self.0.lock();
+        let key = account.new_key();
+        account.connections.insert(key, Link::default());
+        Share { allowance: self.clone(), key }
+    }
+
+    /// The user of the stream has read so many bytes.
+    pub(super) fn note_read(&self, key: u64, bytes: usize) {
+        let mut account = self.0.lock();
+        let Some(stream) = account.streams.get_mut(&key) else { return };
+        let before = stream.bytes;
+        stream.read += bytes;
+        while let Some(length) = stream.lengths.pop_front_if(|length| *length <= stream.read) {
+            stream.read -= length;
+            stream.bytes -= length + FRAME_OVERHEAD;
+        }
+        let freed = before - stream.bytes;
+        account.release(freed);
+    }
+
+    /// The user of the stream has dropped it.
+    pub(super) fn end(&self, key: u64) {
+        self.0.lock().end(key);
+    }
+
+    #[cfg(test)]
+    pub(super) fn held(&self) -> usize {
+        self.0.lock().held
+    }
+}
+
+/// A receive window that counts against an allowance until it is dropped.
+pub(crate) struct Window {
+    allowance: Allowance,
+    bytes: usize,
+}
+
+impl Drop for Window {
+    fn drop(&mut self) {
+        let mut account = self.allowance.0.lock();
+        account.windows -= self.bytes;
+        account.release(self.bytes);
+    }
+}
+
+/// One connection's part of an allowance.
+pub(super) struct Share {
+    pub(super) allowance: Allowance,
+    key: u64,
+}
+
+impl Share {
+    fn with_link<T: Default>(&self, change: impl FnOnce(&mut Link) -> T) -> T {
+        self.allowance.0.lock().connections.get_mut(&self.key).map(change).unwrap_or_default()
+    }
+
+    /// Counts a new stream from now on, and returns its key. One that the peer has opened begins with the data of the opening frame.
+    pub(super) fn open(&self, number: u32, slot: Slot, is_inbound: bool) -> u64 {
+        let mut account = self.allowance.0.lock();
+        let key = account.new_key();
+        let stream = Unread {
+            connection: self.key,
+            number,
+            slot: Some(slot),
+            lengths: VecDeque::new(),
+            read: 0,
+            bytes: 0,
+        };
+        account.streams.insert(key, stream);
+        let link = account.connections.entry(self.key).or_default();
+        link.keys.insert(number, key);
+        let opening = if is_inbound { std::mem::take(&mut link.opening) } else { 0 };
+        account.add(key, opening);
+        key
+    }
+
+    /// A frame has arrived whole, with so many bytes of data. The multiplexer discards data for a stream that it does not have.
+    pub(super) fn note_frame(&self, number: u32, opens_stream: bool, length: usize) {
+        let mut account = self.allowance.0.lock();
+        let Some(link) = account.connections.get_mut(&self.key) else { return };
+        if opens_stream {
+            link.opening = length;
+        } else if let Some(&key) = link.keys.get(&number) {
+            account.add(key, length);
+        }
+    }
+
+    /// Ready when the connection may read another frame.
+    pub(super) fn poll_room(&self, cx: &mut Context<'_>) -> Poll<()> {
+        let mut account = self.allowance.0.lock();
+        if account.held <= account.limit {
+            return Poll::Ready(());
+        }
+        account.connections.entry(self.key).or_default().reader = Some(cx.waker().clone());
+        account.make_room();
+        Poll::Pending
+    }
+
+    pub(super) fn note_write(&self, is_blocked: bool) {
+        self.with_link(|link| link.is_blocked = is_blocked);
+    }
+
+    /// Lets the multiplexer work. If it has come to rest with nothing left to write, it has let go of the streams that had ended before.
+    pub(super) fn during<T>(&self, work: impl FnOnce() -> Poll<T>) -> Poll<T> {
+        let ended = self.with_link(|link| link.ended.len());
+        let result = work();
+        if ended > 0 && result.is_pending() {
+            let gone: Vec<u64> = self.with_link(|link| {
+                if link.is_blocked { Vec::new() } else { link.ended.drain(..ended).collect() }
+            });
+            let mut account = self.allowance.0.lock();
+            gone.into_iter().for_each(|key| account.forget(key));
+        }
+        result
+    }
+}
+
+impl Drop for Share {
+    fn drop(&mut self) {
+        let mut account = self.allowance.0.lock();
+        let ended = account.connections.remove(&self.key).map(|link| link.ended).unwrap_or_default();
+        ended.into_iter().for_each(|key| account.forget(key));
+    }
+}
