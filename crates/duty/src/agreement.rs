@@ -150,11 +150,6 @@ impl Agreement {
         self.config.leader(round)
     }
 
-    /// When the timer of the wire ends the round unless a proposal doubles it.
-    pub(crate) fn end_of(&self, round: Round) -> Time {
-        self.config.timer.deadline(round, false)
-    }
-
     /// Makes the round the current one.
     pub(crate) fn enter(&mut self, round: Round, cause: Cause, now: Time) {
         self.round = round;

@@ -242,8 +242,6 @@ pub enum SkipCause {
     ValueRefused,
     /// The round has taken longer than the measured round trips explain.
     PatienceOver,
-    /// The timer would end the round before its messages can arrive, by the measured round trips.
-    RoundTooShort,
 }
 
 impl SkipCause {
@@ -254,7 +252,6 @@ impl SkipCause {
             SkipCause::ViewsDiffer => "views_differ",
             SkipCause::ValueRefused => "value_refused",
             SkipCause::PatienceOver => "patience_over",
-            SkipCause::RoundTooShort => "round_too_short",
         }
     }
 }

@@ -3,6 +3,10 @@
 use crate::quorum::{faults, quorum};
 use crate::{PeerIndex, Round, Time, Timer};
 
+/// A slow timer's period is longer than so many rounds. With a round trip of three seconds that is enough for a first round that fails, and
+/// for one more.
+const LEAST_SLOW_ROUNDS: u64 = 12;
+
 /// The configuration of one instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Config {
@@ -65,6 +69,14 @@ impl Config {
             true => end.plus_ms(-i64::from(self.timer.round_ms)),
             false => end,
         }
+    }
+
+    /// When a slow timer ends `round`: with the last round of its period. A period has one round more than a multiple of the peers, so that
+    /// each begins with the next leader.
+    pub(crate) fn slow_deadline(&self, round: Round) -> Time {
+        let period = LEAST_SLOW_ROUNDS.next_multiple_of(self.peers as u64) + 1;
+        let last = round.number().checked_next_multiple_of(period).and_then(Round::new);
+        self.timer.deadline(last.unwrap_or(round), false)
     }
 
     pub(crate) fn quorum(&self) -> usize {

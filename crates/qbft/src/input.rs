@@ -41,6 +41,9 @@ pub enum Input {
     Follow(Hash),
     /// A peer is reachable again, and may have missed messages of this node.
     Connected(PeerIndex),
+    /// Whether the lines are too slow for the timer's rounds. A slow timer ends rounds only at every so many of its deadlines, and then all
+    /// those that are over. So all nodes are in the same round at those moments, whichever timer they have.
+    SlowTimer(bool),
     /// The [deadline](crate::Instance::deadline) has passed.
     Tick,
 }

@@ -51,8 +51,7 @@ pub struct Instance {
     round: Round,
     /// Whether the timer of the round is doubled.
     doubled: bool,
-    /// Until when round 1 lasts, if the timer would end it sooner.
-    first_round_until: Option<Time>,
+    has_slow_timer: bool,
     /// pr and pv: the last quorum of PREPAREs of a round that was current.
     prepared: Option<Prepared>,
     /// The justified proposal of the highest round. It proves that a quorum has left earlier rounds.
@@ -117,7 +116,7 @@ impl Instance {
             wishes: vec![Round::FIRST; config.peers],
             round: Round::FIRST,
             doubled: false,
-            first_round_until: None,
+            has_slow_timer: false,
             prepared: None,
             proposal: None,
             verdicts: BTreeMap::new(),
@@ -146,6 +145,7 @@ impl Instance {
             Input::Dismiss(value) => _ = self.verdicts.insert(value, Verdict::Dismissed),
             Input::Follow(value) => self.follow(value, out),
             Input::Connected(peer) => self.repeat_to(peer, out),
+            Input::SlowTimer(is_slow) => self.has_slow_timer = is_slow,
             Input::Tick => {}
         }
         self.try_rules(out);
@@ -160,15 +160,16 @@ impl Instance {
     /// Every step can change this time. After a step it is later than that step's `now`.
     pub fn deadline(&self) -> Option<Time> {
         (self.started && !self.decided && self.config.role == Role::Voter).then(|| {
-            let end = self.config.deadline(self.round, self.doubled && !self.is_proposal_dismissed());
-            self.first_round_until.filter(|_| self.round == Round::FIRST).map_or(end, |until| end.max(until))
+            match self.has_slow_timer {
+                true => self.config.slow_deadline(self.round),
+                false => self.config.deadline(self.round, self.doubled && !self.is_proposal_dismissed()),
+            }
         })
     }
 
-    /// Lets round 1 last until that time at least, for lines on which its votes arrive after its timer. An earlier time than before changes
-    /// nothing. Peers need not do the same: f + 1 of them that leave the round move this node too.
-    pub fn prolong_first_round(&mut self, until: Time) {
-        self.first_round_until = self.first_round_until.max(Some(until));
+    /// Whether [`Input::SlowTimer`] has made the timer slow.
+    pub fn has_slow_timer(&self) -> bool {
+        self.has_slow_timer
     }
 
     /// The round in which this node is voting. `None` before the start, after the decision, and for an observer.

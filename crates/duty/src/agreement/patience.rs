@@ -2,7 +2,7 @@
 
 use qbft::{Hash, Round, Time};
 
-/// Patience doubles at most so often. By then the timer of the wire ends the rounds sooner.
+/// Patience doubles at most so often. By then even a slow timer ends the rounds sooner.
 const MOST_DOUBLINGS: u32 = 10;
 
 /// One node's patience with the rounds of one instance.
@@ -54,10 +54,17 @@ impl Patience {
         self.exhausted = self.exhausted.saturating_add(1);
     }
 
+    /// The timer has ended a round. If patience was still waiting, that counts as run out, or it could never grow beyond the timer's round.
+    pub(crate) fn outlast_round(&mut self) {
+        if self.check_at.take().is_some() {
+            self.run_out();
+        }
+    }
+
     /// The doublings with which the next instance begins, after a round that has decided within `took_ns`.
     ///
     /// They are those that this round has needed, so an outage teaches nothing, and one quick round takes back only one. They are never more
-    /// than this instance had, so Byzantine peers that delay each round to its last moment cannot raise them.
+    /// than this instance had, so a Byzantine leader that delays its round to the last moment does not raise them.
     pub(crate) fn to_remember(&self, first_ns: i64, took_ns: i64) -> u32 {
         let is_enough = |doublings: &u32| first_ns.saturating_mul(1 << doublings) >= took_ns;
         (self.remembered.saturating_sub(1)..self.doublings()).find(is_enough).unwrap_or(self.doublings())

@@ -31,6 +31,8 @@ pub struct Side {
 #[derive(Debug)]
 pub(crate) struct ClusterBeaconNodes {
     reports: Vec<Option<BeaconReport>>,
+    /// The slot of each node's head before the one in its report.
+    earlier_heads: Vec<Option<Slot>>,
     diverse: VecDeque<Checkpoints>,
     split: Vec<Side>,
     /// In how many slots in a row the reports have contradicted `split` on whether there is one.
@@ -41,6 +43,7 @@ impl ClusterBeaconNodes {
     pub(crate) fn new(nodes: usize) -> ClusterBeaconNodes {
         ClusterBeaconNodes {
             reports: vec![None; nodes],
+            earlier_heads: vec![None; nodes],
             diverse: VecDeque::new(),
             split: Vec::new(),
             doubts: 0,
@@ -56,6 +59,10 @@ impl ClusterBeaconNodes {
         let Some(kept) = self.reports.get_mut(usize::from(node.0)) else { return false };
         report.endpoints.truncate(BeaconReport::MOST_ENDPOINTS);
         let is_news = !kept.as_ref().is_some_and(|kept| kept.has_checkpoints_of(&report));
+        let head_slot = kept.as_ref().and_then(|kept| kept.head_slot);
+        if head_slot != report.head_slot {
+            self.earlier_heads[usize::from(node.0)] = head_slot;
+        }
         *kept = Some(report);
         is_news
     }
@@ -87,19 +94,24 @@ impl ClusterBeaconNodes {
 
     /// The newest slot that the head of an honest peer has reached for certain.
     pub(crate) fn peers_head_slot(&self, me: PeerIndex) -> Option<Slot> {
-        self.head_slot_of_more_than(qbft::faults(self.reports.len()), me)
+        let heads = self.heads_of_peers(me).map(|(head, _)| head);
+        reached_by_more_than(qbft::faults(self.reports.len()), heads)
     }
 
-    /// The newest slot that the heads of so many peers have reached that every quorum has one of them. They are more than f.
-    pub(crate) fn unavoidable_head_slot(&self, me: PeerIndex) -> Option<Slot> {
-        self.head_slot_of_more_than(self.reports.len() - qbft::quorum(self.reports.len()), me)
+    /// The newest slot before the present one that the heads of so many peers have reached that every quorum has one of them. The present
+    /// slot's block may still be on its way to this node, after any number of empty slots.
+    pub(crate) fn unavoidable_head_slot(&self, me: PeerIndex, present: Slot) -> Option<Slot> {
+        let before =
+            |(head, earlier)| [Some(head), earlier].into_iter().flatten().find(|slot| *slot < present);
+        let heads = self.heads_of_peers(me).filter_map(before);
+        reached_by_more_than(self.reports.len() - qbft::quorum(self.reports.len()), heads)
     }
 
-    fn head_slot_of_more_than(&self, count: usize, me: PeerIndex) -> Option<Slot> {
-        let peers = self.reports.iter().enumerate().filter(|(node, _)| *node != usize::from(me.0));
-        let mut slots: Vec<Slot> = peers.filter_map(|(_, report)| report.as_ref()?.head_slot).collect();
-        slots.sort_unstable();
-        slots.into_iter().nth_back(count)
+    /// The slot of each peer's head, and of the one before.
+    fn heads_of_peers(&self, me: PeerIndex) -> impl Iterator<Item = (Slot, Option<Slot>)> {
+        let all = self.reports.iter().zip(&self.earlier_heads).enumerate();
+        let peers = all.filter(move |(node, _)| *node != usize::from(me.0));
+        peers.filter_map(|(_, (report, earlier))| Some((report.as_ref()?.head_slot?, *earlier)))
     }
 
     /// The sides of the split, the one with most nodes first. Empty if there is no split.
@@ -155,6 +167,12 @@ impl ClusterBeaconNodes {
     }
 }
 
+fn reached_by_more_than(count: usize, heads: impl Iterator<Item = Slot>) -> Option<Slot> {
+    let mut slots: Vec<Slot> = heads.collect();
+    slots.sort_unstable();
+    slots.into_iter().nth_back(count)
+}
+
 #[cfg(test)]
 mod tests {
     use eth::{Checkpoint, Root};
@@ -198,10 +216,23 @@ mod tests {
                     PeerIndex(*peer),
                     BeaconReport { head_slot: Some(Slot(9)), ..BeaconReport::default() },
                 );
-                cluster.unavoidable_head_slot(PeerIndex(0)).is_some()
+                cluster.unavoidable_head_slot(PeerIndex(0), Slot(10)).is_some()
             });
             assert_eq!(first, Some(needed), "{nodes} nodes");
         }
+    }
+
+    #[test]
+    fn the_present_slots_block_after_empty_slots_is_not_yet_unavoidable() {
+        let mut cluster = ClusterBeaconNodes::new(4);
+        for (peer, slot) in [(1, 5), (2, 5), (1, 8), (2, 8), (1, 8)] {
+            cluster.hear(
+                PeerIndex(peer),
+                BeaconReport { head_slot: Some(Slot(slot)), ..BeaconReport::default() },
+            );
+        }
+        let unavoidable = [8, 9].map(|present| cluster.unavoidable_head_slot(PeerIndex(0), Slot(present)));
+        assert_eq!(unavoidable, [Some(Slot(5)), Some(Slot(8))]);
     }
 
     #[test]

@@ -340,10 +340,7 @@ impl LocalBeaconNodes {
 
     /// Whether all beacon nodes lack blocks that peers have had for some time. `of_peers` is a slot that their heads have reached.
     pub(crate) fn are_behind(&self, of_peers: Option<Slot>, now: Time) -> bool {
-        // The present slot's block may be on its way, after any number of empty slots.
-        let present = self.window.slot_at(now);
-        lag(self.best_slot(now), of_peers.map(|slot| slot.min(Slot(present.0.saturating_sub(1)))))
-            >= BEHIND_SLOTS
+        lag(self.best_slot(now), of_peers) >= BEHIND_SLOTS
     }
 
     /// The slot that a head should have reached. `of_peers` is one that an honest peer has reached.

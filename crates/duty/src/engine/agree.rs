@@ -166,6 +166,7 @@ impl Engine {
                 if matches!(duty.kind, DutyKind::InfoSync | DutyKind::PayloadAttestation)
                     && agreement.started == Some(now) => {}
             qbft::Output::RoundTimedOut { round, leader, missing } => {
+                self.agreement(duty).patience.outlast_round();
                 out.push(Output::Notice(Notice::RoundTimeout { duty, round, leader, missing }));
             }
             qbft::Output::Fault(qbft::Fault { peer, kind }) => {

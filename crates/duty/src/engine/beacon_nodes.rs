@@ -204,7 +204,8 @@ impl Engine {
     /// Whether the peers' heads show that all local beacon nodes lack the latest blocks, as one without gossip does while it calls itself
     /// synced. This node then leads no round: its block would begin a fork, and its attestation data would name an old head.
     pub(super) fn is_behind(&self) -> bool {
-        self.beacon.local.are_behind(self.beacon.cluster.unavoidable_head_slot(self.config.me), self.now)
+        let of_peers = self.beacon.cluster.unavoidable_head_slot(self.config.me, self.slot_at(self.now));
+        self.beacon.local.are_behind(of_peers, self.now)
     }
 
     /// Whether this node has nothing good to propose in the agreement, and so wants its rounds skipped.

@@ -19,6 +19,9 @@ const BUILD_BUDGET_WITH_BUILDERS_MS: i64 = 1_500;
 /// honest one, whose round trip does not show how long its checks take.
 const BLOCK_VOTES_MS: i64 = 1_000;
 
+/// The patience for a round trip of 800 ms. On slower lines a proposal no longer arrives within the second that the timer gives a round.
+const SLOW_ROUND_NS: i64 = 2_500_000_000;
+
 /// The time that a byte takes on the uplink of a home, at 25 Mbit/s.
 const BYTE_NS: i64 = 320;
 
@@ -30,9 +33,9 @@ impl Engine {
         }
         if self.is_fast() {
             self.agreement(duty).patience.is_on = true;
-            self.prolong_first_round(duty);
             self.prepare_own_value(duty, out);
         }
+        self.fit_timer(duty, out);
         self.skip_if_due(duty, out);
     }
 
@@ -43,11 +46,15 @@ impl Engine {
         state.agreement.as_deref().filter(|agreement| agreement.instance.round() == Some(agreement.round))
     }
 
-    /// Gives round 1 the time that slow lines need. All nodes begin it together, whereas they must agree on a later round that is long enough.
-    fn prolong_first_round(&mut self, duty: Duty) {
-        if let Some(needed_ns) = self.voting(duty).and_then(|agreement| self.long_round_ns(duty, agreement)) {
-            let until = Time(self.window.due(duty).0.saturating_add(needed_ns));
-            self.agreement(duty).instance.prolong_first_round(until);
+    /// Makes the timer slow while a round needs much more than the timer gives it. Only measured round trips count for that: patience also
+    /// grows while beacon nodes disagree or too few nodes run, and the timer must go on bounding those rounds.
+    fn fit_timer(&mut self, duty: Duty, out: &mut Vec<Output>) {
+        let Some(agreement) = self.voting(duty) else { return };
+        let patience_ns = agreement.patience.length_ns(self.patience_with_lines_ns(duty));
+        let is_slow =
+            patience_ns.min(self.presence.longest_round_ns(self.now)) > SLOW_ROUND_NS && self.is_fast();
+        if is_slow != agreement.instance.has_slow_timer() {
+            self.drive(duty, qbft::Input::SlowTimer(is_slow), out);
         }
     }
 
@@ -83,28 +90,15 @@ impl Engine {
             return;
         };
         let (round, leader) = (agreement.round, agreement.leader());
-        let long_round_ns = self.long_round_ns(duty, agreement);
-        let is_too_short = |needed_ns: i64| {
-            round > Round::FIRST
-                && agreement.instance.proposal().is_none()
-                && agreement.end_of(round).0 < since.0.saturating_add(needed_ns)
-        };
         // Hopeless rounds pass within a round trip. They are limited, or an instance that cannot decide would send messages without end.
         let may_hurry = round.number() <= 2 * self.config.peers as u64;
         let hopeless = self.why_hopeless(duty, agreement).filter(|_| may_hurry);
         let cause = match (hopeless, self.patience_ends(duty, agreement, since)) {
             (Some(cause), _) => cause,
             (None, Some(end)) if end <= now => SkipCause::PatienceOver,
-            _ if long_round_ns.is_some_and(is_too_short) => SkipCause::RoundTooShort,
             (None, end) => return self.agreement(duty).patience.check_at = end,
         };
-        // The leader of a round that is too short has had no turn, and keeps it.
-        let keeps_turn = cause == SkipCause::RoundTooShort && self.is_present(leader, duty, agreement);
-        let next = if keeps_turn { Some(round) } else { self.next_present_round(duty, agreement) };
-        let Some(next) = next else { return };
-        // The wishes themselves take up to a round's time to agree.
-        let until = long_round_ns.map(|needed_ns| Time(now.0.saturating_add(needed_ns.saturating_mul(2))));
-        let target = until.map_or(next, |until| self.round_lasting_until(agreement, next, until));
+        let Some(target) = self.next_present_round(duty, agreement) else { return };
         if cause == SkipCause::PatienceOver {
             self.agreement(duty).patience.run_out();
         }
@@ -143,23 +137,6 @@ impl Engine {
             DutyKind::Proposer => self.presence.block_patience_ns(self.now),
             _ => self.presence.patience_ns(self.now),
         }
-    }
-
-    /// The time that a round needs, if that is more than the timer of the wire gives each round. Only measured round trips count for it:
-    /// patience also grows while beacon nodes disagree or too few nodes run, and the timer must go on bounding those rounds.
-    fn long_round_ns(&self, duty: Duty, agreement: &Agreement) -> Option<i64> {
-        let patience_ns = agreement.patience.length_ns(self.patience_with_lines_ns(duty));
-        let needed_ns = patience_ns.min(self.presence.longest_round_ns(self.now));
-        Some(needed_ns).filter(|needed_ns| *needed_ns > i64::from(self.config.rules.round_ms) * 1_000_000)
-    }
-
-    /// The first round from this one on that has the same leader, and whose timer runs until that time. Deadlines are absolute, so a
-    /// distant round is a long one, also for peers that only echo the wish.
-    fn round_lasting_until(&self, agreement: &Agreement, first: Round, until: Time) -> Round {
-        let turn_after = |round: &Round| Round::new(round.number().checked_add(self.config.peers as u64)?);
-        std::iter::successors(Some(first), turn_after)
-            .find(|round| agreement.end_of(*round) >= until)
-            .unwrap_or(first)
     }
 
     /// Keeps for the next instance of this kind how much patience the deciding round has needed.

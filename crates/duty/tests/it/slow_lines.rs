@@ -54,10 +54,10 @@ fn an_instance_that_has_missed_its_early_rounds_still_decides() {
     let mut world = slow(apart(4, 2_000), 1);
     world.run_until(world.at(3, 1_000));
     world.nodes[0].beacon.is_up = false;
-    world.run_until(world.at(3, 11_500));
+    world.run_until(world.at(4, 4_500));
     world.nodes[0].beacon.is_up = true;
     world.run_until_slot(7);
-    assert!(world.decided_in(1, attesting(3)).is_some_and(|round| round > 8));
+    assert!(world.decided_in(1, attesting(3)).is_some_and(|round| round > 13));
 }
 
 #[test]
@@ -72,10 +72,10 @@ fn a_block_is_made_with_a_round_trip_of_more_than_a_second() {
 fn patience_that_a_far_node_has_needed_is_remembered() {
     let mut world = slow(Settings { far_node: Some((3, 1_000)), ..apart(4, 20) }, 0);
     world.make_liar(2, Liar::OnlyLeader);
-    world.nodes.iter_mut().for_each(|node| node.beacon.block_ms = Some(3_950));
-    world.run_until_slot(16);
+    (0..4).for_each(|node| world.nodes[node].beacon.head = node as u8 % 2);
+    world.run_until_slot(20);
     let rounds: Vec<Option<u64>> = (3..15).map(|slot| world.decided_in(0, attesting(slot))).collect();
-    // The far node leads round 1 in every fourth slot. In the others a proposal doubles that round, which is enough.
-    assert!(rounds[4] > Some(1) && rounds[5..].iter().all(|round| *round == Some(1)), "{rounds:?}");
-    world.assert_no_vote_missed(7..15);
+    // The first instances run the quick timer until patience has grown, and decide in the second period of the slow one.
+    assert!(rounds[0] > Some(13), "{rounds:?}");
+    assert!(rounds[2..].iter().all(|round| matches!(round, Some(2 | 3))), "{rounds:?}");
 }

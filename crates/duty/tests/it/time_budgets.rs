@@ -7,13 +7,13 @@ use duty::{
     SkipCause, Time, Value,
 };
 use eth::{Epoch, Fork, Slot};
-use qbft::{Hash, Kind, Round};
+use qbft::{Hash, Kind};
 use sim::world::beacon::{Beacon, Builds, value};
 use sim::world::chain::{FEE_RECIPIENT, block_root};
 use sim::world::fake::group_sign;
 use sim::world::{BeaconSetup, attesting, head_event, of_kind, proposing};
 
-use crate::homes::{is_ready, node_at_a_distance, tell};
+use crate::homes::{is_ready, node_at_a_distance};
 use crate::node::{Node, Outputs, said};
 
 /// Peer 2 leads round 1 of this slot's block.
@@ -26,7 +26,7 @@ const NEAR: [i64; 3] = [80; 3];
 
 /// When the first output that is meant comes, while nothing arrives but the peers' statuses of each second.
 fn first(node: &mut Node, round_trips_ms: [i64; 3], is_meant: impl Fn(&Output) -> bool) -> Time {
-    for _ in 0..12 {
+    for _ in 0..24 {
         if node.wake_until(node.now.plus_ms(1_000), &is_meant).is_some() {
             return node.now;
         }
@@ -36,7 +36,7 @@ fn first(node: &mut Node, round_trips_ms: [i64; 3], is_meant: impl Fn(&Output) -
             }
         }
     }
-    panic!("it has not come within a slot");
+    panic!("it has not come within two slots");
 }
 
 fn is_impatient(output: &Output) -> bool {
@@ -76,13 +76,8 @@ fn patience_with_an_attestation_is_three_round_trips_to_the_nearest_quorum_and_t
         let mut node = node_at_a_distance(Fork::Fulu, (VOTE, 3_999), round_trips_ms, |_| {});
         let own = node.vote(VOTE, 0);
         node.fetched(attesting(VOTE), &own);
-        let is_over = |output: &Output| {
-            is_impatient(output) || matches!(output, Output::Notice(Notice::RoundTimeout { .. }))
-        };
-        // On slow lines round 1 is prolonged by the patience for round trips alone, and so ends first.
-        let end = node.time(VOTE, 3_999 + patience_ms);
-        let end = if patience_ms > 1_000 { end } else { with_upload(end, &own) };
-        assert_eq!(first(&mut node, round_trips_ms, is_over), end, "{round_trips_ms:?}");
+        let end = with_upload(node.time(VOTE, 3_999 + patience_ms), &own);
+        assert_eq!(first(&mut node, round_trips_ms, is_impatient), end, "{round_trips_ms:?}");
     }
 }
 
@@ -151,20 +146,12 @@ fn each_peer_has_a_round_trip_and_30_ms_to_send_a_value() {
 }
 
 #[test]
-fn on_slow_lines_a_round_is_too_short_unless_its_timer_has_the_whole_patience_left() {
-    // Round 8 ends 8 s after the due time, and patience is 6.1 s.
-    for (entered_ms, expected) in [(1_900, None), (1_901, Some(16))] {
-        let (mut node, duty) =
-            (node_at_a_distance(Fork::Fulu, (VOTE, 3_999), [2_000; 3], |_| {}), attesting(VOTE));
-        node.at(VOTE, 3_999 + entered_ms);
-        let round = Round::new(8).expect("not zero");
-        tell(&mut node, 1, PeerMessage::Skip { duty, round });
-        let entered = tell(&mut node, 2, PeerMessage::Skip { duty, round });
-        let wishes = entered.0.iter().filter_map(|output| match output {
-            Output::SendMessage { message: PeerMessage::Skip { round, .. }, .. } => Some(round.number()),
-            _ => None,
-        });
-        assert_eq!(wishes.filter(|wish| *wish > 8).max(), expected, "{entered_ms} ms: {entered:?}");
+fn the_timer_is_slow_beyond_a_round_trip_of_800_ms() {
+    for (round_trips_ms, first_round_ms) in [([800; 3], 1_000), ([801; 3], 13_000), ([80, 80, 3_000], 1_000)]
+    {
+        let mut node = node_at_a_distance(Fork::Fulu, (VOTE, 3_999), round_trips_ms, |_| {});
+        let is_timeout = |output: &Output| matches!(output, Output::Notice(Notice::RoundTimeout { .. }));
+        assert_eq!(first(&mut node, round_trips_ms, is_timeout), node.time(VOTE, 3_999 + first_round_ms));
     }
 }
 

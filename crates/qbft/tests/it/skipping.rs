@@ -138,14 +138,19 @@ fn a_decided_node_answers_sixteen_wishes_of_a_peer_and_has_none_itself() {
 }
 
 #[test]
-fn only_round_1_is_prolonged_and_never_shortened() {
-    let mut node = Node::started(3);
-    let deadlines = [500, 3_000, 2_000].map(|ms| {
-        node.instance.prolong_first_round(qbft::Time(0).plus_ms(ms));
-        node.deadline_ms()
-    });
-    assert_eq!(deadlines, [1_000, 3_000, 3_000].map(Some));
-    node.skip(0, 2);
-    node.skip(1, 2);
-    assert_eq!(node.deadline_ms(), Some(2_000), "the timer of round 2");
+fn a_slow_timer_ends_all_rounds_of_a_period_together_and_the_next_has_the_next_leader() {
+    for (peers, period) in [(4, 13), (7, 15), (13, 14)] {
+        let (mut instance, mut out) = (qbft::Instance::new(config(peers), PeerIndex(3)), Vec::new());
+        let at = |seconds: u64| qbft::Time(0).plus_ms(seconds as i64 * 1_000);
+        let mut step = |seconds, input| {
+            instance.step(at(seconds), input, &mut out);
+            instance.round().zip(instance.deadline())
+        };
+        step(0, Input::Start);
+        assert_eq!(step(0, Input::SlowTimer(true)), Some((round(1), at(period))));
+        assert_eq!(step(period - 1, Input::Tick), Some((round(1), at(period))));
+        assert_eq!(step(period, Input::Tick), Some((round(period + 1), at(2 * period))));
+        assert_eq!(config(peers).leader(round(period + 1)), config(peers).leader(round(2)));
+        assert_eq!(step(period + 3, Input::SlowTimer(false)), Some((round(period + 4), at(period + 4))));
+    }
 }

@@ -182,7 +182,6 @@ kinds! {
         Notice::SkipAsked { cause: SkipCause::ViewsDiffer, .. } => SkipsViewsDiffer,
         Notice::SkipAsked { cause: SkipCause::ValueRefused, .. } => SkipsValueRefused,
         Notice::SkipAsked { cause: SkipCause::PatienceOver, .. } => SkipsPatienceOver,
-        Notice::SkipAsked { cause: SkipCause::RoundTooShort, .. } => SkipsRoundTooShort,
         Notice::Protocol(_) => Protocol,
         Notice::BeaconNodes(_) => BeaconNodes,
         Notice::BeaconNode { condition: Condition::Healthy, .. } => BeaconNodeHealthy,
