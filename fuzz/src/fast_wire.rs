@@ -59,6 +59,7 @@ pub(crate) fn peer_message_seeds() -> Vec<Vec<u8>> {
         votes_from: Some(slot),
         failed: vec![duty],
         needs_full_blocks: true,
+        has_slow_lines: false,
         sent_at: Time(5),
         echo: Some(Time(-1)),
     };

@@ -82,6 +82,8 @@ pub struct PeerStatus {
     pub failed: Vec<Duty>,
     /// Whether its validator client signs only full blocks, so that leaders must not blind theirs.
     pub needs_full_blocks: bool,
+    /// Whether its nearest quorum is too far for the rounds of the wire's timer.
+    pub has_slow_lines: bool,
     /// When it was sent, by the sender's clock.
     pub sent_at: Time,
     /// `sent_at` of the receiver's latest status, plus the time for which the sender has had that status. The receiver's clock is

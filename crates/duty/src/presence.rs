@@ -18,6 +18,9 @@ const ASSUMED_ROUND_TRIP_NS: i64 = 300_000_000;
 /// The longest round trip that counts.
 const LONGEST_ROUND_TRIP_NS: i64 = 3_000_000_000;
 
+/// The patience for a round trip of 800 ms. On slower lines a proposal no longer arrives within the second that the timer gives a round.
+pub(crate) const SLOW_ROUND_NS: i64 = 2_500_000_000;
+
 /// The median of so many round trips counts, so that one status which waited behind a block changes nothing.
 const SAMPLES: usize = 5;
 
@@ -80,7 +83,7 @@ impl Presence {
         }
     }
 
-    /// Keeps a peer's status. True if that may change in which instances the peer is present.
+    /// Keeps a peer's status. True if that may change in which instances the peer is present, or which timer they have.
     pub(crate) fn hear(&mut self, peer: PeerIndex, mut status: PeerStatus, now: Time) -> bool {
         let peer = self.peers.entry(peer).or_default();
         if let Some(round_trip_ns) =
@@ -90,8 +93,10 @@ impl Presence {
             peer.round_trips_ns.truncate(SAMPLES);
         }
         status.failed.truncate(PeerStatus::MOST_FAILED);
-        let is_same =
-            |known: &PeerStatus| known.votes_from == status.votes_from && known.failed == status.failed;
+        let is_same = |known: &PeerStatus| {
+            (known.votes_from, known.has_slow_lines) == (status.votes_from, status.has_slow_lines)
+                && known.failed == status.failed
+        };
         let is_news = !peer.status(now).is_some_and(is_same);
         peer.status = Some((now, status));
         is_news
@@ -179,7 +184,17 @@ impl Presence {
         patience_ns(self.round_trip_ns(now))
     }
 
-    /// The same for a block. The nearest quorum may include a Byzantine peer that withholds its votes in order to lead the next round
+    /// Whether even the nearest quorum is too far for the rounds of the wire's timer.
+    pub(crate) fn has_slow_lines(&self, now: Time) -> bool {
+        self.patience_ns(now) > SLOW_ROUND_NS
+    }
+
+    /// The peers that say so of themselves.
+    pub(crate) fn with_slow_lines(&self, now: Time) -> impl Iterator<Item = PeerIndex> {
+        self.those(move |peer| peer.status(now).is_some_and(|status| status.has_slow_lines))
+    }
+
+    /// The patience for a block. The nearest quorum may include a Byzantine peer that withholds its votes in order to lead the next round
     /// itself, so the farthest peer gets the time to vote too. It may be that peer, so it cannot raise the patience above a second.
     pub(crate) fn block_patience_ns(&self, now: Time) -> i64 {
         patience_ns(self.round_trip_ns(now).max(self.farthest_ns(now).min(ASSUMED_ROUND_TRIP_NS)))
@@ -228,6 +243,7 @@ mod tests {
             votes_from: Some(Slot(5)),
             failed: Vec::new(),
             needs_full_blocks: false,
+            has_slow_lines: false,
             sent_at: Time(0),
             echo: None,
         }

@@ -6,6 +6,7 @@ use qbft::{Hash, PeerIndex, Round, Time};
 
 use super::Engine;
 use crate::agreement::{Agreement, ValueStatus};
+use crate::presence::SLOW_ROUND_NS;
 use crate::{Duty, DutyKind, Notice, Output, SkipCause};
 
 /// How long after the start of the slot a leader may take to propose its block, however soon this node has its own.
@@ -18,9 +19,6 @@ const BUILD_BUDGET_WITH_BUILDERS_MS: i64 = 1_500;
 /// The least patience with a block that has arrived and is not refused. Without the vote of a Byzantine peer it needs that of the slowest
 /// honest one, whose round trip does not show how long its checks take.
 const BLOCK_VOTES_MS: i64 = 1_000;
-
-/// The patience for a round trip of 800 ms. On slower lines a proposal no longer arrives within the second that the timer gives a round.
-const SLOW_ROUND_NS: i64 = 2_500_000_000;
 
 /// The time that a byte takes on the uplink of a home, at 25 Mbit/s.
 const BYTE_NS: i64 = 320;
@@ -48,11 +46,14 @@ impl Engine {
 
     /// Makes the timer slow while a round needs much more than the timer gives it. Only measured round trips count for that: patience also
     /// grows while beacon nodes disagree or too few nodes run, and the timer must go on bounding those rounds.
+    ///
+    /// A node also follows f + 1 peers with slow lines. No quorum lacks all of them, and alone it would run ahead of their rounds.
     fn fit_timer(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(agreement) = self.voting(duty) else { return };
         let patience_ns = agreement.patience.length_ns(self.patience_with_lines_ns(duty));
-        let is_slow =
-            patience_ns.min(self.presence.longest_round_ns(self.now)) > SLOW_ROUND_NS && self.is_fast();
+        let needs_it = patience_ns.min(self.presence.longest_round_ns(self.now)) > SLOW_ROUND_NS;
+        let peers_need_it = self.presence.with_slow_lines(self.now).count() > qbft::faults(self.config.peers);
+        let is_slow = (needs_it || peers_need_it) && self.is_fast();
         if is_slow != agreement.instance.has_slow_timer() {
             self.drive(duty, qbft::Input::SlowTimer(is_slow), out);
         }

@@ -120,6 +120,7 @@ impl Engine {
             votes_from: self.votes_from(),
             failed: self.announced.failed.clone(),
             needs_full_blocks: self.config.rules.needs_full_blocks,
+            has_slow_lines: self.presence.has_slow_lines(self.now),
             sent_at: self.now,
             echo: self.presence.echo(peer, self.now),
         };

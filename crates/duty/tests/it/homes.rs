@@ -68,14 +68,20 @@ pub(crate) fn node_at_a_distance(
 
 /// The peer sends a status that shows this round trip.
 pub(crate) fn is_ready(node: &mut Node, peer: u8, round_trip_ms: i64) -> Outputs {
-    let status = PeerStatus {
+    let status = ready(node, round_trip_ms);
+    tell(node, peer, PeerMessage::Status(status))
+}
+
+/// That status.
+pub(crate) fn ready(node: &Node, round_trip_ms: i64) -> PeerStatus {
+    PeerStatus {
         votes_from: Some(Slot(0)),
         failed: Vec::new(),
         needs_full_blocks: false,
+        has_slow_lines: false,
         sent_at: node.now,
         echo: Some(node.now.plus_ms(-round_trip_ms)),
-    };
-    tell(node, peer, PeerMessage::Status(status))
+    }
 }
 
 pub(crate) fn tell(node: &mut Node, peer: u8, message: PeerMessage) -> Outputs {

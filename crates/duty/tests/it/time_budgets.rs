@@ -3,8 +3,8 @@
 use duty::beacon_nodes::Role::Main;
 use duty::chain::block_to_propose;
 use duty::{
-    BeaconNodeId, Config, Content, Duty, DutyKind, FetchInfo, Input, Notice, Output, PeerMessage, Signed,
-    SkipCause, Time, Value,
+    BeaconNodeId, Config, Content, Duty, DutyKind, FetchInfo, Input, Notice, Output, PeerMessage, PeerStatus,
+    Signed, SkipCause, Time, Value,
 };
 use eth::{Epoch, Fork, Slot};
 use qbft::{Hash, Kind};
@@ -13,7 +13,7 @@ use sim::world::chain::{FEE_RECIPIENT, block_root};
 use sim::world::fake::group_sign;
 use sim::world::{BeaconSetup, attesting, head_event, of_kind, proposing};
 
-use crate::homes::{is_ready, node_at_a_distance};
+use crate::homes::{is_ready, node_at_a_distance, ready, tell};
 use crate::node::{Node, Outputs, said};
 
 /// Peer 2 leads round 1 of this slot's block.
@@ -142,6 +142,28 @@ fn each_peer_has_a_round_trip_and_30_ms_to_send_a_value() {
             matches!(output, Output::SendMessage { message: PeerMessage::ValueRequest { .. }, .. })
         };
         assert_eq!(first(&mut node, round_trips_ms, is_request), node.time(VOTE, 4_000 + next_ms));
+    }
+}
+
+#[test]
+fn a_node_with_quick_lines_follows_two_slow_peers_and_not_one() {
+    for (slow_peers, times_out) in [(1, true), (2, false)] {
+        let mut node = node_at_a_distance(Fork::Fulu, (VOTE, 3_999), NEAR, |_| {});
+        for peer in 1..=slow_peers {
+            let status = PeerStatus { has_slow_lines: true, ..ready(&node, 80) };
+            tell(&mut node, peer, PeerMessage::Status(status));
+        }
+        let is_timeout = |output: &Output| matches!(output, Output::Notice(Notice::RoundTimeout { .. }));
+        assert_eq!(node.wake_until(node.time(VOTE, 5_500), is_timeout).is_some(), times_out, "{slow_peers}");
+    }
+}
+
+#[test]
+fn a_node_tells_its_peers_of_slow_lines() {
+    for (round_trips_ms, is_slow) in [([80, 800, 3_000], false), ([80, 801, 801], true)] {
+        let mut node = node_at_a_distance(Fork::Fulu, (VOTE, 0), round_trips_ms, |_| {});
+        let says_so = |output: &Output| matches!(output, Output::SendMessage { message: PeerMessage::Status(status), .. } if status.has_slow_lines);
+        assert_eq!(node.wake_until(node.time(VOTE, 1_500), says_so).is_some(), is_slow, "{round_trips_ms:?}");
     }
 }
 

@@ -387,6 +387,7 @@ mod tests {
             votes_from: None,
             failed: Vec::new(),
             needs_full_blocks: false,
+            has_slow_lines: false,
             sent_at: duty::Time(0),
             echo: None,
         };

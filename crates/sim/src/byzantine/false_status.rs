@@ -34,6 +34,7 @@ fn falsify(context: &mut Context<'_>, status: &mut PeerStatus) {
     let times = [Time(i64::MIN), Time(0), context.now.plus_ms(5), Time(i64::MAX)];
     status.echo = Some(times[context.random.below(4)]);
     status.sent_at = times[context.random.below(4)];
+    status.has_slow_lines = true;
     status.votes_from = [None, Some(Slot(0)), Some(Slot(u64::MAX))][context.random.below(3)];
     let kinds = [DutyKind::Attester, DutyKind::Proposer, DutyKind::Aggregator];
     status.failed = kinds[context.random.below(4)..].iter().map(|kind| Duty::new(slot, *kind)).collect();

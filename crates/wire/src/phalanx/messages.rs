@@ -25,6 +25,7 @@ const WHOLE_BLOCK: u8 = 10;
 // The flags of a status.
 const NEEDS_FULL_BLOCKS: u8 = 1;
 const HAS_ECHO: u8 = 2;
+const HAS_SLOW_LINES: u8 = 4;
 
 /// Encodes a signed message with its justification. If `sends_value` is set, the value that the message itself names follows.
 pub fn encode_vote(vote: &ConsensusMessage, sends_value: bool) -> Vec<u8> {
@@ -99,7 +100,11 @@ pub fn encode_message(message: &PeerMessage) -> Vec<u8> {
 
 fn put_status(status: &PeerStatus, out: &mut Vec<u8>) {
     let flag = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
-    out.push(flag(status.needs_full_blocks, NEEDS_FULL_BLOCKS) | flag(status.echo.is_some(), HAS_ECHO));
+    out.push(
+        flag(status.needs_full_blocks, NEEDS_FULL_BLOCKS)
+            | flag(status.echo.is_some(), HAS_ECHO)
+            | flag(status.has_slow_lines, HAS_SLOW_LINES),
+    );
     out.extend(std::iter::once(status.sent_at).chain(status.echo).flat_map(|time| time.0.to_le_bytes()));
     put_optional(status.votes_from.map(|slot| slot.0), out);
     let failed = status.failed.iter().take(PeerStatus::MOST_FAILED);
@@ -202,5 +207,12 @@ fn status(reader: &mut Reader<'_>) -> Result<PeerStatus, Reject> {
         failed.extend(kind.map(|kind| Duty::new(slot, kind)));
     }
     reader.skip_extension()?;
-    Ok(PeerStatus { votes_from, failed, needs_full_blocks: flags & NEEDS_FULL_BLOCKS != 0, sent_at, echo })
+    Ok(PeerStatus {
+        votes_from,
+        failed,
+        needs_full_blocks: flags & NEEDS_FULL_BLOCKS != 0,
+        has_slow_lines: flags & HAS_SLOW_LINES != 0,
+        sent_at,
+        echo,
+    })
 }

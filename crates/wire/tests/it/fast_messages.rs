@@ -119,9 +119,22 @@ fn a_status_has_23_bytes() {
 #[test]
 fn a_status_names_failed_duties_and_leaves_out_what_is_unknown() {
     let failed = vec![attester(300), Duty::new(Slot(5), DutyKind::Proposer)];
-    let status =
-        PeerStatus { votes_from: None, failed, needs_full_blocks: true, sent_at: Time(1), echo: None };
+    let status = PeerStatus {
+        votes_from: None,
+        failed,
+        needs_full_blocks: true,
+        has_slow_lines: false,
+        sent_at: Time(1),
+        echo: None,
+    };
     pin(&PeerMessage::Status(status), &[2, 1, 1, 0, 0, 0, 0, 0, 0, 0, 0, 2, 2, 0xac, 0x02, 1, 5]);
+}
+
+#[test]
+fn slow_lines_are_flag_4_of_a_status() {
+    let status =
+        PeerStatus { votes_from: None, has_slow_lines: true, sent_at: Time(1), echo: None, ..status() };
+    pin(&PeerMessage::Status(status), &[2, 4, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
 }
 
 #[test]

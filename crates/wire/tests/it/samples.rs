@@ -121,6 +121,7 @@ pub(crate) fn status() -> PeerStatus {
         votes_from: Some(Slot(1 << 24)),
         failed: Vec::new(),
         needs_full_blocks: false,
+        has_slow_lines: false,
         sent_at: Time(0x0102_0304_0506_0708),
         echo: Some(Time(-2)),
     }

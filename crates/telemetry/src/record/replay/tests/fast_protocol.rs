@@ -49,7 +49,14 @@ fn held_block() -> (Value, Arc<Proposal>) {
 
 fn status(from: u8, sent_at: Time, failed: &[Duty]) -> Input {
     let (votes_from, failed) = (Some(Slot(0)), failed.to_vec());
-    let status = PeerStatus { votes_from, failed, needs_full_blocks: false, sent_at, echo: Some(sent_at) };
+    let status = PeerStatus {
+        votes_from,
+        failed,
+        needs_full_blocks: false,
+        has_slow_lines: false,
+        sent_at,
+        echo: Some(sent_at),
+    };
     Input::Message { from: PeerIndex(from), message: PeerMessage::Status(status) }
 }
 
