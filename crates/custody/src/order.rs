@@ -82,14 +82,14 @@ impl OrderedMessage {
         self.signing_root
     }
 
-    /// What the ledger has to permit, if the message can be slashed.
+    /// What the ledger has to permit, if the message can be slashed. A block's bare root has no item, and is hence never signed: nothing
+    /// binds the slot that comes with it to the block.
     pub fn item(&self) -> Option<Item> {
         let what = match &self.message {
             Message::Duty(Signed::Attestation { data, .. }) => {
                 Signable::Attestation { source: data.source.epoch, target: data.target.epoch }
             }
             Message::Duty(Signed::Block(proposal)) => Signable::Block { slot: proposal.slot() },
-            Message::Duty(Signed::BlockRoot { slot, .. }) => Signable::Block { slot: *slot },
             _ => return None,
         };
         Some(Item { key: self.key, what, signing_root: self.signing_root })

@@ -140,6 +140,14 @@ fn a_permit_for_other_epochs_signs_neither_a_vote_nor_an_exit() {
     }
 }
 
+/// The root may be that of a second block for a slot that is signed already.
+#[test]
+fn no_permit_can_cover_the_bare_root_of_a_block() {
+    let message = Signed::BlockRoot { slot: eth::Slot(10), root: root(9) }.into();
+    let ordered = OrderedMessage::all([(lock(1)[0].0, message)], &spec());
+    assert_eq!(ordered[0].item(), None);
+}
+
 #[test]
 fn a_ledger_in_memory_lets_no_key_share_sign() {
     let lock = lock(2);
