@@ -35,6 +35,13 @@ impl Spec {
                 "at most a year for all SLOTS_PER_EPOCH",
             ));
         }
+        if genesis.genesis_time > LATEST_GENESIS {
+            return Err(malformed(
+                "genesis_time",
+                genesis.genesis_time,
+                "seconds since 1970, before the year 2100",
+            ));
+        }
         Ok(Spec {
             preset,
             config_name: answer.text("CONFIG_NAME").unwrap_or(preset.name()).to_owned(),
@@ -75,6 +82,9 @@ fn check_order(forks: &[ScheduledFork]) -> Result<(), SpecError> {
 
 /// Timers count some epochs in nanoseconds, which must not overflow whatever a beacon node says.
 const LONGEST_EPOCH_MS: u64 = 365 * 86_400_000;
+
+/// The same holds for times, which are nanoseconds since 1970.
+const LATEST_GENESIS: u64 = 4_102_444_799;
 
 /// The newest fork that every usable beacon node must know.
 const NEWEST_REQUIRED: Fork = Fork::Electra;

@@ -157,6 +157,14 @@ fn epochs_so_long_that_timers_would_overflow_are_refused() {
 }
 
 #[test]
+fn a_genesis_time_in_milliseconds_is_refused() {
+    let genesis = Genesis { genesis_time: 1_606_824_023_000, ..genesis() };
+    let refused =
+        Spec::from_api(&with("CONFIG_NAME", json!("mainnet")), genesis).expect_err("it is too late");
+    assert!(refused.to_string().contains("before the year 2100"), "{refused}");
+}
+
+#[test]
 fn slots_and_epochs_convert_without_overflow() {
     let spec = Spec::from_api(&mainnet(), genesis()).expect("mainnet's answer");
     assert_eq!(spec.epoch_of(Slot(63)), Epoch(1));
