@@ -9,7 +9,6 @@ use crate::held_payload::WholeBlocks;
 use crate::partials::PartialSignatures;
 use crate::permit::PermitStatus;
 use crate::sync_heads::SyncHeads;
-use crate::timers::PlannedStep;
 use crate::{Content, Duty, Question, Reason, RequestId, Seat};
 
 /// The state of one duty, from its first message or event until it is over.
@@ -77,6 +76,19 @@ pub(crate) enum Phase {
     DecidedWithoutValue { round: Round, leader: PeerIndex },
     /// The cluster has decided on a value; the permit says what this node may sign of it.
     Decided(PermitStatus),
+}
+
+/// A duty's step that waits for a moment. No duty waits for two of them at once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PlannedStep {
+    /// Requests the data of a payload attestation again, because the last response was not final.
+    FetchPayloadVote,
+    /// Looks again for the head of the sync committee messages.
+    ChooseSyncHead,
+    /// Sends the envelope of the own decided block, although the own client has not signed the block.
+    SendEnvelope,
+    /// Requests a copy of the decided block, which has not appeared on the chain.
+    RequestBlock,
 }
 
 impl DutyState {

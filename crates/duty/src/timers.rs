@@ -49,19 +49,6 @@ impl Timer {
     const OTHERS: [Timer; 4] = [Timer::ValueRequest, Timer::Step, Timer::PermitRetry, Timer::Answer];
 }
 
-/// What [`Timer::Step`] does. No duty waits for two of them at once.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum PlannedStep {
-    /// Requests the data of a payload attestation again, because the last response was not final.
-    FetchPayloadVote,
-    /// Looks again for the head of the sync committee messages.
-    ChooseSyncHead,
-    /// Sends the envelope of the own decided block, although the own client has not signed the block.
-    SendEnvelope,
-    /// Requests a copy of the decided block, which has not appeared on the chain.
-    RequestBlock,
-}
-
 impl DutyState {
     /// When the timer fires, if it runs.
     pub(crate) fn time_of(&self, timer: Timer, duty: Duty, window: &Window) -> Option<Time> {

@@ -8,7 +8,7 @@ use qbft::{PeerIndex, Time};
 
 use super::Engine;
 use crate::held_payload::needs_payload;
-use crate::timers::PlannedStep;
+use crate::state::PlannedStep;
 use crate::{Duty, DutyFault, DutyKind, Notice, Output, PeerMessage, To};
 
 /// The part of a slot that a signed block gets to reach this node's beacon nodes.

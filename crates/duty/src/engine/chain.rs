@@ -6,8 +6,7 @@ use super::Engine;
 use crate::chain::{self, PAYLOAD_POLL_MS};
 use crate::judge::{Judgement, OwnBlock};
 use crate::kinds::steps;
-use crate::state::{DutyState, Phase};
-use crate::timers::PlannedStep;
+use crate::state::{DutyState, Phase, PlannedStep};
 use crate::window::Window;
 use crate::{
     BeaconNodeId, BlockPosition, BlockStatus, Content, Duty, DutyKind, EpochDuties, FetchInfo, Head, Notice,

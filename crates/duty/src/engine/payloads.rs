@@ -8,7 +8,7 @@ use qbft::PeerIndex;
 
 use super::Engine;
 use crate::kinds;
-use crate::timers::PlannedStep;
+use crate::state::PlannedStep;
 use crate::{
     Answer, Content, Duty, DutyFault, DutyKind, Notice, Output, PeerMessage, Question, Reason, RequestId, To,
 };

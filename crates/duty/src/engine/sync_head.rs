@@ -4,8 +4,8 @@ use eth::{Root, Slot};
 use qbft::{PeerIndex, Time};
 
 use super::Engine;
+use crate::state::PlannedStep;
 use crate::sync_heads::Choice;
-use crate::timers::PlannedStep;
 use crate::{Answer, Duty, DutyKind, Head, Output, PeerMessage, Question, RequestId, SyncHead, To};
 
 /// A client asks for the head to sign no earlier than this part of a slot before the messages are due, unless the slot's block has come.

@@ -3,7 +3,8 @@
 use qbft::Time;
 
 use super::Engine;
-use crate::timers::{PlannedStep, Timer};
+use crate::state::PlannedStep;
+use crate::timers::Timer;
 use crate::{Duty, Output};
 
 /// A timer that belongs to no single duty.
