@@ -58,7 +58,7 @@ pub enum Difference {
     SlowLines,
     /// The old rules have waited for a slow leader's block, and the new ones have decided none.
     SlowLeader,
-    /// The honest nodes complete the attestation only after the faults have ended, also under the old rules.
+    /// The honest nodes complete the duty only after the faults have ended, also under the old rules.
     Outage,
     /// It completes only under the old rules, and no exception applies.
     Lost,
@@ -251,9 +251,8 @@ impl Finished {
     fn rare_exception(&self, unaided: &Finished, duty: Duty, seat: Seat) -> Option<Difference> {
         let is_slow = |at: Time| at > self.world.at(duty.slot.0, SLOW_BLOCK_MS);
         match duty.kind {
-            DutyKind::Attester => {
-                (!unaided.published_during_faults.contains(&(duty, seat))).then_some(Difference::Outage)
-            }
+            _ if !unaided.published_during_faults.contains(&(duty, seat)) => Some(Difference::Outage),
+            DutyKind::Attester => None,
             _ if self.slots_with_slow_lines.contains(&duty.slot.0) => Some(Difference::SlowLines),
             DutyKind::Proposer if self.decided_at(duty).is_none() => {
                 unaided.decided_at(duty).is_some_and(is_slow).then_some(Difference::SlowLeader)

@@ -122,7 +122,9 @@ impl World {
             Asked::CommitteeSelections(epoch) => return self.ask_committee_selections(node, epoch),
             Asked::SyncSelections(slot) => return self.ask_sync_selections(node, slot),
             Asked::Aggregate(slot, committee) => {
-                let Some(data) = self.nodes[node].memory.attested.get(&slot) else { return };
+                let Some(data) = self.nodes[node].memory.attested.get(&slot) else {
+                    return self.ask_after_the_attestation(node, slot, what);
+                };
                 Question::Aggregate { slot, data_root: eth::Container::root(data), committee }
             }
             Asked::Contribution(slot, subcommittee) => {
@@ -140,6 +142,13 @@ impl World {
             Asked::BuilderRequests(slot) => return self.client_asks_builders(node, slot),
         };
         self.put(node, what, question);
+    }
+
+    /// A client that still waits for the attestation data when aggregates are due asks for the aggregate once it has the data.
+    fn ask_after_the_attestation(&mut self, node: usize, slot: Slot, what: Asked) {
+        if self.nodes[node].asked.values().any(|(_, open)| *open == Asked::Attestation(slot)) {
+            self.schedule(self.now.plus_ms(100), Event::Ask { node, what });
+        }
     }
 
     pub(super) fn submit(&mut self, node: usize, what: Asked, submission: Submission) {

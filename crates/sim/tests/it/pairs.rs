@@ -46,3 +46,16 @@ fn lines_with_delays_of_up_to_a_second_and_a_half_cost_no_more_than_under_the_ol
     assert!(comparison.lost.is_empty(), "{comparison:?}");
     assert!(!comparison.counts.contains_key(&Difference::SlowLines), "{comparison:?}");
 }
+
+#[test]
+fn an_attestation_that_is_decided_after_aggregates_are_due_is_still_aggregated() {
+    let comparison = paired::compare(&paired::plan(1966)).expect("all invariants hold");
+    assert!(comparison.lost.is_empty(), "{comparison:?}");
+    assert!(!comparison.counts.contains_key(&Difference::Outage), "{comparison:?}");
+}
+
+#[test]
+fn a_payload_attestation_that_no_rules_complete_before_the_faults_end_counts_as_an_outage() {
+    let comparison = paired::compare(&paired::plan(794)).expect("all invariants hold");
+    assert!(comparison.lost.is_empty(), "{comparison:?}");
+}
