@@ -81,6 +81,7 @@ pub(crate) fn peer_message_seeds() -> Vec<Vec<u8>> {
     };
     let messages = [
         PeerMessage::BeaconNodes(report),
+        PeerMessage::Slashed([eth::ValidatorIndex(7)].into()),
         PeerMessage::Status(status),
         PeerMessage::Skip { duty, round: Round::FIRST.next() },
         PeerMessage::ValueRequest { duty, hash: Hash([1; 32]) },

@@ -4,6 +4,7 @@ mod aggregate;
 mod agree;
 mod beacon_nodes;
 mod block_copy;
+mod brake;
 mod chain;
 mod delays;
 mod doppelganger;
@@ -34,6 +35,7 @@ use eth::{Root, Slot};
 use qbft::{PeerIndex, Role, Time};
 
 use crate::agreement::Agreement;
+use crate::brake::Brake;
 use crate::chain::Heads;
 use crate::clocks::{ClockAction, Clocks};
 use crate::config::{Config, share_of};
@@ -100,8 +102,8 @@ pub struct OpenDuty {
 ///
 /// 1. Create the engine with [`new`](Engine::new). If an earlier process has stored the peers' watermarks, pass them to
 ///    [`remembering`](Engine::remembering) before the first step.
-/// 2. Step with [`Input::Tick`], which makes the engine request the duties. Then pass changed fee recipients as [`Input::FeeRecipients`],
-///    and the selection proofs that an earlier process has stored as [`Input::Partials`].
+/// 2. Step with [`Input::Tick`], which makes the engine request the duties. Then pass the stored brake as [`Input::Brake`], changed
+///    fee recipients as [`Input::FeeRecipients`], and the selection proofs that an earlier process has stored as [`Input::Partials`].
 /// 3. Pass every event to [`step`](Engine::step), and carry out the outputs in their order. Sign each consensus message to all peers, and
 ///    return it as [`Input::Consensus`] before the next event.
 /// 4. After every event, read [`deadline`](Engine::deadline) again, and step with [`Input::Tick`] at that time if nothing else has
@@ -137,6 +139,7 @@ pub struct Engine {
     doppelganger: Option<DoppelgangerCheck>,
     /// The slot in which that check has ended, and the reason for which it held signatures back.
     doppelganger_ended: Option<(Slot, Reason)>,
+    brake: Brake,
     duties: Duties,
     /// Whether a request for a permit was withheld because this node was not allowed to sign.
     has_withheld: bool,
@@ -206,6 +209,7 @@ impl Engine {
             rollback: rollback::begin(&config, &window, now),
             doppelganger: DoppelgangerCheck::begin(config.doppelganger_epochs, now, &window),
             doppelganger_ended: None,
+            brake: Brake::new(config.peers),
             beacon: beacon_nodes::BeaconWatch::new(&config, &window),
             presence: Presence::new(config.peers),
             announced: statuses::Announced::default(),
@@ -254,6 +258,8 @@ impl Engine {
                 changed.retain(|key, _| self.is_ours(key));
                 self.config.validators.extend(changed);
             }
+            Input::Slashed(slashed) => self.slashings_seen(slashed, out),
+            Input::Brake(stored) => self.brake_read(stored, out),
             Input::Resolved(duties) => self.resolved(duties, out),
             // The epoch's duties are requested again in the next slot.
             Input::ResolveFailed(_) => {}

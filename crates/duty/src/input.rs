@@ -18,8 +18,8 @@ use slashing::{Behind, Permit, Refusal};
 
 use crate::beacon_nodes::{Clients, SyncStatus};
 use crate::{
-    ClockSample, ConsensusMessage, Duty, DutyKind, PartialSet, PeerMessage, Seat, ValidatorConfig, Value,
-    WatermarkQuery, WatermarkQueryId, WatermarkReply,
+    BrakeRecord, ClockSample, ConsensusMessage, Duty, DutyKind, PartialSet, PeerMessage, Seat,
+    ValidatorConfig, Value, WatermarkQuery, WatermarkQueryId, WatermarkReply,
 };
 
 /// What goes into [`crate::Engine::step`].
@@ -29,7 +29,11 @@ pub enum Input {
     Tick,
     /// The fee recipients of all validators for which the operators have changed them.
     FeeRecipients(BTreeMap<GroupKey, ValidatorConfig>),
+    /// The brake as the disk has it: at the start, and when the operator has acknowledged a slashing.
+    Brake(BrakeRecord),
 
+    /// All validators of the cluster that the beacon nodes show as slashed and still active, whenever that changes.
+    Slashed(BTreeSet<ValidatorIndex>),
     /// The duties of an epoch, as the beacon node reports them.
     Resolved(EpochDuties),
     /// The request for the duties of the epoch has failed.

@@ -44,6 +44,7 @@
 
 mod agreement;
 pub mod beacon_nodes;
+mod brake;
 pub mod chain;
 mod clocks;
 mod config;
@@ -78,6 +79,7 @@ mod value;
 mod window;
 
 pub use agreement::{ConsensusRules, MOST_NAMED_BYTES, Protocol};
+pub use brake::{BrakeRecord, MOST_REPORTED_SLASHINGS};
 pub use clocks::ClockSample;
 pub use config::{Config, ValidatorConfig};
 pub use doppelganger::DoppelgangerEnd;

@@ -229,6 +229,8 @@ pub enum Notice {
     },
     /// The peer no longer runs twice.
     PeerRunsOnce(PeerIndex),
+    /// These slashed validators hold the brake now. If there is none, the node signs again.
+    Brake(Vec<eth::ValidatorIndex>),
 }
 
 /// Why a node asks to skip a round.

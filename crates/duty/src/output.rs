@@ -15,8 +15,8 @@ use slashing::{Request, Watermark};
 
 use crate::beacon_nodes::Ranking;
 use crate::{
-    Answer, BeaconNodeId, Duty, Head, JobId, Notice, PartialSet, PeerMemory, PeerMessage, RequestId, Seat,
-    Value, WatermarkQuery, WatermarkQueryId, WatermarkReply,
+    Answer, BeaconNodeId, BrakeRecord, Duty, Head, JobId, Notice, PartialSet, PeerMemory, PeerMessage,
+    RequestId, Seat, Value, WatermarkQuery, WatermarkQueryId, WatermarkReply,
 };
 
 /// What comes out of [`crate::Engine::step`].
@@ -145,6 +145,9 @@ pub enum Output {
         /// Its proofs for the cluster's validators.
         set: PartialSet,
     },
+    /// Store the brake's slashed validators, and try again until that succeeds. The brake holds meanwhile, and after a crash the peers'
+    /// reports engage it again.
+    StoreBrake(BrakeRecord),
     /// Delete a marker file, if it exists. If that fails, the next start is more careful than it need be.
     DeleteMarker(Marker),
 

@@ -1,9 +1,10 @@
 //! The unsigned messages of the fast protocol (docs/protocol/fast-protocol.md). Each is bound to the connection that delivers it, and
 //! only peers that speak the protocol get them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use eth::{Proposal, Root, Slot};
+use eth::{Proposal, Root, Slot, ValidatorIndex};
 use qbft::{Hash, PeerIndex, Round, Time};
 
 use crate::beacon_nodes::BeaconReport;
@@ -16,6 +17,9 @@ pub enum PeerMessage {
     Status(PeerStatus),
     /// The sender's beacon nodes. A node sends this once a slot, to a peer that connects, and when their checkpoints change.
     BeaconNodes(BeaconReport),
+    /// Validators of the cluster that the sender knows to be slashed, and that its operator has not acknowledged. A node sends this with
+    /// each status while there are any, and names at most [`crate::MOST_REPORTED_SLASHINGS`].
+    Slashed(BTreeSet<ValidatorIndex>),
     /// The sender would rather be in this round. It goes on voting in its current round.
     Skip {
         /// The instance.
@@ -61,7 +65,7 @@ impl PeerMessage {
     /// The duty at whose end the message becomes useless. A status or a report has none; the next one replaces it.
     pub fn duty(&self) -> Option<Duty> {
         match self {
-            PeerMessage::Status(_) | PeerMessage::BeaconNodes(_) => None,
+            PeerMessage::Status(_) | PeerMessage::BeaconNodes(_) | PeerMessage::Slashed(_) => None,
             PeerMessage::Skip { duty, .. }
             | PeerMessage::ValueRequest { duty, .. }
             | PeerMessage::Value { duty, .. } => Some(*duty),

@@ -97,6 +97,8 @@ pub enum Reason {
     LedgerUnwitnessed,
     /// The node runs twice, and this is the newer process.
     RunTwice,
+    /// A validator of the cluster is slashed, and the operator has not acknowledged that.
+    Brake,
     /// New key shares sign instead of this node's shares.
     SharesExpired,
     /// The attested block is unknown to the local beacon node.
@@ -176,7 +178,7 @@ impl Step {
 
 impl Reason {
     /// Every reason, in the order of the operator's handbook.
-    pub const ALL: [Reason; 63] = [
+    pub const ALL: [Reason; 64] = [
         Reason::NotOurDuty,
         Reason::TooEarly,
         Reason::Expired,
@@ -221,6 +223,7 @@ impl Reason {
         Reason::TooManyExits,
         Reason::LedgerUnwitnessed,
         Reason::RunTwice,
+        Reason::Brake,
         Reason::SharesExpired,
         Reason::HeadUnknown,
         Reason::SelectionIncomplete,
@@ -296,6 +299,7 @@ impl Reason {
             | Reason::LedgerRefusesValue
             | Reason::LedgerUnwitnessed
             | Reason::RunTwice
+            | Reason::Brake
             | Reason::SharesExpired => Step::Permit,
             Reason::ValidatorClientSilent
             | Reason::WrongSignature

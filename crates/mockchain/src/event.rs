@@ -3,6 +3,7 @@
 use eth::{
     Attestation, Checkpoint, Epoch, Fork, Hash32, PayloadAttestationMessage, Root,
     SignedContributionAndProof, SignedProposerPreferences, SignedVoluntaryExit, SingleAttestation, Slot,
+    ValidatorIndex,
 };
 use serde_json::{Value, json};
 
@@ -52,6 +53,8 @@ pub enum Event {
     Contribution(SignedContributionAndProof),
     /// A voluntary exit was accepted.
     Exit(SignedVoluntaryExit),
+    /// The next block will slash this validator.
+    Slashing(ValidatorIndex),
     /// The payload of a block is there. Since Gloas it comes after the block.
     Payload {
         /// The slot of the block.
@@ -137,6 +140,7 @@ impl Event {
             Event::Attestation(_) => "attestation",
             Event::Contribution(_) => "contribution_and_proof",
             Event::Exit(_) => "voluntary_exit",
+            Event::Slashing(_) => "attester_slashing",
             Event::Payload { .. } => "execution_payload",
             Event::PayloadVote(_) => "payload_attestation_message",
             Event::Preferences(_) => "proposer_preferences",
@@ -218,6 +222,14 @@ impl Event {
             Event::Attestation(attestation) => json!(attestation),
             Event::Contribution(contribution) => json!(contribution),
             Event::Exit(exit) => json!(exit),
+            Event::Slashing(validator) => {
+                let vote = |head| {
+                    let data =
+                        eth::AttestationData { beacon_block_root: Root([head; 32]), ..Default::default() };
+                    json!({ "attesting_indices": [validator], "data": data, "signature": eth::SignatureBytes::ZERO })
+                };
+                json!({ "attestation_1": vote(1), "attestation_2": vote(2) })
+            }
             Event::Payload { slot, block, builder_index, block_hash, .. } => json!({
                 "slot": slot,
                 "builder_index": builder_index.to_string(),

@@ -127,6 +127,7 @@ fn rehearsal_routes() -> Router<Served> {
     Router::new()
         .route("/rehearsal/deposits", post(deposits::deposit))
         .route("/rehearsal/transaction", post(deposits::transaction))
+        .route("/rehearsal/slashing", post(deposits::slashing))
         .route("/rehearsal/verdict", get(deposits::verdict))
 }
 

@@ -18,6 +18,7 @@ mod registrations;
 mod requests;
 mod rewards;
 mod sight;
+mod slashings;
 mod stakes;
 mod sync;
 mod verdict;
@@ -80,6 +81,8 @@ pub(crate) struct ChainState {
     sync_pool: SyncPool,
     payload_pool: PayloadPool,
     exits: BTreeMap<ValidatorIndex, Exit>,
+    /// The validators that the next block slashes.
+    waiting_slashings: std::collections::BTreeSet<ValidatorIndex>,
     messages: MessageLog,
     /// Fee recipients, with the epoch in which a client sent them.
     prepared: BTreeMap<ValidatorIndex, (Address, Epoch)>,
@@ -129,6 +132,7 @@ impl ChainState {
             sync_pool: SyncPool::default(),
             payload_pool: PayloadPool::default(),
             exits: BTreeMap::new(),
+            waiting_slashings: Default::default(),
             messages: MessageLog::default(),
             prepared: BTreeMap::new(),
             registrations: BTreeMap::new(),

@@ -53,7 +53,10 @@ impl Outgoing {
 
     /// Whether the message is worth sending again. A status or a report is not, since the next one replaces it.
     pub(crate) fn is_repeated(&self) -> bool {
-        !matches!(self.0.content, Content::Message(PeerMessage::Status(_) | PeerMessage::BeaconNodes(_)))
+        !matches!(
+            self.0.content,
+            Content::Message(PeerMessage::Status(_) | PeerMessage::BeaconNodes(_) | PeerMessage::Slashed(_))
+        )
     }
 
     /// Whether a peer of that dialect can read the message.

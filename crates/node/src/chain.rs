@@ -15,6 +15,7 @@ mod life;
 mod liveness;
 pub(crate) mod pace;
 mod publish;
+mod slashings;
 mod subscriptions;
 mod validators;
 
@@ -75,6 +76,7 @@ pub(crate) struct ChainState {
     pub(crate) indices: Mutex<BTreeMap<ValidatorIndex, GroupKey>>,
     /// The request that refreshes the indices.
     validator_query: validators::ValidatorQuery,
+    slashings: slashings::SlashingWatch,
     /// What the beacon nodes should be subscribed to.
     subscriptions: watch::Sender<subscriptions::Wanted>,
     /// The published blocks that are being looked for on the chain.
@@ -123,6 +125,7 @@ impl ChainClient {
         tokio::select! {
             _ = endpoints.join_next() => {}
             () = self.keep_subscribed() => {}
+            () = self.watch_slashings(&inputs) => {}
         }
     }
 

@@ -24,6 +24,7 @@
 
 mod backend;
 mod backups;
+mod brake;
 mod chain;
 mod chain_watch;
 mod changes;

@@ -59,6 +59,8 @@ pub(crate) struct Components {
     pub(crate) ledger_file: PathBuf,
     /// Takes the watermarks of the peers' signatures, to be stored.
     pub(crate) peer_watermarks: watch::Sender<PeerMemory>,
+    /// Has the brake of the disk at the start, and then takes the engine's, to be stored.
+    pub(crate) brake: watch::Sender<duty::BrakeRecord>,
     pub(crate) recorder: Option<Recorder>,
     pub(crate) keys: Arc<KeyTable>,
     pub(crate) metrics: Metrics,
@@ -150,6 +152,10 @@ impl Runtime {
     ) {
         let mut clock_check = tokio::time::interval(upkeep::CLOCK_CHECK);
         self.step(Input::Tick);
+        let brake = self.parts.brake.borrow().clone();
+        if brake != duty::BrakeRecord::default() {
+            self.step(Input::Brake(brake));
+        }
         let changed_fees = std::mem::take(&mut self.parts.changed_fees);
         if !changed_fees.is_empty() {
             self.step(Input::FeeRecipients(changed_fees));

@@ -119,6 +119,8 @@ fn of_input(input: &Input) -> (&'static str, Option<Duty>, u64) {
         }
         Input::Priorities { value, .. } => ("priorities", None, first(&value.hash.0)),
         Input::WallTime { ahead_ns } => ("wall time", None, *ahead_ns as u64),
+        Input::Brake(stored) => ("brake", None, stored.open().count() as u64),
+        Input::Slashed(slashed) => ("slashed", None, slashed.len() as u64),
         Input::FeeRecipients(changed) => ("fee recipients", None, changed.len() as u64),
         Input::PeerClock { peer, .. } => ("peer clock", None, u64::from(peer.0)),
         Input::PeerInfo { peer, .. } => ("peer version", None, u64::from(peer.0)),
@@ -180,6 +182,7 @@ fn of_output(output: &Output) -> (&'static str, Option<Duty>, u64) {
         Output::AnnounceHead(_) => ("announce head", None, 0),
         Output::MeasureClocks => ("measure clocks", None, 0),
         Output::Restart => ("restart", None, 0),
+        Output::StoreBrake(record) => ("store brake", None, record.open().count() as u64),
         Output::StoreSelections { from, set } => ("store selections", Some(set.duty), u64::from(from.0)),
         Output::DeleteMarker(marker) => ("delete marker", None, *marker as u64),
         Output::Notice(_) => ("notice", None, 0),
@@ -190,6 +193,7 @@ fn name_of_message(message: &PeerMessage) -> &'static str {
     match message {
         PeerMessage::Status(_) => "status",
         PeerMessage::BeaconNodes(_) => "beacon report",
+        PeerMessage::Slashed(_) => "slashings",
         PeerMessage::Skip { .. } => "skip",
         PeerMessage::ValueRequest { .. } => "value request",
         PeerMessage::Value { .. } => "value",
@@ -209,6 +213,7 @@ fn shown_message(message: &PeerMessage) -> String {
         }
         PeerMessage::Status(_)
         | PeerMessage::BeaconNodes(_)
+        | PeerMessage::Slashed(_)
         | PeerMessage::Value { .. }
         | PeerMessage::BlockRequest { .. }
         | PeerMessage::WholeBlock(_)

@@ -12,6 +12,7 @@
 pub mod aggregator;
 pub mod beacon;
 mod blocks;
+mod brake;
 pub mod chain;
 pub mod client;
 pub mod clock;
@@ -68,6 +69,7 @@ use crate::coverage::WorldCoverage;
 use crate::log::Log;
 use crate::trouble::Trouble;
 
+pub use self::brake::BrakeState;
 pub use self::disk::Disk;
 pub use self::doppelganger::SplitKeys;
 pub use self::endpoints::{EndpointFault, Endpoints};
@@ -140,6 +142,8 @@ pub struct Node {
     pub endpoints: Endpoints,
     /// Whether its disk has the marker of a doppelganger check.
     pub has_doppelganger_marker: bool,
+    /// Its brake.
+    pub brake: BrakeState,
     /// How its validator client behaves.
     pub client: Client,
     /// What its validator client keeps.
@@ -372,6 +376,7 @@ impl World {
         it.engine = Some(engine.remembering(it.rollback_check.memory.clone()));
         it.stage = Stage::Idle;
         self.step(node, Input::Tick);
+        self.read_brake(node);
         self.name_clients(node);
         self.learn_fee_changes(node);
         self.tell_beacon_the_recipient(node);
@@ -455,6 +460,7 @@ impl World {
         self.keep_watermarks();
         for node in 0..self.nodes.len() {
             self.node_begins_slot(node);
+            self.tell_slashings(node);
             self.tell_beacon_the_recipient(node);
             self.endpoints_begin_slot(node, slot);
             self.client_begins_slot(node, slot);
@@ -571,6 +577,7 @@ impl Node {
             messages: Vec::new(),
             sent_partials: Vec::new(),
             blocks: Vec::new(),
+            brake: BrakeState::default(),
             fee_changes: Vec::new(),
             suspended_until: Time(i64::MIN),
             stepped_at: Time(0),

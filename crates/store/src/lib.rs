@@ -21,6 +21,7 @@
 )]
 
 pub mod backups;
+pub mod brake;
 pub mod chain_file;
 pub mod changes;
 pub mod clock;

@@ -111,6 +111,12 @@ pub const KEYS_WATCHED: &str = "keys-watched";
 /// Marks that the node was restored from a backup, and that the precautions of its start are not over.
 pub(crate) const RESTORED: &str = "restored";
 
+/// The slashed validators for which the node's brake has engaged.
+pub const BRAKE: &str = "brake.json";
+
+/// Those of them that the operator has acknowledged.
+pub const BRAKE_ACKNOWLEDGED: &str = "brake-acknowledged.json";
+
 /// The hash of a lock, and when the operator of a restored node has confirmed that its key shares have not expired.
 pub(crate) const SHARES_CONFIRMED: &str = "shares-confirmed";
 

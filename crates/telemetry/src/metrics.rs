@@ -327,6 +327,8 @@ impl Metrics {
             | Notice::BlockCopied { .. }
             | Notice::DoppelgangerFound { .. }
             | Notice::DoppelgangerCheckEnded(_) => {}
+            // The readiness shows it.
+            Notice::Brake(_) => {}
             Notice::SigningRefused { duty, refusal, .. } => {
                 let label = OfReason { duty: duty.kind.name(), reason: refusal.code() };
                 self.refusals.get_or_create(&label).inc();

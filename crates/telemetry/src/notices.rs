@@ -45,6 +45,13 @@ pub fn log(
         {
             rollback::log_after_restore(notice);
         }
+        Notice::Brake(slashed) if slashed.is_empty() => {
+            tracing::info!(
+                topic = "ledger",
+                "the operator has acknowledged every slashing, so the brake does not hold this node"
+            );
+        }
+        Notice::Brake(slashed) => tracing::error!(topic = "ledger", "{}", crate::status::brake_text(slashed)),
         Notice::Started(duty) => tracing::debug!(topic = "sched", %duty, "duty started"),
         Notice::RoundTimeout { duty, round, leader, missing } => {
             let leader = true_leader(duty, round, leader);

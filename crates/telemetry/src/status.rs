@@ -1,8 +1,9 @@
-//! Whether the node is ready, with the codes that operators' alerts use, and what it waits for, in words.
+//! Whether the node is ready, and what it waits for, in words.
 
 mod liveness;
 mod outages;
 mod peers;
+mod readiness;
 mod signing;
 #[cfg(test)]
 mod tests;
@@ -28,6 +29,7 @@ pub(crate) use liveness::{BETWEEN_LOOKS, Liveness};
 pub(crate) use outages::{Outages, TOO_FEW_NODES};
 pub use peers::PeerReports;
 pub(crate) use peers::{PeerReport, program};
+pub use readiness::Readiness;
 pub use signing::SigningCoverage;
 
 /// How long a quorum of peers may be missing, in slots. A peer that restarts must cause no alert.
@@ -49,105 +51,6 @@ pub const SHARES_REPLACED: &str = "the cluster has got new key shares since the 
     have expired, and this node must not sign with them. Unless it gets the new ones from a peer within minutes, stop it and \
     restore a newer backup. Without one, the other \
     operators run `phalanx suggest replace-operator` with this operator's number, and send you an invitation for `phalanx up`";
-
-/// Whether the node is ready, and why not. The numbers are the values of `app_monitoring_readyz`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Readiness {
-    /// The node can do all duties.
-    Ready = 1,
-    /// No beacon node answers.
-    BeaconNodeDown = 2,
-    /// The beacon node is syncing.
-    BeaconNodeSyncing = 3,
-    /// A quorum of peers has not been connected for some slots.
-    TooFewPeers = 4,
-    /// No validator client has sent a request for two epochs.
-    ValidatorClientSilent = 5,
-    /// Nothing signs for some validators.
-    KeysMissing = 6,
-    /// The beacon node has no peers.
-    BeaconNodeAlone = 7,
-    /// The beacon node is far behind.
-    BeaconNodeFarBehind = 8,
-    /// Another node runs with this node's key and was started earlier.
-    RunsTwice = 9,
-    /// The slashing ledger may be outdated: no peer has answered yet.
-    LedgerUnwitnessed = 10,
-    /// The key shares of this node have expired after a change of the cluster.
-    SharesExpired = 11,
-    /// The chain is in a fork that this release does not know, or whose blocks it cannot sign.
-    ForkUnknown = 12,
-    /// The slashing ledger cannot be written.
-    LedgerClosed = 13,
-    /// The beacon node does not return all duties of the current epoch.
-    DutiesUnknown = 14,
-    /// The clocks of most peers differ from this machine's.
-    ClockWrong = 15,
-    /// The node is ready, but this release cannot sign the blocks of a scheduled fork.
-    ForkAhead = 16,
-    /// The keys were split, and the node still watches whether another client signs with them.
-    DoppelgangerCheck = 17,
-    /// The operator has joined a running cluster, and its key shares have not begun yet.
-    SharesPending = 18,
-}
-
-impl Readiness {
-    /// Whether the node can do its duties now.
-    pub fn is_ready(self) -> bool {
-        matches!(self, Readiness::Ready | Readiness::ForkAhead)
-    }
-
-    /// The reason in words, with what to do.
-    pub fn text(self) -> &'static str {
-        match self {
-            Readiness::Ready => "ok",
-            Readiness::BeaconNodeDown => "no beacon node answers: check --beacon-node-endpoints",
-            Readiness::BeaconNodeSyncing => "the beacon node or its execution client is syncing or offline",
-            Readiness::TooFewPeers => "too few peers of the cluster are connected",
-            Readiness::ValidatorClientSilent => "no validator client has sent a request for two epochs",
-            Readiness::KeysMissing => {
-                "the validator client signs for only some of the validators: import all key shares of this node into \
-                 it"
-            }
-            Readiness::BeaconNodeAlone => "the beacon node has no peers",
-            Readiness::BeaconNodeFarBehind => "the beacon node is more than 320 slots behind",
-            Readiness::RunsTwice => {
-                "another node runs with this node's key and was started earlier: stop one of the two"
-            }
-            Readiness::LedgerUnwitnessed => {
-                "too few peers have reported yet which signatures they have seen of this node, so nothing slashable is signed"
-            }
-            Readiness::LedgerClosed => {
-                "the slashing ledger cannot be written, so nothing slashable is signed: see the log, and check its \
-                 disk"
-            }
-            Readiness::ForkUnknown => {
-                "the chain is in a fork whose blocks this release cannot sign: install a newer release"
-            }
-            Readiness::ClockWrong => {
-                "the clocks of most peers differ from this machine's by more than a second: check its time sync"
-            }
-            Readiness::ForkAhead => {
-                "ok, but this release cannot sign the blocks of the next fork: install a newer release before it \
-                 begins; the log names the epoch"
-            }
-            Readiness::DutiesUnknown => {
-                "the beacon node does not return all duties of the current epoch, so some are missed: see the log"
-            }
-            Readiness::DoppelgangerCheck => {
-                "the keys were split, so the node watches whether another client still votes with them \
-                 before it signs: see the log"
-            }
-            Readiness::SharesPending => {
-                "the key shares of this node have not begun yet, and it starts by itself when they do: the log names the time"
-            }
-            Readiness::SharesExpired => {
-                "the cluster was changed, and the key shares of this node have expired: run the node of the new \
-                 cluster lock and stop this one"
-            }
-        }
-    }
-}
 
 /// The latest state of the beacon node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -229,6 +132,8 @@ pub struct Status {
     validators: Mutex<Arc<Vec<ValidatorLife>>>,
     /// The validators that are slashed on the chain.
     slashed: Mutex<BTreeSet<ValidatorIndex>>,
+    /// The slashed validators that hold the brake.
+    brake: Mutex<Vec<ValidatorIndex>>,
     /// Why the operator should make a backup now.
     backup_due: Mutex<Option<String>>,
     /// What becomes of this node's former key shares.
@@ -289,6 +194,7 @@ impl Status {
             peers_head: watch::Sender::default(),
             validators: Mutex::default(),
             slashed: Mutex::default(),
+            brake: Mutex::default(),
             backup_due: Mutex::default(),
             former_shares: Mutex::default(),
             recovery: Mutex::default(),
@@ -444,6 +350,11 @@ impl Status {
         *self.slashed.lock() = validators.into_iter().collect();
     }
 
+    /// Replaces the slashed validators that hold the brake.
+    pub fn set_brake(&self, validators: Vec<ValidatorIndex>) {
+        *self.brake.lock() = validators;
+    }
+
     /// Whether the validator is slashed on the chain.
     pub fn is_slashed(&self, validator: ValidatorIndex) -> bool {
         self.slashed.lock().contains(&validator)
@@ -468,6 +379,9 @@ impl Status {
         }
         if readiness == Readiness::SharesExpired && (state.are_shares_replaced || state.is_restored) {
             return SHARES_REPLACED.to_owned();
+        }
+        if readiness == Readiness::Brake {
+            return brake_text(&self.brake.lock());
         }
         if readiness == Readiness::DoppelgangerCheck && state.is_restored {
             return match &*self.whom_to_ask.lock() {
@@ -546,6 +460,7 @@ impl Status {
             // Expired shares make every other problem irrelevant.
             () if state.last_epoch.is_some_and(|last| epoch > last) => Readiness::SharesExpired,
             () if state.are_shares_replaced => Readiness::SharesExpired,
+            () if state.withheld == Some(Reason::Brake) => Readiness::Brake,
             () if spec.check_known(epoch).is_err() => Readiness::ForkUnknown,
             () if state.is_ledger_closed => Readiness::LedgerClosed,
             () if self.is_locked_out(state) => Readiness::KeysMissing,
@@ -570,6 +485,22 @@ impl Status {
             () => Readiness::Ready,
         }
     }
+}
+
+/// Why the brake holds, and how to release it.
+pub fn brake_text(validators: &[ValidatorIndex]) -> String {
+    let named: Vec<String> = validators.iter().take(NAMED).map(ToString::to_string).collect();
+    let (who, argument) = match validators.len() {
+        1 => (format!("validator {} is", named.concat()), named.concat()),
+        ..=NAMED => (format!("the validators {} are", named.join(", ")), named.join(",")),
+        all => {
+            (format!("the validators {} and {} more are", named.join(", "), all - NAMED), "all".to_owned())
+        }
+    };
+    format!(
+        "{who} slashed, so this node signs no attestation and no block for any validator. Find out with the other operators what else \
+         signs with the keys, and stop it. Only then does each operator run `phalanx slashing resume --slashed {argument}`"
+    )
 }
 
 /// What the node waits for, and until when.

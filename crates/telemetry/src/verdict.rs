@@ -118,6 +118,7 @@ pub(crate) struct Trouble {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(into = "String")]
 pub(crate) enum Subject {
+    Brake,
     Slashed,
     OwnLock,
     Standstill,
@@ -133,6 +134,7 @@ pub(crate) enum Subject {
 impl From<Subject> for String {
     fn from(subject: Subject) -> String {
         match subject {
+            Subject::Brake => "brake".to_owned(),
             Subject::Slashed => "slashed".to_owned(),
             Subject::OwnLock => "lock".to_owned(),
             Subject::Standstill => "standstill".to_owned(),
@@ -176,6 +178,7 @@ impl Verdict {
         let stands_still = !has_quorum || (able < facts.needed && has_missed);
 
         let mut troubles = Vec::new();
+        troubles.extend(brake(facts));
         troubles.extend(slashed(facts));
         troubles.extend(own_lock(facts));
         troubles.extend(
@@ -194,6 +197,15 @@ impl Verdict {
         if facts.readiness == Readiness::SharesExpired {
             troubles.retain(|trouble| matches!(trouble.key, Subject::Slashed | Subject::NotReady));
             margin.text = "With expired key shares this node cannot tell how the cluster stands".to_owned();
+        }
+        // The peers have stopped for the same reason, and nobody has to be called to repair a node.
+        if facts.readiness == Readiness::Brake {
+            troubles.retain(|trouble| {
+                matches!(
+                    trouble.key,
+                    Subject::Brake | Subject::Slashed | Subject::Split | Subject::BeaconNode(_)
+                )
+            });
         }
 
         let is_working = facts.readiness.is_ready() && !stands_still;
@@ -305,6 +317,12 @@ fn node(facts: &Facts, position: usize, has_quorum: bool) -> Node {
 
 fn trouble(key: Subject, level: Level, title: impl Into<String>, remedy: impl Into<String>) -> Trouble {
     Trouble { key, level, title: title.into(), remedy: remedy.into() }
+}
+
+fn brake(facts: &Facts) -> Option<Trouble> {
+    let title = "A slashing has stopped all attestations and blocks";
+    (facts.readiness == Readiness::Brake)
+        .then(|| trouble(Subject::Brake, Level::Wrong, title, sentence(&facts.explanation)))
 }
 
 fn slashed(facts: &Facts) -> Option<Trouble> {
@@ -458,6 +476,7 @@ fn advice(facts: &Facts, troubles: &[Trouble]) -> Vec<String> {
     let lacks_nodes = troubles.iter().any(|trouble| trouble.key == Subject::Standstill);
     let remedy = |trouble: &Trouble| match trouble.key {
         Subject::Peer(_) | Subject::PeerSigning(_) if lacks_nodes => None,
+        Subject::Slashed if facts.readiness == Readiness::Brake => None,
         Subject::BeaconNode(at) => {
             Some(format!("The beacon node {}: {}", facts.beacon_nodes[at].0, trouble.remedy))
         }

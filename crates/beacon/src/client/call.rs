@@ -33,6 +33,8 @@ impl Limits {
     pub const ERROR: usize = 64 << 10;
     /// One server-sent event.
     pub(crate) const EVENT: usize = 256 << 10;
+    /// One event of a stream with attester slashings. Each of their two attestations may list all 131,072 attesters of a slot.
+    pub(crate) const SLASHING_EVENT: usize = 4 << 20;
 }
 
 /// A request with its time and size limits.

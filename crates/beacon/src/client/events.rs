@@ -94,6 +94,8 @@ struct Connection {
     since: Instant,
     bytes: BoxStream<'static, Result<Bytes, reqwest::Error>>,
     parser: Parser,
+    /// The most bytes of one event.
+    limit: usize,
     ready: VecDeque<Event>,
 }
 
@@ -197,8 +199,10 @@ impl Connection {
             }
         };
         let bytes = response.bytes_stream().boxed();
-        let parser = Parser::new(Limits::EVENT);
-        Ok(Connection { endpoint, since: Instant::now(), bytes, parser, ready: VecDeque::new() })
+        let has_slashings = topics.iter().any(|topic| topic == "attester_slashing");
+        let limit = if has_slashings { Limits::SLASHING_EVENT } else { Limits::EVENT };
+        let parser = Parser::new(limit);
+        Ok(Connection { endpoint, since: Instant::now(), bytes, parser, limit, ready: VecDeque::new() })
     }
 
     async fn next(&mut self, client: &Client) -> Result<Event, Problem> {
@@ -214,7 +218,7 @@ impl Connection {
                 Ok(Some(chunk)) => chunk.map_err(transport_problem)?,
             };
             let pushed = self.parser.push(&chunk, &mut self.ready);
-            pushed.map_err(|_| Problem::TooLarge { limit: Limits::EVENT })?;
+            pushed.map_err(|_| Problem::TooLarge { limit: self.limit })?;
         }
     }
 }

@@ -55,6 +55,10 @@ impl Engine {
     }
 
     fn passage(&mut self, duty: Duty, items: &[Item], out: &mut Vec<Output>) -> Passage {
+        if self.brake.is_engaged() {
+            self.has_withheld = true;
+            return Passage::Wait(Reason::Brake);
+        }
         if let Some(reason) = self.doubt_of_source(duty, out) {
             return Passage::Wait(reason);
         }
@@ -136,6 +140,7 @@ impl Engine {
     ) -> Result<(), Reason> {
         match self.holds_back(duty.kind) {
             Some(reason) => Err(reason),
+            None if duty.kind.is_slashable() && self.brake.is_engaged() => Err(Reason::Brake),
             None if duty.kind.is_slashable() => {
                 self.permit(duty).ok_or(Reason::NotTheDecidedValue)?.allows(key, signing_root)
             }
@@ -171,15 +176,18 @@ impl Engine {
         permit.granted().iter().filter(is_outdated).map(|item| item.key).collect()
     }
 
-    /// Whether a verified partial signature may still be sent. The ledger may have learned meanwhile that another process signed at
-    /// that height.
+    /// Whether a verified partial signature may still be sent. Meanwhile the brake may have engaged, or the ledger may have learned that
+    /// another process signed at that height.
     pub(super) fn may_leave(&self, key: &GroupKey, signed: &Signed) -> bool {
-        slashable(signed).is_none_or(|what| !self.rollback.is_foreign(key, what))
+        slashable(signed).is_none_or(|what| !self.brake.is_engaged() && !self.rollback.is_foreign(key, what))
     }
 
     /// Why attestations of the current epoch may not be signed; none if they may.
     pub fn withholds(&self) -> Option<Reason> {
-        self.rollback.withholds(self.present(0).epoch)
+        self.brake
+            .is_engaged()
+            .then_some(Reason::Brake)
+            .or_else(|| self.rollback.withholds(self.present(0).epoch))
     }
 }
 

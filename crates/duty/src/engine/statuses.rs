@@ -39,6 +39,7 @@ impl Engine {
                 }
             }
             PeerMessage::BeaconNodes(report) => self.beacon_report_arrived(from, report, out),
+            PeerMessage::Slashed(slashed) => self.slashings_reported(from, slashed, out),
             PeerMessage::Skip { duty, round } if duty.kind.has_consensus() => {
                 self.join(duty, out);
                 self.drive(duty, qbft::Input::Skip { from, round }, out);
@@ -67,6 +68,7 @@ impl Engine {
             self.announced.next_at.get_or_insert(self.now.plus_ms(STATUS_INTERVAL_MS));
             out.push(self.status_for(peer));
             self.send_latest_beacon_report(peer, out);
+            self.report_slashings(To::Peer(peer), out);
         }
     }
 
@@ -78,6 +80,7 @@ impl Engine {
         }
         self.announced.failed = self.failed_duties();
         self.announce(out);
+        self.report_slashings(To::All, out);
         // Peers become absent by their silence, which no input reports.
         self.presence_changed(out);
         let mut full_block_nodes: Vec<PeerIndex> = self.presence.needing_full_blocks(now).collect();

@@ -206,6 +206,11 @@ impl Reason {
                 "Peers hear two nodes with this node's key, and this one was started later. Stop one of the two; \
                  this one signs again three slots after the other has gone.",
             ),
+            Reason::Brake => (
+                "brake",
+                "A validator of the cluster is slashed, so this node signs no attestation and no block for the others. Find and stop \
+                 whatever else signs with the keys. `phalanx status` then says how to go on.",
+            ),
             Reason::SharesExpired => (
                 "turn_over",
                 "The cluster was changed, and its new key shares sign instead of this node's. Run the node of the new \

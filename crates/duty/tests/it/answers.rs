@@ -81,6 +81,7 @@ fn a_validator_that_is_reported_as_slashed_signs_nothing_until_the_report_is_wit
     };
     world.run_until_slot(8);
     world.nodes.iter_mut().for_each(|node| node.beacon.reports_slashing = true);
+    (0..4).for_each(|node| world.acknowledge_slashing(node));
     world.run_until_slot(16);
     world.nodes.iter_mut().for_each(|node| node.beacon.reports_slashing = false);
     world.run_until_slot(24);

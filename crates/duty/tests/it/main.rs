@@ -12,6 +12,7 @@ mod beacon_watch;
 mod beacons;
 mod block_copies;
 mod blocks;
+mod brake;
 mod builder_requests;
 mod clients;
 mod delays;

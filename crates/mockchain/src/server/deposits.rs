@@ -58,6 +58,13 @@ pub(super) async fn transaction(State(chain): Api, body: Bytes) -> Result<Respon
     Ok(data(()))
 }
 
+/// Takes the place of another signer that gets the validator with this index slashed.
+pub(super) async fn slashing(State(chain): Api, body: Bytes) -> Result<Response, Refusal> {
+    let event = chain.state().slash(read_json(&body)?, chain.now_ns())?;
+    chain.publish(vec![event]);
+    Ok(data(()))
+}
+
 pub(super) async fn verdict(State(chain): Api) -> Response {
     let verdict = chain.state().verdict(chain.now_ns());
     data(verdict)

@@ -101,7 +101,7 @@ fn describe(state: &ChainState, epoch: Epoch, index: ValidatorIndex) -> Option<V
             "pubkey": state.pubkey(index)?,
             "withdrawal_credentials": stake.credentials,
             "effective_balance": stake.effective.to_string(),
-            "slashed": false,
+            "slashed": stake.slashed_in.is_some(),
             "activation_eligibility_epoch": shown(stake.eligible),
             "activation_epoch": shown(state.schedule().activation_epoch(index)),
             "exit_epoch": shown(state.schedule().exit_epoch(index)),

@@ -16,6 +16,7 @@ impl ChainState {
         let old_head = self.tree.head().clone();
         let leads = self.tree.insert(block);
         self.leave(root, slot, &arrival.content.exits);
+        self.apply_slashings(slot);
         let mut events = vec![Event::Block { slot, block: root }];
         if leads {
             events.extend(self.reorganize(&old_head));

@@ -29,6 +29,8 @@ pub(crate) struct Stake {
     pub(crate) eligible: Option<Epoch>,
     /// What has gone to its withdrawal address.
     pub(crate) withdrawn: u64,
+    /// The slot of the block that has slashed it.
+    pub(crate) slashed_in: Option<Slot>,
 }
 
 /// A deposit in the queue, as the Beacon API shows it.
@@ -42,7 +44,7 @@ pub(crate) struct PendingDeposit {
 impl Stake {
     pub(super) fn at_genesis(credentials: Hash32) -> Stake {
         let (balance, effective) = (FULL_DEPOSIT, FULL_DEPOSIT);
-        Stake { credentials, balance, effective, eligible: Some(Epoch(0)), withdrawn: 0 }
+        Stake { credentials, balance, effective, eligible: Some(Epoch(0)), withdrawn: 0, slashed_in: None }
     }
 
     pub(super) fn add(&mut self, gwei: i64) {
@@ -97,7 +99,11 @@ impl ChainState {
             () if stake.eligible.is_none() => "pending_initialized",
             () if !has_begun(self.schedule.activation_epoch(validator)) => "pending_queued",
             () if exit.is_none() => "active_ongoing",
+            () if !has_begun(exit) && stake.slashed_in.is_some() => "active_slashed",
             () if !has_begun(exit) => "active_exiting",
+            () if !has_begun(self.withdrawable_epoch(validator)) && stake.slashed_in.is_some() => {
+                "exited_slashed"
+            }
             () if !has_begun(self.withdrawable_epoch(validator)) => "exited_unslashed",
             () if stake.balance > 0 => "withdrawal_possible",
             () => "withdrawal_done",
@@ -171,7 +177,8 @@ impl ChainState {
         }
         let key = PublicKey::from_bytes(deposit.pubkey.as_bytes()).expect("it has verified a signature");
         let (credentials, balance) = (deposit.withdrawal_credentials, deposit.amount);
-        let stake = Stake { credentials, balance, effective: 0, eligible: None, withdrawn: 0 };
+        let stake =
+            Stake { credentials, balance, effective: 0, eligible: None, withdrawn: 0, slashed_in: None };
         self.stakes.push(Stake { effective: stake.whole_balance(), ..stake });
         self.indices.insert(deposit.pubkey, self.schedule.register());
         self.validators.push((deposit.pubkey, key));

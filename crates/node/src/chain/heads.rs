@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
 use super::block_events::{self, BlockWatch};
-use super::{ChainClient, id};
+use super::{ChainClient, id, slashings};
 
 /// How many head events in a row pass without a pause.
 const BURST: u32 = 16;
@@ -72,7 +72,8 @@ impl ChainClient {
     pub(super) async fn watch_heads(&self, position: usize, inputs: &mpsc::Sender<Input>) {
         let (client, spec) = (&self.config.client, &self.config.spec);
         let endpoint = client.endpoints().swap_remove(position);
-        let topics: Vec<&str> = HeadEvent::TOPICS.into_iter().chain(block_events::TOPICS).collect();
+        let topics: Vec<&str> =
+            HeadEvent::TOPICS.into_iter().chain(block_events::TOPICS).chain(slashings::TOPICS).collect();
         let mut events = client.at(position).events(&topics);
         let mut blocks = BlockWatch::new(self.config.metrics.blocks.clone());
         let mut pacer = Pacer::new(Duration::from_millis(spec.slot_duration_ms), Instant::now());
@@ -87,6 +88,9 @@ impl ChainClient {
                 Some(EventItem::Event { name, data }) if block_events::TOPICS.contains(&name.as_str()) => {
                     self.state.reorganisations.fetch_add(u32::from(name == "chain_reorg"), Ordering::Relaxed);
                     blocks.event(&endpoint, (&name, &data), now, spec).map_err(cut)
+                }
+                Some(EventItem::Event { name, data }) if slashings::TOPICS.contains(&name.as_str()) => {
+                    self.slashing_announced(&name, &data).map_err(cut)
                 }
                 Some(EventItem::Event { name, data }) => {
                     announcement(name, data).map(|event| pacer.push(event))
@@ -130,6 +134,7 @@ impl ChainClient {
         *self.state.head.lock() = Some(head);
         self.config.metrics.upstream.followed_head(self.delay_of(&head));
         self.remind_of_fee_recipients();
+        self.state.slashings.news.notify_one();
     }
 
     /// The time since the start of the head's slot.

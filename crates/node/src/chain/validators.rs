@@ -102,7 +102,7 @@ impl ChainClient {
     }
 
     /// Takes validators of the lock, each at most once.
-    async fn take_validators(&self, answer: &[Validator]) {
+    pub(super) async fn take_validators(&self, answer: &[Validator]) {
         let validators = &self.state.validator_query.merge(answer);
         let active = validators.iter().filter(|validator| validator.status.is_active()).count();
         self.config.metrics.active(active);
@@ -120,10 +120,12 @@ impl ChainClient {
         *self.state.indices.lock() = indices.collect();
     }
 
-    /// Stops the duties of validators that are slashed on the chain.
+    /// Stops the duties of validators that are slashed on the chain, and gives the brake its evidence.
     async fn stop_slashed(&self, validators: &[Validator]) {
         let slashed = validators.iter().filter(|validator| validator.status.is_slashed());
         self.config.status.set_slashed(slashed.clone().map(|validator| validator.index));
+        let active = slashed.clone().filter(|validator| validator.status.is_active());
+        self.state.slashings.active.send_replace(active.map(|validator| validator.index).collect());
         let slashed: BTreeSet<GroupKey> = slashed.map(|validator| GroupKey(validator.pubkey)).collect();
         self.config.ledger.set_slashed(slashed.clone()).await;
         self.config.metrics.slashed(slashed.len());

@@ -75,6 +75,7 @@ impl Runtime {
             }
             Output::FastForward(seen) => self.fast_forward_ledger(seen),
             Output::StoreWatermarks(memory) => drop(self.parts.peer_watermarks.send_replace(memory)),
+            Output::StoreBrake(record) => drop(self.parts.brake.send_replace(record)),
             Output::StoreSelections { from, set } => self.store_selections(from, &set),
             Output::DeleteMarker(Marker::AfterCharon) => {
                 ledger_setup::remove_charon_marker(&self.parts.ledger_file);
@@ -147,6 +148,7 @@ impl Runtime {
             Notice::ExitSigned(key, share, duty) => {
                 self.parts.status.exits.signed(*key, share.number(), self.parts.spec.epoch_of(duty.slot))
             }
+            Notice::Brake(slashed) => self.parts.status.set_brake(slashed.clone()),
             Notice::Protocol(protocol) => self.parts.status.set_protocol(protocol),
             Notice::BeaconNodes(overview) => self.parts.chain.reviewed(overview),
             Notice::BeaconNode { source, condition } => {

@@ -97,6 +97,7 @@ impl Node {
         let Chain { known, beacon_nodes, registrations, unused_since, has_new_shares } = chain;
         let (client, spec) = (beacon_nodes.client.clone(), Arc::new(known.spec.clone()));
         let doppelganger_epochs = doppelganger_epochs(config, &spec, has_new_shares)?;
+        let (brake, brake_records) = watch::channel(store::brake::read(&config.ledger_file)?);
         let ledger = open_ledger(config, &membership, &spec)?;
         let ends = changes::KnownEnds::open(config.ledger_file.clone(), &membership, &ledger).await?;
         beacon_nodes.store_at_start(&known)?;
@@ -214,6 +215,7 @@ impl Node {
             stored_selections,
             ledger_file: config.ledger_file.clone(),
             peer_watermarks,
+            brake,
             recorder: Recorder::start(settings::recorder(
                 config,
                 &membership,
@@ -260,6 +262,8 @@ impl Node {
             spec: Arc::clone(&spec),
             clock: clock.clone(),
         };
+        let ledger_file = config.ledger_file.clone();
+        watchers.push(tokio::spawn(crate::brake::keep(ledger_file, brake_records, runtime.input_sender())));
         watchers.push(tokio::spawn(backups.run()));
         watchers.push(tokio::spawn(peer_locks.watch()));
         watchers.push(tokio::spawn(Collector::of_node(config, &membership, &chain, &host).run()));

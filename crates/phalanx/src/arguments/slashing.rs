@@ -16,10 +16,13 @@ pub(crate) enum Slashing {
     Export(SlashingExport),
     /// Show the content of the ledger. The node may run.
     Show(SlashingShow),
-    /// Go on with the present key shares, after a failed change or a restore.
+    /// Sign again after a slashing, a failed change or a restore.
     ///
-    /// A failed ceremony cancels their expiry automatically. This command is for a ceremony that cannot, because its journal is
-    /// lost. It is also for a restored node that cannot reach all other operators while the cluster stands still; that node may run.
+    /// --slashed releases the brake, which has stopped all validators because one was slashed. The node may run.
+    ///
+    /// --no-new-shares goes on with the present key shares. A failed ceremony cancels their expiry automatically, so this is for a ceremony
+    /// that cannot, because its journal is lost. It is also for a restored node that cannot reach all other operators while the cluster
+    /// stands still; that node may run.
     Resume(SlashingResume),
 }
 
@@ -79,9 +82,12 @@ pub(crate) struct SlashingShow {
 pub(crate) struct SlashingResume {
     /// Confirm that no operator has a cluster lock with newer key shares. Otherwise old and new shares sign at the same
     /// time, and the validators are slashed.
-    #[arg(long, required = true)]
+    #[arg(long, required_unless_present = "slashed")]
     pub(crate) no_new_shares: bool,
-    /// Do not ask if others have reported the end of a change that you had given up
+    /// The indices of slashed validators, or `all`. Confirm that you have stopped whatever else signed with their keys
+    #[arg(long, value_name = "INDEX", value_delimiter = ',', conflicts_with = "no_new_shares")]
+    pub(crate) slashed: Vec<String>,
+    /// Do not ask for a confirmation
     #[arg(long)]
     pub(crate) yes: bool,
     #[command(flatten)]

@@ -207,7 +207,10 @@ fn line(output: &Output, is_fast: bool) -> Option<String> {
         Output::AnnounceHead(head) => format!("announce the peers' head {} to validator clients", head.root),
         Output::MeasureClocks => "measure the peers' clocks".to_owned(),
         Output::Restart => "restart, to set the node's clock".to_owned(),
-        Output::StoreWatermarks(_) | Output::StoreSelections { .. } | Output::DeleteMarker(_) => return None,
+        Output::StoreBrake(_)
+        | Output::StoreWatermarks(_)
+        | Output::StoreSelections { .. }
+        | Output::DeleteMarker(_) => return None,
     })
 }
 
@@ -243,6 +246,8 @@ fn describe(notice: &Notice, is_fast: bool) -> Option<String> {
         leader.map_or("without a leader".to_owned(), |leader| format!("of leader {}", leader.0))
     };
     Some(match notice {
+        Notice::Brake(slashed) if slashed.is_empty() => "the brake is released".to_owned(),
+        Notice::Brake(slashed) => format!("the brake holds for {} slashed validators", slashed.len()),
         Notice::Started(duty) => format!("{duty}: begins"),
         Notice::RoundTimeout { duty, round, leader, missing } => {
             format!(

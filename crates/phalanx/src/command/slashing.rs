@@ -1,5 +1,6 @@
 //! `phalanx slashing init|import|export|show|resume`.
 
+mod brake;
 mod resume;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,6 +1,7 @@
 //! Running nodes carry out what their operators approve, on the chain of a rehearsal.
 #![cfg(target_os = "linux")]
 
+mod brake;
 mod first_day;
 mod restored;
 

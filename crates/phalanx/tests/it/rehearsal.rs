@@ -3,7 +3,7 @@
 #[cfg(target_os = "linux")]
 mod prompt;
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
 use std::process::{Child, Stdio};
 
@@ -36,6 +36,16 @@ impl Chain {
 
     pub(crate) fn ask(&self, words: &[&str]) -> Said {
         run(["rehearsal"].iter().chain(words).chain(&["--address", &self.1]))
+    }
+
+    /// Has the next block slash the validator.
+    pub(crate) fn slash(&self, index: &str) {
+        let mut stream = std::net::TcpStream::connect(&self.1).expect("the chain runs");
+        let headers = format!("Host: chain\r\nContent-Length: {}\r\nConnection: close", index.len() + 2);
+        write!(stream, "POST /rehearsal/slashing HTTP/1.1\r\n{headers}\r\n\r\n{index:?}").expect("sent");
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).expect("an answer");
+        assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
     }
 
     pub(crate) fn pay(&self, file: &Path) -> Said {

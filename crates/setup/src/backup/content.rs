@@ -8,7 +8,7 @@ use store::{names, succession};
 use zeroize::Zeroizing;
 
 /// The latest format that this release writes and reads. One with other files gets the next number.
-pub(super) const FORMAT: u64 = 3;
+pub(super) const FORMAT: u64 = 4;
 
 /// The directories that format 1 lacks.
 const SINCE_FORMAT_2: [&str; 2] = [names::COMPLETE_EXITS, names::NEXT];
@@ -16,6 +16,9 @@ const SINCE_FORMAT_2: [&str; 2] = [names::COMPLETE_EXITS, names::NEXT];
 /// The files that format 2 lacks.
 const SINCE_FORMAT_3: [&str; 4] =
     [names::ENDS, names::SHARES_BEGIN, names::RECOVERY_KEYS, names::RECOVERY_SECRET];
+
+/// The files that format 3 lacks. An earlier release would restore the node without its brake.
+const SINCE_FORMAT_4: [&str; 2] = [names::BRAKE, names::BRAKE_ACKNOWLEDGED];
 
 /// How the note of a dropped exit ends. Format 1 lacks these too.
 const DROPPED: &str = ".dropped";
@@ -37,7 +40,9 @@ pub(super) const LEDGER_HISTORY: &str = "ledger-history.json";
 pub(super) const BESIDE_LOCK: [&str; 3] = [names::CONFIGURATION, names::LAST_START, names::KEYS_SPLIT];
 
 /// The same beside the ledger. What the node has seen of its peers is left out: a restored node has not listened meanwhile.
-pub(super) const BESIDE_LEDGER: [&str; 6] = [
+pub(super) const BESIDE_LEDGER: [&str; 8] = [
+    names::BRAKE,
+    names::BRAKE_ACKNOWLEDGED,
     names::ENDS,
     names::SHARES_BEGIN,
     names::CHAIN,
@@ -129,6 +134,7 @@ impl Backup {
 /// The first format that has all these files, so that as many releases as possible restore the backup.
 pub(super) fn format_for<'a>(paths: impl Iterator<Item = &'a String>) -> u64 {
     let since = |path: &String| match () {
+        () if SINCE_FORMAT_4.contains(&path.as_str()) => 4,
         () if SINCE_FORMAT_3.contains(&path.as_str()) => 3,
         () if path.ends_with(DROPPED)
             || SINCE_FORMAT_2.iter().any(|directory| path.starts_with(directory)) =>
@@ -179,5 +185,12 @@ mod tests {
         let paths = ["exits/0xab-5.dropped".to_owned()];
         assert!(is_known(&paths[0]));
         assert_eq!(format_for(paths.iter()), 2);
+    }
+
+    #[test]
+    fn the_files_of_the_brake_are_saved_and_need_format_4() {
+        for paths in [["brake.json".to_owned()], ["brake-acknowledged.json".to_owned()]] {
+            assert_eq!((is_known(&paths[0]), format_for(paths.iter())), (true, 4));
+        }
     }
 }

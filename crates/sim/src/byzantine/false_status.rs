@@ -5,9 +5,10 @@ use duty::{Duty, DutyKind, PeerMessage, PeerStatus, SyncHead, Time};
 use eth::{Root, Slot};
 
 use super::{Context, Delivery, Program};
+use crate::world::chain::validator_index;
 use crate::world::network::Packet;
 
-/// Falsifies its statuses, heads and reports.
+/// Falsifies its statuses, heads and reports, and claims that validators are slashed.
 #[derive(Debug)]
 pub(super) struct FalseStatus;
 
@@ -22,7 +23,11 @@ impl Program for FalseStatus {
                     slot: [None, Some(Slot(0)), Some(Slot(u64::MAX))][context.random.below(3)],
                 };
             }
-            Packet::Message(PeerMessage::BeaconNodes(report)) => falsify_report(context, report),
+            Packet::Message(PeerMessage::BeaconNodes(report)) => {
+                falsify_report(context, report);
+                let slashed = PeerMessage::Slashed((0..3).map(validator_index).collect());
+                out.push(Delivery { to, after_ms: 0, packet: Packet::Message(slashed) });
+            }
             _ => {}
         }
         out.push(Delivery { to, after_ms: 0, packet });

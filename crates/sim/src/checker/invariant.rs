@@ -9,6 +9,8 @@ pub enum Invariant {
     NothingSlashableIsReleased,
     NothingSlashableCanBeCompleted,
     NoDoppelganger,
+    BrakeHolds,
+    BrakeHasACause,
     ReleasedIsPermitted,
     ReleasedIsDurable,
     LedgersOnlyGrow,
@@ -55,6 +57,12 @@ impl Invariant {
             }
             Invariant::ReleasedIsPermitted => {
                 "a node releases votes and blocks only with a permit of its ledger"
+            }
+            Invariant::BrakeHolds => {
+                "a node whose brake is engaged releases no new vote or block, also after a restart"
+            }
+            Invariant::BrakeHasACause => {
+                "a brake engages only for a validator that a beacon node has reported as slashed"
             }
             Invariant::ReleasedIsDurable => "every released signature is durable on disk",
             Invariant::LedgersOnlyGrow => "a reopened ledger refuses everything that it refused before",

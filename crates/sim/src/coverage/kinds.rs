@@ -35,6 +35,8 @@ kinds! {
     InputKind of Input {
         Input::Tick => Tick,
         Input::FeeRecipients(_) => FeeRecipients,
+        Input::Brake(_) => Brake,
+        Input::Slashed(_) => Slashed,
         Input::Resolved(_) => Resolved,
         Input::ResolveFailed(_) => ResolveFailed,
         Input::Head { head: Head { is_optimistic: false, .. }, .. } => Head,
@@ -118,6 +120,7 @@ kinds! {
         Output::MeasureClocks => MeasureClocks,
         Output::AnnounceHead(_) => AnnounceHead,
         Output::Restart => Restart,
+        Output::StoreBrake(_) => StoreBrake,
         Output::StoreSelections { .. } => StoreSelections,
         Output::DeleteMarker(Marker::Doppelganger) => DeleteDoppelgangerMarker,
         Output::DeleteMarker(Marker::AfterCharon) => DeleteCharonMarker,
@@ -137,6 +140,7 @@ kinds! {
         Output::Send { .. } => Send,
         Output::SendMessage { message: PeerMessage::Status(_), .. } => SendStatus,
         Output::SendMessage { message: PeerMessage::BeaconNodes(_), .. } => SendBeaconReport,
+        Output::SendMessage { message: PeerMessage::Slashed(_), .. } => SendSlashings,
         Output::SendMessage { message: PeerMessage::Skip { .. }, .. } => SendSkip,
         Output::SendMessage { message: PeerMessage::ValueRequest { .. }, .. } => SendValueRequest,
         Output::SendMessage { message: PeerMessage::Value { .. }, .. } => SendValue,
@@ -230,6 +234,7 @@ kinds! {
         Notice::RunsTwice { status: DuplicateStatus::Newer, .. } => RunsTwiceAndIsNewer,
         Notice::PeerRunsTwice { .. } => PeerRunsTwice,
         Notice::PeerRunsOnce(_) => PeerRunsOnce,
+        Notice::Brake(_) => Brake,
     }
 }
 

@@ -43,6 +43,7 @@ impl World {
             Output::DeleteMarker(Marker::Doppelganger) => self.nodes[node].has_doppelganger_marker = false,
             // No ledger of a world began after a Charon node, and a restarted node goes without the stored proofs.
             Output::DeleteMarker(Marker::AfterCharon) | Output::StoreSelections { .. } => {}
+            Output::StoreBrake(record) => self.store_brake(node, record),
             Output::Register(epoch) => self.nodes[node].registrations.push((self.now, epoch)),
             Output::Subscribe(aggregators) => self.nodes[node].subscriptions.extend(aggregators),
             Output::Publish { duty, seats, what } => {
@@ -204,6 +205,7 @@ impl World {
     fn send_partials(&mut self, node: usize, to: To, set: PartialSet) {
         if self.is_honest(node) {
             self.check_fees(node, &set);
+            self.check_brake(node, to, &set);
             self.check_for_doppelganger(node, &set);
             let restarts = self.nodes[node].restarts;
             let ledger = self.nodes[node].ledger.as_ref();

@@ -187,6 +187,7 @@ fn concern(trouble: &Trouble, verdict: &Verdict, Sources { facts, spec, .. }: &S
     let key = String::from(trouble.key);
     let operator = |position: usize| capitalized(&facts.nodes[position].operator);
     Some(match (trouble.key, facts.readiness) {
+        (Subject::Brake, _) => with(&key, "The brake of this node is released").after(0),
         (Subject::Slashed, _) => with(&format!("{key}/{}", facts.slashed), "").after(0),
         (Subject::OwnLock, _) => {
             with(&key, "This node's cluster lock no longer differs from that of its peers")

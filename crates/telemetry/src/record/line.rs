@@ -57,6 +57,10 @@ impl Line {
                 (line, None) => line,
                 (line, Some(source)) => Line::From { source: source.0, input: Box::new(line) },
             },
+            Input::Brake(stored) => {
+                Line::Brake { slashed: stored.slashed.clone(), acknowledged: stored.acknowledged.clone() }
+            }
+            Input::Slashed(slashed) => Line::Slashed(slashed.clone()),
             Input::FeeRecipients(changed) => {
                 let changed = changed
                     .iter()
@@ -185,6 +189,10 @@ impl Line {
             Line::FetchFailed(name) => {
                 Input::FetchFailed { duty: duty(name)?, source: named.map(BeaconNodeId) }
             }
+            Line::Brake { slashed, acknowledged } => {
+                Input::Brake(duty::BrakeRecord { slashed, acknowledged })
+            }
+            Line::Slashed(slashed) => Input::Slashed(slashed),
             Line::FeeRecipients(changed) => {
                 let validator = |(key, fee_recipient, former_recipients)| {
                     (GroupKey(key), ValidatorConfig { fee_recipient, former_recipients })

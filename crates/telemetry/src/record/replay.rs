@@ -353,6 +353,10 @@ fn shown(input: &Input) -> String {
         }
         Input::Connected(peer) => format!("peer {} is connected", peer.0),
         Input::Disconnected(peer) => format!("peer {} is gone", peer.0),
+        Input::Brake(stored) => {
+            format!("the disk has {} slashings that are not acknowledged", stored.open().count())
+        }
+        Input::Slashed(slashed) => format!("the beacon node shows {} slashed validators", slashed.len()),
         Input::FeeRecipients(changed) => {
             format!("the fee recipients of {} validators have changed", changed.len())
         }
@@ -449,6 +453,7 @@ pub fn shown_message(message: &PeerMessage, route: &str) -> String {
                 endpoints.collect::<String>()
             )
         }
+        PeerMessage::Slashed(slashed) => format!("report of {} slashed validators {route}", slashed.len()),
         PeerMessage::Skip { round, .. } => format!("request to skip to round {round} {route}"),
         PeerMessage::ValueRequest { hash, .. } => format!("request for value {} {route}", short(hash)),
         PeerMessage::Value { value, .. } => format!("value {} {route}", short(&value.hash)),

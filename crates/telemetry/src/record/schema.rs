@@ -4,7 +4,7 @@
 //! These names and the Beacon API's are in files on many disks. They do not follow names in other crates, and every line
 //! that a release ever wrote must still be read: what is new gets a default, what is gone stays readable.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use duty::beacon_nodes::{BeaconRules, Role};
 use duty::{Head, Protocol, Question};
@@ -154,6 +154,11 @@ pub(super) type Recipients = (PublicKeyBytes, Address, Vec<(Address, Epoch)>);
 pub(crate) enum Line {
     Tick,
     FeeRecipients(Vec<Recipients>),
+    Brake {
+        slashed: BTreeSet<ValidatorIndex>,
+        acknowledged: BTreeSet<ValidatorIndex>,
+    },
+    Slashed(BTreeSet<ValidatorIndex>),
     Resolved(Box<Duties>),
     ResolveFailed(Epoch),
     Head(#[serde(with = "HeadNames")] Head),

@@ -49,6 +49,7 @@ fn a_node_that_may_not_sign_is_not_ready() {
     for (why, readiness) in [
         (Some(Reason::LedgerUnwitnessed), Readiness::LedgerUnwitnessed),
         (Some(Reason::RunTwice), Readiness::RunsTwice),
+        (Some(Reason::Brake), Readiness::Brake),
         (None, Readiness::Ready),
     ] {
         status.update(|state| state.withheld = why);
@@ -212,4 +213,16 @@ fn an_outage_covers_the_slots_that_mostly_lacked_a_quorum() {
     }
     let covered = (0..10).filter(|slot| status.outages.covers(Slot(*slot), &spec()));
     assert_eq!(Vec::from_iter(covered), [0, 3, 4, 8, 9]);
+}
+
+#[test]
+fn the_text_of_the_brake_names_a_few_validators_and_the_command_for_all() {
+    for (count, begin, end) in [
+        (1, "validator 0 is slashed", "--slashed 0`"),
+        (3, "the validators 0, 1, 2 are slashed", "--slashed 0,1,2`"),
+        (10_000, "the validators 0, 1, 2 and 9997 more are slashed", "--slashed all`"),
+    ] {
+        let text = brake_text(&(0..count).map(ValidatorIndex).collect::<Vec<_>>());
+        assert!(text.starts_with(begin) && text.ends_with(end), "{text}");
+    }
 }

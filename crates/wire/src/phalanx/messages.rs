@@ -1,8 +1,10 @@
 //! The messages of `/phalanx/consensus/2.0.0`: votes that name their values by hash, and the unsigned messages of the fast protocol
 //! (docs/protocol/fast-wire.md).
 
-use duty::{ConsensusMessage, Duty, DutyKind, PeerMessage, PeerStatus, SyncHead, Value};
-use eth::{Fork, Proposal, Root, Slot};
+use duty::{
+    ConsensusMessage, Duty, DutyKind, MOST_REPORTED_SLASHINGS, PeerMessage, PeerStatus, SyncHead, Value,
+};
+use eth::{Fork, Proposal, Root, Slot, ValidatorIndex};
 use qbft::{Hash, Round, Time, limits};
 
 use super::beacon_report::{put_report, report};
@@ -21,6 +23,7 @@ const SYNC_HEAD: u8 = 7;
 const BEACON_NODES: u8 = 8;
 const BLOCK_REQUEST: u8 = 9;
 const WHOLE_BLOCK: u8 = 10;
+const SLASHED: u8 = 11;
 
 // The flags of a status.
 const NEEDS_FULL_BLOCKS: u8 = 1;
@@ -56,6 +59,12 @@ pub fn encode_message(message: &PeerMessage) -> Vec<u8> {
         PeerMessage::BeaconNodes(report) => {
             out.push(BEACON_NODES);
             put_report(report, &mut out);
+        }
+        PeerMessage::Slashed(validators) => {
+            out.push(SLASHED);
+            let named = validators.iter().take(MOST_REPORTED_SLASHINGS);
+            put_number(named.len() as u64, &mut out);
+            named.for_each(|validator| put_number(validator.0, &mut out));
         }
         PeerMessage::Skip { duty, round } => {
             out.push(SKIP);
@@ -144,6 +153,7 @@ impl Codec {
         let message = match reader.byte()? {
             STATUS => PeerMessage::Status(status(reader)?),
             BEACON_NODES => PeerMessage::BeaconNodes(report(reader)?),
+            SLASHED => slashed(reader)?,
             SKIP => PeerMessage::Skip { duty: duty(reader)?, round: round(reader)? },
             VALUE_REQUEST => PeerMessage::ValueRequest { duty: duty(reader)?, hash: Hash(reader.array()?) },
             VALUE => {
@@ -190,6 +200,17 @@ fn duty(reader: &mut Reader<'_>) -> Result<Duty, Reject> {
 fn round(reader: &mut Reader<'_>) -> Result<Round, Reject> {
     let round = reader.number()?.cast_signed();
     u64::try_from(round).ok().and_then(Round::new).ok_or(Reject::Round { round, prepared_round: 0 })
+}
+
+fn slashed(reader: &mut Reader<'_>) -> Result<PeerMessage, Reject> {
+    let count = reader.count()?;
+    if count > MOST_REPORTED_SLASHINGS {
+        return Err(Reject::TooManyEntries { limit: MOST_REPORTED_SLASHINGS });
+    }
+    (0..count)
+        .map(|_| reader.number().map(ValidatorIndex))
+        .collect::<Result<_, _>>()
+        .map(PeerMessage::Slashed)
 }
 
 /// Ignores the flags, kinds of duty and further fields of later versions. If it refused them, such a peer would count as old.

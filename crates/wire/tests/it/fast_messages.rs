@@ -152,7 +152,12 @@ fn a_status_with_more_than_eight_failed_duties_is_refused() {
     assert_eq!(refusal(&bytes), Reject::TooManyEntries { limit: 8 });
 }
 
-fn small_messages() -> [(PeerMessage, Vec<u8>); 5] {
+#[test]
+fn a_report_of_more_than_64_slashed_validators_is_refused() {
+    assert_eq!(refusal(&[&[11, 65][..], &[1; 65]].concat()), Reject::TooManyEntries { limit: 64 });
+}
+
+fn small_messages() -> [(PeerMessage, Vec<u8>); 6] {
     let (duty, root) = (attester(300), Root([6; 32]));
     let head = |slot| PeerMessage::SyncHead { slot: Slot(9), head: SyncHead { root, slot } };
     [
@@ -164,6 +169,7 @@ fn small_messages() -> [(PeerMessage, Vec<u8>); 5] {
         (head(Some(Slot(8))), [&[7, 9][..], &[6; 32], &[9]].concat()),
         (PeerMessage::BlockRequest { slot: Slot(9), root }, [&[9, 9][..], &[6; 32]].concat()),
         (head(None), [&[7, 9][..], &[6; 32], &[0]].concat()),
+        (PeerMessage::Slashed([5, 300].map(eth::ValidatorIndex).into()), vec![11, 2, 5, 0xac, 0x02]),
     ]
 }
 
@@ -187,7 +193,7 @@ fn a_message_that_is_cut_off_is_refused() {
 
 #[test]
 fn unknown_types_duties_without_consensus_and_impossible_rounds_are_refused() {
-    assert_eq!(refusal(&[11, 1, 2]), Reject::FrameType(11));
+    assert_eq!(refusal(&[12, 1, 2]), Reject::FrameType(12));
     assert_eq!(refusal(&[3, 99, 9, 2]), Reject::DutyType(99));
     assert_eq!(refusal(&[3, 7, 9, 2]), Reject::UnsupportedDuty(DutyKind::Randao));
     assert!(matches!(refusal(&[3, 2, 9, 0]), Reject::Round { .. }));

@@ -19,6 +19,9 @@ use crate::terminal;
 
 /// Cancels the expiry of this ledger's key shares, or confirms those of a restored node.
 pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
+    if !arguments.slashed.is_empty() {
+        return super::brake::release(arguments);
+    }
     if waits_only_after_restore(&arguments.node)? {
         return confirm_restored_shares(&arguments.node);
     }

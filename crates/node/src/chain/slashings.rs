@@ -1,0 +1,145 @@
+//! Learns of a slashing with the block that includes it, and not only with the next epoch's query for all validators.
+//!
+//! An event announces a slashing before a block has it, and proves nothing by itself. So it only makes the node ask for that validator's
+//! status after each new head.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use duty::Input;
+use eth::{Slot, ValidatorIndex};
+use parking_lot::Mutex;
+use serde::Deserialize;
+use tokio::sync::{Notify, mpsc, watch};
+
+use super::ChainClient;
+
+pub(super) const TOPICS: [&str; 2] = ["attester_slashing", "proposer_slashing"];
+
+/// The most queries in a slot, however many events and heads a beacon node sends.
+const QUERIES_A_SLOT: u32 = 4;
+
+#[derive(Default)]
+pub(super) struct SlashingWatch {
+    /// The cluster's validators that an event has named, each with the last slot in which the node asks for it.
+    suspects: Mutex<BTreeMap<ValidatorIndex, Slot>>,
+    /// Notified at each such event and each new head.
+    pub(super) news: Notify,
+    /// The validators that are slashed and still active.
+    pub(super) active: watch::Sender<BTreeSet<ValidatorIndex>>,
+}
+
+#[derive(Deserialize)]
+struct AttesterSlashing {
+    attestation_1: Attesters,
+    attestation_2: Attesters,
+}
+
+#[derive(Deserialize)]
+struct Attesters {
+    attesting_indices: BTreeSet<ValidatorIndex>,
+}
+
+#[derive(Deserialize)]
+struct ProposerSlashing {
+    signed_header_1: SignedHeader,
+}
+
+#[derive(Deserialize)]
+struct SignedHeader {
+    message: Proposer,
+}
+
+#[derive(Deserialize)]
+struct Proposer {
+    proposer_index: ValidatorIndex,
+}
+
+/// The validators that an event with one of [`TOPICS`] would slash.
+fn named_by(topic: &str, data: &str) -> Result<Vec<ValidatorIndex>, serde_json::Error> {
+    if topic == "proposer_slashing" {
+        return Ok(vec![
+            serde_json::from_str::<ProposerSlashing>(data)?.signed_header_1.message.proposer_index,
+        ]);
+    }
+    let AttesterSlashing { attestation_1, attestation_2 } = serde_json::from_str(data)?;
+    Ok(attestation_1.attesting_indices.intersection(&attestation_2.attesting_indices).copied().collect())
+}
+
+impl ChainClient {
+    /// Takes an event with one of [`TOPICS`].
+    pub(super) fn slashing_announced(&self, topic: &str, data: &str) -> Result<(), serde_json::Error> {
+        let mut named = named_by(topic, data)?;
+        let own = self.state.indices.lock();
+        named.retain(|index| own.contains_key(index));
+        drop(own);
+        let until = Slot(self.current_slot().0.saturating_add(self.config.spec.slots_per_epoch));
+        self.state.slashings.suspects.lock().extend(named.into_iter().map(|index| (index, until)));
+        self.state.slashings.news.notify_one();
+        Ok(())
+    }
+
+    /// Asks for the suspects, and tells the engine which validators are slashed. Returns when the engine has stopped.
+    pub(super) async fn watch_slashings(&self, inputs: &mpsc::Sender<Input>) {
+        let tell = async {
+            let mut active = self.state.slashings.active.subscribe();
+            let mut told = BTreeSet::new();
+            loop {
+                let slashed = active.borrow_and_update().clone();
+                let is_news = std::mem::replace(&mut told, slashed.clone()) != slashed;
+                if (is_news && inputs.send(Input::Slashed(slashed)).await.is_err())
+                    || active.changed().await.is_err()
+                {
+                    return;
+                }
+            }
+        };
+        tokio::select! {
+            () = tell => {}
+            () = self.ask_for_suspects() => {}
+        }
+    }
+
+    async fn ask_for_suspects(&self) {
+        let slot = Duration::from_millis(self.config.spec.slot_duration_ms);
+        loop {
+            self.state.slashings.news.notified().await;
+            let keys = self.suspects();
+            if keys.is_empty() {
+                continue;
+            }
+            let next = tokio::time::Instant::now() + slot / QUERIES_A_SLOT;
+            // After a failure the next head brings another try.
+            if let Ok(Ok(answer)) =
+                tokio::time::timeout(slot, self.config.client.validators_in_background(&keys)).await
+            {
+                self.take_validators(&answer).await;
+            }
+            tokio::time::sleep_until(next).await;
+        }
+    }
+
+    /// The keys of the suspects whose time is not over, and that are not known to be slashed.
+    fn suspects(&self) -> Vec<eth::PublicKeyBytes> {
+        let (slot, mut suspects) = (self.current_slot(), self.state.slashings.suspects.lock());
+        suspects.retain(|_, until| slot <= *until);
+        let (own, status) = (self.state.indices.lock(), &self.config.status);
+        let open = suspects.keys().filter(|index| !status.is_slashed(**index));
+        open.filter_map(|index| Some(own.get(index)?.0)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_event_names_the_proposer_or_those_that_signed_both_attestations() {
+        let votes = r#"{"attestation_1":{"attesting_indices":["1","5","9"],"signature":"0x"},"attestation_2":{"attesting_indices":["5","8"]}}"#;
+        let blocks =
+            r#"{"signed_header_1":{"message":{"slot":"3","proposer_index":"7"}},"signed_header_2":{}}"#;
+        assert_eq!(named_by("attester_slashing", votes).expect("an event"), [ValidatorIndex(5)]);
+        assert_eq!(named_by("proposer_slashing", blocks).expect("an event"), [ValidatorIndex(7)]);
+        assert!(named_by("attester_slashing", blocks).is_err());
+    }
+}

@@ -1,0 +1,61 @@
+//! `phalanx slashing resume --slashed`: the operator has looked into a slashing, and releases the brake.
+
+use std::collections::BTreeSet;
+use std::process::ExitCode;
+
+use anyhow::{Context, bail};
+use cluster::words::count;
+use eth::ValidatorIndex;
+
+use crate::arguments::SlashingResume;
+use crate::terminal;
+
+/// How many validators a message names.
+const NAMED: usize = 10;
+
+pub(super) fn release(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
+    let ledger = arguments.node.ledger();
+    let mut record = store::brake::read(&ledger)?;
+    let open: BTreeSet<ValidatorIndex> = record.open().collect();
+    if open.is_empty() {
+        // A wrong directory must not look like a released brake.
+        arguments.node.lock()?;
+        terminal::say("No slashing holds the brake of this node, so nothing was changed.")?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    for word in &arguments.slashed {
+        if word == "all" {
+            record.acknowledged.extend(&open);
+            continue;
+        }
+        let index = word.parse().ok().with_context(|| {
+            format!("--slashed takes validator indices or `all`, and {word:?} is neither")
+        })?;
+        if !record.slashed.contains(&index) {
+            bail!("the brake has not engaged for validator {index}. It holds for {}", list(&open));
+        }
+        record.acknowledged.insert(index);
+    }
+    if !arguments.yes {
+        eprintln!(
+            "Whatever got a validator slashed probably has the keys of the others too. If it still signs, THE OTHERS ARE SLASHED as soon \
+             as the cluster signs again."
+        );
+        terminal::confirm("Have you found it, and stopped it for good?", "stopped")?;
+    }
+    let left: BTreeSet<ValidatorIndex> = record.open().collect();
+    store::brake::write_acknowledged(&ledger, record.acknowledged)?;
+    terminal::say(&match left.is_empty() {
+        true => "The brake of this node is released. The cluster signs again when a threshold of operators has done this.".to_owned(),
+        false => format!("The brake still holds for {}: {}.", count(left.len(), "slashed validator"), list(&left)),
+    })?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn list(validators: &BTreeSet<ValidatorIndex>) -> String {
+    let named: Vec<String> = validators.iter().take(NAMED).map(ToString::to_string).collect();
+    match validators.len().saturating_sub(NAMED) {
+        0 => named.join(", "),
+        more => format!("{} and {more} more", named.join(", ")),
+    }
+}

@@ -1,0 +1,62 @@
+//! A slashing stops the other validators of running nodes, until their operators go on.
+
+use serde_json::Value;
+
+use super::Cluster;
+use crate::process::wait_until;
+use crate::program;
+
+const STOPPED: &str = "so this node signs no attestation and no block for any validator";
+
+impl Cluster {
+    /// The latest epoch in which an attestation has come.
+    fn attested_in(&self) -> Option<u64> {
+        let has_attested = |epoch: &&Value| epoch["duties"]["attestation"]["done"].as_u64() > Some(0);
+        let verdict = self.verdict();
+        verdict["epochs"]
+            .as_array()?
+            .iter()
+            .filter(has_attested)
+            .filter_map(|one| one["epoch"].as_u64())
+            .max()
+    }
+}
+
+#[test]
+fn a_slashing_stops_the_other_validator_also_after_a_restore_until_three_operators_have_acknowledged_it() {
+    let cluster = Cluster::with_slots_of(1_000);
+    let mut nodes: Vec<_> = (0..4).map(|node| cluster.start(node)).collect();
+    wait_until(|| cluster.attested_in().is_some());
+    let resume = |node, which: &str| cluster.at(node, &["slashing", "resume", "--slashed", which, "--yes"]);
+    assert!(resume(0, "all").well().stdout.starts_with("No slashing holds the brake"));
+
+    let listed: Value =
+        serde_json::from_str(&cluster.at(0, &["validators", "--json"]).well().stdout).expect("JSON");
+    let index = listed["validators"][0]["index"].to_string().replace('"', "");
+    cluster.chain.slash(&index);
+    nodes.iter_mut().for_each(|node| drop(node.wait_for(STOPPED)));
+    let stopped_in = cluster.verdict()["epoch"].as_u64();
+    let status = cluster.status_with(1, "A slashing has stopped all attestations and blocks");
+    assert!(status.contains(&format!("--slashed {index}`")) && !status.contains("failed nodes"), "{status}");
+
+    wait_until(|| (0..4).all(|node| cluster.directory(node).join("brake.json").exists()));
+    cluster.with_backup(3, "backup");
+    drop(nodes.pop());
+    cluster.lose_disk_and_restore(3);
+    assert_eq!(program::json(&cluster.directory(3).join("brake.json"))["validators"][0], *index);
+    nodes.push(cluster.start(3));
+    nodes[3].wait_for(STOPPED);
+
+    resume(0, "999999").refused(&["has not engaged for validator 999999", &index]);
+    resume(0, "first").refused(&["indices or `all`"]);
+    cluster.at(0, &["slashing", "resume", "--slashed", &index]).refused(&["--yes"]);
+    for (node, which) in [(0, &*index), (1, "all")] {
+        assert!(resume(node, which).well().stdout.starts_with("The brake of this node is released"));
+        nodes[node].wait_for("the operator has acknowledged every slashing");
+    }
+    wait_until(|| cluster.verdict()["epoch"].as_u64() > stopped_in.map(|epoch| epoch + 2));
+    assert!(cluster.attested_in() <= stopped_in);
+    resume(2, "all").well();
+    wait_until(|| cluster.attested_in() > stopped_in);
+    assert_eq!(cluster.verdict()["slashable"], 0);
+}

@@ -1,0 +1,76 @@
+//! Slashings that beacon nodes report, and each node's brake on its disk.
+
+use std::collections::BTreeSet;
+
+use duty::{BrakeRecord, Input, PartialSet, To};
+use eth::ValidatorIndex;
+
+use super::World;
+use super::chain::validator_index;
+use crate::checker::Invariant;
+
+/// What a world knows of one node's brake.
+#[derive(Debug, Default)]
+pub struct BrakeState {
+    /// What its disk has.
+    pub stored: BrakeRecord,
+    /// Whether its present engine was told of a slashing.
+    is_told: bool,
+    /// Whether any of its engines was.
+    was_told: bool,
+}
+
+/// The only validator that beacon nodes of worlds report as slashed.
+fn reported() -> BTreeSet<ValidatorIndex> {
+    [validator_index(0)].into()
+}
+
+impl World {
+    /// Gives a new engine the brake of its disk.
+    pub(super) fn read_brake(&mut self, node: usize) {
+        self.nodes[node].brake.is_told = false;
+        let stored = self.nodes[node].brake.stored.clone();
+        if stored != BrakeRecord::default() {
+            self.step(node, Input::Brake(stored));
+        }
+    }
+
+    /// Tells the engine what its beacon node says of slashings, if that has changed. Paired worlds go without, since the old rules have no
+    /// brake.
+    pub(super) fn tell_slashings(&mut self, node: usize) {
+        let it = &mut self.nodes[node];
+        let is_slashed = it.beacon.reports_slashing && self.settings.paired.is_none();
+        if it.engine.is_some() && std::mem::replace(&mut it.brake.is_told, is_slashed) != is_slashed {
+            it.brake.was_told = true;
+            self.step(node, Input::Slashed(if is_slashed { reported() } else { BTreeSet::new() }));
+        }
+    }
+
+    pub(super) fn store_brake(&mut self, node: usize, record: BrakeRecord) {
+        let is_founded =
+            record.slashed.is_empty() || (record.slashed == reported() && self.has_heard_of_a_slashing());
+        self.checks.ensure(is_founded, Invariant::BrakeHasACause, || {
+            format!("node {node} brakes for {:?}", record.slashed)
+        });
+        self.nodes[node].brake.stored.slashed = record.slashed;
+    }
+
+    /// Signatures that have left before may be sent again to a peer that connects.
+    pub(super) fn check_brake(&mut self, node: usize, to: To, set: &PartialSet) {
+        let is_engaged = self.nodes[node].brake.stored.open().next().is_some();
+        let is_new_and_slashable = to == To::All && set.duty.kind.is_slashable();
+        self.checks.ensure(!(is_engaged && is_new_and_slashable), Invariant::BrakeHolds, || {
+            format!("node {node} signs {} with its brake engaged", set.duty)
+        });
+    }
+
+    pub(crate) fn has_heard_of_a_slashing(&self) -> bool {
+        self.nodes.iter().any(|node| node.brake.was_told)
+    }
+
+    /// The node's operator acknowledges the slashing.
+    pub fn acknowledge_slashing(&mut self, node: usize) {
+        self.nodes[node].brake.stored.acknowledged = reported();
+        self.step(node, Input::Brake(self.nodes[node].brake.stored.clone()));
+    }
+}

@@ -1,0 +1,92 @@
+//! The two files of a node's brake. Only the node writes the slashed validators, and only the operator's command those that are
+//! acknowledged, so neither can overwrite the other. Both outlive every switch, and backups have them.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use duty::BrakeRecord;
+use eth::ValidatorIndex;
+use serde::{Deserialize, Serialize};
+
+use crate::{Error, cluster_files, directory, ledger_setup, names};
+
+/// The longest file, which has room for more than a million validators.
+const MAX_BYTES: usize = 16 << 20;
+
+#[derive(Serialize, Deserialize)]
+struct Content {
+    validators: BTreeSet<ValidatorIndex>,
+}
+
+/// The brake of the node with this ledger.
+///
+/// # Errors
+/// A file is there and cannot be read. The node must not take that for a released brake.
+pub fn read(ledger: &Path) -> Result<BrakeRecord, Error> {
+    Ok(BrakeRecord {
+        slashed: read_file(&ledger.with_file_name(names::BRAKE))?,
+        acknowledged: read_file(&ledger.with_file_name(names::BRAKE_ACKNOWLEDGED))?,
+    })
+}
+
+fn read_file(path: &Path) -> Result<BTreeSet<ValidatorIndex>, Error> {
+    const WHAT: &str = "list of slashed validators";
+    if !ledger_setup::exists(path)? {
+        return Ok(BTreeSet::new());
+    }
+    let json = cluster_files::read(WHAT, path, "Delete the link", MAX_BYTES)?;
+    let damaged = |error| Error::Invalid {
+        what: WHAT,
+        path: path.to_owned(),
+        why: format!(
+            "{error}. A validator of this cluster was slashed. Make sure that nothing else signs with the keys, then delete the file"
+        ),
+    };
+    serde_json::from_slice(&json).map(|content: Content| content.validators).map_err(damaged)
+}
+
+/// Stores the validators for which the brake has engaged.
+///
+/// # Errors
+/// The file cannot be written.
+pub fn write_slashed(ledger: &Path, validators: BTreeSet<ValidatorIndex>) -> Result<(), Error> {
+    write_file(&ledger.with_file_name(names::BRAKE), validators)
+}
+
+/// Stores all validators whose slashing the operator has acknowledged.
+///
+/// # Errors
+/// The file cannot be written.
+pub fn write_acknowledged(ledger: &Path, validators: BTreeSet<ValidatorIndex>) -> Result<(), Error> {
+    write_file(&ledger.with_file_name(names::BRAKE_ACKNOWLEDGED), validators)
+}
+
+fn write_file(path: &Path, validators: BTreeSet<ValidatorIndex>) -> Result<(), Error> {
+    let json = serde_json::to_vec(&Content { validators }).expect("numbers always make JSON");
+    // Another user may run the command, and the node has to read this.
+    directory::replace_file(path, &json, 0o644)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn the_files_keep_their_format_and_a_damaged_one_is_no_released_brake() {
+        let place = tempfile::tempdir().expect("a directory");
+        let (ledger, file) = (place.path().join("ledger"), |name| place.path().join(name));
+        assert_eq!(read(&ledger).expect("there is none"), BrakeRecord::default());
+        write_slashed(&ledger, [7, 12].map(ValidatorIndex).into()).expect("written");
+        write_acknowledged(&ledger, [ValidatorIndex(7)].into()).expect("written");
+        let texts = ["brake.json", "brake-acknowledged.json"]
+            .map(|name| fs::read_to_string(file(name)).expect("read"));
+        assert_eq!(texts, [r#"{"validators":["7","12"]}"#, r#"{"validators":["7"]}"#]);
+        assert!(read(&ledger).expect("read").open().eq([ValidatorIndex(12)]));
+        for damage in ["", "{}", r#"{"validators":["7","#] {
+            fs::write(file("brake.json"), damage).expect("written");
+            assert!(read(&ledger).is_err_and(|error| error.to_string().contains("then delete the file")));
+        }
+    }
+}
