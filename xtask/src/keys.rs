@@ -15,7 +15,7 @@ struct Rule {
     places: &'static [(&'static str, &'static str)],
 }
 
-const RULES: &[Rule] = &[SECRETS, CONSENT];
+const RULES: &[Rule] = &[SECRETS, KEYRINGS, CONSENT];
 
 /// The type of a secret key, and all that hands one out or lets one be decrypted without naming that type.
 const SECRETS: Rule = Rule {
@@ -29,15 +29,13 @@ const SECRETS: Rule = Rule {
         "load_directory_with",
         "with_passwords",
         "secret_shares",
-        "all_secrets_of",
-        "open_shares",
         "CeremonyJournal",
         "CeremonyResult",
         "RunningCluster",
         "NewCluster",
-        "Recovering",
-        "write_node",
-        "write_node_with",
+        "Seed",
+        "seal_for",
+        "new_recovery_key",
     ],
     places: &[
         ("custody/src/", "holds the key shares"),
@@ -53,24 +51,25 @@ const SECRETS: Rule = Rule {
         ("phalanx/src/command/keys.rs", "`keys` copies keystores"),
         ("setup/src/keymanager.rs", "the upload to a validator client"),
         ("setup/src/backup/keystores.rs", "a backup has the keystores with their passwords"),
-        // The ceremony and the parcels, whose shares pass through a running node.
-        ("setup/src/ceremony/journaled.rs", "runs the ceremony on its journal"),
-        ("setup/src/ceremony/local_jobs.rs", "stores the ceremony's result"),
-        ("store/src/directory.rs", "writes a node's directory with its keystores"),
-        ("store/src/succession.rs", "writes the directory of the next lock"),
-        ("phalanx/src/command/up/newcomer.rs", "joins a ceremony, without old shares"),
-        ("phalanx/src/command/edit.rs", "gives the old shares to a ceremony"),
-        ("node/src/changes/protection.rs", "opens the shares for a ceremony or a parcel"),
-        ("node/src/changes/ceremony.rs", "gives the old shares to a ceremony"),
-        ("node/src/changes/line/parcels.rs", "has the shares sealed in a parcel"),
-        ("node/src/changes/line/catch_up.rs", "stores the shares of a parcel"),
-        ("setup/src/backup/parcel.rs", "seals and opens parcels"),
+        ("setup/src/backup/parcel.rs", "a backup gets a recovery secret, and parcels are sealed for it"),
+        ("store/src/directory.rs", "writes the directories of these commands"),
         // No validator's real key.
         ("cluster/src/k1.rs", "the node's identity key"),
         ("net/src/roster.rs", "the node's identity key"),
         ("mockchain/src/keys.rs", "the public test keys"),
         ("devnet/src/", "test networks"),
         ("sim/src/", "the simulator"),
+    ],
+};
+
+/// A running node signs only through its handle, which asks the ledger itself.
+const KEYRINGS: Rule = Rule {
+    deed: "can sign without the handle of `custody`",
+    names: &["Keyring", "keyrings"],
+    places: &[
+        ("custody/src/", "defines it"),
+        ("signer/src/share_signer.rs", "signs for commands, with the operator's consent"),
+        ("devnet/src/", "the validator client of a test network"),
     ],
 };
 

@@ -16,7 +16,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("duty", "eth bls qbft cluster slashing"),
     ("wire", "eth bls qbft cluster dkg duty"),
     // No engine and no network: see also `CUSTODY_MAY_USE`.
-    ("custody", "eth bls cluster slashing"),
+    ("custody", "eth bls cluster dkg slashing"),
     ("https", ""),
     ("beacon", "eth bls cluster https"),
     ("signer", "eth bls cluster duty custody https"),
@@ -68,7 +68,7 @@ const OUTSIDE: &[&str] = &[
 ];
 
 /// All outside crates that `custody` may use. They run beside the key shares, so a new one needs a reason.
-const CUSTODY_MAY_USE: &str = "tokio futures parking_lot rusqlite serde serde_json const-hex thiserror sha2 aes aes-gcm ctr scrypt pbkdf2 \
+const CUSTODY_MAY_USE: &str = "tokio futures parking_lot rusqlite serde serde_json const-hex thiserror sha2 aes age aes-gcm ctr scrypt pbkdf2 \
                                unicode-normalization uuid zeroize region libc getrandom subtle tracing saphyr-parser";
 
 pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {

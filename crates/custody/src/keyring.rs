@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use slashing::Permit;
 
-use crate::{Error, Signer, SignerError, SigningOrder, SigningPermit};
+use crate::{Error, OrderedMessage, Signer, SignerError, SigningOrder, SigningPermit};
 
 /// The result for each message of an order.
 type Signatures = Vec<Result<SignatureBytes, SignerError>>;
@@ -154,26 +154,21 @@ impl Keyring {
         self.validators.by_share.values().filter(|key| secrets.get(key).is_none()).copied().collect()
     }
 
-    /// Signs as the [`Signer`] does, and passes each signature to `made`, which then need not decode it or hash its message again.
-    pub async fn sign_telling(
-        self: Arc<Self>,
-        order: SigningOrder,
-        made: impl Fn(Made) + Send + 'static,
-    ) -> Signatures {
-        tokio::task::spawn_blocking(move || self.sign_here(&order, made))
-            .await
-            .expect("signing does not panic")
-    }
-
-    /// Signs on this thread, and passes each signature to `made`. Equal messages are signed together wherever they stand in the order,
-    /// which takes a small part of the time: the selection proofs of a whole sync committee have only four different roots.
-    fn sign_here(&self, order: &SigningOrder, made: impl Fn(Made)) -> Signatures {
-        let (secrets, messages) = (self.secrets.read(), order.messages());
-        let mut results: Signatures =
+    /// Signs the allowed messages on this thread. Equal messages are signed together wherever they stand in the list, which takes a small
+    /// part of the time: the selection proofs of a whole sync committee have only four different roots.
+    pub(crate) fn sign_those(
+        &self,
+        messages: &[OrderedMessage],
+        is_allowed: impl Fn(&OrderedMessage) -> bool,
+    ) -> Vec<Result<Made, SignerError>> {
+        let secrets = self.secrets.read();
+        let mut results: Vec<_> =
             messages.iter().map(|message| Err(SignerError::NoShare { key: message.key() })).collect();
         let mut by_root: BTreeMap<Root, Vec<(usize, &SecretKey)>> = BTreeMap::new();
         for (place, message) in messages.iter().enumerate() {
-            if let Some(secret) = secrets.get(&message.key()) {
+            if !is_allowed(message) {
+                results[place] = Err(SignerError::NotPermitted { key: message.key() });
+            } else if let Some(secret) = secrets.get(&message.key()) {
                 by_root.entry(message.signing_root()).or_default().push((place, secret));
             }
         }
@@ -181,9 +176,8 @@ impl Keyring {
             let message = Arc::new((root, HashedMessage::new(root.as_bytes())));
             let signatures = message.1.sign_with_all(signers.iter().map(|(_, secret)| *secret));
             for ((place, _), signature) in signers.into_iter().zip(signatures) {
-                let bytes = SignatureBytes(signature.to_bytes());
-                made(Made { key: messages[place].key(), bytes, signature, message: Arc::clone(&message) });
-                results[place] = Ok(bytes);
+                let (key, bytes) = (messages[place].key(), SignatureBytes(signature.to_bytes()));
+                results[place] = Ok(Made { key, bytes, signature, message: Arc::clone(&message) });
             }
         }
         results
@@ -200,7 +194,13 @@ impl Signer for Arc<Keyring> {
     }
 
     fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Signatures> {
-        Box::pin(Arc::clone(self).sign_telling(order, drop))
+        let keyring = Arc::clone(self);
+        // An order holds only what its proof allows.
+        let work = move || keyring.sign_those(order.messages(), |_| true);
+        Box::pin(async {
+            let made = tokio::task::spawn_blocking(work).await.expect("signing does not panic");
+            made.into_iter().map(|made| made.map(|made| made.bytes)).collect()
+        })
     }
 }
 

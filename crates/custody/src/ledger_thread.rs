@@ -22,13 +22,7 @@ use crate::permit::{LedgerStore, SigningPermit};
 /// Requests that may wait for the thread. There are a handful in each slot.
 const CAPACITY: usize = 256;
 
-/// Sends requests to the ledger's thread. Clones share the thread.
-#[derive(Clone, Debug)]
-pub struct LedgerHandle {
-    requests: mpsc::Sender<Message>,
-}
-
-enum Message {
+pub(crate) enum Message {
     Check(Request, oneshot::Sender<Vec<Result<(), Refusal>>>),
     Permit(Request, oneshot::Sender<Result<Permit, Refusal>>),
     PermitToSign(Request, oneshot::Sender<Result<SigningPermit, Refusal>>),
@@ -42,136 +36,27 @@ enum Message {
     Close(oneshot::Sender<()>),
 }
 
-impl LedgerHandle {
-    /// Starts the thread. Nothing is permitted beyond the present of `clock`. `reopen` opens the ledger again from its file.
-    pub fn start<S, F, E>(ledger: Ledger<S>, clock: EpochClock, reopen: F) -> LedgerHandle
-    where
-        S: LedgerStore + Send + 'static,
-        F: Fn() -> Result<Ledger<S>, E> + Send + 'static,
-        E: std::fmt::Display,
-    {
-        let (requests, mut inbox) = mpsc::channel(CAPACITY);
-        let work = move || {
-            let mut thread = LedgerThread::new(ledger, clock, reopen);
-            while let Some(message) = inbox.blocking_recv() {
-                if let Message::Close(closed) = message {
-                    drop(thread);
-                    let _ = closed.send(());
-                    return;
-                }
-                thread.serve(message);
+/// Starts the thread, and returns its queue.
+pub(crate) fn spawn<S, F, E>(ledger: Ledger<S>, clock: EpochClock, reopen: F) -> mpsc::Sender<Message>
+where
+    S: LedgerStore + Send + 'static,
+    F: Fn() -> Result<Ledger<S>, E> + Send + 'static,
+    E: std::fmt::Display,
+{
+    let (requests, mut inbox) = mpsc::channel(CAPACITY);
+    let work = move || {
+        let mut thread = LedgerThread::new(ledger, clock, reopen);
+        while let Some(message) = inbox.blocking_recv() {
+            if let Message::Close(closed) = message {
+                drop(thread);
+                let _ = closed.send(());
+                return;
             }
-        };
-        std::thread::Builder::new().name("ledger".to_owned()).spawn(work).expect("the system has threads");
-        LedgerHandle { requests }
-    }
-
-    /// Checks a request without recording anything: for each item, what the ledger would answer now.
-    pub async fn check(&self, request: Request) -> Vec<Result<(), Refusal>> {
-        let items = request.items.len();
-        let (answer, answered) = oneshot::channel();
-        let closed = || vec![Err(Refusal::LedgerClosed); items];
-        if self.requests.send(Message::Check(request, answer)).await.is_err() {
-            return closed();
+            thread.serve(message);
         }
-        answered.await.unwrap_or_else(|_| closed())
-    }
-
-    /// Records a request and permits it.
-    ///
-    /// # Errors
-    /// [`Refusal::StoreFailed`] and [`Refusal::LedgerClosed`]: the disk failed, and nothing is permitted. Single items that
-    /// must not be signed are no error: see [`Permit::refused`].
-    pub async fn permit(&self, request: Request) -> Result<Permit, Refusal> {
-        self.ask(|answer| Message::Permit(request, answer)).await
-    }
-
-    /// Lets the items be signed that are on record in the ledger's file, and leaves out the others.
-    ///
-    /// # Errors
-    /// [`Refusal::LedgerClosed`]: the disk has failed.
-    pub async fn permit_to_sign(&self, request: Request) -> Result<SigningPermit, Refusal> {
-        self.ask(|answer| Message::PermitToSign(request, answer)).await
-    }
-
-    /// Replaces the set of slashed validators, for which nothing is permitted. Since the set is replaced, a wrong response of a
-    /// beacon node counts only until the next response.
-    pub async fn set_slashed(&self, validators: BTreeSet<GroupKey>) {
-        let _ = self.requests.send(Message::Slashed(validators)).await;
-    }
-
-    /// Lets the key shares end with this epoch. Neither a command nor a failed disk takes that back.
-    pub async fn expire(&self, last: Epoch) {
-        let _ = self.requests.send(Message::Expire(last)).await;
-    }
-
-    /// Raises the ledger to what peers have seen of this node. Returns the validators for which it held less.
-    ///
-    /// # Errors
-    /// [`Refusal::StoreFailed`] and [`Refusal::LedgerClosed`]: the disk failed.
-    pub async fn fast_forward(&self, seen: Vec<(GroupKey, Watermark)>) -> Result<Vec<Behind>, Refusal> {
-        self.ask(|answer| Message::FastForward(seen, answer)).await
-    }
-
-    /// Sends the ledger's thread a message, and waits for its answer.
-    async fn ask<T>(
-        &self,
-        message: impl FnOnce(oneshot::Sender<Result<T, Refusal>>) -> Message,
-    ) -> Result<T, Refusal> {
-        let (answer, answered) = oneshot::channel();
-        self.requests.send(message(answer)).await.map_err(|_| Refusal::LedgerClosed)?;
-        answered.await.unwrap_or(Err(Refusal::LedgerClosed))
-    }
-
-    /// Executes a command of a ceremony.
-    pub async fn execute(&self, command: Command, clock: EpochClock) -> Reply {
-        let (answer, answered) = oneshot::channel();
-        let closed = || Reply::Refused(Refusal::LedgerClosed.to_string());
-        if self.requests.send(Message::Command(command, clock, answer)).await.is_err() {
-            return closed();
-        }
-        answered.await.unwrap_or_else(|_| closed())
-    }
-
-    /// The handover that the ledger has promised, if any.
-    ///
-    /// # Errors
-    /// The ledger cannot be opened.
-    pub async fn promised_handover(&self) -> Result<Option<Handover>, Refusal> {
-        let (answer, answered) = oneshot::channel();
-        let sent = self.requests.send(Message::PromisedHandover(answer)).await;
-        sent.map_err(|_| Refusal::LedgerClosed)?;
-        answered.await.map_err(|_| Refusal::LedgerClosed)
-    }
-
-    /// A page of the histories.
-    ///
-    /// # Errors
-    /// The ledger cannot be opened.
-    pub async fn page(&self, request: PageRequest) -> Result<Page, Refusal> {
-        let (answer, answered) = oneshot::channel();
-        self.requests.send(Message::Page(request, answer)).await.map_err(|_| Refusal::LedgerClosed)?;
-        answered.await.map_err(|_| Refusal::LedgerClosed)
-    }
-
-    /// Deletes records that are no longer needed. To be called when little else is done.
-    pub async fn compact(&self) {
-        // If the thread has ended, there is nothing to do.
-        let _ = self.requests.send(Message::Compact).await;
-    }
-
-    /// Returns when the thread has ended.
-    pub async fn ended(&self) {
-        self.requests.closed().await;
-    }
-
-    /// Closes the ledger. If the disk allows, the ledger is then a single file without a write-ahead log.
-    pub async fn close(&self) {
-        let (closed, is_closed) = oneshot::channel();
-        if self.requests.send(Message::Close(closed)).await.is_ok() {
-            let _ = is_closed.await;
-        }
-    }
+    };
+    std::thread::Builder::new().name("ledger".to_owned()).spawn(work).expect("the system has threads");
+    requests
 }
 
 struct LedgerThread<S: Store, F> {

@@ -1,17 +1,17 @@
 //! A node's key shares and its slashing ledger: all that decides whether a share signs.
 //!
 //! ```text
-//!   LedgerHandle ──► its thread ──► slashing::Ledger ──commit──► SqliteStore: one file, one sync
-//!         │
-//!         ▼
-//!   SigningPermit ──┐  blocks, attestations
-//!   Consent ────────┼─ exits, registrations, deposits ──► SigningOrder ──► Signer::sign ──► partial signatures
-//!   no proof ───────┘  other messages of duties                               ▲
-//!                                                                             │
-//!   keystores, Passphrase ──► KeystoreDirectory::decrypt_into ─────────► Keyring
+//!   a running node ──► CustodyHandle ──► the ledger's thread ──► slashing::Ledger ──commit──► SqliteStore: one file, one sync
+//!                            │ sign: blocks and attestations only if that file has them
+//!                            ▼
+//!   keystores ─────────► NodeKeyring ──► partial signatures
 //!
-//!   dkg::Ceremony's inputs ──► CeremonyJournal     encrypted, until the keys are made
-//!   a ceremony's commands ───► handover            the ledger promises the last epoch of the old shares
+//!   SigningPermit ──┐  blocks, attestations
+//!   Consent ────────┼─ exits, registrations, deposits ──► SigningOrder ──► Signer: a remote one, or a command's Keyring
+//!   no proof ───────┘  other messages of duties
+//!
+//!   keystores, parcels ◄──► NodeShares ◄──► KeyCeremony     its inputs are in a CeremonyJournal, encrypted, until the keys are made
+//!   a ceremony's commands ───► handover                     the ledger promises the last epoch of the old shares
 //! ```
 //!
 //! Never here: a socket, the engine, slashing rules (`slashing`), the arithmetic of signatures (`bls`), an empty ledger without a request,
@@ -20,8 +20,8 @@
 //! Words: the *ledger file* is the signing history on disk; its *owner* the network and lock that a node runs; a *key
 //! share* is this node's part of a validator's key; the *whole key* is what no node ever has.
 //!
-//! Read next: [`SigningOrder`], [`SigningPermit`] and [`Consent`]; then [`LedgerHandle`], [`SqliteStore`] and the tables in
-//! `ledger_file/schema.rs`; then [`Keyring`] and [`Keystore`].
+//! Read next: [`SigningOrder`], [`SigningPermit`] and [`Consent`]; then [`CustodyHandle`], [`SqliteStore`] and the tables in
+//! `ledger_file/schema.rs`; then [`Keyring`], [`Keystore`], [`NodeShares`] and [`KeyCeremony`].
 
 #![deny(unsafe_code)]
 #![allow(
@@ -34,12 +34,16 @@ mod ceremony_journal;
 mod consent;
 mod epoch_clock;
 mod error;
+mod handle;
 pub mod handover;
+mod key_ceremony;
 mod keyring;
 mod keystore;
 mod ledger_file;
 pub mod ledger_page;
 mod ledger_thread;
+mod node_keyring;
+mod node_shares;
 mod order;
 mod permit;
 mod shares;
@@ -49,13 +53,16 @@ pub use ceremony_journal::{CeremonyJournal, Entry};
 pub use consent::Consent;
 pub use epoch_clock::EpochClock;
 pub use error::{Error, remedy};
+pub use handle::CustodyHandle;
+pub use key_ceremony::KeyCeremony;
 pub use keyring::{Keyring, Made};
 pub use keystore::{
     Keystore, KeystoreDirectory, KeystoreFault, LoadedKeystore, Passphrase, Protection, convert_directory,
     has_keystores, load_directory, load_directory_with, write_directory, write_directory_unless,
 };
 pub use ledger_file::{Owner, SqliteStore};
-pub use ledger_thread::LedgerHandle;
+pub use node_keyring::NodeKeyring;
+pub use node_shares::{NodeShares, RecoverySecret};
 pub use order::{Message, NeedsProof, OrderedMessage, Signer, SigningOrder};
 pub use permit::{LedgerStore, SigningPermit};
 pub use shares::{SecretShare, ShareDirectory, share_keys};

@@ -10,7 +10,7 @@ use eth::{
     ValidatorRegistration, Version, VoluntaryExit,
 };
 use futures::future::BoxFuture;
-use slashing::{Item, Signable};
+use slashing::{DutyId, Item, Kind, Signable};
 
 use crate::consent::Consent;
 use crate::permit::SigningPermit;
@@ -80,6 +80,19 @@ impl OrderedMessage {
     /// What the signature is over.
     pub fn signing_root(&self) -> Root {
         self.signing_root
+    }
+
+    /// The duty under which the ledger records the message, if it can be slashed.
+    pub(crate) fn duty(&self) -> Option<DutyId> {
+        match &self.message {
+            Message::Duty(Signed::Attestation { data, .. }) => {
+                Some(DutyId { slot: data.slot, kind: Kind::Attestation })
+            }
+            Message::Duty(Signed::Block(proposal)) => {
+                Some(DutyId { slot: proposal.slot(), kind: Kind::Block })
+            }
+            _ => None,
+        }
     }
 
     /// What the ledger has to permit, if the message can be slashed. A block's bare root has no item, and is hence never signed: nothing
@@ -198,6 +211,11 @@ impl SigningOrder {
         &self.messages
     }
 
+    /// The messages as plain data, for a signer that checks them itself.
+    pub fn into_messages(self) -> Vec<(GroupKey, Message)> {
+        self.messages.into_iter().map(|ordered| (ordered.key, ordered.message)).collect()
+    }
+
     /// When a signature is of no use any more.
     pub fn until(&self) -> Instant {
         self.until
@@ -221,7 +239,7 @@ impl SigningOrder {
 
 impl Message {
     /// The proof without which it is not signed. Every kind is named, so that a new one has to be judged here.
-    fn needs(&self) -> Option<NeedsProof> {
+    pub(crate) fn needs(&self) -> Option<NeedsProof> {
         match self {
             Message::Duty(Signed::Attestation { .. } | Signed::Block(_) | Signed::BlockRoot { .. }) => {
                 Some(NeedsProof::Permit)

@@ -8,7 +8,7 @@ use cluster::{GroupKey, Lock, ShareKey};
 use eth::PublicKeyBytes;
 use parking_lot::Mutex;
 
-use crate::{Error, Keyring, KeystoreDirectory, LoadedKeystore, Passphrase, load_directory_with};
+use crate::{Error, Keyring, KeystoreDirectory, LoadedKeystore, NodeShares, Passphrase, load_directory_with};
 
 /// A directory with keystores of key shares.
 #[derive(Clone, Copy, Debug)]
@@ -47,24 +47,26 @@ impl ShareDirectory<'_> {
         foreign.filter(|_| validators.len() < lock.validators.len()).map_or(Ok(shares), Err)
     }
 
-    /// The secrets with this number of all validators, in the lock's order, for a change of the cluster. The numbers in the names of
+    /// The shares with this number of all validators, in the lock's order, for a change of the cluster. The numbers in the names of
     /// the keystores do not matter.
     ///
     /// # Errors
     /// As [`ShareDirectory::secret_shares`], or a share is missing.
-    pub fn all_secrets_of(self, lock: &Lock, own: ShareIndex) -> Result<Vec<SecretKey>, Error> {
+    pub fn all_of(self, lock: &Lock, own: ShareIndex) -> Result<NodeShares, Error> {
         let held = self.secret_shares(lock)?.into_iter().filter(|share| share.index == own);
         let mut held: BTreeMap<_, _> = held.map(|share| (share.validator, share.secret)).collect();
         let keys = lock.validators.iter().map(|validator| validator.group_key);
-        keys.map(|key| held.remove(&key).ok_or(Error::ShareLacks { key })).collect()
+        keys.map(|key| held.remove(&key).ok_or(Error::ShareLacks { key }))
+            .collect::<Result<Vec<_>, _>>()
+            .map(NodeShares::from)
     }
 
     /// Makes sure that the shares with this number of all validators are there and open.
     ///
     /// # Errors
-    /// As [`ShareDirectory::all_secrets_of`].
+    /// As [`ShareDirectory::all_of`].
     pub fn require_all_of(self, lock: &Lock, own: ShareIndex) -> Result<(), Error> {
-        self.all_secrets_of(lock, own).map(drop)
+        self.all_of(lock, own).map(drop)
     }
 
     /// Decrypts the keystores of these validators into a keyring for each node that has one. Adds what cannot be used to `problems`.

@@ -11,6 +11,14 @@ pub enum SignerError {
         /// The validator.
         key: GroupKey,
     },
+    /// The ledger does not have the message on record, or it is no message of a duty.
+    #[error(
+        "the slashing ledger has not permitted this signature of validator {key}: see the log for its refusal"
+    )]
+    NotPermitted {
+        /// The validator.
+        key: GroupKey,
+    },
     /// The remote signer cannot be reached, or broke the connection.
     #[error("the remote signer {signer} cannot be reached ({why}): check that it runs, and its address")]
     Unreachable {
@@ -149,13 +157,19 @@ fn status_remedy(status: u16, message: &str) -> &'static str {
 impl SignerError {
     /// Whether the signer will not sign because that would be unsafe. No other signer is asked then.
     pub fn is_refusal(&self) -> bool {
-        matches!(self, SignerError::SlashingProtection { .. } | SignerError::WholeKey { .. })
+        matches!(
+            self,
+            SignerError::NotPermitted { .. }
+                | SignerError::SlashingProtection { .. }
+                | SignerError::WholeKey { .. }
+        )
     }
 
     /// The reason as one word, for metrics and logs.
     pub fn code(&self) -> &'static str {
         match self {
             SignerError::NoShare { .. } => "no_share",
+            SignerError::NotPermitted { .. } => "not_permitted",
             SignerError::Unreachable { .. } => "signer_unreachable",
             SignerError::Certificate { .. } => "signer_certificate",
             SignerError::TimedOut { .. } => "signer_timed_out",

@@ -34,7 +34,7 @@ use tokio::task::JoinSet;
 
 pub(crate) use self::builders::{Builder, Builders};
 use crate::config::OptionalRequests;
-use custody::LedgerHandle;
+use custody::CustodyHandle;
 use store::exits::ExitStore;
 use store::fees::{PreferenceStore, Registrations};
 use telemetry::metrics::Metrics;
@@ -66,7 +66,7 @@ pub(crate) struct ChainConfig {
     pub(crate) optional_requests: OptionalRequests,
     pub(crate) turn: pace::Turn,
     /// The ledger, which has to refuse slashed validators.
-    pub(crate) ledger: LedgerHandle,
+    pub(crate) ledger: CustodyHandle,
 }
 
 /// What the beacon nodes have reported.

@@ -3,7 +3,7 @@
 //! ```text
 //!   validator client ──HTTP──► beacon::server ──┐                    ┌──► ChainClient ──HTTP──► beacon node
 //!                                               ▼                    │
-//!   peers ◄──libp2p──► net::Host ──────────► Runtime ◄──► Engine     ├──► LedgerHandle ──► slashing ledger
+//!   peers ◄──libp2p──► net::Host ──────────► Runtime ◄──► Engine     ├──► CustodyHandle ──► slashing ledger
 //!                                               │     (duty, pure)   │
 //!   dashboards ──HTTP──► Monitor                └─ outputs ──────────┴──► KeyTable (BLS, blocking threads)
 //! ```

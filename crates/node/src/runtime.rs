@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use custody::LedgerHandle;
+use custody::CustodyHandle;
 use duty::{
     Answer, ConsensusMessage, Engine, Input, Output, PartialSet, PeerMemory, Reason, RequestId, StartCheck,
     WatermarkQueryId,
@@ -49,7 +49,7 @@ pub(crate) struct Components {
     pub(crate) key: Arc<cluster::NodeKey>,
     pub(crate) host: net::Host,
     pub(crate) chain: ChainClient,
-    pub(crate) ledger: LedgerHandle,
+    pub(crate) ledger: CustodyHandle,
     pub(crate) exits: ExitStore,
     /// Keeps selection proofs for a restart.
     pub(crate) selections: SelectionStore,

@@ -16,7 +16,7 @@ mod trusted;
 
 use std::sync::Arc;
 
-use custody::{LedgerHandle, Signer, SigningPermit};
+use custody::{CustodyHandle, Signer, SigningPermit};
 use duty::{DutyKind, EpochDuties, Head};
 use eth::{ProposerDuty, PtcDuty, Spec, SyncCommitteePosition, SyncDuty};
 use signer::{RemoteSigner, Signers};
@@ -53,7 +53,9 @@ impl OwnSigning {
         new_shares_begin: Option<eth::Slot>,
     ) -> OwnSigning {
         let spec = Arc::clone(&chain.config.spec);
-        let own = keystores.iter().map(|keystores| Arc::new(keystores.signer()) as Arc<dyn Signer>);
+        let own = keystores.iter().map(|keystores| {
+            Arc::new(keystores.signer(&chain.config.ledger, Arc::clone(&spec))) as Arc<dyn Signer>
+        });
         let remote = remote_signers.iter().map(|signer| Arc::clone(signer) as Arc<dyn Signer>);
         let signers = Arc::new(Signers::new(own.chain(remote).collect()));
         let (status, validators) = (Arc::clone(&chain.config.status), chain.config.fee_recipients.len());
@@ -180,7 +182,7 @@ impl Drop for OwnSigning {
 /// The node's ledger as the validator client uses it: it repeats the engine's permits and records nothing. So the client signs nothing
 /// that the engine has held back. And if a lagging beacon node names the wrong attesters, they keep their votes for the right slot.
 #[derive(Debug)]
-struct ClientPermits(LedgerHandle);
+struct ClientPermits(CustodyHandle);
 
 impl Permits for ClientPermits {
     fn permit(&self, request: Request) -> futures::future::BoxFuture<'_, Result<SigningPermit, Refusal>> {

@@ -1,7 +1,7 @@
 //! This node's part in a key ceremony, or in the change of a running cluster.
 //!
 //! ```text
-//!   peers ──► net::ceremony::Host ──Event──► JournaledCeremony: journal, then dkg::Ceremony ──Output──► Host ──► peers
+//!   peers ──► net::ceremony::Host ──Event──► JournaledCeremony ──► custody::KeyCeremony    ──Output──► Host ──► peers
 //!                                                                        ├─ Store ───► directory::write_node
 //!                                                                        └─ Promise ─► LedgerControl ──► slashing ledger
 //! ```

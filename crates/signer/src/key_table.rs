@@ -8,7 +8,7 @@ use bls::{
     Signature,
 };
 use cluster::{GroupKey, Lock, ShareKey};
-use custody::{Keyring, Made, SignerError, SigningOrder};
+use custody::Made;
 use duty::{Combination, Combine, Verify};
 use eth::{Root, SignatureBytes};
 use parking_lot::Mutex;
@@ -120,19 +120,16 @@ impl KeyTable {
         }
     }
 
-    /// Has the keyring sign, and [`trust`](KeyTable::trust)s the signatures. The table then neither decodes them nor hashes their messages
-    /// again. `share` is the number of the keyring's shares.
-    pub async fn sign_trusted(
-        self: Arc<Self>,
-        keyring: Arc<Keyring>,
-        order: SigningOrder,
+    /// [`trust`](KeyTable::trust)s a signature that this node's share of that number has just made. The table then neither decodes it nor
+    /// hashes its message again.
+    pub fn take_own(
+        &self,
+        Made { key, bytes, signature, message }: Made,
         share: ShareIndex,
-    ) -> Vec<Result<SignatureBytes, SignerError>> {
-        let take = move |Made { key, bytes, signature, message }| {
-            self.trust([(key, share, message.0, bytes)]);
-            self.keep([(bytes, Decoded { signature, message: Some(message) })]);
-        };
-        keyring.sign_telling(order, take).await
+    ) -> SignatureBytes {
+        self.trust([(key, share, message.0, bytes)]);
+        self.keep([(bytes, Decoded { signature, message: Some(message) })]);
+        bytes
     }
 
     /// Keeps decoded signatures until they are combined.

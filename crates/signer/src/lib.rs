@@ -1,7 +1,7 @@
 //! Remote signers, the choice among a node's signers, and the cluster's public keys.
 //!
 //! ```text
-//!   custody::SigningOrder ──► Signers ──┬──► custody::Keyring     key shares in this process
+//!   custody::SigningOrder ──► Signers ──┬──► custody              key shares in this process
 //!                                │      └──► RemoteSigner         key shares elsewhere
 //!                                ▼
 //!                           Assignment                            who has which share, for monitoring

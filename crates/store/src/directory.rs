@@ -10,7 +10,7 @@ use std::sync::atomic::AtomicBool;
 
 use bls::SecretKey;
 use cluster::{Artefact, Lock, Network, NewCluster, NodeKey};
-use custody::{Passphrase, Protection};
+use custody::{NodeShares, Passphrase, Protection};
 use slashing::Interchange;
 
 use crate::{Error, names};
@@ -55,7 +55,7 @@ pub struct NodeFiles<'a> {
     /// The node's key.
     pub key: &'a NodeKey,
     /// The node's shares, in the lock's order.
-    pub shares: &'a [SecretKey],
+    pub shares: &'a NodeShares,
     /// The declared signing history of its validators. Without it the node does not start until the operator imports
     /// one.
     pub history: Option<&'a Interchange>,
@@ -122,7 +122,7 @@ fn fill(draft: &Path, cluster: &NewCluster, writing: WriteOptions<'_>) -> Result
     let (lock, network, history) = (&cluster.lock, &cluster.network, Some(history));
     for (index, node) in cluster.nodes.iter().enumerate() {
         let directory = draft.join(format!("node{index}"));
-        let (key, shares) = (&node.key, node.shares.as_slice());
+        let (key, shares) = (&node.key, &node.shares.clone().into());
         let new_validators = lock.validators.len();
         fill_node(
             &directory,
@@ -149,13 +149,7 @@ fn fill_node(directory: &Path, node: &NodeFiles<'_>) -> Result<(), Error> {
     if let Some(history) = node.history {
         write_file(&directory.join(names::SIGNING_HISTORY), history.to_json().as_bytes(), 0o644)?;
     }
-    custody::write_directory_unless(
-        &keystores,
-        node.shares,
-        node.protection,
-        node.passphrase,
-        &AtomicBool::new(false),
-    )?;
+    node.shares.write_keystores(&keystores, node.protection, node.passphrase)?;
     sync_directory(directory)
 }
 

@@ -6,6 +6,7 @@ mod ceremony_journal;
 mod conversion;
 mod damage;
 mod disk;
+mod handle;
 mod handover;
 mod keyring;
 mod keystore;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use change::{Content, Entry, Id, State};
 use cluster::Lock;
-use dkg::{Compatibility, Plan, RunningCluster, Stage};
+use dkg::{Compatibility, Stage};
 use eth::Epoch;
 use futures::FutureExt;
 use net::PeerAddress;
@@ -256,17 +256,13 @@ fn options(context: &Context, content: &Content) -> Result<Options, setup::Error
                 "{why}. If `phalanx keys` has changed the keystores since the node's start, restart the node"
             ))
         })?;
-    let running = RunningCluster {
-        lock: Lock::clone(lock),
-        shares,
-        network: ceremony::network_of_chain(lock.definition.fork_version, spec.genesis.genesis_time),
-        key: context.key.clone(),
-    };
-    let plan = Plan::change(running, change, Compatibility::PhalanxOnly).map_err(|why| cannot(&why))?;
+    let network = ceremony::network_of_chain(lock.definition.fork_version, spec.genesis.genesis_time);
+    let running = (Lock::clone(lock), network, context.key.clone());
+    let plan = shares.plan_change(running, change, Compatibility::PhalanxOnly).map_err(|why| cannot(&why))?;
     let passphrase = passphrase.or_else(|| {
         let of_start = config.validator_keys_passphrase.clone();
         of_start.filter(|of_start| {
-            protection::journal_needs(of_start, &succession.journal(), &context.key, plan.id())
+            custody::KeyCeremony::needs(of_start, &succession.journal(), &context.key, plan.id())
         })
     });
     let mut newcomers = Vec::new();

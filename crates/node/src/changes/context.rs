@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cluster::{Lock, NodeKey};
-use custody::LedgerHandle;
+use custody::CustodyHandle;
 use eth::{Epoch, Spec};
 use qbft::PeerIndex;
 use signer::{KeyTable, ShareSources};
@@ -31,7 +31,7 @@ pub(crate) struct Context {
     pub(crate) chain: ChainClient,
     pub(crate) spec: Arc<Spec>,
     pub(crate) clock: Clock,
-    pub(crate) ledger: LedgerHandle,
+    pub(crate) ledger: CustodyHandle,
     pub(crate) ends: KnownEnds,
     pub(crate) status: Arc<Status>,
     /// The registrations that hold.

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use change::{Board, Body, End, Ends, Refusal, Statement};
-use custody::LedgerHandle;
+use custody::CustodyHandle;
 use store::cluster_files::Membership;
 use telemetry::status::Status;
 use tokio::sync::watch;
@@ -21,7 +21,7 @@ impl KnownEnds {
     pub(crate) async fn open(
         ledger_file: PathBuf,
         membership: &Membership,
-        ledger: &LedgerHandle,
+        ledger: &CustodyHandle,
     ) -> Result<KnownEnds, store::Error> {
         let ends = store::ends::read(&ledger_file, &membership.lock, &membership.key)?;
         if let Some(last) = ends.last_epoch() {
@@ -68,7 +68,7 @@ impl KnownEnds {
     }
 
     /// Waits for the end of the present key shares, and passes it on. The node keeps running, because its shares can still sign exits.
-    pub(super) async fn obey(self, ledger: LedgerHandle, status: Arc<Status>) {
+    pub(super) async fn obey(self, ledger: CustodyHandle, status: Arc<Status>) {
         let mut news = self.watch();
         let proven =
             news.wait_for(|ends| ends.last_epoch().is_some()).await.ok().and_then(|ends| ends.last_epoch());

@@ -1,12 +1,9 @@
 //! Whether the keystores that a change makes get the node's passphrase. The disk decides that, because the operator may have given up
 //! the passphrase with which the node was started.
 
-use std::path::Path;
-
-use bls::{SecretKey, ShareIndex};
-use cluster::{Lock, NodeKey};
-use custody::{CeremonyJournal, Passphrase};
-use eth::Root;
+use bls::ShareIndex;
+use cluster::Lock;
+use custody::{NodeShares, Passphrase};
 use signer::ShareSources;
 
 /// This node's shares in the lock's order, and the passphrase if one of their keystores does not open without it.
@@ -14,25 +11,19 @@ pub(super) fn open_shares(
     mut sources: ShareSources,
     lock: &Lock,
     own: ShareIndex,
-) -> Result<(Vec<SecretKey>, Option<Passphrase>), custody::Error> {
+) -> Result<(NodeShares, Option<Passphrase>), custody::Error> {
     let passphrase = sources.passphrase.take();
-    let mut shares = sources.for_change()?.all_secrets_of(lock, own);
+    let mut shares = sources.for_change()?.all_of(lock, own);
     if shares.is_err() && passphrase.is_some() {
         sources.passphrase = passphrase;
-        shares = sources.for_change()?.all_secrets_of(lock, own);
+        shares = sources.for_change()?.all_of(lock, own);
     }
     Ok((shares?, sources.passphrase))
 }
 
-/// Whether a ceremony has begun under this passphrase, and so cannot go on without it.
-pub(super) fn journal_needs(passphrase: &Passphrase, journal: &Path, key: &NodeKey, ceremony: Root) -> bool {
-    let opens = |passphrase| CeremonyJournal::open(journal, key, passphrase, ceremony).is_ok();
-    journal.exists() && opens(Some(passphrase)) && !opens(None)
-}
-
 #[cfg(test)]
 mod tests {
-    use custody::Protection;
+    use custody::{KeyCeremony, Protection};
 
     use super::*;
 
@@ -61,7 +52,7 @@ mod tests {
             let sources =
                 ShareSources { keystores, passphrase: Some(passphrase()), ..ShareSources::default() };
             let opened = open_shares(sources, &cluster.lock, own).ok();
-            assert!(opened.iter().all(|(opened, _)| opened == shares));
+            assert!(opened.iter().all(|(opened, _)| *opened == shares.clone().into()));
             assert_eq!(opened.map(|(_, passphrase)| passphrase.is_some()), expected);
         }
     }
@@ -72,12 +63,13 @@ mod tests {
         for began_with in [None, Some(passphrase())] {
             let place = tempfile::tempdir().expect("a directory");
             let path = place.path().join("journal");
-            assert!(!journal_needs(&passphrase(), &path, key, Root::ZERO) && !path.exists());
+            assert!(!KeyCeremony::needs(&passphrase(), &path, key, eth::Root::ZERO) && !path.exists());
             let (mut journal, _) =
-                CeremonyJournal::open(&path, key, began_with.as_ref(), Root::ZERO).expect("made");
+                custody::CeremonyJournal::open(&path, key, began_with.as_ref(), eth::Root::ZERO)
+                    .expect("made");
             journal.append(&[vec![1].into()]).expect("written");
             drop(journal);
-            assert_eq!(journal_needs(&passphrase(), &path, key, Root::ZERO), began_with.is_some());
+            assert_eq!(KeyCeremony::needs(&passphrase(), &path, key, eth::Root::ZERO), began_with.is_some());
         }
     }
 }

@@ -5,11 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use custody::{Error as SignerFileError, Keyring, KeystoreDirectory, Passphrase};
+use custody::{CustodyHandle, Error as SignerFileError, KeystoreDirectory, NodeKeyring, Passphrase};
+use eth::Spec;
+use signer::KeyTable;
 use store::cluster_files::Membership;
 use tokio::time::Instant;
 
-use super::trusted::TrustedKeyring;
+use super::trusted::OwnShares;
 use crate::Error;
 
 /// The pause between two log lines about the progress.
@@ -23,7 +25,9 @@ const BETWEEN_USES: Duration = Duration::from_millis(200);
 pub(crate) struct Keystores {
     directory: KeystoreDirectory,
     count: usize,
-    signer: TrustedKeyring,
+    keyring: NodeKeyring,
+    keys: Arc<KeyTable>,
+    share: bls::ShareIndex,
 }
 
 impl Keystores {
@@ -37,7 +41,7 @@ impl Keystores {
         passphrase: Option<&Passphrase>,
         membership: &Membership,
     ) -> Result<Keystores, Error> {
-        let keyring = Keyring::new(&membership.shares());
+        let keyring = NodeKeyring::new(&membership.shares());
         let (found, broken) = KeystoreDirectory::read(directory, passphrase)?;
         let mut useless: Vec<SignerFileError> = broken;
         let mut count = 0;
@@ -72,17 +76,19 @@ impl Keystores {
             return Err(Error::Setting { flag: "--validator-keys-password-file", why });
         }
         useless.iter().for_each(|why| tracing::error!(topic = "sign", %why, "a keystore is not used"));
-        let signer = TrustedKeyring {
-            keyring: Arc::new(keyring),
+        Ok(Keystores {
+            directory: found,
+            count,
+            keyring,
             keys: membership.key_table(),
             share: membership.share,
-        };
-        Ok(Keystores { directory: found, count, signer })
+        })
     }
 
-    /// What signs with them.
-    pub(super) fn signer(&self) -> TrustedKeyring {
-        self.signer.clone()
+    /// Puts them into the node's custody, and returns what signs with them there.
+    pub(super) fn signer(&self, custody: &CustodyHandle, spec: Arc<Spec>) -> OwnShares {
+        custody.hold(&self.keyring, spec);
+        OwnShares { custody: custody.clone(), keys: Arc::clone(&self.keys), share: self.share }
     }
 
     /// Decrypts the keystores. Leaves a processor to the node's duties. `usable` is called as key shares become ready; `more`,
@@ -92,7 +98,7 @@ impl Keystores {
         let (ready, began) = (AtomicUsize::new(0), Instant::now());
         let reported = parking_lot::Mutex::new(began);
         let next_use = parking_lot::Mutex::new(began);
-        self.directory.decrypt_into(&self.signer.keyring, processors.saturating_sub(1), |added| {
+        self.keyring.fill(&self.directory, processors.saturating_sub(1), |added| {
             match added {
                 Ok(_) => {
                     ready.fetch_add(1, Ordering::Relaxed);
@@ -118,7 +124,7 @@ impl Keystores {
             }
         });
         let (ready, took_ms) = (ready.load(Ordering::Relaxed), began.elapsed().as_millis());
-        let missing = self.signer.keyring.missing().len();
+        let missing = self.keyring.missing().len();
         match missing {
             0 => tracing::info!(topic = "sign", ready, took_ms, "this node signs with its own key shares"),
             _ if ready == 0 => tracing::error!(topic = "sign", "{}", telemetry::status::KEYSTORES_LOCKED),

@@ -15,7 +15,7 @@ use store::cluster_files::Membership;
 use super::*;
 use crate::Error;
 use crate::fixtures::cluster;
-use crate::testing::{config, vote, vote_request};
+use crate::testing::{config, in_memory, vote, vote_request};
 
 struct World {
     place: tempfile::TempDir,
@@ -63,7 +63,7 @@ async fn the_own_client_gets_only_the_permits_that_the_engine_has() {
     let file = custody::SqliteStore::create(&place.path().join("ledger"), &owner).expect("a new ledger");
     let (ledger, clock) =
         (slashing::Ledger::open(file).expect("it loads"), store::clock::EpochClock::of(&spec()));
-    let permits = ClientPermits(LedgerHandle::start(ledger, clock, || Err("it never closes")));
+    let permits = ClientPermits(CustodyHandle::start(ledger, clock, || Err("it never closes")));
     let granted = async || permits.permit(vote_request(key, 1)).await.expect("it is open").granted().len();
     assert_eq!(granted().await, 0);
     assert_eq!(vote(&permits.0, key, 1).await, Ok(()));
@@ -75,12 +75,12 @@ fn a_keystore_of_another_node_does_not_keep_the_others_from_signing() {
     let world = world();
     let keystores = world.read(&[world.own(0), world.cluster.nodes[2].shares[1].clone(), world.own(2)]);
     let keystores = keystores.expect("two are right");
-    let (keyring, is_told) = (keystores.signer().keyring, AtomicBool::new(false));
+    let (signer, is_told) = (keystores.signer(&in_memory(&[]), Arc::new(spec())), AtomicBool::new(false));
     let is_used_early = AtomicBool::new(false);
-    let usable = || is_used_early.store(!keyring.validators().is_empty(), Ordering::Relaxed);
+    let usable = || is_used_early.store(!signer.validators().is_empty(), Ordering::Relaxed);
     keystores.decrypt(usable, || is_told.store(true, Ordering::Relaxed));
     assert!(is_used_early.into_inner(), "a key share does not wait for the others");
-    assert_eq!(keyring.missing(), [world.cluster.lock.validators[1].group_key]);
+    assert_eq!(signer.validators(), [0, 2].map(|at| world.cluster.lock.validators[at].group_key).into());
     assert!(is_told.into_inner());
 }
 
@@ -132,7 +132,8 @@ async fn the_worker_is_told_what_the_keystores_sign() {
     let keystores = world.read(&[world.own(0)]).expect("it is right");
     // The worker of this test has other keys, so it accepts nothing that it has to verify.
     let keys = Arc::new(signer::KeyTable::new(3, Default::default()));
-    let signer = trusted::TrustedKeyring { keys: Arc::clone(&keys), ..keystores.signer() };
+    let signer =
+        trusted::OwnShares { keys: Arc::clone(&keys), ..keystores.signer(&in_memory(&[]), Arc::new(spec())) };
     keystores.decrypt(|| {}, || {});
     let key = world.cluster.lock.validators[0].group_key;
     let reveal = [(key, Message::Duty(duty::Signed::Randao { epoch: Epoch(1) }))];

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use beacon::server::Server;
-use custody::LedgerHandle;
+use custody::CustodyHandle;
 use duty::{Engine, PeerMemory};
 use eth::{KnownChain, Spec};
 use futures::future::select_all;
@@ -65,7 +65,7 @@ pub(super) struct Node {
     requests: mpsc::Receiver<EngineRequest>,
     events: mpsc::Receiver<net::Event>,
     host: net::Host,
-    ledger: LedgerHandle,
+    ledger: CustodyHandle,
     control_server: Option<ControlServer>,
     /// Tasks that watch the beacon nodes, the execution node, the fee recipients and the memory. They have to be aborted, and
     /// one that ends by itself stops the node.
@@ -355,11 +355,11 @@ fn doppelganger_epochs(config: &Config, spec: &Spec, has_new_shares: bool) -> Re
     Ok(epochs)
 }
 
-fn open_ledger(config: &Config, membership: &Membership, spec: &Spec) -> Result<LedgerHandle, Error> {
+fn open_ledger(config: &Config, membership: &Membership, spec: &Spec) -> Result<CustodyHandle, Error> {
     let owner = settings::ledger_owner(membership, spec);
     let path = config.ledger_file.clone();
     let ledger = ledger_setup::open_ledger(&path, &config.signing_history_file, &owner)?;
-    Ok(LedgerHandle::start(ledger, EpochClock::of(spec), move || ledger_setup::open(&path, &owner)))
+    Ok(CustodyHandle::start(ledger, EpochClock::of(spec), move || ledger_setup::open(&path, &owner)))
 }
 
 /// Lets a ceremony use the ledger while the node runs. The node can run without it.
@@ -367,7 +367,7 @@ fn control_server(
     config: &Config,
     membership: &Membership,
     spec: &Spec,
-    ledger: &LedgerHandle,
+    ledger: &CustodyHandle,
 ) -> Option<ControlServer> {
     let (lock_hash, clock) = (membership.lock.lock_hash, EpochClock::of(spec));
     ControlServer::start(&config.ledger_file, lock_hash, clock, ledger.clone())

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use cluster::{Enr, Lock, ValidatorAddresses};
-use dkg::{Change, Compatibility, Plan, RunningCluster};
+use dkg::{Change, Compatibility, Plan};
 use net::PeerAddress;
 use qbft::PeerIndex;
 use setup::burn;
@@ -154,8 +154,8 @@ fn options(common: &EditFlags, lock: Lock, change: Change) -> anyhow::Result<Opt
     let slots_per_epoch = clock.map_or(common.testnet_slots_per_epoch, |clock| clock.slots_per_epoch);
     let own = lock.share_index(&key.public_key()).ok();
     let shares = match own {
-        Some(own) => common.signing.sources(&common.node, &lock)?.for_change()?.all_secrets_of(&lock, own)?,
-        None => Vec::new(),
+        Some(own) => common.signing.sources(&common.node, &lock)?.for_change()?.all_of(&lock, own)?,
+        None => custody::NodeShares::default(),
     };
     let overrides_file = common.node.overrides();
     let fee_files = Some(FeeFiles { overrides_file, ledger_file: ledger.clone() });
@@ -167,7 +167,7 @@ fn options(common: &EditFlags, lock: Lock, change: Change) -> anyhow::Result<Opt
     });
     let compatibility =
         if common.with_charon_nodes { Compatibility::WithCharon } else { Compatibility::PhalanxOnly };
-    let plan = Plan::change(RunningCluster { lock, shares, network, key }, change, compatibility)?;
+    let plan = shares.plan_change((lock, network, key), change, compatibility)?;
     let options = ceremony::options(plan, journal(common), common.output_dir.clone(), &common.ceremony)?;
     let passphrase = passphrase::for_new_keystores(
         common.signing.validator_keys_password_file.as_deref(),

@@ -1,29 +1,22 @@
 //! Seals a node's key shares for its older backups, and opens them after a restore. `change::parcel` has the rules.
 
 use std::collections::BTreeMap;
-use std::io::{self, Read, Write};
 
-use age::pq::{Identity, Recipient};
-use age::secrecy::ExposeSecret;
-use bls::SecretKey;
 use change::parcel::{Generation, Label, MAX_BYTES, Parcel};
 use cluster::{Lock, NodeKey, NodePublicKey};
-use custody::handover;
+use custody::{NodeShares, RecoverySecret, handover};
 use eth::{Epoch, Root};
 use slashing::{Interchange, ValidatorHistory};
 use store::names;
 use store::recovery::{self, RecoveryKey, RecoveryKeys};
-use zeroize::Zeroizing;
 
 use super::content::{Backup, format_for};
 use super::error::Error;
 
-const SHARE_BYTES: usize = 32;
-
 /// What is encrypted in a parcel. It has no `Debug`, because it holds keys.
 pub struct Content {
     /// The node's shares, in the lock's order.
-    pub shares: Vec<SecretKey>,
+    pub shares: NodeShares,
     /// Where the lock's nodes are reached, by their public keys.
     pub addresses: BTreeMap<String, Vec<String>>,
 }
@@ -45,15 +38,11 @@ impl Content {
         recipients: &[&str],
         key: &NodeKey,
     ) -> Result<Parcel, Error> {
-        let encrypt = || {
-            let parsed: Vec<Recipient> = recipients.iter().flat_map(|text| text.parse()).collect();
-            let encryptor = age::Encryptor::with_recipients(parsed.iter().map(|recipient| recipient as _));
-            let mut writer = encryptor.map_err(io::Error::other)?.wrap_output(Vec::new())?;
-            self.shares.iter().try_for_each(|share| writer.write_all(share.to_bytes().as_slice()))?;
-            serde_json::to_writer(&mut writer, &self.addresses)?;
-            writer.finish()
-        };
-        let content = encrypt().map_err(|_| Error::Parcel("the recovery keys are damaged"))?;
+        let addresses = serde_json::to_vec(&self.addresses).expect("texts always make JSON");
+        let content = self
+            .shares
+            .seal_for(recipients, &addresses)
+            .ok_or(Error::Parcel("the recovery keys are damaged"))?;
         let label = Label {
             generation,
             node: key.public_key(),
@@ -79,8 +68,8 @@ pub struct Recovering<'a> {
     pub last_epoch: Option<Epoch>,
     /// Its public key.
     pub node: NodePublicKey,
-    /// The content of [`names::RECOVERY_SECRET`].
-    pub secret: &'a [u8],
+    /// The secret of its backup.
+    pub secret: &'a RecoverySecret,
 }
 
 impl Recovering<'_> {
@@ -98,20 +87,8 @@ impl Recovering<'_> {
         if !generation.replaces(&self.generation, self.last_epoch) {
             return Err(Error::Parcel("it is outdated, or no newer than the backup"));
         }
-        let decrypt = || {
-            let identity: Identity = std::str::from_utf8(self.secret).ok()?.trim().parse().ok()?;
-            let decryptor = age::Decryptor::new_buffered(parcel.content()).ok()?;
-            let mut plain = Zeroizing::new(Vec::with_capacity(parcel.content().len()));
-            decryptor.decrypt(std::iter::once(&identity as _)).ok()?.read_to_end(&mut plain).ok()?;
-            let (shares, addresses) =
-                plain.split_at_checked(generation.validators.checked_mul(SHARE_BYTES)?)?;
-            let shares = shares.as_chunks().0.iter().map(|bytes| SecretKey::from_bytes(bytes).ok());
-            Some(Content {
-                shares: shares.collect::<Option<_>>()?,
-                addresses: serde_json::from_slice(addresses).ok()?,
-            })
-        };
-        decrypt().ok_or(Error::Parcel(
+        let opened = NodeShares::unseal(parcel.content(), self.secret, generation.validators);
+        opened.map(|(shares, addresses)| Content { shares, addresses }).ok_or(Error::Parcel(
             "it was not sealed for this backup. Restore your first backup, or your latest one",
         ))
     }
@@ -138,8 +115,8 @@ impl Recovering<'_> {
             return Err(Error::Parcel("it is of a cluster with other validators"));
         }
         let position = next.share_index(&self.node).ok().map(|share| usize::from(share.number()) - 1);
-        let in_lock = next.validators.iter().map(|validator| Some(validator.shares.get(position?)?.0.0));
-        match in_lock.eq(content.shares.iter().map(|share| Some(share.public_key().to_bytes()))) {
+        let in_lock = next.validators.iter().map(|validator| Some(validator.shares.get(position?)?.0));
+        match in_lock.eq(content.shares.public_keys().map(Some)) {
             true => Ok(content),
             false => Err(Error::Parcel("its key shares are not those of this node in its lock")),
         }
@@ -167,13 +144,10 @@ impl Recovering<'_> {
 impl Backup {
     /// Gives the backup a recovery key, whose secret exists nowhere else, and adds the public one to the node's.
     pub fn add_recovery_key(&mut self, keys: &mut RecoveryKeys) {
-        let identity = Identity::generate();
-        keys.add(RecoveryKey { recipient: identity.to_public().to_string(), lock: self.manifest.lock_hash });
+        let (recipient, secret) = RecoverySecret::new_recovery_key();
+        keys.add(RecoveryKey { recipient, lock: self.manifest.lock_hash });
         self.files.insert(names::RECOVERY_KEYS.to_owned(), keys.to_json().into());
-        self.files.insert(
-            names::RECOVERY_SECRET.to_owned(),
-            identity.to_string().expose_secret().as_bytes().to_vec().into(),
-        );
+        self.files.insert(names::RECOVERY_SECRET.to_owned(), secret);
         self.manifest.format = format_for(self.files.keys());
     }
 
@@ -187,7 +161,14 @@ impl Backup {
             .file(names::RECOVERY_SECRET)
             .ok_or(Error::Parcel("an earlier release has made the backup, without a key for parcels"))?;
         let generation = recovery::generation_by(self.file(names::SHARES_BEGIN).unwrap_or_default(), &lock);
-        Recovering { lock: &lock, generation, last_epoch: None, node, secret }.open(parcel, next)?;
+        Recovering {
+            lock: &lock,
+            generation,
+            last_epoch: None,
+            node,
+            secret: &RecoverySecret::parse(secret),
+        }
+        .open(parcel, next)?;
         self.files.insert(names::BROUGHT_PARCEL.to_owned(), parcel.to_json().into());
         self.files.insert(names::BROUGHT_LOCK.to_owned(), next.to_json().into());
         Ok(())

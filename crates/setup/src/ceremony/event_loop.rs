@@ -95,7 +95,7 @@ impl CeremonyLoop {
                         return Err(Error::CeremonyFailed { why });
                     }
                     output => {
-                        self.jobs.start(&output);
+                        self.jobs.start(&output, ceremony);
                         self.host.send(&output);
                     }
                 }

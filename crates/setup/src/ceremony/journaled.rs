@@ -3,15 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::Path;
 
-use cluster::{FormatVersion, Lock};
-use custody::CeremonyJournal;
-use dkg::{Ceremony, Input, Output, Plan, Seed, Stage, Waiting, is_end};
+use cluster::Lock;
+use custody::{KeyCeremony, NodeShares};
+use dkg::{Input, Output, Plan, Stage, Waiting, is_end};
 use eth::Epoch;
 use net::ceremony::Config;
 use qbft::PeerIndex;
 use sha2::{Digest, Sha256};
 use wire::ceremony::{Channel, Codec, IncomingMessage};
-use zeroize::Zeroizing;
 
 use super::journal_entry::JournalEntry;
 use crate::Error;
@@ -22,9 +21,8 @@ const MIN_QUOTA: usize = 64 << 20;
 const QUOTA_FOR_EACH: usize = 64 << 10;
 
 pub(super) struct JournaledCeremony {
-    ceremony: Ceremony,
+    ceremony: KeyCeremony,
     codec: Codec,
-    journal: CeremonyJournal,
     /// Bytes of frames received from each peer.
     received: BTreeMap<PeerIndex, usize>,
     /// The limit for each peer.
@@ -41,7 +39,6 @@ impl JournaledCeremony {
         path: &Path,
         passphrase: Option<&custody::Passphrase>,
     ) -> Result<(JournaledCeremony, Vec<Output>), Error> {
-        let (mut journal, entries) = CeremonyJournal::open(path, &plan.key, passphrase, plan.id())?;
         let damaged = || Error::Ceremony {
             why: format!(
                 "the journal {} is damaged, and this node's part is lost. Unless an operator has a cluster lock, all operators \
@@ -49,22 +46,13 @@ impl JournaledCeremony {
                 path.display()
             ),
         };
-        let mut seed = Zeroizing::new([0; 32]);
-        match entries.first() {
-            Some(entry) if entry.len() == seed.len() => seed.copy_from_slice(entry),
-            Some(_) => return Err(damaged()),
-            None => {
-                getrandom::fill(seed.as_mut_slice()).expect("the operating system has randomness");
-                journal.append(&[Zeroizing::new(seed.to_vec())])?;
-            }
-        }
         let validators = usize::try_from(plan.new_definition().validator_count).unwrap_or(usize::MAX);
         let pairs = validators.saturating_mul(plan.participants().count());
         let quota = MIN_QUOTA.saturating_add(QUOTA_FOR_EACH.saturating_mul(pairs));
-        let ceremony = Ceremony::new(plan, Seed::new(*seed));
+        let (ceremony, entries) = KeyCeremony::open(plan, path, passphrase)?.ok_or_else(damaged)?;
         let (codec, received, known) = (config.codec(), BTreeMap::new(), BTreeSet::new());
-        let mut journaled = JournaledCeremony { ceremony, codec, journal, received, quota, known };
-        let replayed = entries.iter().skip(1).map(|entry| JournalEntry::decode(entry).ok_or_else(damaged));
+        let mut journaled = JournaledCeremony { ceremony, codec, received, quota, known };
+        let replayed = entries.iter().map(|entry| JournalEntry::decode(entry).ok_or_else(damaged));
         let mut outputs = Vec::new();
         for entry in replayed.collect::<Result<Vec<_>, _>>()? {
             journaled.is_repeated(&entry);
@@ -73,7 +61,7 @@ impl JournaledCeremony {
             // `resume` requests everything else again, and a long journal would fill the memory with outputs.
             outputs.retain(is_end);
         }
-        if entries.len() > 1 {
+        if !entries.is_empty() {
             outputs.extend(journaled.apply(vec![JournalEntry::Restarted])?);
         }
         journaled.ceremony.resume(&mut outputs);
@@ -92,7 +80,7 @@ impl JournaledCeremony {
             }
             encoded.push(entry.encode());
         }
-        self.journal.append(&encoded)?;
+        self.ceremony.record(&encoded)?;
         let mut outputs = Vec::new();
         for entry in entries {
             let input = entry.into_input(&self.codec);
@@ -131,13 +119,13 @@ impl JournaledCeremony {
     }
 
     /// This node's shares, if the lock verifies and contains them.
-    pub(super) fn shares_of(&self, lock: &Lock) -> Option<Vec<bls::SecretKey>> {
-        // Older locks have no signatures of nodes, so they do not prove that the other operators have their shares.
-        if lock.definition.version < FormatVersion::V1_7 {
-            return None;
-        }
-        lock.verify_all_but_wallets().ok()?;
-        self.ceremony.shares_of(lock)
+    pub(super) fn shares_in(&self, lock: &Lock) -> Option<NodeShares> {
+        self.ceremony.shares_in(lock)
+    }
+
+    /// The shares that [`Output::Store`] is about.
+    pub(super) fn new_shares(&self) -> NodeShares {
+        self.ceremony.new_shares()
     }
 
     /// The last epoch of the old shares, if the new ones replace any.
@@ -162,7 +150,7 @@ impl JournaledCeremony {
     }
 
     pub(super) fn delete_journal(self) -> Result<(), Error> {
-        Ok(self.journal.remove()?)
+        Ok(self.ceremony.delete_journal()?)
     }
 
     fn step(&mut self, input: Input, outputs: &mut Vec<Output>) {

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use cluster::{GroupKey, Lock};
-use custody::handover;
-use dkg::{CeremonyResult, Output};
+use custody::{NodeShares, handover};
+use dkg::Output;
 use eth::{Epoch, Root, SignedValidatorRegistration};
 use net::ceremony::Host;
 use slashing::{Interchange, ValidatorHistory};
@@ -19,6 +19,13 @@ use super::journal_entry::JournalEntry;
 use super::journaled::JournaledCeremony;
 use super::{Options, SPARE_EPOCHS};
 use crate::Error;
+
+/// What a ceremony has made.
+struct NewKeys {
+    lock: Lock,
+    shares: NodeShares,
+    last_old_epoch: Option<Epoch>,
+}
 
 pub(super) struct LocalJobs {
     options: Options,
@@ -51,10 +58,15 @@ impl LocalJobs {
     }
 
     /// Starts the job that an output asks for. Outputs for the network are ignored.
-    pub(super) fn start(&mut self, output: &Output) {
+    pub(super) fn start(&mut self, output: &Output, ceremony: &JournaledCeremony) {
         match output {
             Output::Store(made) => {
-                let (options, host, made) = (self.options.clone(), self.host.clone(), made.clone());
+                let (options, host) = (self.options.clone(), self.host.clone());
+                let made = NewKeys {
+                    lock: made.lock.clone(),
+                    shares: ceremony.new_shares(),
+                    last_old_epoch: made.last_old_epoch,
+                };
                 let fees = Arc::clone(&self.fees);
                 self.running.spawn(async move {
                     // The peers are still there: they wait until this node has stored its result.
@@ -172,11 +184,11 @@ pub(super) async fn finish_with(
         return Ok(None);
     }
     let why = "the finished lock does not contain this node's shares, or does not verify. Get the lock of this ceremony";
-    let shares = ceremony.shares_of(lock).ok_or_else(|| foreign(why))?;
+    let shares = ceremony.shares_in(lock).ok_or_else(|| foreign(why))?;
     require_promise(options, ceremony.last_old_epoch()).await?;
     store(
         options,
-        &CeremonyResult { lock: lock.clone(), shares, last_old_epoch: ceremony.last_old_epoch() },
+        &NewKeys { lock: lock.clone(), shares, last_old_epoch: ceremony.last_old_epoch() },
         fees,
         Vec::new(),
     )?;
@@ -186,7 +198,7 @@ pub(super) async fn finish_with(
 
 fn store(
     options: &Options,
-    made: &CeremonyResult,
+    made: &NewKeys,
     fees: &FeeHandover,
     of_peers: Vec<SignedValidatorRegistration>,
 ) -> Result<(), Error> {
@@ -212,7 +224,7 @@ fn store(
 
 /// The declared signing history of the validators, with which the node's ledger begins. `None` if it is unknown: the operator
 /// has to import it.
-fn signing_history(options: &Options, made: &CeremonyResult) -> Option<Interchange> {
+fn signing_history(options: &Options, made: &NewKeys) -> Option<Interchange> {
     let plan = &options.plan;
     let validators = made.lock.validators.iter().map(|validator| validator.group_key);
     if let Some(last) = made.last_old_epoch {

@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 use std::time::Instant;
 
 use cluster::GroupKey;
-use custody::{Keyring, KeystoreDirectory, Passphrase};
+use custody::{KeystoreDirectory, NodeKeyring, Passphrase};
 use eth::Spec;
 use futures::future::join_all;
 use https::web;
@@ -86,10 +86,10 @@ fn keystores(found: &KeystoreDirectory, broken: &[custody::Error], membership: &
         return Err(error.to_string());
     }
     let shares = membership.shares();
-    let (keyring, failure) = (Keyring::new(&shares), OnceLock::new());
+    let (keyring, failure) = (NodeKeyring::new(&shares), OnceLock::new());
     // A running node needs processors too.
     let threads = std::thread::available_parallelism().map_or(1, usize::from) / 2;
-    found.decrypt_into(&keyring, threads, |added| {
+    keyring.fill(found, threads, |added| {
         if let Err(error) = added {
             failure.get_or_init(|| error.to_string());
         }

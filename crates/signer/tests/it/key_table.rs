@@ -2,16 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use bls::{GroupPublicKey, SecretKey, ShareIndex, SharePublicKey};
-use cluster::{GroupKey, ShareKey};
-use custody::{Keyring, Message, SigningOrder};
+use cluster::GroupKey;
+use custody::Made;
 use duty::{Combine, Verify};
 use eth::{PublicKeyBytes, Root, SignatureBytes};
 use signer::{KeyTable, ValidatorKeys};
-
-use crate::remote::spec;
 
 const ROOT: Root = Root([5; 32]);
 const STRANGER: GroupKey = GroupKey(PublicKeyBytes([9; 48]));
@@ -167,21 +164,19 @@ fn a_signature_made_here_is_not_verified_and_vouches_for_no_other() {
 }
 
 /// The table keeps the point of the message that was signed here. All three shares sign that message, so only the root tells them apart.
-#[tokio::test]
-async fn signatures_of_a_message_signed_here_combine_for_its_root_and_for_no_other() {
+#[test]
+fn signatures_of_a_message_signed_here_combine_for_its_root_and_for_no_other() {
     let Cluster { key, secret, shares, table } = cluster();
-    let (table, (own, own_secret)) = (Arc::new(table), shares[0].clone());
-    let keyring =
-        Arc::new(Keyring::new(&[(key, ShareKey(PublicKeyBytes(own_secret.public_key().to_bytes())))]));
-    keyring.add(own_secret).expect("its share");
-    let reveal = Message::Duty(duty::Signed::Randao { epoch: eth::Epoch(1) });
-    let (root, until) = (reveal.signing_root(&spec()), Instant::now() + Duration::from_secs(60));
+    let (own, own_secret) = shares[0].clone();
+    let root = Root([9; 32]);
     for signing_root in [root, ROOT] {
-        let order = SigningOrder::unslashable([(key, reveal.clone())], &spec(), until).expect("harmless");
-        let made = Arc::clone(&table).sign_trusted(Arc::clone(&keyring), order, own).await;
+        let (signature, message) =
+            (own_secret.sign(root.as_bytes()), bls::HashedMessage::new(root.as_bytes()));
+        let bytes = SignatureBytes(signature.to_bytes());
+        let made = table.take_own(Made { key, bytes, signature, message: Arc::new((root, message)) }, own);
         // Shares 1, 2 and 4 need a division.
         let peers = [1, 3].map(|peer| (shares[peer].0, sign(&shares[peer].1, root)));
-        let partials = vec![(own, *made[0].as_ref().expect("signed")), peers[0], peers[1]];
+        let partials = vec![(own, made), peers[0], peers[1]];
         let outcome = table.combine(&[Combine { key, signing_root, partials }]).remove(0);
         let expected = if signing_root == root { (Some(sign(&secret, root)), 0) } else { (None, 3) };
         assert_eq!((outcome.signature, outcome.culprits.len()), expected);

@@ -153,8 +153,8 @@ async fn secrets_come_from_keystores_and_never_from_a_remote_signer() {
     let (_place, local) = keystores(shares);
     let own = ShareIndex::new(2).expect("not zero");
     assert_eq!(
-        &local.for_change().expect("they are here").all_secrets_of(&cluster.lock, own).expect("they open"),
-        shares
+        local.for_change().expect("they are here").all_of(&cluster.lock, own).expect("they open"),
+        shares.clone().into()
     );
     let server = serve(shares, shares).await;
     let sources = ShareSources { keystores: Some("nowhere".into()), ..remote(&[&server]) };

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
-use custody::LedgerHandle;
+use custody::CustodyHandle;
 use custody::handover::{Command, Reply};
 use eth::Root;
 use tokio::net::{UnixListener, UnixSocket, UnixStream};
@@ -42,7 +42,7 @@ impl ControlServer {
         path: &Path,
         lock_hash: Root,
         clock: EpochClock,
-        ledger: LedgerHandle,
+        ledger: CustodyHandle,
     ) -> io::Result<ControlServer> {
         let listener = listen(&socket_path(path))?;
         let succession = Succession::beside(path);
@@ -85,7 +85,7 @@ async fn serve_one(
     mut stream: UnixStream,
     lock_hash: Root,
     clock: EpochClock,
-    (ledger, succession): (&LedgerHandle, &Succession),
+    (ledger, succession): (&CustodyHandle, &Succession),
 ) {
     let is_this_node =
         stream.peer_cred().is_ok_and(|peer| peer.pid() == Some(std::process::id().cast_signed()));

@@ -55,7 +55,7 @@ impl Changing {
             new_validators: 0,
             network,
             key,
-            shares,
+            shares: &shares.to_vec().into(),
             history,
             protection,
             passphrase: None,

@@ -141,7 +141,7 @@ fn a_nodes_directory_is_completed_after_a_killed_attempt() {
         new_validators: 1,
         network: &cluster.network,
         key: &cluster.nodes[0].key,
-        shares: &cluster.nodes[0].shares,
+        shares: &cluster.nodes[0].shares.clone().into(),
         history: None,
         protection: Protection::Insecure,
         passphrase: None,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use change::parcel::{Generation, Label, Parcel};
 use cluster::Lock;
-use custody::{KeystoreDirectory, Passphrase, Protection};
+use custody::{KeystoreDirectory, Passphrase, Protection, RecoverySecret};
 use parking_lot::Mutex;
 use setup::backup::parcel::Recovering;
 use store::directory::NodeFiles;
@@ -58,14 +58,14 @@ impl CatchUp {
     }
 
     fn with_secret<T>(&self, work: impl FnOnce(&Recovering<'_>) -> Result<T, Failure>) -> Result<T, Failure> {
-        let (context, secret) = (&self.context, Passphrase::read(&self.path(names::RECOVERY_SECRET))?);
+        let (context, secret) = (&self.context, RecoverySecret::read(&self.path(names::RECOVERY_SECRET))?);
         let (last_epoch, node) = (context.ends.watch().borrow().last_epoch(), context.key.public_key());
         work(&Recovering {
             lock: &context.lock,
             generation: self.generation,
             last_epoch,
             node,
-            secret: secret.expose().as_bytes(),
+            secret: &secret,
         })
     }
 

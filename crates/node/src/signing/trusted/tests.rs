@@ -49,14 +49,16 @@ async fn a_trusted_signature_counts_for_its_own_validator_share_and_message_only
     let cluster = cluster();
     let shares: Vec<_> = cluster.lock.validators.iter().map(|one| (one.group_key, one.shares[1])).collect();
     for missing in 0..3 {
-        let keyring = Arc::new(Keyring::new(&shares));
-        for validator in (0..3).filter(|validator| *validator != missing) {
-            keyring.add(cluster.nodes[1].shares[validator].clone()).expect("its share");
-        }
+        let (place, mut held) = (tempfile::tempdir().expect("a directory"), cluster.nodes[1].shares.clone());
+        held.remove(missing);
+        custody::write_directory(place.path(), &held, custody::Protection::Insecure).expect("written");
+        let (keyring, custody) = (custody::NodeKeyring::new(&shares), crate::testing::in_memory(&[]));
+        keyring.fill(&custody::KeystoreDirectory::read(place.path(), None).expect("read").0, 1, drop);
+        custody.hold(&keyring, Arc::new(spec()));
         // This worker has no keys, so it accepts only what it trusts.
         let keys = Arc::new(KeyTable::new(3, Default::default()));
         let signer =
-            TrustedKeyring { keyring, keys: Arc::clone(&keys), share: ShareIndex::new(2).expect("not zero") };
+            OwnShares { custody, keys: Arc::clone(&keys), share: ShareIndex::new(2).expect("not zero") };
         let ordered = [(0, 1, 0), (1, 1, 1), (2, 1, 0)];
         let messages = ordered.map(|(validator, _, epoch)| (shares[validator].0, reveal(epoch).into()));
         let order = SigningOrder::unslashable(messages, &spec(), Instant::now() + Duration::from_secs(60));

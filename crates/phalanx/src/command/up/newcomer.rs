@@ -7,7 +7,7 @@ use anyhow::Context;
 use change::{Entry, State};
 use cluster::words::count;
 use cluster::{Definition, Lock, OperatorName, shown_address};
-use dkg::{Compatibility, Plan, RunningCluster};
+use dkg::Compatibility;
 use setup::ceremony::{self, FeeFiles, InLane, Options};
 use setup::chain_view::ChainView;
 use setup::joining::{Admission, Newcomer, fingerprint};
@@ -89,14 +89,10 @@ async fn agree(
             admission.follow(|state| matches!(state, State::Agreed | State::Done)).await?
         }
     };
-    let running = RunningCluster {
-        lock: Lock::clone(&lock),
-        shares: Vec::new(),
-        network: ceremony::network_of_chain(version, spec.genesis.genesis_time),
-        key: admission.key().clone(),
-    };
+    let network = ceremony::network_of_chain(version, spec.genesis.genesis_time);
+    let running = (Lock::clone(&lock), network, admission.key().clone());
     let change = entry.content().ceremony()?.context("the suggestion needs no ceremony")?;
-    let plan = Plan::change(running, change, Compatibility::PhalanxOnly)?;
+    let plan = custody::NodeShares::default().plan_change(running, change, Compatibility::PhalanxOnly)?;
     let (peers, relays) = admission.peers(connection);
     place.write_definition(plan.new_definition())?;
     configuration::write(place, &peers, &relays, run)?;

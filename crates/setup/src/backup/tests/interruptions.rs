@@ -61,7 +61,7 @@ fn make(step: &str, place: &Path, slots_per_epoch: u64) -> Result<(), Failure> {
                 new_validators: 0,
                 network: &next.network,
                 key: &next.nodes[2].key,
-                shares: &next.nodes[2].shares,
+                shares: &next.nodes[2].shares.clone().into(),
                 history: Some(&history(&next, slots_per_epoch)),
                 protection: Protection::Insecure,
                 passphrase: None,

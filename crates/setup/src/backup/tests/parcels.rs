@@ -20,13 +20,15 @@ async fn a_foreign_old_or_damaged_parcel_is_refused_with_its_cause() {
     lock.validators.pop();
     let same_shares = Generation::of(&lock, Some(Epoch(9)));
     lock.validators[0].shares.reverse();
-    let (secret, generation) =
-        (backup.file(names::RECOVERY_SECRET).expect("it is there"), Generation::of(&lock, Some(Epoch(5))));
+    let (secret, generation) = (
+        &custody::RecoverySecret::parse(backup.file(names::RECOVERY_SECRET).expect("it is there")),
+        Generation::of(&lock, Some(Epoch(5))),
+    );
     let recovering =
         Recovering { lock: &lock, generation, last_epoch: None, node: nodes[2].key.public_key(), secret };
     let seal = |signer: usize, holder: usize, last, recipients| {
         let content = Content {
-            shares: nodes[holder].shares.clone(),
+            shares: nodes[holder].shares.clone().into(),
             addresses: [("a".to_owned(), vec!["b:1".to_owned()])].into(),
         };
         content
@@ -35,7 +37,7 @@ async fn a_foreign_old_or_damaged_parcel_is_refused_with_its_cause() {
     };
     let good = seal(2, 2, 9, &recipients);
     let content = recovering.open(&good, next).expect("it opens");
-    assert!(content.shares == nodes[2].shares && content.addresses["a"] == ["b:1"]);
+    assert!(content.shares == nodes[2].shares.clone().into() && content.addresses["a"] == ["b:1"]);
     assert_eq!(recovering.history(&good, next, 32), super::HANDOVER.history(node.keys()));
     let added = Recovering { generation: same_shares, ..recovering }.history(&good, next, 32);
     assert_eq!((added.keys(), added.last_target(|_| true)), ([node.keys()[2].0].into(), None));
