@@ -23,15 +23,17 @@ const ALLOWED: &[(&str, &str)] = &[
     ("net", "eth bls qbft cluster dkg duty wire https"),
     ("validator", "eth bls cluster slashing duty custody beacon"),
     ("store", "eth bls qbft cluster slashing change duty wire custody https signer"),
+    ("earnings", "eth qbft cluster duty beacon store"),
     // Without `custody`, monitoring cannot order a signature.
-    ("telemetry", "eth bls qbft cluster slashing duty wire https beacon signer net store"),
+    ("telemetry", "eth bls qbft cluster slashing duty wire https beacon signer net store earnings"),
+    ("recording", "eth bls qbft cluster slashing duty wire store telemetry"),
     (
         "setup",
         "eth bls qbft cluster dkg slashing change wire custody https beacon signer net store telemetry",
     ),
     (
         "node",
-        "eth bls qbft cluster dkg slashing change duty wire custody https beacon signer net validator store telemetry setup",
+        "eth bls qbft cluster dkg slashing change duty wire custody https beacon signer net validator store earnings telemetry recording setup",
     ),
     ("mockchain", "eth bls cluster"),
     (
@@ -40,7 +42,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
     (
         "phalanx",
-        "eth bls qbft cluster dkg slashing change duty custody https signer net store telemetry setup node mockchain devnet",
+        "eth bls qbft cluster dkg slashing change duty custody https signer net store earnings telemetry recording setup node mockchain devnet",
     ),
     ("sim", "eth bls qbft cluster dkg slashing change duty wire"),
     // Only the tests of the model use other crates, to compare the two.

@@ -8,13 +8,13 @@ mod tests;
 use std::collections::BTreeMap;
 
 use beacon::client::RewardSource;
+use earnings::{
+    Accounts, FileError, HistoryFile, Payments, Progress, Reader, Summary, Validators, attesters,
+};
 use eth::{Epoch, Slot};
 use qbft::PeerIndex;
 use store::cluster_files::Membership;
 use store::names;
-use telemetry::earnings::{
-    Accounts, FileError, HistoryFile, Payments, Progress, Reader, Summary, Validators, attesters,
-};
 
 use crate::Config;
 use crate::chain::ChainClient;

@@ -19,12 +19,12 @@ use duty::{
     WatermarkQueryId,
 };
 use eth::SignedVoluntaryExit;
+use recording::Recorder;
 use signer::KeyTable;
 use store::clock::Clock;
 use store::exits::ExitStore;
 use store::selections::SelectionStore;
 use telemetry::metrics::Metrics;
-use telemetry::record::Recorder;
 use telemetry::status::Status;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;

@@ -10,7 +10,7 @@ use parking_lot::{Mutex, MutexGuard};
 use qbft::PeerIndex;
 use serde::Serialize;
 
-use crate::earnings::Journal;
+use earnings::Journal;
 
 /// Epochs whose duties are kept: the current one and the two before.
 const EPOCHS: u64 = 3;

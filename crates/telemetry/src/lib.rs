@@ -1,11 +1,10 @@
-//! What a node shows to its operator: log, metrics, readiness, health checks, dashboard, and recordings of the engine's inputs.
+//! What a node shows to its operator: log, metrics, readiness, health checks, dashboard and alerts.
 //!
 //! ```text
 //!   node ──► Metrics ──► health checks ──┐
 //!     ├────► Status, History ──► dashboard ──► monitor: /metrics, /readyz, /status.json, /
 //!     ├────► verdict ──► dashboard, alerts
-//!     ├────► notices ──► logging
-//!     └────► record ──► files for `phalanx replay`
+//!     └────► notices ──► logging
 //! ```
 //!
 //! **Never here:** a request to a beacon node or a peer, or a rule about what is signed. The node writes into this crate, and no
@@ -25,7 +24,6 @@ pub mod beacon_nodes;
 pub mod changes;
 pub mod dashboard;
 pub mod disk;
-pub mod earnings;
 mod error;
 pub mod exits;
 mod health;
@@ -37,7 +35,6 @@ pub mod monitor;
 pub mod notices;
 pub mod panics;
 pub mod protocol;
-pub mod record;
 pub mod status;
 pub mod usage;
 mod verdict;

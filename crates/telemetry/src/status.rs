@@ -21,9 +21,9 @@ use qbft::PeerIndex;
 use signer::{Assignment, VALIDATOR_CLIENT};
 use tokio::sync::watch;
 
-use crate::earnings::Summary;
 use crate::history::History;
 use crate::life::ValidatorLife;
+use earnings::Summary;
 
 pub(crate) use liveness::{BETWEEN_LOOKS, Liveness};
 pub(crate) use outages::{Outages, TOO_FEW_NODES};

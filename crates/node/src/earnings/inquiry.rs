@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use beacon::client::RewardSource;
+use earnings::{PaidBlock, Payments, Validators, attesters};
 use eth::{Epoch, Root, Slot, Spec, ValidatorIndex};
-use telemetry::earnings::{PaidBlock, Payments, Validators, attesters};
 
 use super::sync_seats::NetSeats;
 use crate::chain::pace::{Effort, Pace, Withheld};

@@ -15,7 +15,6 @@ use store::clock::unix_now;
 use store::cluster_files::Membership;
 use store::ledger_setup;
 use telemetry::metrics::{Identity, Metrics};
-use telemetry::record;
 use telemetry::status::Readiness;
 
 use crate::chain::{Builder, Builders};
@@ -200,8 +199,8 @@ pub(super) fn recorder(
     spec: &Arc<Spec>,
     doppelganger_epochs: u64,
     began: Time,
-) -> Result<record::RecorderConfig, Error> {
-    Ok(record::RecorderConfig {
+) -> Result<recording::RecorderConfig, Error> {
+    Ok(recording::RecorderConfig {
         ledger: config.ledger_file.clone(),
         minutes: config.record_minutes,
         version: config.version.clone(),

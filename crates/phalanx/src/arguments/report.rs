@@ -1,7 +1,7 @@
 //! The arguments of `phalanx report`.
 
 use clap::{Args, ValueEnum};
-use telemetry::earnings::Date;
+use earnings::Date;
 
 use super::NodeFiles;
 

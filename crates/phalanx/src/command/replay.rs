@@ -7,7 +7,7 @@ use duty::beacon_nodes::Ranking;
 use duty::{BeaconNodeId, Duty, DutyKind, DutyReport, Notice, Output, PeerMessage, To};
 use eth::Slot;
 use qbft::{PeerIndex, Round};
-use telemetry::record::replay::{ReplayError, Step, files, replay, shown_message};
+use recording::replay::{ReplayError, Step, files, replay, shown_message};
 use telemetry::{beacon_nodes, protocol};
 
 use crate::arguments::Replay;

@@ -7,9 +7,9 @@ use std::process::ExitCode;
 use anyhow::{Context, anyhow, ensure};
 use cluster::utc_time;
 use cluster::words::{count, eth_cut};
+use earnings::{Csv, Date, FileError, Reader, Report, Totals, by_cause};
 use serde::Serialize;
 use store::names;
-use telemetry::earnings::{Csv, Date, FileError, Reader, Report, Totals, by_cause};
 
 use crate::arguments::{self, ReportTable};
 

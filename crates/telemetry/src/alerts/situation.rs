@@ -11,12 +11,12 @@ use super::message::{Alert, State, inert};
 use crate::beacon_nodes;
 use crate::changes::ChangeView;
 use crate::disk::{LITTLE_SPACE, TOO_LITTLE_SPACE};
-use crate::earnings::{self, PaidDuty, Proposal, Summary};
 use crate::life::{Stage, ValidatorLife};
 use crate::status::{Readiness, TOO_FEW_NODES};
 use crate::verdict::{
     ClusterState, Facts, Level, NodeState, Subject, Tally, Trouble, Verdict, capitalized, sentence,
 };
+use earnings::{self, PaidDuty, Proposal, Summary};
 
 /// For how many seconds a trouble lasts before it is told. A restart takes less.
 const PATIENCE_S: u64 = 20;

@@ -3,7 +3,7 @@
 
 use serde::Serialize;
 
-use crate::earnings::{
+use earnings::{
     Cause, Day, EpochEarnings, Loss, Participation, Period, Proposal, Summary, by_cause, reason_text,
 };
 
@@ -69,7 +69,7 @@ impl Earnings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::earnings::PaidDuty;
+    use earnings::PaidDuty;
 
     #[test]
     fn of_a_year_the_page_gets_the_last_days_and_the_newest_losses_in_words() {

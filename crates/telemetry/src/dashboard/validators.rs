@@ -6,8 +6,8 @@ use cluster::{GroupKey, shown_address};
 use eth::{Address, ValidatorIndex};
 use serde::{Deserialize, Serialize};
 
-use crate::earnings::{Totals, ValidatorEarnings};
 use crate::life::{CredentialKind, NextStage, Stage, ValidatorLife};
+use earnings::{Totals, ValidatorEarnings};
 
 /// The validators on one page.
 const PAGE: usize = 10;

@@ -11,10 +11,10 @@ use devnet::vc::{Kind, UnsignedDataLog};
 use duty::{ConsensusMessage, DutyKind, Signed};
 use eth::{DomainType, Epoch, Root, Slot, Spec, signing_root};
 use qbft::PeerIndex;
+use recording::Lines;
 use serde::Deserialize;
 use serde_json::Value;
 use slashing::Signable;
-use telemetry::record::Lines;
 use wire::charon::Codec;
 
 /// Signatures older than this are not checked: a ledger keeps only the newest records.

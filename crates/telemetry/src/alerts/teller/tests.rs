@@ -10,11 +10,11 @@ use eth::{Fork, Genesis, Preset, Slot, Spec, ValidatorIndex};
 use super::super::situation::Sources;
 use super::*;
 use crate::changes::ChangeView;
-use crate::earnings::{Proposal, Summary};
 use crate::life::CredentialKind;
 use crate::status::Readiness;
 use crate::verdict::tests::{healthy, restart, tally};
 use crate::verdict::{Facts, Tally};
+use earnings::{Proposal, Summary};
 
 const START: u64 = 12_000;
 const NOTHING: [&str; 0] = [];

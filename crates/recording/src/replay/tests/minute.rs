@@ -25,8 +25,8 @@ use slashing::{Ledger, MemoryStore};
 use wire::charon::{sign, value};
 
 use super::{lock, recorder_config, spec, the_file, without_signatures};
-use crate::record::input_copy::InputCopy;
-use crate::record::writer::Writer;
+use crate::input_copy::InputCopy;
+use crate::writer::Writer;
 
 const ME: PeerIndex = PeerIndex(1);
 const NODES: u8 = 4;

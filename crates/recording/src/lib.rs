@@ -8,6 +8,17 @@
 //!
 //! The recorder never delays a duty: what exceeds the allowance of its source is left out and counted. No input holds a
 //! secret.
+//!
+//! **Never here:** anything that a duty waits for.
+//!
+//! **Read next:** [`Recorder`], then [`replay`].
+
+#![forbid(unsafe_code)]
+#![allow(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "an I/O crate uses the clock and threads"
+)]
 
 mod allowance;
 mod input_copy;

@@ -6,8 +6,8 @@ use eth::containers::mainnet::fulu::BlockContents;
 use eth::{AttestationData, Checkpoint, Proposal};
 
 use super::*;
-use crate::record::allowance::Allowances;
-use crate::record::input_copy::size_of_copy;
+use crate::allowance::Allowances;
+use crate::input_copy::size_of_copy;
 
 fn rules() -> BeaconRules {
     BeaconRules { roles: vec![Role::Main, Role::Fallback, Role::Spare], quorum: Some(2), two_clients: true }

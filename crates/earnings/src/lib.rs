@@ -5,6 +5,17 @@
 //!                              ├──► Accounts ──► HistoryFile ──► Reader ──► Summary: dashboard, alerts
 //!   engine ──► Journal ────────┘                                   └──────► Report: `phalanx report`
 //! ```
+//!
+//! **Never here:** a request to a beacon node, or anything that a duty waits for.
+//!
+//! **Read next:** [`Accounts`], then [`Reader`].
+
+#![forbid(unsafe_code)]
+#![allow(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "an I/O crate uses the clock and threads"
+)]
 
 mod accounts;
 mod calendar;

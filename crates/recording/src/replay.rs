@@ -21,8 +21,8 @@ use super::line::Recorded;
 use super::lines::Lines;
 use super::schema::{Bytes, Cluster, Entry, Header};
 use super::writer::recordings;
-use crate::beacon_nodes;
-use crate::protocol::is_fast;
+use telemetry::beacon_nodes;
+use telemetry::protocol::is_fast;
 
 /// Why a recording cannot be replayed.
 #[derive(Debug, thiserror::Error)]

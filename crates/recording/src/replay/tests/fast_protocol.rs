@@ -15,12 +15,12 @@ use wire::charon::{Codec, sign, value};
 use wire::phalanx::{encode_message, encode_vote};
 
 use super::{lock, recorder_config, spec, the_file, unpacked};
-use crate::record::RecorderConfig;
-use crate::record::input_copy::InputCopy;
-use crate::record::line::Recorded;
-use crate::record::replay::replay;
-use crate::record::schema::{Bytes, Line};
-use crate::record::writer::Writer;
+use crate::RecorderConfig;
+use crate::input_copy::InputCopy;
+use crate::line::Recorded;
+use crate::replay::replay;
+use crate::schema::{Bytes, Line};
+use crate::writer::Writer;
 
 const BLOCK: Duty = Duty { slot: Slot(0), kind: DutyKind::Proposer };
 

@@ -80,7 +80,8 @@ impl Seen {
 }
 
 impl Journal {
-    pub(crate) fn noticed(&self, notice: &Notice, me: PeerIndex, now: Slot, spec: &Spec) {
+    /// Takes a notice of the engine.
+    pub fn noticed(&self, notice: &Notice, me: PeerIndex, now: Slot, spec: &Spec) {
         match notice {
             Notice::Expected { duty, .. } => self.note(*duty, now, spec, |seen| {
                 seen.present
@@ -105,7 +106,8 @@ impl Journal {
         }
     }
 
-    pub(crate) fn happened(&self, input: &Input, now: Slot, spec: &Spec) {
+    /// Takes an input of the engine.
+    pub fn happened(&self, input: &Input, now: Slot, spec: &Spec) {
         match input {
             Input::Fetched { duty, value, info } if duty.kind == DutyKind::Proposer => {
                 self.note(*duty, now, spec, |seen| {
@@ -124,7 +126,8 @@ impl Journal {
         }
     }
 
-    pub(crate) fn set_connected(&self, connected: &BTreeSet<PeerIndex>) {
+    /// Replaces the connected peers.
+    pub fn set_connected(&self, connected: &BTreeSet<PeerIndex>) {
         self.connected.lock().clone_from(connected);
     }
 

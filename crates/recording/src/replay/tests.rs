@@ -10,10 +10,10 @@ use store::names::RECORD;
 
 use self::minute::Minute;
 use super::*;
-use crate::record::input_copy::InputCopy;
-use crate::record::schema::Line;
-use crate::record::writer::Writer;
-use crate::record::{Recorder, RecorderConfig};
+use crate::input_copy::InputCopy;
+use crate::schema::Line;
+use crate::writer::Writer;
+use crate::{Recorder, RecorderConfig};
 
 fn spec(preset: Preset) -> Spec {
     let genesis = Genesis {
@@ -341,7 +341,7 @@ async fn a_killed_node_leaves_what_it_was_told_until_a_moment_ago() {
 #[test]
 fn a_slot_after_large_lines_the_writer_gives_up_its_window_and_the_file_stays_whole() {
     const SLOT: i64 = 12_000_000_000;
-    let large = crate::record::writer::tests::large_input;
+    let large = crate::writer::tests::large_input;
     for (last, has_one_frame) in [(2 * SLOT - 2, true), (2 * SLOT - 1, false)] {
         let place = tempfile::tempdir().expect("a directory");
         let file = record(place.path(), &[(0, large()), (SLOT - 1, large()), (last, Input::Tick)]);
