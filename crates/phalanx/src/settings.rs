@@ -12,6 +12,7 @@ mod directory;
 mod file;
 mod last_start;
 pub(crate) mod moved;
+mod rules;
 #[cfg(test)]
 mod tests;
 pub(crate) mod unused;
@@ -28,6 +29,7 @@ use store::names;
 
 pub(crate) use self::file::{MADE_BY_UP, quoted};
 pub(crate) use self::last_start::first_beacon_node;
+use self::rules::Rule;
 use crate::arguments::{Arguments, help, unquoted, without_stray_word};
 
 /// Where a setting comes from.
@@ -179,7 +181,8 @@ impl Settings {
 
     /// What to do if an error comes from a command that has found no node, or one that has never started.
     pub(crate) fn remedy(&self, error: &str) -> Option<String> {
-        let directory = self.path("data-dir").filter(|_| self.command != "up")?.display().to_string();
+        let directory =
+            self.path("data-dir").filter(|_| !self.follows(Rule::SetsUpNode))?.display().to_string();
         let has_node = match self.path("lock-file")?.try_exists() {
             Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => return None,
             found => found.unwrap_or(false),
@@ -257,9 +260,8 @@ impl Settings {
     }
 
     fn may_come_from(&self, Setting { name, origin, .. }: &Setting) -> bool {
-        // Compose files set these for other commands, and they must not make a node sign beside its validator client.
         if origin.is_charons() && name.starts_with("validator-keys-") {
-            return !self.is_one_of(&["run", "config check"]);
+            return !self.follows(Rule::TakesNoKeystoresFromCharon);
         }
         // A ceremony runs beside the node, so it needs ports and a log of its own.
         let is_shared = || self.is_of_run(name) && !name.starts_with("p2p-") && !name.starts_with("log-");

@@ -6,6 +6,7 @@ use anyhow::{Context, ensure};
 use store::names;
 
 use super::file::is_same;
+use super::rules::Rule;
 use super::{Origin, Setting, Settings};
 use crate::arguments::P2P_PORT;
 
@@ -45,8 +46,7 @@ impl Settings {
         self.set_default("data-dir", &directory);
         self.set_default("lock-file", &directory.join(names::LOCK));
 
-        // A cluster file that is named may be of any cluster and network.
-        if self.command.starts_with("cluster ") && !self.other_words.is_empty() {
+        if self.follows(Rule::TakesAnyClusterFile) && !self.other_words.is_empty() {
             return Ok(());
         }
         if own.is_file() && !self.files.iter().any(|read| is_same(read, &own)) {
@@ -65,17 +65,14 @@ impl Settings {
         };
         self.set_default("private-key-file", &first(&[named.clone(), default.clone()], names::PRIVATE_KEY));
         let is_of_charon = named.is_none() && directory.join(names::LOCK).exists() && !own.exists();
-        let is_like_up =
-            self.command == "up" || (self.command == "check" && !(repeats || names_files || is_of_charon));
+        let is_like_up = self.follows(Rule::SetsUpNode)
+            || (self.follows(Rule::AssumesSetUp) && !(repeats || names_files || is_of_charon));
         if is_like_up {
             self.set_default("p2p-tcp-address", format!("0.0.0.0:{P2P_PORT}").as_ref());
         }
-        // `phalanx run` leaves the keystores to a validator client, unless it is pointed at a node that `phalanx up` made.
         let keystores = match self.describes_node() {
-            true if is_like_up => Some(directory.join(names::KEYSTORES)),
-            true => Some(directory.join(names::KEYSTORES)).filter(|_| {
-                self.has_keystores_of_up && is_chosen && !repeats && !self.is_settled("validator-keys-dir")
-            }),
+            true => (is_like_up || self.runs_node_of_up(is_chosen, repeats))
+                .then(|| directory.join(names::KEYSTORES)),
             false => Some(first(&[Some(directory.clone()), named, default], names::KEYSTORES)),
         };
         if let Some(keystores) =
@@ -87,11 +84,20 @@ impl Settings {
         Ok(())
     }
 
+    /// Whether `phalanx run` signs with the node's keystores although no setting names them. It leaves them to a validator client, unless
+    /// the operator has chosen the directory of a node that `phalanx up` made. A start that repeats the last one has that one's settings.
+    fn runs_node_of_up(&self, is_directory_chosen: bool, repeats_last_start: bool) -> bool {
+        self.has_keystores_of_up
+            && is_directory_chosen
+            && !repeats_last_start
+            && !self.is_settled("validator-keys-dir")
+    }
+
     /// `--data-dir` on the command line never gets the files that a variable or a file names for another node.
     fn prefer_named_directory(&mut self) -> anyhow::Result<()> {
         let Some(named) = self.get("data-dir").cloned() else { return Ok(()) };
         let is_overruled = |setting: &Setting| named.origin == Origin::Flag && setting.origin != Origin::Flag;
-        let had_flag = self.is_one_of(&["up", "check", "enr"]);
+        let had_flag = self.follows(Rule::AlwaysTakesDataDir);
         if let Some(lock) = self.get("lock-file").filter(|lock| !had_flag && is_overruled(lock)).cloned()
             && !is_same(
                 &Path::new(".").join(&lock.value).with_file_name(""),
@@ -112,7 +118,7 @@ impl Settings {
             let Some(setting) = self.get(flag).cloned() else { continue };
             let own = Path::new(&named.value).join(name);
             let is_default =
-                self.is_one_of(&["up", "check"]) && setting.value == Path::new(DEFAULT).join(name);
+                self.follows(Rule::DropsDefaultPaths) && setting.value == Path::new(DEFAULT).join(name);
             if is_default || (is_overruled(&setting) && own.exists() && (had_flag || flag != "lock-file")) {
                 self.remove(flag);
                 if !is_same(setting.value.as_ref(), &own) {
@@ -125,7 +131,7 @@ impl Settings {
 
     fn directory(&mut self) -> anyhow::Result<PathBuf> {
         let current = || std::env::current_dir().context("cannot find the current directory");
-        let (default, is_up) = (Path::new(DEFAULT), self.command == "up");
+        let (default, is_up) = (Path::new(DEFAULT), self.follows(Rule::SetsUpNode));
         let has_lock = |directory: &Path| directory.join(names::LOCK).exists();
         let named = self.get("data-dir").cloned();
         if let Some(lock) = self.get("lock-file").filter(|_| !is_up || named.is_none()).cloned() {
@@ -138,19 +144,18 @@ impl Settings {
             return Ok(parent);
         }
         if let Some(named) = named {
-            // These go on without a lock, and would report on another node, or on none.
-            if named.origin == Origin::Flag && self.is_one_of(&["status", "config check"]) {
+            if named.origin == Origin::Flag && self.follows(Rule::NeedsNamedDirectory) {
                 let path = Path::new(&named.value);
                 ensure!(path.is_dir(), "--data-dir: there is no directory {}", path.display());
             }
             // Earlier releases ran the other commands in the default directory, whatever the variable or the key said.
-            let always_counted = named.origin == Origin::Flag || self.is_one_of(&["up", "check", "enr"]);
+            let always_counted = named.origin == Origin::Flag || self.follows(Rule::AlwaysTakesDataDir);
             if always_counted || is_same(named.value.as_ref(), default) || !has_lock(default) {
                 return Ok(named.value.into());
             }
             let is_node = has_lock(named.value.as_ref());
             ensure!(
-                !(is_node && self.command.starts_with("keys ")),
+                !(is_node && self.follows(Rule::RefusesTwoNodes)),
                 "{named} names one node, and {DEFAULT} is another: say with --data-dir which is meant"
             );
             self.warnings.push(match is_node {

@@ -8,6 +8,7 @@ use net::{PeerAddress, RelaySource};
 use saphyr_parser::{Event, Parser};
 use store::names;
 
+use super::rules::Rule;
 use super::{Origin, Setting, Settings};
 use crate::terminal;
 
@@ -36,8 +37,7 @@ impl Settings {
         };
         let is_yaml = origin.is_charons() && path.extension().is_none_or(|end| end != "toml");
         let mut pairs = match if is_yaml { read_yaml(path) } else { read_toml(path, &mut self.warnings) } {
-            // Only `up` and `check` have always needed this file.
-            Err(error) if origin.node_file().is_some() && !self.is_one_of(&["up", "check"]) => {
+            Err(error) if origin.node_file().is_some() && !self.follows(Rule::NeedsNodeFile) => {
                 self.warnings.push(terminal::in_full(&error));
                 return Ok(());
             }

@@ -11,6 +11,7 @@ use store::names;
 
 use super::beacon_nodes::ENDPOINTS;
 use super::file::{self, quoted};
+use super::rules::Rule;
 use super::value::is_path;
 use super::{Origin, Setting, Settings};
 use crate::terminal;
@@ -27,7 +28,7 @@ const NOT_SAVED: [&str; 6] =
 impl Settings {
     /// Returns whether the file was used.
     pub(super) fn read_last_start(&mut self, path: &Path) -> anyhow::Result<bool> {
-        let starts = self.is_one_of(&["run", "up", "config check"]);
+        let starts = self.follows(Rule::StartsNode);
         if !path.is_file() || (starts && self.get(ENDPOINTS).is_some()) {
             return Ok(false);
         }
@@ -60,7 +61,7 @@ impl Settings {
 
     /// Names the settings of the last start that this one goes without. It needs the defaults, since those were saved too.
     pub(super) fn warn_of_dropped_settings(&mut self, directory: &Path) {
-        let starts = self.is_one_of(&["run", "up", "config check"]);
+        let starts = self.follows(Rule::StartsNode);
         let is_stored = |it: &&Setting| !matches!(it.origin, Origin::Flag | Origin::LastStart(_));
         let Some(beacon_node) = self.get(ENDPOINTS).filter(is_stored).filter(|_| starts) else { return };
         let saved = file::read_toml(&directory.join(names::LAST_START), &mut Vec::new()).unwrap_or_default();

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use anyhow::bail;
 use clap::Command;
 
+use super::rules::Rule;
 use super::value::switch;
 use super::{Origin, Setting, Settings, is_named};
 use crate::arguments::{ip_address, listen_address};
@@ -63,8 +64,8 @@ const NEEDS: [(&str, &str); 7] = [
 impl Settings {
     /// Why the command ignores this flag of Charon.
     pub(super) fn ignores(&self, name: &str) -> Option<&'static str> {
-        let table = match self.command.as_str() {
-            "create dkg" => IGNORED_BY_DKG,
+        let table = match () {
+            _ if self.follows(Rule::IgnoresCeremonyFlags) => IGNORED_BY_DKG,
             _ if self.describes_node() => IGNORED,
             _ => &[],
         };

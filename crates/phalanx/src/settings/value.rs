@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::{Arg, ArgAction, Command};
 use url::Url;
 
+use super::rules::Rule;
 use super::{Origin, Setting, Settings, in_short, wrong_usage};
 use crate::arguments::{GAS_LIMITS, Secret, bare, duration};
 
@@ -72,7 +73,7 @@ impl Settings {
             return Ok(());
         }
         let is_excused = is_of_directory
-            || (self.is_one_of(&["run", "config check"]) && ONCE_IGNORED.contains(&setting.name.as_str()));
+            || (self.follows(Rule::ExcusesOnceIgnoredFlags) && ONCE_IGNORED.contains(&setting.name.as_str()));
         match refusal(&flag, &setting) {
             Some(why) if is_excused => self.warnings.push(format!("{setting} is not used: {why}")),
             Some(why) if !is_flag => return Err(wrong_usage(&format!("{}: {why}", setting.origin))),

@@ -5,6 +5,7 @@ use std::os::unix::ffi::OsStrExt;
 
 use clap::Arg;
 
+use super::rules::Rule;
 use super::value::{ONCE_IGNORED, list, switch};
 use super::{Origin, Setting, Settings};
 
@@ -54,7 +55,7 @@ impl Settings {
                     .next_if(is_value)
                     .cloned()
                     .or_else(|| ONCE_IGNORED.contains(&name.as_str()).then(OsString::new)),
-                None if self.command != "up" && self.ignores(&name).is_some() => {
+                None if !self.follows(Rule::SetsUpNode) && self.ignores(&name).is_some() => {
                     words.next_if(|next| attached.is_none() && is_value(next));
                     self.report_unused(&Setting::new(&name, "", Origin::Flag)).ok()?;
                     continue;
