@@ -141,8 +141,7 @@ pub async fn check(config: &Config) -> Vec<Finding> {
     findings.push(ledger::check(config, lock, spec.as_ref(), node));
     findings.extend(network::proxy());
     findings.extend(upstream);
-    findings
-        .extend(node.iter().flat_map(|node| cluster_beacon_nodes::findings(&node.status["beacon_nodes"])));
+    findings.extend(node.iter().flat_map(|node| cluster_beacon_nodes::findings(&node.status.beacon_nodes)));
     findings.extend(builders::check(config, node).await);
     findings.extend(signers::check(config, &membership, spec.as_ref()).await);
     findings.push(network::port(config, node));
@@ -150,7 +149,7 @@ pub async fn check(config: &Config) -> Vec<Finding> {
     findings.extend(peers);
     let lines = blocks::Lines { nodes: operators, round_trip, uplink_mbit: config.uplink_mbit };
     findings.push(blocks::check(lines, spec.as_ref(), node));
-    findings.extend(node.iter().flat_map(|node| verdict::findings(&node.status["verdict"])));
+    findings.extend(node.iter().flat_map(|node| verdict::findings(&node.status.verdict)));
     findings
 }
 

@@ -53,9 +53,7 @@ impl ClusterView {
     /// # Errors
     /// It does not answer, or not with its state.
     pub async fn fetch(address: SocketAddr) -> Result<ClusterView, Error> {
-        let status = fetch_status(address).await?;
-        serde_json::from_value(status)
-            .map_err(|error| telemetry::Error::NoStatus { address, why: error.to_string() }.into())
+        Ok(fetch_status(address).await?)
     }
 
     /// The position of the node that was asked.

@@ -63,7 +63,8 @@ pub fn endpoint(endpoint: &EndpointReport) -> String {
     if notes.is_empty() { clients } else { format!("{clients} ({})", notes.join(", ")) }
 }
 
-pub(crate) fn checkpoints(Checkpoints { source, target }: Checkpoints) -> String {
+/// Source and target in words.
+pub fn checkpoints(Checkpoints { source, target }: Checkpoints) -> String {
     source_and_target((source, target))
 }
 

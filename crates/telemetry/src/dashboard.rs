@@ -181,11 +181,11 @@ fn is_known_host(host: &str) -> bool {
 /// Longest state of a node; it has room for 100,000 validators.
 const STATUS_MAX: usize = 64 << 20;
 
-/// Fetches the state of a running node from its monitoring address.
+/// Fetches the state of a running node from its monitoring address, usually as a [`NodeStatus`](crate::NodeStatus).
 ///
 /// # Errors
 /// It does not answer, or not with its state.
-pub async fn fetch_status(address: SocketAddr) -> Result<serde_json::Value, Error> {
+pub async fn fetch_status<T: serde::de::DeserializeOwned>(address: SocketAddr) -> Result<T, Error> {
     let failed = |why| Error::NoStatus { address, why };
     let fetch = |path| web::get_at(address, path, STATUS_MAX);
     let answers = |why: &str, status: StatusCode| why.contains(&status.to_string());

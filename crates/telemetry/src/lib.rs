@@ -32,6 +32,7 @@ pub mod life;
 pub mod logging;
 pub mod metrics;
 pub mod monitor;
+pub mod node_status;
 pub mod notices;
 pub mod panics;
 pub mod protocol;
@@ -41,3 +42,4 @@ mod verdict;
 
 pub use dashboard::fetch_status;
 pub use error::Error;
+pub use node_status::NodeStatus;

@@ -4,7 +4,7 @@ use duty::{ClusterProtocol, Duty};
 use qbft::{PeerIndex, Round};
 
 /// Whether the cluster uses the fast protocol.
-pub(crate) fn is_fast(protocol: &ClusterProtocol) -> bool {
+pub fn is_fast(protocol: &ClusterProtocol) -> bool {
     protocol.old_peers.is_empty()
 }
 

@@ -4,7 +4,8 @@ use std::process::ExitCode;
 
 use cluster::OperatorName;
 use cluster::words::count;
-use serde_json::Value;
+use serde::Deserialize;
+use telemetry::node_status::{BeaconNodes, Change, Duty, NodeStatus, NodeVerdict, OperatorClients, Peer};
 
 use crate::arguments::StatusOf;
 use crate::command::changes::before_first_epoch;
@@ -27,50 +28,52 @@ const MAX_CAUSES: usize = 6;
 
 /// Prints the state of a running node. The exit code is 0 if the node can do its duties.
 pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
-    let status = runtime()?.block_on(telemetry::fetch_status(arguments.running.monitoring_address));
-    let status = status.map_err(|error| {
+    let address = arguments.running.monitoring_address;
+    let json: serde_json::Value = runtime()?.block_on(telemetry::fetch_status(address)).map_err(|error| {
         before_first_epoch(&arguments.node).map_or_else(|| error.into(), anyhow::Error::msg)
     })?;
+    let status = NodeStatus::deserialize(&json)
+        .map_err(|error| telemetry::Error::NoStatus { address, why: error.to_string() })?;
     match arguments.json {
-        true => terminal::say(&serde_json::to_string_pretty(&status)?)?,
+        true => terminal::say(&serde_json::to_string_pretty(&json)?)?,
         false => terminal::say(&page(&status))?,
     }
     // A node of an older release tells only whether it is ready.
-    let is_working = status["verdict"].get("is_working").unwrap_or(&status["ready"]["is_ready"]);
-    Ok(if is_working == true { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    let is_working = status.verdict.is_working.unwrap_or(status.ready.is_ready);
+    Ok(if is_working { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// The verdict, its facts and what to do. The details follow in the order of the dashboard.
-fn page(status: &Value) -> String {
-    let (verdict, duties) = (&status["verdict"], list(&status["duties"]));
+/// The verdict, its facts and what to do. The details follow in the order of the dashboard. Whatever the node has written stays on its
+/// line.
+fn page(status: &NodeStatus) -> String {
     let Head { title, mut facts, mut advice } = Head::of(status);
-    let name = text(status["node"].get("operator").unwrap_or(&status["node"]["name"]));
-    facts.push(format!("This is {name}, in epoch {} and slot {}", status["epoch"], text(&status["slot"])));
-    advice.extend(list(&status["changes"]).iter().filter_map(answer));
-    advice.extend(status["backup_due"].as_str().map(terminal::one_line));
+    let name = status.node.operator.as_ref().unwrap_or(&status.node.name);
+    facts.push(format!("This is {name}, in epoch {} and slot {}", status.epoch, status.slot));
+    advice.extend(status.changes.iter().filter_map(answer));
+    advice.extend(status.backup_due.clone());
     if advice.is_empty() {
         advice.push("Nothing.".to_owned());
     }
-    let keys = ["recovery", "former_shares"].iter().filter_map(|key| status[key].as_str());
+    let beacon_nodes = &status.beacon_nodes;
     let sections: [(&str, Vec<String>); 12] = [
         (&title, facts),
         ("What to do", advice),
-        ("Changes", list(&status["changes"]).iter().flat_map(change).collect()),
-        ("Split", texts(&status["beacon_nodes"]["split"])),
-        ("Operators", operators(list(&status["peers"]), list(&verdict["nodes"]))),
-        ("Missed duties", missed(duties)),
-        ("Last epochs", tallies(duties)),
-        ("Next", texts(&status["next"]["lines"])),
-        ("Backup", keys.map(terminal::one_line).collect()),
-        ("Beacon nodes", list(&status["beacon_nodes"]["own"]).iter().map(beacon_node).collect()),
-        ("Clients", clients(&status["beacon_nodes"])),
-        ("Protocol", texts(&status["protocol"]["lines"])),
+        ("Changes", status.changes.iter().flat_map(change).collect()),
+        ("Split", beacon_nodes.split.clone()),
+        ("Operators", operators(&status.peers, &status.verdict.nodes)),
+        ("Missed duties", missed(&status.duties)),
+        ("Last epochs", tallies(&status.duties)),
+        ("Next", status.next.lines.clone()),
+        ("Backup", status.recovery.iter().chain(&status.former_shares).cloned().collect()),
+        ("Beacon nodes", beacon_nodes.own.iter().map(|own| format!("{}: {}", own.name, own.line)).collect()),
+        ("Clients", clients(beacon_nodes)),
+        ("Protocol", status.protocol.lines.clone()),
     ];
-    let sections = sections.into_iter().filter(|(_, lines)| !lines.is_empty());
-    sections
-        .map(|(heading, lines)| format!("{heading}\n  {}", lines.join("\n  ")))
-        .collect::<Vec<_>>()
-        .join("\n\n")
+    let section = |(heading, lines): &(&str, Vec<String>)| {
+        let all = std::iter::once(*heading).chain(lines.iter().map(String::as_str));
+        all.map(terminal::one_line).collect::<Vec<_>>().join("\n  ")
+    };
+    sections.iter().filter(|(_, lines)| !lines.is_empty()).map(section).collect::<Vec<_>>().join("\n\n")
 }
 
 struct Head {
@@ -81,73 +84,67 @@ struct Head {
 
 impl Head {
     /// A node of an older release has no facts, or no verdict at all. Its head is made from what it has.
-    fn of(status: &Value) -> Head {
-        let (verdict, ready) = (&status["verdict"], text(&status["ready"]["text"]));
-        let Some(title) = verdict.get("title").map(text) else {
-            let (title, advice) = match status["ready"]["is_ready"] == true {
-                true => ("Ready", None),
-                false => ("Not ready", Some(ready)),
-            };
+    fn of(NodeStatus { verdict, ready, .. }: &NodeStatus) -> Head {
+        let Some(title) = verdict.title.clone() else {
+            let (title, advice) =
+                if ready.is_ready { ("Ready", None) } else { ("Not ready", Some(ready.text.clone())) };
             return Head { title: title.to_owned(), facts: Vec::new(), advice: Vec::from_iter(advice) };
         };
-        if let Some(facts) = verdict.get("facts") {
-            return Head { title, facts: texts(facts), advice: texts(&verdict["advice"]) };
+        if let Some(facts) = verdict.facts.clone() {
+            return Head { title, facts, advice: verdict.advice.clone() };
         }
-        let (troubles, detail) = (list(&verdict["troubles"]), text(&verdict["detail"]));
-        let mut facts = vec![text(&verdict["margin"]["text"])];
-        facts.extend(troubles.iter().map(|trouble| text(&trouble["title"])));
-        facts.extend(detail.splitn(2, "; ").map(str::to_owned));
+        let mut facts = vec![verdict.margin.text.clone()];
+        facts.extend(verdict.troubles.iter().map(|trouble| trouble.title.clone()));
+        facts.extend(verdict.detail.splitn(2, "; ").map(str::to_owned));
         facts.retain(|fact| !fact.is_empty() && *fact != title);
-        let mut advice: Vec<String> = troubles.iter().map(|trouble| text(&trouble["remedy"])).collect();
+        let mut advice: Vec<String> = verdict.troubles.iter().map(|trouble| trouble.remedy.clone()).collect();
         advice.dedup();
         Head { title, facts, advice }
     }
 }
 
-fn answer(change: &Value) -> Option<String> {
-    let until = cluster::utc_time(change["expires_s"].as_u64().unwrap_or(0));
-    let [id, title] = ["id", "title"].map(|key| text(&change[key]));
-    (change["waits_for_me"] == true).then(|| {
+fn answer(Change { id, title, expires_s, waits_for_me, .. }: &Change) -> Option<String> {
+    let until = cluster::utc_time(*expires_s);
+    waits_for_me.then(|| {
         format!("Answer the suggestion to {title} by {until}: `phalanx approve {id}` shows it, and asks.")
     })
 }
 
-fn change(change: &Value) -> Vec<String> {
-    let [id, title, author, state] = ["id", "title", "author", "state"].map(|key| text(&change[key]));
+fn change(change: &Change) -> Vec<String> {
+    let Change { id, title, author, state, .. } = change;
     let mut lines = vec![format!("{id}  {title}, suggested by {author}: {state}")];
-    if change["is_closed"] == true {
+    if change.is_closed {
         return lines;
     }
-    for (key, label) in [("approved", "approved by"), ("missing", "no answer from")] {
-        let names: Vec<String> = list(&change[key]).iter().map(text).collect();
+    for (names, label) in [(&change.approved, "approved by"), (&change.missing, "no answer from")] {
         lines.extend((!names.is_empty()).then(|| format!("  {label} {}", names.join(", "))));
     }
     lines
 }
 
-fn tallies(duties: &[Value]) -> Vec<String> {
+fn tallies(duties: &[Duty]) -> Vec<String> {
     let tally = |(kind, noun): &(&str, &str)| {
-        let ended = || duties.iter().filter(|duty| duty["kind"] == *kind && duty["outcome"] != "open");
-        let sum = |name: &str| ended().filter_map(|duty| duty[name].as_u64()).sum::<u64>();
+        let ended = || duties.iter().filter(|duty| duty.kind == *kind && duty.outcome != "open");
+        let sum = |number: fn(&Duty) -> Option<u64>| ended().filter_map(number).fold(0, u64::saturating_add);
         // A node of an older release may count a signature twice.
-        let expected = sum("expected");
-        let done = sum("done").min(expected);
-        let (included, left_out) =
-            (remark(sum("included").min(done), "included so far"), remark(sum("left_out"), "left out"));
+        let expected = sum(|duty| Some(duty.expected));
+        let done = sum(|duty| Some(duty.done)).min(expected);
+        let included = remark(sum(|duty| duty.included).min(done), "included so far");
+        let left_out = remark(sum(|duty| duty.left_out), "left out");
         (expected > 0).then(|| format!("{done} of {} done{included}{left_out}", count(expected, noun)))
     };
     KINDS.iter().filter_map(tally).collect()
 }
 
 /// `nodes` is the verdict on each of them, which a node of an older release lacks.
-fn operators(peers: &[Value], nodes: &[Value]) -> Vec<String> {
+fn operators(peers: &[Peer], nodes: &[NodeVerdict]) -> Vec<String> {
     // A node of an older release has only the names of metrics.
-    let name = |(position, peer): (usize, &Value)| match peer.get("operator") {
-        Some(operator) => text(operator),
-        None => OperatorName::at(position).peer_name(&text(&peer["name"])).to_string(),
+    let name = |(position, peer): (usize, &Peer)| {
+        peer.operator.clone().unwrap_or_else(|| OperatorName::at(position).peer_name(&peer.name).to_string())
     };
     let names: Vec<String> = peers.iter().enumerate().map(name).collect();
-    let nodes = nodes.iter().chain(std::iter::repeat(&Value::Null));
+    let unknown = NodeVerdict::default();
+    let nodes = nodes.iter().chain(std::iter::repeat(&unknown));
     aligned(&names, peers.iter().zip(nodes).map(|(peer, node)| conduct(peer, node)))
 }
 
@@ -157,62 +154,58 @@ fn aligned(names: &[String], texts: impl Iterator<Item = String>) -> Vec<String>
     names.iter().zip(texts).map(|(name, text)| format!("{name:<width$}  {text}")).collect()
 }
 
-fn conduct(peer: &Value, node: &Value) -> String {
-    let trouble = node.get("text").filter(|_| node["state"] != "able").or(peer.get("trouble"));
-    let trouble = match trouble {
-        _ if node["state"] == "starting" => ", starting".to_owned(),
-        Some(trouble) => format!(", {}", text(trouble).to_uppercase()),
+fn conduct(peer: &Peer, node: &NodeVerdict) -> String {
+    let trouble = match node.text.as_ref().filter(|_| node.state != "able").or(peer.trouble.as_ref()) {
+        _ if node.state == "starting" => ", starting".to_owned(),
+        Some(trouble) => format!(", {}", trouble.to_uppercase()),
         None => String::new(),
     };
-    let state = match () {
-        () if peer["is_me"] == true => format!("this node{trouble}"),
-        () if peer["is_connected"] == true => format!("connected{trouble}"),
-        () if node["state"] == "starting" => "not connected yet".to_owned(),
-        () if node["state"] == "other_lock" => format!("NOT CONNECTED{trouble}"),
-        () => "NOT CONNECTED".to_owned(),
+    let state = match &*node.state {
+        _ if peer.is_me => format!("this node{trouble}"),
+        _ if peer.is_connected => format!("connected{trouble}"),
+        "starting" => "not connected yet".to_owned(),
+        "other_lock" => format!("NOT CONNECTED{trouble}"),
+        _ => "NOT CONNECTED".to_owned(),
     };
-    let late = remark(peer["late"].as_u64().unwrap_or(0), "late");
-    let duties = if peer["expected"] == 1 { "duty" } else { "duties" };
-    let program = peer.get("program").map(|program| format!(", {}", text(program))).unwrap_or_default();
-    format!("{state}, signed {} of {} {duties}{late}{program}", peer["signed"], peer["expected"])
-}
-
-fn beacon_node(node: &Value) -> String {
-    format!("{}: {}", text(&node["name"]), text(&node["line"]))
+    let late = remark(peer.late, "late");
+    let duties = if peer.expected == 1 { "duty" } else { "duties" };
+    let program = peer.program.as_ref().map(|program| format!(", {program}")).unwrap_or_default();
+    format!("{state}, signed {} of {} {duties}{late}{program}", peer.signed, peer.expected)
 }
 
 /// What one client's bug can do, and each operator's clients.
-fn clients(nodes: &Value) -> Vec<String> {
-    let of_operator = |operator: &Value| {
-        let clients: Vec<String> = list(&operator["clients"]).iter().map(text).collect();
+fn clients(nodes: &BeaconNodes) -> Vec<String> {
+    let of_operator = |OperatorClients { clients, .. }: &OperatorClients| {
         if clients.is_empty() { "no report".to_owned() } else { clients.join("; ") }
     };
-    let operators = list(&nodes["operators"]);
-    let names: Vec<String> = operators.iter().map(|operator| text(&operator["name"])).collect();
-    let of_operators = aligned(&names, operators.iter().map(of_operator));
-    list(&nodes["exposure"]["lines"]).iter().map(text).chain(of_operators).collect()
+    let names: Vec<String> = nodes.operators.iter().map(|operator| operator.name.clone()).collect();
+    nodes
+        .exposure
+        .lines
+        .iter()
+        .cloned()
+        .chain(aligned(&names, nodes.operators.iter().map(of_operator)))
+        .collect()
 }
 
 /// Two lines for each cause, the latest first: what it has cost, and what it is.
-fn missed(duties: &[Value]) -> Vec<String> {
-    let mut groups: Vec<(String, Vec<&Value>)> = Vec::new();
+fn missed(duties: &[Duty]) -> Vec<String> {
+    let mut groups: Vec<(String, Vec<&Duty>)> = Vec::new();
     for (cause, duty) in duties.iter().filter_map(|duty| Some((cause(duty)?, duty))) {
         match groups.iter_mut().find(|(known, _)| *known == cause) {
             Some((_, group)) => group.push(duty),
             None => groups.push((cause, vec![duty])),
         }
     }
-    let entry = |(cause, group): (String, Vec<&Value>)| {
-        let lost = |duty: &&Value| {
-            let [expected, done, left_out] =
-                ["expected", "done", "left_out"].map(|key| duty[key].as_u64().unwrap_or(0));
-            expected.saturating_sub(done.saturating_sub(left_out)).max(1)
+    let entry = |(cause, group): (String, Vec<&Duty>)| {
+        let lost = |duty: &&Duty| {
+            duty.expected.saturating_sub(duty.done.saturating_sub(duty.left_out.unwrap_or(0))).max(1)
         };
         let of_kind = |(kind, noun): &(&str, &str)| {
-            let sum: u64 = group.iter().filter(|duty| duty["kind"] == *kind).map(lost).sum();
+            let sum = group.iter().filter(|duty| duty.kind == *kind).map(lost).fold(0, u64::saturating_add);
             (sum > 0).then(|| count(sum, noun))
         };
-        let (first, last) = (text(&group[group.len() - 1]["slot"]), text(&group[0]["slot"]));
+        let (first, last) = (group[group.len() - 1].slot, group[0].slot);
         let slots = if first == last { format!("slot {first}") } else { format!("slots {first} to {last}") };
         [
             format!("{} in {slots}", Vec::from_iter(KINDS.iter().filter_map(of_kind)).join(", ")),
@@ -223,17 +216,16 @@ fn missed(duties: &[Value]) -> Vec<String> {
 }
 
 /// `None` unless the duty was missed.
-fn cause(duty: &Value) -> Option<String> {
-    let reasons = duty["reasons"].as_object().into_iter().flatten();
+fn cause(duty: &Duty) -> Option<String> {
     let mut parts: Vec<String> =
-        reasons.map(|(code, remedy)| format!("{} ({})", text(remedy), terminal::one_line(code))).collect();
-    let leader = duty.get("failed_operator").or(duty.get("failed_leader"));
-    parts.extend(leader.map(|name| format!("The round was led by {}.", text(name))));
-    parts.extend(duty.get("left_out_remedy").map(text));
-    match duty.get("cause") {
-        Some(cause) => Some(text(cause)),
+        duty.reasons.iter().map(|(code, remedy)| format!("{remedy} ({code})")).collect();
+    let leader = duty.failed_operator.as_ref().or(duty.failed_leader.as_ref());
+    parts.extend(leader.map(|name| format!("The round was led by {name}.")));
+    parts.extend(duty.left_out_remedy.clone());
+    match &duty.cause {
+        Some(cause) => Some(cause.clone()),
         None if !parts.is_empty() => Some(parts.join(" ")),
-        None => (duty["outcome"] == "missed" || duty["outcome"] == "part")
+        None => matches!(&*duty.outcome, "missed" | "part")
             .then(|| "The reason follows when the duty expires.".to_owned()),
     }
 }
@@ -242,23 +234,15 @@ fn remark(count: u64, what: &str) -> String {
     if count > 0 { format!(", {count} {what}") } else { String::new() }
 }
 
-fn list(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
-}
-
-fn texts(value: &Value) -> Vec<String> {
-    list(value).iter().map(text).collect()
-}
-
-fn text(value: &Value) -> String {
-    terminal::one_line(value.as_str().unwrap_or_default())
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
+
+    fn read<T: serde::de::DeserializeOwned>(json: impl serde::Serialize) -> T {
+        serde_json::from_value(json!(json)).expect("a part of a status")
+    }
 
     #[test]
     fn a_node_without_a_verdict_has_a_head_too_and_its_text_stays_text() {
@@ -267,7 +251,7 @@ mod tests {
             "protocol": { "lines": ["It runs at: b\n"] },
         });
         assert_eq!(
-            page(&status),
+            page(&read(status)),
             "Not ready\n  This is a, in epoch 1 and slot 40\n\nWhat to do\n  it waits\n\nProtocol\n  It runs at: b\\n"
         );
     }
@@ -280,7 +264,7 @@ mod tests {
             "split": ["They have split."],
             "exposure": { "lines": ["A bug can stop it."] },
         });
-        let page = page(&json!({ "beacon_nodes": nodes }));
+        let page = page(&read(json!({ "beacon_nodes": nodes })));
         let end = "\n\nSplit\n  They have split.\n\nBeacon nodes\n  one: main, Teku + Besu, healthy\n\nClients\n  \
                    A bug can stop it.\n  a    Teku + Besu; Prysm + Geth (spare)\n  bob  no report";
         assert!(page.ends_with(end), "{page}");
@@ -293,7 +277,7 @@ mod tests {
             json!({ "name": "b", "operator": "operator 1 (anna, b)", "signed": 0, "expected": 2 }),
         ];
         assert_eq!(
-            operators(&peers, &[]),
+            operators(&read::<Vec<_>>(peers), &[]),
             [
                 "operator 0 (a)        this node, signed 1 of 1 duty",
                 "operator 1 (anna, b)  NOT CONNECTED, signed 0 of 2 duties"
@@ -318,7 +302,7 @@ mod tests {
             "changes": [change], "backup_due": "Make one.",
         });
         assert_eq!(
-            page(&status),
+            page(&read(status)),
             "Not ready
   3 of 4 nodes
   A is silent
@@ -351,7 +335,7 @@ Operators
             json!({ "kind": "proposer", "slot": "40", "expected": 1, "failed_leader": "b", "reasons": { "code": "Remedy." } }),
         ];
         assert_eq!(
-            missed(&duties),
+            missed(&read::<Vec<_>>(duties)),
             [
                 "4 attestations, 2 sync committee messages in slots 41 to 43",
                 "  Too few.",

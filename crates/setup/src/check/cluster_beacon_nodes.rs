@@ -1,43 +1,27 @@
 //! What the running node knows of the cluster's beacon nodes, in the sentences of its dashboard.
 
-use serde_json::Value;
+use telemetry::node_status::BeaconNodes;
 
 use super::{Finding, Verdict};
 
 /// Nothing if the node has not reviewed its beacon nodes yet.
-pub(super) fn findings(nodes: &Value) -> Vec<Finding> {
+pub(super) fn findings(nodes: &BeaconNodes) -> Vec<Finding> {
     let grade = |is_good| if is_good { Verdict::Good } else { Verdict::Poor };
-    let own = list(&nodes["own"]).iter().map(|own| {
-        Finding::new(
-            format!("condition of {}", text(&own["name"])),
-            grade(own["remedy"].is_null()),
-            text(&own["line"]),
-        )
+    let own = nodes.own.iter().map(|own| {
+        Finding::new(format!("condition of {}", own.name), grade(own.remedy.is_none()), &own.line)
     });
-    let exposure = &nodes["exposure"];
+    let exposure = &nodes.exposure;
     // Clients that are not known are nothing good, and the exposure names their operators.
-    let reported = list(&nodes["operators"]).iter().filter(|operator| {
-        !list(&operator["clients"]).is_empty() && !list(&exposure["unknown"]).contains(&operator["name"])
-    });
-    let clients = reported.map(|operator| {
-        let clients: Vec<&str> = list(&operator["clients"]).iter().map(text).collect();
-        Finding::good(format!("clients of {}", text(&operator["name"])), clients.join("; "))
-    });
-    let is_safe = exposure["harm"] == "nothing"
-        && list(&exposure["unknown"]).is_empty()
-        && exposure["lacks_second_client"] == false;
-    let exposure =
-        list(&exposure["lines"]).iter().map(|line| Finding::new("exposure", grade(is_safe), text(line)));
-    let split = list(&nodes["split"]).iter().map(|line| Finding::new("split", Verdict::Wrong, text(line)));
+    let reported = nodes
+        .operators
+        .iter()
+        .filter(|operator| !operator.clients.is_empty() && !exposure.unknown.contains(&operator.name));
+    let clients = reported
+        .map(|operator| Finding::good(format!("clients of {}", operator.name), operator.clients.join("; ")));
+    let is_safe = exposure.harm == "nothing" && exposure.unknown.is_empty() && !exposure.lacks_second_client;
+    let exposure = exposure.lines.iter().map(|line| Finding::new("exposure", grade(is_safe), line));
+    let split = nodes.split.iter().map(|line| Finding::new("split", Verdict::Wrong, line));
     own.chain(clients).chain(exposure).chain(split).collect()
-}
-
-fn list(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -45,6 +29,10 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    fn findings(json: &serde_json::Value) -> Vec<Finding> {
+        super::findings(&serde_json::from_value(json.clone()).expect("a part of a status"))
+    }
 
     #[test]
     fn a_split_is_wrong_and_exposure_is_at_worst_poor() {
@@ -68,6 +56,6 @@ mod tests {
         assert_eq!(findings(&nodes)[3].verdict, Verdict::Good);
         nodes["exposure"]["unknown"] = json!(["a"]);
         assert_eq!(findings(&nodes)[2], Finding::new("exposure", Verdict::Poor, "A bug."));
-        assert!(findings(&Value::Null).is_empty(), "an earlier release has no such field");
+        assert!(findings(&json!({})).is_empty(), "an earlier release has no such field");
     }
 }

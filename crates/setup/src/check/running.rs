@@ -6,8 +6,8 @@ use std::time::Duration;
 use cluster::OperatorName;
 use https::web;
 use net::peers;
-use serde_json::Value;
 use store::cluster_files::Membership;
+use telemetry::NodeStatus;
 use telemetry::status::Readiness;
 
 use super::Config;
@@ -18,8 +18,8 @@ const MAX_BYTES: usize = 64 << 20;
 /// The node that is examined.
 pub(super) struct RunningNode {
     metrics: String,
-    /// The data of its dashboard. It is null while the node waits for a beacon node.
-    pub(super) status: Value,
+    /// The data of its dashboard. It is empty while the node waits for a beacon node.
+    pub(super) status: NodeStatus,
 }
 
 impl RunningNode {
@@ -36,10 +36,9 @@ impl RunningNode {
 
     /// What people read of the node with this name in the metrics, if the status has it. An earlier release tells no nicknames.
     pub(super) fn operator(&self, name: &str) -> Option<String> {
-        let peers = self.status["peers"].as_array()?;
-        let (position, peer) = peers.iter().enumerate().find(|(_, peer)| peer["name"] == name)?;
+        let (position, peer) = self.status.peers.iter().enumerate().find(|(_, peer)| peer.name == name)?;
         let numbered = || OperatorName::at(position).peer_name(name).to_string();
-        Some(peer["operator"].as_str().map_or_else(numbered, str::to_owned))
+        Some(peer.operator.clone().unwrap_or_else(numbered))
     }
 
     pub(super) fn is(&self, readiness: Readiness) -> bool {
@@ -122,7 +121,8 @@ mod tests {
             serde_json::json!({ "name": "bob" }),
             serde_json::json!({ "name": "eve", "operator": "operator 1 (north, eve)" }),
         ];
-        let node = RunningNode { metrics: page.to_owned(), status: serde_json::json!({ "peers": peers }) };
+        let status = serde_json::from_value(serde_json::json!({ "peers": peers })).expect("a status");
+        let node = RunningNode { metrics: page.to_owned(), status };
         assert_eq!(node.old_nodes(), ["operator 1 (north, eve)"]);
         assert_eq!(node.full_block_nodes(), ["operator 0 (bob)"]);
         assert_eq!(RunningNode { metrics: String::new(), ..node }.old_nodes(), ["this node"]);

@@ -1,34 +1,35 @@
 //! The running node's verdict on itself and its cluster, as its dashboard shows it.
 
-use serde_json::Value;
+use telemetry::node_status;
 
 use super::{Finding, Verdict};
 
 /// Nothing for a node of a release that tells no margin. Only what keeps the node from its duties is wrong here.
-pub(super) fn findings(verdict: &Value) -> Vec<Finding> {
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let Some(is_working) = verdict["is_working"].as_bool() else { return Vec::new() };
-    let grade = |of: &Value| match of["level"].as_str() {
-        Some("good") => Verdict::Good,
-        _ if of["state"] == "starting" && !is_working => Verdict::Starting,
-        Some("wrong") if !is_working => Verdict::Wrong,
+pub(super) fn findings(verdict: &node_status::Verdict) -> Vec<Finding> {
+    let Some(is_working) = verdict.is_working else { return Vec::new() };
+    let grade = |level: &str, is_starting: bool| match level {
+        "good" => Verdict::Good,
+        _ if is_starting && !is_working => Verdict::Starting,
+        "wrong" if !is_working => Verdict::Wrong,
         _ => Verdict::Poor,
     };
-    let margin = &verdict["margin"];
-    let [able, starting] = ["able", "starting"].map(|key| margin[key].as_u64().unwrap_or(0));
-    let is_full = margin["nodes"] == able.saturating_add(starting);
-    let troubles = verdict["troubles"].as_array().into_iter().flatten().map(|trouble| {
-        let remedy = match trouble["key"] == "duties" {
-            true => "`phalanx status` lists them with their reasons.".to_owned(),
-            false => text(&trouble["remedy"]),
+    let (margin, title) = (&verdict.margin, verdict.title.as_deref().unwrap_or_default());
+    let troubles = verdict.troubles.iter().map(|trouble| {
+        let remedy = match trouble.key == "duties" {
+            true => "`phalanx status` lists them with their reasons.",
+            false => &trouble.remedy,
         };
-        let words = format!("{}. {remedy}", text(&trouble["title"]));
-        Finding::new("trouble", grade(trouble), words)
+        Finding::new("trouble", grade(&trouble.level, false), format!("{}. {remedy}", trouble.title))
     });
-    let mut findings = vec![Finding::new("verdict", grade(verdict), text(&verdict["title"]))];
-    if margin["text"] != verdict["title"] {
-        let grade = if is_full { Verdict::Good } else { Verdict::Poor };
-        findings.push(Finding::new("margin", grade, text(&margin["text"])));
+    let mut findings =
+        vec![Finding::new("verdict", grade(&verdict.level, verdict.state == "starting"), title)];
+    if margin.text != title {
+        let is_full = margin.nodes == margin.able.saturating_add(margin.starting);
+        findings.push(Finding::new(
+            "margin",
+            if is_full { Verdict::Good } else { Verdict::Poor },
+            &margin.text,
+        ));
     }
     findings.extend(troubles);
     findings
@@ -39,6 +40,10 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    fn findings(json: &serde_json::Value) -> Vec<Finding> {
+        super::findings(&serde_json::from_value(json.clone()).expect("a part of a status"))
+    }
 
     #[test]
     fn a_node_that_can_do_its_duties_is_never_wrong() {

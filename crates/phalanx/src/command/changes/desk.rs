@@ -72,15 +72,16 @@ impl<'a> Desk<'a> {
         let asked = async {
             tokio::time::timeout(NAMES, telemetry::fetch_status(approver.running.monitoring_address)).await
         };
-        let status = self.runtime.block_on(asked).ok().and_then(Result::ok).unwrap_or_default();
-        let peers = status["peers"].as_array().map_or(&[][..], Vec::as_slice);
+        let status: telemetry::NodeStatus =
+            self.runtime.block_on(asked).ok().and_then(Result::ok).unwrap_or_default();
         // The node of another cluster may answer at that address.
-        let lock_hash = serde_json::json!(self.lock.lock_hash);
-        let is_ours = peers.iter().any(|peer| peer["is_me"] == true && peer["lock_hash"] == lock_hash);
-        peers
+        let is_ours =
+            status.peers.iter().any(|peer| peer.is_me && peer.lock_hash == Some(self.lock.lock_hash));
+        status
+            .peers
             .iter()
             .filter(|_| is_ours)
-            .map_while(|peer| peer["operator"].as_str())
+            .map_while(|peer| peer.operator.as_deref())
             .map(terminal::one_line)
             .collect()
     }

@@ -49,11 +49,11 @@ pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
                 "warning: the latest backup is not known to have the present key shares. Make sure that you have another copy"
             );
         }
-        let status = runtime()?
+        let status: telemetry::NodeStatus = runtime()?
             .block_on(telemetry::fetch_status(arguments.running.monitoring_address))
             .unwrap_or_default();
         let unknown = "The node does not tell whether the other operators have backups. Check that it runs.";
-        eprintln!("{}\n", terminal::one_line(status["former_shares"].as_str().unwrap_or(unknown)));
+        eprintln!("{}\n", terminal::one_line(status.former_shares.as_deref().unwrap_or(unknown)));
     }
     eprintln!("This deletes the former key shares in:");
     former

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use mockchain::Verdict;
-use serde_json::Value;
+use telemetry::NodeStatus;
 use telemetry::life::Stage;
 
 use super::line::Line;
@@ -70,7 +70,7 @@ impl Prompt {
             let mut all_work = true;
             for position in 0..OPERATORS {
                 let status = prompt.status(position)?;
-                all_work &= status.is_some_and(|status| status["verdict"]["margin"]["able"] == OPERATORS);
+                all_work &= status.is_some_and(|status| status.verdict.margin.able == OPERATORS as u64);
             }
             Ok(all_work || began.elapsed() > WARM_UP)
         })
@@ -178,7 +178,7 @@ impl Prompt {
     }
 
     /// The status of a node that was just started, or `None` while it does not answer.
-    fn status(&mut self, position: usize) -> anyhow::Result<Option<Value>> {
+    fn status(&mut self, position: usize) -> anyhow::Result<Option<NodeStatus>> {
         let machine = &mut self.scene.machines[position];
         if machine.node.as_mut().is_none_or(|node| node.ended().is_some()) {
             bail!("a node has not started. Its log ends with: {}", machine::last_lines(&machine.log(), 1));
