@@ -13,7 +13,7 @@ pub enum SignerError {
     },
     /// The ledger does not have the message on record, or it is no message of a duty.
     #[error(
-        "the slashing ledger has not permitted this signature of validator {key}: see the log for its refusal"
+        "the slashing ledger has not permitted this signature of validator {key}: check the ledger with `phalanx status`"
     )]
     NotPermitted {
         /// The validator.

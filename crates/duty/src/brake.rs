@@ -36,7 +36,7 @@ pub(crate) struct Brake {
     is_engaged: bool,
     /// How many operators have to report the same validator.
     needed: usize,
-    /// What the local beacon nodes show as slashed and still active.
+    /// What the local beacon nodes show as recently slashed.
     seen: BTreeSet<ValidatorIndex>,
     /// The latest report of each peer, and when it came.
     reports: BTreeMap<PeerIndex, (Time, BTreeSet<ValidatorIndex>)>,

@@ -32,7 +32,7 @@ pub enum Input {
     /// The brake as the disk has it: at the start, and when the operator has acknowledged a slashing.
     Brake(BrakeRecord),
 
-    /// All validators of the cluster that the beacon nodes show as slashed and still active, whenever that changes.
+    /// All validators of the cluster that the beacon nodes show as recently slashed, whenever that changes.
     Slashed(BTreeSet<ValidatorIndex>),
     /// The duties of an epoch, as the beacon node reports them.
     Resolved(EpochDuties),

@@ -20,11 +20,12 @@ pub(crate) async fn keep(
         let wanted = records.borrow_and_update().clone();
         let (is_engaged, ledger) = (wanted.open().next().is_some(), ledger.clone());
         match tokio::task::spawn_blocking(move || reconcile(&ledger, wanted)).await {
-            Ok(Ok(stored)) if stored == passed_on => {}
             Ok(Ok(stored)) => {
+                is_warned = false;
                 // The engine knows its own part already, but a recording that begins later does not.
-                passed_on = stored.clone();
-                let _ = engine.send(Input::Brake(stored)).await;
+                if std::mem::replace(&mut passed_on, stored.clone()) != stored {
+                    let _ = engine.send(Input::Brake(stored)).await;
+                }
             }
             Ok(Err(error)) if !std::mem::replace(&mut is_warned, true) => {
                 tracing::error!(topic = "ledger", %error, "cannot keep the brake on the disk, and tries again. The brake stays as it is");

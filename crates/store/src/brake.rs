@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use cluster::Artefact;
 use duty::BrakeRecord;
 use eth::ValidatorIndex;
 use serde::{Deserialize, Serialize};
@@ -12,6 +13,9 @@ use crate::{Error, cluster_files, directory, ledger_setup, names};
 
 /// The longest file, which has room for more than a million validators.
 const MAX_BYTES: usize = 16 << 20;
+
+/// Another user may run the command, and the node has to read what that writes.
+const MODE: u32 = 0o644;
 
 #[derive(Serialize, Deserialize)]
 struct Content {
@@ -45,6 +49,21 @@ fn read_file(path: &Path) -> Result<BTreeSet<ValidatorIndex>, Error> {
     serde_json::from_slice(&json).map(|content: Content| content.validators).map_err(damaged)
 }
 
+/// The files that exist, for the directory of a changed cluster.
+///
+/// # Errors
+/// As [`read`].
+pub fn copies(ledger: &Path) -> Result<Vec<Artefact>, Error> {
+    let BrakeRecord { slashed, acknowledged } = read(ledger)?;
+    let lists = [(names::BRAKE, slashed), (names::BRAKE_ACKNOWLEDGED, acknowledged)].into_iter();
+    let copy = |(name, validators): (&str, _)| Artefact {
+        path: name.to_owned(),
+        mode: MODE,
+        bytes: json(validators).into(),
+    };
+    Ok(lists.filter(|(_, validators)| !validators.is_empty()).map(copy).collect())
+}
+
 /// Stores the validators for which the brake has engaged.
 ///
 /// # Errors
@@ -62,9 +81,11 @@ pub fn write_acknowledged(ledger: &Path, validators: BTreeSet<ValidatorIndex>) -
 }
 
 fn write_file(path: &Path, validators: BTreeSet<ValidatorIndex>) -> Result<(), Error> {
-    let json = serde_json::to_vec(&Content { validators }).expect("numbers always make JSON");
-    // Another user may run the command, and the node has to read this.
-    directory::replace_file(path, &json, 0o644)
+    directory::replace_file(path, &json(validators), MODE)
+}
+
+fn json(validators: BTreeSet<ValidatorIndex>) -> Vec<u8> {
+    serde_json::to_vec(&Content { validators }).expect("numbers always make JSON")
 }
 
 #[cfg(test)]

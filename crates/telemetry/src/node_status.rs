@@ -45,7 +45,7 @@ lenient! {
     /// Sentences about one subject.
     Lines { lines: Vec<String> }
 
-    /// How the cluster stands. Release 0.1.0 has none, and 0.2.0 has no facts.
+    /// How the cluster stands. Release 0.1.0 has only a level, a title and a detail, and 0.2.0 has no facts.
     Verdict {
         level: String,
         state: String,

@@ -198,13 +198,12 @@ impl Verdict {
             troubles.retain(|trouble| matches!(trouble.key, Subject::Slashed | Subject::NotReady));
             margin.text = "With expired key shares this node cannot tell how the cluster stands".to_owned();
         }
-        // The peers have stopped for the same reason, and nobody has to be called to repair a node.
+        // The peers have stopped for the same reason, and that needs no repair. Whatever else is wrong still does.
         if facts.readiness == Readiness::Brake {
-            troubles.retain(|trouble| {
-                matches!(
-                    trouble.key,
-                    Subject::Brake | Subject::Slashed | Subject::Split | Subject::BeaconNode(_)
-                )
+            troubles.retain(|trouble| match trouble.key {
+                Subject::Standstill | Subject::NotReady | Subject::Duties | Subject::PeerSigning(_) => false,
+                Subject::Peer(position) => nodes[position].state != NodeState::Unable,
+                _ => true,
             });
         }
 

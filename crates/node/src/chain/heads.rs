@@ -134,7 +134,6 @@ impl ChainClient {
         *self.state.head.lock() = Some(head);
         self.config.metrics.upstream.followed_head(self.delay_of(&head));
         self.remind_of_fee_recipients();
-        self.state.slashings.news.notify_one();
     }
 
     /// The time since the start of the head's slot.

@@ -1,7 +1,7 @@
 //! Learns of a slashing with the block that includes it, and not only with the next epoch's query for all validators.
 //!
 //! An event announces a slashing before a block has it, and proves nothing by itself. So it only makes the node ask for that validator's
-//! status after each new head.
+//! status for a while.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,17 +16,18 @@ use super::ChainClient;
 
 pub(super) const TOPICS: [&str; 2] = ["attester_slashing", "proposer_slashing"];
 
-/// The most queries in a slot, however many events and heads a beacon node sends.
+/// The queries in a slot while there are suspects, however many events a beacon node sends. The beacon node that answers may get the block
+/// later than the one that announces it first.
 const QUERIES_A_SLOT: u32 = 4;
 
 #[derive(Default)]
 pub(super) struct SlashingWatch {
     /// The cluster's validators that an event has named, each with the last slot in which the node asks for it.
     suspects: Mutex<BTreeMap<ValidatorIndex, Slot>>,
-    /// Notified at each such event and each new head.
-    pub(super) news: Notify,
-    /// The validators that are slashed and still active.
-    pub(super) active: watch::Sender<BTreeSet<ValidatorIndex>>,
+    /// Notified at each such event.
+    news: Notify,
+    /// The validators whose slashings count for the brake.
+    pub(super) recent: watch::Sender<BTreeSet<ValidatorIndex>>,
 }
 
 #[derive(Deserialize)]
@@ -82,13 +83,13 @@ impl ChainClient {
     /// Asks for the suspects, and tells the engine which validators are slashed. Returns when the engine has stopped.
     pub(super) async fn watch_slashings(&self, inputs: &mpsc::Sender<Input>) {
         let tell = async {
-            let mut active = self.state.slashings.active.subscribe();
+            let mut recent = self.state.slashings.recent.subscribe();
             let mut told = BTreeSet::new();
             loop {
-                let slashed = active.borrow_and_update().clone();
+                let slashed = recent.borrow_and_update().clone();
                 let is_news = std::mem::replace(&mut told, slashed.clone()) != slashed;
                 if (is_news && inputs.send(Input::Slashed(slashed)).await.is_err())
-                    || active.changed().await.is_err()
+                    || recent.changed().await.is_err()
                 {
                     return;
                 }
@@ -103,13 +104,12 @@ impl ChainClient {
     async fn ask_for_suspects(&self) {
         let slot = Duration::from_millis(self.config.spec.slot_duration_ms);
         loop {
-            self.state.slashings.news.notified().await;
             let keys = self.suspects();
             if keys.is_empty() {
+                self.state.slashings.news.notified().await;
                 continue;
             }
             let next = tokio::time::Instant::now() + slot / QUERIES_A_SLOT;
-            // After a failure the next head brings another try.
             if let Ok(Ok(answer)) =
                 tokio::time::timeout(slot, self.config.client.validators_in_background(&keys)).await
             {

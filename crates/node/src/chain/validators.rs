@@ -26,6 +26,8 @@ pub(super) struct ValidatorQuery {
     is_answered: watch::Sender<bool>,
     /// The latest entry of each validator that any answer has listed.
     listed: Mutex<BTreeMap<GroupKey, Validator>>,
+    /// The validators that an answer has listed as not slashed.
+    once_unslashed: Mutex<BTreeSet<ValidatorIndex>>,
 }
 
 impl ValidatorQuery {
@@ -36,6 +38,19 @@ impl ValidatorQuery {
 
     pub(super) fn listed(&self) -> BTreeMap<GroupKey, Validator> {
         self.listed.lock().clone()
+    }
+
+    /// The slashed validators that are still active, or that this process has known unslashed. An older slashing must not stop a cluster
+    /// that has just been upgraded.
+    fn recently_slashed(&self, validators: &[Validator]) -> BTreeSet<ValidatorIndex> {
+        let mut once_unslashed = self.once_unslashed.lock();
+        let with = |is_slashed| {
+            validators.iter().filter(move |validator| validator.status.is_slashed() == is_slashed)
+        };
+        once_unslashed.extend(with(false).map(|validator| validator.index));
+        let recent = with(true)
+            .filter(|validator| validator.status.is_active() || once_unslashed.contains(&validator.index));
+        recent.map(|validator| validator.index).collect()
     }
 
     /// All known validators after this answer, by index. No validator leaves the chain, so one that the answer omits stays as it
@@ -124,8 +139,7 @@ impl ChainClient {
     async fn stop_slashed(&self, validators: &[Validator]) {
         let slashed = validators.iter().filter(|validator| validator.status.is_slashed());
         self.config.status.set_slashed(slashed.clone().map(|validator| validator.index));
-        let active = slashed.clone().filter(|validator| validator.status.is_active());
-        self.state.slashings.active.send_replace(active.map(|validator| validator.index).collect());
+        self.state.slashings.recent.send_replace(self.state.validator_query.recently_slashed(validators));
         let slashed: BTreeSet<GroupKey> = slashed.map(|validator| GroupKey(validator.pubkey)).collect();
         self.config.ledger.set_slashed(slashed.clone()).await;
         self.config.metrics.slashed(slashed.len());

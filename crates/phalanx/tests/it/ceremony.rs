@@ -234,7 +234,11 @@ fn a_cluster_gets_more_validators_and_new_key_shares() {
         let [file, lock] = [file, directory.join("cluster-lock.json")].map(|path| path.display().to_string());
         run(["slashing", "import", "--others-never-signed", &file, "--lock-file", &lock]).well();
     }
+    let brake = |directory: &str| operators.place.path().join(directory).join("brake.json");
+    fs::write(brake("more0"), r#"{"validators":["7"]}"#).expect("written");
     let (reshared, said) = change("more", "reshared", &["reshare"]);
+    assert_eq!(fs::read_to_string(brake("reshared0")).expect("a copy"), r#"{"validators":["7"]}"#);
+    assert!(!brake("reshared1").exists());
     for (old, new) in more.validators.iter().zip(&reshared.validators) {
         assert_eq!(old.group_key, new.group_key);
         assert!(old.shares.iter().zip(&new.shares).all(|(old, new)| old != new));

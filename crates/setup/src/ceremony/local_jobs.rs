@@ -219,7 +219,18 @@ fn store(
         protection: *protection,
         passphrase: options.passphrase.as_ref(),
     };
-    Ok(directory::write_node_with(output_directory, &files, &fees.files(of_peers)?)?)
+    let mut more = fees.files(of_peers)?;
+    // New shares do not end what a slashing has shown: somebody else has the whole keys.
+    more.extend(
+        options
+            .ledger
+            .as_ref()
+            .map(|old| store::brake::copies(&old.ledger))
+            .transpose()?
+            .into_iter()
+            .flatten(),
+    );
+    Ok(directory::write_node_with(output_directory, &files, &more)?)
 }
 
 /// The declared signing history of the validators, with which the node's ledger begins. `None` if it is unknown: the operator

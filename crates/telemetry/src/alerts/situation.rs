@@ -135,7 +135,9 @@ impl<'a> Situation<'a> {
         );
         Situation {
             concerns,
-            is_settled: sources.slots_since_start >= SETTLED_AFTER_SLOTS,
+            // The brake hides other troubles, and does not end them.
+            is_settled: sources.slots_since_start >= SETTLED_AFTER_SLOTS
+                && facts.readiness != Readiness::Brake,
             undecided,
             news,
             // Good news must not look like the end of a standstill.
@@ -165,7 +167,10 @@ fn long_starts(verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Vec<
         let concern = own_node(&sentence(&facts.explanation)).after(patience_s);
         concerns.push(Concern { alert: Alert { key: START.to_owned(), ..concern.alert }, ..concern });
     }
-    if verdict.margin.able < verdict.margin.needed && !verdict.lacks_nodes() {
+    if verdict.margin.able < verdict.margin.needed
+        && !verdict.lacks_nodes()
+        && facts.readiness != Readiness::Brake
+    {
         let (key, title) =
             (String::from(Subject::Standstill), "The cluster still waits for nodes that are starting");
         let remedy = "Ask their operators to run `phalanx status`.";

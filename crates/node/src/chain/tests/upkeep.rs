@@ -289,3 +289,23 @@ async fn open_duties_that_a_block_shows_are_done() {
     assert_eq!(chain.done_in(Slot(6), &[]).await.expect("nothing is asked"), []);
     assert_eq!(reads.load(Ordering::SeqCst), 1, "no block is read while nothing is open");
 }
+
+#[tokio::test]
+async fn an_announced_slashing_reaches_the_engine_without_the_epochs_query_and_an_old_one_does_not() {
+    let statuses = Arc::new(parking_lot::Mutex::new(["exited_slashed", "active_exiting"]));
+    let told = Arc::clone(&statuses);
+    let chain = chain_answering(move |path| match path {
+        VALIDATORS => (200, listed(*told.lock())),
+        _ => starting(),
+    })
+    .await;
+    until(async || chain.indices().await.is_some_and(|known| known.len() == 2)).await;
+    let (watcher, (sender, mut inputs)) = (chain.clone(), tokio::sync::mpsc::channel(1));
+    tokio::spawn(async move { watcher.watch_slashings(&sender).await });
+    statuses.lock()[1] = "exited_slashed";
+    let event = json!({ "signed_header_1": { "message": { "proposer_index": "1" } } });
+    chain.slashing_announced("proposer_slashing", &event.to_string()).expect("an event");
+    assert!(
+        matches!(inputs.recv().await, Some(Input::Slashed(slashed)) if slashed == [ValidatorIndex(1)].into())
+    );
+}

@@ -17,10 +17,15 @@ pub(super) fn release(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     let ledger = arguments.node.ledger();
     let mut record = store::brake::read(&ledger)?;
     let open: BTreeSet<ValidatorIndex> = record.open().collect();
-    if open.is_empty() {
-        // A wrong directory must not look like a released brake.
-        arguments.node.lock()?;
-        terminal::say("No slashing holds the brake of this node, so nothing was changed.")?;
+    if record.slashed.is_empty() {
+        bail!(
+            "{} names no slashed validator, so there is no brake to release. If `phalanx status` shows one, the node cannot write that \
+                 file: see its log",
+            ledger.with_file_name(store::names::BRAKE).display()
+        );
+    }
+    if open.is_empty() && arguments.slashed == ["all"] {
+        terminal::say("Every slashing that this node has stored is acknowledged already.")?;
         return Ok(ExitCode::SUCCESS);
     }
     for word in &arguments.slashed {
@@ -32,7 +37,10 @@ pub(super) fn release(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
             format!("--slashed takes validator indices or `all`, and {word:?} is neither")
         })?;
         if !record.slashed.contains(&index) {
-            bail!("the brake has not engaged for validator {index}. It holds for {}", list(&open));
+            bail!(
+                "this node has not stored a slashing of validator {index}, only of {}",
+                list(&record.slashed)
+            );
         }
         record.acknowledged.insert(index);
     }

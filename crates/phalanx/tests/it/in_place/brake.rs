@@ -28,7 +28,7 @@ fn a_slashing_stops_the_other_validator_also_after_a_restore_until_three_operato
     let mut nodes: Vec<_> = (0..4).map(|node| cluster.start(node)).collect();
     wait_until(|| cluster.attested_in().is_some());
     let resume = |node, which: &str| cluster.at(node, &["slashing", "resume", "--slashed", which, "--yes"]);
-    assert!(resume(0, "all").well().stdout.starts_with("No slashing holds the brake"));
+    resume(0, "all").refused(&["there is no brake to release"]);
 
     let listed: Value =
         serde_json::from_str(&cluster.at(0, &["validators", "--json"]).well().stdout).expect("JSON");
@@ -47,7 +47,7 @@ fn a_slashing_stops_the_other_validator_also_after_a_restore_until_three_operato
     nodes.push(cluster.start(3));
     nodes[3].wait_for(STOPPED);
 
-    resume(0, "999999").refused(&["has not engaged for validator 999999", &index]);
+    resume(0, "999999").refused(&["has not stored a slashing of validator 999999", &index]);
     resume(0, "first").refused(&["indices or `all`"]);
     cluster.at(0, &["slashing", "resume", "--slashed", &index]).refused(&["--yes"]);
     for (node, which) in [(0, &*index), (1, "all")] {

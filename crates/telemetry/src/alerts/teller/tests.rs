@@ -120,6 +120,19 @@ fn a_dead_peer_is_told_once_with_the_margin_and_once_more_when_it_is_back() {
 }
 
 #[test]
+fn the_brake_is_told_at_once_ends_no_other_trouble_and_hides_no_dead_peer() {
+    let mut node = Node::new();
+    node.facts.nodes[1].says_unable = true;
+    assert_eq!(node.run(60), ["Operator 1 cannot do its duties"]);
+    node.facts.readiness = Readiness::Brake;
+    node.facts.nodes.iter_mut().for_each(|node| node.says_unable = true);
+    assert_eq!(node.run(10), ["A slashing has stopped all attestations and blocks"]);
+    assert_eq!(node.run(600), NOTHING);
+    node.connect(&[2], false);
+    assert_eq!(node.run(600), ["Operator 2 is not connected"]);
+}
+
+#[test]
 fn what_happens_together_is_one_message_with_the_worst_first() {
     let mut node = Node::new();
     node.connect(&[2], false);
