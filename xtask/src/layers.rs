@@ -23,7 +23,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("net", "eth bls qbft cluster dkg duty wire https"),
     ("validator", "eth bls cluster slashing duty custody beacon"),
     ("store", "eth bls qbft cluster slashing change duty wire custody https signer"),
-    ("earnings", "eth qbft cluster duty beacon store"),
+    ("earnings", "eth qbft cluster duty beacon"),
     // Without `custody`, monitoring cannot order a signature.
     ("telemetry", "eth bls qbft cluster slashing duty wire https beacon signer net store earnings"),
     ("recording", "eth bls qbft cluster slashing duty wire store telemetry"),

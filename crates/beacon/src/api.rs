@@ -4,6 +4,7 @@
 
 pub mod block;
 mod media;
+pub mod payment;
 mod validator;
 
 pub(crate) use media::{MediaType, negotiate};

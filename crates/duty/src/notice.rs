@@ -72,6 +72,13 @@ pub enum Notice {
         /// Time since this node started the instance, in nanoseconds; none when it never did.
         duration_ns: Option<i64>,
     },
+    /// The decided block is the choice of this leader. That of the deciding round may only have been bound to it.
+    BlockChosen {
+        /// The proposal.
+        duty: Duty,
+        /// The leader.
+        leader: PeerIndex,
+    },
     /// A node has led a block in another's turn, and has led clearly more of the latest blocks than it had turns.
     SkewedShare(LeaderShare),
     /// This node needs a value that votes have named, and no peer has sent it on request. The duty continues if it still arrives.

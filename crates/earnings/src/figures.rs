@@ -50,6 +50,8 @@ pub struct Report {
     pub validators: Vec<ValidatorEarnings>,
     /// The proposals, the newest first.
     pub proposals: Vec<Proposal>,
+    /// Whom the blocks have paid, the latest first. A block that this node has not checked is left out.
+    pub fees: Vec<crate::fees::Fee>,
     /// The losses, the newest first.
     pub losses: Vec<Loss>,
     /// Each operator: the current ones by position, then former ones.

@@ -16,6 +16,7 @@ use rusqlite::{
 
 use super::accounts::Accounts;
 use super::calendar::{Calendar, Date};
+use super::fees::{Fee, FeeOutcome};
 use super::figures::Totals;
 use super::journal::Signatures;
 
@@ -26,7 +27,7 @@ pub(super) const VERSION: i64 = 1;
 pub(super) const KEPT_DAYS: u32 = 366;
 
 /// The most rows of these tables. They hold a bad year on a large network. On a small one a cluster proposes more.
-const KEPT_ROWS: [(&str, i64); 2] = [("losses", 600_000), ("proposals", 50_000)];
+const KEPT_ROWS: [(&str, i64); 3] = [("losses", 600_000), ("proposals", 50_000), ("fees", 50_000)];
 
 /// In the table of days, the validator that stands for the whole cluster.
 pub(super) const CLUSTER: i64 = 0;
@@ -45,6 +46,10 @@ const TABLES: &str = "
         PRIMARY KEY (epoch, slot)) WITHOUT ROWID;
     CREATE TABLE losses (epoch, number, slot, duty, count, validator, lost_gwei, reason, missing TEXT,
         PRIMARY KEY (epoch, number)) WITHOUT ROWID;";
+
+/// Each [`Fee`] as JSON. Release 0.2.0 neither makes nor reads this table, so it leaves the version as it is.
+const FEES: &str =
+    "CREATE TABLE IF NOT EXISTS fees (slot INTEGER PRIMARY KEY, epoch, block BLOB, is_known, fee TEXT)";
 
 /// Why the history cannot be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -155,6 +160,7 @@ impl HistoryFile {
                 file.execute("INSERT INTO chain VALUES (?, ?, ?, ?, NULL)", chain)?;
                 file.pragma_update(None, "user_version", VERSION)?;
             }
+            file.execute(FEES, [])?;
             if file.query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0))? != "ok" {
                 return Err(FileError::Damaged);
             }
@@ -226,6 +232,23 @@ impl HistoryFile {
     /// Stores an epoch, in place of what the file has of it. One that is final stays as it is.
     pub fn store(&self, accounts: &Accounts) -> Result<(), FileError> {
         self.write(|file| self.store_in(file, accounts))
+    }
+
+    /// Stores the check of a block, in place of an earlier one for its slot.
+    pub fn store_fee(&self, block: Root, fee: &Fee) -> Result<(), FileError> {
+        let json = serde_json::to_string(fee).expect("numbers and texts are representable in JSON");
+        let (epoch, is_known) =
+            (fee.slot / self.calendar.slots_per_epoch, fee.outcome != FeeOutcome::Unknown);
+        let row = params![signed(fee.slot), signed(epoch), block.0, is_known, json];
+        self.write(|file| {
+            Ok(file.execute("INSERT OR REPLACE INTO fees VALUES (?, ?, ?, ?, ?)", row).map(drop)?)
+        })
+    }
+
+    /// Whether it is known what became of the fees of this block.
+    pub fn has_fee(&self, slot: eth::Slot, block: Root) -> Result<bool, FileError> {
+        let query = "SELECT 1 FROM fees WHERE slot = ? AND block = ? AND is_known";
+        Ok(connect(&self.path)?.prepare(query)?.exists(params![signed(slot.0), block.0])?)
     }
 
     /// Takes back an epoch that a reorganisation has changed.
@@ -348,7 +371,7 @@ impl HistoryFile {
         for table in ["days", "signatures"] {
             file.execute(&format!("DELETE FROM {table} WHERE day < ?"), [day.0])?;
         }
-        for table in ["open_epochs", "epochs", "proposals", "losses"] {
+        for table in ["open_epochs", "epochs", "proposals", "losses", "fees"] {
             file.execute(&format!("DELETE FROM {table} WHERE epoch < ?"), [epoch])?;
         }
         for (table, rows) in KEPT_ROWS {

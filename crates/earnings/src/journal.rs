@@ -37,6 +37,8 @@ pub(super) struct SeenDuty {
     /// What the payloads of this node's own blocks pay, in Gwei.
     pub(super) offers: BTreeMap<Hash, u64>,
     pub(super) decided: Option<Hash>,
+    /// The leader that has chosen the decided block.
+    pub(crate) author: Option<PeerIndex>,
 }
 
 #[derive(Clone, Debug)]
@@ -90,6 +92,9 @@ impl Journal {
             Notice::Decided { duty, value, .. } => {
                 self.note(*duty, now, spec, |seen| seen.decided = Some(*value))
             }
+            Notice::BlockChosen { duty, leader } => {
+                self.note(*duty, now, spec, |seen| seen.author = Some(*leader))
+            }
             Notice::Over(report) => self.note(report.duty, now, spec, |seen| {
                 let miss = report.missed.map(|reason| {
                     let tells = reason.peers_could_sign() && !report.participants.is_empty();
@@ -140,6 +145,14 @@ impl Journal {
             duties: duties.map(|(duty, seen)| (*duty, seen.clone())).collect(),
             proposers: seen.proposers.clone(),
         }
+    }
+
+    /// Who has chosen the cluster's block of this slot, and what this node's own block for it would have paid, in Gwei. Of several the
+    /// poorest counts, so that one beacon node cannot make a leader look dishonest.
+    pub fn proposal(&self, slot: Slot) -> (Option<PeerIndex>, Option<u64>) {
+        let seen = self.seen.lock();
+        let seen = seen.duties.get(&Duty::new(slot, DutyKind::Proposer));
+        seen.map(|seen| (seen.author, seen.offers.values().min().copied())).unwrap_or_default()
     }
 
     /// The operators' signatures since the last call.

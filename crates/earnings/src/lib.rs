@@ -20,6 +20,7 @@
 mod accounts;
 mod calendar;
 mod causes;
+mod fees;
 mod figures;
 mod file;
 mod journal;
@@ -28,10 +29,12 @@ mod reader;
 mod tables;
 #[cfg(test)]
 mod tests;
+mod transaction;
 
 pub use accounts::{Accounts, PaidBlock, Payments, Validators, attesters};
 pub use calendar::Date;
 pub use causes::reason_text;
+pub use fees::{Fee, FeeEvidence, FeeOutcome};
 pub use figures::{
     Day, EpochEarnings, Gap, Loss, PaidDuty, Participation, Period, Proposal, Report, Summary, Totals,
     ValidatorEarnings,

@@ -9,6 +9,7 @@ use eth::PublicKeyBytes;
 use rusqlite::{Connection, Params, Row};
 
 use super::calendar::{Calendar, Date};
+use super::fees::Fee;
 use super::figures::{
     Day, EpochEarnings, Gap, Loss, PaidDuty, Participation, Period, Proposal, Report, Summary, Totals,
     ValidatorEarnings,
@@ -66,6 +67,7 @@ impl Reader {
             days,
             validators: self.validators(first, last)?,
             proposals: self.proposals(&epochs, i64::MAX)?,
+            fees: self.fees(&epochs)?,
             losses: self.losses(&epochs, i64::MAX)?,
             operators: self.operators(first, last)?,
             gaps: self.gaps(self.due_of(&epochs))?,
@@ -187,6 +189,23 @@ impl Reader {
         })
     }
 
+    /// Leaves out the blocks that a reorganisation has removed since their check.
+    fn fees(&self, epochs: &Range<u64>) -> Rows<Fee> {
+        if !self.file.table_exists(None, "fees")? {
+            return Ok(Vec::new());
+        }
+        let query = format!(
+            "SELECT fee FROM fees WHERE epoch >= ? AND epoch < ? AND NOT EXISTS (SELECT 1 FROM proposals AS it
+             WHERE it.epoch = fees.epoch AND it.slot = fees.slot % {} AND is_missed) ORDER BY slot DESC",
+            self.calendar.slots_per_epoch
+        );
+        let read = |json: String| {
+            let fee: Fee = serde_json::from_str(&json).map_err(|_| FileError::Damaged)?;
+            Ok(Fee { leader: fee.leader.as_deref().map(harmless), ..fee })
+        };
+        self.rows(&query, bounds(epochs), |row| row.get(0))?.into_iter().map(read).collect()
+    }
+
     fn losses(&self, epochs: &Range<u64>, most: i64) -> Rows<Loss> {
         let names = self.rows("SELECT CAST(id AS TEXT), name, position FROM operators", [], |row| {
             Ok((row.get(0)?, name(row)?))
@@ -277,9 +296,13 @@ fn optional(row: &Row<'_>, column: usize) -> rusqlite::Result<Option<u64>> {
     Ok(row.get::<_, Option<i64>>(column)?.map(i64::cast_unsigned))
 }
 
-/// The file may come from another operator, so its text must not steer a terminal.
 fn text(row: &Row<'_>, column: usize) -> rusqlite::Result<String> {
-    Ok(row.get::<_, String>(column)?.chars().filter(|character| !character.is_control()).take(200).collect())
+    Ok(harmless(&row.get::<_, String>(column)?))
+}
+
+/// The file may come from another operator, so its text must not steer a terminal.
+fn harmless(text: &str) -> String {
+    text.chars().filter(|character| !character.is_control()).take(200).collect()
 }
 
 /// The name in a row that has an operator's name and position after its first column. Another one may have a former operator's number.

@@ -96,6 +96,27 @@ impl<W: Write> Csv<W> {
         self.0.flush()
     }
 
+    /// A row for each block whose fees were checked.
+    pub fn fees(&mut self, report: &Report) -> std::io::Result<()> {
+        self.head(
+            &["time", "slot", "outcome", "named_address"],
+            &["paid_gwei", "evidence", "own_block_gwei", "leader"],
+        )?;
+        for it in &report.fees {
+            self.row([
+                text(cluster::utc_time(it.time)),
+                number(it.slot),
+                text(it.outcome.name()),
+                text(it.named_address.map(|address| address.to_string()).unwrap_or_default()),
+                optional(it.paid_gwei),
+                text(it.evidence.name()),
+                optional(it.own_block_gwei),
+                text(it.leader.as_deref().unwrap_or_default()),
+            ])?;
+        }
+        self.0.flush()
+    }
+
     /// A row for each loss.
     pub fn losses(&mut self, report: &Report) -> std::io::Result<()> {
         self.head(&["time", "slot", "duty", "count", "validator"], &["lost_gwei", "reason", "missing"])?;

@@ -81,6 +81,10 @@ pub(crate) struct ChainState {
     subscriptions: watch::Sender<subscriptions::Wanted>,
     /// The published blocks that are being looked for on the chain.
     watched_blocks: Mutex<BTreeSet<Root>>,
+    /// The cluster's blocks on the chain whose fees are to be checked.
+    pub(crate) unchecked_blocks: Mutex<BTreeMap<Slot, Root>>,
+    /// The validators whose fee recipients are no longer those of the lock.
+    pub(crate) changed_fees: Mutex<BTreeMap<GroupKey, duty::ValidatorConfig>>,
     /// What the polls and the engine have found of each endpoint.
     endpoints: Mutex<endpoints::Findings>,
     /// How the requests for the values of the latest duties have ended.

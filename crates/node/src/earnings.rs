@@ -1,11 +1,13 @@
 //! Collects what the validators earn, epoch by epoch, into the history beside the ledger. Nothing that fails here stops the node.
 
+mod fee_check;
 mod inquiry;
 mod sync_seats;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use beacon::client::RewardSource;
 use earnings::{
@@ -19,6 +21,7 @@ use store::names;
 use crate::Config;
 use crate::chain::ChainClient;
 use crate::chain::pace::{Effort, Pace};
+pub(crate) use fee_check::FeeCheck;
 use inquiry::{Inquiry, SyncCommittee, Untold};
 
 /// How many epochs back a reorganisation is noticed, and a gap is filled if the operator allows requests for old states.
@@ -47,7 +50,7 @@ pub(crate) struct Collector {
     chain: ChainClient,
     file: HistoryFile,
     /// The names of the operators, which have the nicknames that they have told by now.
-    names: Box<dyn Fn() -> Vec<String> + Send + Sync>,
+    names: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
     /// How many of them make a signature.
     threshold: usize,
     pace: Pace,
@@ -84,7 +87,7 @@ impl Collector {
         threshold: usize,
         names: impl Fn() -> Vec<String> + Send + Sync + 'static,
     ) -> Collector {
-        let (pace, names) = (Pace::new(chain.clone()), Box::new(names));
+        let (pace, names) = (Pace::new(chain.clone()), Arc::new(names));
         let (progress, unfinished) = Default::default();
         Collector {
             chain,
@@ -98,6 +101,12 @@ impl Collector {
             proven: None,
             note: None,
         }
+    }
+
+    /// The check of the fees of the same validators, which uses the same file.
+    pub(crate) fn fee_check(&self, execution_node: Option<url::Url>) -> FeeCheck {
+        let (chain, file, names) = (self.chain.clone(), self.file.clone(), Arc::clone(&self.names));
+        FeeCheck { chain, file, names, execution_node: execution_node.map(https::execution::Rpc) }
     }
 
     /// Never returns.
@@ -205,7 +214,7 @@ impl Collector {
 
     /// Asks for what is missing of an epoch, and stores what is known then. Returns whether there is something new to show.
     async fn try_epoch(&mut self, epoch: Epoch, validators: &Validators) -> Result<bool, FileError> {
-        let config = std::sync::Arc::clone(&self.chain.config);
+        let config = Arc::clone(&self.chain.config);
         let (spec, journal) = (&config.spec, &config.status.history.journal);
         let tries = self.unfinished.get(&epoch).map_or(0, |unfinished| unfinished.tries);
         // It is no try while the beacon node is away or has no later block.
@@ -234,6 +243,9 @@ impl Collector {
                 }
                 Err(untold) => (false, Some(untold)),
             };
+        // A node that was stopped has not seen these blocks published.
+        let own = payments.blocks.iter().filter(|(_, block)| validators.contains_key(&block.proposer));
+        self.chain.state.unchecked_blocks.lock().extend(own.map(|(slot, block)| (*slot, block.root)));
         let is_latest = self.proven.is_none_or(|(latest, _)| latest <= epoch);
         if is_complete && is_latest {
             (self.proven, self.note) = (Some((epoch, source.position())), None);
@@ -261,7 +273,7 @@ impl Collector {
 
     /// Takes back the epochs that a reorganisation has changed, so that they are collected anew, and settles those that are final.
     async fn review(&mut self, now: Epoch) -> Result<(), FileError> {
-        let config = std::sync::Arc::clone(&self.chain.config);
+        let config = Arc::clone(&self.chain.config);
         let open = self.on_disk(move |file| file.progress(now)).await?.open;
         let mut settled = Epoch(now.0.saturating_sub(CATCH_UP_EPOCHS));
         if !open.is_empty()

@@ -215,7 +215,10 @@ impl Runtime {
 
     /// Feeds the engine one input and carries out its outputs.
     fn feed(&mut self, from: Option<qbft::PeerIndex>, input: Input, outputs: &mut Vec<Output>) {
-        let Components { engine, clock, recorder, .. } = &mut self.parts;
+        let Components { engine, clock, recorder, chain, .. } = &mut self.parts;
+        if let Input::FeeRecipients(changed) = &input {
+            chain.note_fee_recipients(changed);
+        }
         let now = clock.now();
         if let Some(recorder) = recorder {
             recorder.record(now, engine.next_job().0, from, &input);

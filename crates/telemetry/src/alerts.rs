@@ -154,6 +154,7 @@ impl Alerts {
             backup_due: status.backup_due(),
             changes: &changes,
             earnings: earnings.as_deref(),
+            fees: status.fees(),
             validators: &validators,
             own_exits: status.exits.own(),
         }))

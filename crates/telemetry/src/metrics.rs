@@ -324,6 +324,7 @@ impl Metrics {
             // Not a refusal: the beacon node may verify the block within the round.
             Notice::BlockOptimistic { .. }
             | Notice::OwnValueOptimistic { .. }
+            | Notice::BlockChosen { .. }
             | Notice::BlockCopied { .. }
             | Notice::DoppelgangerFound { .. }
             | Notice::DoppelgangerCheckEnded(_) => {}

@@ -52,6 +52,9 @@ pub fn log(
             );
         }
         Notice::Brake(slashed) => tracing::error!(topic = "ledger", "{}", crate::status::brake_text(slashed)),
+        Notice::BlockChosen { duty, leader } => {
+            tracing::debug!(topic = "qbft", %duty, leader = peer_name(*leader), "this leader has chosen the decided block");
+        }
         Notice::Started(duty) => tracing::debug!(topic = "sched", %duty, "duty started"),
         Notice::RoundTimeout { duty, round, leader, missing } => {
             let leader = true_leader(duty, round, leader);

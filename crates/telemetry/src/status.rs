@@ -8,7 +8,7 @@ mod signing;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, OnceLock};
 
 use cluster::GroupKey;
@@ -23,7 +23,7 @@ use tokio::sync::watch;
 
 use crate::history::History;
 use crate::life::ValidatorLife;
-use earnings::Summary;
+use earnings::{Fee, Summary};
 
 pub(crate) use liveness::{BETWEEN_LOOKS, Liveness};
 pub(crate) use outages::{Outages, TOO_FEW_NODES};
@@ -146,6 +146,8 @@ pub struct Status {
     whom_to_ask: Mutex<Option<String>>,
     /// What the validators have earned, once the history is read.
     earnings: Mutex<Option<Arc<Summary>>>,
+    /// The latest checks of the fees of the cluster's blocks.
+    fees: Mutex<VecDeque<Fee>>,
     /// The suggested changes of the cluster.
     changes: Mutex<Vec<crate::changes::ChangeView>>,
     /// The cluster's protocol, once it is known.
@@ -153,6 +155,9 @@ pub struct Status {
     /// The redacted names of this node's beacon nodes, and the latest review of the cluster's.
     beacon_nodes: Mutex<(Vec<String>, Option<Arc<Overview>>)>,
 }
+
+/// How many checks of fees wait for an alert. A cluster with every block of a test network has that many in four epochs.
+const KEPT_FEES: usize = 128;
 
 /// How many validators an explanation names for each signer.
 const NAMED: usize = 3;
@@ -201,6 +206,7 @@ impl Status {
             other_locks: Mutex::default(),
             whom_to_ask: Mutex::default(),
             earnings: Mutex::default(),
+            fees: Mutex::default(),
             changes: Mutex::default(),
             protocol: Mutex::default(),
             beacon_nodes: Mutex::default(),
@@ -300,6 +306,18 @@ impl Status {
     /// What the validators have earned. `None` in the first moments after the start.
     pub fn earnings(&self) -> Option<Arc<Summary>> {
         self.earnings.lock().clone()
+    }
+
+    /// Adds the check of a block's fees.
+    pub fn add_fee(&self, fee: Fee) {
+        let mut fees = self.fees.lock();
+        fees.push_front(fee);
+        fees.truncate(KEPT_FEES);
+    }
+
+    /// The latest checks of fees since the start, the last one first.
+    pub fn fees(&self) -> Vec<Fee> {
+        self.fees.lock().iter().cloned().collect()
     }
 
     /// Replaces the suggested changes of the cluster.

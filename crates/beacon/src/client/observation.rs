@@ -17,6 +17,7 @@ use super::chain::is_unknown;
 use super::{Client, ValidatorList, ValidatorQuery, read};
 use crate::api::StakeEntry;
 use crate::api::block::{Block, Committee};
+use crate::api::payment::BlockPayment;
 use crate::error::Error;
 
 pub(super) const HEAD_STATE: &str = "/eth/v1/beacon/states/head";
@@ -32,6 +33,17 @@ impl Client {
     /// When the healthiest endpoint does not tell.
     pub async fn block_contents(&self, slot: Slot) -> Result<Option<Block>, Error> {
         match self.observe(self.get("block", format!("/eth/v2/beacon/blocks/{slot}"), Limits::BLOCK)).await {
+            Err(error) if is_unknown(&error) => Ok(None),
+            answer => answer.map(Some),
+        }
+    }
+
+    /// Whom the block with this root or slot pays; `None` when the beacon node knows none.
+    ///
+    /// # Errors
+    /// When the healthiest endpoint does not tell.
+    pub async fn block_payment(&self, id: impl std::fmt::Display) -> Result<Option<BlockPayment>, Error> {
+        match self.observe(self.get("block", format!("/eth/v2/beacon/blocks/{id}"), Limits::BLOCK)).await {
             Err(error) if is_unknown(&error) => Ok(None),
             answer => answer.map(Some),
         }

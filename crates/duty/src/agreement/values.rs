@@ -35,6 +35,8 @@ struct Entry {
     namer: Option<PeerIndex>,
     /// The first leader that this node has seen propose the value. Later leaders may be bound to propose it again.
     proposer: Option<PeerIndex>,
+    /// Whether a quorum had prepared the value before this node saw a leader propose it.
+    is_inherited: bool,
 }
 
 #[derive(Debug, Default)]
@@ -159,6 +161,11 @@ impl ValueStore {
         self.entries.get(hash)?.proposer
     }
 
+    /// The leader that has chosen the value. `None` if this node has seen only leaders that were bound to it.
+    pub(crate) fn author(&self, hash: &Hash) -> Option<PeerIndex> {
+        self.entries.get(hash).filter(|entry| !entry.is_inherited)?.proposer
+    }
+
     /// Notes who supports which value in the message and in its justification. True if a value that is still to be judged has
     /// become vouched for, or backed by a quorum.
     pub(crate) fn note_supporters(&mut self, message: &Message) -> bool {
@@ -169,7 +176,17 @@ impl ValueStore {
                 is_news |= is_new && enough.contains(&entry.supporters.len()) && entry.is_open();
             }
         }
+        self.note_inheritance(message);
         is_news
+    }
+
+    fn note_inheritance(&mut self, message: &Message) {
+        let is_for_value = |vote: &&Message| vote.kind == qbft::Kind::Prepare && vote.value == message.value;
+        let prepared: BTreeSet<PeerIndex> =
+            message.justification.iter().filter(is_for_value).map(|vote| vote.source).collect();
+        if let Some(entry) = message.value.and_then(|hash| self.entries.get_mut(&hash)) {
+            entry.is_inherited |= entry.proposer.is_none() && prepared.len() >= qbft::quorum(self.peers);
+        }
     }
 
     /// Whether f + 1 nodes have proposed the value or voted for it, so that an honest node has accepted it.

@@ -317,6 +317,8 @@ impl Engine {
         self.remember_patience(duty, round);
         if duty.kind == DutyKind::Proposer {
             out.extend(self.count_block(duty, value).map(Notice::SkewedShare).map(Output::Notice));
+            let author = self.agreement(duty).values.author(&value);
+            out.extend(author.map(|leader| Output::Notice(Notice::BlockChosen { duty, leader })));
         }
         let agreement = self.agreement(duty);
         agreement.decide(value);

@@ -155,7 +155,7 @@ impl ChainClient {
     /// it is looked for in between only after a reorganisation.
     async fn watch_block(self, duty: Duty, block: Root) {
         let slot = duty.slot;
-        let (mut after, mut buried_at) = (0, None);
+        let (mut after, mut buried_at, mut is_on_chain) = (0, None, false);
         while after < SLOTS {
             after = self.quiet_moment().await.0.saturating_sub(slot.0);
             let reorganisations = Some(self.state.reorganisations.load(Ordering::Relaxed));
@@ -181,10 +181,12 @@ impl ChainClient {
                     continue;
                 }
             };
-            let is_buried = found.included > 0 && self.state.head.lock().is_some_and(|head| head.slot > slot);
+            is_on_chain = found.included > 0;
+            let is_buried = is_on_chain && self.state.head.lock().is_some_and(|head| head.slot > slot);
             buried_at = reorganisations.filter(|_| is_buried);
             self.config.status.history.note_inclusion(duty, |inclusion| *inclusion = found);
         }
+        self.state.unchecked_blocks.lock().extend(is_on_chain.then_some((slot, block)));
         self.watched_blocks().remove(&block);
     }
 

@@ -266,7 +266,9 @@ impl Node {
         watchers.push(tokio::spawn(crate::brake::keep(ledger_file, brake_records, runtime.input_sender())));
         watchers.push(tokio::spawn(backups.run()));
         watchers.push(tokio::spawn(peer_locks.watch()));
-        watchers.push(tokio::spawn(Collector::of_node(config, &membership, &chain, &host).run()));
+        let collector = Collector::of_node(config, &membership, &chain, &host);
+        watchers.push(tokio::spawn(collector.fee_check(config.execution_node.clone()).run()));
+        watchers.push(tokio::spawn(collector.run()));
         watchers.push(tokio::spawn(fee_changes.follow(fees, news)));
         watchers.push(tokio::spawn(memory::release_each_slot(host.clone(), clock, spec)));
         let services = [

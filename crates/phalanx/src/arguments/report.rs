@@ -29,6 +29,7 @@ pub(crate) enum ReportTable {
     Validators,
     ValidatorDays,
     Proposals,
+    Fees,
     Losses,
     Operators,
 }

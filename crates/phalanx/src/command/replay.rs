@@ -248,6 +248,7 @@ fn describe(notice: &Notice, is_fast: bool) -> Option<String> {
     Some(match notice {
         Notice::Brake(slashed) if slashed.is_empty() => "the brake is released".to_owned(),
         Notice::Brake(slashed) => format!("the brake holds for {} slashed validators", slashed.len()),
+        Notice::BlockChosen { duty, leader } => format!("{duty}: the block is that of peer {}", leader.0),
         Notice::Started(duty) => format!("{duty}: begins"),
         Notice::RoundTimeout { duty, round, leader, missing } => {
             format!(

@@ -1,13 +1,13 @@
 //! `phalanx report`: what the validators have earned and lost, from the history of this node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
 
 use anyhow::{Context, anyhow, ensure};
 use cluster::utc_time;
 use cluster::words::{count, eth_cut};
-use earnings::{Csv, Date, FileError, Reader, Report, Totals, by_cause};
+use earnings::{Csv, Date, FeeOutcome, FileError, Reader, Report, Totals, by_cause};
 use serde::Serialize;
 use store::names;
 
@@ -84,6 +84,7 @@ fn csv(
     match table {
         ReportTable::Days => csv.days(report),
         ReportTable::Proposals => csv.proposals(report),
+        ReportTable::Fees => csv.fees(report),
         ReportTable::Losses => csv.losses(report),
         ReportTable::Operators => csv.operators(report),
         ReportTable::Validators => {
@@ -104,6 +105,7 @@ fn text(report: &Report, first: Date, last: Date) -> Vec<String> {
     let mut lines = vec![format!("Earnings from {first} to {last} (UTC), in ETH")];
     if report.days.is_empty() {
         lines.push("Nothing is known of these days. The history begins when a validator is active, and is kept for a year.".to_owned());
+        lines.extend(fees(report));
         lines.extend(missing_parts(report));
         return lines;
     }
@@ -121,10 +123,11 @@ fn text(report: &Report, first: Date, last: Date) -> Vec<String> {
         let unknown =
             report.proposals.iter().filter(|it| !it.is_missed && it.execution_gwei.is_none()).count();
         lines.push(format!(
-            "Execution rewards come on top, and are not checked on the chain: {} reported, ~{} estimated, {} unknown.",
+            "Execution rewards come on top, as beacon nodes have told them: {} reported, ~{} estimated, {} unknown.",
             eth(total.execution_reported_gwei), eth(total.execution_estimated_gwei), count(unknown, "block"),
         ));
     }
+    lines.extend(fees(report));
     lines.extend(missing_parts(report));
 
     let days = report
@@ -197,6 +200,32 @@ fn text(report: &Report, first: Date, last: Date) -> Vec<String> {
         lines.push(String::new());
         lines.extend(section);
     }
+    lines
+}
+
+/// What the chain shows of the blocks' fees, and a line for each block that has not paid them.
+fn fees(report: &Report) -> Vec<String> {
+    let checked: BTreeSet<u64> = report.fees.iter().map(|fee| fee.slot).collect();
+    let unchecked = report.proposals.iter().filter(|it| !it.is_missed && !checked.contains(&it.slot)).count();
+    if checked.len() + unchecked == 0 {
+        return Vec::new();
+    }
+    let with = |outcome| report.fees.iter().filter(move |fee| fee.outcome == outcome);
+    let mut parts =
+        vec![format!("{} paid the fee recipient", count(with(FeeOutcome::Paid).count(), "block"))];
+    let faults: Vec<_> = report.fees.iter().filter(|fee| fee.outcome.is_fault()).collect();
+    parts.extend((!faults.is_empty()).then(|| format!("{} DID NOT, or too little", faults.len())));
+    let unknown = unchecked + with(FeeOutcome::Unknown).count();
+    parts.extend((unknown > 0).then(|| format!("{unknown} could not be checked")));
+    let mut lines = vec![format!("On the chain, {}.", parts.join("; "))];
+    lines.extend(
+        faults
+            .iter()
+            .take(ROWS)
+            .map(|fee| format!("  Slot {}, {}: {}", fee.slot, fee.outcome.name(), fee.text())),
+    );
+    lines
+        .extend((faults.len() > ROWS).then(|| format!("  and {} more: see --csv fees", faults.len() - ROWS)));
     lines
 }
 

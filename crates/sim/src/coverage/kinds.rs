@@ -200,6 +200,7 @@ kinds! {
         Notice::Exposure(_) => Exposure,
         Notice::Decided { duration_ns: Some(_), .. } => Decided,
         Notice::Decided { duration_ns: None, .. } => DecidedWithoutStart,
+        Notice::BlockChosen { .. } => BlockChosen,
         Notice::SkewedShare(_) => SkewedShare,
         Notice::ValueMissing { .. } => ValueMissing,
         Notice::BlockCopied { .. } => BlockCopied,

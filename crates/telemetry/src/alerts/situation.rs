@@ -16,7 +16,7 @@ use crate::status::{Readiness, TOO_FEW_NODES};
 use crate::verdict::{
     ClusterState, Facts, Level, NodeState, Subject, Tally, Trouble, Verdict, capitalized, sentence,
 };
-use earnings::{self, PaidDuty, Proposal, Summary};
+use earnings::{self, Fee, FeeOutcome, PaidDuty, Proposal, Summary};
 
 /// For how many seconds a trouble lasts before it is told. A restart takes less.
 const PATIENCE_S: u64 = 20;
@@ -49,6 +49,7 @@ pub(super) struct Sources<'a> {
     pub(super) backup_due: Option<String>,
     pub(super) changes: &'a [ChangeView],
     pub(super) earnings: Option<&'a Summary>,
+    pub(super) fees: Vec<Fee>,
     pub(super) validators: &'a [ValidatorLife],
     /// The validators whose exit this operator has asked for.
     pub(super) own_exits: BTreeSet<GroupKey>,
@@ -133,6 +134,7 @@ impl<'a> Situation<'a> {
         news.extend(
             facts.blocks[..seen(&facts.blocks)].iter().filter_map(|block| seen_block(block, &sources)),
         );
+        news.extend(sources.fees.iter().filter_map(lost_fee));
         Situation {
             concerns,
             // The brake hides other troubles, and does not end them.
@@ -280,6 +282,26 @@ fn block(slot: u64, is_missed: bool, details: String) -> Alert {
     Alert { key: format!("block/{slot}/{outcome}"), state: State::News, level, title, remedy: details }
 }
 
+fn lost_fee(fee: &Fee) -> Option<(u64, Alert)> {
+    let (level, what) = match fee.outcome {
+        FeeOutcome::Paid | FeeOutcome::Unknown => return None,
+        FeeOutcome::Underpaid => (Level::Poor, "has paid too little"),
+        FeeOutcome::Missing => (Level::Poor, "has paid no fees"),
+        FeeOutcome::Diverted => (Level::Wrong, "shows no payment to the fee recipient"),
+    };
+    let text = Fee { leader: fee.leader.as_deref().map(inert), ..fee.clone() }.text();
+    let alert = Alert {
+        key: format!("fee/{}", fee.slot),
+        state: State::News,
+        level,
+        title: format!("The block of slot {} {what}", fee.slot),
+        remedy: format!(
+            "{text} Compare with the other operators' `phalanx report`, and ask where the block came from."
+        ),
+    };
+    Some((fee.time, alert))
+}
+
 fn paid_blocks(summary: &Summary) -> Vec<(u64, Alert)> {
     let alert = |proposal: &Proposal| {
         let eth = |gwei| eth_cut(gwei, 4);
@@ -346,4 +368,23 @@ pub(super) fn new_stage(validators: &[&ValidatorLife]) -> Option<Alert> {
         title: format!("{subject} {stage} now"),
         remedy: "`phalanx validators` shows what comes next, and when.".to_owned(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_diverted_fee_is_an_alert_that_names_the_leader_and_a_paid_one_is_none() {
+        let paid = Fee {
+            slot: 7,
+            outcome: FeeOutcome::Paid,
+            leader: Some("operator 2".to_owned()),
+            ..Fee::default()
+        };
+        assert!(lost_fee(&paid).is_none());
+        let (_, alert) = lost_fee(&Fee { outcome: FeeOutcome::Diverted, ..paid }).expect("an alert");
+        assert_eq!((&*alert.key, alert.level), ("fee/7", Level::Wrong));
+        assert!(alert.remedy.contains("It was chosen by operator 2."), "{}", alert.remedy);
+    }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use beacon::api::Validator;
 use beacon::api::ValidatorStatus::{PendingInitialized, PendingQueued};
 use duty::DutyKind;
+use earnings::FeeOutcome;
 use eth::Slot;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -18,6 +19,11 @@ use super::{OfDuty, slot_histogram};
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Address {
     addr: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Outcome {
+    outcome: &'static str,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -54,6 +60,7 @@ pub struct UpstreamMetrics {
     pub(super) proposal_blinded: Gauge,
     pub(super) proposal_fees: Gauge,
     blocks_missing: Family<OfDuty, Counter>,
+    block_fees: Family<Outcome, Counter>,
     execution_version: Family<ExecutionVersion, Gauge>,
     balance: Family<Key, Gauge>,
     status: Family<KeyStatus, Gauge>,
@@ -73,6 +80,7 @@ impl Default for UpstreamMetrics {
             proposal_blinded: Gauge::default(),
             proposal_fees: Gauge::default(),
             blocks_missing: Family::default(),
+            block_fees: Family::default(),
             execution_version: Family::default(),
             balance: Family::default(),
             status: Family::default(),
@@ -103,6 +111,11 @@ impl UpstreamMetrics {
         registry.register("core_tracker_inclusion_missed", missing, self.blocks_missing.clone());
         // An alert on the increase needs the value before it.
         drop(self.blocks_missing.get_or_create(&OfDuty { duty: DutyKind::Proposer.name() }));
+        let checked = "Blocks of the cluster by what the chain shows of their fees";
+        registry.register("phalanx_block_fees", checked, self.block_fees.clone());
+        for fault in [FeeOutcome::Underpaid, FeeOutcome::Diverted, FeeOutcome::Missing] {
+            drop(self.block_fees.get_or_create(&Outcome { outcome: fault.name() }));
+        }
         let execution = "Version of the execution client";
         registry.register("app_execution_layer_version", execution, self.execution_version.clone());
         let balance = "Balances of the validators in Gwei";
@@ -148,6 +161,11 @@ impl UpstreamMetrics {
     /// Counts a published block that is not part of the chain.
     pub fn block_missing(&self) {
         self.blocks_missing.get_or_create(&OfDuty { duty: DutyKind::Proposer.name() }).inc();
+    }
+
+    /// Counts the check of a block's fees.
+    pub fn block_fee(&self, outcome: FeeOutcome) {
+        self.block_fees.get_or_create(&Outcome { outcome: outcome.name() }).inc();
     }
 
     /// Sets the execution client's version.

@@ -76,6 +76,7 @@ impl Node {
                 backup_due: self.backup_due.clone(),
                 changes: &self.changes,
                 earnings: Some(&self.earnings),
+                fees: Vec::new(),
                 validators: &self.validators,
                 own_exits: self.own_exits.clone(),
             });

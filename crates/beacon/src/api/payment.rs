@@ -1,0 +1,115 @@
+//! The fields of a block that show whom it pays.
+
+use eth::{Address, Hash32, ValidatorIndex};
+use serde::{Deserialize, Deserializer};
+
+/// What a block of the chain says about its fees.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(try_from = "Signed")]
+pub struct BlockPayment {
+    /// The validator that has proposed it.
+    pub proposer: ValidatorIndex,
+    /// Its payload, or the promise of one.
+    pub terms: Terms,
+}
+
+/// How a block pays.
+#[derive(Clone, Debug)]
+pub enum Terms {
+    /// Before Gloas the block has its payload.
+    Payload(Payload),
+    /// From Gloas on it has a bid.
+    Bid(Bid),
+}
+
+/// A payload, without the fields that pay nobody.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub struct Payload {
+    /// Who gets the priority fees. A builder usually names itself.
+    pub fee_recipient: Address,
+    /// The payload before it.
+    pub parent_hash: Hash32,
+    /// Its own hash.
+    pub block_hash: Hash32,
+    /// The last transaction, with which a builder usually pays the proposer.
+    #[serde(rename = "transactions", deserialize_with = "last_transaction")]
+    pub last_transaction: Option<Vec<u8>>,
+    /// What the beacon chain pays out in it.
+    pub withdrawals: Vec<Withdrawal>,
+}
+
+/// A payment from the beacon chain.
+#[derive(Clone, Debug, Deserialize)]
+pub struct Withdrawal {
+    /// Who gets it.
+    pub address: Address,
+    /// In Gwei.
+    #[serde(deserialize_with = "quoted")]
+    pub amount: u64,
+}
+
+/// A bid, without the fields that pay nobody.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub struct Bid {
+    /// Whom the builder pays.
+    pub fee_recipient: Address,
+    /// The payload that the block builds on.
+    pub parent_block_hash: Hash32,
+    /// The promised payload.
+    pub block_hash: Hash32,
+    /// The builder, or [`eth::containers::gloas::SELF_BUILD`].
+    #[serde(deserialize_with = "quoted")]
+    pub builder_index: u64,
+    /// What the beacon chain takes from the builder's stake for the fee recipient, in Gwei.
+    #[serde(deserialize_with = "quoted")]
+    pub value: u64,
+    /// What the builder has promised beyond that, in Gwei. The chain does not enforce it.
+    #[serde(default, deserialize_with = "quoted")]
+    pub execution_payment: u64,
+}
+
+#[derive(Deserialize)]
+struct Signed {
+    message: Message,
+}
+
+#[derive(Deserialize)]
+struct Message {
+    proposer_index: ValidatorIndex,
+    body: Body,
+}
+
+#[derive(Deserialize)]
+struct Body {
+    execution_payload: Option<Payload>,
+    signed_execution_payload_bid: Option<SignedBid>,
+}
+
+#[derive(Deserialize)]
+struct SignedBid {
+    message: Bid,
+}
+
+impl TryFrom<Signed> for BlockPayment {
+    type Error = &'static str;
+
+    fn try_from(
+        Signed { message: Message { proposer_index, body } }: Signed,
+    ) -> Result<BlockPayment, &'static str> {
+        let bid = body.signed_execution_payload_bid.map(|signed| Terms::Bid(signed.message));
+        let terms = bid
+            .or(body.execution_payload.map(Terms::Payload))
+            .ok_or("the block has neither a payload nor a bid")?;
+        Ok(BlockPayment { proposer: proposer_index, terms })
+    }
+}
+
+fn quoted<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
+    // Every number of the Beacon API is read like an index.
+    ValidatorIndex::deserialize(deserializer).map(|number| number.0)
+}
+
+fn last_transaction<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<u8>>, D::Error> {
+    let last = Vec::<String>::deserialize(deserializer)?.pop();
+    last.map(const_hex::decode).transpose().map_err(serde::de::Error::custom)
+}
