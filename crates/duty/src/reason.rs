@@ -71,6 +71,8 @@ pub enum Reason {
     LedgerRefusesValue,
     /// The node started while the duty may have been under way.
     StartedLate,
+    /// The nodes were switching to new key shares.
+    Switch,
     /// Too few partial selection proofs to determine who aggregates.
     SelectionsMissing,
     /// The validator does not aggregate in this slot.
@@ -178,7 +180,7 @@ impl Step {
 
 impl Reason {
     /// Every reason, in the order of the operator's handbook.
-    pub const ALL: [Reason; 64] = [
+    pub const ALL: [Reason; 65] = [
         Reason::NotOurDuty,
         Reason::TooEarly,
         Reason::Expired,
@@ -210,6 +212,7 @@ impl Reason {
         Reason::WrongFeeRecipient,
         Reason::LedgerRefusesValue,
         Reason::StartedLate,
+        Reason::Switch,
         Reason::SelectionsMissing,
         Reason::NotAnAggregator,
         Reason::AttestationUndecided,
@@ -267,6 +270,7 @@ impl Reason {
             | Reason::SyncMessageIncomplete => Step::Fetch,
             Reason::Undecided
             | Reason::StartedLate
+            | Reason::Switch
             | Reason::WrongKindOfValue
             | Reason::ForeignValidator
             | Reason::OmitsValidators

@@ -18,6 +18,7 @@
 //! **Never here:** who has to approve what, and when a node may act (`change`); the files (`store::changes`, `store::succession`).
 
 pub(crate) mod addresses;
+mod ahead;
 mod ceremony;
 mod context;
 mod ends;

@@ -84,7 +84,9 @@ pub struct Config {
     pub builder_min_bid: u64,
     /// The graffiti of blocks: one for all validators, or one for each in the lock's order, comma separated.
     pub graffiti: Option<String>,
-    /// An execution node, whose version is shown in the metrics.
+    /// What gets the new keystores of a change before the switch.
+    pub switch_keymanager: Option<SwitchKeyManager>,
+    /// An execution node, which tells what blocks have paid. Its version is shown in the metrics.
     pub execution_node: Option<Url>,
     /// How many minutes of inputs are recorded; 0: none.
     pub record_minutes: u64,
@@ -120,6 +122,15 @@ pub enum OptionalRequests {
     Recent,
     /// Also what needs an old state, and also if an answer takes a slot.
     All,
+}
+
+/// The keymanager API of a validator client or a remote signer. It has no `Debug`, because the address may hold a password.
+#[derive(Clone)]
+pub struct SwitchKeyManager {
+    /// Its address.
+    pub address: Url,
+    /// The file with its bearer token.
+    pub token_file: PathBuf,
 }
 
 impl Config {

@@ -49,7 +49,7 @@ mod testing;
 mod upstream;
 
 pub use beacon::server::TlsFiles;
-pub use config::{Config, OptionalRequests};
+pub use config::{Config, OptionalRequests, SwitchKeyManager};
 pub use error::Error;
 pub use restart::RestartReason;
 pub use start::run;

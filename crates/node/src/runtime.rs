@@ -57,6 +57,8 @@ pub(crate) struct Components {
     pub(crate) stored_selections: Vec<(qbft::PeerIndex, PartialSet)>,
     /// The slashing ledger's file.
     pub(crate) ledger_file: PathBuf,
+    /// At the first start with new key shares: the slot in which they begin.
+    pub(crate) new_shares_begin: Option<eth::Slot>,
     /// Takes the watermarks of the peers' signatures, to be stored.
     pub(crate) peer_watermarks: watch::Sender<PeerMemory>,
     /// Has the brake of the disk at the start, and then takes the engine's, to be stored.

@@ -94,6 +94,15 @@ async fn start_and_run(
     setup.alerts.beacon_node_answers();
     let (has_new_shares, mut unused_since) = (setup.first_start.is_some(), None);
     if let Some(first_start) = setup.first_start.take() {
+        if config.switch_keymanager.is_some() {
+            tracing::info!(
+                topic = "change",
+                "this is the first start with new key shares. Unless the log has said that the keymanager has imported them, import them yourself"
+            );
+        }
+        if let Some(keystores) = setup.keystores.as_ref().filter(|_| first_start.is_far(&known.spec)) {
+            tokio::task::block_in_place(|| keystores.open_ahead());
+        }
         first_start.wait(&known.spec, &shutdown).await;
         if shutdown.is_cancelled() {
             return Ok(registrations.require_valid()?);
@@ -109,7 +118,7 @@ async fn start_and_run(
     if let Some(prepared) = prepared {
         prepared();
     }
-    node.run(shutdown).await?;
+    node.run(shutdown, &restart).await?;
     tracing::info!(topic = "app", "the node has stopped");
     if stop.is_cancelled() {
         return Ok(());

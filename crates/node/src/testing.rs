@@ -61,6 +61,7 @@ pub(crate) fn config(place: &Path, cluster: &NewCluster, json: &[u8]) -> Config 
         no_verify: false,
         version: String::new(),
         git_hash: String::new(),
+        switch_keymanager: None,
         execution_node: None,
         log_counters: telemetry::logging::Counters::default(),
     }

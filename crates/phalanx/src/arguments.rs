@@ -355,6 +355,22 @@ pub(crate) struct Run {
     /// slow uplinks deliver too late
     #[arg(long, env = "PHALANX_FULL_BLOCKS", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) full_blocks: bool,
+    /// The keymanager API of the validator client or remote signer. When the cluster changes, the node imports the new keystores there
+    #[arg(
+        long,
+        env = "PHALANX_SWITCH_KEYMANAGER_ADDRESS",
+        value_name = "URL",
+        requires = "switch_keymanager_token_file"
+    )]
+    pub(crate) switch_keymanager_address: Option<Secret<Url>>,
+    /// The file with the bearer token of that API
+    #[arg(
+        long,
+        env = "PHALANX_SWITCH_KEYMANAGER_TOKEN_FILE",
+        value_name = "FILE",
+        requires = "switch_keymanager_address"
+    )]
+    pub(crate) switch_keymanager_token_file: Option<PathBuf>,
     /// The address of metrics and health.
     #[arg(long, env = "PHALANX_MONITORING_ADDRESS", value_parser = listen_address, default_value = "127.0.0.1:3620")]
     pub(crate) monitoring_address: SocketAddr,

@@ -73,15 +73,13 @@ impl KeyManager {
     /// A file cannot be read, or the client does not answer or refuses a keystore. It keeps the keystores that it
     /// accepted before. A keystore that it already has is no error.
     pub async fn import(&self, directory: &Path, passphrase: Option<&Passphrase>) -> Result<usize, Error> {
-        let (mut keystores, mut passwords) = (Vec::new(), Vec::new());
-        for custody::LoadedKeystore { path, secret } in custody::load_directory_with(directory, passphrase)? {
-            let failed = |fault| custody::Error::Keystore { path: path.clone(), fault: Box::new(fault) };
-            let password = Passphrase::random().map_err(failed)?;
-            keystores.push(
-                Keystore::encrypt(&secret, password.expose(), Protection::Pbkdf2).map_err(failed)?.to_json(),
-            );
-            passwords.push(password);
-        }
+        let (directory, passphrase) = (directory.to_owned(), passphrase.cloned());
+        // A running node has duties meanwhile. At its switch it would wait for a thread of the runtime's pool.
+        let (sender, encrypted) = tokio::sync::oneshot::channel();
+        std::thread::spawn(move || {
+            drop(sender.send(under_random_passwords(&directory, passphrase.as_ref())))
+        });
+        let (keystores, passwords) = encrypted.await.expect("encrypting does not panic")?;
         for (keystores, passwords) in keystores.chunks(BATCH).zip(passwords.chunks(BATCH)) {
             let import = Import { keystores, passwords: passwords.iter().map(Passphrase::expose).collect() };
             let answer = web::post_as(&self.token, &self.keystores_url()?, &import, MAX_BYTES).await;
@@ -127,6 +125,23 @@ impl KeyManager {
     fn error(&self, why: String) -> Error {
         Error::KeyManager { address: web::shown(&self.address), why }
     }
+}
+
+/// The keystores of a directory as JSON, each with its new password.
+fn under_random_passwords(
+    directory: &Path,
+    passphrase: Option<&Passphrase>,
+) -> Result<(Vec<String>, Vec<Passphrase>), custody::Error> {
+    let (mut keystores, mut passwords) = (Vec::new(), Vec::new());
+    for custody::LoadedKeystore { path, secret } in custody::load_directory_with(directory, passphrase)? {
+        let failed = |fault| custody::Error::Keystore { path: path.clone(), fault: Box::new(fault) };
+        let password = Passphrase::random().map_err(failed)?;
+        keystores.push(
+            Keystore::encrypt(&secret, password.expose(), Protection::Pbkdf2).map_err(failed)?.to_json(),
+        );
+        passwords.push(password);
+    }
+    Ok((keystores, passwords))
 }
 
 #[cfg(test)]

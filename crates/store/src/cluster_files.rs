@@ -118,6 +118,27 @@ impl Membership {
     }
 }
 
+/// Verifies a lock that waits in `directory` for the switch, on one thread, and leaves the marker there that the switch brings along. The
+/// start with that lock then has nothing to verify.
+///
+/// # Errors
+/// The lock is not valid, or the key cannot be read.
+pub fn verify_ahead(config: &MembershipConfig, next: &Lock, directory: &Path) -> Result<(), Error> {
+    let (key, with_wallets) = (load_key(&config.private_key_file)?, !config.wallets_verified);
+    let marker =
+        VerifiedMarker::new(&directory.join(crate::names::LEDGER), &key, &next.to_json(), with_wallets);
+    if !config.no_verify && !marker.exists() {
+        let checks = Vec::from_iter(
+            Check::ALL.into_iter().filter(|check| with_wallets || *check != Check::WalletSignatures),
+        );
+        let verified =
+            next.verify_batched(&checks, &BatchContext { workers: &cluster::Sequential, seed: batch_seed() });
+        verified.map_err(|error| invalid("next cluster lock", directory, error))?;
+        marker.write();
+    }
+    Ok(())
+}
+
 /// What the engine needs to know of each validator of the lock.
 pub fn validators(lock: &Lock) -> BTreeMap<GroupKey, ValidatorConfig> {
     let configured = lock.validators.iter().map(|validator| {

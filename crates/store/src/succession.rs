@@ -6,6 +6,7 @@
 //!     change-journal.sqlite      the ceremony
 //!     node/                      its result, which appears whole: lock, keystores, signing history
 //!     exits/                     this node's pending exits, signed with the new shares
+//!     verified-lock              the next lock has passed all checks
 //!     recovered                  this directory comes from a backup or a parcel, so another machine may have used its shares
 //!     switching                  the switch has begun, and has to be finished before the node runs
 //! ```
@@ -329,8 +330,9 @@ impl Succession {
         let history = ledger_setup::read_history(&self.output().join(names::SIGNING_HISTORY))?;
         ledger_setup::declare(&paths.ledger, &paths.lock.with_file_name(names::SIGNING_HISTORY), &history)?;
         WatermarkFile::carry_over(&paths.ledger, &former, &lock);
-        let addresses = names::PEER_ADDRESSES;
-        rename_if_there(&self.directory.join(addresses), &paths.ledger.with_file_name(addresses))?;
+        for name in [names::PEER_ADDRESSES, names::VERIFIED_LOCK] {
+            rename_if_there(&self.directory.join(name), &paths.ledger.with_file_name(name))?;
+        }
         remove_directory(&paths.ledger.with_file_name(names::CHANGES))?;
         replace_file(&paths.lock, &lock.to_json(), 0o444)?;
         self.remove()?;

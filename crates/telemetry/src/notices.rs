@@ -14,7 +14,7 @@ pub use self::beacon_nodes::log_beacon_node;
 use crate::protocol::{self, leader_of};
 use crate::status::Status;
 
-pub use start::since_start;
+pub use start::{at_switch, since_start};
 
 /// In place of the advice for validator clients, if the node signs itself.
 const OWN_SELECTION_MISSING: &str = "Nothing signed this selection. The node may still have been decrypting its keystores, or a remote \

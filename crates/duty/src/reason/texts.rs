@@ -140,6 +140,11 @@ impl Reason {
                 "This node started while the duty may have been under way, so it does not vote in it; it only learns \
                  the decision.",
             ),
+            Reason::Switch => (
+                "switch",
+                "The duty fell into the first slot of the cluster's new key shares, and too few nodes were back from their restart. If \
+                 later slots succeed, there is nothing to do.",
+            ),
             Reason::SelectionsMissing => (
                 "selections_missing",
                 "Fewer partial selection proofs than the threshold arrived, so nobody can tell who \

@@ -27,6 +27,8 @@ pub(super) struct Waiting {
     context: Arc<Context>,
     found: Option<Found>,
     task: Option<AbortOnDropHandle<()>>,
+    /// Gives the new keystores to a keymanager meanwhile.
+    delivery: Option<AbortOnDropHandle<()>>,
     /// What that task waits for.
     text: Arc<Mutex<Option<String>>>,
 }
@@ -40,7 +42,7 @@ struct Found {
 
 impl Waiting {
     pub(super) fn new(context: Arc<Context>) -> Waiting {
-        Waiting { context, found: None, task: None, text: Arc::default() }
+        Waiting { context, found: None, task: None, delivery: None, text: Arc::default() }
     }
 
     pub(super) fn text(&self) -> Option<String> {
@@ -62,6 +64,7 @@ impl Waiting {
                     return Ok(());
                 };
                 self.found = Some(Found { last_epoch, in_epoch: context.epoch() });
+                self.delivery = super::ahead::prepare(&context, &lock);
                 if let Some(last) = last_epoch {
                     self.wait(handover_text(&context, last), hand_over(context, lock, last));
                 }
@@ -141,6 +144,9 @@ fn turn_text(context: &Context, turn: Slot) -> String {
 /// Where the new keystores are, if anything but the node signs.
 fn keystore_hint(context: &Context) -> String {
     let config = &context.config;
+    if config.switch_keymanager.is_some() {
+        return ". Before that it gives the new keystores to the keymanager, and its log says when they have arrived".to_owned();
+    }
     if config.validator_keys_dir.is_some() && config.remote_signers.is_empty() {
         return String::new();
     }

@@ -75,6 +75,13 @@ impl FirstStart {
         Some(FirstStart { shares: UnusedShares::after(note.last_old_epoch(lock_hash)?)?, note })
     }
 
+    /// Whether the switch is more than an epoch away, as for a newcomer. Work that is begun later could delay the start.
+    pub(crate) fn is_far(&self, spec: &Spec) -> bool {
+        let left_ns =
+            self.shares.switch_time(spec).0.saturating_sub(Clock::new(spec.genesis.genesis_time).now().0);
+        left_ns / spec.slot_duration_ns() > spec.slots_per_epoch as i64
+    }
+
     /// Waits for the moment at which the other nodes switch, or for the shutdown.
     pub(crate) async fn wait(&self, spec: &Spec, shutdown: &CancellationToken) {
         let (epoch, moment) = (self.shares.first_epoch, self.shares.switch_time(spec).0);

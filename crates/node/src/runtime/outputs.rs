@@ -83,7 +83,8 @@ impl Runtime {
             }
             Output::DeleteMarker(Marker::Doppelganger) => self.end_doppelganger_check(),
             Output::Notice(notice) => {
-                self.report(&notices::since_start(notice, self.began, &self.parts.spec))
+                let notice = notices::since_start(notice, self.began, &self.parts.spec);
+                self.report(&notices::at_switch(notice, self.parts.new_shares_begin));
             }
         }
     }

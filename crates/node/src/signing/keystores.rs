@@ -91,9 +91,24 @@ impl Keystores {
         OwnShares { custody: custody.clone(), keys: Arc::clone(&self.keys), share: self.share }
     }
 
+    /// Decrypts them before the node starts, which then need not. Failures are logged at that start.
+    pub(crate) fn open_ahead(&self) {
+        self.keyring.fill(&self.directory, std::thread::available_parallelism().map_or(1, usize::from), drop);
+    }
+
     /// Decrypts the keystores. Leaves a processor to the node's duties. `usable` is called as key shares become ready; `more`,
     /// which may be expensive, with each report of the progress and at the end. Returns whether any has opened.
     pub(crate) fn decrypt(self, usable: impl Fn() + Sync, more: impl Fn() + Sync) -> bool {
+        if self.keyring.missing().is_empty() {
+            tracing::info!(
+                topic = "sign",
+                ready = self.count,
+                took_ms = 0,
+                "this node signs with its own key shares"
+            );
+            more();
+            return true;
+        }
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let (ready, began) = (AtomicUsize::new(0), Instant::now());
         let reported = parking_lot::Mutex::new(began);

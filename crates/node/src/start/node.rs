@@ -36,7 +36,7 @@ use crate::chain_watch::BeaconNodes;
 use crate::earnings::Collector;
 use crate::fees::{FeeChanges, FeeState, PeerQueues};
 use crate::peer_locks::PeerLocks;
-use crate::restart::RestartRequest;
+use crate::restart::{RestartReason, RestartRequest};
 use crate::runtime::{Components, Runtime};
 use crate::signing::OwnSigning;
 use crate::{Config, Error, changes, memory, upstream};
@@ -214,6 +214,7 @@ impl Node {
             selections,
             stored_selections,
             ledger_file: config.ledger_file.clone(),
+            new_shares_begin: first_slot,
             peer_watermarks,
             brake,
             recorder: Recorder::start(settings::recorder(
@@ -280,7 +281,11 @@ impl Node {
     }
 
     /// Runs until the shutdown, or until a part ends without one. Then it stops all parts.
-    pub(super) async fn run(mut self, shutdown: CancellationToken) -> Result<(), Error> {
+    pub(super) async fn run(
+        mut self,
+        shutdown: CancellationToken,
+        restart: &RestartRequest,
+    ) -> Result<(), Error> {
         // As a task, it goes on where a message woke it. Otherwise each message would have to wake this thread.
         let mut running = tokio::spawn(self.runtime.run(self.requests, self.events, shutdown.clone()));
         let part = tokio::select! {
@@ -300,8 +305,13 @@ impl Node {
         // An operator may move the ledger as soon as the node has stopped.
         let _ = tokio::time::timeout(CLOSE_TIMEOUT, self.ledger.close()).await;
         self.host.shutdown().await;
-        // Answers on open connections are useless now, so they do not delay the end for long.
-        let open = self.services.into_iter().filter(|service| !service.is_finished());
+        // Answers on open connections are useless now, so they do not delay the end for long. The switch waits for none of them, since
+        // the whole cluster is away meanwhile.
+        let [monitoring, validator_api, watermarks] = self.services;
+        let servers = [monitoring, validator_api]
+            .into_iter()
+            .filter(|_| restart.reason() != Some(RestartReason::NextLock));
+        let open = servers.chain([watermarks]).filter(|service| !service.is_finished());
         let _ = tokio::time::timeout(DRAIN_TIMEOUT, futures::future::join_all(open)).await;
         ended
     }

@@ -57,7 +57,7 @@ pub(crate) struct ClusterVerify {
 /// What is needed to verify the signatures of wallets.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Wallets {
-    /// An execution node to verify the signatures of smart-contract wallets (ERC-1271)
+    /// An execution node to verify the signatures of smart-contract wallets (ERC-1271). A running node also asks it what blocks have paid
     #[arg(long, env = "PHALANX_EXECUTION_CLIENT_RPC_ENDPOINT", value_name = "URL")]
     pub(crate) execution_client_rpc_endpoint: Option<Secret<Url>>,
     #[command(flatten)]

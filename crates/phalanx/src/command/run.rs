@@ -177,9 +177,30 @@ pub(super) fn config(
         no_verify: arguments.no_verify,
         version: version::VERSION.to_owned(),
         git_hash: version::COMMIT.to_owned(),
+        switch_keymanager: switch_keymanager(arguments)?,
         execution_node: arguments.wallets.execution_client_rpc_endpoint.clone().map(|url| url.0),
         log_counters,
     })
+}
+
+/// Checks the address at the start, because no operator watches when the keystores are sent.
+fn switch_keymanager(arguments: &Run) -> anyhow::Result<Option<node::SwitchKeyManager>> {
+    let named =
+        arguments.switch_keymanager_address.clone().zip(arguments.switch_keymanager_token_file.clone());
+    let Some((Secret(address), token_file)) = named else { return Ok(None) };
+    anyhow::ensure!(
+        ["http", "https"].contains(&address.scheme()) && address.has_host(),
+        "--switch-keymanager-address needs an address such as http://127.0.0.1:5062"
+    );
+    if (setup::keymanager::KeyManager { address: address.clone(), token: Default::default() })
+        .is_unencrypted()
+    {
+        tracing::warn!(
+            topic = "cmd",
+            "new keystores and their passwords will be sent to --switch-keymanager-address unencrypted. Use https"
+        );
+    }
+    Ok(Some(node::SwitchKeyManager { address, token_file }))
 }
 
 /// Checks what a request to the builders could not say.

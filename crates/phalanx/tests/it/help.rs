@@ -148,6 +148,8 @@ fn the_flags_of_run_are_these() {
         "vc-tls-cert-file",
         "vc-tls-key-file",
         "vc-tls-client-ca-file",
+        "switch-keymanager-address",
+        "switch-keymanager-token-file",
         "monitoring-address",
         "p2p-relays",
         "p2p-tcp-address",

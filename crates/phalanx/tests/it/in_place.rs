@@ -4,6 +4,7 @@
 mod brake;
 mod first_day;
 mod restored;
+mod switch;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -66,12 +67,16 @@ impl Cluster {
 
     /// Starts a node, always with the flags of the first day.
     fn start(&self, node: usize) -> Running {
+        self.start_with(node, &[])
+    }
+
+    fn start_with(&self, node: usize, more: &[&str]) -> Running {
         let peers = self.ports.iter().enumerate().filter(|(peer, _)| *peer != node);
         let peers: Vec<String> = peers.map(|(peer, port)| format!("{peer}={port}")).collect();
         let mut command = self
             .command(node, &["run", "--no-validator-api", "--monitoring-address", &self.monitoring[node]]);
         command.args(["--beacon-node-endpoints", &self.chain.url(), "--p2p-tcp-address", &self.ports[node]]);
-        command.args(["--p2p-peers", &peers.join(",")]);
+        command.args(["--p2p-peers", &peers.join(",")]).args(more);
         let mut running = Running::start(
             command.arg("--validator-keys-dir").arg(self.directory(node).join("validator_keys")),
         );

@@ -1,7 +1,7 @@
 //! Keeps the blame off others for duties that began before the node did. It has not seen what they did then.
 
 use duty::{Duty, DutyKind, Notice, Reason, Time};
-use eth::Spec;
+use eth::{Slot, Spec};
 
 /// Reasons that only say that something did not arrive here. Refusals and failures of this node stay what they are.
 const UNSEEN: [Reason; 14] = [
@@ -32,6 +32,23 @@ pub fn since_start(mut notice: Notice, started: Time, spec: &Spec) -> Notice {
         Notice::Closed(tally) if began_before(tally.duty, started, spec) => {
             tally.missed = tally.missed.iter().copied().map(cause).collect();
             tally.partials.clear();
+        }
+        _ => {}
+    }
+    notice
+}
+
+/// Names the switch as the reason of what did not arrive in the first slot of new key shares, when all nodes have just started.
+pub fn at_switch(mut notice: Notice, first_slot: Option<Slot>) -> Notice {
+    let cause = |reason: Reason| {
+        if UNSEEN.contains(&reason) || reason == Reason::StartedLate { Reason::Switch } else { reason }
+    };
+    match &mut notice {
+        Notice::Over(report) if Some(report.duty.slot) == first_slot => {
+            report.missed = report.missed.map(cause)
+        }
+        Notice::Closed(tally) if Some(tally.duty.slot) == first_slot => {
+            tally.missed = tally.missed.iter().copied().map(cause).collect();
         }
         _ => {}
     }
@@ -92,6 +109,10 @@ mod tests {
             };
             assert_eq!(since_start(over(reason, 1), started, &spec), over(expected, blamed));
             assert_eq!(since_start(closed(reason, 1), started, &spec), closed(expected, blamed));
+            let switched =
+                if slot == 40 && kind == DutyKind::SyncMessage { Reason::Switch } else { expected };
+            assert_eq!(at_switch(over(expected, 0), Some(Slot(40))), over(switched, 0));
+            assert_eq!(at_switch(closed(expected, 0), Some(Slot(40))), closed(switched, 0));
         }
     }
 }

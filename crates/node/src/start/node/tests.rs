@@ -38,7 +38,7 @@ async fn end_after(act: impl AsyncFnOnce(&Node, &CancellationToken)) -> Result<(
     let restart = RestartRequest::new(shutdown.clone());
     let node = Node::start(&config, setup, chain, registry, (&restart, &shutdown)).await?;
     act(&node, &shutdown).await;
-    tokio::time::timeout(Duration::from_secs(120), node.run(shutdown)).await.expect("the node ends")
+    tokio::time::timeout(Duration::from_secs(120), node.run(shutdown, &restart)).await.expect("the node ends")
 }
 
 #[track_caller]
