@@ -65,8 +65,9 @@ pub fn create(options: &Options, secrets: Secrets, randomness: Randomness<'_>) -
         .enumerate()
         .map(|(position, secret)| {
             let shares = distribute_shares(secret, threshold, &mut nodes, randomness)?;
-            // Relays already have a registration of an existing key and ignore an older one.
-            let registered_at = if with_deposits { options.network.genesis_time } else { options.timestamp };
+            // Relays already have a registration of an existing key and ignore an older one. They refuse one from before the genesis.
+            let registered_at =
+                options.network.genesis_time.max(if with_deposits { 0 } else { options.timestamp });
             validator(
                 &definition,
                 &options.network,

@@ -215,6 +215,17 @@ fn registrations_carry_the_gas_limit_and_genesis_time() {
 }
 
 #[test]
+fn a_split_key_registers_at_the_time_of_the_split_but_not_before_the_genesis() {
+    for (timestamp, expected) in [(1_795_246_000, 1_795_246_000), (1_742_213_399, 1_742_213_400)] {
+        let options = Options { timestamp, ..options(4) };
+        let created =
+            create(&options, Secrets::Existing(vec![secret(7)]), &mut randomness(2)).expect("good options");
+        let registration = created.lock.validators[0].builder_registration.expect("v1.10 has one");
+        assert_eq!(registration.message.timestamp, expected);
+    }
+}
+
+#[test]
 fn an_unknown_network_is_accepted() {
     let network = Network {
         name: "devnet".into(),
