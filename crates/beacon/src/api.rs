@@ -237,10 +237,11 @@ pub(crate) fn is_already_known(message: &str) -> bool {
 }
 
 /// Whether an error message may mean that the beacon node is importing the submitted block from the network. Lodestar says
-/// `REPEAT_PROPOSAL` also of a conflicting block, and `duplicate column index` as soon as one column has arrived.
+/// `REPEAT_PROPOSAL` also of a conflicting block, and `duplicate column index` as soon as one column has arrived. Flashbots' relay says
+/// `already delivered` to the later of two simultaneous requests, but also of a conflicting block.
 pub(crate) fn may_be_importing(message: &str) -> bool {
     let letters = letters(message);
-    ["repeatproposal", "duplicatecolumnindex"].iter().any(|words| letters.contains(words))
+    ["repeatproposal", "duplicatecolumnindex", "alreadydelivered"].iter().any(|words| letters.contains(words))
 }
 
 /// Whether an error message means that the validator is already exiting.

@@ -88,7 +88,7 @@ async fn a_slow_beacon_node_does_not_stop_retries_at_another() {
 }
 
 #[tokio::test]
-async fn a_block_that_lodestar_may_be_importing_counts_as_published_only_once_it_has_that_root() {
+async fn a_block_that_a_beacon_node_may_be_importing_counts_as_published_only_once_it_has_that_root() {
     let check = async |message| {
         let refusal = (StatusCode::INTERNAL_SERVER_ERROR, message);
         let (root, asked) = (block().block_root(), Arc::new(AtomicUsize::new(0)));
@@ -108,6 +108,7 @@ async fn a_block_that_lodestar_may_be_importing_counts_as_published_only_once_it
     };
     tokio::join!(
         check(r#"{"code":500,"message":"BLOCK_ERROR_REPEAT_PROPOSAL"}"#),
+        check(r#"{"code":500,"message":"payload for this slot was already delivered (race): recv 400"}"#),
         check(
             r#"{"code":500,"message":"Cannot addColumn to BlockInputColumns with duplicate column index"}"#
         ),
