@@ -34,6 +34,22 @@ fn a_stored_history_reads_the_same_as_text_json_and_csv() {
 }
 
 #[test]
+fn stored_checks_of_fees_read_the_same_and_name_the_leader() {
+    let directory = directory(include_bytes!("report/with-fees.sqlite"));
+    let printed = |format: &[&str]| {
+        report(&directory, &[&["--from=2026-12-29", "--to=2026-12-29"], format].concat()).well().stdout
+    };
+    assert_eq!(printed(&["--csv", "fees"]), include_str!("report/fees.csv").replace('\n', "\r\n"));
+    let text = printed(&[]);
+    assert!(
+        text.contains("On the chain, 2 blocks paid the fee recipient; 2 DID NOT, or too little;"),
+        "{text}"
+    );
+    let line = text.lines().find(|line| line.starts_with("  Slot 83, diverted: ")).expect("a line");
+    assert!(line.ends_with("It was chosen by operator 1 (hidden-guard)."), "{line}");
+}
+
+#[test]
 fn wrong_days_and_a_missing_or_damaged_history_are_refused_with_their_cause() {
     let whole = directory(HISTORY);
     report(&whole, &["--from=2026-01-02", "--to=2026-01-01"]).refused(&["--from 2026-01-02 is after"]);
