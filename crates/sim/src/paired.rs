@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use duty::{ConsensusRules, Duty, DutyKind, Notice, Reason, Seat, Time};
+use eth::Slot;
 use qbft::Kind;
 
 use crate::byzantine::Liar;
@@ -58,7 +59,8 @@ pub enum Difference {
     SlowLines,
     /// The old rules have waited for a slow leader's block, and the new ones have decided none.
     SlowLeader,
-    /// The honest nodes complete the duty only after the faults have ended, also under the old rules.
+    /// The honest nodes complete the duty only after the faults have ended, also under the old rules. Or it is the aggregate of an
+    /// attestation that lacked working nodes.
     Outage,
     /// It completes only under the old rules, and no exception applies.
     Lost,
@@ -253,12 +255,23 @@ impl Finished {
         match duty.kind {
             _ if !unaided.published_during_faults.contains(&(duty, seat)) => Some(Difference::Outage),
             DutyKind::Attester => None,
+            DutyKind::Aggregator if self.has_waited_out_an_outage(unaided, duty.slot) => {
+                Some(Difference::Outage)
+            }
             _ if self.slots_with_slow_lines.contains(&duty.slot.0) => Some(Difference::SlowLines),
             DutyKind::Proposer if self.decided_at(duty).is_none() => {
                 unaided.decided_at(duty).is_some_and(is_slow).then_some(Difference::SlowLeader)
             }
             _ => None,
         }
+    }
+
+    /// Whether the old rules had no quorum for the slot's attestation until aggregates were due, and these had none until the faults ended.
+    fn has_waited_out_an_outage(&self, unaided: &Finished, slot: Slot) -> bool {
+        let (attestation, spec) = (attesting(slot.0), &self.world.spec);
+        let due = Time(spec.slot_start_ns(slot) + spec.aggregate_due_ns(slot));
+        unaided.decided_at(attestation).is_some_and(|at| at > due)
+            && self.published_during_faults.iter().all(|(published, _)| *published != attestation)
     }
 
     /// What has become of a duty that the old rules have completed. A duty shares the exception of the one that it builds on.

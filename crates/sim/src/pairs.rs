@@ -80,7 +80,7 @@ fn table(counts: &BTreeMap<Difference, u64>) -> String {
         (Difference::LiarLed, "had only seconds, and a liar has led one of their rounds"),
         (Difference::SlowLines, "had lines that were slower than patience"),
         (Difference::SlowLeader, "had a slow leader, and no quicker one after it"),
-        (Difference::Outage, "had too few working nodes until the faults ended"),
+        (Difference::Outage, "had too few working nodes"),
         (Difference::Lost, "are lost without such a reason"),
     ];
     let row = |(difference, text)| format!("{:>8} duties {text}", counts.get(&difference).unwrap_or(&0));

@@ -59,3 +59,10 @@ fn a_payload_attestation_that_no_rules_complete_before_the_faults_end_counts_as_
     let comparison = paired::compare(&paired::plan(794)).expect("all invariants hold");
     assert!(comparison.lost.is_empty(), "{comparison:?}");
 }
+
+#[test]
+fn the_aggregate_of_an_attestation_that_waits_out_two_faulty_nodes_of_four_counts_as_an_outage() {
+    let comparison = paired::compare(&paired::plan(930)).expect("all invariants hold");
+    assert!(comparison.lost.is_empty(), "{comparison:?}");
+    assert_eq!(comparison.counts.get(&Difference::Outage), Some(&2), "{comparison:?}");
+}
