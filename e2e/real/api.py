@@ -2,6 +2,7 @@
 
 import json
 import urllib.request
+from collections.abc import Iterator
 from typing import Any
 
 
@@ -9,7 +10,7 @@ def request(url: str, body: Any = None) -> Any:
     data = None if body is None else json.dumps(body).encode()
     headers = {"Content-Type": "application/json", "Accept": "application/json"}
     with urllib.request.urlopen(urllib.request.Request(url, data, headers), timeout=30) as answer:
-        return json.load(answer)
+        return json.loads(answer.read() or "null")
 
 
 def execution(url: str, method: str, *params: Any) -> Any:
@@ -31,6 +32,13 @@ class Beacon:
 
     def ask(self, path: str, body: Any = None) -> Any:
         return request(f"{self.url}/eth/{path}", body)["data"]
+
+    def events(self, topic: str) -> Iterator[Any]:
+        asked = urllib.request.Request(
+            f"{self.url}/eth/v1/events?topics={topic}", headers={"Accept": "text/event-stream"}
+        )
+        with urllib.request.urlopen(asked) as stream:
+            yield from (json.loads(line[5:]) for line in stream if line.startswith(b"data:"))
 
     def roots_since(self, slot: int) -> dict[int, str]:
         """The head's ancestors by slot. Asked for a slot, Prysm may answer with a block that was orphaned."""

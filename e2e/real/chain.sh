@@ -1,6 +1,7 @@
 # shellcheck shell=bash disable=SC2034,SC2154
 # A chain on which nothing is ours, for machines.sh: three sites, each with geth and a beacon node. Sites 0 and 2 have Prysm, and
-# site 1 has Lodestar. The validators of the genesis run on Prysm's validator client at site 0, which also judges and never fails.
+# site 1 has Lodestar if LODESTAR is set. The validators of the genesis run on Prysm's validator client at site 0, which also judges and
+# never fails. A script may set `preset`, and more flags of Prysm in `prysm_flags`.
 for tool in jq curl nft; do command -v $tool >/dev/null || { echo "install $tool" >&2; exit 2; }; done
 
 # shellcheck source=genesis.sh
@@ -8,9 +9,8 @@ for tool in jq curl nft; do command -v $tool >/dev/null || { echo "install $tool
 chain_dir=$(realpath "${CHAIN:-$dir}")
 if [ -z "${CHAIN:-}" ]; then
   : "${PRYSM_BEACON:?set it to the program of the Prysm beacon node}" "${PRYSMCTL:?set it to the program prysmctl}"
-  : "${PRYSM:?set it to the program of the Prysm validator client}" "${LODESTAR:?set it to the command that runs the Lodestar CLI}"
   [ ! -e "$dir/hub/settings" ] || { echo "$dir has a chain already: name another DIR, or name it as CHAIN" >&2; exit 2; }
-  read -ra lodestar <<< "$LODESTAR"
+  read -ra lodestar <<< "${LODESTAR:-}"
   install_wallet
   slot=${SLOT:-8} solo=${SOLO:-32} genesis=$(($(date +%s) + ${DELAY:-45})) sites=$name
   # Another run on this chain starts its programs again after a fault.
@@ -20,7 +20,7 @@ unset LODESTAR # it takes each variable of that prefix for a flag
 # shellcheck source=/dev/null
 . "$chain_dir/hub/settings"
 
-epoch_slots=8 pause=1
+pause=1
 epoch=$((epoch_slots * slot))
 site=(10.77.0.110 10.77.0.111 10.77.0.112)
 judging=http://${site[0]}:5052
@@ -56,12 +56,14 @@ start_part() { # PART SITE COMMAND…
 
 start_execution() { # SITE
   start_part execution "$1" "$GETH" "${geth_flags[@]}" --datadir geth --nat "extip:${site[$1]}" --authrpc.jwtsecret ../hub/jwt \
-    --http.addr "${site[$1]}" --http.api eth,net,admin
+    --http.addr "${site[$1]}" --http.api eth,net,admin,testing
 }
+
+has_lodestar() { [ "$1" = 1 ] && [ ${#lodestar[@]} -gt 0 ]; } # SITE
 
 start_beacon() { # SITE
   local fees=0x00000000000000000000000000000000000000cc other direct=()
-  if [ "$1" = 1 ]; then
+  if has_lodestar "$1"; then
     # It scores no peers, and Prysm trusts its own: under load they would ban each other.
     start_part beacon 1 "${lodestar[@]}" beacon --preset minimal --network dev --paramsFile "$config" --dataDir lodestar \
       --genesisStateFile ../hub/genesis.ssz --execution.urls http://127.0.0.1:8551 --jwtSecret ../hub/jwt \
@@ -80,7 +82,7 @@ start_beacon() { # SITE
       --chain-config-file "$config" --genesis-state ../hub/genesis.ssz --contract-deployment-block 0 \
       --execution-endpoint http://127.0.0.1:8551 --jwt-secret ../hub/jwt --http-host "${site[$1]}" --http-port 5052 \
       --bootstrap-node= --disable-quic --p2p-local-ip "${site[$1]}" --p2p-host-ip "${site[$1]}" --p2p-tcp-port 9000 \
-      --p2p-priv-key p2p-key "${direct[@]}" \
+      --p2p-priv-key p2p-key "${direct[@]}" "${prysm_flags[@]}" \
       --min-sync-peers 1 --minimum-peers-per-subnet 1 --subscribe-all-subnets --supernode --suggested-fee-recipient $fees
   fi
 }
@@ -101,30 +103,39 @@ introduce() { # SITE OTHER
   local id address=/ip4/${site[$2]}/tcp/9000
   geth_call "$1" admin_addPeer "$(geth_call "$2" admin_nodeInfo | jq .result.enode)" || true
   id=$(ask "$2" eth/v1/node/identity | jq --raw-output .data.peer_id) || return 0
-  if [ "$1" = 1 ]; then
+  if has_lodestar "$1"; then
     ask 1 "eth/v1/lodestar/connect_peer?peerId=$id&multiaddr=$address" -X POST || true
   else
     ask "$1" prysm/v1/node/trusted_peers --json "{\"addr\": \"$address/p2p/$id\"}" || true
   fi
 }
-site_works() { # SITE
+site_has_peers() { # SITE
   local other
   if [ "$(ask "$1" eth/v1/node/peer_count | jq --raw-output .data.connected)" != 2 ]; then
     for other in 0 1 2; do [ "$other" = "$1" ] || { introduce "$1" $other; introduce $other "$1"; } >/dev/null; done
     return 1
   fi
+}
+site_works() { # SITE
+  site_has_peers "$1" || return 1
   [ "$(ask "$1" eth/v1/node/syncing | jq --argjson slot "$(present_slot)" \
     '.data | (.is_optimistic or .el_offline or ($slot > 0 and .is_syncing) | not) and (.head_slot | tonumber) >= $slot - 1')" = true ]
 }
 
-start_chain() {
-  [ -z "${CHAIN:-}" ] || return 0
+start_sites() {
   local i
   for i in 0 1 2; do add_host "site$i" "${site[i]}"; done
   chain_config 4 >"$config"
   make_genesis "$dir/hub" "$solo" "$dir"/site{0,1,2}/geth >"$dir/hub/log" 2>&1
   for i in 0 1 2; do "$python" -B "$here/real/identity.py" "$dir/site$i" >"$dir/site$i/peer-id"; done
   for i in 0 1 2; do start_execution $i; start_beacon $i; done
+}
+
+start_chain() {
+  [ -z "${CHAIN:-}" ] || return 0
+  : "${PRYSM:?set it to the program of the Prysm validator client}"
+  local i
+  start_sites
   start_part solo 0 "$PRYSM" --accept-terms-of-use --disable-monitoring --datadir solo --chain-config-file "$config" \
     --interop-num-validators "$solo" --suggested-fee-recipient 0x00000000000000000000000000000000000000cc
   for i in 0 1 2; do wait_for 180 "site $i with its peers" site_works $i; done
