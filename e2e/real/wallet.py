@@ -54,11 +54,20 @@ class Wallet:
         self.nonce += 1
         return [*fields, *self.key.sign_msg_hash(keccak(kind + rlp.encode(fields))).vrs]
 
+    def receipt(self, transaction: str) -> Any:
+        try:
+            return execution(self.clients[0], "eth_getTransactionReceipt", transaction)
+        except RuntimeError as error:
+            # This is geth's answer until the chain has its first block.
+            if "indexing is in progress" in str(error):
+                return None
+            raise
+
     def transact(self, calls: list[tuple[str, int, bytes]]) -> None:
         raw = [b"\2" + rlp.encode(self.signed(b"\2", *call)) for call in calls]
         for sent in [execution(self.clients[0], "eth_sendRawTransaction", f"0x{each.hex()}") for each in raw]:
             until = time.time() + 300
-            while not (receipt := execution(self.clients[0], "eth_getTransactionReceipt", sent)):
+            while not (receipt := self.receipt(sent)):
                 if time.time() > until:
                     sys.exit(f"no block has the transaction {sent}")
                 time.sleep(1)
