@@ -165,7 +165,10 @@ fn stopped_at<'a>(
         Phase::DecidedWithoutValue { .. } => Reason::Undecided.into(),
         Phase::Decided(PermitStatus::Refused(reason) | PermitStatus::Withheld(reason)) => (*reason).into(),
         Phase::Decided(PermitStatus::NotAsked) => decided(duty, seat, agreement, progress).into(),
-        Phase::Decided(PermitStatus::Asked) => Reason::LedgerUnavailable.into(),
+        // A permit that was withheld until the last moment has left the ledger no time.
+        Phase::Decided(PermitStatus::Asked) => {
+            state.withheld_too_long.unwrap_or(Reason::LedgerUnavailable).into()
+        }
         Phase::Decided(PermitStatus::Unavailable { refusal, .. }) => {
             MissCause { reason: Reason::LedgerUnavailable, refusal: Some(refusal) }
         }

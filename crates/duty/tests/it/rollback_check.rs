@@ -144,6 +144,22 @@ fn a_client_is_not_blamed_for_a_permit_that_came_when_it_had_been_turned_away() 
 }
 
 #[test]
+fn the_ledger_is_not_blamed_for_a_permit_that_was_withheld_too_long() {
+    for (slot, reason) in [(10, Reason::LedgerUnavailable), (11, Reason::LedgerUnwitnessed)] {
+        let mut node = doubtful();
+        node.at(10, 4_000);
+        let value = node.vote(10, 0);
+        node.decided(DUTY, &value);
+        node.at(slot, 5_000);
+        (1..=2).for_each(|peer| _ = tells(&mut node, peer, [(key(1), voted(1))]));
+        let unanswered = node.step(Input::FastForwarded(Ok(vec![])));
+        assert_eq!(unanswered.permits().len(), 1);
+        let reported = node.wake_through(node.time(21, 0)).reported(DUTY);
+        assert_eq!(reported.into_values().collect::<Vec<_>>(), [Some(reason); 2]);
+    }
+}
+
+#[test]
 fn a_peer_that_cannot_tell_is_neither_waited_for_nor_asked_again_until_it_reconnects() {
     let mut node = doubtful();
     for nobody in [0, 4] {
