@@ -16,7 +16,7 @@ pub(crate) use verifier::{Entry, Verifier, is_sound};
 use blst::min_pk;
 
 use crate::signature::is_identity;
-use crate::{PublicKey, Signature};
+use crate::{HashedMessage, PublicKey, Signature};
 
 /// A signature with its claimed key and root.
 #[derive(Clone, Copy, Debug)]
@@ -35,6 +35,14 @@ pub struct Claim<'a> {
 /// bytes from a source of cryptographic randomness, new for every call: an attacker who can predict it can make two
 /// invalid signatures cancel out.
 pub fn verify_batch(claims: &[Claim<'_>], seed: [u8; 32]) -> Vec<Option<Signature>> {
+    verify_batch_with_hashes(claims, seed).into_iter().map(|valid| Some(valid?.0)).collect()
+}
+
+/// [`verify_batch`], and with each valid signature the hash of its root, which a later combination need not compute again.
+pub fn verify_batch_with_hashes(
+    claims: &[Claim<'_>],
+    seed: [u8; 32],
+) -> Vec<Option<(Signature, HashedMessage)>> {
     let mut verifier = Verifier::new(Some(Coefficients::new(seed)));
     let entries: Vec<Option<Entry>> = claims
         .iter()
@@ -47,8 +55,8 @@ pub fn verify_batch(claims: &[Claim<'_>], seed: [u8; 32]) -> Vec<Option<Signatur
     let points: Vec<Entry> = entries.iter().flatten().copied().collect();
     let mut verdicts = verifier.judge_unchecked(&points).into_iter();
     let verified = |entry: Option<Entry>| {
-        let Entry { signature, .. } = entry?;
-        (verdicts.next()?).then_some(Signature(signature))
+        let Entry { signature, message, .. } = entry?;
+        (verdicts.next()?).then(|| (Signature(signature), verifier.hash(message)))
     };
     entries.into_iter().map(verified).collect()
 }

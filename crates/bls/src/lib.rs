@@ -47,7 +47,9 @@ mod session;
 mod sharing;
 mod signature;
 
-pub use batch::{Claim, CompressedSharing, decode_keys, decode_sharings, verify_batch};
+pub use batch::{
+    Claim, CompressedSharing, decode_keys, decode_sharings, verify_batch, verify_batch_with_hashes,
+};
 pub use combine::{Item, NotEnough, Outcome, combine, combine_batch};
 pub use dealing::{Commitment, Polynomial};
 pub use error::{Defect, Error};

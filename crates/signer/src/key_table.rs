@@ -48,8 +48,8 @@ struct StoredKeys {
 #[derive(Debug)]
 struct Decoded {
     signature: Signature,
-    /// The root that was signed and its point, if the signature was made here. Hashing takes as long as signing.
-    message: Option<Arc<(Root, HashedMessage)>>,
+    /// The root that was signed and its point. Hashing takes as long as signing.
+    message: Arc<(Root, HashedMessage)>,
 }
 
 /// The public keys of one validator.
@@ -128,7 +128,7 @@ impl KeyTable {
         share: ShareIndex,
     ) -> SignatureBytes {
         self.trust([(key, share, message.0, bytes)]);
-        self.keep([(bytes, Decoded { signature, message: Some(message) })]);
+        self.keep([(bytes, Decoded { signature, message })]);
         bytes
     }
 
@@ -162,10 +162,15 @@ impl KeyTable {
     fn verify_each(&self, items: &[&Verify]) -> Vec<bool> {
         let claims: Vec<Option<Claim<'_>>> = items.iter().map(|item| self.claim(item)).collect();
         let known: Vec<Claim<'_>> = claims.iter().flatten().copied().collect();
-        let mut verdicts = bls::verify_batch(&known, batch_seed()).into_iter();
+        let mut verdicts = bls::verify_batch_with_hashes(&known, batch_seed()).into_iter();
+        let mut messages = BTreeMap::new();
         let is_good = |(item, claim): (&&Verify, &Option<Claim<'_>>)| {
-            let Some(signature) = claim.and_then(|_| verdicts.next()?) else { return false };
-            self.keep(item.share.map(|_| (item.signature, Decoded { signature, message: None })));
+            let Some((signature, hashed)) = claim.and_then(|_| verdicts.next()?) else { return false };
+            if item.share.is_some() {
+                let root = item.signing_root;
+                let message = Arc::clone(messages.entry(root).or_insert_with(|| Arc::new((root, hashed))));
+                self.keep([(item.signature, Decoded { signature, message })]);
+            }
             true
         };
         items.iter().zip(&claims).map(is_good).collect()
@@ -218,8 +223,8 @@ impl KeyTable {
             let known = self.decoded.lock().remove(bytes);
             let partial = known.as_ref().map(|known| PartialSignature::new(*share, known.signature));
             // The result is verified for the item's root, whatever this signature was made for.
-            message = message
-                .or(known.and_then(|known| known.message).filter(|message| message.0 == item.signing_root));
+            message =
+                message.or(known.map(|known| known.message).filter(|message| message.0 == item.signing_root));
             match partial.map_or_else(|| PartialSignature::from_bytes(*share, bytes.as_bytes()), Ok) {
                 Ok(partial) => partials.push(partial),
                 Err(_) => malformed.push(*share),

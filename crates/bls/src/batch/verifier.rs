@@ -69,6 +69,11 @@ impl<'a> Verifier<'a> {
         })
     }
 
+    /// The hash of the message with that number.
+    pub(crate) fn hash(&self, message: usize) -> HashedMessage {
+        HashedMessage(self.hashes[message])
+    }
+
     /// Whether all entries hold, in one check.
     pub(crate) fn all_hold(&mut self, entries: &[Entry]) -> bool {
         match (entries, &mut self.coefficients) {

@@ -179,16 +179,28 @@ impl Curve for G2 {
     }
 }
 
-/// A third of a point of the subgroup, for half the time of a multiplication. It is the only division in a cluster of four.
+/// A third of a point of the subgroup, for a third of the time of a multiplication. It is the only division in a cluster of four.
 ///
 /// The curve's parameter is x = −z, and ψ multiplies by it. The group's order is (x − 1)·(x³ + x²) + 1, so one over z + 1 is x³ + x².
 /// And z + 1 is a multiple of 3.
 fn third(point: &blst_p2) -> blst_p2 {
-    const FACTOR: u64 = (Z + 1) / 3;
-    let mut multiple = blst_p2::default();
-    // SAFETY: reads one point and eight bytes of scalar, of which 63 bits count; writes one point.
-    unsafe { blst_p2_mult(&mut multiple, point, FACTOR.to_le_bytes().as_ptr(), FACTOR.ilog2() as usize + 1) };
+    let multiple = times_third_of_z_plus_one(point);
     psi(&psi(&sum(&psi(&multiple), &multiple)))
+}
+
+/// The factor repeats the byte 0x55, so it takes eleven additions.
+fn times_third_of_z_plus_one(point: &blst_p2) -> blst_p2 {
+    const _: () = assert!((Z + 1) / 3 == 0x4600_5555_5555_aaab);
+    let shifted = |point: &blst_p2, bits: u32| (0..bits).fold(*point, |point, _| G2::double(&point));
+    let x05 = sum(&shifted(point, 2), point);
+    let x0a = shifted(&x05, 1);
+    let x14 = shifted(&x0a, 1);
+    let x28 = shifted(&x14, 1);
+    let x46 = sum(&sum(&x28, &x14), &x0a);
+    let x55 = sum(&shifted(&x28, 1), &x05);
+    // 0xaa is 0x55 one bit higher.
+    let half = [16, 8, 8, 8, 7, 8].into_iter().fold(x46, |high, bits| sum(&shifted(&high, bits), &x55));
+    sum(&shifted(&half, 1), point)
 }
 
 /// The endomorphism ψ (Galbraith and Scott, 2008): the conjugates of the coordinates, each times a constant.

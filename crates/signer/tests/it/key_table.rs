@@ -182,3 +182,24 @@ fn signatures_of_a_message_signed_here_combine_for_its_root_and_for_no_other() {
         assert_eq!((outcome.signature, outcome.culprits.len()), expected);
     }
 }
+
+/// The same for the points that a verification has computed, of several roots in one batch.
+#[test]
+fn verified_signatures_combine_for_their_root_and_for_no_other() {
+    let cluster = cluster();
+    let roots = [Root([9; 32]), Root([8; 32])];
+    let partials =
+        |root| cluster.shares[..3].iter().map(|(share, secret)| (*share, sign(secret, root))).collect();
+    let own =
+        |root| Verify { signing_root: root, ..cluster.verify(Some(0), sign(&cluster.shares[0].1, root)) };
+    for root in roots {
+        for signing_root in roots {
+            assert_eq!(cluster.table.verify(&roots.map(own)), [true; 2]);
+            let item = Combine { key: cluster.key, signing_root, partials: partials(root) };
+            let outcome = cluster.table.combine(&[item]).remove(0);
+            let expected =
+                if signing_root == root { (Some(sign(&cluster.secret, root)), 0) } else { (None, 3) };
+            assert_eq!((outcome.signature, outcome.culprits.len()), expected);
+        }
+    }
+}
