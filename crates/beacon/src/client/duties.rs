@@ -1,7 +1,7 @@
 //! Duties of an epoch.
 
 use eth::{AttesterDuty, Epoch, ProposerDuty, Root, SyncDuty, ValidatorIndex};
-use serde_json::Value;
+use serde_json::value::RawValue;
 
 use super::Client;
 use super::call::{Call, Limits, json_body};
@@ -96,7 +96,7 @@ impl Client {
         name: &'static str,
         path: String,
         body: Option<bytes::Bytes>,
-    ) -> Result<Value, Error> {
+    ) -> Result<Box<RawValue>, Error> {
         let call = match body {
             Some(body) => Call::ask_json(&self.inner.config, name, path, body, Limits::DUTIES),
             None => self.get(name, path, Limits::DUTIES),

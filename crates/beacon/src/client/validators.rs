@@ -6,6 +6,7 @@ use std::time::Duration;
 use eth::{Epoch, PublicKeyBytes, ValidatorIndex};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
 use super::call::{Call, Limits, json_body};
@@ -144,7 +145,7 @@ impl Client {
 
 impl Client {
     /// One validator, exactly as the beacon node sends it.
-    pub(crate) async fn validator_json(&self, state: &str, id: &str) -> Result<Value, Error> {
+    pub(crate) async fn validator_json(&self, state: &str, id: &str) -> Result<Box<RawValue>, Error> {
         let path = format!("/eth/v1/beacon/states/{state}/validators/{id}");
         self.first(self.get("validator", path, Limits::HEADER), read::json).await
     }

@@ -9,14 +9,14 @@ use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use eth::{Epoch, ValidatorIndex};
-use serde_json::Value;
+use serde_json::value::RawValue;
 
 use super::request::{json, media_type, parse, whole};
 use super::{ApiError, App, Backend};
 use crate::api::{LIST_BODY_MAX, MediaType};
 use crate::client::json_body;
 
-type Answer = Result<Json<Value>, ApiError>;
+type Answer = Result<Json<Box<RawValue>>, ApiError>;
 
 /// `POST /eth/v1/validator/duties/attester/{epoch}`
 pub(crate) async fn attester<B: Backend>(
@@ -88,9 +88,7 @@ impl<B: Backend> App<B> {
     ) -> Answer {
         let epoch: Epoch = parse(epoch, "epoch")?;
         let mut answer = self.client.answer_json(name, format!("/eth/{path}/{epoch}"), body).await?;
-        if let Some(duties) = answer.get_mut("data").and_then(Value::as_array_mut) {
-            self.shares.use_share_keys(duties, "/pubkey", &BTreeSet::new());
-        }
+        self.shares.use_share_keys(&mut answer, &["data", "pubkey"], &BTreeSet::new());
         Ok(Json(answer))
     }
 }

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bls::ShareIndex;
 use cluster::{GroupKey, ShareKey};
-use eth::PublicKeyBytes;
-use serde_json::Value;
+use serde_json::value::RawValue;
 
 use super::ApiError;
 
@@ -75,21 +74,29 @@ impl Shares {
         Err(ApiError::bad_request(message))
     }
 
-    /// Replaces group keys by share keys, in each `entry` the value at `pointer`. Keys in `requested` stay: the client
-    /// asked for them as group keys.
+    /// Replaces the group keys at the end of `path` by share keys. Keys in `requested` stay: the client asked for them as group
+    /// keys. The JSON stays text, because its tree would take five times the memory.
     pub(crate) fn use_share_keys(
         &self,
-        entries: &mut [Value],
-        pointer: &str,
+        json: &mut Box<RawValue>,
+        path: &[&str],
         requested: &BTreeSet<GroupKey>,
     ) {
-        for entry in entries {
-            let Some(Value::String(text)) = entry.pointer_mut(pointer) else { continue };
-            let Ok(group) = text.parse::<PublicKeyBytes>().map(GroupKey) else { continue };
-            if let Some(share) = self.share_of(&group).filter(|_| !requested.contains(&group)) {
-                *text = share.to_string();
+        let text = json.get();
+        let (mut changed, mut copied) = (String::with_capacity(text.len()), 0);
+        visit(json, path, &mut |key| {
+            let group =
+                serde_json::from_str(key.get()).ok().and_then(|key: String| key.parse().ok()).map(GroupKey);
+            let wanted = group.filter(|group| !requested.contains(group));
+            if let Some(share) = wanted.and_then(|group| self.share_of(&group)) {
+                let start = key.get().as_ptr().addr() - text.as_ptr().addr();
+                changed.push_str(&text[copied..start]);
+                changed.push_str(&format!("\"{share}\""));
+                copied = start + key.get().len();
             }
-        }
+        });
+        changed.push_str(&text[copied..]);
+        *json = RawValue::from_string(changed).expect("only strings were replaced, by strings");
     }
 
     /// The ids that are group keys of this cluster.
@@ -99,8 +106,22 @@ impl Shares {
     }
 }
 
+/// Visits the values at the end of a path of field names, in the order of the text. A list on the way stands for each of its objects.
+fn visit<'a>(json: &'a RawValue, path: &[&str], found: &mut impl FnMut(&'a RawValue)) {
+    let Some((name, rest)) = path.split_first() else { return found(json) };
+    let objects: Vec<&RawValue> = serde_json::from_str(json.get()).unwrap_or_else(|_| vec![json]);
+    for object in objects {
+        let fields: BTreeMap<String, &RawValue> = serde_json::from_str(object.get()).unwrap_or_default();
+        if let Some(field) = fields.get(*name) {
+            visit(field, rest, found);
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use eth::PublicKeyBytes;
+
     use super::*;
 
     #[test]
@@ -113,16 +134,26 @@ mod tests {
         );
         assert_eq!(shares.to_group_id(&group.to_string()), group.to_string());
         assert_eq!(shares.to_group_id("17"), "17");
-        let entry = |key: PublicKeyBytes| serde_json::json!({ "validator": { "pubkey": key } });
-        let mut entries = [entry(group), entry(other), serde_json::json!({ "validator": 3 })];
-        shares.use_share_keys(&mut entries, "/validator/pubkey", &BTreeSet::new());
-        assert_eq!(entries, [entry(share), entry(other), serde_json::json!({ "validator": 3 })]);
-        let mut entries = [entry(group)];
-        shares.use_share_keys(
-            &mut entries,
-            "/validator/pubkey",
-            &shares.requested_groups(&[group.to_string()]),
-        );
-        assert_eq!(entries, [entry(group)], "requested by its group key");
+        let translated = |text: &str, requested: &BTreeSet<GroupKey>| {
+            let mut json = RawValue::from_string(text.to_owned()).expect("it is JSON");
+            shares.use_share_keys(&mut json, &["data", "pubkey"], requested);
+            json.get().to_owned()
+        };
+        let answer = |key: &str| {
+            format!(
+                r#"{{"é": 1e400, "data": [{{"pubkey": "{key}"}}, 3, {{"pubkey":"{other}"}}, {{"pubkey":7}},
+                {{"other":"{group}","pubkey":"{key}"}}, [{{"pubkey":"{group}"}}]], "pubkey":"{group}"}}"#
+            )
+        };
+        let (of_group, of_share) = (answer(&group.to_string()), answer(&share.to_string()));
+        assert_eq!(translated(&of_group, &BTreeSet::new()), of_share);
+        let escaped = answer(&group.to_string().replace('x', r"\u0078"));
+        assert_eq!(translated(&escaped, &BTreeSet::new()), of_share);
+        let requested = shares.requested_groups(&[group.to_string()]);
+        assert_eq!(translated(&of_group, &requested), of_group, "requested by its group key");
+        let deep = format!(r#"{{"data":{}{}}}"#, "[".repeat(100_000), "]".repeat(100_000));
+        for without_keys in [r#"{"data":null}"#, "7", &deep] {
+            assert_eq!(translated(without_keys, &BTreeSet::new()), without_keys);
+        }
     }
 }

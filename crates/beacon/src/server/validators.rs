@@ -8,16 +8,13 @@ use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::http::uri::Uri;
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::value::RawValue;
 
 use super::request::{Query, json, media_type, plain_id, whole};
 use super::{ApiError, App, Backend};
 use crate::api::{LIST_BODY_MAX, MediaType};
 use crate::client::{Limits, ValidatorList, ValidatorQuery};
 use crate::error::{Error, Problem};
-
-/// Where an entry has its key.
-const PUBKEY: &str = "/validator/pubkey";
 
 #[derive(Deserialize)]
 struct ValidatorsRequest {
@@ -32,7 +29,7 @@ pub(crate) async fn by_query<B: Backend>(
     State(app): State<Arc<App<B>>>,
     Path(state): Path<String>,
     uri: Uri,
-) -> Result<Json<ValidatorList<Value>>, ApiError> {
+) -> Result<Json<ValidatorList<Box<RawValue>>>, ApiError> {
     let query = Query::of(&uri);
     app.validators(&state, &query.list("id"), query.list("status")).await
 }
@@ -43,7 +40,7 @@ pub(crate) async fn by_body<B: Backend>(
     Path(state): Path<String>,
     headers: HeaderMap,
     body: Body,
-) -> Result<Json<ValidatorList<Value>>, ApiError> {
+) -> Result<Json<ValidatorList<Box<RawValue>>>, ApiError> {
     media_type(&headers, &[MediaType::Json])?;
     let body = whole(body, LIST_BODY_MAX, app.config.body_timeout).await?;
     let ValidatorsRequest { ids, statuses } = json(&body)?;
@@ -54,15 +51,13 @@ pub(crate) async fn by_body<B: Backend>(
 pub(crate) async fn one<B: Backend>(
     State(app): State<Arc<App<B>>>,
     Path((state, id)): Path<(String, String)>,
-) -> Result<Json<Value>, ApiError> {
+) -> Result<Json<Box<RawValue>>, ApiError> {
     let ids = std::slice::from_ref(&id);
     app.shares.refuse_other_nodes_shares(ids)?;
     let requested = app.shares.requested_groups(ids);
     let asked = app.shares.to_group_id(plain_id(&id, "validator id")?);
     let mut answer = app.client.validator_json(plain_id(&state, "state id")?, &asked).await?;
-    if let Some(entry) = answer.get_mut("data") {
-        app.shares.use_share_keys(std::slice::from_mut(entry), PUBKEY, &requested);
-    }
+    app.shares.use_share_keys(&mut answer, &["data", "validator", "pubkey"], &requested);
     Ok(Json(answer))
 }
 
@@ -72,7 +67,7 @@ impl<B: Backend> App<B> {
         state: &str,
         ids: &[String],
         statuses: Vec<String>,
-    ) -> Result<Json<ValidatorList<Value>>, ApiError> {
+    ) -> Result<Json<ValidatorList<Box<RawValue>>>, ApiError> {
         let state = plain_id(state, "state id")?.to_owned();
         self.shares.refuse_other_nodes_shares(ids)?;
         let requested = self.shares.requested_groups(ids);
@@ -81,8 +76,11 @@ impl<B: Backend> App<B> {
             ids: ids.iter().map(|id| self.shares.to_group_id(id)).collect(),
             statuses,
         };
-        let mut listed = self.client.validators(&wanted).await.map_err(explain_size)?;
-        self.shares.use_share_keys(&mut listed.data, PUBKEY, &requested);
+        let mut listed: ValidatorList<Box<RawValue>> =
+            self.client.validators(&wanted).await.map_err(explain_size)?;
+        for entry in &mut listed.data {
+            self.shares.use_share_keys(entry, &["validator", "pubkey"], &requested);
+        }
         Ok(Json(listed))
     }
 }
