@@ -186,8 +186,8 @@ impl Collector {
             .status
             .history
             .validators()
-            .into_iter()
-            .map(|validator| (validator.index, validator))
+            .iter()
+            .map(|validator| (validator.index, validator.clone()))
             .collect()
     }
 

@@ -20,6 +20,16 @@ pub(crate) fn map_large_allocations() {
     }
 }
 
+/// Lets all threads allocate from two heaps. glibc would make up to eight for each processor, and what is freed in one is of no use
+/// to the threads of the others.
+pub(crate) fn share_heaps() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    // SAFETY: it takes two numbers, and only changes how later allocations are served.
+    unsafe {
+        libc::mallopt(libc::M_ARENA_MAX, 2);
+    }
+}
+
 /// Once a slot, drops the network's copies of the slot's blocks and returns the free pages inside the heaps. Allocations wait
 /// meanwhile, so it is done late in the slot, when no duty is due. Never returns.
 pub(crate) async fn release_each_slot(host: net::Host, clock: Clock, spec: Arc<Spec>) {

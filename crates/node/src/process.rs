@@ -18,6 +18,7 @@ use crate::memory;
 /// The system does not let the process forbid core dumps. All else is done nevertheless.
 pub fn prepare() -> io::Result<()> {
     memory::map_large_allocations();
+    memory::share_heaps();
     raise_limit();
     forbid_core_dumps()
 }

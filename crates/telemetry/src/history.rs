@@ -1,6 +1,7 @@
 //! What became of the duties of the last epochs, step by step.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use beacon::api::{Validator, ValidatorStatus};
@@ -41,7 +42,7 @@ pub struct History {
 pub(crate) struct Known {
     pub(crate) duties: BTreeMap<Duty, Steps>,
     pub(crate) planned: BTreeMap<Epoch, Planned>,
-    pub(crate) validators: Vec<Validator>,
+    pub(crate) validators: Arc<Vec<Validator>>,
     /// Whether a beacon node has told which validators are on the chain.
     pub(crate) are_validators_told: bool,
     pub(crate) connected: BTreeSet<PeerIndex>,
@@ -50,11 +51,14 @@ pub(crate) struct Known {
 impl Known {
     /// Counts validators as active from their epoch on. The beacon node is asked about them only once an epoch.
     pub(crate) fn activate(&mut self, now: Epoch) {
-        for validator in &mut self.validators {
-            let is_due = validator.activation_epoch.is_some_and(|epoch| epoch <= now);
-            if is_due && validator.status == ValidatorStatus::PendingQueued {
-                validator.status = ValidatorStatus::ActiveOngoing;
-            }
+        let is_due = |validator: &Validator| {
+            validator.status == ValidatorStatus::PendingQueued
+                && validator.activation_epoch.is_some_and(|epoch| epoch <= now)
+        };
+        // The list is shared, so it is copied only for a change.
+        if self.validators.iter().any(is_due) {
+            let due = Arc::make_mut(&mut self.validators).iter_mut().filter(|validator| is_due(validator));
+            due.for_each(|validator| validator.status = ValidatorStatus::ActiveOngoing);
         }
     }
 
@@ -249,15 +253,15 @@ impl History {
     }
 
     /// Takes the cluster's validators on the chain.
-    pub fn set_validators(&self, validators: &[Validator]) {
+    pub fn set_validators(&self, validators: Arc<Vec<Validator>>) {
         let mut known = self.known();
-        (known.validators, known.are_validators_told) = (validators.to_vec(), true);
+        (known.validators, known.are_validators_told) = (validators, true);
         self.changed();
     }
 
     /// The cluster's validators on the chain.
-    pub fn validators(&self) -> Vec<Validator> {
-        self.known().validators.clone()
+    pub fn validators(&self) -> Arc<Vec<Validator>> {
+        Arc::clone(&self.known().validators)
     }
 
     /// Takes the connected peers.

@@ -7,6 +7,7 @@ mod readings;
 mod rollback;
 mod tracker;
 mod upstream;
+mod validators;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
@@ -353,7 +354,7 @@ impl Metrics {
                 self.duties.get_or_create(&of(*duty)).inc();
             }
             Notice::ExitSigned(key, ..) => {
-                let pubkey = upstream::short(&key.to_string());
+                let pubkey = validators::short(&key.to_string());
                 self.exits.get_or_create(&OfKey { pubkey }).inc();
             }
             Notice::PrioritiesAgreed { common, .. } => self.priorities.show(common),

@@ -152,9 +152,15 @@ impl From<&Definition> for DefinitionText {
 /// Reads a list that may be absent.
 pub(crate) fn read_all<T, U>(
     list: Option<Vec<T>>,
-    read: impl FnMut(T) -> Result<U, Error>,
+    mut read: impl FnMut(T) -> Result<U, Error>,
 ) -> Result<Vec<U>, Error> {
-    list.unwrap_or_default().into_iter().map(read).collect()
+    let list = list.unwrap_or_default();
+    // Collecting would leave room for four entries at least, in each list of each validator.
+    let mut all = Vec::with_capacity(list.len());
+    for entry in list {
+        all.push(read(entry)?);
+    }
+    Ok(all)
 }
 
 fn read_addresses(

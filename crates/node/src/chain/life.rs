@@ -48,7 +48,7 @@ impl ChainClient {
             let is_answered = has_ended && *answers.borrow();
             facts.now = unix_now();
             if is_answered {
-                facts.validators.extend(self.state.validator_query.listed());
+                facts.validators.append(&mut self.state.validator_query.listed());
                 self.read_queues(&lock, &mut facts, &mut due, &mut pace).await;
                 is_known = true;
             }

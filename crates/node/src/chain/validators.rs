@@ -4,6 +4,7 @@
 //! so duties wait for that query only while indices are missing.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -24,8 +25,8 @@ pub(super) struct ValidatorQuery {
     is_running: AtomicBool,
     /// Whether the latest query that has ended was answered.
     is_answered: watch::Sender<bool>,
-    /// The latest entry of each validator that any answer has listed.
-    listed: Mutex<BTreeMap<GroupKey, Validator>>,
+    /// The latest entry of each validator that any answer has listed, by index. The metrics and the dashboard share the list.
+    listed: Mutex<Arc<Vec<Validator>>>,
     /// The validators that an answer has listed as not slashed.
     once_unslashed: Mutex<BTreeSet<ValidatorIndex>>,
 }
@@ -37,7 +38,7 @@ impl ValidatorQuery {
     }
 
     pub(super) fn listed(&self) -> BTreeMap<GroupKey, Validator> {
-        self.listed.lock().clone()
+        self.listed.lock().iter().map(|validator| (GroupKey(validator.pubkey), validator.clone())).collect()
     }
 
     /// The slashed validators that are still active, or that this process has known unslashed. An older slashing must not stop a cluster
@@ -55,12 +56,14 @@ impl ValidatorQuery {
 
     /// All known validators after this answer, by index. No validator leaves the chain, so one that the answer omits stays as it
     /// was: the beacon node may be behind.
-    fn merge(&self, answer: &[Validator]) -> Vec<Validator> {
+    fn merge(&self, answer: &[Validator]) -> Arc<Vec<Validator>> {
         let mut listed = self.listed.lock();
-        listed.extend(answer.iter().map(|validator| (GroupKey(validator.pubkey), validator.clone())));
-        let mut all: Vec<Validator> = listed.values().cloned().collect();
-        all.sort_by_key(|validator| validator.index);
-        all
+        let answered: BTreeSet<_> = answer.iter().map(|validator| &validator.pubkey).collect();
+        let omitted = listed.iter().filter(|validator| !answered.contains(&validator.pubkey));
+        let mut all: Vec<Validator> = answer.iter().chain(omitted).cloned().collect();
+        all.sort_unstable_by_key(|validator| (validator.index, validator.pubkey));
+        *listed = Arc::new(all);
+        Arc::clone(&listed)
     }
 }
 
@@ -93,7 +96,8 @@ impl ChainClient {
                 || matches!(status, ValidatorStatus::PendingInitialized | ValidatorStatus::PendingQueued)
         };
         let listed = self.state.validator_query.listed.lock();
-        Some(listed.iter().filter(|(_, validator)| is_meant(validator.status)).map(|(key, _)| *key).collect())
+        let meant = listed.iter().filter(|validator| is_meant(validator.status));
+        Some(meant.map(|validator| GroupKey(validator.pubkey)).collect())
     }
 
     pub(super) fn known_indices(&self) -> BTreeMap<ValidatorIndex, GroupKey> {
@@ -125,8 +129,8 @@ impl ChainClient {
             // Without active validators the validator client has no duties to request, so its silence is no problem.
             self.config.status.update(|state| state.client_heard_at = self.config.clock.now());
         }
-        self.config.metrics.upstream.validators(validators);
-        self.config.status.history.set_validators(validators);
+        self.config.metrics.upstream.validators(Arc::clone(validators));
+        self.config.status.history.set_validators(Arc::clone(validators));
         self.stop_slashed(validators).await;
         self.state.subscriptions.send_modify(|wanted| wanted.set_statuses(validators));
         // If two keys have had one index, the latest answer decides.

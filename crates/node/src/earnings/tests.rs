@@ -123,7 +123,11 @@ impl Scene {
             activation_epoch: Some(Epoch(0)),
             details: Details::default(),
         };
-        chain.config.status.history.set_validators(&(10..).zip(KEYS).map(validator).collect::<Vec<_>>());
+        chain
+            .config
+            .status
+            .history
+            .set_validators((10..).zip(KEYS).map(validator).collect::<Vec<_>>().into());
         let now = chain.config.spec.epoch_of(chain.current_slot());
         beacon_node.lock().head = now.0 * 8 + 1;
         Scene { beacon_node, chain, place: tempfile::tempdir().expect("a directory"), now }

@@ -148,7 +148,7 @@ impl ChainClient {
 
     /// Sends the builder registrations of pending and active validators. Prysm passes others on, and a relay then refuses the whole list.
     pub(crate) async fn register(&self, epoch: Epoch) {
-        let mut registrations = self.config.registrations.verified().await.unwrap_or_default().to_vec();
+        let mut registrations = self.config.registrations.verified().await.unwrap_or_default();
         // While no beacon node tells the statuses, a list that may be refused is better than none.
         if let Some(wanted) = self.pending_or_active().await {
             registrations.retain(|registration| wanted.contains(&GroupKey(registration.message.pubkey)));

@@ -19,7 +19,10 @@ use crate::Error;
 use crate::cluster_files::verified::VerifiedMarker;
 use crate::cluster_files::{Membership, invalid};
 
-type Verdict = Result<Arc<Vec<SignedValidatorRegistration>>, cluster::Error>;
+/// Lists the registrations. Those of a lock are not kept a second time.
+type Held = Arc<dyn Fn() -> Vec<SignedValidatorRegistration> + Send + Sync>;
+
+type Verdict = Result<Held, cluster::Error>;
 
 /// The registrations. Clones share them.
 #[derive(Clone)]
@@ -33,7 +36,11 @@ pub struct Registrations {
 impl Registrations {
     /// Registrations that were verified before.
     pub fn trusted(held: Vec<SignedValidatorRegistration>) -> Registrations {
-        let verdict = std::future::ready(Ok(Arc::new(held))).boxed().shared();
+        Registrations::of_verified(Arc::new(move || held.clone()))
+    }
+
+    fn of_verified(held: Held) -> Registrations {
+        let verdict = std::future::ready(Ok(held)).boxed().shared();
         Registrations { lock_file: PathBuf::new(), verdict, changed: Arc::default() }
     }
 
@@ -45,7 +52,7 @@ impl Registrations {
         marker: VerifiedMarker,
         ending: CancellationToken,
     ) -> Registrations {
-        let held = Arc::new(held_by(&lock));
+        let held = held_by(Arc::clone(&lock));
         let work = tokio::task::spawn_blocking(move || {
             let context = BatchContext { workers: &Sequential, seed: batch_seed() };
             lock.check_batched(Check::Registrations, &context).inspect(|()| marker.write())
@@ -77,14 +84,12 @@ impl Registrations {
     }
 
     /// The registrations, once they are verified. `None` if one is wrong.
-    pub async fn verified(&self) -> Option<Arc<Vec<SignedValidatorRegistration>>> {
-        let held = self.verdict.clone().await.ok()?;
+    pub async fn verified(&self) -> Option<Vec<SignedValidatorRegistration>> {
+        let mut all = self.verdict.clone().await.ok()?();
         let changed = self.changed();
-        if changed.is_empty() {
-            return Some(held);
-        }
-        let unchanged = held.iter().filter(|held| !changed.contains_key(&GroupKey(held.message.pubkey)));
-        Some(Arc::new(unchanged.chain(changed.values()).copied().collect()))
+        all.retain(|held| !changed.contains_key(&GroupKey(held.message.pubkey)));
+        all.extend(changed.into_values());
+        Some(all)
     }
 
     /// Reports a wrong registration, if one was found so far.
@@ -100,8 +105,8 @@ impl Registrations {
 }
 
 /// The registrations in the lock. Locks of old versions have none.
-fn held_by(lock: &Lock) -> Vec<SignedValidatorRegistration> {
-    lock.validators.iter().filter_map(|validator| validator.builder_registration).collect()
+fn held_by(lock: Arc<Lock>) -> Held {
+    Arc::new(move || lock.validators.iter().filter_map(|validator| validator.builder_registration).collect())
 }
 
 impl Membership {
@@ -109,7 +114,7 @@ impl Membership {
     /// shuts the node down.
     pub fn registrations(&self, ending: &CancellationToken) -> Registrations {
         match self.marker.clone() {
-            None => Registrations::trusted(held_by(&self.lock)),
+            None => Registrations::of_verified(held_by(Arc::clone(&self.lock))),
             Some(marker) => {
                 Registrations::verify(Arc::clone(&self.lock), &self.lock_file, marker, ending.clone())
             }

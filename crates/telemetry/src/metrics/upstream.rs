@@ -1,5 +1,6 @@
 //! Metrics of the beacon node and the validators, under Charon's names.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use beacon::api::Validator;
@@ -14,6 +15,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 
+use super::validators::ValidatorSeries;
 use super::{OfDuty, slot_histogram};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -37,19 +39,6 @@ struct ExecutionVersion {
     version: String,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Key {
-    pubkey_full: String,
-    pubkey: String,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct KeyStatus {
-    pubkey_full: String,
-    pubkey: String,
-    status: String,
-}
-
 /// What beacon nodes report.
 #[derive(Clone)]
 pub struct UpstreamMetrics {
@@ -62,8 +51,7 @@ pub struct UpstreamMetrics {
     blocks_missing: Family<OfDuty, Counter>,
     block_fees: Family<Outcome, Counter>,
     execution_version: Family<ExecutionVersion, Gauge>,
-    balance: Family<Key, Gauge>,
-    status: Family<KeyStatus, Gauge>,
+    validators: ValidatorSeries,
     // Not registered: totals for the health checks, which can neither read a histogram nor list a family.
     pub(super) heads: Counter,
     pub(super) late_heads: Counter,
@@ -82,8 +70,7 @@ impl Default for UpstreamMetrics {
             blocks_missing: Family::default(),
             block_fees: Family::default(),
             execution_version: Family::default(),
-            balance: Family::default(),
-            status: Family::default(),
+            validators: ValidatorSeries::default(),
             heads: Counter::default(),
             late_heads: Counter::default(),
             pending: Gauge::default(),
@@ -118,10 +105,7 @@ impl UpstreamMetrics {
         }
         let execution = "Version of the execution client";
         registry.register("app_execution_layer_version", execution, self.execution_version.clone());
-        let balance = "Balances of the validators in Gwei";
-        registry.register("core_scheduler_validator_balance_gwei", balance, self.balance.clone());
-        let status = "1 for each validator's current status";
-        registry.register("core_scheduler_validator_status", status, self.status.clone());
+        self.validators.register(registry);
     }
 
     /// Sets the number of the beacon node's peers.
@@ -175,36 +159,10 @@ impl UpstreamMetrics {
     }
 
     /// Sets the validators' balances and statuses.
-    pub fn validators(&self, validators: &[Validator]) {
+    pub fn validators(&self, validators: Arc<Vec<Validator>>) {
         let pending =
             validators.iter().filter(|one| matches!(one.status, PendingInitialized | PendingQueued));
         self.pending.set(pending.count() as i64);
-        self.status.clear();
-        for validator in validators {
-            let pubkey_full = validator.pubkey.to_string();
-            let pubkey = short(&pubkey_full);
-            let key = Key { pubkey_full: pubkey_full.clone(), pubkey: pubkey.clone() };
-            let balance = i64::try_from(validator.balance).unwrap_or(i64::MAX);
-            self.balance.get_or_create(&key).set(balance);
-            let status = validator.status.name().to_owned();
-            self.status.get_or_create(&KeyStatus { pubkey_full, pubkey, status }).set(1);
-        }
-    }
-}
-
-/// A key as Charon shortens it: `b82_97f`.
-pub(super) fn short(key: &str) -> String {
-    let digits = key.trim_start_matches("0x");
-    format!("{}_{}", &digits[..3], &digits[digits.len() - 4..digits.len() - 1])
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn keys_are_shortened_as_charon_does() {
-        let key = format!("0xb82{}97f5", "0".repeat(89));
-        assert_eq!((key.len(), short(&key).as_str()), (98, "b82_97f"));
+        self.validators.set(validators);
     }
 }

@@ -37,6 +37,12 @@ impl DecodedPartials {
             self.refused.push((key(), reject));
         }
     }
+
+    /// Halves the memory in which the set waits for the engine: a map that is built at once has full nodes.
+    pub(crate) fn compacted(mut self) -> DecodedPartials {
+        self.set.partials = self.set.partials.into_iter().collect();
+        self
+    }
 }
 
 impl Codec {
@@ -89,7 +95,7 @@ impl Codec {
                 Err(reject) => decoded.refuse(|| shown(key), reject),
             }
         }
-        if seen.is_empty() { Err(Reject::EmptySet) } else { Ok(decoded) }
+        if seen.is_empty() { Err(Reject::EmptySet) } else { Ok(decoded.compacted()) }
     }
 
     fn entry(

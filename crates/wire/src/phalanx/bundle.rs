@@ -73,7 +73,7 @@ impl Codec {
                 }
             }
             if reader.is_empty() {
-                return Ok(decoded);
+                return Ok(decoded.compacted());
             }
         }
     }
