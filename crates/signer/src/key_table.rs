@@ -17,8 +17,8 @@ use parking_lot::Mutex;
 /// any other.
 const MOST_OWN: usize = 16_384;
 
-/// The most signatures that are kept decoded, in 2 MiB. One that peers have made needless is never taken out. A signature that is
-/// forgotten is just decoded again.
+/// The most signatures that are kept decoded, with their roots' points in 3 MiB. One that peers have made needless is never taken out. A
+/// signature that is forgotten is just decoded again.
 const MOST_DECODED: usize = 4_096;
 
 /// The public keys of the cluster, parsed once.

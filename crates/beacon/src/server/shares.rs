@@ -75,7 +75,8 @@ impl Shares {
     }
 
     /// Replaces the group keys at the end of `path` by share keys. Keys in `requested` stay: the client asked for them as group
-    /// keys. The JSON stays text, because its tree would take five times the memory.
+    /// keys. The JSON stays text, because its tree would take five times the memory. So odd JSON, such as a field that comes
+    /// twice, reaches the client as it is; a beacon node that lies could as well leave the entry out.
     pub(crate) fn use_share_keys(
         &self,
         json: &mut Box<RawValue>,
