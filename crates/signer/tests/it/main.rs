@@ -2,6 +2,7 @@
 
 #![allow(clippy::disallowed_types, reason = "remote signers answer over sockets within a time limit")]
 
+mod assignment;
 mod key_table;
 mod remote;
 mod remote_requests;
