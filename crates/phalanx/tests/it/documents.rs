@@ -164,6 +164,7 @@ fn the_table_lists_exactly_the_metrics_of_the_source() {
         "telemetry/src/metrics/tracker.rs",
         "telemetry/src/metrics/rollback.rs",
         "telemetry/src/metrics/upstream.rs",
+        "telemetry/src/metrics/validators.rs",
         "telemetry/src/logging.rs",
         "net/src/metrics.rs",
         "beacon/src/client/metrics.rs",
