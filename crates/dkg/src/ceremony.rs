@@ -308,7 +308,7 @@ impl Ceremony {
             Stage::Deposits | Stage::Registrations => self.sign(out),
             Stage::Lock => {
                 if !self.is_leaving() {
-                    self.draft.write(&self.plan)?;
+                    self.draft.write(&self.plan, self.seed.draw("lock check", 0))?;
                 }
                 match self.handover.unpromised(&self.plan) {
                     Some(handover) => out.push(Output::PromiseHandover(handover)),
@@ -318,7 +318,7 @@ impl Ceremony {
             Stage::NodeSignatures => self.sign_as_node(out),
             Stage::Storing if self.is_leaving() => self.is_stored = true,
             Stage::Storing => {
-                self.check_lock()?;
+                self.draft.lock_mut().check(Check::NodeSignatures).map_err(Failure::without_culprit)?;
                 out.extend(self.made().map(|made| Output::Store(Box::new(made))));
             }
             Stage::Gathering | Stage::Done | Stage::Leaving => {}
@@ -405,14 +405,6 @@ impl Ceremony {
             signatures.extend(is_member.then(|| signature.clone()));
         }
         Ok(signatures)
-    }
-
-    /// Checks what was not verified before: shares, their signatures and registrations were. Wallets signed the definition
-    /// before the ceremony, and not every kind of wallet can be verified here.
-    fn check_lock(&mut self) -> Result<(), Failure> {
-        let lock = self.draft.lock_mut();
-        let mut checks = [Check::Hashes, Check::Threshold, Check::NodeSignatures].into_iter();
-        checks.try_for_each(|check| lock.check(check)).map_err(Failure::without_culprit)
     }
 
     fn made(&self) -> Option<CeremonyResult> {

@@ -76,6 +76,13 @@ async fn start_and_run(
         None => {}
     }
     let membership = &setup.membership;
+    if membership.lock.definition.operators.len() == 1 {
+        tracing::warn!(
+            topic = "app",
+            "this node is the cluster's only one: it holds the validators' whole keys, and no peer guards them. It does its duties alone. \
+             Get a second operator with `phalanx suggest add-operator`, or exit with `phalanx suggest exit --all`"
+        );
+    }
     let mut registry = settings::registry(membership, &config);
     let file = ChainFile::beside(&config.ledger_file);
     let known = file.known(membership.lock.definition.fork_version)?;

@@ -74,21 +74,9 @@ impl Membership {
         drop(json);
         let is_known = marker.as_ref().is_some_and(VerifiedMarker::exists);
         let keys = if is_known { KeyTable::of_verified(&lock) } else { verify(&lock, config)? };
-        let (threshold, operators) = (lock.definition.threshold as usize, lock.definition.operators.len());
-        let quorum = qbft::minimum_threshold(operators);
-        if threshold < quorum {
-            return Err(Error::UnsafeThreshold { threshold, quorum, operators });
-        }
-        if threshold > operators || operators > u8::MAX.into() {
-            let why = format!("it wants {threshold} of {operators} operators to sign. Get an intact copy");
-            return Err(invalid("cluster lock", &config.lock_file, why));
-        }
+        require_safe_threshold(&lock, &config.lock_file)?;
         let key = key?;
-        let share = lock.share_index(&key.public_key()).map_err(|why| Error::ForeignKey {
-            key: config.private_key_file.clone(),
-            lock: config.lock_file.clone(),
-            why: why.to_string(),
-        })?;
+        let share = own_share(&lock, &key, config)?;
         Ok(Membership {
             lock: Arc::new(lock),
             key,
@@ -118,25 +106,55 @@ impl Membership {
     }
 }
 
-/// Verifies a lock that waits in `directory` for the switch, on one thread, and leaves the marker there that the switch brings along. The
-/// start with that lock then has nothing to verify.
+/// Makes all checks of a start, on one thread, for the lock in the file `path`, which waits in `directory` for the switch. Leaves the
+/// marker there that the switch brings along, so that the start with that lock has nothing to verify.
 ///
 /// # Errors
-/// The lock is not valid, or the key cannot be read.
-pub fn verify_ahead(config: &MembershipConfig, next: &Lock, directory: &Path) -> Result<(), Error> {
+/// A start would refuse the lock, or the key cannot be read.
+pub(crate) fn verify_ahead(
+    config: &MembershipConfig,
+    (next, path): (&Lock, &Path),
+    directory: &Path,
+) -> Result<(), Error> {
+    let config = &MembershipConfig { lock_file: path.to_owned(), ..config.clone() };
     let (key, with_wallets) = (load_key(&config.private_key_file)?, !config.wallets_verified);
     let marker =
         VerifiedMarker::new(&directory.join(crate::names::LEDGER), &key, &next.to_json(), with_wallets);
-    if !config.no_verify && !marker.exists() {
-        let checks = Vec::from_iter(
-            Check::ALL.into_iter().filter(|check| with_wallets || *check != Check::WalletSignatures),
-        );
+    if !marker.exists() {
+        let is_made =
+            |check: &Check| !config.no_verify && (with_wallets || *check != Check::WalletSignatures);
+        let checks = Vec::from_iter(Check::ALL.into_iter().filter(is_made));
         let verified =
             next.verify_batched(&checks, &BatchContext { workers: &cluster::Sequential, seed: batch_seed() });
-        verified.map_err(|error| invalid("next cluster lock", directory, error))?;
-        marker.write();
+        verified.map_err(|error| invalid("next cluster lock", path, error))?;
+        if !config.no_verify {
+            marker.write();
+        }
+    }
+    require_safe_threshold(next, path)?;
+    own_share(next, &key, config).map(drop)
+}
+
+/// Holds even if the operator skips the checks of the lock.
+fn require_safe_threshold(lock: &Lock, path: &Path) -> Result<(), Error> {
+    let (threshold, operators) = (lock.definition.threshold as usize, lock.definition.operators.len());
+    let quorum = qbft::minimum_threshold(operators);
+    if threshold < quorum {
+        return Err(Error::UnsafeThreshold { threshold, quorum, operators });
+    }
+    if threshold > operators || operators > u8::MAX.into() {
+        let why = format!("it wants {threshold} of {operators} operators to sign. Get an intact copy");
+        return Err(invalid("cluster lock", path, why));
     }
     Ok(())
+}
+
+fn own_share(lock: &Lock, key: &NodeKey, config: &MembershipConfig) -> Result<bls::ShareIndex, Error> {
+    lock.share_index(&key.public_key()).map_err(|why| Error::ForeignKey {
+        key: config.private_key_file.clone(),
+        lock: config.lock_file.clone(),
+        why: why.to_string(),
+    })
 }
 
 /// What the engine needs to know of each validator of the lock.

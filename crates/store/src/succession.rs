@@ -28,6 +28,7 @@ use eth::{Epoch, PublicKeyBytes, Root};
 use serde::{Deserialize, Serialize};
 
 pub use self::former::FormerShares;
+use crate::cluster_files::MembershipConfig;
 use crate::directory::{NodeFiles, replace_file, sync_directory, write_node};
 use crate::exits::ExitStore;
 use crate::names::SUGGESTION;
@@ -266,6 +267,16 @@ impl Succession {
         }
         let lock = cluster_files::load_lock(&output.join(names::LOCK))?;
         Ok(Some(NextLock { lock, last_epoch: last_old_epoch(&output.join(names::SIGNING_HISTORY))? }))
+    }
+
+    /// The ceremony's result, if it is there and the node's start would accept it. The first call takes seconds for thousands of validators.
+    ///
+    /// # Errors
+    /// It is damaged, or a start would refuse it.
+    pub fn verified_next_lock(&self, config: &MembershipConfig) -> Result<Option<NextLock>, Error> {
+        let Some(next) = self.next_lock()? else { return Ok(None) };
+        cluster_files::verify_ahead(config, (&next.lock, &self.output().join(names::LOCK)), &self.directory)?;
+        Ok(Some(next))
     }
 
     /// Notes that the switch is due, whatever the clock says at the next start. Only before that does a missing exit show that the

@@ -1,7 +1,7 @@
 //! The lock while it is made: deposits and registrations with their signatures, then the lock's own signatures.
 
 use bls::GroupSignature;
-use cluster::{ActivationMessages, Lock, ShareKey, Validator};
+use cluster::{ActivationMessages, BatchContext, Check, Lock, Sequential, ShareKey, Validator};
 use eth::{PublicKeyBytes, Root, SignatureBytes, SignedValidatorRegistration};
 
 use crate::keys::Keys;
@@ -78,8 +78,10 @@ impl LockDraft {
         self.deposits = signatures;
     }
 
-    /// Writes the lock without its signatures.
-    pub(super) fn write(&mut self, plan: &Plan) -> Result<(), Failure> {
+    /// Writes the lock without its signatures, and refuses one that a node's start would refuse. `seed` is for the batched checks.
+    ///
+    /// The new registrations were verified when they were combined, and the wallets' signatures before the ceremony.
+    pub(super) fn write(&mut self, plan: &Plan, seed: [u8; 32]) -> Result<(), Failure> {
         let validators = match plan.purpose() {
             Purpose::NewCluster => self.new_validators(plan),
             Purpose::MoreValidators(old) => {
@@ -89,6 +91,9 @@ impl LockDraft {
         };
         let lock =
             Lock::unsigned(plan.new_definition().clone(), validators).map_err(Failure::without_culprit)?;
+        let checks = [Check::Hashes, Check::Threshold, Check::Shares];
+        lock.verify_batched(&checks, &BatchContext { workers: &Sequential, seed })
+            .map_err(Failure::without_culprit)?;
         self.lock = Some(lock);
         Ok(())
     }

@@ -122,6 +122,12 @@ pub enum ChangeError {
         /// Their quorum.
         minimum: usize,
     },
+    /// A single operator's share is the whole key, so no later change could make it worthless.
+    #[error(
+        "the changed cluster would have fewer than two operators, and a single one holds the validators' whole keys. Keep or add a \
+         second operator; to end the cluster, exit its validators or use `phalanx combine`"
+    )]
+    TooFewOperators,
     /// Definitions up to v1.4 have one pair of addresses for all validators.
     #[error("clusters of version 1.4 and older cannot get more validators")]
     Version,
@@ -136,7 +142,6 @@ impl Change {
         let needed = before.signing_threshold()?;
         let outcome = Outcome::of(before, self, (needed, Compatibility::PhalanxOnly))?;
         let dealers = outcome.dealers(needed)?;
-        outcome.new_definition.signing_threshold()?;
         Ok((outcome.new_definition, dealers))
     }
 }
@@ -229,7 +234,7 @@ impl Outcome {
                 return Outcome::of_removal(before, (leaving, helping), *threshold);
             }
         }
-        let new_definition = without_signatures(new_definition)?;
+        let new_definition = finished(new_definition)?;
         let nodes = nodes(&new_definition)?;
         let members = nodes.keys().copied().collect();
         Ok(Outcome { new_definition, nodes, joining, members })
@@ -253,12 +258,7 @@ impl Outcome {
         new_definition.operators =
             members.iter().map(|peer| before.operators[usize::from(peer.0)].clone()).collect();
         new_definition.threshold = threshold_with_fewer(members.len(), threshold)?.into();
-        Ok(Outcome {
-            new_definition: without_signatures(new_definition)?,
-            nodes,
-            joining: Vec::new(),
-            members,
-        })
+        Ok(Outcome { new_definition: finished(new_definition)?, nodes, joining: Vec::new(), members })
     }
 }
 
@@ -296,13 +296,20 @@ fn add_validators(definition: &mut Definition, new: &[ValidatorAddresses]) -> Re
     Ok(())
 }
 
-/// The wallets signed the earlier definition, so only the nodes' records remain.
-fn without_signatures(mut definition: Definition) -> Result<Definition, Error> {
+/// The definition as the new lock has it, if a node's start accepts it. The wallets signed the earlier definition, so only the
+/// nodes' records remain.
+fn finished(mut definition: Definition) -> Result<Definition, ChangeError> {
+    if definition.operators.len() < 2 {
+        return Err(ChangeError::TooFewOperators);
+    }
     definition.creator = Creator::default();
     for operator in &mut definition.operators {
         *operator = OperatorEntry { enr: std::mem::take(&mut operator.enr), ..OperatorEntry::default() };
     }
-    definition.with_hashes()
+    let definition = definition.with_hashes()?;
+    definition.signing_threshold()?;
+    definition.check_signatures()?;
+    Ok(definition)
 }
 
 fn entry(record: &Enr) -> OperatorEntry {

@@ -4,6 +4,7 @@ mod changing;
 mod cheating;
 mod earlier;
 mod endorsing;
+mod every_change;
 mod handover;
 mod interrupted;
 mod limits;

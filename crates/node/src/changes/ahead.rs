@@ -4,27 +4,54 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::Lock;
 use custody::Passphrase;
+use parking_lot::Mutex;
 use setup::keymanager::KeyManager;
 use store::names;
+use store::succession::NextLock;
+use tokio::sync::oneshot;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::context::Context;
 use crate::config::SwitchKeyManager;
 
-/// Begins that work. Dropping the handle ends the import.
-pub(super) fn prepare(context: &Arc<Context>, next: &Lock) -> Option<AbortOnDropHandle<()>> {
-    let (membership, next, succession) = (context.config.membership(), next.clone(), context.succession());
-    let verify = move || match store::cluster_files::verify_ahead(&membership, &next, succession.directory())
-    {
-        Ok(()) => tracing::debug!(topic = "change", "the next cluster lock is verified"),
-        Err(error) => {
-            tracing::warn!(topic = "change", %error, "the node will verify its next lock at the switch")
+/// Returns the next lock once the node's start would accept it. Until then `text` and the log say what is wrong with it.
+pub(super) async fn verified_lock(context: &Context, text: &Mutex<Option<String>>) -> NextLock {
+    let (usual, mut logged) = (text.lock().clone(), None);
+    loop {
+        let (membership, succession) = (context.config.membership(), context.succession());
+        let (sender, verified) = oneshot::channel();
+        let verify = move || drop(sender.send(succession.verified_next_lock(&membership)));
+        // The process waits for its pool of threads when it ends, and a stop must not wait for this work.
+        std::thread::Builder::new()
+            .name("next-lock".to_owned())
+            .spawn(verify)
+            .expect("the system has threads");
+        match verified.await {
+            Ok(Ok(Some(next))) => {
+                tracing::debug!(topic = "change", "the next cluster lock is verified");
+                *text.lock() = usual;
+                return next;
+            }
+            Ok(Err(error)) => {
+                let said = format!(
+                    "this node does not switch to its next lock, because it could not start with it: {error}. Put another operator's copy \
+                     of the new cluster-lock.json into {}; the node then goes on by itself",
+                    context.succession().output().display()
+                );
+                if logged.replace(said.clone()).as_ref() != Some(&said) {
+                    tracing::error!(topic = "change", "{said}");
+                }
+                *text.lock() = Some(said);
+            }
+            Ok(Ok(None)) | Err(_) => {}
         }
-    };
-    // The process waits for its pool of threads when it ends, and the switch must not wait for this.
-    std::thread::Builder::new().name("next-lock".to_owned()).spawn(verify).expect("the system has threads");
+        tokio::time::sleep(Duration::from_millis(context.spec.slot_duration_ms)).await;
+    }
+}
+
+/// Begins to give the new keystores to the keymanager, if the node has one. Dropping the handle ends the import.
+pub(super) fn deliver(context: &Arc<Context>) -> Option<AbortOnDropHandle<()>> {
     let manager = context.config.switch_keymanager.clone()?;
     Some(AbortOnDropHandle::new(tokio::spawn(deliver_keystores(Arc::clone(context), manager))))
 }

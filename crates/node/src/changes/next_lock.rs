@@ -15,6 +15,7 @@ use store::names;
 use store::succession::{self, NextLock};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::ahead;
 use super::context::Context;
 use super::switch::unix_time;
 use crate::RestartReason;
@@ -60,13 +61,16 @@ impl Waiting {
         match self.found {
             _ if self.task.is_some() => {}
             None => {
-                let Some(NextLock { lock, last_epoch }) = context.succession().next_lock()? else {
+                let Some(NextLock { last_epoch, .. }) = context.succession().next_lock()? else {
                     return Ok(());
                 };
                 self.found = Some(Found { last_epoch, in_epoch: context.epoch() });
-                self.delivery = super::ahead::prepare(&context, &lock);
+                self.delivery = ahead::deliver(&context);
                 if let Some(last) = last_epoch {
-                    self.wait(handover_text(&context, last), hand_over(context, lock, last));
+                    self.wait(
+                        handover_text(&context, last),
+                        hand_over(context, last, Arc::clone(&self.text)),
+                    );
                 }
             }
             Some(found) if is_ceremony_over || switch::has_stayed_enough(found.in_epoch, context.epoch()) => {
@@ -112,12 +116,13 @@ impl Waiting {
     }
 }
 
-async fn hand_over(context: Arc<Context>, next: Lock, last: Epoch) {
+async fn hand_over(context: Arc<Context>, last: Epoch, text: Arc<Mutex<Option<String>>>) {
     let last_slot = Slot(context.spec.first_slot(Epoch(last.0 + 1)).0 - 1);
     // A backup from before the ceremony has promised nothing.
     if context.succession().is_recovered() {
         context.ledger.expire(last).await;
     }
+    let next = ahead::verified_lock(&context, &text).await.lock;
     // Signing may keep a thread busy, which must not delay the switch.
     let exits = (context.epoch() <= last).then(|| tokio::spawn(keep_exits(Arc::clone(&context), next)));
     let _exits = exits.map(AbortOnDropHandle::new);
@@ -165,6 +170,7 @@ fn own_turn(context: &Context) -> Slot {
 
 /// Restarts the node in its turn. It passes while the cluster needs it, as when another node still decrypts its keystores.
 async fn switch_in_turn(context: Arc<Context>, mut turn: Slot, text: Arc<Mutex<Option<String>>>) {
+    ahead::verified_lock(&context, &text).await;
     for _ in 0..PASSED_TURNS {
         until(&context, context.spec.slot_start_ns(turn)).await;
         context.host.refresh_peer_info();

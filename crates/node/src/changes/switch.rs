@@ -18,9 +18,17 @@ pub(super) fn unix_time(spec: &Spec, slot: Slot) -> u64 {
 }
 
 /// Puts the next lock in the place of the present one. The node has stopped.
+///
+/// A lock that the start would refuse stays where it is. The node then runs with its present lock, which still serves for exits, and
+/// says what is wrong. Only a switch that has begun cannot go back.
 pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
     let key = cluster_files::load_key(&config.private_key_file)?;
-    Ok(Succession::beside(&config.ledger_file).switch(&config.replaced_paths(), &key)?)
+    let succession = Succession::beside(&config.ledger_file);
+    match succession.verified_next_lock(&config.membership()) {
+        Ok(_) => Ok(succession.switch(&config.replaced_paths(), &key)?),
+        Err(error) if succession.is_switching() => Err(error.into()),
+        Err(_) => Ok(()),
+    }
 }
 
 /// Makes the switch that was due while the node did not run, or that a kill has interrupted.

@@ -129,7 +129,7 @@ impl Checked {
                 .push("Nobody should pay a deposit before `phalanx deposit check` says so.".to_owned());
         } else {
             if let Some(after) = content.new_definition(lock)? {
-                checked.warnings = screen::whole_keys(&lock.definition, &after);
+                checked.warnings = Vec::from_iter(screen::whole_keys(&lock.definition, &after));
                 checked.exposes_whole_keys = !checked.warnings.is_empty();
             }
             if !content.removes(me) {

@@ -39,6 +39,20 @@ fn the_next_lock_is_verified_and_a_keymanager_that_refuses_once_gets_the_keystor
     wait_until(|| marker(".phalanx.next").is_some());
     let (present, ahead) = (marker(""), marker(".phalanx.next"));
 
+    // Operator 2's copy of the next lock is damaged, so its node neither switches while it runs nor at a start.
+    let next = cluster.directory(2).join(".phalanx.next/node/cluster-lock.json");
+    nodes[2].wait_for("the new key shares begin at");
+    let (intact, mut damaged) = (fs::read(&next).expect("it is there"), crate::program::json(&next));
+    damaged["node_signatures"].as_array_mut().expect("a list").swap(0, 1);
+    fs::remove_file(&next).and_then(|()| fs::write(&next, damaged.to_string())).expect("written");
+    let former = cluster.lock(2);
+    wait_until(|| cluster.lock(0) != former);
+    drop(nodes.remove(2));
+    nodes.insert(2, cluster.start(2));
+    nodes[2].wait_for("this node does not switch to its next lock");
+    assert_eq!(cluster.lock(2), former);
+    fs::write(&next, intact).expect("written");
+
     for node in &mut nodes {
         node.wait_for("has switched to the new cluster lock");
         node.wait_for("the node is running");
