@@ -1,6 +1,7 @@
 //! When a node switches to its next lock, and what its first start with new key shares may trust
 //! (docs/decisions/0019-a-change-is-a-restart.md).
 
+use cluster::Definition;
 use eth::{Epoch, Slot, Spec};
 use qbft::{PeerIndex, Time};
 
@@ -9,6 +10,12 @@ const STAY_EPOCHS: u64 = 10;
 
 /// How many turns to take more validators a node lets pass. A peer that is gone for good must not keep them from starting.
 pub const PASSED_TURNS: usize = 2;
+
+/// Whether new key shares sign the pending partial exits again. An operator has signed its exit knowing how many others must agree, and
+/// under a lower threshold the signatures that exist could complete it.
+pub fn carries_exits(before: &Definition, after: &Definition) -> bool {
+    after.threshold >= before.threshold
+}
 
 /// Key shares that no process has used yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

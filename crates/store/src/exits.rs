@@ -1,6 +1,8 @@
 //! Exits that wait. This node's partial ones wait for the other operators, who may take days to sign. Complete ones wait for the chain,
 //! which may take weeks.
 
+use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -12,6 +14,12 @@ use crate::{Error, directory, names};
 
 /// Longest file that is read. An exit has about three hundred bytes.
 const MAX_BYTES: u64 = 4_096;
+
+/// How the note of a dropped exit ends.
+const DROPPED: &str = "dropped";
+
+/// Stands for the epoch in the note that drops every exit of a validator.
+const ANY_EPOCH: &str = "any";
 
 /// The store. Clones share the directory.
 #[derive(Clone, Debug)]
@@ -130,9 +138,30 @@ impl ExitStore {
         write(&self.note_path(key, epoch), &[])
     }
 
-    /// Whether there is such a note.
+    /// Notes that the operator wants no exit of these validators, whatever its epoch. The node need not have heard of one yet.
+    ///
+    /// # Errors
+    /// A note cannot be written.
+    pub fn note_staying(&self, keys: &BTreeSet<GroupKey>) -> Result<(), Error> {
+        let directory = self.notes();
+        make_directory(&directory)?;
+        // The notes are empty, so one sync of the directory serves thousands of validators.
+        for path in keys.iter().map(|key| self.note_path(key, ANY_EPOCH)) {
+            fs::write(&path, []).map_err(|cause| Error::Write { path: path.clone(), cause })?;
+            directory::give_to_owner_of_parent(&path);
+        }
+        directory::sync_directory(&directory)
+    }
+
+    /// Whether a note says that the operator does not want this exit.
     pub fn is_dropped(&self, key: &GroupKey, epoch: Epoch) -> bool {
-        self.note_path(key, epoch).exists()
+        self.notes_against(key, epoch).iter().any(|note| note.exists())
+    }
+
+    /// Deletes the notes against an exit that the operator has signed or approved since.
+    pub fn want_again(&self, key: &GroupKey, epoch: Epoch) {
+        // Mostly there is none.
+        self.notes_against(key, epoch).iter().for_each(|note| drop(fs::remove_file(note)));
     }
 
     /// Stores a partial exit that the operator has signed, also if it had dropped it before.
@@ -140,13 +169,30 @@ impl ExitStore {
     /// # Errors
     /// Its file cannot be written.
     pub fn sign_anew(&self, key: &GroupKey, exit: SignedVoluntaryExit) -> Result<(), Error> {
-        // Mostly there is none.
-        let _ = fs::remove_file(self.note_path(key, exit.message.epoch));
+        self.want_again(key, exit.message.epoch);
         self.write(key, exit)
     }
 
-    fn note_path(&self, key: &GroupKey, epoch: Epoch) -> PathBuf {
-        self.directory.with_file_name(names::EXITS).join(format!("{key}-{epoch}.dropped"))
+    /// Moves the notes into the store that is to take this one's place. They concern validators, so they outlast all key shares.
+    pub(crate) fn move_notes(&self, successor: &ExitStore) -> Result<(), Error> {
+        let entries = fs::read_dir(self.notes()).into_iter().flatten().flatten();
+        for note in entries.filter(|entry| entry.path().extension().is_some_and(|end| end == DROPPED)) {
+            let path = successor.notes().join(note.file_name());
+            fs::rename(note.path(), &path).map_err(|cause| Error::Write { path, cause })?;
+        }
+        directory::sync_directory(&successor.notes())
+    }
+
+    fn notes(&self) -> PathBuf {
+        self.directory.with_file_name(names::EXITS)
+    }
+
+    fn notes_against(&self, key: &GroupKey, epoch: Epoch) -> [PathBuf; 2] {
+        [self.note_path(key, epoch), self.note_path(key, ANY_EPOCH)]
+    }
+
+    fn note_path(&self, key: &GroupKey, epoch: impl Display) -> PathBuf {
+        self.notes().join(format!("{key}-{epoch}.{DROPPED}"))
     }
 
     /// Checks that all files can be read, so that [`ExitStore::by_validator`] passes over none.
@@ -177,13 +223,17 @@ impl ExitStore {
 
 /// Writes a file and its directory durably. A command may run as root, and the node has to go on using both.
 fn write(path: &Path, bytes: &[u8]) -> Result<(), Error> {
-    let parent = path.parent().unwrap_or(path);
-    if !parent.exists() {
-        fs::create_dir_all(parent).map_err(|cause| Error::Write { path: parent.to_owned(), cause })?;
-        directory::give_to_owner_of_parent(parent);
-        directory::sync_directory(&parent.with_file_name("."))?;
-    }
+    make_directory(path.parent().unwrap_or(path))?;
     directory::replace_file(path, bytes, 0o600).map(|()| directory::give_to_owner_of_parent(path))
+}
+
+fn make_directory(path: &Path) -> Result<(), Error> {
+    if path.exists() {
+        return Ok(());
+    }
+    fs::create_dir_all(path).map_err(|cause| Error::Write { path: path.to_owned(), cause })?;
+    directory::give_to_owner_of_parent(path);
+    directory::sync_directory(&path.with_file_name("."))
 }
 
 fn read(path: &Path) -> Result<SignedVoluntaryExit, String> {
@@ -239,6 +289,18 @@ mod tests {
         assert!(complete.is_dropped(&KEY, Epoch(5)));
         partial.store(&set(5));
         assert!(!complete.is_dropped(&KEY, Epoch(5)) && partial.has(&KEY, Epoch(5)));
+    }
+
+    #[test]
+    fn a_validator_stays_in_every_epoch_until_its_operator_wants_an_exit() {
+        let place = tempfile::tempdir().expect("a directory");
+        let complete = ExitStore::complete(&place.path().join("ledger"));
+        complete.note_staying(&[KEY].into()).expect("written");
+        assert!(place.path().join(format!("exits/{KEY}-any.dropped")).exists());
+        assert!(complete.is_dropped(&KEY, Epoch(0)) && complete.is_dropped(&KEY, Epoch(77)));
+        assert!(!complete.is_dropped(&GroupKey(PublicKeyBytes([8; 48])), Epoch(0)));
+        complete.want_again(&KEY, Epoch(77));
+        assert!(!complete.is_dropped(&KEY, Epoch(77)));
     }
 
     #[test]

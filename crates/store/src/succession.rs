@@ -206,8 +206,6 @@ impl Succession {
         // No suggestion has this hash, so the node reports no change.
         draft.begin(Id(next.lock.lock_hash), present)?;
         draft.mark_recovered()?;
-        // With it, a switch to other shares deletes the exits that the old ones have signed.
-        make_directory(&draft.directory.join(names::EXITS))?;
         if let Some(json) = addresses {
             replace_file(&draft.directory.join(names::PEER_ADDRESSES), json, 0o644)?;
         }
@@ -281,12 +279,14 @@ impl Succession {
 
     /// Notes that the switch is due, whatever the clock says at the next start. Only before that does a missing exit show that the
     /// operator has dropped it, because the switch itself deletes those of the old shares.
-    fn decide_switch(&self, ledger: &Path) -> Result<(), Error> {
+    fn decide_switch(&self, ledger: &Path, carries_exits: bool) -> Result<(), Error> {
         if self.is_switching() {
             return Ok(());
         }
         let pending = ExitStore::partial(ledger);
-        self.exits().discard(|key, copy| !pending.has(key, copy.epoch))?;
+        self.exits().discard(|key, copy| !carries_exits || !pending.has(key, copy.epoch))?;
+        // A switch to other shares puts this directory in the place of the exits that the old ones have signed.
+        make_directory(&self.directory.join(names::EXITS))?;
         replace_file(&self.directory.join(SWITCHING), &[], 0o644)
     }
 
@@ -313,7 +313,10 @@ impl Succession {
             tracing::warn!(topic = "change", kept = %kept.display(), "the lock of more validators is put away, because its key shares have ended");
             return Ok(());
         }
-        self.decide_switch(&paths.ledger)?;
+        self.decide_switch(
+            &paths.ledger,
+            change::switch::carries_exits(&former.definition, &lock.definition),
+        )?;
         let archive = archive(&paths.ledger, &former)?;
         let (old, new) = (own_shares(&former, node), own_shares(&lock, node));
         let is_recovered = ledger_setup::exists(&self.directory.join(RECOVERED))?;
@@ -361,6 +364,7 @@ impl Succession {
         remove_directory(&ledger.with_file_name(names::SELECTIONS))?;
         let (signed_again, exits) = (self.directory.join(names::EXITS), ledger.with_file_name(names::EXITS));
         if signed_again.exists() {
+            ExitStore::partial(ledger).move_notes(&self.exits())?;
             remove_directory(&exits)?;
             rename_if_there(&signed_again, &exits)?;
         }

@@ -20,6 +20,8 @@ pub enum Outcome {
     Refused,
     /// A beacon node has taken it.
     Published,
+    /// The operator has dropped it, so the node offers it to no beacon node.
+    Dropped,
 }
 
 /// The exit of one validator.

@@ -1,5 +1,7 @@
 //! Keeps complete exits on disk, and offers them to the beacon nodes until the chain shows them. The chain may refuse an exit for weeks,
 //! and a beacon node that has taken one may lose it.
+//!
+//! Every exit takes this way, whether it was suggested or signed by hand. [`ChainClient::is_wanted`] guards the disk and the beacon nodes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -29,8 +31,45 @@ impl ChainClient {
         self.state.new_exits.notify_one();
     }
 
-    /// Returns when the exits are stored. A failing disk must not block them, so they are offered from memory meanwhile.
-    pub(super) async fn store_exits(&self, exits: Exits) {
+    /// Stores one exit and submits it at once. Returns whether a beacon node has taken it.
+    pub(super) async fn publish_exit(&self, key: GroupKey, exit: SignedVoluntaryExit) -> bool {
+        self.store_exits(vec![(key, exit)]).await;
+        self.submit_exit(key, &exit).await
+    }
+
+    /// Whether the operator has not dropped the exit. Peers send their signatures again after each restart, and would complete it anew.
+    async fn is_wanted(&self, key: GroupKey, exit: &SignedVoluntaryExit) -> bool {
+        let (store, epoch) = (self.config.complete_exits.clone(), exit.message.epoch);
+        let is_wanted = spawn_blocking(move || !store.is_dropped(&key, epoch)).await.unwrap_or(false);
+        if !is_wanted {
+            self.note_exit(key, exit, Outcome::Dropped, "");
+        }
+        is_wanted
+    }
+
+    /// The only place at which an exit leaves for a beacon node. Returns whether one has taken it.
+    async fn submit_exit(&self, key: GroupKey, exit: &SignedVoluntaryExit) -> bool {
+        if !self.is_wanted(key, exit).await {
+            return false;
+        }
+        let error = self.config.client.submit_exit(exit).await.err();
+        let outcome = match &error {
+            None => Outcome::Published,
+            Some(error) if error.is_refusal() => Outcome::Refused,
+            Some(_) => Outcome::Waiting,
+        };
+        self.note_exit(key, exit, outcome, &error.map(|error| error.to_string()).unwrap_or_default());
+        outcome == Outcome::Published
+    }
+
+    /// Returns when the wanted exits are stored. A failing disk must not block them, so they are offered from memory meanwhile.
+    async fn store_exits(&self, complete: Exits) {
+        let mut exits = Vec::new();
+        for (key, exit) in complete {
+            if self.is_wanted(key, &exit).await {
+                exits.push((key, exit));
+            }
+        }
         loop {
             let (store, all) = (self.config.complete_exits.clone(), exits.clone());
             let written =
@@ -68,13 +107,7 @@ impl ChainClient {
         let mut exited = Vec::new();
         for (key, exit) in exits {
             match statuses.get(&key.0) {
-                None | Some(ActiveOngoing) => {
-                    self.note_submitted_exit(
-                        key,
-                        &exit,
-                        self.config.client.submit_exit(&exit).await.as_ref().err(),
-                    );
-                }
+                None | Some(ActiveOngoing) => _ = self.submit_exit(key, &exit).await,
                 Some(PendingInitialized | PendingQueued) => {
                     self.note_exit(key, &exit, Outcome::Waiting, "the validator is not active yet");
                 }
@@ -86,20 +119,6 @@ impl ChainClient {
             }
         }
         exited
-    }
-
-    pub(super) fn note_submitted_exit(
-        &self,
-        key: GroupKey,
-        exit: &SignedVoluntaryExit,
-        error: Option<&beacon::Error>,
-    ) {
-        let outcome = match error {
-            None => Outcome::Published,
-            Some(error) if error.is_refusal() => Outcome::Refused,
-            Some(_) => Outcome::Waiting,
-        };
-        self.note_exit(key, exit, outcome, &error.map(ToString::to_string).unwrap_or_default());
     }
 
     /// Tells the operator what became of a complete exit, whenever that changes.
@@ -119,6 +138,11 @@ impl ChainClient {
                 validator,
                 why,
                 "the exit is complete, and waits until a beacon node takes it; a partial withdrawal that is not paid yet holds it up"
+            ),
+            Outcome::Dropped => tracing::warn!(
+                topic = "exit",
+                validator,
+                "an exit that this operator has dropped is complete; only other nodes may publish it"
             ),
             Outcome::Refused => tracing::warn!(
                 topic = "exit",

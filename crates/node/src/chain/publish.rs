@@ -23,23 +23,15 @@ impl ChainClient {
         until: Instant,
     ) -> Input {
         // An exit never expires, so `exits.rs` makes all further attempts.
-        if let (Publication::Exit(exit), [seat]) = (&what, &seats[..]) {
-            if self.config.complete_exits.is_dropped(&seat.key, exit.message.epoch) {
-                let validator = exit.message.validator_index.0;
-                tracing::warn!(
-                    topic = "exit",
-                    validator,
-                    "an exit that this operator has dropped is complete; only other nodes may publish it"
-                );
-                return Input::Published { duty, seats, accepted: false };
+        if let Publication::Exit(exit) = what {
+            let mut accepted = false;
+            for seat in &seats {
+                accepted |= self.publish_exit(seat.key, exit).await;
             }
-            self.store_exits(vec![(seat.key, *exit)]).await;
-            let error = self.submit(duty.slot, &seats, &what, until).await.err();
-            self.note_submitted_exit(seat.key, exit, error.as_ref());
-            if error.is_none() {
+            if accepted {
                 self.count(duty);
             }
-            return Input::Published { duty, seats, accepted: error.is_none() };
+            return Input::Published { duty, seats, accepted };
         }
         let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
         let mut is_in_reserve = false;
@@ -96,7 +88,7 @@ impl ChainClient {
             Publication::Aggregates(aggregates) => client.submit_aggregates(fork(), aggregates).await,
             Publication::SyncMessages(messages) => client.submit_sync_messages(messages).await,
             Publication::Contributions(contributions) => client.submit_contributions(contributions).await,
-            Publication::Exit(exit) => client.submit_exit(exit).await,
+            Publication::Exit(_) => unreachable!("`publish` sends every exit past its guard in exits.rs"),
             Publication::Payload(payload) => client.submit_payload(payload, until).await,
             Publication::PayloadAttestations(votes) => {
                 client.submit_payload_attestations(fork(), votes).await

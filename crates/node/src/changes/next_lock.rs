@@ -124,7 +124,15 @@ async fn hand_over(context: Arc<Context>, last: Epoch, text: Arc<Mutex<Option<St
     }
     let next = ahead::verified_lock(&context, &text).await.lock;
     // Signing may keep a thread busy, which must not delay the switch.
-    let exits = (context.epoch() <= last).then(|| tokio::spawn(keep_exits(Arc::clone(&context), next)));
+    let is_carried = switch::carries_exits(&context.lock.definition, &next.definition);
+    if !is_carried && !ExitStore::partial(&context.config.ledger_file).by_validator().is_empty() {
+        tracing::warn!(
+            topic = "exit",
+            "this operator's pending exits end with the old key shares, because the threshold falls. Sign those that you still want after the switch"
+        );
+    }
+    let exits =
+        (is_carried && context.epoch() <= last).then(|| tokio::spawn(keep_exits(Arc::clone(&context), next)));
     let _exits = exits.map(AbortOnDropHandle::new);
     switch_in(&context, last_slot).await;
 }

@@ -22,10 +22,10 @@ pub(crate) enum Exit {
     Broadcast(Box<ExitBroadcast>),
     /// List the cluster's validators, and who has signed their exits
     List(Box<ExitList>),
-    /// Delete pending exits from this node
+    /// Keep this node from publishing an exit
     ///
-    /// The node then does not sign them again with new key shares, and does not publish them after a restart. What its peers have
-    /// got cannot be recalled.
+    /// The node deletes the validator's pending exits, and publishes none until you sign or approve one again. That also holds
+    /// for an exit that it has not heard of yet. What its peers have got cannot be recalled.
     Drop(Box<ExitDrop>),
 }
 
@@ -109,6 +109,7 @@ pub(crate) struct ExitList {
 /// Flags of `phalanx exit drop`.
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("validators").required(true))]
+#[command(mut_arg("beacon_node_endpoints", |flag| flag.required(false)))]
 pub(crate) struct ExitDrop {
     /// The validator, by its public key
     #[arg(long, value_parser = item::<eth::PublicKeyBytes>, env = "PHALANX_VALIDATOR_PUBLIC_KEY", group = "validators", value_name = "KEY")]
@@ -116,9 +117,11 @@ pub(crate) struct ExitDrop {
     /// The validator, by its index on the chain
     #[arg(long, env = "PHALANX_VALIDATOR_INDEX", group = "validators", value_name = "INDEX")]
     pub(crate) validator_index: Option<u64>,
-    /// All exits that this node keeps
+    /// All validators of the cluster
     #[arg(long, group = "validators")]
     pub(crate) all: bool,
+    #[command(flatten)]
+    pub(crate) beacon: BeaconNodes,
     #[command(flatten)]
     pub(crate) node: NodeFiles,
 }

@@ -348,3 +348,16 @@ fn a_batch_with_an_incomplete_exit_says_how_each_one_stands() {
         .sign(3, &["--validator-index=1000", "--validator-public-key", &scene.validators[1], "--yes"])
         .refused(&["matches"]);
 }
+
+#[test]
+fn a_directory_of_partial_exits_does_not_bring_a_dropped_exit_back() {
+    let scene = Scene::new();
+    let sign = |node| drop(scene.sign(node, &["--validator-index=1000", "--exit-epoch=1", "--yes"]).well());
+    [0, 2, 3].into_iter().for_each(sign);
+    run(["exit", "drop", "--all", &scene.lock()]).well();
+    scene.broadcast(&[]).refused(&["validator 1000, whose exit you have dropped", "--from"]);
+    assert_eq!(scene.given(), [] as [Value; 0]);
+    sign(0);
+    scene.broadcast(&[]).well();
+    assert_eq!(scene.given().len(), 1);
+}

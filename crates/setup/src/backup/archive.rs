@@ -22,7 +22,7 @@ const MAX_WORK_FACTOR: u8 = 20;
 /// Longest file. That of 10,000 validators has less than a tenth of it.
 const MAX_BYTES: usize = 1 << 30;
 
-/// Most entries in the archive. A validator has three at most.
+/// Most entries in the archive. A validator has a keystore, its password, and a few exits and notes at most.
 const MAX_ENTRIES: usize = 100_000;
 
 /// The header of a file under a passphrase has 150 bytes.

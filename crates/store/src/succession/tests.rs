@@ -285,6 +285,26 @@ fn an_interrupted_switch_keeps_pending_and_complete_exits_and_does_not_bring_bac
 }
 
 #[test]
+fn a_switch_to_a_lower_threshold_keeps_no_partial_exit_and_every_note_of_a_dropped_one() {
+    let mut changing = Changing::new();
+    changing.next.definition.threshold -= 1;
+    replace_file(&changing.succession().output().join(names::LOCK), &changing.next.to_json(), 0o644)
+        .expect("written");
+    let [signed, dropped, staying] = [0, 1, 2].map(|at| changing.next.validators[at].group_key);
+    let message = eth::VoluntaryExit { epoch: Epoch(5), validator_index: eth::ValidatorIndex(8) };
+    let pending = ExitStore::partial(&changing.file(names::LEDGER));
+    // Release 0.3.0 has signed its exits again under any threshold.
+    for store in [&pending, &changing.succession().exits()] {
+        let signature = eth::SignatureBytes([1; 96]);
+        store.write(&signed, eth::SignedVoluntaryExit { message, signature }).expect("written");
+    }
+    pending.note_dropped(&dropped, Epoch(5)).and(pending.note_staying(&[staying].into())).expect("written");
+    changing.switch().expect("it switches");
+    assert_eq!(pending.load(), []);
+    assert_eq!([signed, dropped, staying].map(|key| pending.is_dropped(&key, Epoch(5))), [false, true, true]);
+}
+
+#[test]
 fn a_lock_of_more_validators_is_put_away_if_its_shares_have_ended_and_only_an_abandoned_end_can_be_void() {
     let changing = Changing::new();
     let (ledger, NewCluster { lock, nodes, .. }) = (changing.file(names::LEDGER), &changing.cluster);

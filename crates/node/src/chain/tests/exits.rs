@@ -67,18 +67,29 @@ async fn an_exit_that_cannot_be_stored_is_offered_and_does_not_count_as_stored()
 }
 
 #[tokio::test]
-async fn a_dropped_exit_that_the_signatures_of_peers_complete_again_is_neither_stored_nor_offered() {
-    let place = tempfile::tempdir().expect("a directory");
-    let store = ExitStore::complete(&place.path().join("ledger"));
-    store.note_dropped(&KEYS[0], Epoch(0)).expect("written");
-    let (chain, offers) = started(&store, "active_ongoing", 200).await;
-    chain
-        .publish(
-            Duty::new(Slot(0), DutyKind::Exit),
-            vec![KEYS[0].into()],
-            Publication::Exit(EXIT),
-            Instant::now(),
-        )
-        .await;
-    assert_eq!((store.load().len(), *offers.borrow()), (0, 0));
+async fn a_dropped_exit_is_neither_stored_nor_offered_however_it_is_completed() {
+    for is_held in [true, false] {
+        let place = tempfile::tempdir().expect("a directory");
+        let store = ExitStore::complete(&place.path().join("ledger"));
+        let noted = if is_held {
+            store.note_dropped(&KEYS[0], Epoch(0))
+        } else {
+            store.note_staying(&[KEYS[0]].into())
+        };
+        noted.expect("written");
+        let (chain, offers) = started(&store, "active_ongoing", 200).await;
+        let (duty, seats) = (Duty::new(Slot(0), DutyKind::Exit), vec![Seat::from(KEYS[0])]);
+        chain.clone().publish(duty, seats, Publication::Exit(EXIT), Instant::now()).await;
+        chain.publish_exits(vec![(KEYS[0], EXIT)]).await;
+        assert_eq!(store.load(), []);
+        // The node may have stored the exit while the operator dropped it.
+        store.write(&KEYS[0], EXIT).expect("written");
+        chain.offer_stored_exits().await;
+        assert_eq!(*offers.borrow(), 0);
+        assert_eq!(chain.status().exits.all()[&KEYS[0]].outcome, Some(Outcome::Dropped));
+
+        store.want_again(&KEYS[0], Epoch(0));
+        chain.offer_stored_exits().await;
+        assert_eq!(*offers.borrow(), 1);
+    }
 }

@@ -128,14 +128,19 @@ impl Checked {
                 .notes
                 .push("Nobody should pay a deposit before `phalanx deposit check` says so.".to_owned());
         } else {
-            if let Some(after) = content.new_definition(lock)? {
-                checked.warnings = Vec::from_iter(screen::whole_keys(&lock.definition, &after));
-                checked.exposes_whole_keys = !checked.warnings.is_empty();
+            let after = content.new_definition(lock)?.context("the change makes no lock")?;
+            checked.warnings = Vec::from_iter(screen::whole_keys(&lock.definition, &after));
+            checked.exposes_whole_keys = !checked.warnings.is_empty();
+            let carries_exits = change::switch::carries_exits(&lock.definition, &after);
+            if !carries_exits {
+                checked.notes.push(
+                    "Partial exits do not carry over to the lower threshold: whoever still wants an exit signs it after the switch.".to_owned(),
+                );
             }
             if !content.removes(me) {
                 let pending = ExitStore::partial(&desk.node.ledger());
                 pending.require_readable()?;
-                checked.warnings.extend(screen::pending_exits(pending.by_validator()));
+                checked.warnings.extend(screen::pending_exits(pending.by_validator(), carries_exits));
             }
             if matches!(content, Content::NewShares) {
                 let limit = "New shares do not help against a stolen disk or backup: for that, run `phalanx suggest replace-operator`.";
@@ -199,6 +204,14 @@ impl Checked {
             is_asked.then(|| board.approve(entry.id, now)).transpose().context("cannot approve")?;
         new.map_or(Ok(()), |suggestion| desk.stored.store(&suggestion))?;
         approval.map_or(Ok(()), |approval| desk.stored.store_approval(&approval, &signatures))?;
+        if is_asked {
+            let notes = ExitStore::partial(&desk.node.ledger());
+            entry
+                .content()
+                .exits(&desk.lock)
+                .iter()
+                .for_each(|(key, exit)| notes.want_again(key, exit.epoch));
+        }
         drop(claim);
         let entry = desk.board().entry(entry.id).context("the suggestion is gone")?;
         let done = if is_asked {

@@ -180,16 +180,24 @@ pub(in crate::command) fn whole_keys(before: &Definition, after: &Definition) ->
     })
 }
 
-/// The exits that this operator has signed, and that its new key shares will sign too.
-pub(super) fn pending_exits(mut exits: Vec<(GroupKey, SignedVoluntaryExit)>) -> Option<String> {
+/// The exits that this operator has signed, and whether its new key shares will sign them too.
+pub(super) fn pending_exits(
+    mut exits: Vec<(GroupKey, SignedVoluntaryExit)>,
+    are_carried: bool,
+) -> Option<String> {
     exits.sort_by_key(|(_, exit)| (exit.message.validator_index, exit.message.epoch));
     let line = |(key, exit): &(GroupKey, SignedVoluntaryExit)| {
         format!("\n  {}  {key}  for epoch {}", exit.message.validator_index, exit.message.epoch)
     };
+    let fate = match are_carried {
+        true => {
+            "signs again with its new key shares. To prevent that, run `phalanx exit drop` before they begin"
+        }
+        false => "deletes when its new key shares begin",
+    };
     (!exits.is_empty()).then(|| {
         format!(
-            "you have signed {}, which your node signs again with its new key shares. To prevent that, run `phalanx exit drop` \
-             before they begin:{}",
+            "you have signed {}, which your node {fate}:{}",
             count(exits.len(), "pending exit"),
             exits.iter().map(line).collect::<String>()
         )

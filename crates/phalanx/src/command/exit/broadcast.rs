@@ -12,6 +12,7 @@ use eth::{SignedVoluntaryExit, VoluntaryExit};
 use setup::chain_view::ChainView;
 use signer::KeyTable;
 use store::cluster_files;
+use store::exits::ExitStore;
 
 use super::file::{self, PartialExit};
 use crate::arguments::ExitBroadcast;
@@ -42,6 +43,20 @@ pub(crate) fn broadcast(arguments: ExitBroadcast) -> anyhow::Result<ExitCode> {
              in a command of its own",
             path.display(),
             exit.message.validator_index
+        );
+    }
+    // A directory may still have the files of an exit that was dropped since. To name a file is to want its exit.
+    let notes = ExitStore::partial(&arguments.node.ledger());
+    let is_dropped = |(path, partial): &&(PathBuf, PartialExit)| {
+        !arguments.from.contains(path)
+            && notes.is_dropped(&GroupKey(partial.public_key), partial.signed_exit.message.epoch)
+    };
+    if let Some((path, partial)) = partials.iter().find(is_dropped).filter(|_| !arguments.dry_run) {
+        bail!(
+            "nothing was published: {} is for validator {}, whose exit you have dropped. Take its files out of the directory, or name \
+             them with --from if you want this exit after all",
+            path.display(),
+            partial.signed_exit.message.validator_index
         );
     }
     let runtime = runtime()?;

@@ -2,46 +2,55 @@
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;
+use std::sync::Arc;
 
-use anyhow::ensure;
-use cluster::GroupKey;
+use anyhow::{Context, ensure};
+use cluster::words::count;
+use cluster::{GroupKey, Lock};
 use eth::VoluntaryExit;
+use setup::chain_view::ChainView;
+use store::changes::StoredBoard;
+use store::clock::unix_now;
 use store::exits::ExitStore;
 use store::succession::Succession;
+use store::{cluster_files, names};
 
-use crate::arguments::ExitDrop;
+use crate::arguments::{ExitDrop, NodeFiles};
+use crate::command::cluster_files::runtime;
 use crate::terminal;
 
-/// Deletes exits that this node keeps. It needs neither a beacon node nor key shares.
+/// Deletes the validators' exits from this node, and keeps it from publishing any other. It needs no key shares, and a beacon node only
+/// for an index that the node has no exit of.
 pub(crate) fn drop(arguments: &ExitDrop) -> anyhow::Result<ExitCode> {
-    // In a directory that is no node's, "no exit" would be a false comfort.
-    arguments.node.lock()?;
-    let is_named = |key: &GroupKey, exit: &VoluntaryExit| {
-        arguments.all
-            || arguments.validator_public_key == Some(key.0)
-            || arguments.validator_index == Some(exit.validator_index.0)
-    };
-    let discard = |store: ExitStore| {
-        store.require_readable()?;
-        for (key, exit) in store.by_validator().iter().filter(|(key, exit)| is_named(key, &exit.message)) {
+    // In a directory that is no node's, a note would be a false comfort.
+    let (lock, ledger) = (Arc::new(arguments.node.lock()?), arguments.node.ledger());
+    // The copies go first, because a switch may put them in the place of the originals at any moment.
+    let stores =
+        [Succession::beside(&ledger).exits(), ExitStore::partial(&ledger), ExitStore::complete(&ledger)];
+    stores.iter().try_for_each(ExitStore::require_readable)?;
+    let mut board = board(&arguments.node, &lock)?;
+    let held = stores.iter().flat_map(ExitStore::by_validator).map(|(key, exit)| (key, exit.message));
+    let entries = board.iter().flat_map(|stored| stored.board.entries());
+    let known: Vec<_> = held.chain(entries.flat_map(|entry| entry.content().exits(&lock))).collect();
+    let keys = named(arguments, &lock, &known)?;
+
+    let discard = |store: &ExitStore| {
+        for (key, exit) in store.by_validator().iter().filter(|(key, _)| keys.contains(key)) {
             store.note_dropped(key, exit.message.epoch)?;
         }
-        store.discard(is_named)
+        store.discard(|key, _| keys.contains(key)).map(BTreeSet::from_iter)
     };
-    let ledger = arguments.node.ledger();
-    // The copies go first, because a switch may put them in the place of the originals at any moment.
-    let mut partial = BTreeSet::from_iter(discard(Succession::beside(&ledger).exits())?);
-    partial.extend(discard(ExitStore::partial(&ledger))?);
-    let complete = BTreeSet::from_iter(discard(ExitStore::complete(&ledger))?);
-    ensure!(
-        !partial.is_empty() || !complete.is_empty(),
-        "this node keeps no such exit. `phalanx exit list` shows who has signed, and `phalanx decline` answers a suggested exit"
-    );
+    let [copies, pending, complete] = &stores;
+    pending.note_staying(&keys)?;
+    let (partial, complete) = (&discard(copies)? | &discard(pending)?, discard(complete)?);
     let line = |what: &str, exit: &VoluntaryExit| {
         format!("validator {}: {what} for epoch {} is dropped", exit.validator_index, exit.epoch)
     };
     let mut lines: Vec<String> = partial.iter().map(|exit| line("this operator's signature", exit)).collect();
     lines.extend(complete.iter().map(|exit| line("the complete exit", exit)));
+    if let Some(stored) = &mut board {
+        lines.extend(take_back_approvals(stored, &keys)?);
+    }
     if !partial.is_empty() {
         lines.push(
             "The peers keep the signatures that they have got, and can still complete the exit with them. New key shares do not add \
@@ -49,12 +58,80 @@ pub(crate) fn drop(arguments: &ExitDrop) -> anyhow::Result<ExitCode> {
                 .to_owned(),
         );
     }
-    if !complete.is_empty() {
-        lines.push("A complete exit is valid for ever. Every other node that has it publishes it, unless its operator drops it too.".to_owned());
-    }
+    lines.push(format!(
+        "This node publishes no exit of {} until you sign or approve one again.",
+        if keys.len() == 1 {
+            "this validator".to_owned()
+        } else {
+            format!("these {}", count(keys.len(), "validator"))
+        }
+    ));
+    lines.push("A complete exit is valid for ever. Every other node that has it publishes it, unless its operator drops it too.".to_owned());
     lines.push(
         "A restore from an earlier backup may bring the exit back, so run `phalanx backup`.".to_owned(),
     );
     terminal::say(&lines.join("\n"))?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// The node's suggestions, if it has ever had one.
+fn board(node: &NodeFiles, lock: &Arc<Lock>) -> anyhow::Result<Option<StoredBoard>> {
+    if !node.ledger().with_file_name(names::CHANGES).exists() {
+        return Ok(None);
+    }
+    let key = cluster_files::load_key(&node.private_key_file)?;
+    Ok(Some(StoredBoard::open(&node.ledger(), Arc::clone(lock), key, unix_now())?))
+}
+
+/// The validators that the flags name. `known` are the exits that the node has heard of, which tell the key of an index.
+fn named(
+    arguments: &ExitDrop,
+    lock: &Lock,
+    known: &[(GroupKey, VoluntaryExit)],
+) -> anyhow::Result<BTreeSet<GroupKey>> {
+    let all: BTreeSet<GroupKey> = lock.validators.iter().map(|validator| validator.group_key).collect();
+    if let Some(key) = arguments.validator_public_key.map(GroupKey) {
+        ensure!(all.contains(&key), "nothing was dropped: {key} is no validator of this cluster");
+        return Ok([key].into());
+    }
+    let Some(index) = arguments.validator_index else { return Ok(all) };
+    let found = known.iter().filter(|(_, exit)| exit.validator_index.0 == index);
+    let found: BTreeSet<GroupKey> = found.map(|(key, _)| *key).collect();
+    if !found.is_empty() {
+        return Ok(found);
+    }
+    let unknown = || {
+        format!(
+            "nothing was dropped: this node keeps no such exit, and no beacon node tells which validator has the index {index}. Use \
+             --validator-public-key or --all, or name a beacon node with --beacon-node"
+        )
+    };
+    let endpoints = arguments.beacon.endpoints();
+    ensure!(!endpoints.urls.is_empty(), unknown());
+    let fetch = terminal::asking_chain(ChainView::fetch(endpoints, lock, &arguments.node.lock_file));
+    let chain = runtime()?.block_on(fetch).with_context(unknown)?;
+    let key = chain.validators.iter().find(|(_, validator)| validator.index.0 == index).map(|(key, _)| *key);
+    Ok([key.with_context(|| format!("nothing was dropped: validator {index} is not of this cluster"))?]
+        .into())
+}
+
+/// Declines the suggested exits of these validators that the operator has approved, if the node has not released its signatures yet.
+/// Returns a line for each.
+fn take_back_approvals(stored: &mut StoredBoard, keys: &BTreeSet<GroupKey>) -> anyhow::Result<Vec<String>> {
+    let _claim = stored.claim(unix_now())?;
+    let is_approved = |entry: &&change::Entry| {
+        let exits = entry.content().exits(stored.board.lock());
+        entry.approved().contains(&stored.board.me()) && exits.iter().any(|(key, _)| keys.contains(key))
+    };
+    let approved: Vec<_> =
+        stored.board.entries().into_iter().filter(is_approved).map(|entry| entry.id).collect();
+    let mut lines = Vec::new();
+    for id in approved {
+        if let Ok(decline) = stored.board.decline(id, unix_now()) {
+            stored.store(&decline)?;
+            stored.drop_held_signatures(id);
+            lines.push(format!("suggestion {id}: your approval is taken back"));
+        }
+    }
+    Ok(lines)
 }

@@ -108,6 +108,7 @@ fn table(rows: &[Row], threshold: u64) -> String {
             Some(Outcome::Published) => Some(format!("Validator {index}: the exit is published, and waits for a block")),
             Some(Outcome::Waiting) => Some(format!("Validator {index}: no beacon node takes the exit yet, and the node tries on; its log says why")),
             Some(Outcome::Refused) => Some(format!("Validator {index}: the beacon nodes have refused the exit, and the node tries on; its log says why")),
+            Some(Outcome::Dropped) => Some(format!("Validator {index}: the exit is complete, but you have dropped it; only other nodes may publish it")),
             None if row.exit.is_split(threshold) => Some(format!(
                 "Validator {index}: signed by {signers}. Different epochs do not add up: sign again with the same --exit-epoch"
             )),

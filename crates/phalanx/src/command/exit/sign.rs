@@ -148,8 +148,10 @@ async fn hand_over(
     lock: &Lock,
     partial: &PartialExit,
 ) -> anyhow::Result<()> {
+    let (pending, key) = (ExitStore::partial(&arguments.node.ledger()), GroupKey(partial.public_key));
     if let Some(directory) = &arguments.output_dir {
         let path = partial.write(directory)?;
+        pending.want_again(&key, partial.signed_exit.message.epoch);
         return terminal::say(&path.display().to_string());
     }
     // The headers may contain access keys of the beacon nodes.
@@ -160,7 +162,6 @@ async fn hand_over(
         "this operator's node did not accept the exit. Start it, name it with --node, or write a file with --output-dir",
     )?;
     // A node that has run since `exit drop` knows the signature, and so does not store it again.
-    let (pending, key) = (ExitStore::partial(&arguments.node.ledger()), GroupKey(partial.public_key));
     if pending.is_dropped(&key, partial.signed_exit.message.epoch) {
         pending.sign_anew(&key, partial.signed_exit)?;
         eprintln!(

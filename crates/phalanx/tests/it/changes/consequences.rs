@@ -48,6 +48,9 @@ fn the_screen_of_new_shares_lists_pending_exits_until_they_are_dropped() {
             &format!("  8  {}  for epoch 5", lock.validators[0].group_key),
         ],
     );
+    let removal = |node| scene.at(node, "suggest remove-operator 3").refused(&["--yes"]).stdout;
+    assert_has(&removal(1), &["1 pending exit, which your node deletes when its new key shares begin"]);
+    assert_has(&removal(2), &["Partial exits do not carry over to the lower threshold"]);
     scene.at(1, "exit drop --validator-index 7").refused(&["keeps no such exit"]);
     assert_has(
         &scene.at(1, "exit drop --validator-index 8").well().stdout,
@@ -59,6 +62,37 @@ fn the_screen_of_new_shares_lists_pending_exits_until_they_are_dropped() {
         &["validator 9: the complete exit", "valid for ever"],
     );
     assert!(stores.iter().all(|store| store.load().is_empty()));
+}
+
+#[test]
+fn an_operator_drops_an_exit_that_its_node_does_not_hold_until_it_approves_one() {
+    let scene = Scene::new();
+    let (lock, beacon) = (Arc::clone(scene.board(1).board.lock()), scene.beacon());
+    let dropped = |node| {
+        let notes = ExitStore::complete(&scene.node(node).join(names::LEDGER));
+        [0, 1].map(|at| notes.is_dropped(&lock.validators[at].group_key, Epoch(current_epoch())))
+    };
+    scene.at(1, &format!("exit drop --validator-index 7 {beacon}")).refused(&["is not of this cluster"]);
+    scene
+        .at(1, &format!("exit drop --validator-public-key 0x{}", "ab".repeat(48)))
+        .refused(&["no validator of this"]);
+    assert_eq!(dropped(1), [false; 2]);
+    let said = scene.at(1, &format!("exit drop --validator-index 1001 {beacon}")).well();
+    assert_has(
+        &said.stdout,
+        &["This node publishes no exit of this validator until you sign or approve one"],
+    );
+    assert_has(&scene.at(2, "exit drop --all").well().stdout, &["no exit of these 2 validators"]);
+    assert_eq!([dropped(1), dropped(2)], [[false, true], [true, true]]);
+
+    let (id, _) = scene.suggest(0, &format!("exit --validators 1001 {beacon}"));
+    scene.at(2, &format!("approve {id} --yes {beacon}")).well();
+    assert_eq!(dropped(2), [true, false]);
+    let said = scene.at(2, "exit drop --validator-index 1001").well();
+    assert_has(&said.stdout, &[&format!("suggestion {id}: your approval is taken back")]);
+    let stored = scene.board(2);
+    let entry = stored.board.entries()[0];
+    assert!(!entry.approved().contains(&PeerIndex(2)) && stored.held_signatures(entry.id).is_err());
 }
 
 #[test]
