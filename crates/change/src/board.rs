@@ -1,6 +1,6 @@
 //! The suggestions for one cluster lock as one node knows them, and what that node may say and do.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cluster::{Lock, NodeKey, NodePublicKey};
@@ -8,6 +8,7 @@ use eth::{Epoch, SignatureBytes};
 use qbft::PeerIndex;
 
 use crate::content::Content;
+use crate::end::Ends;
 use crate::entry::{Entry, State};
 use crate::limits::{AFTER_EXPIRY_S, CLOCK_TOLERANCE_S, LIFETIME_S, PER_AUTHOR};
 use crate::refusal::Refusal;
@@ -41,6 +42,7 @@ pub struct Board {
     entries: BTreeMap<Id, Entry>,
     /// The suggestion whose ceremony this node has begun.
     ceremony: Option<Id>,
+    void: BTreeSet<Id>,
 }
 
 impl Board {
@@ -51,7 +53,7 @@ impl Board {
     pub fn new(lock: Arc<Lock>, key: NodeKey) -> Result<Board, cluster::Error> {
         let nodes = lock.operators()?.into_iter().map(|operator| operator.public_key).collect();
         let me = PeerIndex(lock.share_index(&key.public_key())?.number() - 1);
-        Ok(Board { lock, nodes, key, me, entries: BTreeMap::new(), ceremony: None })
+        Ok(Board { lock, nodes, key, me, entries: BTreeMap::new(), ceremony: None, void: BTreeSet::new() })
     }
 
     /// An empty board for a node that is to join. It has no position, so it only listens.
@@ -60,7 +62,15 @@ impl Board {
     /// The lock has a record that is not valid.
     pub fn of_newcomer(lock: Arc<Lock>, key: NodeKey) -> Result<Board, cluster::Error> {
         let nodes = lock.operators()?.into_iter().map(|operator| operator.public_key).collect();
-        Ok(Board { lock, nodes, key, me: PeerIndex(u8::MAX), entries: BTreeMap::new(), ceremony: None })
+        Ok(Board {
+            lock,
+            nodes,
+            key,
+            me: PeerIndex(u8::MAX),
+            entries: BTreeMap::new(),
+            ceremony: None,
+            void: BTreeSet::new(),
+        })
     }
 
     /// The cluster lock.
@@ -261,6 +271,11 @@ impl Board {
         self.ceremony = id;
     }
 
+    /// Takes over which changes are [void](Ends::void). This comes before the statements.
+    pub fn set_void(&mut self, ends: &Ends) {
+        self.void = ends.void_changes().clone();
+    }
+
     /// What this node has to do now.
     pub fn actions(&self, now: u64) -> Vec<Action> {
         let mut actions = Vec::new();
@@ -338,6 +353,7 @@ impl Board {
             faults: qbft::faults(self.nodes.len()),
             has_consent: false,
             is_finished: false,
+            is_void: self.void.contains(&id),
         })
     }
 }

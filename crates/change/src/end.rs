@@ -75,6 +75,9 @@ struct Reports(BTreeMap<(u8, bool), (End, Statement)>);
 struct Stored {
     lock: LockSummary,
     reports: Vec<Statement>,
+    /// The void changes of all locks, which the present one carries. Release 0.3.0 passes over this field.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    void: BTreeSet<Id>,
 }
 
 impl Reports {
@@ -106,7 +109,8 @@ impl Ends {
     pub fn open(present: LockSummary, key: NodeKey, json: &[u8]) -> Ends {
         let stored: Vec<Stored> = serde_json::from_slice(json).unwrap_or_default();
         let locks = stored.iter().map(|one| (one.lock.clone(), Reports::default())).collect();
-        let mut ends = Ends { node: key.public_key(), key, locks, void: BTreeSet::new() };
+        let void = stored.iter().flat_map(|one| &one.void).copied().collect();
+        let mut ends = Ends { node: key.public_key(), key, locks, void };
         ends.begin(present);
         for report in stored.into_iter().flat_map(|one| one.reports) {
             let _ = ends.take(&[report]);
@@ -126,12 +130,19 @@ impl Ends {
         self.locks.iter_mut().for_each(|(_, held)| held.0.retain(|_, (end, _)| end.id != id));
     }
 
+    /// The changes that are [void](Ends::void).
+    pub fn void_changes(&self) -> &BTreeSet<Id> {
+        &self.void
+    }
+
     /// What the node stores.
     pub fn to_json(&self) -> Vec<u8> {
-        let stored = self
-            .locks
-            .iter()
-            .map(|(lock, held)| Stored { lock: lock.clone(), reports: held.statements().collect() });
+        let mut void = self.void.clone();
+        let stored = self.locks.iter().map(|(lock, held)| Stored {
+            lock: lock.clone(),
+            reports: held.statements().collect(),
+            void: std::mem::take(&mut void),
+        });
         serde_json::to_vec(&stored.collect::<Vec<_>>()).expect("statements always make JSON")
     }
 
@@ -154,6 +165,9 @@ impl Ends {
     /// The end of key shares is reported for each lock that has them. Otherwise a node that has missed more validators would only ever
     /// learn of those.
     pub fn report(&mut self, end: End) -> bool {
+        if self.void.contains(&end.id) {
+            return false;
+        }
         let LockSummary { hash, shares, .. } = self.locks[0].0;
         let is_ended =
             |lock: &LockSummary| lock.hash == hash || (lock.shares == shares && end.last_epoch.is_some());

@@ -45,6 +45,8 @@ pub struct Entry {
     pub(crate) has_consent: bool,
     /// Whether this node has carried it out.
     pub(crate) is_finished: bool,
+    /// Whether this node's operator has confirmed that the cluster gave it up, whatever others report.
+    pub(crate) is_void: bool,
 }
 
 impl Entry {
@@ -102,6 +104,7 @@ impl Entry {
             self.needed.operators.difference(&without).count() >= self.needed.count
         };
         match () {
+            () if self.is_void => State::Failed,
             () if self.is_finished || self.confirmed_change().is_some() => State::Done,
             () if self.said(Kind::Decline).contains(&self.author) => State::Withdrawn,
             () if !is_possible(self.said(Kind::Decline)) => State::Declined,
@@ -122,6 +125,9 @@ impl Entry {
     }
 
     fn confirmed_change(&self) -> Option<Option<Epoch>> {
+        if self.is_void {
+            return None;
+        }
         let mut counts: BTreeMap<Option<Epoch>, usize> = BTreeMap::new();
         for (_, body) in self.of_kind(Kind::Changed) {
             if let Body::Changed { last_epoch, .. } = body {

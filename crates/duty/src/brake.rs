@@ -1,4 +1,4 @@
-//! The brake: once a validator of the cluster is slashed, the node signs no attestation and no block until its operator has looked into it.
+//! The brake: once a validator of the cluster is slashed, the node does no duty until its operator has looked into it. Exits go on.
 //!
 //! Whatever has got one validator slashed probably has the keys of the others too, and their duties come within the epoch.
 

@@ -15,7 +15,7 @@ use cluster::{Lock, NodeKey};
 use eth::{Root, SignatureBytes};
 
 use crate::succession::Succession;
-use crate::{Error, cluster_files, directory, names};
+use crate::{Error, cluster_files, directory, ends, names};
 
 /// After a suggestion's hash: the operator has approved it on this machine. The file holds the signatures of its shares, if the
 /// change needs any, until enough operators have approved.
@@ -46,7 +46,9 @@ impl StoredBoard {
         let directory = ledger.with_file_name(names::CHANGES).join(Id(lock.lock_hash).hex());
         let invalid =
             |error: cluster::Error| Error::Setting { flag: "--private-key-file", why: error.to_string() };
+        let ends = ends::read(ledger, &lock, &key)?;
         let mut board = Board::new(lock, key).map_err(invalid)?;
+        board.set_void(&ends);
         board.set_ceremony(Succession::beside(ledger).suggestion());
         let mut stored = StoredBoard { board, directory, known: BTreeSet::new() };
         stored.refresh(now)?;

@@ -8,6 +8,7 @@ use cluster::{Lock, NodeKey};
 
 use crate::{Error, cluster_files, directory, ledger_setup, names};
 
+/// With this file in the directory of an abandoned ceremony, release 0.3.0 has noted that the change is void.
 const VOID: &str = "void";
 
 /// The longest file. A change of seven operators adds about 3 KiB.
@@ -35,18 +36,11 @@ pub fn abandoned(ledger: &Path) -> impl Iterator<Item = (Id, PathBuf)> {
     entries.map(|entry| entry.path()).filter_map(with_id)
 }
 
-/// Notes in the directory of an [abandoned] ceremony that no proof of its end counts.
-///
-/// # Errors
-/// The note cannot be written.
-pub fn void(kept: &Path) -> Result<(), Error> {
-    directory::replace_file(&kept.join(VOID), &[], 0o644)
-}
-
 /// Stores them.
 ///
 /// # Errors
 /// The file cannot be written.
 pub fn write(ledger: &Path, ends: &Ends) -> Result<(), Error> {
-    directory::replace_file(&ledger.with_file_name(names::ENDS), &ends.to_json(), 0o644)
+    let path = ledger.with_file_name(names::ENDS);
+    directory::replace_file(&path, &ends.to_json(), 0o644).map(|()| directory::give_to_owner_of_parent(&path))
 }

@@ -48,8 +48,9 @@ impl RecoveryKeys {
         }
     }
 
-    /// Whom a parcel of this lock is for: the backups of other locks. If there are none any more, a parcel that exists is sealed for the
-    /// others, so that it replaces the one at the peers.
+    /// Whom a parcel of this lock is for: the backups of other locks. If there are none any more, a parcel that exists, here or at a
+    /// peer, is sealed for the others, so that it replaces the one at the peers. None is made without need, because a parcel opens without
+    /// the passphrase of the keystores.
     pub fn recipients(&self, lock: Root, has_parcel: bool) -> Vec<&str> {
         let takes_all = has_parcel && self.0.iter().all(|key| key.lock == lock);
         self.0.iter().filter(|key| takes_all || key.lock != lock).map(|key| key.recipient.as_str()).collect()

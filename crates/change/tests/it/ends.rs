@@ -74,6 +74,17 @@ fn one_operator_of_three_proves_nothing_and_a_void_change_does_not_come_back() {
     assert_eq!((ends.take(&reports), ends.last_epoch()), (Ok(true), Some(Epoch(9))));
     ends.void(ID);
     assert_eq!((ends.take(&reports), ends.last_epoch()), (Ok(false), None));
+    assert!(!ends.report(End { last_epoch: Some(Epoch(9)), id: ID }));
+}
+
+#[test]
+fn the_file_of_the_ends_keeps_a_void_change() {
+    let mut ends = Ends::open(lock(1, 1), key(3), b"");
+    ends.void(ID);
+    let json = String::from_utf8(ends.to_json()).expect("text");
+    assert!(json.ends_with(&format!(r#""reports":[],"void":["{}"]}}]"#, ID.0)), "{json}");
+    let mut restored = Ends::open(lock(1, 1), key(3), json.as_bytes());
+    assert_eq!((restored.take(&[report(1, 0, 0, 9), report(1, 1, 1, 9)]), restored.end()), (Ok(false), None));
 }
 
 /// Later releases have to read the sample.

@@ -148,9 +148,11 @@ impl Engine {
         }
     }
 
-    /// Why the doppelganger check holds back these signatures now, although they cannot be slashed.
+    /// Why these signatures are held back now, although they cannot be slashed. The brake holds back the same kinds as the doppelganger
+    /// check: with their help the cluster would look alive, and a restored peer would wait for a quiet epoch that never comes.
     pub(super) fn holds_back(&self, kind: DutyKind) -> Option<Reason> {
-        self.doppelganger.as_ref().filter(|_| is_sign_of_life(kind)).map(DoppelgangerCheck::reason)
+        let brake = self.brake.is_engaged().then_some(Reason::Brake);
+        brake.or(self.doppelganger.as_ref().map(DoppelgangerCheck::reason)).filter(|_| is_sign_of_life(kind))
     }
 
     /// Revokes those permits of these validators that may conflict with what another process signed. Higher permits stay.

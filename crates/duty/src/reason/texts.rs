@@ -213,7 +213,7 @@ impl Reason {
             ),
             Reason::Brake => (
                 "brake",
-                "A validator of the cluster is slashed, so this node signs no attestation and no block for the others. Find and stop \
+                "A validator of the cluster is slashed, so this node does no duty for the others. Find and stop \
                  whatever else signs with the keys. `phalanx status` then says how to go on.",
             ),
             Reason::SharesExpired => (

@@ -64,14 +64,22 @@ fn the_brake_outlasts_the_reports_and_restarts_until_a_threshold_has_acknowledge
     (0..4).for_each(|node| world.start(node));
     world.run_until_slot(32);
     assert_eq!((signed_in(&mut world, 32), engaged(&world)), (0, 4), "a lost file comes back from the peers");
-    assert!(!world.checks.published_seats(Duty::new(Slot(33), DutyKind::SyncMessage)).is_empty());
+    let has_sync_messages = |world: &World, slot| {
+        !world.checks.published_seats(Duty::new(Slot(slot), DutyKind::SyncMessage)).is_empty()
+    };
+    assert!(has_sync_messages(&world, 7) && !has_sync_messages(&world, 33));
     let names_brake = |notice: &Notice| matches!(notice, Notice::Over(report) if report.duty == attesting(20) && report.missed == Some(Reason::Brake));
     assert!(world.when(0, names_brake).is_some());
 
     (0..2).for_each(|node| world.acknowledge_slashing(node));
     assert_eq!((signed_in(&mut world, 36), engaged(&world)), (0, 2));
+    assert!(
+        !has_sync_messages(&world, 38),
+        "a restored node that could make the threshold needs a quiet chain"
+    );
     world.acknowledge_slashing(2);
     assert_eq!((signed_in(&mut world, 40), engaged(&world)), (12, 1));
+    assert!(has_sync_messages(&world, 42));
 }
 
 /// The world checks that no signature leaves a node whose brake is engaged.

@@ -27,7 +27,10 @@ impl KnownEnds {
         if let Some(last) = ends.last_epoch() {
             ledger.expire(last).await;
         }
-        Ok(KnownEnds { ledger_file, ends: watch::Sender::new(ends) })
+        let known = KnownEnds { ledger_file, ends: watch::Sender::new(ends) };
+        // Release 0.3.0 has noted void changes elsewhere, where no backup finds them.
+        known.update(|ends| !ends.void_changes().is_empty());
+        Ok(known)
     }
 
     pub(super) fn watch(&self) -> watch::Receiver<Ends> {

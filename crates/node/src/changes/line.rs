@@ -228,6 +228,7 @@ impl Line {
             );
         }
         self.catch_up.take_offered(asked, &news.parcels).await;
+        self.parcels.look_for_own(asked, &news).await;
         self.parcels.offer(asked, &news).await;
     }
 }

@@ -323,6 +323,11 @@ fn a_lock_of_more_validators_is_put_away_if_its_shares_have_ended_and_only_an_ab
     assert_eq!(cluster_files::load_lock(&changing.file(names::LOCK)).expect("a lock"), *lock);
     let last = || ends::read(&ledger, lock, &nodes[2].key).expect("readable").last_epoch();
     assert_eq!(last(), Some(LAST));
-    ends::void(&ends::abandoned(&ledger).next().expect("it is kept").1).expect("written");
+    // The note of release 0.3.0 counts, and the next write takes it over.
+    let kept = ends::abandoned(&ledger).next().expect("it is kept").1;
+    fs::write(kept.join("void"), "").expect("written");
     assert_eq!(last(), None);
+    let known = ends::read(&ledger, lock, &nodes[2].key).expect("readable");
+    ends::write(&ledger, &known).and_then(|()| remove_directory(&kept)).expect("written");
+    assert_eq!(ends::read(&ledger, lock, &nodes[2].key).expect("readable").void_changes().len(), 1);
 }

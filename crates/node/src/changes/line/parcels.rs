@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -40,6 +41,8 @@ pub(super) struct Parcels {
     written: Mutex<BTreeMap<(NodePublicKey, Root), Instant>>,
     /// The parcels of this node that each peer keeps, by its own word.
     receipts: Mutex<BTreeMap<PeerIndex, Vec<Label>>>,
+    /// Whether a peer has shown a parcel that this node's key has signed. After a restore the node's own copy is gone.
+    is_at_a_peer: AtomicBool,
     /// When and why the parcel of a lock could not be sealed.
     failures: Mutex<BTreeMap<Root, (Instant, String)>>,
 }
@@ -67,6 +70,7 @@ impl Parcels {
             store: Mutex::new(ParcelStore::open(ledger)),
             written: Mutex::default(),
             receipts: Mutex::default(),
+            is_at_a_peer: AtomicBool::new(false),
             failures: Mutex::default(),
             context,
         }
@@ -119,6 +123,18 @@ impl Parcels {
         Some(part)
     }
 
+    /// Finds out whether a peer keeps a parcel that this node has to replace. A label alone proves nothing, and must not make the node
+    /// seal shares that no backup needs.
+    pub(super) async fn look_for_own(&self, asked: Asked<'_>, news: &News) {
+        let is_known = self.is_at_a_peer.load(Ordering::Relaxed)
+            || self.label(&self.me, self.present.summary.hash).is_some();
+        let Some(label) = news.parcels.first().filter(|_| !is_known) else { return };
+        let parcel =
+            asked.ask(&Request::Parcel(label.generation.lock)).await.and_then(|json| Parcel::parse(&json));
+        self.is_at_a_peer
+            .fetch_or(parcel.is_some_and(|parcel| parcel.label().node == self.me), Ordering::Relaxed);
+    }
+
     /// Gives a peer the parcels that it takes and lacks. It may have lost its disk.
     pub(super) async fn offer(&self, asked: Asked<'_>, news: &News) {
         let mut receipts = Vec::new();
@@ -152,7 +168,8 @@ impl Parcels {
         // A recovered result may lack keystores until the switch.
         for own in self.own_locks().filter(|_| !succession.is_recovered()) {
             let (hash, sealed) = (own.summary.hash, self.label(&self.me, own.summary.hash));
-            let recipients = keys.recipients(hash, sealed.is_some());
+            let recipients =
+                keys.recipients(hash, sealed.is_some() || self.is_at_a_peer.load(Ordering::Relaxed));
             let is_due = !recipients.is_empty()
                 && sealed.is_none_or(|label| label.recipients != recipients_hash(&recipients));
             if !is_due {

@@ -4,8 +4,8 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::bail;
-use change::End;
 use change::life::CONFIRMATION_S;
+use change::{Board, Ends, Id};
 use cluster::words::duration;
 use custody::ledger_page::Detail;
 use store::changes::StoredBoard;
@@ -49,24 +49,29 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The proven end of the node's lock. Release 0.2.0 has kept the reports only on the board.
-fn end(node: &NodeFiles) -> anyhow::Result<Option<End>> {
+/// What the node knows of the end of its lock, with its board. Release 0.2.0 has kept the reports only on the board.
+fn ends(node: &NodeFiles) -> anyhow::Result<Option<(Ends, Board)>> {
     let ledger = node.ledger();
     if !exists(&ledger.with_file_name(names::ENDS))? && !exists(&ledger.with_file_name(names::CHANGES))? {
         return Ok(None);
     }
     let (lock, key) = (Arc::new(node.lock()?), cluster_files::load_key(&node.private_key_file)?);
     let mut ends = store::ends::read(&ledger, &lock, &key)?;
-    ends.take(&StoredBoard::open(&ledger, lock, key, unix_now())?.board.reports())?;
-    Ok(ends.end())
+    let board = StoredBoard::open(&ledger, lock, key, unix_now())?.board;
+    ends.take(&board.reports())?;
+    Ok(Some((ends, board)))
 }
 
 /// A liar can complete the proof of a change long after the others have given it up. That must not stop them for good.
 fn void_abandoned_end(arguments: &SlashingResume) -> anyhow::Result<()> {
-    let (proven, ledger) = (end(&arguments.node)?.map(|end| end.id), arguments.node.ledger());
-    let Some((id, kept)) = store::ends::abandoned(&ledger).find(|(id, _)| Some(*id) == proven) else {
-        return Ok(());
+    let ledger = arguments.node.ledger();
+    let Some((mut ends, board)) = ends(&arguments.node)? else { return Ok(()) };
+    // A restored node lacks the files of the ceremony, but its peers send it its own word that the change has failed.
+    let is_given_up = |id: &Id| {
+        store::ends::abandoned(&ledger).any(|(abandoned, _)| abandoned == *id)
+            || board.entry(*id).is_some_and(|entry| entry.said(change::Kind::Failure).contains(&board.me()))
     };
+    let Some(id) = ends.end().map(|end| end.id).filter(is_given_up) else { return Ok(()) };
     eprintln!(
         "You have given up suggestion {id}, but other operators report that it has made new key shares. If enough of them sign with \
          those, the old shares GET THE VALIDATORS SLASHED. Ask every operator first."
@@ -74,12 +79,17 @@ fn void_abandoned_end(arguments: &SlashingResume) -> anyhow::Result<()> {
     if !arguments.yes {
         terminal::confirm("Does the cluster go on with the old shares?", "old shares")?;
     }
-    Ok(store::ends::void(&kept)?)
+    ends.void(id);
+    store::ends::write(&ledger, &ends)?;
+    eprintln!(
+        "Suggestion {id} is void for this node. An earlier backup does not know that, so run `phalanx backup`."
+    );
+    Ok(())
 }
 
 /// Otherwise no word of one operator outweighs the proof that new key shares exist.
 fn require_no_end(node: &NodeFiles) -> anyhow::Result<()> {
-    if let Some(last) = end(node)?.and_then(|end| end.last_epoch) {
+    if let Some(last) = ends(node)?.and_then(|(ends, _)| ends.last_epoch()) {
         bail!(
             "the other operators have proven that the cluster has made new key shares, so those of this node end with epoch {last}. \
              `phalanx status` says what to do"

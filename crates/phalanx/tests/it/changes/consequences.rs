@@ -115,3 +115,41 @@ fn a_finished_change_ends_all_suggestions_but_exits_and_no_restored_node_can_den
     scene.at(1, "slashing resume --no-new-shares").refused(&["has made new key shares"]);
     scene.at(1, &format!("approve {exit} --yes {}", scene.beacon())).well();
 }
+
+#[test]
+fn a_void_change_blocks_no_other_one() {
+    let scene = Scene::new();
+    let (id, _) = scene.suggest(0, "new-shares");
+    (1..4).for_each(|node| drop(scene.at(node, &format!("approve {id} --yes")).well()));
+    scene.exchange();
+    let id = scene.board(0).board.entries()[0].id;
+    for (node, has_lock) in [(0, true), (3, true), (1, false)] {
+        let mut stored = scene.board(node);
+        let said = match has_lock {
+            true => stored.board.report_change(id, Some(Epoch(9)), unix_now()),
+            false => stored.board.fail(id, unix_now()),
+        };
+        stored.store(&said.expect("it is agreed")).expect("written");
+    }
+    scene.exchange();
+    scene.at(1, "suggest remove-operator 0 --yes").refused(&["has made a new lock"]);
+    for node in [1, 2] {
+        let (directory, lock) = (scene.node(node), Arc::clone(scene.board(node).board.lock()));
+        let owner = custody::Owner {
+            genesis_validators_root: crate::beacon_node::GENESIS_VALIDATORS_ROOT,
+            lock_hash: lock.lock_hash,
+            validators: lock.validators.iter().map(|validator| validator.group_key).collect(),
+        };
+        let (file, history) = (directory.join(names::LEDGER), directory.join(names::SIGNING_HISTORY));
+        let mut ledger = store::ledger_setup::open_ledger(&file, &history, &owner).expect("it opens");
+        ledger.expire(slashing::Handover { last_epoch: Epoch(9), slots_per_epoch: 32 }).expect("written");
+    }
+    scene.at(2, "slashing resume --no-new-shares --yes").refused(&["has made new key shares"]);
+    scene.at(1, "slashing resume --no-new-shares").refused(&["GET THE VALIDATORS SLASHED", "--yes"]);
+    assert_has(
+        &scene.at(1, "slashing resume --no-new-shares --yes").well().stderr,
+        &["run `phalanx backup`"],
+    );
+    assert_eq!(scene.listed(1)[0]["state"], "failed");
+    scene.at(1, "suggest remove-operator 0 --yes").well();
+}
