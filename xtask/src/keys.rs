@@ -27,6 +27,7 @@ const SECRETS: Rule = Rule {
         "Keystore",
         "load_directory",
         "load_directory_with",
+        "load_wanted",
         "with_passwords",
         "secret_shares",
         "CeremonyJournal",

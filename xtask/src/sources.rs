@@ -25,6 +25,18 @@ const WORLD: &[&str] = &[
 const SOCKETS: &[&str] =
     &["net::", "Tcp", "Udp", "UnixStream", "UnixListener", "UnixDatagram", "socket(", "process::Command"];
 
+/// Where the JSON of other programs is read, below `crates`.
+const READS_OTHERS: &[&str] = &[
+    "beacon/src",
+    "custody/src/keystore",
+    "https/src",
+    "node/src/chain",
+    "setup/src/keymanager.rs",
+    "signer/src",
+    "slashing/src/interchange",
+    "wire/src/charon",
+];
+
 /// The crates that call C libraries. They deny `unsafe` outside the modules that say why they need it; all others forbid it.
 const WITH_UNSAFE: &[&str] = &["bls", "custody", "node", "phalanx"];
 
@@ -82,6 +94,11 @@ fn check_source(root: &Path, package: &Path, file: &Path, complaints: &mut Vec<S
     if lines > MAX_LINES {
         complaints.push(format!("{shown} has {lines} lines, more than {MAX_LINES}: it has two subjects"));
     }
+    if READS_OTHERS.iter().any(|place| shown.starts_with(&format!("crates/{place}"))) {
+        let complaint =
+            |field| format!("{shown}: `{field}` may be absent, so it may be null too: see `eth::optional`");
+        complaints.extend(refusing_null(&text).map(complaint));
+    }
     let (rule, unwanted) = match name(package).as_str() {
         "custody" => ("knows no network", SOCKETS),
         name if CORE.contains(&name) => ("does no I/O", WORLD),
@@ -93,6 +110,18 @@ fn check_source(root: &Path, package: &Path, file: &Path, complaints: &mut Vec<S
     for word in unwanted.iter().filter(in_code) {
         complaints.push(format!("{shown} {rule} and may not use {word}"));
     }
+}
+
+/// The fields that have a default, and would refuse `null`. The name of a reader that takes it has `or_`, as in `or_default`.
+fn refusing_null(text: &str) -> impl Iterator<Item = &str> {
+    text.split("#[serde(").skip(1).filter_map(|rest| {
+        let (attribute, rest) = rest.split_once(")]")?;
+        let field = rest.lines().map(str::trim).find(|line| !line.is_empty())?;
+        let has_default = attribute.split(',').any(|part| part.trim().starts_with("default"));
+        let takes_null =
+            field.contains(": Option<") || attribute.contains("::or_") || attribute.contains("_or_");
+        (has_default && !takes_null).then_some(field)
+    })
 }
 
 /// All source files below a directory.
@@ -113,4 +142,14 @@ pub(crate) fn tracked(root: &Path) -> Vec<String> {
     let listed = Command::new("git").arg("ls-files").current_dir(root).output();
     let text = listed.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default();
     text.lines().filter(|file| *file != "Cargo.lock").map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_field_with_a_default_has_to_take_null() {
+        let text = "#[serde(default)]\n a: bool,\n#[serde(default)]\n b: Option<u8>,\n#[serde(rename = \"x\")]\n c: u8,\n\
+                    #[serde(\n default,\n deserialize_with = \"eth::optional::or_zero\"\n)]\n d: u64,\n";
+        assert_eq!(super::refusing_null(text).collect::<Vec<_>>(), ["a: bool,"]);
+    }
 }

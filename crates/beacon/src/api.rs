@@ -68,7 +68,7 @@ pub struct Dependent<T> {
     /// The block the duties were computed from.
     pub dependent_root: Root,
     /// Whether the beacon node has not yet verified the execution payload of its head.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub execution_optimistic: bool,
     /// The duties.
     pub data: T,
@@ -80,9 +80,10 @@ pub struct ErrorBody {
     /// The HTTP status again.
     pub code: u16,
     /// What went wrong.
+    #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub message: String,
     /// Which items of a submitted list were refused.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, deserialize_with = "eth::optional::or_default", skip_serializing_if = "Vec::is_empty")]
     pub failures: Vec<IndexedFailure>,
 }
 
@@ -93,6 +94,7 @@ pub struct IndexedFailure {
     #[serde(deserialize_with = "number_or_text")]
     pub index: usize,
     /// Why.
+    #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub message: String,
 }
 
@@ -106,10 +108,10 @@ pub struct Syncing {
     /// Whether the node is syncing. Its answers are then outdated.
     pub is_syncing: bool,
     /// Whether the execution payload of the head is not yet verified.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub is_optimistic: bool,
     /// Whether the execution client is unreachable.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub el_offline: bool,
 }
 
@@ -120,13 +122,25 @@ pub struct PeerCount {
     #[serde(with = "eth::quoted_u64")]
     pub connected: u64,
     /// Peers being dialled.
-    #[serde(with = "eth::quoted_u64", default)]
+    #[serde(
+        default,
+        serialize_with = "eth::quoted_u64::serialize",
+        deserialize_with = "eth::optional::or_zero"
+    )]
     pub connecting: u64,
     /// Peers known but not connected.
-    #[serde(with = "eth::quoted_u64", default)]
+    #[serde(
+        default,
+        serialize_with = "eth::quoted_u64::serialize",
+        deserialize_with = "eth::optional::or_zero"
+    )]
     pub disconnected: u64,
     /// Peers being disconnected.
-    #[serde(with = "eth::quoted_u64", default)]
+    #[serde(
+        default,
+        serialize_with = "eth::quoted_u64::serialize",
+        deserialize_with = "eth::optional::or_zero"
+    )]
     pub disconnecting: u64,
 }
 
@@ -189,17 +203,17 @@ pub struct HeadEvent {
     /// Its block root.
     pub block: Root,
     /// Whether it is the first block of its epoch.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub epoch_transition: bool,
     /// Attester duties of the head's epoch are valid as long as this root does not change.
-    #[serde(default, alias = "current_epoch_dependent_root")]
+    #[serde(default, deserialize_with = "eth::optional::or_default", alias = "current_epoch_dependent_root")]
     pub previous_duty_dependent_root: Root,
     /// Attester duties of the next epoch, and proposer duties of the head's epoch, are valid as long as this root does
     /// not change.
-    #[serde(default, alias = "next_epoch_dependent_root")]
+    #[serde(default, deserialize_with = "eth::optional::or_default", alias = "next_epoch_dependent_root")]
     pub current_duty_dependent_root: Root,
     /// Whether its execution payload is not yet verified.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub execution_optimistic: bool,
 }
 
@@ -329,6 +343,28 @@ mod tests {
         assert_eq!(event.previous_duty_dependent_root, root(3));
         assert_eq!(event.current_duty_dependent_root, root(4));
         assert_eq!(HeadEvent::read("head_v2", &head_v2).expect("an event"), event);
+    }
+
+    #[test]
+    fn an_optional_field_may_be_absent_or_null() {
+        fn both<T: serde::de::DeserializeOwned + PartialEq + std::fmt::Debug>(
+            mut json: Value,
+            optional: &[&str],
+        ) {
+            let absent: T = serde_json::from_value(json.clone()).expect("the fields may be absent");
+            optional.iter().for_each(|field| json[field] = Value::Null);
+            assert_eq!(serde_json::from_value::<T>(json).expect("the fields may be null"), absent);
+        }
+        use serde_json::json;
+        both::<Dependent<u8>>(json!({ "dependent_root": Root::ZERO, "data": 1 }), &["execution_optimistic"]);
+        both::<ErrorBody>(json!({ "code": 400 }), &["message", "failures"]);
+        both::<IndexedFailure>(json!({ "index": 0 }), &["message"]);
+        let syncing = json!({ "head_slot": "1", "sync_distance": "0", "is_syncing": false });
+        both::<Syncing>(syncing, &["is_optimistic", "el_offline"]);
+        both::<PeerCount>(json!({ "connected": "3" }), &["connecting", "disconnected", "disconnecting"]);
+        let roots = ["previous_duty_dependent_root", "current_duty_dependent_root"];
+        let flags = ["epoch_transition", "execution_optimistic"];
+        both::<HeadEvent>(json!({ "slot": "1", "block": Root::ZERO }), &[roots, flags].concat());
     }
 
     #[test]

@@ -22,7 +22,9 @@ use crypto::Derived;
 use json::Json;
 
 pub use conversion::convert_directory;
-pub use directory::{KeystoreDirectory, LoadedKeystore, has_keystores, load_directory, load_directory_with};
+pub use directory::{
+    KeystoreDirectory, LoadedKeystore, has_keystores, load_directory, load_directory_with, load_wanted,
+};
 pub use passphrase::Passphrase;
 pub use writing::{write_directory, write_directory_unless};
 

@@ -58,7 +58,7 @@ pub use key_ceremony::KeyCeremony;
 pub use keyring::{Keyring, Made};
 pub use keystore::{
     Keystore, KeystoreDirectory, KeystoreFault, LoadedKeystore, Passphrase, Protection, convert_directory,
-    has_keystores, load_directory, load_directory_with, write_directory, write_directory_unless,
+    has_keystores, load_directory, load_directory_with, load_wanted, write_directory, write_directory_unless,
 };
 pub use ledger_file::{Owner, SqliteStore};
 pub use node_keyring::NodeKeyring;

@@ -43,6 +43,7 @@ pub mod fork;
 pub mod gas_limit;
 pub mod header;
 mod of_preset;
+pub mod optional;
 pub mod payload_attestation;
 pub mod preferences;
 pub mod preset;

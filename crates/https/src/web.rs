@@ -43,12 +43,12 @@ pub async fn get_at(mut address: SocketAddr, path: &str, max_bytes: usize) -> Re
     ask(client(&url, crate::client)?.get(url), max_bytes, innermost).await
 }
 
-/// Like `get`, with a bearer token and never through a proxy.
+/// Like `get`, with a bearer token if there is one, and never through a proxy.
 ///
 /// # Errors
 /// The request fails or the response is too long. The text names the cause and never contains the address.
-pub async fn get_as(token: &str, url: &Url, max_bytes: usize) -> Result<Vec<u8>, String> {
-    ask(client(url, crate::client)?.get(url.clone()).bearer_auth(token), max_bytes, innermost).await
+pub async fn get_as(token: Option<&str>, url: &Url, max_bytes: usize) -> Result<Vec<u8>, String> {
+    ask(with_token(client(url, crate::client)?.get(url.clone()), token), max_bytes, innermost).await
 }
 
 /// Sends JSON with a bearer token and returns the answer, which may take minutes. It never goes through a proxy.
@@ -56,14 +56,17 @@ pub async fn get_as(token: &str, url: &Url, max_bytes: usize) -> Result<Vec<u8>,
 /// # Errors
 /// The request fails or the response is too long. The text names the cause and never contains the address.
 pub async fn post_as(
-    token: &str,
+    token: Option<&str>,
     url: &Url,
     request: &impl serde::Serialize,
     max_bytes: usize,
 ) -> Result<Vec<u8>, String> {
-    let request =
-        client(url, crate::client)?.post(url.clone()).timeout(LONG_TIMEOUT).bearer_auth(token).json(request);
-    ask(request, max_bytes, innermost).await
+    let request = client(url, crate::client)?.post(url.clone()).timeout(LONG_TIMEOUT).json(request);
+    ask(with_token(request, token), max_bytes, innermost).await
+}
+
+fn with_token(request: RequestBuilder, token: Option<&str>) -> RequestBuilder {
+    token.into_iter().fold(request, RequestBuilder::bearer_auth)
 }
 
 /// Sends JSON and returns the answer.

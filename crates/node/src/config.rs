@@ -84,7 +84,7 @@ pub struct Config {
     pub builder_min_bid: u64,
     /// The graffiti of blocks: one for all validators, or one for each in the lock's order, comma separated.
     pub graffiti: Option<String>,
-    /// What gets the new keystores of a change before the switch.
+    /// What gets the keystores that it lacks, and those of a change before the switch.
     pub switch_keymanager: Option<SwitchKeyManager>,
     /// An execution node, which tells what blocks have paid. Its version is shown in the metrics.
     pub execution_node: Option<Url>,
@@ -129,8 +129,8 @@ pub enum OptionalRequests {
 pub struct SwitchKeyManager {
     /// Its address.
     pub address: Url,
-    /// The file with its bearer token.
-    pub token_file: PathBuf,
+    /// The file with its bearer token, if it asks for one.
+    pub token_file: Option<PathBuf>,
 }
 
 impl Config {

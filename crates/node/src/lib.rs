@@ -36,6 +36,7 @@ mod fees;
 #[path = "../../store/src/fixtures.rs"]
 mod fixtures;
 mod graffiti;
+mod keymanager;
 mod memory;
 mod peer_locks;
 pub mod process;

@@ -31,7 +31,7 @@ use crate::changes::switch::{self, FirstStart};
 use crate::process::{OpenFiles, listen};
 use crate::restart::{RestartReason, RestartRequest};
 use crate::signing::Keystores;
-use crate::{Config, Error, graffiti};
+use crate::{Config, Error, graffiti, keymanager};
 
 /// The pause between two requests to a beacon node that does not answer yet.
 const BEACON_PAUSE: Duration = Duration::from_secs(1);
@@ -83,6 +83,7 @@ async fn start_and_run(
              Get a second operator with `phalanx suggest add-operator`, or exit with `phalanx suggest exit --all`"
         );
     }
+    let _imports = keymanager::start(&config, membership);
     let mut registry = settings::registry(membership, &config);
     let file = ChainFile::beside(&config.ledger_file);
     let known = file.known(membership.lock.definition.fork_version)?;
@@ -101,12 +102,6 @@ async fn start_and_run(
     setup.alerts.beacon_node_answers();
     let (has_new_shares, mut unused_since) = (setup.first_start.is_some(), None);
     if let Some(first_start) = setup.first_start.take() {
-        if config.switch_keymanager.is_some() {
-            tracing::info!(
-                topic = "change",
-                "this is the first start with new key shares. Unless the log has said that the keymanager has imported them, import them yourself"
-            );
-        }
         if let Some(keystores) = setup.keystores.as_ref().filter(|_| first_start.is_far(&known.spec)) {
             tokio::task::block_in_place(|| keystores.open_ahead());
         }

@@ -355,15 +355,10 @@ pub(crate) struct Run {
     /// slow uplinks deliver too late
     #[arg(long, env = "PHALANX_FULL_BLOCKS", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) full_blocks: bool,
-    /// The keymanager API of the validator client or remote signer. When the cluster changes, the node imports the new keystores there
-    #[arg(
-        long,
-        env = "PHALANX_SWITCH_KEYMANAGER_ADDRESS",
-        value_name = "URL",
-        requires = "switch_keymanager_token_file"
-    )]
+    /// The keymanager API of the validator client or remote signer. The node imports the keystores that it lacks, at each start and when the cluster changes
+    #[arg(long, env = "PHALANX_SWITCH_KEYMANAGER_ADDRESS", value_name = "URL")]
     pub(crate) switch_keymanager_address: Option<Secret<Url>>,
-    /// The file with the bearer token of that API
+    /// The file with the bearer token of that API, if it asks for one
     #[arg(
         long,
         env = "PHALANX_SWITCH_KEYMANAGER_TOKEN_FILE",

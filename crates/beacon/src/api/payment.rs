@@ -64,7 +64,7 @@ pub struct Bid {
     #[serde(deserialize_with = "quoted")]
     pub value: u64,
     /// What the builder has promised beyond that, in Gwei. The chain does not enforce it.
-    #[serde(default, deserialize_with = "quoted")]
+    #[serde(default, deserialize_with = "eth::optional::or_zero")]
     pub execution_payment: u64,
 }
 

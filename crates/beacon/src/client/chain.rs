@@ -155,7 +155,7 @@ impl Client {
     pub async fn head_root(&self) -> Result<Root, Error> {
         #[derive(Deserialize)]
         struct Entry {
-            #[serde(default)]
+            #[serde(default, deserialize_with = "eth::optional::or_default")]
             execution_optimistic: bool,
             data: Named,
         }
@@ -196,7 +196,7 @@ pub(super) fn is_unknown(error: &Error) -> bool {
 fn summary(answer: &Answer) -> Result<BlockSummary, Problem> {
     #[derive(Deserialize)]
     struct Entry {
-        #[serde(default)]
+        #[serde(default, deserialize_with = "eth::optional::or_default")]
         execution_optimistic: bool,
         data: Named,
     }

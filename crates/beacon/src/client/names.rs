@@ -21,7 +21,7 @@ pub struct ClientNames {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct ClientName {
     /// Its name, as in `Prysm`. From the first version of the request it is the whole text, as in `teku/v25.12.0/linux-x86_64`.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub name: String,
     /// The two letters that the Engine API gives it. The first version of the request has none.
     #[serde(default)]

@@ -20,7 +20,7 @@ pub struct PendingDeposit {
     #[serde(flatten)]
     pub data: DepositData,
     /// The slot of its block, which has to be finalized first.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub slot: Slot,
 }
 

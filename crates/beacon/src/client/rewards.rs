@@ -62,7 +62,7 @@ pub struct AttestationReward {
     #[serde(deserialize_with = "gwei")]
     pub source: i64,
     /// The penalty for a missed target after a time without finality. The Beacon API leaves its sign open, and older beacon nodes omit it.
-    #[serde(default, deserialize_with = "gwei")]
+    #[serde(default, deserialize_with = "gwei_or_zero")]
     pub inactivity: i64,
 }
 
@@ -252,4 +252,8 @@ fn gwei<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
     let amount = value.as_i64().or_else(|| value.as_str()?.parse().ok());
     let amount = amount.filter(|amount| (-LARGEST_AMOUNT..=LARGEST_AMOUNT).contains(amount));
     amount.ok_or_else(|| D::Error::custom("an amount is no whole number of Gwei up to 2048 ETH"))
+}
+
+fn gwei_or_zero<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
+    Option::<Value>::deserialize(deserializer)?.map_or(Ok(0), gwei).map_err(D::Error::custom)
 }

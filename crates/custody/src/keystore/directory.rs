@@ -207,6 +207,22 @@ pub fn load_directory_with(
     KeystoreDirectory::read_whole(directory, passphrase)?.decrypt_all(|| {})
 }
 
+/// Like [`load_directory_with`], but only for the wanted keys. Other files cannot fail it, unless they are keystores that hide their key.
+///
+/// # Errors
+/// The directory cannot be read, or such a keystore does not open.
+pub fn load_wanted(
+    directory: &Path,
+    passphrase: Option<&Passphrase>,
+    is_wanted: impl Fn(&PublicKeyBytes) -> bool,
+) -> Result<Vec<LoadedKeystore>, Error> {
+    let (mut found, _) = KeystoreDirectory::read(directory, passphrase)?;
+    found.retain(&is_wanted);
+    let mut loaded = found.decrypt_all(|| {})?;
+    loaded.retain(|loaded| is_wanted(&PublicKeyBytes(loaded.secret.public_key().to_bytes())));
+    Ok(loaded)
+}
+
 /// Why a password is wrong, where its file shows it.
 fn with_reason(fault: KeystoreFault, password: &str) -> KeystoreFault {
     let password = password.trim_matches(char::is_control);

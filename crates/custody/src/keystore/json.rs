@@ -36,7 +36,7 @@ pub(super) struct Crypto {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Checksum {
     function: String,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "eth::optional::or_default")]
     params: NoParams,
     pub(super) message: Hex,
 }

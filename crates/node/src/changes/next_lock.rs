@@ -28,8 +28,6 @@ pub(super) struct Waiting {
     context: Arc<Context>,
     found: Option<Found>,
     task: Option<AbortOnDropHandle<()>>,
-    /// Gives the new keystores to a keymanager meanwhile.
-    delivery: Option<AbortOnDropHandle<()>>,
     /// What that task waits for.
     text: Arc<Mutex<Option<String>>>,
 }
@@ -43,7 +41,7 @@ struct Found {
 
 impl Waiting {
     pub(super) fn new(context: Arc<Context>) -> Waiting {
-        Waiting { context, found: None, task: None, delivery: None, text: Arc::default() }
+        Waiting { context, found: None, task: None, text: Arc::default() }
     }
 
     pub(super) fn text(&self) -> Option<String> {
@@ -65,7 +63,6 @@ impl Waiting {
                     return Ok(());
                 };
                 self.found = Some(Found { last_epoch, in_epoch: context.epoch() });
-                self.delivery = ahead::deliver(&context);
                 if let Some(last) = last_epoch {
                     self.wait(
                         handover_text(&context, last),

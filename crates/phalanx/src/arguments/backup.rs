@@ -24,6 +24,9 @@ pub(crate) struct Backup {
     pub(crate) node: NodeFiles,
     #[command(flatten)]
     pub(crate) signing: Signing,
+    /// The file with the token of the node's keymanager, which goes into the backup
+    #[arg(long, env = "PHALANX_SWITCH_KEYMANAGER_TOKEN_FILE", value_name = "FILE")]
+    switch_keymanager_token_file: Option<PathBuf>,
     /// Its certificates go into the backup.
     #[command(flatten)]
     validator_api: ValidatorApi,

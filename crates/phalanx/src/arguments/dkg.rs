@@ -87,15 +87,9 @@ pub(crate) struct PeerFlags {
 #[derive(Clone, Debug, Args)]
 pub(crate) struct KeymanagerFlags {
     /// Import the new keystores into the validator client with this keymanager API
-    #[arg(
-        long,
-        env = "PHALANX_KEYMANAGER_ADDRESS",
-        value_name = "URL",
-        requires = "keymanager_auth_token",
-        help_heading = "Validator client"
-    )]
+    #[arg(long, env = "PHALANX_KEYMANAGER_ADDRESS", value_name = "URL", help_heading = "Validator client")]
     pub(crate) keymanager_address: Option<Secret<Url>>,
-    /// The bearer token of the keymanager API
+    /// The bearer token of the keymanager API, if it asks for one
     #[arg(
         long,
         env = "PHALANX_KEYMANAGER_AUTH_TOKEN",

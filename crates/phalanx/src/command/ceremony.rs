@@ -34,8 +34,9 @@ pub(crate) fn take_part_until(
     mut can_leave: impl FnMut(&Progress) -> bool + Send,
 ) -> anyhow::Result<Option<Lock>> {
     let runtime = runtime()?;
-    let address = keymanager.keymanager_address.clone().zip(keymanager.keymanager_auth_token.clone());
-    let manager = address.map(|(address, token)| KeyManager { address: address.0, token: token.0.into() });
+    let token = keymanager.keymanager_auth_token.clone().map(|token| token.0.into());
+    let manager =
+        keymanager.keymanager_address.clone().map(|address| KeyManager { address: address.0, token });
     let (keystores, passphrase) =
         (options.output_directory.join(names::KEYSTORES), options.passphrase.clone());
     runtime.block_on(async {
@@ -46,7 +47,7 @@ pub(crate) fn take_part_until(
                      Use https"
                 );
             }
-            manager.check_access().await?;
+            manager.keys().await?;
         }
         let stop = CancellationToken::new();
         tokio::spawn(StopSignals::listen()?.cancel(stop.clone()));
@@ -62,7 +63,7 @@ pub(crate) fn take_part_until(
         display.end();
         let lock = done?;
         if let Some(manager) = manager.filter(|_| lock.is_some()) {
-            manager.import(&keystores, passphrase.as_ref()).await.with_context(|| {
+            manager.import((&keystores, passphrase.as_ref()), |_| true).await.with_context(|| {
                 format!(
                     "the ceremony is complete, but the import of its keystores failed. Import {} yourself",
                     keystores.display()

@@ -185,20 +185,23 @@ pub(super) fn config(
 
 /// Checks the address at the start, because no operator watches when the keystores are sent.
 fn switch_keymanager(arguments: &Run) -> anyhow::Result<Option<node::SwitchKeyManager>> {
-    let named =
-        arguments.switch_keymanager_address.clone().zip(arguments.switch_keymanager_token_file.clone());
-    let Some((Secret(address), token_file)) = named else { return Ok(None) };
+    let Some(Secret(address)) = arguments.switch_keymanager_address.clone() else { return Ok(None) };
+    let token_file = arguments.switch_keymanager_token_file.clone();
     anyhow::ensure!(
         ["http", "https"].contains(&address.scheme()) && address.has_host(),
         "--switch-keymanager-address needs an address such as http://127.0.0.1:5062"
     );
-    if (setup::keymanager::KeyManager { address: address.clone(), token: Default::default() })
-        .is_unencrypted()
-    {
+    if (setup::keymanager::KeyManager { address: address.clone(), token: None }).is_unencrypted() {
         tracing::warn!(
             topic = "cmd",
             "new keystores and their passwords will be sent to --switch-keymanager-address unencrypted. Use https"
         );
+    }
+    // A client writes its token at its first start, which may come after the node's.
+    if let Some((path, Err(error))) =
+        token_file.as_ref().map(|path| (path.display(), std::fs::File::open(path)))
+    {
+        tracing::warn!(topic = "cmd", %path, %error, "cannot read --switch-keymanager-token-file, so no keystore can be imported yet");
     }
     Ok(Some(node::SwitchKeyManager { address, token_file }))
 }

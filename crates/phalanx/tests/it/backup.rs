@@ -118,6 +118,16 @@ fn a_restore_as_root_into_another_users_directory_says_who_owns_the_files() {
     );
 }
 
+/// The sample pins the format: it has the token of a keymanager.
+#[test]
+fn the_fifth_format_is_restored_with_its_token() {
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/samples/backup-format-5.tar.age");
+    let place = tempfile::tempdir().expect("a directory");
+    with_passphrase(place.path(), &["restore", sample], PASSPHRASE).well();
+    let token = place.path().join(".charon").join(setup::backup::named_file("switch-keymanager-token-file"));
+    assert_eq!(fs::read_to_string(token).expect("it is restored"), "a sample token\n");
+}
+
 /// The samples pin the formats: a backup of a cluster's first day, and its parcel after new shares.
 #[test]
 fn the_third_format_is_restored_with_a_parcel_that_fits_it_and_with_no_other() {

@@ -17,8 +17,8 @@ use store::{cluster_files, names};
 use zeroize::Zeroizing;
 
 use super::content::{
-    BESIDE_LEDGER, BESIDE_LOCK, BESIDE_RESULT, Backup, IN_RESULT, KEYSTORES_PASSPHRASE, LEDGER_HISTORY,
-    Manifest, Promise, format_for, in_result, is_known, named_file,
+    BESIDE_LEDGER, BESIDE_LOCK, BESIDE_RESULT, Backup, IN_RESULT, KEYMANAGER_TOKEN, KEYSTORES_PASSPHRASE,
+    LEDGER_HISTORY, Manifest, Promise, format_for, in_result, is_known, named_file,
 };
 use super::error::Error;
 use super::keystores::Keystores;
@@ -96,9 +96,9 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
     for exits in [names::EXITS, names::COMPLETE_EXITS] {
         files.copy_all(&ledger_file.with_file_name(exits), &format!("{exits}/"), "")?;
     }
-    // A pipe gave its passphrase once, and is not read again.
-    let named =
-        sources.named_files.iter().filter(|(flag, path)| *flag != KEYSTORES_PASSPHRASE || path.is_file());
+    // A pipe gave its passphrase once, and is not read again. A client writes its token only when it has run.
+    let may_lack = |flag: &str| [KEYSTORES_PASSPHRASE, KEYMANAGER_TOKEN].contains(&flag);
+    let named = sources.named_files.iter().filter(|(flag, path)| !may_lack(flag) || path.is_file());
     for (flag, path) in named {
         files.copy(&named_file(flag), path)?;
     }

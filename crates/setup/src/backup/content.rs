@@ -8,7 +8,7 @@ use store::{names, succession};
 use zeroize::Zeroizing;
 
 /// The latest format that this release writes and reads. One with other files gets the next number.
-pub(super) const FORMAT: u64 = 4;
+pub(super) const FORMAT: u64 = 5;
 
 /// The directories that format 1 lacks.
 const SINCE_FORMAT_2: [&str; 2] = [names::COMPLETE_EXITS, names::NEXT];
@@ -54,9 +54,13 @@ pub(super) const BESIDE_LEDGER: [&str; 8] = [
 /// The flag that names the file with the passphrase of the keystores.
 pub const KEYSTORES_PASSPHRASE: &str = "validator-keys-password-file";
 
+/// The flag that names the file with the token of the keymanager. Format 4 lacks that file.
+pub(super) const KEYMANAGER_TOKEN: &str = "switch-keymanager-token-file";
+
 /// The flags that name further files, without which the node would not start or not sign.
-pub const NAMED_FILES: [&str; 7] = [
+pub const NAMED_FILES: [&str; 8] = [
     KEYSTORES_PASSPHRASE,
+    KEYMANAGER_TOKEN,
     "web3signer-ca-file",
     "web3signer-cert-file",
     "web3signer-key-file",
@@ -134,6 +138,7 @@ impl Backup {
 /// The first format that has all these files, so that as many releases as possible restore the backup.
 pub(super) fn format_for<'a>(paths: impl Iterator<Item = &'a String>) -> u64 {
     let since = |path: &String| match () {
+        () if *path == named_file(KEYMANAGER_TOKEN) => 5,
         () if SINCE_FORMAT_4.contains(&path.as_str()) => 4,
         () if SINCE_FORMAT_3.contains(&path.as_str()) => 3,
         () if path.ends_with(DROPPED)

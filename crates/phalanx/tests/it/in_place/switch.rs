@@ -1,27 +1,70 @@
-//! What a node does ahead of its switch.
+//! What a node does ahead of its switch, and for its keymanager.
 
 use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc;
+use std::sync::{Arc, Mutex};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::Cluster;
 use crate::process::wait_until;
+use crate::program::Running;
 use crate::web::{Answer, serve};
 
-#[test]
-fn the_next_lock_is_verified_and_a_keymanager_that_refuses_once_gets_the_keystores_before_the_switch() {
-    let ((sender, imported), has_refused) = (mpsc::channel(), AtomicBool::new(false));
-    let manager = serve(move |body| match body {
-        "" => Answer::good(r#"{"data":[]}"#),
-        _ if has_refused.swap(true, Ordering::SeqCst) => {
-            sender.send(serde_json::from_str::<Value>(body).expect("JSON")).expect("the test runs");
-            Answer::good(r#"{"data":[{"status":"imported"},{"status":"duplicate"}]}"#)
-        }
-        _ => Answer { status: "503 Service Unavailable", ..Answer::good("starting") },
+/// A keymanager that answers as Web3Signer does, and the keys that it has got, in their order. It refuses the first import.
+fn keymanager() -> (String, Arc<Mutex<Vec<String>>>) {
+    let (keys, has_refused) = (Arc::<Mutex<Vec<String>>>::default(), AtomicBool::new(false));
+    let held = Arc::clone(&keys);
+    let address = serve(move |body| {
+        let mut held = held.lock().expect("nothing panics");
+        let data: Vec<Value> = match serde_json::from_str::<Value>(body) {
+            Err(_) => {
+                held.iter().map(|key| json!({ "validating_pubkey": key, "derivation_path": null })).collect()
+            }
+            Ok(_) if !has_refused.swap(true, Ordering::SeqCst) => {
+                return Answer { status: "503 Service Unavailable", ..Answer::good("starting") };
+            }
+            Ok(import) => {
+                let take = |text: &Value| {
+                    let keystore: Value = serde_json::from_str(text.as_str().expect("text")).expect("JSON");
+                    held.push(format!("0x{}", keystore["pubkey"].as_str().expect("a key")));
+                    json!({ "status": "imported", "message": null })
+                };
+                import["keystores"].as_array().expect("a list").iter().map(take).collect()
+            }
+        };
+        Answer::good(json!({ "data": data }).to_string())
     });
-    let cluster = Cluster::with_slots_of(1_000);
+    (address, keys)
+}
+
+#[test]
+fn a_start_imports_what_the_keymanager_lacks_also_after_a_restore() {
+    let ((manager, held), cluster) = (keymanager(), Cluster::with_slots_of(1_000));
+    let (shares, token) = (super::keystores(&cluster.directory(0)), cluster.place.path().join("token"));
+    held.lock().expect("nothing panics").push(shares[0].clone());
+    let mut node = cluster.start_with(0, &["--switch-keymanager-address", &manager]);
+    node.wait_for("the keymanager has imported the new keystores");
+    assert_eq!(*held.lock().expect("nothing panics"), shares);
+    drop(node);
+
+    fs::write(&token, "bearer-4711\n").expect("written");
+    let file = format!("--switch-keymanager-token-file={}", token.display());
+    drop(cluster.start_with(0, &["--switch-keymanager-address", &manager, &file]));
+    cluster.with_backup(0, "backup");
+    fs::remove_file(token).expect("it was there");
+    assert!(!cluster.lose_disk_and_restore(0).stderr.contains("was not restored"));
+    held.lock().expect("nothing panics").clear();
+    let mut restored = Running::start(&mut cluster.command(0, &["up"]));
+    restored.wait_for("the keymanager has imported the new keystores");
+    assert_eq!(*held.lock().expect("nothing panics"), shares);
+}
+
+#[test]
+fn the_next_lock_is_verified_and_a_keymanager_gets_its_keystores_before_the_switch() {
+    let ((manager, held), cluster) = (keymanager(), Cluster::with_slots_of(1_000));
+    let former_shares = super::keystores(&cluster.directory(0));
+    held.lock().expect("nothing panics").clone_from(&former_shares);
     let token = cluster.place.path().join("token");
     fs::write(&token, "bearer-4711\n").expect("written");
     let flags = [
@@ -34,7 +77,7 @@ fn the_next_lock_is_verified_and_a_keymanager_that_refuses_once_gets_the_keystor
         (0..4).map(|node| cluster.start_with(node, if node == 0 { &flags } else { &[] })).collect();
     cluster.agree(&[0, 1, 2, 3], &["new-shares"]);
     nodes[0].wait_for("the keymanager does not have the new keystores yet");
-    nodes[0].wait_for("the keymanager has imported the new keystores");
+    assert!(nodes[0].wait_for("the keymanager has imported the new keystores").contains("next"));
     let marker = |place: &str| fs::read(cluster.directory(1).join(place).join("verified-lock")).ok();
     wait_until(|| marker(".phalanx.next").is_some());
     let (present, ahead) = (marker(""), marker(".phalanx.next"));
@@ -58,10 +101,7 @@ fn the_next_lock_is_verified_and_a_keymanager_that_refuses_once_gets_the_keystor
         node.wait_for("the node is running");
     }
     assert!(marker("") == ahead && ahead != present);
-    let (keystores, lock) = (imported.recv().expect("a request").to_string(), cluster.lock(0));
-    for validator in lock["distributed_validators"].as_array().expect("a list") {
-        let share = validator["public_shares"][0].as_str().expect("a key");
-        assert!(keystores.contains(share.trim_start_matches("0x")), "{share}");
-    }
+    let shares = [former_shares, super::keystores(&cluster.directory(0))].concat();
+    assert_eq!(*held.lock().expect("nothing panics"), shares);
     assert!(!nodes[0].heard().contains("bearer-4711"), "{}", nodes[0].heard());
 }

@@ -38,7 +38,7 @@ struct JsonBlock<'a> {
     version: u64,
     #[serde(borrow)]
     block: &'a RawValue,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "eth::optional::or_default")]
     blinded: bool,
 }
 

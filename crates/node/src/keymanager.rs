@@ -1,0 +1,112 @@
+//! Gives the validator client or remote signer the keystores that it lacks: those of the present lock at each start, and those of the
+//! next lock as soon as there is one. That also serves a newcomer, a restored node, and one that was off during a change.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use cluster::NodePublicKey;
+use cluster::words::count;
+use custody::Passphrase;
+use eth::PublicKeyBytes;
+use https::Backoff;
+use setup::keymanager::KeyManager;
+use store::cluster_files::Membership;
+use store::names;
+use store::succession::{Succession, own_shares};
+use tokio::time::sleep;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::config::{Config, SwitchKeyManager};
+
+/// How often the node looks for a next lock, and the first pause after a failed import.
+const LOOK_PAUSE: Duration = Duration::from_secs(1);
+
+/// The longest pause after a failed import: a slot of mainnet.
+const LONGEST_PAUSE: Duration = Duration::from_secs(12);
+
+/// Why an import has failed.
+type Failure = Box<dyn std::error::Error + Send + Sync>;
+
+struct Delivery {
+    manager: SwitchKeyManager,
+    passphrase: Option<Passphrase>,
+}
+
+/// Begins the imports, if the node has a keymanager. Dropping the handle ends them.
+pub(crate) fn start(config: &Config, membership: &Membership) -> Option<AbortOnDropHandle<()>> {
+    let delivery = Delivery {
+        manager: config.switch_keymanager.clone()?,
+        passphrase: config.validator_keys_passphrase.clone(),
+    };
+    let (node, succession) = (membership.key.public_key(), Succession::beside(&config.ledger_file));
+    let (directory, shares) = (config.replaced_paths().keystores, own_shares(&membership.lock, &node));
+    Some(AbortOnDropHandle::new(tokio::spawn(async move {
+        // A present keystore that the client refuses must not keep the new ones from it.
+        tokio::join!(delivery.deliver("present", &directory, &shares), async {
+            let (directory, next) = next_shares(&succession, &node).await;
+            delivery.deliver("next", &directory, &(&next - &shares)).await;
+        });
+    })))
+}
+
+/// Waits for a next lock. Returns the directory of its keystores, and this node's shares of it.
+async fn next_shares(succession: &Succession, node: &NodePublicKey) -> (PathBuf, BTreeSet<PublicKeyBytes>) {
+    loop {
+        let place = succession.clone();
+        if let Ok(Ok(Some(next))) = tokio::task::spawn_blocking(move || place.next_lock()).await {
+            return (succession.output().join(names::KEYSTORES), own_shares(&next.lock, node));
+        }
+        sleep(LOOK_PAUSE).await;
+    }
+}
+
+impl Delivery {
+    /// Tries until the keymanager has these shares. `lock` says in the log which lock they belong to.
+    async fn deliver(&self, lock: &str, directory: &Path, shares: &BTreeSet<PublicKeyBytes>) {
+        let (mut backoff, mut logged) = (Backoff::new(LOOK_PAUSE, LONGEST_PAUSE), None);
+        loop {
+            let began = Instant::now();
+            match self.import(directory, shares).await {
+                Ok(0) => {
+                    return tracing::info!(topic = "change", lock, "the keymanager has all keystores already");
+                }
+                Ok(keystores) => {
+                    return tracing::info!(
+                        topic = "change",
+                        lock,
+                        keystores,
+                        "the keymanager has imported the new keystores"
+                    );
+                }
+                Err(error) if logged.replace(error.to_string()) != Some(error.to_string()) => tracing::warn!(
+                    topic = "change", lock, %error, directory = %directory.display(),
+                    "the keymanager does not have the new keystores yet, and the node tries on. Check --switch-keymanager-address and \
+                     --switch-keymanager-token-file, or import them yourself"
+                ),
+                Err(_) => {}
+            }
+            // Thousands of keystores keep the processors busy for minutes, which the duties need too.
+            sleep(backoff.pause().max(began.elapsed())).await;
+        }
+    }
+
+    /// Returns how many keystores the keymanager has lacked.
+    async fn import(&self, directory: &Path, shares: &BTreeSet<PublicKeyBytes>) -> Result<usize, Failure> {
+        // A client may write a new token when it restarts.
+        let token = self.manager.token_file.as_deref().map(Passphrase::read).transpose()?;
+        let token = token.map(|token| token.expose().trim().to_owned().into());
+        let manager = KeyManager { address: self.manager.address.clone(), token };
+        let lacking = shares - &manager.keys().await?;
+        let wanted = lacking.len();
+        if wanted == 0 {
+            return Ok(0);
+        }
+        match manager.import((directory, self.passphrase.as_ref()), move |key| lacking.contains(key)).await? {
+            found if found < wanted => {
+                Err(format!("this node lacks {} too", count(wanted - found, "keystore")).into())
+            }
+            found => Ok(found),
+        }
+    }
+}
