@@ -128,7 +128,7 @@ impl Network {
             begun.map(|((version, epoch), fork)| ScheduledFork { epoch, version, fork }).collect();
         let settled = forks.last()?.epoch;
         let defaults = Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Fulu);
-        Some(KnownChain { spec: Spec { config_name: self.name.to_string(), forks, ..defaults }, settled })
+        Some(KnownChain::new(Spec { config_name: self.name.to_string(), forks, ..defaults }, settled))
     }
 
     /// The known network with this genesis fork version.

@@ -12,7 +12,7 @@ use crate::primitives::quoted_u64;
 use crate::{Domain, DomainType, Epoch, Fork, ForkVersions, Preset, Root, Slot, Version, compute_domain};
 
 pub use difference::Difference;
-pub use known_chain::KnownChain;
+pub use known_chain::{Announcement, KnownChain};
 
 /// The epoch of forks that are not scheduled: `FAR_FUTURE_EPOCH`.
 pub const FAR_FUTURE_EPOCH: Epoch = Epoch(u64::MAX);

@@ -116,6 +116,7 @@ impl Host {
             event_queues,
             refresh_peer_info: Arc::default(),
         };
+        context.local_info.update(|info| info.last_fork_epoch = Some(config.spec.last_fork_epoch().0));
         context.roster.set_nickname(config.host.me, &config.about.nickname);
         context.local_info.show(context.roster.name(config.host.me), &context.metrics);
         tasks.spawn(context.receiver().run(inbound, context.shutdown.clone()));

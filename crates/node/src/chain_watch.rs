@@ -4,14 +4,16 @@
 //! or a spare is often a provider that several operators share, so it never changes anything.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use beacon::EndpointFailure;
 use beacon::client::Client;
-use eth::{Epoch, FAR_FUTURE_EPOCH, KnownChain, Spec};
+use eth::{Difference, Epoch, FAR_FUTURE_EPOCH, KnownChain, Spec};
 use futures::future::join_all;
 use store::chain_file::{self, ChainFile};
 use store::clock::EpochClock;
+use telemetry::status::Status;
 
 use crate::Error;
 use crate::restart::{RestartReason, RestartRequest};
@@ -44,20 +46,33 @@ impl BeaconNodes {
     pub(crate) async fn find_chain(&self, known: Option<&KnownChain>) -> Result<KnownChain, NoChain> {
         // A hung beacon node does not delay the start once a main one confirms the known schedule. Anything else is decided only when
         // all have had their time, as in `watch`, or by the first main one if nothing is known.
+        let names = self.main_names();
         let is_enough = |told: &[Option<&Spec>]| match known {
-            Some(known) => known
-                .follow_at_start(&told[..self.main], present(&known.spec))
-                .is_some_and(|spec| known.spec.require_same(&spec, FAR_FUTURE_EPOCH).is_ok()),
+            Some(known) => {
+                let (mut known, main) = (known.clone(), &told[..self.main]);
+                known.hear(&names, main);
+                let chosen = known.choose(&names, main, present(&known.spec));
+                chosen.is_some_and(|spec| known.spec.require_same(&spec, FAR_FUTURE_EPOCH).is_ok())
+            }
             None => told[0].is_some(),
         };
         let told = self.client.specs_until(is_enough).await;
-        let Some(mut chain) = choose(known, &answers(&told[..self.main]), &answers(&told[self.main..]))
-        else {
+        let Some(mut chain) = choose(known, &names, &answers(&told)) else {
             return Err(self.explain(known, told));
         };
         self.client.follow(&chain.spec);
         self.settle(&mut chain, &told).await;
         Ok(chain)
+    }
+
+    /// What `chain.json` calls the main beacon nodes. Two of them may differ only in a secret path.
+    fn main_names(&self) -> Vec<String> {
+        let names = &self.client.endpoints()[..self.main];
+        let distinct = |(position, name): (usize, &String)| match names[..position].contains(name) {
+            true => format!("{name} {position}"),
+            false => name.clone(),
+        };
+        names.iter().enumerate().map(distinct).collect()
     }
 
     fn explain(&self, known: Option<&KnownChain>, mut told: Vec<ReportedSpec>) -> NoChain {
@@ -119,11 +134,11 @@ impl BeaconNodes {
     }
 
     /// Asks the beacon nodes once a slot, and requests a restart when the main ones have another fork schedule.
-    pub(crate) async fn watch(self, mut chain: KnownChain, restart: RestartRequest) {
+    pub(crate) async fn watch(self, mut chain: KnownChain, restart: RestartRequest, status: Arc<Status>) {
         let mut ticks = tokio::time::interval(Duration::from_millis(chain.spec.slot_duration_ms));
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let (mut changed, mut warned, mut settled_in) = (0, BTreeMap::new(), present(&chain.spec));
-        let mut reported = chain.spec.clone();
+        let (mut changed, mut dissent, mut settled_in) = (0, BTreeMap::new(), present(&chain.spec));
+        let (mut reported, names) = (chain.spec.clone(), self.main_names());
         loop {
             ticks.tick().await;
             let told = self.client.specs().await;
@@ -133,7 +148,10 @@ impl BeaconNodes {
             }
             // A restart is due exactly when a start would choose another schedule.
             let main = answers(&told[..self.main]);
-            let followed = chain.follow_at_start(&main, epoch);
+            if chain.hear(&names, &main) {
+                self.store(chain.clone()).await;
+            }
+            let followed = chain.choose(&names, &main, epoch);
             if let Some(spec) =
                 followed.filter(|spec| chain.spec.require_same(spec, FAR_FUTURE_EPOCH).is_err())
             {
@@ -144,14 +162,14 @@ impl BeaconNodes {
                     // The next start may not wait for this schedule if a main one confirms the old one. Otherwise it waits for all, and
                     // one that is away now keeps its say.
                     if main.iter().flatten().any(|told| chain.spec.require_same(told, epoch).is_ok()) {
-                        self.store(KnownChain { spec, settled: chain.settled }).await;
+                        self.store(KnownChain { spec, ..chain.clone() }).await;
                     }
                     restart.request(RestartReason::Forks);
                 }
                 continue;
             }
             changed = 0;
-            self.warn_of_other_forks(&chain.spec, &told, epoch, &mut warned);
+            status.set_fork_dissent(self.find_dissent(&chain, &told, &mut dissent));
             if std::mem::replace(&mut settled_in, epoch) != epoch {
                 self.settle_and_store(&mut chain, &told).await;
             }
@@ -173,54 +191,61 @@ impl BeaconNodes {
         }
     }
 
-    /// Warns once of each endpoint that agrees with the followed chain now, but schedules a future fork differently.
-    fn warn_of_other_forks(
+    /// Says which endpoints schedule other forks than the node follows, and warns once of each change. `dissent` keeps the last word of
+    /// each, since one that is away has not changed its mind.
+    fn find_dissent(
         &self,
-        followed: &Spec,
+        chain: &KnownChain,
         told: &[ReportedSpec],
-        epoch: Epoch,
-        warned: &mut BTreeMap<usize, String>,
-    ) {
-        for (position, (spec, endpoint)) in told.iter().zip(self.client.endpoints()).enumerate() {
-            let Some(spec) = spec.as_ref().ok().filter(|spec| followed.require_same(spec, epoch).is_ok())
-            else {
-                continue;
-            };
-            let Err(difference) = followed.require_same(spec, FAR_FUTURE_EPOCH) else {
-                warned.remove(&position);
-                continue;
-            };
-            if warned.insert(position, difference.key.clone()).as_ref() != Some(&difference.key) {
-                let eth::Difference { key, known, told } = difference;
-                tracing::warn!(
-                    topic = "app",
-                    endpoint,
-                    key,
-                    told,
-                    followed = known,
-                    "this beacon node schedules other forks than the node follows, and is not used once they differ. Only \
-                     --beacon-node-endpoints teach forks: check that all beacon nodes are up to date"
-                );
+        dissent: &mut BTreeMap<usize, Difference>,
+    ) -> Option<String> {
+        let (endpoints, before) = (self.client.endpoints(), dissent.clone());
+        let mut agreeing = Vec::new();
+        for (position, told) in told.iter().enumerate() {
+            let Ok(spec) = told else { continue };
+            match chain.spec.require_same(spec, FAR_FUTURE_EPOCH) {
+                // A beacon node of another chain is a trouble of its own.
+                Err(difference) if chain.admit(spec).is_ok() => _ = dissent.insert(position, difference),
+                Err(_) => _ = dissent.remove(&position),
+                Ok(()) => {
+                    dissent.remove(&position);
+                    agreeing.push(endpoints[position].as_str());
+                }
             }
         }
+        let side = match agreeing.is_empty() {
+            true => "as it was told earlier".to_owned(),
+            false => format!("with {}", agreeing.join(", ")),
+        };
+        let sentence = |(position, Difference { key, known, told }): (&usize, &Difference)| {
+            format!("{key} is {told} at {}, and this node follows {known}, {side}.", endpoints[*position])
+        };
+        let text = dissent.iter().map(sentence).reduce(|first, second| format!("{first} {second}"));
+        if let Some(sides) = text.as_ref().filter(|_| *dissent != before) {
+            tracing::warn!(
+                topic = "app",
+                sides,
+                "a beacon node schedules other forks than the node follows, and is not used once they differ. Look up the network's \
+                 present schedule, and update the beacon nodes that lack it"
+            );
+        }
+        text
     }
 }
 
-/// The chain to follow, if the answers yield one.
-fn choose(
-    known: Option<&KnownChain>,
-    main: &[Option<&Spec>],
-    fallbacks: &[Option<&Spec>],
-) -> Option<KnownChain> {
-    let first = || Some(KnownChain { spec: (*main.iter().flatten().next()?).clone(), settled: Epoch(0) });
-    let known = known.cloned().or_else(first)?;
+/// The chain to follow, if the answers of the main beacon nodes with these names, and then of the others, yield one.
+fn choose(known: Option<&KnownChain>, names: &[String], told: &[Option<&Spec>]) -> Option<KnownChain> {
+    let main = &told[..names.len()];
+    let first = || Some(KnownChain::new((*main.iter().flatten().next()?).clone(), Epoch(0)));
+    let mut known = known.cloned().or_else(first)?;
     let epoch = present(&known.spec);
-    if let Some(spec) = known.follow_at_start(main, epoch) {
+    known.hear(names, main);
+    if let Some(spec) = known.choose(names, main, epoch) {
         return Some(KnownChain { spec, ..known });
     }
-    // A fallback that agrees with what is known lets the node start with that.
+    // A fallback or an outdated beacon node that agrees with what is known lets the node start with that.
     let agrees = |told: &Spec| known.admit(told).is_ok() && known.spec.require_same(told, epoch).is_ok();
-    fallbacks.iter().copied().flatten().any(agrees).then_some(known)
+    told.iter().copied().flatten().any(agrees).then_some(known)
 }
 
 fn answers(told: &[ReportedSpec]) -> Vec<Option<&Spec>> {

@@ -69,7 +69,11 @@ impl Delivery {
             let began = Instant::now();
             match self.import(directory, shares).await {
                 Ok(0) => {
-                    return tracing::info!(topic = "change", lock, "the keymanager has all keystores already");
+                    return tracing::info!(
+                        topic = "change",
+                        lock,
+                        "the keymanager has all keystores already"
+                    );
                 }
                 Ok(keystores) => {
                     return tracing::info!(

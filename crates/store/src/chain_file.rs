@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use cluster::Network;
-use eth::{Epoch, Genesis, KnownChain, Spec, Version};
+use eth::{Announcement, Epoch, Genesis, KnownChain, Spec, Version};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -29,6 +29,8 @@ struct Content {
     genesis: Genesis,
     settled_epoch: Epoch,
     spec: BTreeMap<String, Value>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    announcements: Vec<Announcement>,
 }
 
 /// The built-in constants of the public network with this genesis fork version, if there are any.
@@ -92,7 +94,7 @@ impl ChainFile {
             Ok(_) => {}
         }
         let json = fs::read(&path).map_err(cannot_read)?;
-        let Content { genesis, settled_epoch, spec } =
+        let Content { genesis, settled_epoch, spec, announcements } =
             serde_json::from_slice(&json).map_err(|error| invalid(error.to_string()))?;
         if genesis.genesis_fork_version != network {
             let found = genesis.genesis_fork_version;
@@ -101,7 +103,7 @@ impl ChainFile {
             )));
         }
         let spec = Spec::from_api(&spec, genesis).map_err(|error| invalid(error.to_string()))?;
-        Ok(Some(KnownChain { spec, settled: settled_epoch }))
+        Ok(Some(KnownChain { spec, settled: settled_epoch, announcements }))
     }
 
     /// Replaces the file, durably and all at once.
@@ -110,7 +112,12 @@ impl ChainFile {
     /// The disk fails.
     pub fn write(&self, chain: &KnownChain) -> Result<(), Error> {
         let spec = chain.spec.to_api().into_iter().map(|(key, value)| (key, Value::from(value))).collect();
-        let content = Content { genesis: chain.spec.genesis, settled_epoch: chain.settled, spec };
+        let content = Content {
+            genesis: chain.spec.genesis,
+            settled_epoch: chain.settled,
+            spec,
+            announcements: chain.announcements.clone(),
+        };
         let json = serde_json::to_vec_pretty(&content).expect("text and numbers always make JSON");
         directory::replace_file(&self.path, &json, 0o644)
     }

@@ -144,6 +144,8 @@ pub struct Status {
     other_locks: Mutex<BTreeSet<PeerIndex>>,
     /// Whom the operator of a restored node has to ask about new key shares.
     whom_to_ask: Mutex<Option<String>>,
+    /// Which of this node's beacon nodes schedule other forks than it follows.
+    fork_dissent: Mutex<Option<String>>,
     /// What the validators have earned, once the history is read.
     earnings: Mutex<Option<Arc<Summary>>>,
     /// The latest checks of the fees of the cluster's blocks.
@@ -205,6 +207,7 @@ impl Status {
             recovery: Mutex::default(),
             other_locks: Mutex::default(),
             whom_to_ask: Mutex::default(),
+            fork_dissent: Mutex::default(),
             earnings: Mutex::default(),
             fees: Mutex::default(),
             changes: Mutex::default(),
@@ -296,6 +299,16 @@ impl Status {
 
     pub(crate) fn has_other_lock(&self, peer: PeerIndex) -> bool {
         self.other_locks.lock().contains(&peer)
+    }
+
+    /// Replaces the answer of [`Status::fork_dissent`].
+    pub fn set_fork_dissent(&self, sides: Option<String>) {
+        *self.fork_dissent.lock() = sides;
+    }
+
+    /// Which of this node's beacon nodes schedule other forks than it follows, and which agree, in whole sentences.
+    pub fn fork_dissent(&self) -> Option<String> {
+        self.fork_dissent.lock().clone()
     }
 
     /// Replaces what the validators have earned.

@@ -6,10 +6,12 @@ mod stages;
 #[cfg(test)]
 pub(crate) mod tests;
 
+use std::collections::BTreeMap;
+
 use cluster::words::{count, duration};
 use cluster::{OperatorName, utc_time};
 use duty::Time;
-use eth::Spec;
+use eth::{Epoch, Spec};
 use serde::{Deserialize, Serialize};
 
 use self::facts::{Age, NodeFacts, Wait};
@@ -129,6 +131,7 @@ pub(crate) enum Subject {
     Duties,
     BeaconNode(usize),
     Fork,
+    ForkSchedule,
 }
 
 impl From<Subject> for String {
@@ -145,6 +148,7 @@ impl From<Subject> for String {
             Subject::Duties => "duties".to_owned(),
             Subject::BeaconNode(position) => format!("beacon_node/{position}"),
             Subject::Fork => "fork".to_owned(),
+            Subject::ForkSchedule => "fork_schedule".to_owned(),
         }
     }
 }
@@ -193,6 +197,7 @@ impl Verdict {
         troubles.extend(missed_duties(facts).filter(|_| able >= facts.needed && facts.wait.is_none()));
         troubles.extend(beacon_nodes(facts));
         troubles.extend(fork(facts));
+        troubles.extend(fork_schedule(facts));
         // The cluster has gone on without these key shares, so what this node sees of its peers says nothing.
         if facts.readiness == Readiness::SharesExpired {
             troubles.retain(|trouble| matches!(trouble.key, Subject::Slashed | Subject::NotReady));
@@ -411,6 +416,31 @@ fn fork(facts: &Facts) -> Option<Trouble> {
         "Install a newer release before the fork begins, or its blocks are missed. The log names the epoch.";
     (facts.readiness == Readiness::ForkAhead)
         .then(|| trouble(Subject::Fork, Level::Poor, "The next fork needs a newer release", remedy))
+}
+
+/// No node can tell which side is right: a beacon node may lack a new fork, or keep one that was withdrawn.
+fn fork_schedule(facts: &Facts) -> Option<Trouble> {
+    let mut sides: BTreeMap<Epoch, Vec<&str>> = BTreeMap::new();
+    for (_, node) in facts.nodes.iter().enumerate().filter(|(at, node)| *at == facts.me || node.is_connected)
+    {
+        node.last_fork_epoch
+            .into_iter()
+            .for_each(|epoch| sides.entry(epoch).or_default().push(&node.operator));
+    }
+    let sides: Vec<String> =
+        sides.iter().map(|(epoch, nodes)| format!("in epoch {epoch} for {}", nodes.join(", "))).collect();
+    let of_peers = (sides.len() > 1).then(|| format!("The last scheduled fork is {}.", sides.join("; ")));
+    let told = facts
+        .fork_dissent
+        .clone()
+        .into_iter()
+        .chain(of_peers)
+        .reduce(|first, second| format!("{first} {second}"))?;
+    let remedy = format!(
+        "{told} Look up the network's present schedule, and update the beacon nodes that lack it. A node on the wrong side does no duty \
+         from that fork on."
+    );
+    Some(trouble(Subject::ForkSchedule, Level::Poor, "The beacon nodes disagree about a fork", remedy))
 }
 
 fn starting_title(facts: &Facts, nodes: &[Node], is_connecting: bool) -> String {

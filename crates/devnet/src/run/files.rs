@@ -76,7 +76,7 @@ impl Files {
         if options.beacon_node.is_some() || public.is_none() {
             return Ok(());
         }
-        let chain = KnownChain { spec: spec.clone(), settled: Epoch(0) };
+        let chain = KnownChain::new(spec.clone(), Epoch(0));
         for node in 0..usize::from(options.nodes) {
             ChainFile::beside(&self.node(node).join(names::LEDGER)).write(&chain)?;
         }

@@ -1,7 +1,12 @@
 //! What is known of a chain without asking a beacon node, and what beacon nodes may add to it.
 
+use serde::{Deserialize, Serialize};
+
 use super::{Difference, Spec};
-use crate::Epoch;
+use crate::{Epoch, FAR_FUTURE_EPOCH};
+
+/// How many announcements are kept of one beacon node. A real one makes a few in a year.
+const ANNOUNCEMENTS: usize = 16;
 
 /// A chain's constants and its forks so far, built in or stored. No beacon node changes the constants, or the forks up to
 /// `settled`.
@@ -12,9 +17,89 @@ pub struct KnownChain {
     /// The last epoch whose forks are certain. It follows finality and not the clock, because a beacon node that was not
     /// updated misses a fork, and reports it only afterwards.
     pub settled: Epoch,
+    /// The forks after `settled` that the main beacon nodes have scheduled, the oldest first.
+    pub announcements: Vec<Announcement>,
+}
+
+/// A fork that a main beacon node has scheduled. A schedule alone does not show whether it lacks a fork because it is older or newer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Announcement {
+    /// The beacon node's address without its secrets.
+    pub beacon_node: String,
+    /// The fork's name in lower case.
+    pub fork: String,
+    /// Its first epoch.
+    pub epoch: Epoch,
+    /// Whether the beacon node has dropped or moved it since.
+    pub is_withdrawn: bool,
+}
+
+impl Spec {
+    /// The names and epochs of all scheduled forks, in their order, with one that this release does not know.
+    pub fn scheduled_forks(&self) -> Vec<(String, Epoch)> {
+        let known = self.forks.iter().map(|scheduled| (scheduled.fork.to_string(), scheduled.epoch));
+        let newer = self.newer_fork.iter().map(|newer| (newer.name.clone(), newer.epoch));
+        known.chain(newer).filter(|(_, epoch)| *epoch != FAR_FUTURE_EPOCH).collect()
+    }
+
+    /// The epoch of the last scheduled fork, by which nodes compare their schedules.
+    pub fn last_fork_epoch(&self) -> Epoch {
+        self.scheduled_forks().into_iter().map(|(_, epoch)| epoch).max().unwrap_or_default()
+    }
 }
 
 impl KnownChain {
+    /// A chain of which no beacon node has told anything yet.
+    pub fn new(spec: Spec, settled: Epoch) -> KnownChain {
+        KnownChain { spec, settled, announcements: Vec::new() }
+    }
+
+    /// Notes which forks the main beacon nodes schedule, and which they no longer do. `names` and `main` are in order of preference, with
+    /// `None` for one that does not answer. Returns whether that is news.
+    pub fn hear(&mut self, names: &[String], main: &[Option<&Spec>]) -> bool {
+        let mut heard = Vec::new();
+        for (name, told) in names.iter().zip(main) {
+            let is_its = |known: &&Announcement| known.beacon_node == *name && known.epoch > self.settled;
+            let mut its: Vec<Announcement> = self.announcements.iter().filter(is_its).cloned().collect();
+            if let Some(told) = told.filter(|told| self.admit(told).is_ok()) {
+                its.iter_mut().for_each(|known| known.is_withdrawn = true);
+                for (fork, epoch) in
+                    told.scheduled_forks().into_iter().filter(|(_, epoch)| *epoch > self.settled)
+                {
+                    its.retain(|known| (&known.fork, known.epoch) != (&fork, epoch));
+                    its.push(Announcement { beacon_node: name.clone(), fork, epoch, is_withdrawn: false });
+                }
+            }
+            heard.extend(its.split_off(its.len().saturating_sub(ANNOUNCEMENTS)));
+        }
+        std::mem::replace(&mut self.announcements, heard) != self.announcements
+    }
+
+    /// [`KnownChain::follow_at_start`] without the beacon nodes that still schedule a withdrawn fork. They have to be [heard](Self::hear)
+    /// first.
+    pub fn choose(&self, names: &[String], main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
+        // A beacon node that is away stands for the followed forks, which it may be the only one to know.
+        let is_current = |told: &Option<&Spec>| !self.has_withdrawn_fork(told.unwrap_or(&self.spec), names);
+        self.follow_at_start(&main.iter().copied().filter(is_current).collect::<Vec<_>>(), present)
+    }
+
+    /// A fork is withdrawn when the first main beacon node has dropped or moved it, or most of them have. A single later one may only
+    /// have gone back to an older release.
+    fn has_withdrawn_fork(&self, spec: &Spec, names: &[String]) -> bool {
+        spec.scheduled_forks().into_iter().any(|(fork, epoch)| {
+            let withdraws = |name: &String| {
+                self.announcements.contains(&Announcement {
+                    beacon_node: name.clone(),
+                    fork: fork.clone(),
+                    epoch,
+                    is_withdrawn: true,
+                })
+            };
+            names.first().is_some_and(withdraws)
+                || 2 * names.iter().filter(|name| withdraws(name)).count() > names.len()
+        })
+    }
+
     /// Checks that a beacon node's configuration has the chain's constants and its settled forks.
     ///
     /// # Errors
@@ -51,7 +136,7 @@ impl KnownChain {
                 && !told.is_outdated_by(&self.spec)
         };
         match main.first().copied().flatten().filter(adds_a_fork) {
-            Some(told) => KnownChain { spec: told.clone(), settled: self.settled }.follow(main, present),
+            Some(told) => KnownChain::new(told.clone(), self.settled).follow(main, present),
             None => self.follow(main, present),
         }
     }

@@ -33,7 +33,7 @@ fn gloas_at(epoch: u64) -> Spec {
 
 /// A chain of which a node has seen epoch 500 finalized.
 fn known(spec: Spec) -> KnownChain {
-    KnownChain { spec, settled: Epoch(500) }
+    KnownChain::new(spec, Epoch(500))
 }
 
 #[test]
@@ -133,6 +133,48 @@ fn of_several_beacon_nodes_the_newest_counts_for_the_future_and_the_confirming_o
         assert_eq!(known(before.clone()).follow(&main, PRESENT).as_ref(), Some(expected));
     }
     assert_eq!(known(old).follow(&[None, None], PRESENT), None);
+}
+
+#[test]
+fn a_fork_is_withdrawn_when_the_first_beacon_node_or_most_of_them_take_it_back() {
+    let (none, fork, later, unknown) =
+        (fulu(), gloas_at(2_000), gloas_at(3_000), with("ZETA_FORK_EPOCH", 2_000));
+    let (n, f, l, u) = (Some(&none), Some(&fork), Some(&later), Some(&unknown));
+    type Answers<'a> = &'a [Option<&'a Spec>];
+    let stories: [(&str, &[Answers<'_>], &Spec); 11] = [
+        ("the first one drops it", &[&[f, f], &[n, f]], &none),
+        ("it is an unknown one", &[&[u, u], &[n, u]], &none),
+        ("the first one moves it", &[&[f, f], &[l, f]], &later),
+        ("the other one is away meanwhile", &[&[f, f], &[n, None]], &none),
+        ("the first one is away afterwards", &[&[f, f], &[n, f], &[None, f]], &none),
+        ("the other one gets the outdated release later", &[&[f, n], &[n, n], &[n, f]], &none),
+        ("most others drop it", &[&[f, f, f], &[f, n, n]], &none),
+        ("the first one has never known of it", &[&[n, n], &[n, f]], &fork),
+        ("one other goes back to an older release", &[&[f, f], &[f, n]], &fork),
+        ("the first one takes its rollback back", &[&[f, f], &[n, f], &[f, f]], &fork),
+        ("it gets a new date", &[&[f, f], &[n, f], &[n, l]], &later),
+    ];
+    for (story, answers, expected) in stories {
+        let mut chain = known(fulu());
+        for main in answers {
+            let names: Vec<String> = (0..main.len()).map(|position| format!("http://{position}")).collect();
+            chain.hear(&names, main);
+            assert!(!chain.hear(&names, main), "{story}: the same answers are no news");
+            chain.spec = chain.choose(&names, main, PRESENT).unwrap_or(chain.spec);
+        }
+        assert_eq!(chain.spec, *expected, "{story}");
+    }
+}
+
+#[test]
+fn another_beacon_node_in_the_first_place_withdraws_nothing_and_announcements_are_bounded() {
+    let (mut chain, main) = (known(gloas_at(2_000)), [Some(&fulu()), Some(&gloas_at(2_000))]);
+    let names = |first: &str| [first.to_owned(), "second".to_owned()];
+    chain.hear(&names("former"), &[main[1], main[1]]);
+    chain.hear(&names("new"), &main);
+    assert_eq!(chain.choose(&names("new"), &main, PRESENT), Some(gloas_at(2_000)));
+    (0..100).for_each(|more| _ = chain.hear(&names("new"), &[Some(&gloas_at(3_000 + more)), None]));
+    assert_eq!(chain.announcements.len(), 17);
 }
 
 #[test]

@@ -47,6 +47,7 @@ impl LocalPeerInfo {
             is_able: Some(false),
             has_backup: None,
             next_lock_hash: None,
+            last_fork_epoch: None,
             release: about.version.clone(),
         };
         LocalPeerInfo(Arc::new(Mutex::new(info)))

@@ -112,6 +112,7 @@ struct Started {
     client: Client,
     chain: KnownChain,
     shutdown: CancellationToken,
+    status: Arc<Status>,
 }
 
 impl Scene {
@@ -143,9 +144,10 @@ impl Scene {
         let chain = nodes.find_chain(known.as_ref()).await?;
         nodes.store_at_start(&chain).expect("the disk works");
         let shutdown = CancellationToken::new();
-        let watching = nodes.watch(chain.clone(), RestartRequest::new(shutdown.clone()));
+        let status = Arc::new(Status::new(0, duty::Time(0)));
+        let watching = nodes.watch(chain.clone(), RestartRequest::new(shutdown.clone()), Arc::clone(&status));
         tokio::spawn(shutdown.clone().run_until_cancelled_owned(watching));
-        Ok(Started { client, chain, shutdown })
+        Ok(Started { client, chain, shutdown, status })
     }
 
     async fn start(&self) -> Started {
@@ -188,7 +190,7 @@ async fn the_first_start_takes_the_constants_from_a_main_beacon_node_only() {
         assert_eq!(scene.stored(), None);
         scene.first.tell(Some(truth()));
         let node = scene.start().await;
-        assert_eq!(scene.stored(), Some(KnownChain { spec: truth(), settled: Epoch(500) }));
+        assert_eq!(scene.stored(), Some(KnownChain::new(truth(), Epoch(500))));
         scene.first.tell(None);
         node.client.version().await.expect_err("the fallback is not used");
     }
@@ -254,7 +256,8 @@ async fn nothing_is_settled_while_main_beacon_nodes_disagree_about_the_past() {
     let scene = Scene::new(Some(gloas_at(Epoch(400))), Some(truth()), 2).await;
     assert_eq!(scene.start().await.chain.settled, Epoch(0));
     scene.first.tell(Some(truth()));
-    assert_eq!(scene.start().await.chain, KnownChain { spec: truth(), settled: Epoch(500) });
+    let node = scene.start().await;
+    assert_eq!((&node.chain.spec, node.chain.settled), (&truth(), Epoch(500)));
 }
 
 #[tokio::test]
@@ -291,7 +294,7 @@ async fn a_hung_main_beacon_node_does_not_hold_up_the_start() {
     let config = ClientConfig { endpoints, timeout: never, ..ClientConfig::default() };
     let client = Client::new(config, &mut Registry::default()).expect("usable endpoints");
     let nodes = BeaconNodes { client, main: 2, file: scene.file() };
-    let unsettled = KnownChain { spec: truth(), settled: Epoch(0) };
+    let unsettled = KnownChain::new(truth(), Epoch(0));
     let found = tokio::time::timeout(Duration::from_secs(60), nodes.find_chain(Some(&unsettled))).await;
     assert_eq!(
         found.expect("it starts").ok().as_ref(),
@@ -340,4 +343,33 @@ async fn a_main_beacon_node_that_was_away_keeps_its_say_on_the_past_at_the_resta
     assert!(node.shutdown.is_cancelled());
     scene.first.tell(Some(truth()));
     assert_eq!(scene.start().await.chain.spec, truth());
+}
+
+#[tokio::test]
+async fn a_withdrawn_fork_is_dropped_beside_an_outdated_beacon_node_which_is_named_until_its_update() {
+    for is_running in [true, false] {
+        let scene = Scene::new(Some(gloas_at(ahead())), Some(gloas_at(ahead())), 2).await;
+        let running = Some(scene.start().await).filter(|_| is_running);
+        scene.first.tell(Some(truth()));
+        if let Some(node) = running {
+            scene.first.is_heard(&node.shutdown).await;
+            assert!(node.shutdown.is_cancelled());
+        }
+        let node = scene.start().await;
+        assert_eq!(node.chain.spec, truth());
+        scene.second.is_heard(&node.shutdown).await;
+        let [first, second] =
+            [&scene.first, &scene.second].map(|mock| mock.url.as_str().trim_end_matches('/'));
+        let sides =
+            format!("GLOAS_FORK_EPOCH is {} at {second}, and this node follows none, with {first}.", ahead());
+        assert_eq!(node.status.fork_dissent(), Some(sides));
+
+        scene.first.tell(None);
+        drop(node);
+        let node = scene.start().await;
+        assert_eq!(node.chain.spec, truth(), "the outdated one alone does not bring the fork back");
+        scene.second.tell(Some(truth()));
+        scene.second.is_heard(&node.shutdown).await;
+        assert!(node.status.fork_dissent().is_none() && !node.shutdown.is_cancelled());
+    }
 }

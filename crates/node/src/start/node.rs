@@ -255,7 +255,11 @@ impl Node {
 
         let mut watchers = Vec::from(watch_upstream(config, &chain, &runtime));
         watchers.push(tokio::spawn(chain.clone().watch_lives(Arc::clone(&membership.lock))));
-        watchers.push(tokio::spawn(beacon_nodes.watch(known, restart.clone())));
+        watchers.push(tokio::spawn(beacon_nodes.watch(
+            known,
+            restart.clone(),
+            Arc::clone(&chain.config.status),
+        )));
         watchers.push(tokio::spawn(changes::follow(changes)));
         let fee_changes = FeeChanges {
             host: host.clone(),

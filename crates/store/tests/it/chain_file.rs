@@ -11,7 +11,7 @@ const OTHER: Version = Version([0, 0, 0, 1]);
 
 fn test_chain(genesis_fork_version: Version) -> KnownChain {
     let genesis = Genesis { genesis_time: 77, genesis_validators_root: Root([7; 32]), genesis_fork_version };
-    KnownChain { spec: Spec::local(Preset::Minimal, genesis, 1_500, Fork::Fulu), settled: Epoch(9) }
+    KnownChain::new(Spec::local(Preset::Minimal, genesis, 1_500, Fork::Fulu), Epoch(9))
 }
 
 #[test]
@@ -61,4 +61,17 @@ fn a_file_adds_forks_to_a_public_network_and_changes_nothing_else() {
     }
     fs::write(file.path(), "{").expect("damaged");
     assert_eq!(file.known(HOODI).expect("the table is enough"), Some(hoodi));
+}
+
+#[test]
+fn what_beacon_nodes_have_announced_is_kept_in_a_pinned_form() {
+    let place = tempfile::tempdir().expect("a directory");
+    let file = ChainFile::beside(&place.path().join("ledger"));
+    let json =
+        json!([{ "beacon_node": "http://one:5052", "fork": "gloas", "epoch": "99", "is_withdrawn": true }]);
+    let announcements = serde_json::from_value(json.clone()).expect("a list");
+    let chain = KnownChain { announcements, ..test_chain(OTHER) };
+    file.write(&chain).expect("written");
+    let stored: Value = serde_json::from_slice(&fs::read(file.path()).expect("it is there")).expect("JSON");
+    assert_eq!((&stored["announcements"], file.known(OTHER).expect("intact")), (&json, Some(chain)));
 }

@@ -228,6 +228,7 @@ fn concern(trouble: &Trouble, verdict: &Verdict, Sources { facts, spec, .. }: &S
             with(&key, &format!("The beacon node {} is healthy again", facts.beacon_nodes[position].0))
         }
         (Subject::Fork, _) => with(&key, "This release knows all scheduled forks"),
+        (Subject::ForkSchedule, _) => with(&key, "The beacon nodes agree about the forks again"),
     })
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use eth::Root;
+use eth::{Epoch, Root};
 use parking_lot::{Mutex, MutexGuard};
 use qbft::PeerIndex;
 use wire::charon::PeerInfo;
@@ -32,6 +32,9 @@ pub(crate) struct PeerReport {
     /// The hash of the lock to which it waits to switch; zero if it reports that there is none.
     #[serde(skip)]
     pub(crate) next_lock_hash: Option<Root>,
+    /// The epoch of the last fork in the schedule that it follows. Charon and older releases do not report that.
+    #[serde(skip)]
+    pub(crate) last_fork_epoch: Option<Epoch>,
     /// When its process began, in Unix seconds by its own clock.
     #[serde(skip)]
     pub(crate) started_s: u64,
@@ -46,6 +49,7 @@ impl PeerReports {
             is_able: info.is_able,
             has_backup: info.has_backup,
             next_lock_hash: info.next_lock_hash.as_deref().map(root),
+            last_fork_epoch: info.last_fork_epoch.map(Epoch),
             started_s: u64::try_from(info.started_at_ns / 1_000_000_000).unwrap_or(0),
         };
         let program = match info.client.as_str() {

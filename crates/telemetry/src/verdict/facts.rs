@@ -36,6 +36,8 @@ pub(crate) struct Facts {
     /// This node's beacon nodes by their names without secrets.
     pub(crate) beacon_nodes: Vec<(String, Condition)>,
     pub(crate) is_split: bool,
+    /// Which of these beacon nodes schedule other forks than this node follows.
+    pub(crate) fork_dissent: Option<String>,
     /// Whether a quorum has only just come back, so that peers may still report what its lack did to them.
     pub(crate) is_quorum_new: bool,
     /// The lock's validators.
@@ -84,6 +86,8 @@ pub(crate) struct NodeFacts {
     pub(crate) has_other_lock: bool,
     /// Whether it has reported that it cannot do its duties.
     pub(crate) says_unable: bool,
+    /// The epoch of the last fork in the schedule that it follows, if it has told that.
+    pub(crate) last_fork_epoch: Option<Epoch>,
     /// The condition of its best beacon node, if it has reported one.
     pub(crate) beacon_node: Option<Condition>,
     /// Whether it has signed, for the slots in which others have attested while it was linked to this node, the latest first.
@@ -145,6 +149,10 @@ impl Facts {
                 is_silent: since.is_none(),
                 has_other_lock: status.has_other_lock(peer),
                 says_unable: status.peers.get(peer).is_some_and(|report| report.is_able == Some(false)),
+                last_fork_epoch: match usize::from(peer.0) == me {
+                    true => Some(spec.last_fork_epoch()),
+                    false => status.peers.get(peer).and_then(|report| report.last_fork_epoch),
+                },
                 beacon_node: overview.reports.get(usize::from(peer.0)).and_then(best_condition),
                 signed: attested
                     .filter(|(duty, steps)| counts(duty.slot, steps))
@@ -171,6 +179,7 @@ impl Facts {
                 .last_end()
                 .is_some_and(|end| seconds_between(end, now) < RECOVERY_S),
             is_split: !overview.split.is_empty(),
+            fork_dissent: status.fork_dissent(),
             validators: identity.validators,
             active: states.clone().filter(|status| status.is_active() && !status.is_slashed()).count(),
             slashed: states.filter(|status| status.is_slashed()).count(),

@@ -25,6 +25,7 @@ pub(crate) fn healthy(nodes: usize) -> Facts {
         wait: None,
         beacon_nodes: vec![("http://one".to_owned(), Condition::Healthy)],
         is_split: false,
+        fork_dissent: None,
         is_quorum_new: false,
         validators: 1,
         active: 1,
@@ -299,4 +300,29 @@ fn the_words_of_each_scene_are_those_of_the_snapshot() {
         std::fs::write(FILE, &all).expect("the snapshot can be written");
     }
     assert_eq!(all, std::fs::read_to_string(FILE).expect("the snapshot is there"));
+}
+
+#[test]
+fn beacon_nodes_or_peers_that_disagree_about_a_fork_are_named_with_both_sides() {
+    let remedy = |dissent: Option<&str>, epochs: [Option<u64>; 4]| {
+        let mut facts = healthy(4);
+        facts.fork_dissent = dissent.map(str::to_owned);
+        facts
+            .nodes
+            .iter_mut()
+            .zip(epochs)
+            .for_each(|(node, epoch)| node.last_fork_epoch = epoch.map(eth::Epoch));
+        let trouble = Verdict::of(&facts).troubles.pop()?;
+        assert_eq!(
+            (&*String::from(trouble.key), &*trouble.title),
+            ("fork_schedule", "The beacon nodes disagree about a fork")
+        );
+        Some(trouble.remedy)
+    };
+    assert_eq!(remedy(None, [Some(9), Some(9), None, Some(9)]), None);
+    assert!(
+        remedy(Some("One has it."), [Some(9); 4]).is_some_and(|text| text.starts_with("One has it. Look up"))
+    );
+    let sides = "The last scheduled fork is in epoch 9 for operator 0, operator 3; in epoch 77 for operator 1. Look up";
+    assert!(remedy(None, [Some(9), Some(77), None, Some(9)]).is_some_and(|text| text.starts_with(sides)));
 }

@@ -34,6 +34,8 @@ pub struct PeerInfo {
     pub has_backup: Option<bool>,
     /// The hash of the lock to which it waits to switch. It is empty without one, and `None` if its program does not report that.
     pub next_lock_hash: Option<Vec<u8>>,
+    /// The epoch of the last fork in the schedule that it follows; `None` if its program does not report that.
+    pub last_fork_epoch: Option<u64>,
 }
 
 /// The most characters of a text. Peers choose these texts, and they become metric labels.
@@ -56,6 +58,7 @@ impl PeerInfo {
             release: self.release.clone(),
             has_backup: self.has_backup,
             next_lock_hash: self.next_lock_hash.clone(),
+            last_fork_epoch: self.last_fork_epoch,
         };
         info.encode_to_vec()
     }
@@ -84,6 +87,7 @@ impl PeerInfo {
             release: shortened(&info.release),
             has_backup: info.has_backup,
             next_lock_hash: info.next_lock_hash,
+            last_fork_epoch: info.last_fork_epoch,
         })
     }
 
@@ -177,6 +181,7 @@ mod tests {
             release: String::new(),
             has_backup: None,
             next_lock_hash: None,
+            last_fork_epoch: None,
         }
     }
 
@@ -218,6 +223,13 @@ mod tests {
             );
             assert_eq!(PeerInfo::decode(&told.encode()), Ok(told));
         }
+    }
+
+    #[test]
+    fn the_last_fork_follows_the_fields_that_older_programs_know() {
+        let told = PeerInfo { last_fork_epoch: Some(0), ..info() };
+        assert_eq!(told.encode(), [&info().encode()[..], b"\xe0\x3e\x00"].concat());
+        assert_eq!(PeerInfo::decode(&told.encode()), Ok(told));
     }
 
     #[test]

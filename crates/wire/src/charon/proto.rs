@@ -48,6 +48,9 @@ pub(crate) struct PeerInformation {
     /// The hash of the lock to which the node waits to switch; empty if there is none.
     #[prost(bytes = "vec", optional, tag = "1003")]
     pub(crate) next_lock_hash: Option<Vec<u8>>,
+    /// The epoch of the last fork in the schedule that the node follows.
+    #[prost(uint64, optional, tag = "1004")]
+    pub(crate) last_fork_epoch: Option<u64>,
 }
 
 /// The slot and the type of a duty.

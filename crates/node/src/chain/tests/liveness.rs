@@ -95,7 +95,7 @@ async fn a_beacon_node_that_only_loads_old_blocks_counts_as_synced() {
                 "/eth/v1/node/syncing",
                 data(json!({ "head_slot": head, "sync_distance": distance, "is_syncing": true })),
             );
-        let chain = Some(eth::KnownChain { spec: spec.clone(), settled: Epoch(0) });
+        let chain = Some(eth::KnownChain::new(spec.clone(), Epoch(0)));
         let config = ClientConfig { endpoints: vec![serve(routes).await], chain, ..ClientConfig::default() };
         let client = chain_with(Fork::Fulu, config).beacon_client();
         for status in [client.syncing_at(0).await, client.syncing().await] {

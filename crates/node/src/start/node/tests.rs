@@ -32,7 +32,7 @@ async fn end_after(act: impl AsyncFnOnce(&Node, &CancellationToken)) -> Result<(
         unused_since: None,
         has_new_shares: false,
         beacon_nodes: BeaconNodes { client, main: 1, file },
-        known: KnownChain { spec, settled: eth::Epoch(0) },
+        known: KnownChain::new(spec, eth::Epoch(0)),
         registrations: setup.membership.registrations(&shutdown),
     };
     let restart = RestartRequest::new(shutdown.clone());
