@@ -60,6 +60,7 @@ pub(crate) fn peer_message_seeds() -> Vec<Vec<u8>> {
         failed: vec![duty],
         needs_full_blocks: true,
         has_slow_lines: false,
+        is_leaving: false,
         sent_at: Time(5),
         echo: Some(Time(-1)),
     };

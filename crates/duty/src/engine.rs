@@ -13,6 +13,7 @@ mod gate;
 mod gather;
 mod hasten;
 mod inquire;
+mod leaving;
 mod payloads;
 mod proofs;
 mod publish;
@@ -132,6 +133,8 @@ pub struct Engine {
     began: Time,
     /// When this node first connected to a peer.
     first_connected: Option<Time>,
+    /// When this node was told to stop.
+    leaves_since: Option<Time>,
     schedule: Schedule,
     heads: Heads,
     beacon: beacon_nodes::BeaconWatch,
@@ -220,6 +223,7 @@ impl Engine {
             now,
             began: now,
             first_connected: None,
+            leaves_since: None,
             schedule: Schedule::default(),
             heads: Heads::default(),
             clocks: Clocks::default(),
@@ -254,6 +258,7 @@ impl Engine {
         self.now = self.now.max(now);
         match input {
             Input::Tick => {}
+            Input::Leave => self.leave(out),
             Input::FeeRecipients(mut changed) => {
                 changed.retain(|key, _| self.is_ours(key));
                 self.config.validators.extend(changed);

@@ -27,6 +27,8 @@ use crate::{
 pub enum Input {
     /// Nothing but time has passed.
     Tick,
+    /// The node is to stop. Go on stepping until [`Engine::may_stop`](crate::Engine::may_stop).
+    Leave,
     /// The fee recipients of all validators for which the operators have changed them.
     FeeRecipients(BTreeMap<GroupKey, ValidatorConfig>),
     /// The brake as the disk has it: at the start, and when the operator has acknowledged a slashing.

@@ -88,6 +88,8 @@ pub struct PeerStatus {
     pub needs_full_blocks: bool,
     /// Whether its nearest quorum is too far for the rounds of the wire's timer.
     pub has_slow_lines: bool,
+    /// Whether it stops within seconds. It names no slot in `votes_from` then, which is all that older releases read.
+    pub is_leaving: bool,
     /// When it was sent, by the sender's clock.
     pub sent_at: Time,
     /// `sent_at` of the receiver's latest status, plus the time for which the sender has had that status. The receiver's clock is

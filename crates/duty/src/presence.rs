@@ -244,6 +244,7 @@ mod tests {
             failed: Vec::new(),
             needs_full_blocks: false,
             has_slow_lines: false,
+            is_leaving: false,
             sent_at: Time(0),
             echo: None,
         }

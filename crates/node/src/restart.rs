@@ -37,18 +37,23 @@ impl fmt::Display for RestartReason {
 pub(crate) struct RestartRequest {
     reason: Arc<OnceLock<RestartReason>>,
     shutdown: CancellationToken,
+    /// Lets the node finish a block before its shutdown.
+    pub(crate) leave: CancellationToken,
 }
 
 impl RestartRequest {
-    /// A request cancels this token.
-    pub(crate) fn new(shutdown: CancellationToken) -> RestartRequest {
-        RestartRequest { reason: Arc::default(), shutdown }
+    /// A request cancels one of these tokens.
+    pub(crate) fn new(leave: CancellationToken, shutdown: CancellationToken) -> RestartRequest {
+        RestartRequest { reason: Arc::default(), shutdown, leave }
     }
 
     /// Shuts the node down, to be restarted. The first reason counts.
     pub(crate) fn request(&self, reason: RestartReason) {
-        if self.reason.set(reason).is_ok() {
-            self.shutdown.cancel();
+        let _ = self.reason.set(reason);
+        match reason {
+            RestartReason::Forks => self.leave.cancel(),
+            // With a wrong clock nothing may be signed, and a switch has its moment between two slots.
+            RestartReason::Clock | RestartReason::NextLock => self.shutdown.cancel(),
         }
     }
 
@@ -65,7 +70,7 @@ mod tests {
     #[test]
     fn the_first_reason_counts() {
         let shutdown = CancellationToken::new();
-        let restart = RestartRequest::new(shutdown.clone());
+        let restart = RestartRequest::new(shutdown.clone(), shutdown.clone());
         shutdown.cancel();
         assert_eq!(restart.reason(), None);
         restart.request(RestartReason::Forks);

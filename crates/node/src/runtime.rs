@@ -9,9 +9,10 @@ mod outputs;
 mod priorities;
 mod upkeep;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use custody::CustodyHandle;
 use duty::{
@@ -39,6 +40,9 @@ use crate::signing::OwnSigning;
 
 /// Job results that may wait for the engine.
 const RESULTS: usize = 4_096;
+
+/// How often a node that leaves asks the engine whether it may stop.
+const LEAVE_CHECK: Duration = Duration::from_millis(20);
 
 /// What the runtime connects.
 pub(crate) struct Components {
@@ -104,6 +108,8 @@ pub(crate) struct Runtime {
     clock_warned: Option<Instant>,
     /// When the log last named each peer's faults.
     peer_fault_logged: BTreeMap<qbft::PeerIndex, Instant>,
+    /// The peers that have said on their present connection that they stop.
+    leaving_peers: BTreeSet<qbft::PeerIndex>,
     /// Partial exits from before the restart. They are submitted when the validators on the chain are known.
     stored_exits: Vec<SignedVoluntaryExit>,
     /// The common priorities of the nodes that were last logged.
@@ -134,6 +140,7 @@ impl Runtime {
             is_clock_wrong: false,
             clock_warned: None,
             peer_fault_logged: BTreeMap::new(),
+            leaving_peers: BTreeSet::new(),
             stored_exits,
             common: None,
             followed: None,
@@ -145,12 +152,12 @@ impl Runtime {
         self.result_sender.clone()
     }
 
-    /// Runs until the shutdown, or until the network has ended.
+    /// Runs until the shutdown, or until the network has ended. After `leave` it begins the shutdown as soon as the engine may stop.
     pub(crate) async fn run(
         mut self,
         mut requests: mpsc::Receiver<EngineRequest>,
         mut events: mpsc::Receiver<net::Event>,
-        shutdown: CancellationToken,
+        (leave, shutdown): (CancellationToken, CancellationToken),
     ) {
         let mut clock_check = tokio::time::interval(upkeep::CLOCK_CHECK);
         self.step(Input::Tick);
@@ -167,12 +174,21 @@ impl Runtime {
         }
         let chain = self.parts.chain.clone();
         let mut quiet_moment = Box::pin(chain.quiet_moment());
-        let mut searched = None;
+        let (mut searched, mut is_leaving) = (None, false);
         loop {
+            if self.parts.engine.may_stop() {
+                shutdown.cancel();
+            }
             let now = self.parts.clock.now();
             let wake = self.parts.clock.instant(self.parts.engine.deadline(now));
             tokio::select! {
                 () = shutdown.cancelled() => break,
+                () = leave.cancelled(), if !is_leaving => {
+                    is_leaving = true;
+                    tracing::info!(topic = "app", "the node stops as soon as no block is under way");
+                    self.step(Input::Leave);
+                }
+                () = async { tokio::time::sleep(LEAVE_CHECK).await }, if is_leaving => self.step(Input::Tick),
                 () = tokio::time::sleep_until(Instant::from_std(wake)) => self.step(Input::Tick),
                 Some(input) = self.results.recv() => self.on_job_result(input),
                 Some(request) = requests.recv() => self.on_client_request(request),

@@ -23,6 +23,7 @@ use telemetry::monitor::Endpoint;
 use telemetry::status::Readiness;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
 use self::node::{Chain, Node};
 use crate::chain_watch::{BeaconNodes, NoChain};
@@ -64,8 +65,15 @@ async fn start_and_run(
     prepared: impl FnOnce(),
 ) -> Result<(), Error> {
     let _vital = telemetry::panics::Vital::begin();
-    // Cancelled with `stop`, by parts of the node that have to end it, and when the start fails.
-    let shutdown = stop.child_token();
+    // Cancelled by parts of the node that have to end it, and when the start fails. `stop` does that at once only until the node runs.
+    let shutdown = CancellationToken::new();
+    let stops_at_once = AbortOnDropHandle::new(tokio::spawn({
+        let (stop, shutdown) = (stop.clone(), shutdown.clone());
+        async move {
+            stop.cancelled().await;
+            shutdown.cancel();
+        }
+    }));
     let _ends_all_parts = shutdown.clone().drop_guard();
     switch::require_member(&config)?;
     switch::catch_up(&config)?;
@@ -113,13 +121,14 @@ async fn start_and_run(
     }
     let config = Config { trusts_ledger: config.trusts_ledger || unused_since.is_some(), ..config };
 
-    let restart = RestartRequest::new(shutdown.clone());
+    let restart = RestartRequest::new(stop.child_token(), shutdown.clone());
     let chain =
         Chain { known, beacon_nodes, registrations: registrations.clone(), unused_since, has_new_shares };
     let node = Node::start(&config, setup, chain, registry, (&restart, &shutdown)).await?;
     if let Some(prepared) = prepared {
         prepared();
     }
+    drop(stops_at_once);
     node.run(shutdown, &restart).await?;
     tracing::info!(topic = "app", "the node has stopped");
     if stop.is_cancelled() {

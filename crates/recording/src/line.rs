@@ -60,6 +60,7 @@ impl Line {
             Input::Brake(stored) => {
                 Line::Brake { slashed: stored.slashed.clone(), acknowledged: stored.acknowledged.clone() }
             }
+            Input::Leave => Line::Leave,
             Input::Slashed(slashed) => Line::Slashed(slashed.clone()),
             Input::FeeRecipients(changed) => {
                 let changed = changed
@@ -164,6 +165,7 @@ impl Line {
             }
             Line::WallTime(ahead_ns) => Input::WallTime { ahead_ns },
             Line::Tick => Input::Tick,
+            Line::Leave => Input::Leave,
             Line::Resolved(duties) => Input::Resolved((*duties).into()),
             Line::ResolveFailed(epoch) => Input::ResolveFailed(epoch),
             Line::Head(head) => Input::Head { source, head },

@@ -296,6 +296,7 @@ fn source_of(input: &Input) -> Option<BeaconNodeId> {
 fn shown(input: &Input) -> String {
     match input {
         Input::Tick => "time passes".to_owned(),
+        Input::Leave => "the node is told to stop".to_owned(),
         Input::Resolved(duties) => format!(
             "the beacon node tells the duties of epoch {}: {} attest, {} propose, {} sit in the sync committee{}",
             duties.epoch,

@@ -153,6 +153,7 @@ pub(super) type Recipients = (PublicKeyBytes, Address, Vec<(Address, Epoch)>);
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Line {
     Tick,
+    Leave,
     FeeRecipients(Vec<Recipients>),
     Brake {
         slashed: BTreeSet<ValidatorIndex>,

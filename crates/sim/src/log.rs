@@ -97,6 +97,7 @@ impl std::fmt::Display for Shown {
 fn of_input(input: &Input) -> (&'static str, Option<Duty>, u64) {
     match input {
         Input::Tick => ("tick", None, 0),
+        Input::Leave => ("leave", None, 0),
         Input::Resolved(duties) => ("resolved", None, duties.epoch.0),
         Input::ResolveFailed(epoch) => ("resolve failed", None, epoch.0),
         Input::Head { head, .. } => ("head", None, first(&head.root.0)),

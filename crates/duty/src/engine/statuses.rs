@@ -105,7 +105,7 @@ impl Engine {
         }
     }
 
-    fn announce(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn announce(&mut self, out: &mut Vec<Output>) {
         out.extend(self.connected.iter().map(|peer| self.status_for(*peer)));
         self.announced.next_at = (!self.connected.is_empty()).then_some(self.now.plus_ms(STATUS_INTERVAL_MS));
     }
@@ -124,6 +124,7 @@ impl Engine {
             failed: self.announced.failed.clone(),
             needs_full_blocks: self.config.rules.needs_full_blocks,
             has_slow_lines: self.presence.has_slow_lines(self.now),
+            is_leaving: self.leaves_since.is_some(),
             sent_at: self.now,
             echo: self.presence.echo(peer, self.now),
         };
@@ -134,7 +135,7 @@ impl Engine {
     fn votes_from(&self) -> Option<Slot> {
         let knows_duties =
             self.schedule.knows(&self.window, Duty::new(self.slot_at(self.now), DutyKind::Attester));
-        if !knows_duties || self.rollback.own_duplicates.forbid_signing() {
+        if !knows_duties || self.leaves_since.is_some() || self.rollback.own_duplicates.forbid_signing() {
             return None;
         }
         match rollback::observes_until(self.config.peers, self.began, self.first_connected, &self.window) {

@@ -108,6 +108,33 @@ fn a_builder_that_fails_after_its_commit_is_given_as_the_reason() {
 }
 
 #[test]
+fn a_builder_that_is_stopped_at_any_moment_loses_neither_its_block_nor_its_payload() {
+    for (gloas_from, kind) in [(None, DutyKind::Proposer), (Some(0), DutyKind::Payload)] {
+        for ms in (-200..1_200).step_by(100) {
+            let (mut world, builder) =
+                (running(Settings { gloas_from, ..homes(4) }, 0), leader(proposing(2), 1, 4));
+            world.run_until(world.at(2, ms));
+            world.stop(builder);
+            assert!(
+                world.now <= world.at(2, 2_000),
+                "{kind:?}, {ms} ms: the node does not stay for longer than the block takes"
+            );
+            world.run_until_slot(3);
+            assert_eq!(world.checks.published_seats(of_kind(2, kind)).len(), 1, "{kind:?}, {ms} ms");
+        }
+    }
+}
+
+#[test]
+fn a_node_that_is_stopped_stays_at_most_four_seconds_for_a_block() {
+    let mut world = running(homes(4), 0);
+    (2..4).for_each(|node| world.crash(node));
+    world.run_until(world.at(2, 100));
+    world.stop(0);
+    assert!((world.at(2, 4_100)..world.at(2, 4_200)).contains(&world.now));
+}
+
+#[test]
 fn a_node_whose_beacon_node_lacks_the_block_that_its_peers_have_does_not_blame_the_builder() {
     let (mut world, builder) = (running(homes(4), 0), leader(proposing(2), 1, 4));
     let stalled = (builder + 2) % 4;

@@ -159,6 +159,13 @@ fn a_node_with_quick_lines_follows_two_slow_peers_and_not_one() {
 }
 
 #[test]
+fn a_node_that_is_stopped_tells_its_peers_to_wait_for_none_of_its_rounds() {
+    let mut node = node_at_a_distance(Fork::Fulu, (VOTE, 0), [80; 3], |_| {});
+    let says_so = |output: &&Output| matches!(output, Output::SendMessage { message: PeerMessage::Status(status), .. } if status.is_leaving && status.votes_from.is_none());
+    assert_eq!(node.step(duty::Input::Leave).0.iter().filter(says_so).count(), 3);
+}
+
+#[test]
 fn a_node_tells_its_peers_of_slow_lines() {
     for (round_trips_ms, is_slow) in [([80, 800, 3_000], false), ([80, 801, 801], true)] {
         let mut node = node_at_a_distance(Fork::Fulu, (VOTE, 0), round_trips_ms, |_| {});

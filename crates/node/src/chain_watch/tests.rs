@@ -145,7 +145,11 @@ impl Scene {
         nodes.store_at_start(&chain).expect("the disk works");
         let shutdown = CancellationToken::new();
         let status = Arc::new(Status::new(0, duty::Time(0)));
-        let watching = nodes.watch(chain.clone(), RestartRequest::new(shutdown.clone()), Arc::clone(&status));
+        let watching = nodes.watch(
+            chain.clone(),
+            RestartRequest::new(shutdown.clone(), shutdown.clone()),
+            Arc::clone(&status),
+        );
         tokio::spawn(shutdown.clone().run_until_cancelled_owned(watching));
         Ok(Started { client, chain, shutdown, status })
     }

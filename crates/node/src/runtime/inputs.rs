@@ -1,6 +1,6 @@
 //! What happens around the node, as inputs of the engine: job results, validator clients' requests, events of peers.
 
-use duty::{ClockSample, DutyKind, Input, RequestId, Submission, WatermarkQueryId};
+use duty::{ClockSample, DutyKind, Input, PeerMessage, RequestId, Submission, WatermarkQueryId};
 use telemetry::notices;
 
 use super::{Components, Runtime};
@@ -79,6 +79,15 @@ impl Runtime {
                 self.step_from(Some(from), Input::Consensus { from, message })
             }
             net::Event::Message { from, message } => {
+                if matches!(&message, PeerMessage::Status(status) if status.is_leaving)
+                    && self.leaving_peers.insert(from)
+                {
+                    tracing::info!(
+                        topic = "p2p",
+                        peer = self.parts.host.operator(from),
+                        "a peer leaves: its node is stopped or restarted"
+                    );
+                }
                 self.step_from(Some(from), Input::Message { from, message })
             }
             net::Event::Partials { from, set } => {
@@ -89,6 +98,7 @@ impl Runtime {
                 self.parts.fee_news.push(from, PeerNews::Sent(registrations));
             }
             net::Event::Connected(peer) => {
+                self.leaving_peers.remove(&peer);
                 self.parts.fee_news.push(peer, PeerNews::Connected);
                 self.count_peers();
                 self.step(Input::Connected(peer));

@@ -291,7 +291,11 @@ impl Node {
         restart: &RestartRequest,
     ) -> Result<(), Error> {
         // As a task, it goes on where a message woke it. Otherwise each message would have to wake this thread.
-        let mut running = tokio::spawn(self.runtime.run(self.requests, self.events, shutdown.clone()));
+        let mut running = tokio::spawn(self.runtime.run(
+            self.requests,
+            self.events,
+            (restart.leave.clone(), shutdown.clone()),
+        ));
         let part = tokio::select! {
             biased;
             _ = &mut running => "the network or the duty engine",

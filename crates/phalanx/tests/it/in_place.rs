@@ -292,3 +292,13 @@ fn a_ceremony_that_an_approver_has_left_is_withdrawn_and_the_next_one_adds_a_val
     let _moved = cluster.start(3);
     wait_until(|| (0..3).all(|node| parcel(node).is_some_and(|parcel| parcel != former)));
 }
+
+#[test]
+fn a_node_that_is_stopped_tells_its_peers() {
+    let cluster = Cluster::new();
+    let [mut staying, mut leaving] = [0, 1].map(|node| cluster.start(node));
+    leaving.wait_for("peer connected");
+    let (code, said) = leaving.end("TERM");
+    assert_eq!(code, Some(0), "{said}");
+    assert!(staying.wait_for("a peer leaves").contains("operator 1"));
+}

@@ -34,6 +34,7 @@ kinds! {
     /// Inputs of an engine.
     InputKind of Input {
         Input::Tick => Tick,
+        Input::Leave => Leave,
         Input::FeeRecipients(_) => FeeRecipients,
         Input::Brake(_) => Brake,
         Input::Slashed(_) => Slashed,

@@ -29,6 +29,7 @@ const SLASHED: u8 = 11;
 const NEEDS_FULL_BLOCKS: u8 = 1;
 const HAS_ECHO: u8 = 2;
 const HAS_SLOW_LINES: u8 = 4;
+const IS_LEAVING: u8 = 8;
 
 /// Encodes a signed message with its justification. If `sends_value` is set, the value that the message itself names follows.
 pub fn encode_vote(vote: &ConsensusMessage, sends_value: bool) -> Vec<u8> {
@@ -112,7 +113,8 @@ fn put_status(status: &PeerStatus, out: &mut Vec<u8>) {
     out.push(
         flag(status.needs_full_blocks, NEEDS_FULL_BLOCKS)
             | flag(status.echo.is_some(), HAS_ECHO)
-            | flag(status.has_slow_lines, HAS_SLOW_LINES),
+            | flag(status.has_slow_lines, HAS_SLOW_LINES)
+            | flag(status.is_leaving, IS_LEAVING),
     );
     out.extend(std::iter::once(status.sent_at).chain(status.echo).flat_map(|time| time.0.to_le_bytes()));
     put_optional(status.votes_from.map(|slot| slot.0), out);
@@ -233,6 +235,7 @@ fn status(reader: &mut Reader<'_>) -> Result<PeerStatus, Reject> {
         failed,
         needs_full_blocks: flags & NEEDS_FULL_BLOCKS != 0,
         has_slow_lines: flags & HAS_SLOW_LINES != 0,
+        is_leaving: flags & IS_LEAVING != 0,
         sent_at,
         echo,
     })

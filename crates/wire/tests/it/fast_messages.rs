@@ -124,6 +124,7 @@ fn a_status_names_failed_duties_and_leaves_out_what_is_unknown() {
         failed,
         needs_full_blocks: true,
         has_slow_lines: false,
+        is_leaving: false,
         sent_at: Time(1),
         echo: None,
     };
@@ -135,6 +136,12 @@ fn slow_lines_are_flag_4_of_a_status() {
     let status =
         PeerStatus { votes_from: None, has_slow_lines: true, sent_at: Time(1), echo: None, ..status() };
     pin(&PeerMessage::Status(status), &[2, 4, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
+}
+
+#[test]
+fn leaving_is_flag_8_of_a_status() {
+    let status = PeerStatus { votes_from: None, is_leaving: true, sent_at: Time(1), echo: None, ..status() };
+    pin(&PeerMessage::Status(status), &[2, 8, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
 }
 
 #[test]

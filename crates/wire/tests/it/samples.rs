@@ -122,6 +122,7 @@ pub(crate) fn status() -> PeerStatus {
         failed: Vec::new(),
         needs_full_blocks: false,
         has_slow_lines: false,
+        is_leaving: false,
         sent_at: Time(0x0102_0304_0506_0708),
         echo: Some(Time(-2)),
     }

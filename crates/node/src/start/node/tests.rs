@@ -35,7 +35,7 @@ async fn end_after(act: impl AsyncFnOnce(&Node, &CancellationToken)) -> Result<(
         known: KnownChain::new(spec, eth::Epoch(0)),
         registrations: setup.membership.registrations(&shutdown),
     };
-    let restart = RestartRequest::new(shutdown.clone());
+    let restart = RestartRequest::new(CancellationToken::new(), shutdown.clone());
     let node = Node::start(&config, setup, chain, registry, (&restart, &shutdown)).await?;
     act(&node, &shutdown).await;
     tokio::time::timeout(Duration::from_secs(120), node.run(shutdown, &restart)).await.expect("the node ends")

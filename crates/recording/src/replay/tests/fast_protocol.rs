@@ -54,6 +54,7 @@ fn status(from: u8, sent_at: Time, failed: &[Duty]) -> Input {
         failed,
         needs_full_blocks: false,
         has_slow_lines: false,
+        is_leaving: false,
         sent_at,
         echo: Some(sent_at),
     };
