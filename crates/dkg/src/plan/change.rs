@@ -122,12 +122,15 @@ pub enum ChangeError {
         /// Their quorum.
         minimum: usize,
     },
-    /// A single operator's share is the whole key, so no later change could make it worthless.
+    /// A removal names every operator.
+    #[error("no operator would remain. To end the cluster, exit its validators or use `phalanx combine`")]
+    NoOperator,
+    /// A single operator's share is the whole key, so a ceremony could not make it worthless.
     #[error(
-        "the changed cluster would have fewer than two operators, and a single one holds the validators' whole keys. Keep or add a \
-         second operator; to end the cluster, exit its validators or use `phalanx combine`"
+        "this cluster has a single operator, whose key shares are the validators' whole keys and cannot be renewed. Add a second \
+         operator first"
     )]
-    TooFewOperators,
+    SingleOperator,
     /// Definitions up to v1.4 have one pair of addresses for all validators.
     #[error("clusters of version 1.4 and older cannot get more validators")]
     Version,
@@ -234,6 +237,9 @@ impl Outcome {
                 return Outcome::of_removal(before, (leaving, helping), *threshold);
             }
         }
+        if new_definition.operators.len() == 1 {
+            return Err(ChangeError::SingleOperator);
+        }
         let new_definition = finished(new_definition)?;
         let nodes = nodes(&new_definition)?;
         let members = nodes.keys().copied().collect();
@@ -252,6 +258,9 @@ impl Outcome {
         let members: Vec<PeerIndex> = nodes.keys().copied().filter(|peer| !leaving.contains(peer)).collect();
         if leaving.is_empty() {
             return Err(ChangeError::Nothing);
+        }
+        if members.is_empty() {
+            return Err(ChangeError::NoOperator);
         }
         nodes.retain(|peer, _| members.contains(peer) || helping.contains(peer));
         let mut new_definition = before.clone();
@@ -299,9 +308,6 @@ fn add_validators(definition: &mut Definition, new: &[ValidatorAddresses]) -> Re
 /// The definition as the new lock has it, if a node's start accepts it. The wallets signed the earlier definition, so only the
 /// nodes' records remain.
 fn finished(mut definition: Definition) -> Result<Definition, ChangeError> {
-    if definition.operators.len() < 2 {
-        return Err(ChangeError::TooFewOperators);
-    }
     definition.creator = Creator::default();
     for operator in &mut definition.operators {
         *operator = OperatorEntry { enr: std::mem::take(&mut operator.enr), ..OperatorEntry::default() };

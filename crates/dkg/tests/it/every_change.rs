@@ -1,6 +1,6 @@
 //! Every change of every cluster of up to seven operators is refused before it begins, or makes a lock that a start accepts.
 
-use cluster::{Enr, Error, Lock, NewCluster, NewNode, NodeKey, ShareKey, ValidatorAddresses};
+use cluster::{Enr, Error, Lock, NewCluster, NewNode, NodeKey, ValidatorAddresses};
 use dkg::{Change, ChangeError, Compatibility};
 use eth::Address;
 use qbft::PeerIndex;
@@ -35,24 +35,8 @@ fn removal(count: u8, threshold: Option<u8>) -> Change {
     Change::RemoveOperators { helping: leaving.clone(), leaving, threshold }
 }
 
-/// What release 0.3.0 has made of a cluster from which all operators but the first were removed.
 fn single_operator() -> NewCluster {
-    let mut running = cluster(3, 1);
-    let shares = (1..).filter_map(bls::ShareIndex::new).zip(&running.nodes);
-    let shares: Vec<_> = shares.map(|(share, node)| (share, node.shares[0].clone())).collect();
-    let whole = bls::recover(&shares).expect("all shares are there");
-    running.nodes.truncate(1);
-    let mut definition = running.lock.definition;
-    definition.operators.truncate(1);
-    definition.threshold = 1;
-    let mut validators = running.lock.validators;
-    validators[0].shares = vec![ShareKey(validators[0].group_key.0)];
-    running.lock = Lock::unsigned(definition.with_hashes().expect("it hashes"), validators).expect("a lock");
-    let hash = running.lock.lock_hash;
-    running.lock.signature_aggregate = whole.sign(hash.as_bytes()).to_bytes().to_vec();
-    running.lock.node_signatures = vec![running.nodes[0].key.sign(hash.as_bytes()).to_vec()];
-    running.nodes[0].shares = vec![whole];
-    running
+    changed(&cluster(3, 1), &[], &removal(2, None)).expect("one operator may remain")
 }
 
 #[test]
@@ -65,16 +49,16 @@ fn every_change_of_up_to_seven_operators_is_refused_beforehand_or_makes_a_lock_t
         Change::AddValidators(vec![ValidatorAddresses { fee_recipient: address(), withdrawal: address() }]);
     for (size, running) in (1_u8..).zip(clusters) {
         let refusal = |joining: &[NodeKey], change: &Change| changed(&running, joining, change).err();
-        let too_few = |remaining: u8| (remaining < 2).then_some(ChangeError::TooFewOperators);
-        assert_eq!(refusal(&[], &Change::Reshare), too_few(size), "{size}");
-        assert_eq!(refusal(&[], &more), too_few(size), "{size}");
+        let single = || (size == 1).then_some(ChangeError::SingleOperator);
+        assert_eq!(refusal(&[], &Change::Reshare), single(), "{size}");
+        assert_eq!(refusal(&[], &more), single(), "{size}");
         assert_eq!(refusal(&new, &Change::AddOperators(vec![record(&new[0])])), None, "{size}");
         let replace = Change::ReplaceOperator { leaving: PeerIndex(0), joining: record(&new[0]) };
         let lacks_shares = (size == 2).then_some(ChangeError::TooFewShares { present: 1, needed: 2 });
-        assert_eq!(refusal(&new, &replace), too_few(size).or(lacks_shares), "{size}");
+        assert_eq!(refusal(&new, &replace), single().or(lacks_shares), "{size}");
         for leaving in 1..=size {
-            let remaining = size - leaving;
-            assert_eq!(refusal(&[], &removal(leaving, None)), too_few(remaining), "{size} - {leaving}");
+            let none_left = (leaving == size).then_some(ChangeError::NoOperator);
+            assert_eq!(refusal(&[], &removal(leaving, None)), none_left, "{size} - {leaving}");
         }
     }
     assert_eq!(changed(&cluster(7, 1), &[], &removal(1, Some(5))).map(|made| made.nodes.len()), Ok(6));
@@ -83,7 +67,7 @@ fn every_change_of_up_to_seven_operators_is_refused_beforehand_or_makes_a_lock_t
 #[test]
 fn the_lock_of_a_single_operator_verifies_unless_it_has_a_validator_twice() {
     let mut lock = single_operator().lock;
-    lock.verify().expect("a node that is alone already has to start");
+    lock.verify().expect("a node that is alone has to start");
     lock.validators.push(lock.validators[0].clone());
     assert!(matches!(lock.check(cluster::Check::Shares), Err(Error::DuplicateKey { validator: 1, .. })));
 }

@@ -129,7 +129,7 @@ impl Checked {
                 .push("Nobody should pay a deposit before `phalanx deposit check` says so.".to_owned());
         } else {
             let after = content.new_definition(lock)?.context("the change makes no lock")?;
-            checked.warnings = Vec::from_iter(screen::whole_keys(&lock.definition, &after));
+            checked.warnings = screen::whole_keys(&lock.definition, &after);
             checked.exposes_whole_keys = !checked.warnings.is_empty();
             let carries_exits = change::switch::carries_exits(&lock.definition, &after);
             if !carries_exits {

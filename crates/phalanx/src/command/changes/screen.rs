@@ -160,24 +160,32 @@ pub(super) fn lost_margin(before: &Definition, after: &Definition) -> Option<Str
     })
 }
 
-/// A warning if the old key shares of some operators make up the validators' whole keys after a change of the operators.
-pub(in crate::command) fn whole_keys(before: &Definition, after: &Definition) -> Option<String> {
+/// A warning for each party that holds the validators' whole keys after a change of the operators.
+pub(in crate::command) fn whole_keys(before: &Definition, after: &Definition) -> Vec<String> {
     let (old, new) = (before.nodes().unwrap_or_default(), after.nodes().unwrap_or_default());
     let stays =
         |peer: &PeerIndex| new.iter().any(|node| node.public_key == old[usize::from(peer.0)].public_key);
     let (staying, leaving): (BTreeSet<_>, BTreeSet<_>) =
         (0..=u8::MAX).map(PeerIndex).take(old.len()).partition(stays);
+    let mut warnings = Vec::new();
+    if after.threshold == 1 && before.threshold > 1 {
+        warnings.push(format!(
+            "afterwards {} alone holds the WHOLE KEYS of all validators, and can get them slashed or exit them",
+            names(&staying)
+        ));
+    }
     let keepers = match before.threshold {
-        1 => &staying | &leaving,
+        1 if after.threshold > 1 => &staying | &leaving,
         _ => leaving,
     };
-    (keepers.len() as u64 >= before.threshold).then(|| {
-        format!(
+    if keepers.len() as u64 >= before.threshold {
+        warnings.push(format!(
             "the old key shares and backups of {} make up the WHOLE KEYS of all validators, for ever. Nobody can check that they are \
              destroyed, and only an exit ends that risk",
             names(&keepers)
-        )
-    })
+        ));
+    }
+    warnings
 }
 
 /// The exits that this operator has signed, and whether its new key shares will sign them too.

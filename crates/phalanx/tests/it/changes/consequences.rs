@@ -7,25 +7,18 @@ use super::*;
 
 #[test]
 fn a_removal_names_who_holds_the_whole_keys_and_takes_no_habitual_yes() {
-    let (place, cluster) = create(&["--nodes=6"]);
-    let scene = Scene { place, cluster };
+    let scene = Scene::new();
     for (answer, stored) in [("yes", 0), ("whole keys", 1)] {
         assert_has(
-            &scene.typed(0, "suggest remove-operator 2 3 4 5", answer),
-            &["backups of operators 2, 3, 4 and 5 make up the WHOLE KEYS"],
+            &scene.typed(0, "suggest remove-operator 1 2 3", answer),
+            &[
+                "operator 0 alone holds the WHOLE KEYS",
+                "backups of operators 1, 2 and 3 make up the WHOLE KEYS",
+            ],
         );
         assert_eq!(scene.listed(0).len(), stored);
     }
     assert!(!scene.suggest(1, "remove-operator 2 3").1.contains("WHOLE KEYS"));
-}
-
-#[test]
-fn a_removal_that_leaves_one_operator_is_refused_before_anybody_approves() {
-    let scene = Scene::new();
-    scene
-        .at(0, "suggest remove-operator 1 2 3 --yes")
-        .refused(&["fewer than two operators", "phalanx combine"]);
-    assert!(scene.listed(0).is_empty());
 }
 
 #[test]
