@@ -30,10 +30,14 @@ def is_delivered(relay: str, slot: int, root: str) -> bool:
 
 
 def is_told_right(fee: Any, part: str, is_builders: bool) -> bool:
-    if fee is None or fee["leader"] is None:
+    if fee is None:
         return False
     if part == "unpaid":
-        return bool(fee["outcome"] == "diverted")
+        # Only a balance shows that no contract has passed the payment on.
+        is_shown = fee["evidence"] == "balance"
+        return bool(fee["outcome"] == ("diverted" if is_shown else "unknown") and (fee["leader"] is not None) == is_shown)
+    if fee["leader"] is None:
+        return False
     # Nobody sends transactions here, so a leader without the relay has an empty block, and a node with a bid reports that.
     outcomes = ["paid", "missing"] if part in ("some", "slow") and not is_builders else ["paid"]
     return bool(fee["outcome"] in outcomes and fee["paid_gwei"] == is_builders * BID_WEI // 10**9)

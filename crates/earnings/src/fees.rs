@@ -9,7 +9,7 @@ use eth::Address;
 use eth::containers::gloas::SELF_BUILD;
 use serde::{Deserialize, Serialize};
 
-use crate::transaction::transfer;
+use crate::transaction::Transaction;
 
 const WEI_PER_GWEI: u128 = 1_000_000_000;
 
@@ -24,7 +24,7 @@ pub enum FeeOutcome {
     Paid,
     /// It gets less than half of what this node's own block for the slot would have paid.
     Underpaid,
-    /// They go to another address, and no payment to the fee recipient shows.
+    /// They go to another address, and the chain shows that the fee recipient gets nothing.
     Diverted,
     /// The block has no payload on the chain, or an empty one although there were fees to earn.
     Missing,
@@ -40,7 +40,7 @@ pub enum FeeOutcome {
 pub enum FeeEvidence {
     /// The fee recipient's balance has risen by so much with the block, without withdrawals.
     Balance,
-    /// The block's last transaction sends so much to the fee recipient.
+    /// The block's last transaction sends so much to the fee recipient, directly or through the builders' forwarding contract.
     Transfer,
     /// The beacon chain pays it out of the builder's stake.
     Bid,
@@ -69,7 +69,7 @@ pub struct Fee {
     pub evidence: FeeEvidence,
     /// What this node's own block for the slot would have paid, if it had one.
     pub own_block_gwei: Option<u64>,
-    /// The operator whose node has chosen the block, if this node has seen that.
+    /// The operator whose node has chosen the block, if this node has seen that. An unknown outcome names nobody.
     pub leader: Option<String>,
 }
 
@@ -108,32 +108,53 @@ impl Fee {
     /// Judges a block with its payload. `recipients` may be paid in its epoch. `gained_wei` is how their balances have changed with the
     /// block, if an execution node has told.
     ///
-    /// A recipient that passes its income on gains nothing, so the greater of the gain and the transfer counts.
+    /// A balance also has the recipient's other income, and lacks what it has spent. So a gain counts as the fee only where the block's
+    /// transactions explain it, and a fault needs evidence that no other reading contradicts.
     #[must_use]
     pub fn of_payload(self, payload: &Payload, recipients: &[Address], gained_wei: Option<i128>) -> Fee {
         let gwei = |wei: u128| u64::try_from(wei / WEI_PER_GWEI).unwrap_or(u64::MAX);
-        let withdrawn = payload.withdrawals.iter().filter(|one| recipients.contains(&one.address));
-        let withdrawn = withdrawn.fold(0, |sum: u64, one| sum.saturating_add(one.amount));
-        let gained = gained_wei.map(|wei| gwei(wei.max(0).unsigned_abs()).saturating_sub(withdrawn));
-        let sent = payload.last_transaction.as_deref().and_then(transfer);
-        let sent = sent.filter(|(to, _)| recipients.contains(to)).map(|(_, wei)| gwei(wei));
-        let is_named = recipients.contains(&payload.fee_recipient);
-        // Beside priority fees of unknown size, a transfer is not the amount.
-        let amounts = [(gained, FeeEvidence::Balance), (sent.filter(|_| !is_named), FeeEvidence::Transfer)];
-        let best = amounts
-            .into_iter()
-            .filter_map(|(gwei, evidence)| Some((gwei?, evidence)))
-            .max_by_key(|(gwei, _)| *gwei);
-        let (outcome, paid) = match best {
-            _ if payload.last_transaction.is_none() => {
-                let outcome = if self.is_too_little(0) { FeeOutcome::Missing } else { FeeOutcome::Paid };
-                (outcome, Some((0, FeeEvidence::EmptyPayload)))
-            }
-            _ if is_named => (FeeOutcome::Paid, best.filter(|(gwei, _)| *gwei > 0)),
-            Some((gwei @ 1.., _)) => (self.outcome_of(gwei), best),
-            _ => (FeeOutcome::Diverted, gained.map(|gwei| (gwei, FeeEvidence::Balance))),
+        let named = payload.fee_recipient;
+        let transactions: Vec<_> =
+            payload.transactions.iter().map(|bytes| Transaction::read(bytes)).collect();
+        let Some((last, earlier)) = transactions.split_last() else {
+            let outcome = if self.is_too_little(0) { FeeOutcome::Missing } else { FeeOutcome::Paid };
+            return self.with(outcome, named, Some(0), FeeEvidence::EmptyPayload);
         };
-        self.with(outcome, payload.fee_recipient, paid)
+        let pays = |one: &Option<Transaction<'_>>| one.as_ref()?.pays(recipients, self.time);
+        let sent_earlier = earlier.iter().filter_map(pays).fold(0, u128::saturating_add);
+        let withdrawn = payload.withdrawals.iter().filter(|one| recipients.contains(&one.address));
+        let withdrawn: i128 = withdrawn.map(|one| i128::from(one.amount) * WEI_PER_GWEI as i128).sum();
+        // `None` also if the recipient has spent something.
+        let gained = gained_wei.and_then(|wei| u128::try_from(wei.checked_sub(withdrawn)?).ok());
+        let unexplained = gained.and_then(|wei| wei.checked_sub(sent_earlier));
+        if recipients.contains(&named) {
+            let most = transactions
+                .iter()
+                .try_fold(0, |sum: u128, one| sum.checked_add(one.as_ref()?.largest_fee()));
+            let fees = unexplained.and_then(|wei| wei.checked_sub(pays(last).unwrap_or(0)));
+            let fees = fees.filter(|wei| *wei > 0 && Some(*wei) <= most).map(gwei);
+            return self.with(
+                FeeOutcome::Paid,
+                named,
+                fees,
+                fees.map_or(FeeEvidence::None, |_| FeeEvidence::Balance),
+            );
+        }
+        let (paid, evidence) = match (pays(last), unexplained) {
+            (Some(wei), _) => (Some(wei), FeeEvidence::Transfer),
+            // A contract has passed the last transaction's value on, or nothing at all has arrived.
+            (None, Some(wei)) if wei == 0 || last.as_ref().is_some_and(|last| last.value == wei) => {
+                (Some(wei), FeeEvidence::Balance)
+            }
+            (None, _) => (None, gained_wei.map_or(FeeEvidence::None, |_| FeeEvidence::Balance)),
+        };
+        let judge = |wei| if wei == 0 { FeeOutcome::Diverted } else { self.outcome_of(gwei(wei)) };
+        // Whatever else has reached the recipient may be the payment.
+        let most = |wei: u128| wei.saturating_add(sent_earlier).max(gained.unwrap_or(0));
+        match paid.filter(|wei| judge(*wei) == judge(most(*wei))).map(|wei| (judge(wei), gwei(wei))) {
+            Some((outcome, paid)) => self.with(outcome, named, Some(paid), evidence),
+            None => self.with(FeeOutcome::Unknown, named, None, evidence),
+        }
     }
 
     /// Judges a block of Gloas. `is_payload_adopted` tells whether the next block builds on its payload.
@@ -152,12 +173,23 @@ impl Fee {
             }
             () => (self.outcome_of(bid.value), Some((bid.value, FeeEvidence::Bid))),
         };
-        self.with(outcome, bid.fee_recipient, paid)
+        let (paid, evidence) = paid.unzip();
+        self.with(outcome, bid.fee_recipient, paid, evidence.unwrap_or_default())
     }
 
-    fn with(self, outcome: FeeOutcome, named: Address, paid: Option<(u64, FeeEvidence)>) -> Fee {
-        let (paid_gwei, evidence) = paid.unzip();
-        Fee { outcome, named_address: Some(named), paid_gwei, evidence: evidence.unwrap_or_default(), ..self }
+    fn with(self, outcome: FeeOutcome, named: Address, paid_gwei: Option<u64>, evidence: FeeEvidence) -> Fee {
+        Fee { outcome, named_address: Some(named), paid_gwei, evidence, ..self }.without_guesses()
+    }
+
+    /// Leaves out what nothing shows: a leader of an unknown outcome, and the `diverted` that release 0.3.0 has stored without evidence.
+    #[must_use]
+    pub fn without_guesses(self) -> Fee {
+        match (self.outcome, self.evidence) {
+            (FeeOutcome::Unknown, _) | (FeeOutcome::Diverted, FeeEvidence::None) => {
+                Fee { outcome: FeeOutcome::Unknown, leader: None, ..self }
+            }
+            _ => self,
+        }
     }
 
     fn outcome_of(&self, gwei: u64) -> FeeOutcome {
@@ -179,10 +211,11 @@ impl Fee {
             (FeeOutcome::Paid | FeeOutcome::Underpaid, _, None) => {
                 "The fee recipient gets its priority fees.".to_owned()
             }
-            (FeeOutcome::Diverted, FeeEvidence::None, _) => format!(
-                "Its fees go to {named}, and its last transaction pays the fee recipient nothing. A payment through a contract shows only \
-                 if the execution node of --execution-client-rpc-endpoint answers."
-            ),
+            (FeeOutcome::Diverted, FeeEvidence::Transfer, _) => {
+                format!(
+                    "Its fees go to {named}, and the payment in its last transaction gives the fee recipient nothing."
+                )
+            }
             (FeeOutcome::Diverted, ..) => {
                 format!("Its fees go to {named}, and the fee recipient gains nothing.")
             }
@@ -191,13 +224,25 @@ impl Fee {
             (FeeOutcome::Unknown, FeeEvidence::Bid, _) => {
                 "The chain does not show that the builder pays all that it has promised.".to_owned()
             }
-            (FeeOutcome::Unknown, ..) => "No beacon node has told whom it pays.".to_owned(),
+            (FeeOutcome::Unknown, ..) if self.named_address.is_none() => {
+                "No beacon node has told whom it pays.".to_owned()
+            }
+            (FeeOutcome::Unknown, FeeEvidence::None, _) => format!(
+                "Its fees go to {named}, which may have paid the fee recipient through a contract. That shows only if the execution node of \
+                 --execution-client-rpc-endpoint answers."
+            ),
+            (FeeOutcome::Unknown, ..) => {
+                format!(
+                    "Its fees go to {named}, and the payment cannot be told from the fee recipient's other income and spending."
+                )
+            }
         };
         let own = self.own_block_gwei.filter(|_| self.outcome.is_fault());
         let own = own
             .map(|gwei| format!(" This node's own block would have paid {} ETH.", eth(gwei)))
             .unwrap_or_default();
         match &self.leader {
+            _ if self.outcome == FeeOutcome::Unknown => found,
             Some(leader) => format!("{found}{own} It was chosen by {leader}."),
             None => format!("{found}{own} This node has not seen which operator chose it."),
         }
@@ -211,43 +256,76 @@ mod tests {
     use super::FeeEvidence as By;
     use super::FeeOutcome::{Diverted, Missing, Paid, Underpaid, Unknown};
     use super::*;
+    use crate::transaction::tests::{encoded, forwarded};
 
     const OURS: Address = Address([1; 20]);
     const FORMER: Address = Address([2; 20]);
     const OTHER: Address = Address([3; 20]);
     const OWN: u64 = 40_000_000;
 
-    fn sending(to: Address, gwei: u64) -> Option<Vec<u8>> {
-        let value = alloy_rlp::encode(u128::from(gwei) * WEI_PER_GWEI);
-        let fields = [&[1, 1, 1, 1, 1, 0x94][..], &to.0, &value].concat();
-        Some([&[2, 0xc0 + fields.len() as u8][..], &fields].concat())
+    const TIME: u32 = 0x6a01_0101;
+
+    fn sending(to: Address, gwei: u64) -> Vec<u8> {
+        encoded(to, u128::from(gwei) * WEI_PER_GWEI, 21_000, &[])
+    }
+
+    fn forwarding(to: Address, gwei: u64, time: u32) -> Vec<u8> {
+        forwarded(to, u128::from(gwei) * WEI_PER_GWEI, 29_022, time)
     }
 
     #[test]
-    fn a_payload_pays_by_its_name_by_its_last_transaction_or_by_the_balance() {
-        // Whom it names, its last transaction, the gain with a withdrawal of 5 Gwei, the own block, and the result.
-        for (named, last, gained, own, expected) in [
-            (OURS, sending(OTHER, 9), None, OWN, (Paid, None, By::None)),
-            (FORMER, sending(OURS, 9), Some(-7), OWN, (Paid, None, By::None)),
-            (OURS, sending(OTHER, 9), Some(12), OWN, (Paid, Some(7), By::Balance)),
-            (OURS, None, None, OWN, (Missing, Some(0), By::EmptyPayload)),
-            (OTHER, None, None, NOTABLE_GWEI - 1, (Paid, Some(0), By::EmptyPayload)),
-            (OTHER, sending(OURS, OWN / 2), None, OWN, (Paid, Some(OWN / 2), By::Transfer)),
-            (OTHER, sending(OURS, OWN / 2 - 1), None, OWN, (Underpaid, Some(OWN / 2 - 1), By::Transfer)),
-            (OTHER, sending(OURS, OWN), Some(0), OWN, (Paid, Some(OWN), By::Transfer)),
-            (OTHER, sending(OTHER, OWN), Some(i128::from(OWN) + 5), OWN, (Paid, Some(OWN), By::Balance)),
-            (OTHER, sending(OTHER, OWN), Some(5), 0, (Diverted, Some(0), By::Balance)),
-            (OTHER, sending(OTHER, OWN), None, 0, (Diverted, None, By::None)),
-            (OTHER, sending(OURS, 0), None, 0, (Diverted, None, By::None)),
+    fn a_payload_pays_by_its_name_by_its_last_transaction_or_by_the_balance_and_a_fault_needs_evidence() {
+        let (own, deposit) = (i128::from(OWN), 32_000_000_000);
+        // Whom it names, its transactions, the gain beside a withdrawal of 5 Gwei, and the result.
+        for (named, transactions, gained, expected) in [
+            (OURS, vec![sending(OTHER, 9)], None, (Paid, None, By::None)),
+            (FORMER, vec![sending(OURS, 9)], Some(-7), (Paid, None, By::None)),
+            (OURS, vec![sending(OTHER, 9)], Some(7), (Paid, Some(7), By::Balance)),
+            (OURS, vec![sending(OURS, 900), sending(OTHER, 9)], Some(907), (Paid, Some(7), By::Balance)),
+            (OURS, vec![sending(OTHER, 9)], Some(deposit), (Paid, None, By::None)),
+            (OURS, vec![], None, (Missing, Some(0), By::EmptyPayload)),
+            (OTHER, vec![sending(OURS, OWN / 2)], None, (Paid, Some(OWN / 2), By::Transfer)),
+            (OTHER, vec![sending(OURS, OWN / 2 - 1)], None, (Underpaid, Some(OWN / 2 - 1), By::Transfer)),
+            (OTHER, vec![sending(OURS, OWN), sending(OURS, 1)], None, (Unknown, None, By::Transfer)),
+            (OTHER, vec![sending(OURS, OWN)], Some(0), (Paid, Some(OWN), By::Transfer)),
+            (OTHER, vec![sending(OURS, OWN)], Some(deposit + own), (Paid, Some(OWN), By::Transfer)),
+            (OTHER, vec![sending(OURS, 0)], None, (Diverted, Some(0), By::Transfer)),
+            (OTHER, vec![forwarding(OURS, OWN, TIME)], None, (Paid, Some(OWN), By::Transfer)),
+            (OTHER, vec![forwarding(OTHER, OWN, TIME)], None, (Diverted, Some(0), By::Transfer)),
+            (OTHER, vec![forwarding(OURS, OWN, TIME - 12)], None, (Diverted, Some(0), By::Transfer)),
+            (OTHER, vec![forwarding(OTHER, OWN, TIME)], Some(own), (Unknown, None, By::Transfer)),
+            (OTHER, vec![sending(OTHER, OWN)], None, (Unknown, None, By::None)),
+            (OTHER, vec![vec![0x7f, 1]], None, (Unknown, None, By::None)),
+            (OTHER, vec![sending(OTHER, OWN)], Some(own), (Paid, Some(OWN), By::Balance)),
+            (OTHER, vec![sending(OTHER, OWN)], Some(0), (Diverted, Some(0), By::Balance)),
+            (OTHER, vec![sending(OTHER, OWN)], Some(deposit), (Unknown, None, By::Balance)),
+            (OTHER, vec![sending(OTHER, OWN)], Some(-own), (Unknown, None, By::Balance)),
+            (OTHER, vec![sending(OURS, OWN), sending(OTHER, 9)], Some(own), (Unknown, None, By::Balance)),
         ] {
             let withdrawals = [OURS, OTHER].map(|address| Withdrawal { address, amount: 5 }).to_vec();
-            let payload =
-                Payload { fee_recipient: named, last_transaction: last, withdrawals, ..Payload::default() };
-            let fee = Fee { own_block_gwei: Some(own), ..Fee::default() };
-            let fee =
-                fee.of_payload(&payload, &[FORMER, OURS], gained.map(|gwei: i128| gwei * 1_000_000_000));
+            let payload = Payload { fee_recipient: named, transactions, withdrawals, ..Payload::default() };
+            let fee = Fee {
+                own_block_gwei: Some(OWN),
+                time: TIME.into(),
+                leader: Some("eve".to_owned()),
+                ..Fee::default()
+            };
+            let fee = fee.of_payload(
+                &payload,
+                &[FORMER, OURS],
+                gained.map(|gwei: i128| (gwei + 5) * 1_000_000_000),
+            );
             assert_eq!((fee.outcome, fee.paid_gwei, fee.evidence), expected, "{payload:?} {gained:?}");
+            assert_eq!([fee.leader.is_some(), fee.text().contains("eve")], [fee.outcome != Unknown; 2]);
         }
+        let small = Fee { own_block_gwei: Some(NOTABLE_GWEI - 1), ..Fee::default() };
+        assert_eq!(small.of_payload(&Payload::default(), &[OURS], None).outcome, Paid);
+    }
+
+    #[test]
+    fn a_diverted_fee_that_was_stored_without_evidence_is_unknown() {
+        let stored = Fee { outcome: Diverted, leader: Some("eve".to_owned()), ..Fee::default() };
+        assert_eq!(stored.without_guesses(), Fee::default());
     }
 
     #[test]

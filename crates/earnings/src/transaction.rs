@@ -3,46 +3,142 @@
 use alloy_rlp::{Decodable, Header};
 use eth::Address;
 
-/// The address that a transaction is sent to, and its value in Wei. `None` if it creates a contract, or is of an unknown type.
-pub(crate) fn transfer(transaction: &[u8]) -> Option<(Address, u128)> {
-    // The fields before the address are the nonce and the gas, and in later types the chain and a second price.
-    let (fields_before, mut rest) = match transaction.split_first()? {
-        (0xc0.., _) => (3, transaction),
-        (1, rest) => (4, rest),
-        (2..=4, rest) => (5, rest),
-        _ => return None,
-    };
-    let fields = &mut Header::decode_bytes(&mut rest, true).ok()?;
-    for _ in 0..fields_before {
-        Header::decode_bytes(fields, false).ok()?;
+/// The contract through which builders pay proposers, at the same address on every chain. Its input is the block's timestamp in four
+/// bytes and then the recipient, who gets the whole value. In a block with another timestamp the call fails.
+const FORWARDER: Address = Address(const_hex_address("feeeeee44046c3f61a8cc081e0918ef0de0a7ffc"));
+
+/// The gas that a call of the forwarder takes if no byte of its input is zero.
+const FORWARDER_GAS: u128 = 29_022;
+
+/// The gas that each zero in the input saves.
+const ZERO_BYTE_SAVING: u128 = 12;
+
+const fn const_hex_address(hex: &str) -> [u8; 20] {
+    match const_hex::const_decode_to_array(hex.as_bytes()) {
+        Ok(bytes) => bytes,
+        Err(_) => panic!("an address has 40 hex digits"),
     }
-    Some((Address(<[u8; 20]>::decode(fields).ok()?), u128::decode(fields).ok()?))
+}
+
+/// The fields of a transaction that show what it pays.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Transaction<'a> {
+    /// `None` if it creates a contract.
+    to: Option<Address>,
+    /// In Wei.
+    pub(crate) value: u128,
+    input: &'a [u8],
+    gas_limit: u128,
+    /// The most that the block's fee recipient gets for a unit of gas, in Wei.
+    tip: u128,
+}
+
+impl<'a> Transaction<'a> {
+    /// `None` if it is damaged, or of an unknown type.
+    pub(crate) fn read(bytes: &'a [u8]) -> Option<Transaction<'a>> {
+        // The nonce comes first, in typed transactions after the chain. From type 2 on a cap of the whole price follows the tip.
+        let (before_tip, after_tip, mut rest) = match bytes.split_first()? {
+            (0xc0.., _) => (1, 0, bytes),
+            (1, rest) => (2, 0, rest),
+            (2..=4, rest) => (2, 1, rest),
+            _ => return None,
+        };
+        let fields = &mut Header::decode_bytes(&mut rest, true).ok()?;
+        let skip = |fields: &mut &[u8], count| {
+            (0..count).try_for_each(|_| Header::decode_bytes(fields, false).ok().map(drop))
+        };
+        skip(fields, before_tip)?;
+        let tip = u128::decode(fields).ok()?;
+        skip(fields, after_tip)?;
+        let gas_limit = u128::decode(fields).ok()?;
+        let to = Header::decode_bytes(fields, false).ok()?.try_into().ok().map(Address);
+        let (value, input) = (u128::decode(fields).ok()?, Header::decode_bytes(fields, false).ok()?);
+        Some(Transaction { to, value, input, gas_limit, tip })
+    }
+
+    /// The most that it can pay in priority fees, in Wei.
+    pub(crate) fn largest_fee(&self) -> u128 {
+        self.gas_limit.saturating_mul(self.tip)
+    }
+
+    /// The Wei that it pays these addresses in the block with this timestamp. `None` if it goes to another address, whose code may pay
+    /// anybody.
+    pub(crate) fn pays(&self, recipients: &[Address], timestamp: u64) -> Option<u128> {
+        match self.to? {
+            to if recipients.contains(&to) => Some(self.value),
+            FORWARDER => {
+                let arrives = self.forwarded_to(timestamp).is_some_and(|to| recipients.contains(&to));
+                Some(if arrives { self.value } else { 0 })
+            }
+            _ => None,
+        }
+    }
+
+    fn forwarded_to(&self, timestamp: u64) -> Option<Address> {
+        let (time, rest) = self.input.split_first_chunk()?;
+        let zeros = self.input.iter().filter(|byte| **byte == 0).count() as u128;
+        let has_gas = self.gas_limit.saturating_add(zeros * ZERO_BYTE_SAVING) >= FORWARDER_GAS;
+        (has_gas && u64::from(u32::from_be_bytes(*time)) == timestamp)
+            .then_some(Address(*rest.first_chunk()?))
+    }
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
     const TO: &str = "943535353535353535353535353535353535353535";
     const ONE_ETH: &str = "880de0b6b3a7640000";
 
+    /// A transaction of type 2 with a tip of one Gwei.
+    pub(crate) fn encoded(to: Address, wei: u128, gas_limit: u64, input: &[u8]) -> Vec<u8> {
+        let numbers = [1, 1, 1_000_000_000, 1, gas_limit].map(alloy_rlp::encode).concat();
+        let fields =
+            [numbers, alloy_rlp::encode(to.0), alloy_rlp::encode(wei), alloy_rlp::encode(input)].concat();
+        let mut bytes = vec![2];
+        Header { list: true, payload_length: fields.len() }.encode(&mut bytes);
+        [bytes, fields].concat()
+    }
+
+    pub(crate) fn forwarded(to: Address, wei: u128, gas_limit: u64, timestamp: u32) -> Vec<u8> {
+        encoded(FORWARDER, wei, gas_limit, &[&timestamp.to_be_bytes()[..], &to.0].concat())
+    }
+
     #[test]
     fn every_type_has_its_address_and_value_and_nothing_is_read_of_a_cut_one() {
-        for (begin, end) in [
-            ("c0", "80808080"),
-            ("01c001", "80c08080"),
-            ("02c00101", "80c08080"),
-            ("03c00101", "80c08080"),
-            ("04c00101", "80c08080"),
+        for (begin, prices, end) in [
+            ("c0", "07", "80808080"),
+            ("01c001", "07", "80c08080"),
+            ("02c001", "0701", "80c08080"),
+            ("03c001", "0701", "80c08080"),
+            ("04c001", "0701", "80c08080"),
         ] {
-            let bytes = const_hex::decode(format!("{begin}0901825208{TO}{ONE_ETH}{end}")).expect("hex");
+            let bytes = const_hex::decode(format!("{begin}09{prices}825208{TO}{ONE_ETH}{end}")).expect("hex");
             let bytes = with_length(bytes);
-            assert_eq!(transfer(&bytes), Some((Address([0x35; 20]), 10_u128.pow(18))), "{begin}");
-            assert!((0..bytes.len()).all(|length| transfer(&bytes[..length]).is_none()));
+            let read = Transaction::read(&bytes).expect("a transaction");
+            assert_eq!(
+                (read.pays(&[Address([0x35; 20])], 0), read.largest_fee()),
+                (Some(10_u128.pow(18)), 147_000),
+                "{begin}"
+            );
+            assert!((0..bytes.len()).all(|length| Transaction::read(&bytes[..length]).is_none()));
         }
         let creation =
             with_length(const_hex::decode(format!("02c00101090182520880{ONE_ETH}80")).expect("hex"));
-        assert_eq!([transfer(&creation), transfer(&[5, 0xc0])], [None; 2]);
+        assert_eq!(Transaction::read(&creation).map(|read| read.pays(&[Address::ZERO], 0)), Some(None));
+        assert_eq!(Transaction::read(&[5, 0xc0]), None);
+    }
+
+    #[test]
+    fn the_forwarder_pays_the_named_address_only_in_its_block_and_with_enough_gas() {
+        let (ours, time) = (Address([1; 20]), 0x6a00_0101);
+        let pays =
+            |bytes: Vec<u8>| Transaction::read(&bytes).expect("a transaction").pays(&[ours], time.into());
+        assert_eq!(pays(forwarded(ours, 5, 29_010, time)), Some(5));
+        assert_eq!(pays(forwarded(ours, 5, 29_009, time)), Some(0));
+        assert_eq!(pays(forwarded(ours, 5, 60_000, time - 12)), Some(0));
+        assert_eq!(pays(forwarded(Address([2; 20]), 5, 60_000, time)), Some(0));
+        assert_eq!(pays(encoded(FORWARDER, 5, 60_000, &time.to_be_bytes())), Some(0));
     }
 
     /// Puts the length of a short list into its first byte.

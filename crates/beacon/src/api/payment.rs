@@ -31,9 +31,9 @@ pub struct Payload {
     pub parent_hash: Hash32,
     /// Its own hash.
     pub block_hash: Hash32,
-    /// The last transaction, with which a builder usually pays the proposer.
-    #[serde(rename = "transactions", deserialize_with = "last_transaction")]
-    pub last_transaction: Option<Vec<u8>>,
+    /// Its transactions. A builder usually pays the proposer with the last one.
+    #[serde(deserialize_with = "transactions")]
+    pub transactions: Vec<Vec<u8>>,
     /// What the beacon chain pays out in it.
     pub withdrawals: Vec<Withdrawal>,
 }
@@ -109,7 +109,7 @@ fn quoted<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
     ValidatorIndex::deserialize(deserializer).map(|number| number.0)
 }
 
-fn last_transaction<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<u8>>, D::Error> {
-    let last = Vec::<String>::deserialize(deserializer)?.pop();
-    last.map(const_hex::decode).transpose().map_err(serde::de::Error::custom)
+fn transactions<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Vec<u8>>, D::Error> {
+    let all = Vec::<String>::deserialize(deserializer)?.into_iter().map(const_hex::decode);
+    all.collect::<Result<_, _>>().map_err(serde::de::Error::custom)
 }

@@ -56,7 +56,8 @@ impl FeeCheck {
                 let tries = open.remove(&(slot, block)).unwrap_or_default() + 1;
                 match self.check(slot, block).await {
                     fee if tries == TRIES => {
-                        self.report(block, fee.unwrap_or_else(|| self.unchecked(slot))).await
+                        self.report(block, fee.unwrap_or_else(|| self.unchecked(slot).without_guesses()))
+                            .await
                     }
                     Some(fee) if !self.lacks_balance(&fee) => self.report(block, fee).await,
                     _ => _ = open.insert((slot, block), tries),
@@ -83,7 +84,7 @@ impl FeeCheck {
     /// Whether the execution node has not answered, although it could show a payment through a contract.
     fn lacks_balance(&self, fee: &Fee) -> bool {
         self.execution_node.is_some()
-            && (fee.outcome, fee.evidence) == (FeeOutcome::Diverted, FeeEvidence::None)
+            && (fee.outcome, fee.evidence) == (FeeOutcome::Unknown, FeeEvidence::None)
     }
 
     /// What this node knows of the proposal without the chain.
@@ -143,19 +144,17 @@ impl FeeCheck {
     /// By how many Wei the payload has changed the balances of these addresses. `None` unless an execution node tells that.
     async fn gain(&self, payload: &Payload, recipients: &[Address]) -> Option<i128> {
         let node = self.execution_node.as_ref()?;
-        let balance = async |address: &Address, block: Hash32| {
-            let answer =
-                node.call("eth_getBalance", json!([address, { "blockHash": block }])).await.ok()?.ok()?;
-            i128::from_str_radix(answer.strip_prefix("0x")?, 16).ok()
-        };
-        let mut sum: i128 = 0;
+        let mut changes = Vec::new();
         for address in recipients {
-            let (after, before) =
-                (balance(address, payload.block_hash).await?, balance(address, payload.parent_hash).await?);
-            // What a former recipient spends must not hide what the present one gets.
-            sum = sum.checked_add(after.checked_sub(before)?.max(0))?;
+            let (after, before) = (
+                balance(node, address, payload.block_hash).await?,
+                balance(node, address, payload.parent_hash).await?,
+            );
+            changes.push(after.checked_sub(before)?);
         }
-        Some(sum)
+        // What a former recipient spends must not hide what the present one gets.
+        let gained = changes.iter().try_fold(0_i128, |sum, change| sum.checked_add(*change.max(&0)))?;
+        changes.into_iter().min().filter(|_| gained == 0).or(Some(gained))
     }
 
     async fn report(&self, block: Root, fee: Fee) {
@@ -185,6 +184,20 @@ impl FeeCheck {
     }
 }
 
+/// The balance after a block, in Wei. EIP-1898 names a block by an object, and the schema of the execution API by its bare hash.
+async fn balance(node: &Rpc, address: &Address, block: Hash32) -> Option<i128> {
+    let ask = |block| node.call("eth_getBalance", json!([address, block]));
+    let answer = match ask(json!({ "blockHash": block })).await {
+        Ok(Err(_)) => ask(json!(block)).await,
+        answer => answer,
+    };
+    let answer = answer.and_then(|answer| answer.map_err(|refusal| node.failed(refusal.message)));
+    let wei = answer.inspect_err(
+        |error| tracing::warn!(topic = "tracker", %error, "cannot read the fee recipient's balance"),
+    );
+    i128::from_str_radix(wei.ok()?.strip_prefix("0x")?, 16).ok()
+}
+
 #[cfg(test)]
 mod tests {
     use axum::extract::Path;
@@ -206,9 +219,10 @@ mod tests {
     /// empty, and the block of slot 5 builds on payload 2.
     async fn block(Path(id): Path<String>) -> Result<Json<Value>, axum::http::StatusCode> {
         let hash = |byte| Hash32([byte; 32]);
+        let paying_a_contract = format!("0x02e1010101010194{}84773594008080", "cc".repeat(20));
         let body = match (id.parse::<Root>().map(|root| root.0[0]), &*id) {
             (Ok(1), _) => json!({ "execution_payload": {
-                "fee_recipient": THIEF, "parent_hash": hash(0), "block_hash": hash(1), "transactions": ["0x01", "0x02c0"],
+                "fee_recipient": THIEF, "parent_hash": hash(0), "block_hash": hash(1), "transactions": ["0x01", paying_a_contract],
                 "withdrawals": [{ "index": "1", "address": OURS, "amount": "1" }],
             } }),
             (Ok(2 | 3), _) | (_, "5") => json!({ "signed_execution_payload_bid": { "message": {
@@ -220,9 +234,20 @@ mod tests {
         Ok(Json(json!({ "data": { "message": { "proposer_index": "10", "body": body } } })))
     }
 
+    /// An execution node that takes only a bare hash.
     async fn balance(Json(call): Json<Value>) -> Json<Value> {
-        let has_gained = call["params"] == json!([OURS, { "blockHash": Hash32([1; 32]) }]);
+        if call["params"][1].is_object() {
+            return Json(json!({ "error": { "code": -32602, "message": "invalid params" } }));
+        }
+        let has_gained = call["params"] == json!([OURS, Hash32([1; 32])]);
         Json(json!({ "result": if has_gained { "0xb2d05e00" } else { "0x0" } }))
+    }
+
+    async fn execution_node() -> Option<Rpc> {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let url = format!("http://{}", listener.local_addr().expect("an address")).parse().expect("a URL");
+        tokio::spawn(axum::serve(listener, Router::new().route("/", post(balance))).into_future());
+        Some(Rpc(url))
     }
 
     async fn fee_check(place: &std::path::Path) -> FeeCheck {
@@ -256,6 +281,15 @@ mod tests {
         check.chain.config.status.add_fee(check.unchecked(slot));
         assert!(!check.is_checked(slot, root).await, "an outage of the beacon node hides nothing for good");
         let fee = check.check(slot, root).await.expect("it is told");
+        assert_eq!((fee.outcome, &fee.leader), (FeeOutcome::Unknown, &None), "a contract may have paid");
+        let check = FeeCheck {
+            execution_node: execution_node().await,
+            chain: check.chain.clone(),
+            ..fee_check(place.path()).await
+        };
+        assert!(check.lacks_balance(&fee));
+        check.chain.note_fee_recipients(&[(KEYS[0], ValidatorConfig::paying(Address([2; 20])))].into());
+        let fee = check.check(slot, root).await.expect("it is told");
         assert!(!check.lacks_balance(&fee));
         assert_eq!(
             (fee.outcome, fee.named_address, fee.leader.as_deref()),
@@ -275,10 +309,7 @@ mod tests {
     #[tokio::test]
     async fn an_execution_node_shows_a_payment_through_a_contract_and_a_former_recipient_counts_for_a_time() {
         let place = tempfile::tempdir().expect("a directory");
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let url = format!("http://{}", listener.local_addr().expect("an address")).parse().expect("a URL");
-        tokio::spawn(axum::serve(listener, Router::new().route("/", post(balance))).into_future());
-        let check = FeeCheck { execution_node: Some(Rpc(url)), ..fee_check(place.path()).await };
+        let check = FeeCheck { execution_node: execution_node().await, ..fee_check(place.path()).await };
         let mut recipients = ValidatorConfig::paying(OURS);
         recipients.change_to(Address([2; 20]), Epoch(0));
         for recipients in [recipients, ValidatorConfig::paying(Address([2; 20]))] {

@@ -288,7 +288,7 @@ fn lost_fee(fee: &Fee) -> Option<(u64, Alert)> {
         FeeOutcome::Paid | FeeOutcome::Unknown => return None,
         FeeOutcome::Underpaid => (Level::Poor, "has paid too little"),
         FeeOutcome::Missing => (Level::Poor, "has paid no fees"),
-        FeeOutcome::Diverted => (Level::Wrong, "shows no payment to the fee recipient"),
+        FeeOutcome::Diverted => (Level::Wrong, "has not paid the fee recipient"),
     };
     let text = Fee { leader: fee.leader.as_deref().map(inert), ..fee.clone() }.text();
     let alert = Alert {
