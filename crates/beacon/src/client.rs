@@ -34,6 +34,7 @@ mod ranking;
 mod read;
 mod reporting;
 mod rewards;
+mod slots;
 mod sse;
 mod submit;
 mod subscriptions;
@@ -72,6 +73,7 @@ pub use proposers::Acknowledgements;
 pub use queues::{PendingConsolidation, PendingDeposit, PendingWithdrawal};
 pub use ranking::Ranking;
 pub use rewards::{AttestationReward, AttestationRewards, BlockPlace, RewardSource};
+pub use slots::AtSlot;
 pub(crate) use sse::encode as encode_event;
 #[cfg(feature = "fuzzing")]
 pub(crate) use sse::read as read_events;

@@ -15,6 +15,7 @@ mod life;
 mod liveness;
 pub(crate) mod pace;
 mod publish;
+mod silence;
 mod slashings;
 mod subscriptions;
 mod validators;

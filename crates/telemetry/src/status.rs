@@ -1,5 +1,6 @@
 //! Whether the node is ready, and what it waits for, in words.
 
+mod lapses;
 mod liveness;
 mod outages;
 mod peers;
@@ -25,6 +26,7 @@ use crate::history::History;
 use crate::life::ValidatorLife;
 use earnings::{Fee, Summary};
 
+pub use lapses::{Lapse, Lapses};
 pub(crate) use liveness::{BETWEEN_LOOKS, Liveness};
 pub(crate) use outages::{Outages, TOO_FEW_NODES};
 pub use peers::PeerReports;
@@ -116,6 +118,8 @@ pub struct Status {
     /// Which of the connected peers answer.
     pub(crate) liveness: Liveness,
     pub(crate) outages: Outages,
+    /// What goes wrong at beacon nodes that are healthy otherwise.
+    pub lapses: Lapses,
     /// What is signed with this node's key shares.
     pub signing: SigningCoverage,
     /// The exits that operators have signed.
@@ -193,6 +197,7 @@ impl Status {
             peers: PeerReports::default(),
             liveness: Liveness::default(),
             outages,
+            lapses: Lapses::default(),
             signing: SigningCoverage::default(),
             exits: Default::default(),
             history: History::since(now),

@@ -5,24 +5,21 @@ mod facts;
 mod stages;
 #[cfg(test)]
 pub(crate) mod tests;
+mod troubles;
 
-use std::collections::BTreeMap;
-
+use cluster::utc_time;
 use cluster::words::{count, duration};
-use cluster::{OperatorName, utc_time};
 use duty::Time;
-use eth::{Epoch, Spec};
+use eth::Spec;
 use serde::{Deserialize, Serialize};
 
 use self::facts::{Age, NodeFacts, Wait};
 pub(crate) use self::facts::{Facts, Tally, operators};
+pub(crate) use self::troubles::{Subject, Trouble};
 use crate::beacon_nodes as words;
 use crate::life::Stage;
 use crate::metrics::Identity;
 use crate::status::{Readiness, Status};
-
-/// The share of attestations that a healthy cluster gets onto the chain, in percent.
-const HEALTHY_PERCENT: usize = 98;
 
 /// A peer does not sign if the attestations that lack its signature span this many slots. One or two may be lost on the way.
 const UNSIGNED_SLOTS: u64 = 3;
@@ -107,52 +104,6 @@ pub(crate) enum NodeState {
     NotSigning,
 }
 
-/// Something that is wrong now.
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Trouble {
-    pub(crate) key: Subject,
-    pub(crate) level: Level,
-    pub(crate) title: String,
-    pub(crate) remedy: String,
-}
-
-/// What a trouble is about. Peers and beacon nodes go by their positions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(into = "String")]
-pub(crate) enum Subject {
-    Brake,
-    Slashed,
-    OwnLock,
-    Standstill,
-    NotReady,
-    Split,
-    Peer(usize),
-    PeerSigning(usize),
-    Duties,
-    BeaconNode(usize),
-    Fork,
-    ForkSchedule,
-}
-
-impl From<Subject> for String {
-    fn from(subject: Subject) -> String {
-        match subject {
-            Subject::Brake => "brake".to_owned(),
-            Subject::Slashed => "slashed".to_owned(),
-            Subject::OwnLock => "lock".to_owned(),
-            Subject::Standstill => "standstill".to_owned(),
-            Subject::NotReady => "not_ready".to_owned(),
-            Subject::Split => "split".to_owned(),
-            Subject::Peer(position) => format!("node/{position}"),
-            Subject::PeerSigning(position) => format!("signing/{position}"),
-            Subject::Duties => "duties".to_owned(),
-            Subject::BeaconNode(position) => format!("beacon_node/{position}"),
-            Subject::Fork => "fork".to_owned(),
-            Subject::ForkSchedule => "fork_schedule".to_owned(),
-        }
-    }
-}
-
 impl Verdict {
     /// The verdict on a running node. It locks the history.
     pub(crate) fn now(identity: &Identity, me: usize, status: &Status, now: Time, spec: &Spec) -> Verdict {
@@ -182,22 +133,24 @@ impl Verdict {
         let stands_still = !has_quorum || (able < facts.needed && has_missed);
 
         let mut troubles = Vec::new();
-        troubles.extend(brake(facts));
-        troubles.extend(slashed(facts));
-        troubles.extend(own_lock(facts));
+        troubles.extend(troubles::brake(facts));
+        troubles.extend(troubles::slashed(facts));
+        troubles.extend(troubles::own_lock(facts));
         troubles.extend(
             (able + starting < facts.needed)
-                .then(|| standstill(reached == 1 && nodes.len() > 1, stands_still)),
+                .then(|| troubles::standstill(reached == 1 && nodes.len() > 1, stands_still)),
         );
-        troubles.extend(not_ready(facts, has_quorum));
-        troubles.extend(split(facts));
+        troubles.extend(troubles::not_ready(facts, has_quorum));
+        troubles.extend(troubles::split(facts));
         let peers = nodes.iter().enumerate().filter(|(position, _)| *position != facts.me);
-        troubles.extend(peers.filter_map(|(position, node)| peer(position, node)));
+        troubles.extend(peers.filter_map(|(position, node)| troubles::peer(position, node)));
         // Too few nodes are the whole explanation.
-        troubles.extend(missed_duties(facts).filter(|_| able >= facts.needed && facts.wait.is_none()));
-        troubles.extend(beacon_nodes(facts));
-        troubles.extend(fork(facts));
-        troubles.extend(fork_schedule(facts));
+        troubles
+            .extend(troubles::missed_duties(facts).filter(|_| able >= facts.needed && facts.wait.is_none()));
+        troubles.extend(troubles::beacon_nodes(facts));
+        troubles.extend(troubles::lapses(facts));
+        troubles.extend(troubles::fork(facts));
+        troubles.extend(troubles::fork_schedule(facts));
         // The cluster has gone on without these key shares, so what this node sees of its peers says nothing.
         if facts.readiness == Readiness::SharesExpired {
             troubles.retain(|trouble| matches!(trouble.key, Subject::Slashed | Subject::NotReady));
@@ -317,130 +270,6 @@ fn node(facts: &Facts, position: usize, has_quorum: bool) -> Node {
         None => (NodeState::Able, "works".to_owned()),
     };
     Node { operator: node.operator.clone(), state, text }
-}
-
-fn trouble(key: Subject, level: Level, title: impl Into<String>, remedy: impl Into<String>) -> Trouble {
-    Trouble { key, level, title: title.into(), remedy: remedy.into() }
-}
-
-fn brake(facts: &Facts) -> Option<Trouble> {
-    let title = "A slashing has stopped all attestations and blocks";
-    (facts.readiness == Readiness::Brake)
-        .then(|| trouble(Subject::Brake, Level::Wrong, title, sentence(&facts.explanation)))
-}
-
-fn slashed(facts: &Facts) -> Option<Trouble> {
-    let title = format!("{} of {} slashed", facts.slashed, count(facts.validators, "validator"));
-    let remedy = "Find out with the other operators whether the validators' keys sign anywhere else, and stop that at once.";
-    (facts.slashed > 0).then(|| trouble(Subject::Slashed, Level::Wrong, title, remedy))
-}
-
-/// If more peers differ than may fail, the outdated lock may well be this node's.
-fn own_lock(facts: &Facts) -> Option<Trouble> {
-    let others = facts.nodes.iter().filter(|node| node.has_other_lock).count();
-    let title = format!("This node's cluster lock differs from that of {}", count(others, "peer"));
-    let remedy = "Unless you are all going over to a lock of `phalanx edit`, ask the peers which lock is newer. With the older one a node lacks \
-                  key shares and hears no suggestions. If that is this node, stop it and restore your latest backup. Without one, the \
-                  others run `phalanx suggest replace-operator`. Delete no backup.";
-    (others > qbft::faults(facts.nodes.len())).then(|| trouble(Subject::OwnLock, Level::Wrong, title, remedy))
-}
-
-fn standstill(is_alone: bool, stands_still: bool) -> Trouble {
-    let call = "Call the operators of the failed nodes now. Never start a second copy of a node.";
-    let (title, remedy) = match stands_still {
-        true if is_alone => (
-            "This node is cut off, or the cluster stands still",
-            "Check this node's network first, and then call the other operators.",
-        ),
-        true => ("The cluster stands still", call),
-        false => ("The cluster may stop at any moment", call),
-    };
-    trouble(Subject::Standstill, Level::Wrong, title, remedy)
-}
-
-fn not_ready(facts: &Facts, has_quorum: bool) -> Option<Trouble> {
-    let is_meant =
-        !facts.readiness.is_ready() && !waits_for_peers(facts.readiness, has_quorum) && facts.wait.is_none();
-    is_meant.then(|| trouble(Subject::NotReady, Level::Wrong, "Not ready", sentence(&facts.explanation)))
-}
-
-/// A split is an alarm even while every duty is done, since the cluster may be on the wrong side of it.
-fn split(facts: &Facts) -> Option<Trouble> {
-    let title = "The beacon nodes have split";
-    facts.is_split.then(|| trouble(Subject::Split, Level::Wrong, title, words::SPLIT_ADVICE))
-}
-
-fn peer(position: usize, node: &Node) -> Option<Trouble> {
-    let operator = OperatorName::at(position);
-    let (key, remedy) = match node.state {
-        NodeState::Able | NodeState::Starting => return None,
-        NodeState::Disconnected | NodeState::Silent => (
-            Subject::Peer(position),
-            format!("Ask {operator} to check that its node runs and has a network."),
-        ),
-        NodeState::OtherLock => (
-            Subject::Peer(position),
-            format!(
-                "Call {operator}. Whoever has the older lock stops its node, and restores its latest backup or is replaced with \
-                 `phalanx suggest replace-operator`."
-            ),
-        ),
-        NodeState::Unable | NodeState::BeaconNodeFailing => (
-            Subject::Peer(position),
-            format!("Ask {operator} to run `phalanx status`, which names the remedy."),
-        ),
-        NodeState::NotSigning => (
-            Subject::PeerSigning(position),
-            format!("Ask {operator} to check its log and its validator client."),
-        ),
-    };
-    Some(trouble(key, Level::Poor, node.in_words(), remedy))
-}
-
-fn missed_duties(facts: &Facts) -> Option<Trouble> {
-    let ((attestations, due), (blocks, due_blocks)) = (sum(&facts.attestations), sum(&facts.blocks));
-    let is_missing = 100 * attestations < HEALTHY_PERCENT * due || blocks < due_blocks;
-    let remedy = "Read the reasons under \"Missed duties\".";
-    is_missing.then(|| trouble(Subject::Duties, Level::Poor, "Missing duties", remedy))
-}
-
-fn beacon_nodes(facts: &Facts) -> impl Iterator<Item = Trouble> {
-    facts.beacon_nodes.iter().enumerate().filter_map(|(position, (name, condition))| {
-        let title = format!("The beacon node {name} is {}", words::condition(*condition));
-        Some(trouble(Subject::BeaconNode(position), Level::Poor, title, words::remedy(*condition)?))
-    })
-}
-
-fn fork(facts: &Facts) -> Option<Trouble> {
-    let remedy =
-        "Install a newer release before the fork begins, or its blocks are missed. The log names the epoch.";
-    (facts.readiness == Readiness::ForkAhead)
-        .then(|| trouble(Subject::Fork, Level::Poor, "The next fork needs a newer release", remedy))
-}
-
-/// No node can tell which side is right: a beacon node may lack a new fork, or keep one that was withdrawn.
-fn fork_schedule(facts: &Facts) -> Option<Trouble> {
-    let mut sides: BTreeMap<Epoch, Vec<&str>> = BTreeMap::new();
-    for (_, node) in facts.nodes.iter().enumerate().filter(|(at, node)| *at == facts.me || node.is_connected)
-    {
-        node.last_fork_epoch
-            .into_iter()
-            .for_each(|epoch| sides.entry(epoch).or_default().push(&node.operator));
-    }
-    let sides: Vec<String> =
-        sides.iter().map(|(epoch, nodes)| format!("in epoch {epoch} for {}", nodes.join(", "))).collect();
-    let of_peers = (sides.len() > 1).then(|| format!("The last scheduled fork is {}.", sides.join("; ")));
-    let told = facts
-        .fork_dissent
-        .clone()
-        .into_iter()
-        .chain(of_peers)
-        .reduce(|first, second| format!("{first} {second}"))?;
-    let remedy = format!(
-        "{told} Look up the network's present schedule, and update the beacon nodes that lack it. A node on the wrong side does no duty \
-         from that fork on."
-    );
-    Some(trouble(Subject::ForkSchedule, Level::Poor, "The beacon nodes disagree about a fork", remedy))
 }
 
 fn starting_title(facts: &Facts, nodes: &[Node], is_connecting: bool) -> String {

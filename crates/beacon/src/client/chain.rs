@@ -126,11 +126,11 @@ impl Client {
         }
     }
 
-    /// The block of this slot on the chain that the beacon nodes follow; `None` when the slot has none.
+    /// The block of this slot on the chain that the beacon nodes follow. `None` proves nothing; [`Client::block_at`] tells more.
     ///
     /// # Errors
     /// When an endpoint failed and none of the others has a block there.
-    pub async fn block_at(&self, slot: Slot) -> Result<Option<BlockSummary>, Error> {
+    pub async fn block_if_shown(&self, slot: Slot) -> Result<Option<BlockSummary>, Error> {
         let call = self.get("block_header", format!("/eth/v1/beacon/headers/{slot}"), Limits::HEADER);
         match self.first(call, summary).await {
             Err(error) if is_unknown(&error) => Ok(None),

@@ -27,22 +27,22 @@ pub(super) const QUEUE_BYTES: usize = 128 << 20;
 pub(super) const QUEUE_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Client {
-    /// What the block of this slot includes; `None` when the slot has none.
+    /// What the block of this slot includes. `None` proves nothing; [`Client::contents_at`] tells more.
     ///
     /// # Errors
     /// When the healthiest endpoint does not tell.
-    pub async fn block_contents(&self, slot: Slot) -> Result<Option<Block>, Error> {
+    pub async fn contents_if_shown(&self, slot: Slot) -> Result<Option<Block>, Error> {
         match self.observe(self.get("block", format!("/eth/v2/beacon/blocks/{slot}"), Limits::BLOCK)).await {
             Err(error) if is_unknown(&error) => Ok(None),
             answer => answer.map(Some),
         }
     }
 
-    /// Whom the block with this root or slot pays; `None` when the beacon node knows none.
+    /// Whom the block with this root or slot pays. `None` proves nothing; [`Client::payment_at`] tells more.
     ///
     /// # Errors
     /// When the healthiest endpoint does not tell.
-    pub async fn block_payment(&self, id: impl std::fmt::Display) -> Result<Option<BlockPayment>, Error> {
+    pub async fn payment_if_shown(&self, id: impl std::fmt::Display) -> Result<Option<BlockPayment>, Error> {
         match self.observe(self.get("block", format!("/eth/v2/beacon/blocks/{id}"), Limits::BLOCK)).await {
             Err(error) if is_unknown(&error) => Ok(None),
             answer => answer.map(Some),

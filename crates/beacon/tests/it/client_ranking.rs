@@ -167,7 +167,7 @@ async fn an_endpoint_that_is_known_to_hang_delays_neither_a_404_nor_fee_recipien
     let client =
         client_with(ClientConfig { timeout: Duration::from_secs(2), submit_timeout: NEVER, ..endpoints });
     client.syncing_at(0).await.expect_err("it hangs");
-    assert_eq!(client.block_at(Slot(9)).await.expect("the other one has answered"), None);
+    assert_eq!(client.block_if_shown(Slot(9)).await.expect("the other one has answered"), None);
     let answers = soon(client.prepare_beacon_proposer(&[])).await;
     assert!(matches!(answers[..], [(_, Err(Problem::TimedOut(_))), (_, Ok(()))]), "{answers:?}");
 }

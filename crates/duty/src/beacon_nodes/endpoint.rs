@@ -286,7 +286,11 @@ impl Endpoint {
         let oldest = window.slot_at(now).0.saturating_sub(FORK_EPOCHS * window.spec().slots_per_epoch);
         let reached = other.head().map(|head| head.slot).max(other.status.map(|status| status.head_slot));
         let is_passed = |slot: Slot| oldest <= slot.0 && Some(slot) <= reached;
-        let was_heard = |slot: Slot| other.heads.iter().any(|head| head.slot < slot);
+        // A stream that has fallen silent says nothing of later blocks.
+        let was_heard = |slot: Slot| {
+            other.heads.iter().any(|head| head.slot < slot)
+                && other.heads.iter().any(|head| head.slot >= slot)
+        };
         if self.head().is_some_and(|head| head.is_optimistic && other.has_had(head.root)) {
             return false;
         }

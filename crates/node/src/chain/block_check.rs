@@ -38,7 +38,7 @@ pub(super) async fn header(client: &Client, query: HeaderQuery) -> Option<BlockH
         HeaderQuery::Root(root) => {
             client.block_header(root, |summary| prefers_header(&of_summary(summary))).await
         }
-        HeaderQuery::Slot(slot) => client.block_at(slot).await,
+        HeaderQuery::Slot(slot) => client.block_if_shown(slot).await,
         HeaderQuery::Head => client.head().await.map(Some),
     };
     summary.ok().flatten().as_ref().map(of_summary)

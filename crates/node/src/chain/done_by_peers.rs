@@ -73,7 +73,7 @@ impl ChainClient {
         if open.is_empty() {
             return Ok(Vec::new());
         }
-        let block = self.config.client.block_contents(slot).await?;
+        let block = self.config.client.contents_if_shown(slot).await?;
         let Some(block) = block.filter(|block| block.slot() == slot) else { return Ok(Vec::new()) };
         let mut done = Vec::new();
         for &OpenDuty { duty, ref keys, decided_block } in open {
@@ -92,7 +92,7 @@ impl ChainClient {
     /// another was decided. It is then watched like one that this node has published, because it may still be orphaned.
     async fn adopt_block(&self, duty: Duty, decided: Option<Root>) -> bool {
         let slot = duty.slot;
-        let Ok(Some(block)) = self.config.client.block_at(slot).await else {
+        let Ok(Some(block)) = self.config.client.block_if_shown(slot).await else {
             tracing::debug!(topic = "tracker", %slot, "cannot tell the root of the validator's block");
             return false;
         };

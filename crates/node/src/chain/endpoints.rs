@@ -18,7 +18,7 @@ use duty::beacon_nodes::{ClientCode, Clients, Condition, Layer, Overview, Rankin
 use duty::{BeaconNodeId, Input};
 use eth::Slot;
 use telemetry::notices;
-use telemetry::status::BeaconNode;
+use telemetry::status::{BeaconNode, Lapse};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, MissedTickBehavior};
 
@@ -157,11 +157,19 @@ impl ChainClient {
 
     /// Drops what was polled of a spare that is no longer needed.
     pub(super) fn forget_endpoint(&self, position: usize) {
+        self.config.status.lapses.note(Lapse::Events(position), None);
         self.find(|findings| {
             findings.statuses.remove(&position);
             findings.synced_since.remove(&position);
             findings.peers.remove(&position);
         });
+    }
+
+    /// The slot of the endpoint's head in its latest sync status, if that says that it is synced.
+    pub(super) fn synced_head(&self, position: usize) -> Option<Slot> {
+        let findings = self.state.endpoints.lock();
+        let status = findings.statuses.get(&position)?.as_ref()?;
+        (!status.is_syncing && !status.is_optimistic).then_some(status.head_slot)
     }
 
     /// The endpoints that have been synced from this slot until now, the best one first.

@@ -1,17 +1,21 @@
-//! Listens to the events of one beacon node, passes its heads to the engine, and acts on the head that the engine follows.
+//! Listens to the events of one beacon node, passes its heads to the engine, and acts on the head that the engine follows. While
+//! the beacon node announces no heads, they are polled.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use beacon::api::HeadEvent;
+use beacon::api::{BlockSummary, HeadEvent};
 use beacon::client::{EventItem, Limits};
 use duty::{BeaconNodeId, Head, Input};
-use futures::StreamExt;
+use eth::Root;
+use futures::{Stream, StreamExt};
+use telemetry::status::Lapse;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, MissedTickBehavior, sleep_until};
 
 use super::block_events::{self, BlockWatch};
+use super::silence::Silence;
 use super::{ChainClient, id, slashings};
 
 /// How many head events in a row pass without a pause.
@@ -22,6 +26,12 @@ const HEADS_A_SLOT: u32 = 48;
 
 /// The pause between two log lines about one beacon node's unreadable events.
 const BETWEEN_WARNINGS: Duration = Duration::from_secs(600);
+
+/// How often in a slot a beacon node without events is asked for its head, until it has the slot's block.
+const POLLS_A_SLOT: u32 = 12;
+
+/// The topic of a polled head. No validator client listens to it.
+const POLLED: &str = "polled";
 
 /// A head event: its topic, its data, and what that says.
 type Announcement = (String, String, HeadEvent);
@@ -77,11 +87,24 @@ impl ChainClient {
         let mut events = client.at(position).events(&topics);
         let mut blocks = BlockWatch::new(self.config.metrics.blocks.clone());
         let mut pacer = Pacer::new(Duration::from_millis(spec.slot_duration_ms), Instant::now());
-        let (mut former, mut warned_at) = (None, None::<Instant>);
+        let (mut former, mut warned_at) = (None::<Head>, None::<Instant>);
+        let (mut silence, mut polled) = (Silence::default(), Box::pin(self.polled_heads(position)));
+        let mut looks = tokio::time::interval(Duration::from_millis(spec.slot_duration_ms) / 2);
+        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let item = tokio::select! {
                 item = events.next() => item,
                 () = sleep_until(pacer.free_at), if !pacer.waiting.is_empty() => None,
+                Some(head) = polled.next(), if silence.is_silent => {
+                    pacer.push((POLLED.to_owned(), format!("{head:?}"), head));
+                    None
+                }
+                _ = looks.tick() => {
+                    if self.synced_head(position).is_some_and(|head| silence.note_told(head)) {
+                        self.tell_of_silence(position, &endpoint, silence.is_silent);
+                    }
+                    None
+                }
             };
             let now = self.config.clock.now();
             let read = match item {
@@ -93,7 +116,13 @@ impl ChainClient {
                     self.slashing_announced(&name, &data).map_err(cut)
                 }
                 Some(EventItem::Event { name, data }) => {
-                    announcement(name, data).map(|event| pacer.push(event))
+                    announcement(name, data).map(|event| {
+                        silence.note_event(event.2.slot);
+                        // A proxy may pass on old events long after the polls have shown newer heads.
+                        if !silence.is_silent || former.is_none_or(|head| head.slot <= event.2.slot) {
+                            pacer.push(event);
+                        }
+                    })
                 }
                 Some(EventItem::Connected { .. }) => {
                     self.state.subscriptions.send_modify(|wanted| wanted.connected(position));
@@ -125,6 +154,45 @@ impl ChainClient {
                     return;
                 }
             }
+        }
+    }
+
+    /// The endpoint's head, whenever a request shows another one. Its dependent roots are not known.
+    fn polled_heads(&self, position: usize) -> impl Stream<Item = HeadEvent> + '_ {
+        let pause = Duration::from_millis(self.config.spec.slot_duration_ms) / POLLS_A_SLOT;
+        futures::stream::unfold(None, move |known: Option<BlockSummary>| async move {
+            loop {
+                tokio::time::sleep(pause).await;
+                if known.is_some_and(|known| known.slot >= self.current_slot() && !known.execution_optimistic)
+                {
+                    continue;
+                }
+                let told = self.config.client.at(position).head().await.ok();
+                let Some(head) = told.filter(|head| Some(*head) != known) else { continue };
+                let event = HeadEvent {
+                    slot: head.slot,
+                    block: head.root,
+                    epoch_transition: false,
+                    previous_duty_dependent_root: Root::ZERO,
+                    current_duty_dependent_root: Root::ZERO,
+                    execution_optimistic: head.execution_optimistic,
+                };
+                return Some((event, Some(head)));
+            }
+        })
+    }
+
+    fn tell_of_silence(&self, position: usize, endpoint: &str, is_silent: bool) {
+        self.config.status.lapses.note(Lapse::Events(position), is_silent.then(String::new));
+        if is_silent {
+            tracing::warn!(
+                topic = "sse",
+                endpoint,
+                "this beacon node gets blocks, but no events of them arrive, so the node polls its head. Switch off the buffering of \
+                 /eth/v1/events in any proxy before it"
+            );
+        } else {
+            tracing::info!(topic = "sse", endpoint, "the events of this beacon node arrive again");
         }
     }
 
@@ -172,8 +240,6 @@ fn head(event: HeadEvent) -> Head {
 
 #[cfg(test)]
 mod tests {
-    use eth::Root;
-
     use super::*;
 
     fn of_slot(slot: u64) -> Announcement {

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use beacon::api::block::Block;
+use beacon::client::AtSlot;
 use duty::{Duty, DutyKind, Publication};
 use eth::{Epoch, Root, Slot, ValidatorIndex};
 use parking_lot::MutexGuard;
@@ -18,6 +19,9 @@ use crate::config::OptionalRequests;
 
 /// Slots after which a block is looked for the last time. A reorganisation rarely goes further back.
 const SLOTS: u64 = 6;
+
+/// Slots for which a block is looked for while no beacon node can tell.
+const SLOTS_IN_DOUBT: u64 = 64;
 
 /// Blocks that are read in a slot, at most.
 const BLOCKS_A_SLOT: usize = 3;
@@ -92,8 +96,12 @@ impl ChainClient {
         }
     }
 
-    async fn search(&self, slot: Slot) -> Result<(), beacon::Error> {
-        let block = self.config.client.block_contents(slot).await?;
+    async fn search(&self, slot: Slot) -> Result<(), String> {
+        let block = match self.config.client.contents_at(slot).await {
+            AtSlot::Block(block) => Some(block),
+            AtSlot::Empty => None,
+            AtSlot::CannotTell(why) => return Err(why),
+        };
         let duties: Vec<Duty> = self
             .awaited()
             .iter()
@@ -102,7 +110,7 @@ impl ChainClient {
             .collect();
         for duty in duties {
             let voters = match &block {
-                Some(block) => self.voters(duty, block).await?,
+                Some(block) => self.voters(duty, block).await.map_err(|error| error.to_string())?,
                 None => None,
             };
             let mut all = self.awaited();
@@ -155,20 +163,22 @@ impl ChainClient {
     /// it is looked for in between only after a reorganisation.
     async fn watch_block(self, duty: Duty, block: Root) {
         let slot = duty.slot;
-        let (mut after, mut buried_at, mut is_on_chain) = (0, None, false);
-        while after < SLOTS {
+        let (mut after, mut buried_at, mut is_on_chain, mut is_in_doubt) = (0, None, false, false);
+        while after < if is_in_doubt { SLOTS_IN_DOUBT } else { SLOTS } {
             after = self.quiet_moment().await.0.saturating_sub(slot.0);
             let reorganisations = Some(self.state.reorganisations.load(Ordering::Relaxed));
             if after == 0 || (after < SLOTS && buried_at == reorganisations) {
                 continue;
             }
-            let found = match self.config.client.block_at(slot).await {
-                Ok(Some(found)) if found.root == block => {
+            let answer = self.config.client.block_at(slot).await;
+            is_in_doubt = matches!(answer, AtSlot::CannotTell(_)) && !is_on_chain;
+            let found = match answer {
+                AtSlot::Block(found) if found.root == block => {
                     tracing::debug!(topic = "tracker", %slot, %block, "the block is part of the chain");
                     Inclusion { included: 1, included_in: Some(slot), left_out: 0 }
                 }
-                Ok(_) if after < SLOTS => Inclusion::default(),
-                Ok(_) => {
+                AtSlot::Block(_) | AtSlot::Empty if after < SLOTS => Inclusion::default(),
+                AtSlot::Block(_) | AtSlot::Empty => {
                     self.config.metrics.upstream.block_missing();
                     tracing::warn!(
                         topic = "tracker", %slot, %block,
@@ -176,8 +186,8 @@ impl ChainClient {
                     );
                     Inclusion { left_out: 1, ..Inclusion::default() }
                 }
-                Err(error) => {
-                    tracing::debug!(topic = "tracker", %slot, %error, "cannot look for the published block");
+                AtSlot::CannotTell(error) => {
+                    tracing::debug!(topic = "tracker", %slot, error, "cannot look for the published block");
                     continue;
                 }
             };
@@ -225,7 +235,7 @@ mod tests {
     /// Of the attestations of slot 5, the chain has that of validator 13 in block 7 and that of 11 in block 9. Slot 6 is empty.
     async fn block(Path(slot): Path<u64>) -> Result<Json<Value>, StatusCode> {
         let (committees, votes) = match slot {
-            6 => return Err(StatusCode::NOT_FOUND),
+            6 | 20 => return Err(StatusCode::NOT_FOUND),
             7 => ("0x03", "0x19"),
             8 => ("0x02", "0x06"),
             9 => ("0x01", "0x06"),
@@ -236,6 +246,17 @@ mod tests {
             "voluntary_exits": [], "sync_aggregate": { "sync_committee_bits": "0x00" },
             "execution_payload": { "fee_recipient": Address::ZERO }, "blob_kzg_commitments": [],
         } } } })))
+    }
+
+    /// The head is block 30. Slot 6 is empty, and the beacon node lacks block 20. A block's root repeats its slot.
+    async fn header(Path(id): Path<String>) -> Result<Json<Value>, StatusCode> {
+        let slot = id.parse::<Root>().map(|root| root.0[0]).or(id.parse()).unwrap_or(30);
+        if [6, 20].contains(&slot) {
+            return Err(StatusCode::NOT_FOUND);
+        }
+        let parent = Root([if slot == 7 { 5 } else { slot - 1 }; 32]);
+        let message = json!({ "slot": Slot(slot.into()), "parent_root": parent });
+        Ok(Json(json!({ "data": { "root": Root([slot; 32]), "header": { "message": message } } })))
     }
 
     /// A node that has published the attestations of validators 11 and 13. That of 12 was refused.
@@ -250,6 +271,7 @@ mod tests {
         let beacon_node = Router::new()
             .route("/eth/v1/beacon/genesis", get(Json(genesis)))
             .route("/eth/v1/beacon/states/head/committees", get(Json(committees)))
+            .route("/eth/v1/beacon/headers/{id}", get(header))
             .route("/eth/v2/beacon/blocks/{slot}", get(block));
         let chain = chain_of(Fork::Fulu, beacon_node).await;
         let vote = |index| SingleAttestation {
@@ -282,6 +304,16 @@ mod tests {
         assert_eq!(known_at(&chain, duty, 9).await, (1, Some(Slot(7)), 1));
         assert_eq!(known_at(&chain, duty, 10).await, (2, Some(Slot(7)), 0));
         assert!(chain.awaited().is_empty(), "no more blocks are read");
+    }
+
+    #[tokio::test]
+    async fn a_slot_is_empty_only_if_a_later_block_skips_it() {
+        let chain = published(Duty::new(Slot(5), DutyKind::Attester)).await;
+        let client = &chain.config.client;
+        assert_eq!(client.block_at(Slot(6)).await, AtSlot::Empty);
+        assert!(matches!(client.block_at(Slot(7)).await, AtSlot::Block(block) if block.slot == Slot(7)));
+        assert!(matches!(client.block_at(Slot(20)).await, AtSlot::CannotTell(_)));
+        assert!(matches!(client.contents_at(Slot(20)).await, AtSlot::CannotTell(_)));
     }
 
     #[tokio::test]

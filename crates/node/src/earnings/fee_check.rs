@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use beacon::api::payment::{Bid, Payload, Terms};
+use beacon::client::AtSlot;
 use cluster::GroupKey;
 use duty::ValidatorConfig;
 use earnings::{Fee, FeeEvidence, FeeOutcome, HistoryFile};
@@ -102,7 +103,7 @@ impl FeeCheck {
 
     /// `None` if the beacon node does not tell enough yet.
     pub(super) async fn check(&self, slot: Slot, block: Root) -> Option<Fee> {
-        let answer = self.chain.config.client.block_payment(block).await;
+        let answer = self.chain.config.client.payment_if_shown(block).await;
         let payment = answer
             .inspect_err(
                 |error| tracing::debug!(topic = "tracker", %slot, %error, "cannot tell whom the block pays"),
@@ -129,13 +130,17 @@ impl FeeCheck {
         changed.or_else(|| Some(vec![*config.fee_recipients.get(&key)?]))
     }
 
-    /// Whether the next block builds on the payload of this bid. `None` while there is no such block.
+    /// Whether the next block builds on the payload of this bid. `None` while no beacon node shows which block that is.
     async fn is_adopted(&self, slot: Slot, bid: &Bid) -> Option<bool> {
         for later in (slot.0 + 1..=self.chain.current_slot().0).take(32) {
-            if let Some(next) = self.chain.config.client.block_payment(later).await.ok()? {
-                return Some(
-                    matches!(next.terms, Terms::Bid(next) if next.parent_block_hash == bid.block_hash),
-                );
+            match self.chain.config.client.payment_at(Slot(later)).await {
+                AtSlot::Block(next) => {
+                    return Some(
+                        matches!(next.terms, Terms::Bid(next) if next.parent_block_hash == bid.block_hash),
+                    );
+                }
+                AtSlot::Empty => {}
+                AtSlot::CannotTell(_) => return None,
             }
         }
         None
@@ -234,6 +239,14 @@ mod tests {
         Ok(Json(json!({ "data": { "message": { "proposer_index": "10", "body": body } } })))
     }
 
+    /// The head is the block of slot 5, whose parent is of slot 3.
+    async fn header(Path(id): Path<String>) -> Json<Value> {
+        let (slot, root) = if id == "head" { ("5", Root([5; 32])) } else { ("3", Root([3; 32])) };
+        Json(
+            json!({ "data": { "root": root, "header": { "message": { "slot": slot, "parent_root": Root([3; 32]) } } } }),
+        )
+    }
+
     /// An execution node that takes only a bare hash.
     async fn balance(Json(call): Json<Value>) -> Json<Value> {
         if call["params"][1].is_object() {
@@ -253,6 +266,7 @@ mod tests {
     async fn fee_check(place: &std::path::Path) -> FeeCheck {
         let routes = Router::new()
             .route("/eth/v1/beacon/genesis", get(Json(json!({ "data": genesis() }))))
+            .route("/eth/v1/beacon/headers/{id}", get(header))
             .route("/eth/v2/beacon/blocks/{id}", get(block));
         let chain = changed(chain_of(Fork::Fulu, routes).await, |config| {
             _ = config.fee_recipients.insert(KEYS[0], OURS)

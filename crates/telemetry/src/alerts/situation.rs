@@ -12,7 +12,7 @@ use crate::beacon_nodes;
 use crate::changes::ChangeView;
 use crate::disk::{LITTLE_SPACE, TOO_LITTLE_SPACE};
 use crate::life::{Stage, ValidatorLife};
-use crate::status::{Readiness, TOO_FEW_NODES};
+use crate::status::{Lapse, Readiness, TOO_FEW_NODES};
 use crate::verdict::{
     ClusterState, Facts, Level, NodeState, Subject, Tally, Trouble, Verdict, capitalized, sentence,
 };
@@ -227,6 +227,7 @@ fn concern(trouble: &Trouble, verdict: &Verdict, Sources { facts, spec, .. }: &S
         (Subject::BeaconNode(position), _) => {
             with(&key, &format!("The beacon node {} is healthy again", facts.beacon_nodes[position].0))
         }
+        (Subject::Lapse(Lapse::Events(_)), _) => with(&key, "The beacon node's events arrive again"),
         (Subject::Fork, _) => with(&key, "This release knows all scheduled forks"),
         (Subject::ForkSchedule, _) => with(&key, "The beacon nodes agree about the forks again"),
     })

@@ -1,5 +1,7 @@
 //! What the verdict follows from, at one moment.
 
+use std::collections::BTreeMap;
+
 use cluster::OperatorName;
 use duty::beacon_nodes::{BeaconReport, Condition};
 use duty::{DutyKind, Time};
@@ -9,7 +11,7 @@ use qbft::PeerIndex;
 use super::stages::Stages;
 use crate::history::{Known, Outcome, Steps};
 use crate::metrics::Identity;
-use crate::status::{Readiness, State, Status};
+use crate::status::{Lapse, Readiness, State, Status};
 
 /// For how many seconds after its start a node may still be connecting to its peers.
 const CONNECTING_S: u64 = 30;
@@ -35,6 +37,8 @@ pub(crate) struct Facts {
     pub(crate) wait: Option<Wait>,
     /// This node's beacon nodes by their names without secrets.
     pub(crate) beacon_nodes: Vec<(String, Condition)>,
+    /// What they fail to do, with their answers.
+    pub(crate) lapses: BTreeMap<Lapse, String>,
     pub(crate) is_split: bool,
     /// Which of these beacon nodes schedule other forks than this node follows.
     pub(crate) fork_dissent: Option<String>,
@@ -178,6 +182,7 @@ impl Facts {
                 .outages
                 .last_end()
                 .is_some_and(|end| seconds_between(end, now) < RECOVERY_S),
+            lapses: status.lapses.all(),
             is_split: !overview.split.is_empty(),
             fork_dissent: status.fork_dissent(),
             validators: identity.validators,

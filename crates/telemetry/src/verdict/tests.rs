@@ -1,10 +1,13 @@
 //! Tests of the verdict.
 
+use std::collections::BTreeMap;
+
 use duty::beacon_nodes::Condition;
 use eth::Slot;
 
 use super::*;
 use crate::life::NextStage;
+use crate::status::Lapse;
 
 /// A cluster of so many nodes in which all is well, seen from the first.
 pub(crate) fn healthy(nodes: usize) -> Facts {
@@ -24,6 +27,7 @@ pub(crate) fn healthy(nodes: usize) -> Facts {
         explanation: "ok".to_owned(),
         wait: None,
         beacon_nodes: vec![("http://one".to_owned(), Condition::Healthy)],
+        lapses: BTreeMap::new(),
         is_split: false,
         fork_dissent: None,
         is_quorum_new: false,
@@ -325,4 +329,15 @@ fn beacon_nodes_or_peers_that_disagree_about_a_fork_are_named_with_both_sides() 
     );
     let sides = "The last scheduled fork is in epoch 9 for operator 0, operator 3; in epoch 77 for operator 1. Look up";
     assert!(remedy(None, [Some(9), Some(77), None, Some(9)]).is_some_and(|text| text.starts_with(sides)));
+}
+
+#[test]
+fn a_silent_stream_of_events_is_named_unless_the_beacon_node_has_a_worse_trouble() {
+    let mut facts = healthy(4);
+    facts.lapses.insert(Lapse::Events(0), String::new());
+    assert_eq!(Verdict::of(&facts).title, "No events arrive from the beacon node http://one");
+    facts.beacon_nodes[0].1 = Condition::Down;
+    assert!(
+        Verdict::of(&facts).troubles.iter().all(|trouble| trouble.key != Subject::Lapse(Lapse::Events(0)))
+    );
 }

@@ -230,7 +230,13 @@ fn block_6() -> Value {
 const ROOT_6: Root = Root([6; 32]);
 
 fn header_6() -> Value {
-    json!({ "data": { "root": ROOT_6, "header": { "message": { "slot": "6", "parent_root": Root::ZERO } } } })
+    header(6, 0)
+}
+
+/// A block's root repeats its slot.
+fn header(slot: u8, parent: u8) -> Value {
+    let message = json!({ "slot": Slot(slot.into()), "parent_root": Root([parent; 32]) });
+    json!({ "data": { "root": Root([slot; 32]), "header": { "message": message } } })
 }
 
 #[tokio::test]
@@ -241,6 +247,9 @@ async fn a_block_of_peers_counts_unless_another_was_decided_and_is_reported_if_i
             VALIDATORS => (200, listed(["active_ongoing"; 2])),
             "/eth/v2/beacon/blocks/6" => (200, block_6()),
             "/eth/v1/beacon/headers/6" if headers.fetch_add(1, Ordering::SeqCst) == 0 => (200, header_6()),
+            // The head of slot 7 builds on the block of slot 5.
+            "/eth/v1/beacon/headers/head" => (200, header(7, 5)),
+            path if path.ends_with(&Root([5; 32]).to_string()) => (200, header(5, 4)),
             _ => (404, json!({})),
         });
         let chain = with_short_slots(chain.await);

@@ -1,0 +1,65 @@
+//! Notices that a beacon node gets blocks and does not announce them, as behind a proxy that buffers its stream of events.
+
+use eth::Slot;
+
+/// So many heads in a row show that a stream has fallen silent, or works again.
+const HEADS: u8 = 3;
+
+/// Compares the heads that a beacon node tells on request with those that it announces.
+#[derive(Debug, Default)]
+pub(super) struct Silence {
+    announced: Option<Slot>,
+    told: Option<Slot>,
+    /// How many heads in a row contradict `is_silent`.
+    contrary: u8,
+    pub(super) is_silent: bool,
+}
+
+impl Silence {
+    pub(super) fn note_event(&mut self, head: Slot) {
+        self.announced = Some(head);
+    }
+
+    /// Takes the head of a sync status, and returns whether `is_silent` has changed. A head is judged only when the next one is told,
+    /// because its event may be under way.
+    pub(super) fn note_told(&mut self, head: Slot) -> bool {
+        let Some(former) = self.told.replace(head).filter(|former| *former < head) else { return false };
+        let was_missed = self.announced < Some(former);
+        self.contrary = if was_missed == self.is_silent { 0 } else { self.contrary + 1 };
+        let has_changed = self.contrary == HEADS;
+        if has_changed {
+            (self.is_silent, self.contrary) = (was_missed, 0);
+        }
+        has_changed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The slots in which the judgement changes, for a chain with these heads of which those in `announced` get an event.
+    fn changes(heads: impl IntoIterator<Item = u64>, announced: impl Fn(u64) -> bool) -> Vec<u64> {
+        let mut silence = Silence::default();
+        let is_change = |head: &u64| {
+            let has_changed = silence.note_told(Slot(*head));
+            if announced(*head) {
+                silence.note_event(Slot(*head));
+            }
+            has_changed
+        };
+        heads.into_iter().filter(is_change).collect()
+    }
+
+    #[test]
+    fn a_stream_is_silent_from_the_third_head_without_an_event_until_the_third_with_one() {
+        assert_eq!(changes(1..30, |head| !(10..20).contains(&head)), [13, 23]);
+        assert_eq!(changes(1..30, |_| false), [4]);
+    }
+
+    #[test]
+    fn empty_slots_and_single_lost_events_are_no_silence() {
+        assert_eq!(changes([1, 2, 2, 2, 2, 2, 2, 8, 9], |_| true), [0; 0]);
+        assert_eq!(changes(1..30, |head| head % 3 == 0), [0; 0]);
+    }
+}
