@@ -132,3 +132,29 @@ tests:
             exp_annotations:
               summary: "Beacon node 0 (main) of calm-fox is not healthy"
               description: "phalanx status names it, its condition and the remedy."
+
+  - name: a lasting loss and an orphaned block alert
+    interval: 1m
+    input_series:
+      - series: 'phalanx_losing{cluster_peer="calm-fox", what="sync_messages"}'
+        values: '0x4 1x5 0x5'
+      - series: 'core_tracker_inclusion_missed_total{cluster_peer="calm-fox", duty="proposer"}'
+        values: '0x4 1x10'
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: PhalanxLosing
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster_peer: calm-fox, what: sync_messages}
+            exp_annotations:
+              summary: "calm-fox is losing sync_messages"
+              description: "phalanx status names the cause and the remedy."
+      - eval_time: 13m
+        alertname: PhalanxLosing
+        exp_alerts: []
+      - eval_time: 7m
+        alertname: PhalanxBlockOrphaned
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster_peer: calm-fox, duty: proposer}
+            exp_annotations:
+              summary: "The chain has not kept a block of calm-fox"
+              description: "The dashboard's time line shows whether it was published late."

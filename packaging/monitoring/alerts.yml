@@ -68,6 +68,21 @@ groups:
           summary: "{{ $labels.cluster_peer }} missed a duty ({{ $labels.duty }})"
           description: "The node's log and its dashboard name the reason and the remedy."
 
+      - alert: PhalanxLosing
+        expr: phalanx_losing == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster_peer }} is losing {{ $labels.what }}"
+          description: "phalanx status names the cause and the remedy."
+
+      - alert: PhalanxBlockOrphaned
+        expr: increase(core_tracker_inclusion_missed_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The chain has not kept a block of {{ $labels.cluster_peer }}"
+          description: "The dashboard's time line shows whether it was published late."
+
       - alert: PhalanxPeerUnreachable
         expr: p2p_ping_success == 0
         for: 15m

@@ -8,6 +8,8 @@
 //! The node only lends its status. Each receiver has a task of its own, so a slow one delays neither a duty nor another receiver.
 
 mod delivery;
+#[cfg(test)]
+mod loss_tests;
 mod message;
 mod receiver;
 mod situation;

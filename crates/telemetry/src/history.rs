@@ -17,7 +17,7 @@ use earnings::Journal;
 const EPOCHS: u64 = 3;
 
 /// The duties that are shown. The others are steps of these.
-const KINDS: [DutyKind; 7] = [
+const KINDS: [DutyKind; 8] = [
     DutyKind::Proposer,
     DutyKind::Attester,
     DutyKind::Aggregator,
@@ -25,6 +25,7 @@ const KINDS: [DutyKind; 7] = [
     DutyKind::SyncContribution,
     DutyKind::Payload,
     DutyKind::PayloadAttestation,
+    DutyKind::ProposerPreferences,
 ];
 
 /// The history of a node. Parts of the node write it while others read.
@@ -129,6 +130,17 @@ impl Steps {
     /// How many of the expected signatures were published, without those that the chain is known to lack.
     pub(crate) fn succeeded(&self) -> usize {
         self.done.saturating_sub(self.inclusion.left_out).min(self.expected)
+    }
+
+    /// How far an unfinished duty has come, as a cause. It stands in until the engine names a reason.
+    pub(crate) fn last_step(&self, kind: DutyKind) -> &'static str {
+        match () {
+            () if self.complete.is_some() => "No beacon node has accepted the signatures: see the log.",
+            () if self.signed.is_some() => "Too few nodes have signed.",
+            () if self.decided.is_some() || !kind.has_consensus() => "This node has not signed: see the log.",
+            () if self.fetched.is_some() => "The cluster has not agreed on what to sign.",
+            () => "The beacon node has not delivered what to sign.",
+        }
     }
 
     /// By how many milliseconds a peer signed after half of the signers. A late block delays all alike, so it counts as no peer's
@@ -286,7 +298,10 @@ impl History {
 
     fn step(&self, duty: Duty, now: Time, spec: &Spec, note: impl FnOnce(&mut Steps, i64)) {
         // What became of a duty before the start is unknown here. Only a block is looked for on the chain, and must not go unnoticed.
-        let is_before_start = self.started.is_some_and(|started| spec.slot_start_ns(duty.slot) < started.0);
+        // Proposer preferences are signed up to two epochs before their slot.
+        let is_ahead = duty.kind == DutyKind::ProposerPreferences;
+        let first = Slot(duty.slot.0.saturating_sub(if is_ahead { 2 * spec.slots_per_epoch } else { 0 }));
+        let is_before_start = self.started.is_some_and(|started| spec.slot_start_ns(first) < started.0);
         if !KINDS.contains(&duty.kind) || (is_before_start && duty.kind != DutyKind::Proposer) {
             return;
         }
@@ -302,7 +317,7 @@ impl History {
             known.duties.retain(|duty, _| duty.slot >= oldest);
         }
         let steps = known.duties.entry(duty).or_default();
-        steps.are_peers_excused |= is_before_start;
+        steps.are_peers_excused |= is_before_start || is_ahead;
         note(steps, at_ms);
         drop(known);
         self.changed();

@@ -30,6 +30,7 @@ mod health;
 pub mod history;
 pub mod life;
 pub mod logging;
+mod losses;
 pub mod metrics;
 pub mod monitor;
 pub mod node_status;

@@ -30,6 +30,7 @@ pub(crate) use self::readings::Readings;
 use self::rollback::RollbackMetrics;
 use self::tracker::Tracker;
 pub use self::upstream::UpstreamMetrics;
+use crate::verdict::Trouble;
 
 /// Bucket boundaries for delays within a slot, and for short operations.
 const SLOT_SECONDS: [f64; 14] = [0.05, 0.1, 0.25, 0.5, 1.0, 1.5, 2.0, 3.0, 4.0, 4.5, 5.0, 6.0, 8.0, 12.0];
@@ -71,6 +72,11 @@ struct OfSigner {
     signer: String,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct OfLoss {
+    what: &'static str,
+}
+
 /// Constant labels that identify the node.
 #[derive(Clone, Debug, Default)]
 pub struct Identity {
@@ -110,6 +116,7 @@ pub struct Metrics {
     heads_differed: Family<OfDuty, Counter>,
     unacknowledged_fees: Gauge,
     unsigned: Family<OfSigner, Gauge>,
+    losing: Family<OfLoss, Gauge>,
     slashed: Gauge,
     registrations: Counter,
     registration_requests: Counter,
@@ -173,6 +180,7 @@ impl Metrics {
             heads_differed: Family::default(),
             unacknowledged_fees: Gauge::default(),
             unsigned: Family::default(),
+            losing: Family::default(),
             slashed: Gauge::default(),
             registrations: Counter::default(),
             registration_requests: Counter::default(),
@@ -197,7 +205,37 @@ impl Metrics {
         metrics.register_chain(registry);
         metrics.register_duties(registry);
         metrics.tracker.register(registry);
+        metrics.begin_at_zero();
         metrics
+    }
+
+    /// Prometheus sees no increase in a series that appears with its first event.
+    fn begin_at_zero(&self) {
+        self.losing(&[]);
+        for kind in tracker::KINDS {
+            let duty = kind.name();
+            drop(self.broadcasts.get_or_create(&OfDuty { duty }));
+            for peer in self.peers.iter().cloned() {
+                drop(self.faults.get_or_create(&OfPeer { duty, peer }));
+            }
+            if kind.has_consensus() {
+                drop(self.duties.get_or_create(&OfDuty { duty }));
+            }
+        }
+        drop(self.heads_differed.get_or_create(&OfDuty { duty: DutyKind::SyncMessage.name() }));
+        for duty in [DutyKind::Attester, DutyKind::Proposer].map(DutyKind::name) {
+            for reason in slashing::Refusal::CODES {
+                drop(self.refusals.get_or_create(&OfReason { duty, reason }));
+            }
+        }
+    }
+
+    /// Shows which losses are among these troubles.
+    pub(crate) fn losing(&self, troubles: &[Trouble]) {
+        for what in crate::losses::names() {
+            let is_lost = troubles.iter().any(|trouble| trouble.key.loss() == Some(what));
+            self.losing.get_or_create(&OfLoss { what }).set(is_lost.into());
+        }
     }
 
     fn register_chain(&self, registry: &mut Registry) {
@@ -219,6 +257,11 @@ impl Metrics {
         registry.register("phalanx_fee_recipients_unacknowledged", fees, self.unacknowledged_fees.clone());
         let unsigned = "Validators for which nothing was signed in two epochs, by what should have signed";
         registry.register("phalanx_validators_unsigned", unsigned, self.unsigned.clone());
+        registry.register(
+            "phalanx_losing",
+            "1 while a kind of duty or of fees is being lost",
+            self.losing.clone(),
+        );
         let slashed = "Validators of the cluster that are slashed on the chain";
         registry.register("phalanx_validators_slashed", slashed, self.slashed.clone());
         let sent = "Times a beacon node accepted the builder registrations";

@@ -24,6 +24,7 @@ use tower::ServiceExt as _;
 use crate::health::HealthChecks;
 use crate::metrics::{Identity, Metrics};
 use crate::status::{BETWEEN_LOOKS, Readiness, Status};
+use crate::verdict::Verdict;
 
 /// While a peer says that it cannot do its duties, it is asked again at every so many looks. Otherwise its recovery would stay
 /// unknown for a minute.
@@ -161,6 +162,8 @@ impl Monitor {
 
 async fn metrics(State(monitor): State<Monitor>) -> impl IntoResponse {
     monitor.readiness();
+    let Monitor { identity, me, status, clock, spec, .. } = &monitor;
+    monitor.metrics.losing(&Verdict::now(identity, me.0.into(), status, clock.now(), spec).troubles);
     page(&monitor.registry)
 }
 

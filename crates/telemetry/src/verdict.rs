@@ -147,6 +147,10 @@ impl Verdict {
         // Too few nodes are the whole explanation.
         troubles
             .extend(troubles::missed_duties(facts).filter(|_| able >= facts.needed && facts.wait.is_none()));
+        // A node that is in trouble itself does not see what its peers do without it.
+        let sees_losses = able >= facts.needed && nodes[facts.me].state == NodeState::Able;
+        troubles.extend(troubles::losses(facts).filter(|_| sees_losses));
+        troubles.extend(troubles::lost_fee(facts));
         troubles.extend(troubles::beacon_nodes(facts));
         troubles.extend(troubles::lapses(facts));
         troubles.extend(troubles::fork(facts));
@@ -332,8 +336,10 @@ fn lines(facts: &Facts, margin: &Margin, nodes: &[Node], troubles: &[Trouble]) -
 
 fn advice(facts: &Facts, troubles: &[Trouble]) -> Vec<String> {
     let lacks_nodes = troubles.iter().any(|trouble| trouble.key == Subject::Standstill);
+    let has_causes = troubles.iter().any(|trouble| matches!(trouble.key, Subject::Loss(_)));
     let remedy = |trouble: &Trouble| match trouble.key {
         Subject::Peer(_) | Subject::PeerSigning(_) if lacks_nodes => None,
+        Subject::Duties if has_causes => None,
         Subject::Slashed if facts.readiness == Readiness::Brake => None,
         Subject::BeaconNode(at) => {
             Some(format!("The beacon node {}: {}", facts.beacon_nodes[at].0, trouble.remedy))
@@ -341,6 +347,7 @@ fn advice(facts: &Facts, troubles: &[Trouble]) -> Vec<String> {
         _ => Some(trouble.remedy.clone()),
     };
     let mut advice: Vec<String> = troubles.iter().filter_map(remedy).collect();
+    advice.dedup();
     if facts.stages.has([Stage::Unpaid, Stage::Underpaid]) {
         advice.push("Run `phalanx deposit check`, which says whether to pay, and what.".to_owned());
     }

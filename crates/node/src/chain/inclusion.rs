@@ -34,6 +34,8 @@ pub(super) struct Awaited {
     validators: BTreeSet<ValidatorIndex>,
     /// The first block that has not been searched for them.
     next: Slot,
+    /// Whether the metrics have those that were left out.
+    is_counted: bool,
 }
 
 impl ChainClient {
@@ -54,7 +56,7 @@ impl ChainClient {
         let mut awaited = self.awaited();
         let mut validators = awaited.remove(&duty).map(|earlier| earlier.validators).unwrap_or_default();
         validators.extend(accepted.map(|(_, validator)| validator));
-        awaited.insert(duty, Awaited { validators, next: Slot(duty.slot.0 + 1) });
+        awaited.insert(duty, Awaited { validators, next: Slot(duty.slot.0 + 1), is_counted: false });
     }
 
     /// Starts to watch a published block. It is watched only once, although both this node and a peer may have published it.
@@ -127,6 +129,10 @@ impl ChainClient {
                     .status
                     .history
                     .note_inclusion(duty, |inclusion| inclusion.add(slot, found, left_out));
+                if left_out > 0 && !std::mem::replace(&mut awaited.is_counted, true) {
+                    self.config.metrics.upstream.left_out(duty.kind, left_out);
+                    tracing::debug!(topic = "tracker", %duty, validators = left_out, "the chain has left out published signatures");
+                }
             }
             if is_last || awaited.validators.is_empty() {
                 all.remove(&duty);

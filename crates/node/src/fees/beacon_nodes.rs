@@ -8,6 +8,7 @@ use beacon::api::ProposerPreparation;
 use cluster::GroupKey;
 use eth::{Address, Epoch, Fork, SignedProposerPreferences, Slot, ValidatorIndex};
 use futures::future::join_all;
+use telemetry::status::Lapse;
 
 use crate::chain::ChainClient;
 
@@ -56,6 +57,14 @@ impl Turn {
         lacking.remove(&position);
         lacking.extend(failure.as_ref().map(|_| position));
         chain.config.metrics.unacknowledged_fees(lacking.len());
+        let lapses = &chain.config.status.lapses;
+        lapses.note(
+            Lapse::FeeRecipients(position),
+            failure.as_ref().map(|(_, problem)| format!("it {problem}")),
+        );
+        if chain.is_gloas() {
+            lapses.note(Lapse::Registrations, None);
+        }
         if let (true, Some((endpoint, problem))) =
             (client.should_warn(position, "fees", failure.is_some()), &failure)
         {
@@ -154,9 +163,11 @@ impl ChainClient {
             registrations.retain(|registration| wanted.contains(&GroupKey(registration.message.pubkey)));
         }
         if registrations.is_empty() {
-            return;
+            return self.config.status.lapses.note(Lapse::Registrations, None);
         }
-        match self.config.client.register_validators(&registrations).await {
+        let answer = self.config.client.register_validators(&registrations).await;
+        self.config.status.lapses.note(Lapse::Registrations, answer.as_ref().err().map(ToString::to_string));
+        match answer {
             Ok(()) => self.config.metrics.registered(true),
             Err(error) => {
                 self.config.metrics.registered(false);

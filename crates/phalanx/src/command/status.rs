@@ -13,7 +13,7 @@ use crate::command::cluster_files::runtime;
 use crate::terminal;
 
 /// The kinds of duties, each with its name in JSON and in words.
-const KINDS: [(&str, &str); 7] = [
+const KINDS: [(&str, &str); 8] = [
     ("proposer", "block"),
     ("attester", "attestation"),
     ("aggregator", "aggregate"),
@@ -21,6 +21,7 @@ const KINDS: [(&str, &str); 7] = [
     ("sync_contribution", "contribution"),
     ("execution_payload_envelope", "payload"),
     ("payload_attestation", "payload attestation"),
+    ("proposer_preferences", "proposer preference"),
 ];
 
 /// The most causes of missed duties that are listed.
@@ -133,7 +134,8 @@ fn tallies(duties: &[Duty]) -> Vec<String> {
         let left_out = remark(sum(|duty| duty.left_out), "left out");
         (expected > 0).then(|| format!("{done} of {} done{included}{left_out}", count(expected, noun)))
     };
-    KINDS.iter().filter_map(tally).collect()
+    // Of proposer preferences the node lists only the missed ones.
+    KINDS.iter().filter(|(kind, _)| *kind != "proposer_preferences").filter_map(tally).collect()
 }
 
 /// `nodes` is the verdict on each of them, which a node of an older release lacks.

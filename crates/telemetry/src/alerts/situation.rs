@@ -12,6 +12,7 @@ use crate::beacon_nodes;
 use crate::changes::ChangeView;
 use crate::disk::{LITTLE_SPACE, TOO_LITTLE_SPACE};
 use crate::life::{Stage, ValidatorLife};
+use crate::losses::{Loss, cause, is_missed, losses};
 use crate::status::{Lapse, Readiness, TOO_FEW_NODES};
 use crate::verdict::{
     ClusterState, Facts, Level, NodeState, Subject, Tally, Trouble, Verdict, capitalized, sentence,
@@ -106,6 +107,7 @@ impl<'a> Situation<'a> {
 
     pub(super) fn of(mut sources: Sources<'a>) -> Situation<'a> {
         sources.facts.nodes.iter_mut().for_each(|node| node.operator = inert(&node.operator));
+        sources.facts.lapses.values_mut().for_each(|answer| *answer = inert(answer));
         let (facts, verdict) = (&sources.facts, Verdict::of(&sources.facts));
         let is_able = verdict.nodes.get(facts.me).is_some_and(|node| node.state == NodeState::Able);
         let blind_until = if is_able { sources.blind_until } else { sources.slot };
@@ -115,7 +117,7 @@ impl<'a> Situation<'a> {
         concerns.extend(long_starts(&verdict, &sources));
         // Too few nodes are one trouble, whatever they cost.
         let has_enough_nodes = verdict.margin.able >= verdict.margin.needed;
-        concerns.extend(votes(&facts.attestations[..seen(&facts.attestations)]).filter(|_| has_enough_nodes));
+        concerns.extend(losses(facts, blind_until).filter(|_| has_enough_nodes).filter_map(lasting_loss));
         concerns.extend(sources.free_bytes.and_then(disk));
         concerns.extend(sources.changes.iter().filter(|change| change.waits_for_me).map(change));
         // Only the operator ends it, so its end is no news.
@@ -218,8 +220,8 @@ fn concern(trouble: &Trouble, verdict: &Verdict, Sources { facts, spec, .. }: &S
         (Subject::PeerSigning(position), _) => {
             with(&key, &format!("{} signs again", operator(position))).after(2 * epoch_s)
         }
-        // The verdict counts a single miss, for three epochs. Blocks and votes have their own alerts.
-        (Subject::Duties, _) => return None,
+        // The verdict counts a single miss, for three epochs. A loss is told only as far as this node has seen it, and a fee as news.
+        (Subject::Duties | Subject::Loss(_) | Subject::Fees, _) => return None,
         // The trouble of the only beacon node is the node's, and is told once.
         (Subject::BeaconNode(_), _) if facts.beacon_nodes.len() == 1 => {
             with(OWN_NODE, "This node works again")
@@ -228,35 +230,22 @@ fn concern(trouble: &Trouble, verdict: &Verdict, Sources { facts, spec, .. }: &S
             with(&key, &format!("The beacon node {} is healthy again", facts.beacon_nodes[position].0))
         }
         (Subject::Lapse(Lapse::Events(_)), _) => with(&key, "The beacon node's events arrive again"),
+        (Subject::Lapse(Lapse::FeeRecipients(_)), _) => {
+            with(&key, "The beacon node takes the fee recipients again")
+        }
+        (Subject::Lapse(Lapse::Registrations), _) => {
+            with(&key, "The builder registrations are accepted again")
+        }
         (Subject::Fork, _) => with(&key, "This release knows all scheduled forks"),
         (Subject::ForkSchedule, _) => with(&key, "The beacon nodes agree about the forks again"),
     })
 }
 
-/// Whether more than a tenth of a slot's attestations failed. The chain leaves single ones out now and then.
-fn is_missed(tally: &Tally) -> bool {
-    10 * tally.succeeded < 9 * tally.expected
-}
-
-fn reason(tally: &Tally, kind: DutyKind) -> Option<&'static str> {
-    let named = Reason::ALL.iter().find(|reason| Some(reason.code()) == tally.reason);
-    let left_out =
-        "It was published, but the chain does not include it. Check the beacon node and its peers.";
-    let outage = tally.is_in_outage.then_some(TOO_FEW_NODES);
-    outage.or(named.map(|reason| reason.text_for(kind))).or(tally.is_left_out.then_some(left_out))
-}
-
-/// Votes are being missed if that happened in the latest slot with any, and in one of the three before.
-fn votes(attestations: &[Tally]) -> Option<Concern> {
-    let (latest, earlier) = attestations.split_first()?;
-    if !is_missed(latest) || latest.is_in_outage || !earlier.iter().take(3).any(is_missed) {
-        return None;
-    }
-    let why =
-        attestations.iter().take(4).find_map(|tally| reason(tally, DutyKind::Attester)).unwrap_or_default();
-    let remedy = format!("{why} `phalanx status` lists the missed duties.");
-    let title = "Attestations are being missed";
-    Some(Concern::new(VOTES, Level::Poor, title, remedy.trim_start(), "Attestations succeed again"))
+/// Each missed block is news of its own.
+fn lasting_loss(loss: Loss) -> Option<Concern> {
+    let ending = format!("{} succeed again", loss.rule.what);
+    (loss.rule.kind != DutyKind::Proposer)
+        .then(|| Concern::new(loss.rule.key, Level::Poor, &loss.title(), &loss.remedy(), &ending))
 }
 
 fn disk(free_bytes: u64) -> Option<Concern> {
@@ -327,13 +316,15 @@ fn paid_blocks(summary: &Summary) -> Vec<(u64, Alert)> {
 }
 
 /// A missed block is told when it has a reason and no doubt is left. A proposed one waits for its reward, until the next epoch is over.
-fn seen_block(tally: &Tally, Sources { spec, slot, .. }: &Sources) -> Option<(u64, Alert)> {
+fn seen_block(tally: &Tally, Sources { facts, spec, slot, .. }: &Sources) -> Option<(u64, Alert)> {
     let is_missed = tally.succeeded < tally.expected;
     let details = match is_missed {
         true if tally.reason == Some(Reason::StartedLate.code()) => return None,
         true if slot.0 < tally.slot.0 + BLOCK_DOUBT_SLOTS => return None,
         true if tally.is_in_outage => TOO_FEW_NODES.to_owned(),
-        true => format!("{} `phalanx replay --missed` shows each step.", reason(tally, DutyKind::Proposer)?),
+        true => {
+            format!("{} `phalanx replay --missed` shows each step.", cause(tally, DutyKind::Proposer, facts)?)
+        }
         false if spec.epoch_of(*slot).0 < spec.epoch_of(tally.slot).0 + 2 => return None,
         false => "The beacon node has not told its reward.".to_owned(),
     };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use duty::{ClusterProtocol, Duty, Reason, Time};
+use duty::{ClusterProtocol, Duty, DutyKind, Reason, Time};
 use eth::{Slot, Spec, ValidatorIndex};
 use qbft::PeerIndex;
 use serde::Serialize;
@@ -205,6 +205,10 @@ impl<'a> Snapshot<'a> {
             let is_explained = state.outcome == Outcome::Missed && status.outages.covers(duty.slot, spec);
             DutyState { cause: is_explained.then_some(TOO_FEW_NODES), ..state }
         };
+        // Proposer preferences are done long before their slot, and have no place in its time line unless they were missed.
+        let is_shown = |duty: &DutyState| {
+            duty.kind != DutyKind::ProposerPreferences.name() || duty.outcome == Outcome::Missed
+        };
         let next = Outlook::of(&known, slot, spec, verdict.is_working);
         let beacon_nodes = BeaconNodes::of(status, &operators);
         Snapshot {
@@ -235,7 +239,7 @@ impl<'a> Snapshot<'a> {
             beacon_nodes,
             colours: &COLOURS,
             next,
-            duties: known.duties.iter().rev().map(duty_state).collect(),
+            duties: known.duties.iter().rev().map(duty_state).filter(is_shown).collect(),
         }
     }
 
@@ -333,7 +337,7 @@ mod tests {
         let signed_by = BTreeMap::from([(0, 4_000), (1, 4_900), (2, 6_000)]);
         let steps = Steps { signers: signed_by.keys().copied().collect(), signed_by, ..Steps::default() };
         let known = Known {
-            duties: [(Duty::new(Slot(7), duty::DutyKind::Attester), steps)].into(),
+            duties: [(Duty::new(Slot(7), DutyKind::Attester), steps)].into(),
             connected: [1, 2, 3].map(PeerIndex).into(),
             ..Known::default()
         };
@@ -372,7 +376,7 @@ mod tests {
     fn no_more_is_done_or_included_than_was_expected() {
         let inclusion = crate::history::Inclusion { included: 3, ..Default::default() };
         let steps = Steps { expected: 2, done: 3, inclusion, ..Steps::default() };
-        let duty = Duty::new(Slot(7), duty::DutyKind::Attester);
+        let duty = Duty::new(Slot(7), DutyKind::Attester);
         let shown = duty_state(duty, &steps, Slot(9), &Known::default(), &Identity::default(), &[]).steps;
         assert_eq!((shown.done, shown.inclusion.included), (2, 2));
     }
@@ -380,8 +384,7 @@ mod tests {
     #[test]
     fn a_leader_is_named_only_if_it_did_not_publish() {
         let identity = Identity { peers: ["a", "b"].map(String::from).into(), ..Identity::default() };
-        let [block, payload] =
-            [duty::DutyKind::Proposer, duty::DutyKind::Payload].map(|kind| Duty::new(Slot(7), kind));
+        let [block, payload] = [DutyKind::Proposer, DutyKind::Payload].map(|kind| Duty::new(Slot(7), kind));
         let led = Steps { leader: Some(PeerIndex(1)), ..Steps::default() };
         let known = Known { duties: [(block, led)].into(), ..Known::default() };
         for (reason, leader) in [(Reason::LeaderDidNotPublish, Some("b")), (Reason::PartialsMissing, None)] {

@@ -1,7 +1,7 @@
 //! Metrics of finished duties and of the peers that took part. They are updated when a duty is over, so a peer whose
 //! signature came just after the threshold counts as a participant.
 
-use duty::{DutyKind, Tally};
+use duty::{DutyKind, Reason, Tally};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
@@ -9,7 +9,7 @@ use prometheus_client::registry::Registry;
 use super::{OfDuty, OfPeer, OfReason};
 
 /// The kinds of duties that are tracked.
-const KINDS: [DutyKind; 10] = [
+pub(super) const KINDS: [DutyKind; 10] = [
     DutyKind::Attester,
     DutyKind::Proposer,
     DutyKind::PrepareAggregator,
@@ -58,6 +58,13 @@ impl Tracker {
             let label = OfDuty { duty: kind.name() };
             for family in [&tracker.expected, &tracker.succeeded, &tracker.failed] {
                 drop(family.get_or_create(&label));
+            }
+            for reason in Reason::ALL {
+                drop(
+                    tracker
+                        .failed_reasons
+                        .get_or_create(&OfReason { duty: kind.name(), reason: reason.code() }),
+                );
             }
             for peer in &tracker.peers {
                 let label = OfPeer { duty: kind.name(), peer: peer.clone() };
@@ -134,7 +141,7 @@ impl Tracker {
 
 #[cfg(test)]
 mod tests {
-    use duty::{Duty, Reason};
+    use duty::Duty;
     use eth::Slot;
 
     use super::*;

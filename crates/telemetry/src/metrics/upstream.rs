@@ -6,7 +6,7 @@ use std::time::Duration;
 use beacon::api::Validator;
 use beacon::api::ValidatorStatus::{PendingInitialized, PendingQueued};
 use duty::DutyKind;
-use earnings::FeeOutcome;
+use earnings::FeeOutcome::{self, Diverted, Missing, Paid, Underpaid, Unknown};
 use eth::Slot;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -49,6 +49,7 @@ pub struct UpstreamMetrics {
     pub(super) proposal_blinded: Gauge,
     pub(super) proposal_fees: Gauge,
     blocks_missing: Family<OfDuty, Counter>,
+    left_out: Family<OfDuty, Counter>,
     block_fees: Family<Outcome, Counter>,
     execution_version: Family<ExecutionVersion, Gauge>,
     validators: ValidatorSeries,
@@ -68,6 +69,7 @@ impl Default for UpstreamMetrics {
             proposal_blinded: Gauge::default(),
             proposal_fees: Gauge::default(),
             blocks_missing: Family::default(),
+            left_out: Family::default(),
             block_fees: Family::default(),
             execution_version: Family::default(),
             validators: ValidatorSeries::default(),
@@ -100,8 +102,13 @@ impl UpstreamMetrics {
         drop(self.blocks_missing.get_or_create(&OfDuty { duty: DutyKind::Proposer.name() }));
         let checked = "Blocks of the cluster by what the chain shows of their fees";
         registry.register("phalanx_block_fees", checked, self.block_fees.clone());
-        for fault in [FeeOutcome::Underpaid, FeeOutcome::Diverted, FeeOutcome::Missing] {
-            drop(self.block_fees.get_or_create(&Outcome { outcome: fault.name() }));
+        for outcome in [Paid, Unknown, Underpaid, Diverted, Missing] {
+            drop(self.block_fees.get_or_create(&Outcome { outcome: outcome.name() }));
+        }
+        let left_out = "Published attestations and sync committee messages that no block included in time";
+        registry.register("phalanx_signatures_left_out", left_out, self.left_out.clone());
+        for kind in [DutyKind::Attester, DutyKind::SyncMessage] {
+            self.left_out(kind, 0);
         }
         let execution = "Version of the execution client";
         registry.register("app_execution_layer_version", execution, self.execution_version.clone());
@@ -145,6 +152,11 @@ impl UpstreamMetrics {
     /// Counts a published block that is not part of the chain.
     pub fn block_missing(&self) {
         self.blocks_missing.get_or_create(&OfDuty { duty: DutyKind::Proposer.name() }).inc();
+    }
+
+    /// Counts published signatures that no block has included in time.
+    pub fn left_out(&self, kind: DutyKind, signatures: usize) {
+        self.left_out.get_or_create(&OfDuty { duty: kind.name() }).inc_by(signatures as u64);
     }
 
     /// Counts the check of a block's fees.

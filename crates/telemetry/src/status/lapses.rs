@@ -9,6 +9,10 @@ use parking_lot::Mutex;
 pub enum Lapse {
     /// It gets blocks, and their events do not arrive.
     Events(usize),
+    /// It has not acknowledged the fee recipients, or the proposer preferences.
+    FeeRecipients(usize),
+    /// None of them has accepted the builder registrations.
+    Registrations,
 }
 
 /// The present lapses, each with what the beacon node has answered.

@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use cluster::OperatorName;
 use duty::beacon_nodes::{BeaconReport, Condition};
 use duty::{DutyKind, Time};
+use earnings::{Fee, FeeOutcome};
 use eth::{Epoch, Slot, Spec};
 use qbft::PeerIndex;
 
 use super::stages::Stages;
 use crate::history::{Known, Outcome, Steps};
+use crate::losses::RULES;
 use crate::metrics::Identity;
 use crate::status::{Lapse, Readiness, State, Status};
 
@@ -21,6 +23,12 @@ const RECOVERY_S: u64 = 12;
 
 /// For how many epochs after its start a node may have to wait until it attests, with the one in which it started.
 const WAITING_EPOCHS: u64 = 3;
+
+/// Within so many slots the node has read the blocks that should include a vote.
+const INCLUSION_SLOTS: u64 = 5;
+
+/// For how many epochs a lost fee is a trouble: as long as a missed block.
+const FEE_EPOCHS: u64 = 3;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Facts {
@@ -53,6 +61,10 @@ pub(crate) struct Facts {
     /// The attestations of the last epochs that are over, by slot, the latest first.
     pub(crate) attestations: Vec<Tally>,
     pub(crate) blocks: Vec<Tally>,
+    /// The same for all other kinds of duties.
+    pub(crate) other_duties: BTreeMap<DutyKind, Vec<Tally>>,
+    /// What is wrong with the fees of the latest checked block, if that is of the last epochs.
+    pub(crate) lost_fee: Option<String>,
 }
 
 /// What a node waits for after its start. It ends by itself.
@@ -106,6 +118,10 @@ pub(crate) struct Tally {
     pub(crate) expected: usize,
     /// The code of a reason why some were missed, once the engine has named one.
     pub(crate) reason: Option<&'static str>,
+    /// How far the duty has come, in a sentence.
+    pub(crate) last_step: &'static str,
+    /// Whether all were published, and the blocks that should include them have not been read yet.
+    pub(crate) is_awaited: bool,
     /// Whether some were published, and the chain lacks them.
     pub(crate) is_left_out: bool,
     /// Whether too few nodes were connected in its slot.
@@ -113,6 +129,15 @@ pub(crate) struct Tally {
 }
 
 impl Facts {
+    /// The duties of a kind that are over, the latest first.
+    pub(crate) fn tallies(&self, kind: DutyKind) -> &[Tally] {
+        match kind {
+            DutyKind::Attester => &self.attestations,
+            DutyKind::Proposer => &self.blocks,
+            _ => self.other_duties.get(&kind).map_or(&[], Vec::as_slice),
+        }
+    }
+
     /// Reads the status. It locks the history.
     pub(crate) fn gather(identity: &Identity, me: usize, status: &Status, now: Time, spec: &Spec) -> Facts {
         let (readiness, slot) = (status.readiness(now, spec), spec.slot_at_ns(now.0));
@@ -130,6 +155,9 @@ impl Facts {
                 Age::after(claimed.max(seconds_between(linked, now)), spec)
             }),
         };
+        let is_recent = |fee: &Fee| slot.0 < fee.slot + FEE_EPOCHS * spec.slots_per_epoch;
+        let is_lost = |fee: &Fee| !matches!(fee.outcome, FeeOutcome::Paid | FeeOutcome::Unknown);
+        let lost_fee = status.fees().first().filter(|fee| is_recent(fee) && is_lost(fee)).map(Fee::text);
         let mut state = status.state();
         let mut known = status.history.known();
         // A restored node also has to hear every peer that attests.
@@ -166,6 +194,8 @@ impl Facts {
         };
         let states = known.validators.iter().map(|validator| validator.status);
         let is_in_outage = |slot| status.outages.covers(slot, spec);
+        let mut by_kind: BTreeMap<DutyKind, Vec<Tally>> =
+            RULES.iter().map(|rule| (rule.kind, tallies(&known, rule.kind, slot, is_in_outage))).collect();
         Facts {
             now: unix_time(now, spec),
             me,
@@ -189,8 +219,10 @@ impl Facts {
             active: states.clone().filter(|status| status.is_active() && !status.is_slashed()).count(),
             slashed: states.filter(|status| status.is_slashed()).count(),
             stages,
-            attestations: tallies(&known, DutyKind::Attester, slot, is_in_outage),
-            blocks: tallies(&known, DutyKind::Proposer, slot, is_in_outage),
+            attestations: by_kind.remove(&DutyKind::Attester).unwrap_or_default(),
+            blocks: by_kind.remove(&DutyKind::Proposer).unwrap_or_default(),
+            other_duties: by_kind,
+            lost_fee,
         }
     }
 }
@@ -262,6 +294,11 @@ fn tallies(known: &Known, kind: DutyKind, now: Slot, is_in_outage: impl Fn(Slot)
         succeeded: steps.succeeded(),
         expected: steps.expected,
         reason: steps.missed.first().copied(),
+        last_step: steps.last_step(kind),
+        is_awaited: matches!(kind, DutyKind::Attester | DutyKind::SyncMessage)
+            && steps.done >= steps.expected
+            && steps.inclusion.included + steps.inclusion.left_out < steps.expected
+            && now.0 <= duty.slot.0 + INCLUSION_SLOTS,
         is_left_out: steps.inclusion.left_out > 0,
         is_in_outage: is_in_outage(duty.slot),
     };

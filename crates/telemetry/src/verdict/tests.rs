@@ -37,6 +37,8 @@ pub(crate) fn healthy(nodes: usize) -> Facts {
         stages: [(Stage::Active, None)].into_iter().collect(),
         attestations: vec![tally(9, 1)],
         blocks: Vec::new(),
+        other_duties: BTreeMap::new(),
+        lost_fee: None,
     }
 }
 

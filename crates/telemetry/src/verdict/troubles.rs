@@ -5,15 +5,19 @@ use std::collections::BTreeMap;
 use cluster::OperatorName;
 use cluster::words::count;
 use duty::beacon_nodes::Condition;
-use eth::Epoch;
+use eth::{Epoch, Slot};
 use serde::Serialize;
 
 use super::{Facts, Level, Node, NodeState, sentence, sum, waits_for_peers};
 use crate::beacon_nodes as words;
+use crate::losses::{self, FEE_RECIPIENTS, FEES, REGISTRATIONS, Rule};
 use crate::status::{Lapse, Readiness};
 
 /// The share of attestations that a healthy cluster gets onto the chain, in percent.
 const HEALTHY_PERCENT: usize = 98;
+
+/// How much of a beacon node's answer a remedy quotes.
+const ANSWER_CHARS: usize = 200;
 
 /// Something that is wrong now.
 #[derive(Clone, Debug, Serialize)]
@@ -37,10 +41,25 @@ pub(crate) enum Subject {
     Peer(usize),
     PeerSigning(usize),
     Duties,
+    Loss(&'static Rule),
+    Fees,
     BeaconNode(usize),
     Lapse(Lapse),
     Fork,
     ForkSchedule,
+}
+
+impl Subject {
+    /// Its name among the losses, if it is one.
+    pub(crate) fn loss(self) -> Option<&'static str> {
+        match self {
+            Subject::Loss(rule) => Some(rule.key),
+            Subject::Fees => Some(FEES),
+            Subject::Lapse(Lapse::FeeRecipients(_)) => Some(FEE_RECIPIENTS),
+            Subject::Lapse(Lapse::Registrations) => Some(REGISTRATIONS),
+            _ => None,
+        }
+    }
 }
 
 impl From<Subject> for String {
@@ -55,8 +74,12 @@ impl From<Subject> for String {
             Subject::Peer(position) => format!("node/{position}"),
             Subject::PeerSigning(position) => format!("signing/{position}"),
             Subject::Duties => "duties".to_owned(),
+            Subject::Loss(rule) => rule.key.to_owned(),
+            Subject::Fees => FEES.to_owned(),
             Subject::BeaconNode(position) => format!("beacon_node/{position}"),
             Subject::Lapse(Lapse::Events(position)) => format!("events/{position}"),
+            Subject::Lapse(Lapse::FeeRecipients(position)) => format!("{FEE_RECIPIENTS}/{position}"),
+            Subject::Lapse(Lapse::Registrations) => REGISTRATIONS.to_owned(),
             Subject::Fork => "fork".to_owned(),
             Subject::ForkSchedule => "fork_schedule".to_owned(),
         }
@@ -148,6 +171,16 @@ pub(super) fn missed_duties(facts: &Facts) -> Option<Trouble> {
     is_missing.then(|| trouble(Subject::Duties, Level::Poor, "Missing duties", remedy))
 }
 
+pub(super) fn losses(facts: &Facts) -> impl Iterator<Item = Trouble> {
+    losses::losses(facts, Slot(0))
+        .map(|loss| trouble(Subject::Loss(loss.rule), Level::Poor, loss.title(), loss.remedy()))
+}
+
+pub(super) fn lost_fee(facts: &Facts) -> Option<Trouble> {
+    let remedy = format!("{} `phalanx report` lists the blocks.", facts.lost_fee.as_ref()?);
+    Some(trouble(Subject::Fees, Level::Poor, "The latest block has not paid its fees in full", remedy))
+}
+
 pub(super) fn beacon_nodes(facts: &Facts) -> impl Iterator<Item = Trouble> {
     facts.beacon_nodes.iter().enumerate().filter_map(|(position, (name, condition))| {
         let title = format!("The beacon node {name} is {}", words::condition(*condition));
@@ -164,13 +197,28 @@ pub(super) fn lapses(facts: &Facts) -> impl Iterator<Item = Trouble> {
             .filter(|(_, condition)| *condition == Condition::Healthy)
             .map(|(name, _)| name)
     };
-    facts.lapses.keys().filter_map(move |lapse| {
+    facts.lapses.iter().filter_map(move |(lapse, answer)| {
         let (title, remedy) = match *lapse {
             Lapse::Events(position) => (
                 format!("No events arrive from the beacon node {}", healthy(position)?),
                 "Switch off the buffering of /eth/v1/events in any proxy before it. Until then the node polls its head, and hears later \
-                 of blocks, reorganisations and slashings.",
+                 of blocks, reorganisations and slashings."
+                    .to_owned(),
             ),
+            Lapse::FeeRecipients(position) => (
+                format!("The beacon node {} does not take the fee recipients", healthy(position)?),
+                format!("The fees of a block that it builds would be lost. Read its log ({answer:.ANSWER_CHARS$})."),
+            ),
+            Lapse::Registrations => {
+                (0..facts.beacon_nodes.len()).find_map(healthy)?;
+                (
+                    "No beacon node takes the builder registrations".to_owned(),
+                    format!(
+                        "Builders may make no blocks for these validators. Check the beacon node's connection to its builder or \
+                         MEV-boost, and the relays ({answer:.ANSWER_CHARS$})."
+                    ),
+                )
+            }
         };
         Some(trouble(Subject::Lapse(*lapse), Level::Poor, title, remedy))
     })

@@ -12,6 +12,7 @@ const KINDS = {
   sync_contribution: "Contributions",
   execution_payload_envelope: "Payloads",
   payload_attestation: "Payload votes",
+  proposer_preferences: "Preferences",
 };
 const STEPS = {
   fetched: "fetched from the beacon node",

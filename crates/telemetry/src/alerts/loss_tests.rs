@@ -1,0 +1,217 @@
+//! Loses each kind of duty at each stage, and each message about fees. The verdict, whose troubles `check` prints, the alerts and the
+//! metrics have to show it with its cause, and to clear when it ends.
+
+use std::collections::BTreeSet;
+
+use cluster::GroupKey;
+use duty::beacon_nodes::Condition;
+use duty::{Duty, DutyKind, DutyReport, Input, Notice, Reason, Time};
+use eth::{Fork, Genesis, Preset, PublicKeyBytes, Root, Slot, Spec, Version};
+use prometheus_client::registry::Registry;
+use qbft::PeerIndex;
+
+use super::situation::{Situation, Sources};
+use crate::losses::{RULES, Rule};
+use crate::metrics::{Identity, Metrics};
+use crate::status::{Lapse, Status};
+use crate::verdict::tests::healthy;
+use crate::verdict::{Facts, Level, Verdict};
+
+const KEY: GroupKey = GroupKey(PublicKeyBytes([7; 48]));
+
+/// What becomes of a duty.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Fate {
+    Included,
+    LeftOut,
+    Missed(Reason),
+}
+
+/// A reason of each step from fetching to publishing.
+const STAGES: [Reason; 6] = [
+    Reason::BeaconNodeSilent,
+    Reason::Undecided,
+    Reason::LedgerUnavailable,
+    Reason::ValidatorClientSilent,
+    Reason::PartialsMissing,
+    Reason::PublicationFailed,
+];
+
+/// A node of a healthy cluster.
+struct Node {
+    spec: Spec,
+    status: Status,
+    registry: Registry,
+    metrics: Metrics,
+    slot: u64,
+}
+
+impl Node {
+    fn new() -> Node {
+        let genesis = Genesis {
+            genesis_time: 0,
+            genesis_validators_root: Root::ZERO,
+            genesis_fork_version: Version([1; 4]),
+        };
+        let mut registry = Registry::default();
+        let metrics = Metrics::register(&mut registry, &Identity::default(), 0);
+        let spec = Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Gloas);
+        Node { spec, status: Status::new(0, Time(0)), registry, metrics, slot: 96 }
+    }
+
+    fn now(&self) -> Time {
+        Time(self.spec.slot_start_ns(Slot(self.slot)))
+    }
+
+    /// Lets a duty of this kind have that fate in each of the next slots.
+    fn run(&mut self, kind: DutyKind, fate: Fate, slots: u64) {
+        for _ in 0..slots {
+            let (duty, now, history) = (Duty::new(Slot(self.slot), kind), self.now(), &self.status.history);
+            history.noticed(&Notice::Expected { duty, key: KEY }, PeerIndex(0), now, &self.spec);
+            if let Fate::Missed(reason) = fate {
+                let (participants, absent) = (Vec::new(), Vec::new());
+                let report =
+                    DutyReport { duty, key: KEY, missed: Some(reason), refusal: None, participants, absent };
+                history.noticed(&Notice::Over(report), PeerIndex(0), now, &self.spec);
+            } else {
+                history.happened(
+                    &Input::Published { duty, seats: vec![KEY.into()], accepted: true },
+                    now,
+                    &self.spec,
+                );
+                let found = usize::from(fate == Fate::Included);
+                history.note_inclusion(duty, |inclusion| inclusion.add(duty.slot, found, 1 - found));
+            }
+            self.slot += 1;
+        }
+        // The newest votes are published, and their blocks have not been read.
+        if matches!(kind, DutyKind::Attester | DutyKind::SyncMessage) && fate == Fate::LeftOut {
+            let (duty, history) = (Duty::new(Slot(self.slot), kind), &self.status.history);
+            history.noticed(&Notice::Expected { duty, key: KEY }, PeerIndex(0), self.now(), &self.spec);
+            history.happened(
+                &Input::Published { duty, seats: vec![KEY.into()], accepted: true },
+                self.now(),
+                &self.spec,
+            );
+            self.slot += 1;
+        }
+    }
+
+    fn facts(&self) -> Facts {
+        let seen = Facts::gather(&Identity::default(), 0, &self.status, self.now(), &self.spec);
+        let mut facts =
+            Facts { blocks: seen.blocks, other_duties: seen.other_duties, lapses: seen.lapses, ..healthy(4) };
+        facts.attestations.splice(..0, seen.attestations);
+        facts
+    }
+
+    /// The remedy of the trouble with this key. All views must agree on it. `alert` is the beginning of its alert's key.
+    fn shown(&self, key: &str, alert: &str) -> Option<String> {
+        let verdict = Verdict::of(&self.facts());
+        let trouble = verdict.troubles.iter().find(|trouble| String::from(trouble.key) == key);
+        assert!(trouble.is_none() || verdict.level == Level::Poor, "{key}: {}", verdict.title);
+
+        self.metrics.losing(&verdict.troubles);
+        let mut page = String::new();
+        prometheus_client::encoding::text::encode(&mut page, &self.registry).expect("text");
+        let what = key.trim_end_matches("/0");
+        assert!(
+            page.contains(&format!("phalanx_losing{{what=\"{what}\"}} {}", u8::from(trouble.is_some()))),
+            "{key}"
+        );
+
+        let situation = Situation::of(Sources {
+            facts: self.facts(),
+            peer_names: &[],
+            spec: &self.spec,
+            slot: Slot(self.slot),
+            slots_since_start: self.slot,
+            blind_until: Slot(0),
+            free_bytes: None,
+            backup_due: None,
+            changes: &[],
+            earnings: None,
+            fees: Vec::new(),
+            validators: &[],
+            own_exits: BTreeSet::new(),
+        });
+        let is_block = alert != key;
+        let news = situation.news.iter().map(|(_, alert)| alert).filter(|_| is_block && trouble.is_some());
+        let told = situation
+            .concerns
+            .iter()
+            .map(|concern| &concern.alert)
+            .chain(news)
+            .find(|it| it.key.starts_with(alert));
+        let cause = |remedy: &String| remedy.split(" `phalanx").next().map(str::to_owned);
+        assert_eq!(told.and_then(|it| cause(&it.remedy)), trouble.and_then(|it| cause(&it.remedy)), "{key}");
+        trouble.map(|trouble| trouble.remedy.clone())
+    }
+}
+
+#[test]
+fn each_duty_that_is_lost_at_any_stage_is_shown_with_its_cause_until_it_succeeds_again() {
+    for Rule { kind, key, .. } in &RULES {
+        let is_looked_for = matches!(kind, DutyKind::Proposer | DutyKind::Attester | DutyKind::SyncMessage);
+        let alert = if *kind == DutyKind::Proposer { "block/" } else { key };
+        for fate in STAGES.map(Fate::Missed).into_iter().chain(is_looked_for.then_some(Fate::LeftOut)) {
+            let mut node = Node::new();
+            assert_eq!(node.shown(key, alert), None);
+            node.run(*kind, fate, 8);
+            let cause = match fate {
+                Fate::Missed(reason) => reason.text(),
+                _ => "It was published, but the chain does not include it.",
+            };
+            let remedy = node.shown(key, alert).unwrap_or_default();
+            assert!(remedy.starts_with(cause), "{kind}, {fate:?}: {remedy}");
+            node.run(*kind, Fate::Included, 3);
+            assert_eq!(node.shown(key, alert), None, "{kind}, {fate:?}");
+        }
+    }
+}
+
+#[test]
+fn single_sync_committee_messages_may_be_lost_but_not_every_second_one() {
+    for (good_slots, is_shown) in [(7, false), (1, true)] {
+        let mut node = Node::new();
+        for _ in 0..8 {
+            node.run(DutyKind::SyncMessage, Fate::Missed(Reason::HeadsDiffer), 1);
+            node.run(DutyKind::SyncMessage, Fate::Included, good_slots);
+        }
+        assert_eq!(node.shown("sync_messages", "sync_messages").is_some(), is_shown);
+    }
+}
+
+#[test]
+fn each_message_about_fees_that_is_refused_is_shown_until_it_is_taken() {
+    for (lapse, key) in
+        [(Lapse::FeeRecipients(0), "fee_recipients/0"), (Lapse::Registrations, "registrations")]
+    {
+        let node = Node::new();
+        node.status.lapses.note(lapse, Some("it answers 500".to_owned()));
+        assert!(node.shown(key, key).is_some_and(|remedy| remedy.contains("it answers 500")), "{key}");
+        let mut facts = node.facts();
+        facts.beacon_nodes[0].1 = Condition::Down;
+        assert!(
+            Verdict::of(&facts).troubles.iter().all(|trouble| trouble.key.loss().is_none()),
+            "one cause is one trouble"
+        );
+        node.status.lapses.note(lapse, None);
+        assert_eq!(node.shown(key, key), None);
+    }
+}
+
+#[test]
+fn the_counters_of_losses_exist_before_the_first_one() {
+    let mut page = String::new();
+    prometheus_client::encoding::text::encode(&mut page, &Node::new().registry).expect("text");
+    for series in [
+        r#"core_tracker_failed_duty_reasons_total{duty="proposer",reason="beacon_node_silent"} 0"#,
+        r#"phalanx_signatures_left_out_total{duty="sync_message"} 0"#,
+        r#"phalanx_ledger_refusals_total{duty="attester",reason="double_vote"} 0"#,
+        r#"phalanx_block_fees_total{outcome="unknown"} 0"#,
+        r#"phalanx_losing{what="fees"} 0"#,
+    ] {
+        assert!(page.contains(series), "{series}");
+    }
+}
