@@ -109,7 +109,7 @@ step_validators() {
   agree 3 validators 1
   for i in "${cluster[@]}"; do wait_for $((30 * epoch)) "machine $i with the new lock" has_other_lock "$i" "$before"; done
   all_are_able
-  file=$( (on "${cluster[0]}" "$phalanx" deposit check) | grep -o '[^ ]*deposit-data\.json' | head -n 1)
+  file=$( (on "${cluster[0]}" "$phalanx" deposit check --without-backups) | grep -o '[^ ]*deposit-data\.json' | head -n 1)
   pay "$(cd "$dir/${cluster[0]}"; realpath "$file")" >/dev/null
   all_are_active
 }

@@ -122,7 +122,7 @@ make_cluster() { # VALIDATORS
     wait_for 60 "an invitation" test -s "$dir/sent/seat$i.txt"
     up "$i" --seat "$dir/sent/seat$i.txt" --beacon-node "$(beacon_nodes_of "$i")"
   done
-  wait_for 600 "machine 0 asking for the deposits" grep -q "make the deposits now" "$dir/0/log"
+  wait_for 600 "machine 0 asking for backups before the deposits" grep -q "BACKUPS FIRST" "$dir/0/log"
   pay "$dir/0/.charon/deposit-data.json" >/dev/null
 }
 

@@ -40,7 +40,7 @@ fi
 for i in 0 1 2 3; do wait_for 120 "machine $i running" grep -q "the node is running" "$dir/$i/log"; done
 since() { echo "$((($(date +%s%N) - began) / 1000000000)) s"; }
 echo "all nodes run after $(since)"
-[ "$wrong" = 0 ] || wait_for 120 "machine 0 asking for the deposit" grep -q "make the deposits now" "$dir/0/log"
+[ "$wrong" = 0 ] || wait_for 120 "machine 0 asking for backups before the deposit" grep -q "BACKUPS FIRST" "$dir/0/log"
 pay "$dir/0/.charon/deposit-data.json"
 
 attests() {

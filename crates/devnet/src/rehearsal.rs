@@ -34,6 +34,15 @@ pub async fn send(chain: SocketAddr, transaction: &Transaction) -> Result<(), Er
     ask(chain, |client| client.post(format!("http://{chain}/rehearsal/transaction")).json(transaction)).await
 }
 
+/// Has the chain's next block slash the validator with this index.
+///
+/// # Errors
+/// [`Error::Rehearsal`]: no such chain answers, or it has no such active validator.
+pub async fn slash(chain: SocketAddr, validator: u64) -> Result<(), Error> {
+    let validator = eth::ValidatorIndex(validator);
+    ask(chain, |client| client.post(format!("http://{chain}/rehearsal/slashing")).json(&validator)).await
+}
+
 /// What the chain has seen so far.
 ///
 /// # Errors

@@ -62,6 +62,11 @@ impl Brake {
         &self.record
     }
 
+    /// The validators that this node knows to be slashed. One may come more than once.
+    pub(crate) fn slashed(&self) -> impl Iterator<Item = ValidatorIndex> {
+        self.seen.iter().chain(&self.record.slashed).copied()
+    }
+
     /// What this node tells its peers. An engaged brake is evidence too: it outlasts the time for which the chain shows the validator as
     /// active, and an honest operator was among those that engaged it.
     pub(crate) fn report(&self) -> BTreeSet<ValidatorIndex> {

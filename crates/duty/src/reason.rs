@@ -139,6 +139,8 @@ pub enum Reason {
     LeaderDidNotPublish,
     /// Another node was to publish the decided block, and the local beacon nodes cannot show whether it has.
     PublicationUnseen,
+    /// The validator is slashed.
+    ValidatorSlashed,
 }
 
 /// The steps of a duty, in order. A missed duty stopped at one of these steps.
@@ -180,7 +182,7 @@ impl Step {
 
 impl Reason {
     /// Every reason, in the order of the operator's handbook.
-    pub const ALL: [Reason; 65] = [
+    pub const ALL: [Reason; 66] = [
         Reason::NotOurDuty,
         Reason::TooEarly,
         Reason::Expired,
@@ -246,6 +248,7 @@ impl Reason {
         Reason::HeadOptimistic,
         Reason::LeaderDidNotPublish,
         Reason::PublicationUnseen,
+        Reason::ValidatorSlashed,
     ];
 
     /// The code, stable across versions.
@@ -304,6 +307,7 @@ impl Reason {
             | Reason::LedgerUnwitnessed
             | Reason::RunTwice
             | Reason::Brake
+            | Reason::ValidatorSlashed
             | Reason::SharesExpired => Step::Permit,
             Reason::ValidatorClientSilent
             | Reason::WrongSignature
@@ -342,6 +346,7 @@ impl Reason {
                 | Reason::DecidedLate
                 | Reason::LeaderDidNotPublish
                 | Reason::PublicationUnseen
+                | Reason::ValidatorSlashed
         )
     }
 
@@ -383,11 +388,24 @@ mod tests {
     }
 
     #[test]
+    fn only_answers_to_a_validator_client_name_one() {
+        let naming = Reason::ALL.into_iter().filter(|reason| reason.text().contains("validator client"));
+        let answers = [
+            Reason::NotOurDuty,
+            Reason::TooEarly,
+            Reason::NotTheDecidedValue,
+            Reason::TooManyRequests,
+            Reason::SelectionIncomplete,
+        ];
+        assert_eq!(Vec::from_iter(naming), answers, "a node that signs itself has none");
+    }
+
+    #[test]
     fn codes_are_distinct_and_complete() {
         let codes: std::collections::BTreeSet<_> = Reason::ALL.iter().map(|reason| reason.code()).collect();
         assert_eq!(codes.len(), Reason::ALL.len());
         assert!(Reason::ALL.iter().all(|reason| reason.text().ends_with('.')));
         assert!(Reason::ALL.windows(2).all(|pair| pair[0] < pair[1]), "each variant is listed, in order");
-        assert_eq!(Reason::PublicationUnseen as usize + 1, Reason::ALL.len());
+        assert_eq!(Reason::ValidatorSlashed as usize + 1, Reason::ALL.len());
     }
 }

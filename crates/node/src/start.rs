@@ -113,6 +113,7 @@ async fn start_and_run(
         if let Some(keystores) = setup.keystores.as_ref().filter(|_| first_start.is_far(&known.spec)) {
             tokio::task::block_in_place(|| keystores.open_ahead());
         }
+        setup.monitoring.show_begin(first_start.time(&known.spec));
         first_start.wait(&known.spec, &shutdown).await;
         if shutdown.is_cancelled() {
             return Ok(registrations.require_valid()?);

@@ -144,6 +144,13 @@ pub async fn check(config: &Config) -> Vec<Finding> {
     findings.extend(node.iter().flat_map(|node| cluster_beacon_nodes::findings(&node.status.beacon_nodes)));
     findings.extend(builders::check(config, node).await);
     findings.extend(signers::check(config, &membership, spec.as_ref()).await);
+    // Such a node has opened no port and met no peer yet.
+    if node.is_some_and(|node| node.is(Readiness::SharesPending))
+        && let Some(title) = telemetry::starting::fetch_title(config.monitoring_address).await
+    {
+        findings.push(Finding::new("verdict", Verdict::Starting, title));
+        return findings;
+    }
     findings.push(network::port(config, node));
     let (peers, round_trip) = network::peers(config, &membership, node).await;
     findings.extend(peers);

@@ -86,12 +86,13 @@ impl ClusterView {
         Some((positions.map(OperatorName::at).collect(), self.genesis_time.saturating_add(ms / 1_000)))
     }
 
-    /// The operators that are not known to have a backup of their key shares of this lock.
-    pub fn without_backup(&self, lock: &Lock) -> Vec<OperatorName> {
-        let lacks = |(_, peer): &(usize, &Peer)| {
-            peer.lock_hash != Some(lock.lock_hash) || peer.has_backup != Some(true)
+    /// The operators whose nodes report that they have no backup of their key shares of this lock (`Some(false)`), or tell nothing of one
+    /// (`None`).
+    pub fn with_backup(&self, lock: &Lock, told: Option<bool>) -> Vec<OperatorName> {
+        let fits = |(_, peer): &(usize, &Peer)| {
+            peer.has_backup.filter(|_| peer.lock_hash == Some(lock.lock_hash)) == told
         };
-        self.peers.iter().enumerate().filter(lacks).map(|(position, _)| OperatorName::at(position)).collect()
+        self.peers.iter().enumerate().filter(fits).map(|(position, _)| OperatorName::at(position)).collect()
     }
 
     /// Asks each beacon node by itself, so that a head is never taken from one and the deposits from another.

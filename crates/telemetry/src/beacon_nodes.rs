@@ -9,6 +9,9 @@ use duty::beacon_nodes::{
 use eth::Checkpoint;
 use qbft::PeerIndex;
 
+pub(crate) const NO_HARM: &str = "No bug in one client can stop this cluster or bind it to a wrong fork.";
+pub(crate) const NO_WRONG_FORK: &str = "No bug in one client can bind this cluster to a wrong fork.";
+
 /// What a split asks of an operator.
 pub const SPLIT_ADVICE: &str = "Read docs/operate/chain-trouble.md before you change anything.";
 
@@ -120,11 +123,9 @@ pub fn exposure(overview: &Overview, name: impl Fn(PeerIndex) -> String) -> Vec<
     }
     lines.extend(is_change_advised.then(|| SECOND_BEACON_NODE.to_owned()));
     let conclusion = match (exposure.harm(), exposure.unknown.is_empty()) {
-        (Harm::Nothing, true) => {
-            Some("No bug in one client can stop this cluster or bind it to a wrong fork.")
-        }
+        (Harm::Nothing, true) => Some(NO_HARM),
         (Harm::Nothing, false) => Some("What a bug in one client can do to this cluster is not known."),
-        (Harm::Stop, true) => Some("No bug in one client can bind this cluster to a wrong fork."),
+        (Harm::Stop, true) => Some(NO_WRONG_FORK),
         (Harm::Stop, false) => {
             Some("Whether a bug in one client can bind this cluster to a wrong fork is not known.")
         }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use beacon::api::{Validator, ValidatorStatus};
 use duty::{Duty, DutyKind, EpochDuties, Input, Notice, Seat, Time};
-use eth::{Epoch, Slot, Spec, ValidatorIndex};
+use eth::{Epoch, PublicKeyBytes, Slot, Spec, ValidatorIndex};
 use parking_lot::{Mutex, MutexGuard};
 use qbft::PeerIndex;
 use serde::Serialize;
@@ -46,6 +46,10 @@ pub(crate) struct Known {
     pub(crate) validators: Arc<Vec<Validator>>,
     /// Whether a beacon node has told which validators are on the chain.
     pub(crate) are_validators_told: bool,
+    /// The keys of those that are slashed.
+    pub(crate) slashed: BTreeSet<PublicKeyBytes>,
+    /// The validators whose slashing the operator has acknowledged.
+    pub(crate) acknowledged: BTreeSet<ValidatorIndex>,
     pub(crate) connected: BTreeSet<PeerIndex>,
 }
 
@@ -95,6 +99,9 @@ pub(crate) struct Steps {
     pub(crate) published: Option<i64>,
     /// How many signatures it needs: one for each validator, or for each of its subcommittees.
     pub(crate) expected: usize,
+    /// How many of these belong to slashed validators, for which nobody signs.
+    #[serde(skip)]
+    pub(crate) slashed: usize,
     /// How many a beacon node accepted.
     pub(crate) done: usize,
     /// The seats of those signatures. A signature may be found on the chain first, and then be published by this node too.
@@ -206,7 +213,13 @@ impl History {
     pub fn noticed(&self, notice: &Notice, me: PeerIndex, now: Time, spec: &Spec) {
         self.journal.noticed(notice, me, spec.slot_at_ns(now.0), spec);
         match notice {
-            Notice::Expected { duty, .. } => self.step(*duty, now, spec, |steps, _| steps.expected += 1),
+            Notice::Expected { duty, key } => {
+                let is_slashed = self.known().slashed.contains(&key.0);
+                self.step(*duty, now, spec, |steps, _| {
+                    steps.expected += 1;
+                    steps.slashed += usize::from(is_slashed);
+                });
+            }
             Notice::Decided { duty, round, leader, .. } => self.step(*duty, now, spec, |steps, at| {
                 steps.decided.get_or_insert(at);
                 steps.round = Some(round.number());
@@ -267,7 +280,14 @@ impl History {
     /// Takes the cluster's validators on the chain.
     pub fn set_validators(&self, validators: Arc<Vec<Validator>>) {
         let mut known = self.known();
+        known.slashed = validators.iter().filter(|it| it.status.is_slashed()).map(|it| it.pubkey).collect();
         (known.validators, known.are_validators_told) = (validators, true);
+        self.changed();
+    }
+
+    /// Takes the validators whose slashing the operator has acknowledged.
+    pub fn set_acknowledged(&self, validators: BTreeSet<ValidatorIndex>) {
+        self.known().acknowledged = validators;
         self.changed();
     }
 

@@ -37,6 +37,7 @@ pub mod node_status;
 pub mod notices;
 pub mod panics;
 pub mod protocol;
+pub mod starting;
 pub mod status;
 pub mod usage;
 mod verdict;

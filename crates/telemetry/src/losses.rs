@@ -89,10 +89,7 @@ pub(crate) fn losses(facts: &Facts, after: Slot) -> impl Iterator<Item = Loss> {
         (lost.len() >= rule.lost && latest.iter().take(rule.recent).any(|tally| is_lost(&tally))).then(|| {
             Loss {
                 rule,
-                cause: lost
-                    .iter()
-                    .find_map(|tally| cause(tally, rule.kind, facts))
-                    .unwrap_or(lost[0].last_step),
+                cause: lost.iter().find_map(|tally| cause(tally, rule.kind)).unwrap_or(lost[0].last_step),
             }
         })
     })
@@ -104,7 +101,7 @@ pub(crate) fn is_missed(tally: &Tally) -> bool {
 }
 
 /// Why signatures of a duty were lost. The engine names a reason only when the duty expires.
-pub(crate) fn cause(tally: &Tally, kind: DutyKind, _facts: &Facts) -> Option<&'static str> {
+pub(crate) fn cause(tally: &Tally, kind: DutyKind) -> Option<&'static str> {
     let named = Reason::ALL.iter().find(|reason| Some(reason.code()) == tally.reason);
     let outage = tally.is_in_outage.then_some(TOO_FEW_NODES);
     outage.or(named.map(|reason| reason.text_for(kind))).or(tally.is_left_out.then_some(LEFT_OUT))

@@ -23,6 +23,7 @@ use tower::ServiceExt as _;
 
 use crate::health::HealthChecks;
 use crate::metrics::{Identity, Metrics};
+use crate::starting;
 use crate::status::{BETWEEN_LOOKS, Readiness, Status};
 use crate::verdict::Verdict;
 
@@ -33,6 +34,7 @@ const ASK_AGAIN_AFTER: u64 = 5;
 /// The server at the monitoring address. It starts before the node has a beacon node, and gets the node's pages later.
 pub struct Endpoint {
     pages: Arc<Mutex<Router>>,
+    begin: starting::Begin,
     shutdown: CancellationToken,
     task: JoinHandle<()>,
 }
@@ -48,7 +50,8 @@ impl Endpoint {
         shutdown: CancellationToken,
     ) -> Endpoint {
         let registry = Arc::new(registry);
-        let first = Router::new()
+        let begin = starting::Begin::default();
+        let first = starting::routes(readiness, &begin)
             .route("/metrics", get(move || async move { page(&registry) }))
             .route("/livez", get(|| async { "ok" }))
             .route("/readyz", get(move || async move { (status_code(readiness), readiness.text()) }));
@@ -68,7 +71,12 @@ impl Endpoint {
                 tracing::error!(topic = "monitor", %error, "the monitoring endpoint stopped");
             }
         });
-        Endpoint { pages, shutdown, task }
+        Endpoint { pages, begin, shutdown, task }
+    }
+
+    /// Shows that the node only waits for its key shares, which begin at this Unix time.
+    pub fn show_begin(&self, time: u64) {
+        *self.begin.lock() = Some(cluster::utc_time(time));
     }
 
     /// Watches the peers and makes the health checks of the running node until the shutdown.

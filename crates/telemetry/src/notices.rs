@@ -18,7 +18,7 @@ pub use start::{at_switch, since_start};
 
 /// In place of the advice for validator clients, if the node signs itself.
 const OWN_SELECTION_MISSING: &str = "Nothing signed this selection. The node may still have been decrypting its keystores, or a remote \
-    signer did not answer: see the log. A validator client that signs beside them needs its distributed mode.";
+    signer did not answer: see the log. Another program that signs beside them needs its distributed mode.";
 
 /// Rounds whose timeout or skipping is logged as information. Later ones are only logged for debugging.
 const TOLD_ROUNDS: u64 = 4;
@@ -52,6 +52,12 @@ pub fn log(
             );
         }
         Notice::Brake(slashed) => tracing::error!(topic = "ledger", "{}", crate::status::brake_text(slashed)),
+        // A slashing is logged once, when the chain shows it.
+        Notice::SigningRefused { duty, refusal: Refusal::ValidatorSlashed, .. }
+        | Notice::ValueRefused { duty, refusal: Some(Refusal::ValidatorSlashed), .. }
+        | Notice::Over(DutyReport { duty, missed: Some(Reason::ValidatorSlashed), .. }) => {
+            tracing::debug!(topic = "ledger", %duty, "nothing is signed for a slashed validator");
+        }
         Notice::BlockChosen { duty, leader } => {
             tracing::debug!(topic = "qbft", %duty, leader = peer_name(*leader), "this leader has chosen the decided block");
         }
@@ -159,7 +165,7 @@ pub fn log(
             tracing::debug!(topic = "parsigdb", %duty, operator = share.number() - 1, count, "received partial signatures");
         }
         Notice::HeadsDiffered { duty, heads } => {
-            tracing::info!(topic = "tracker", %duty, heads, "validator clients signed different head blocks");
+            tracing::info!(topic = "tracker", %duty, heads, "the nodes signed different head blocks");
         }
         Notice::Undecided(duty) => {
             tracing::debug!(topic = "qbft", %duty, "the duty is over without a decision")

@@ -381,9 +381,10 @@ impl Status {
         Arc::clone(&self.validators.lock())
     }
 
-    /// Replaces the validators that are slashed on the chain.
-    pub fn set_slashed(&self, validators: impl IntoIterator<Item = ValidatorIndex>) {
-        *self.slashed.lock() = validators.into_iter().collect();
+    /// Replaces the validators that are slashed on the chain, and returns whether they are other ones.
+    pub fn set_slashed(&self, validators: impl IntoIterator<Item = ValidatorIndex>) -> bool {
+        let validators: BTreeSet<_> = validators.into_iter().collect();
+        std::mem::replace(&mut *self.slashed.lock(), validators.clone()) != validators
     }
 
     /// Replaces the slashed validators that hold the brake.

@@ -1,6 +1,8 @@
 //! Whether the validators are safe and earning, and how many more failures the cluster survives. The dashboard, `status`, `check`
 //! and the alerts all take it from [`Verdict::of`], which is pure.
 
+#[cfg(test)]
+mod consistency;
 mod facts;
 mod stages;
 #[cfg(test)]
@@ -63,6 +65,16 @@ pub(crate) enum ClusterState {
     Working,
     /// This node is not ready, or the cluster stands still.
     Stopped,
+}
+
+/// What the restart of one node does to the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Restart {
+    Survived,
+    /// It stops the cluster, because other nodes are missing.
+    Stops,
+    /// The cluster needs all its nodes, so there is no better time than between two duties.
+    AlwaysStops,
 }
 
 /// How far the cluster is from standing still.
@@ -193,6 +205,17 @@ impl Verdict {
         lines.retain(|line| *line != title);
         let (advice, detail) = (advice(facts, &troubles), detail(facts));
         Verdict { level, state, title, facts: lines, advice, detail, is_working, margin, nodes, troubles }
+    }
+
+    /// What a restart of this node would do to the cluster. `None` while no duty succeeds.
+    pub(crate) fn restart(&self, me: usize) -> Option<Restart> {
+        let Margin { nodes, able, needed, .. } = self.margin;
+        let others = able - usize::from(self.nodes.get(me).is_some_and(|node| node.state == NodeState::Able));
+        self.is_working.then_some(match () {
+            () if others >= needed => Restart::Survived,
+            () if able == nodes => Restart::AlwaysStops,
+            () => Restart::Stops,
+        })
     }
 
     /// Whether the cluster lacks nodes that will not come by themselves.

@@ -29,6 +29,9 @@ pub enum Failure {
     /// No beacon node has told the head in time.
     #[error("no beacon node has told the head of the chain in time: check that they run")]
     NoHead,
+    /// The signer was asked when the time was over already.
+    #[error("the steps before signing took until the end of the slot, so the signer had no time")]
+    NoTimeLeft,
     /// The node's answer does not belong to the duty.
     #[error("the node answers with {0}")]
     OtherDuty(String),
@@ -50,6 +53,14 @@ impl From<ApiError> for Failure {
 }
 
 impl Failure {
+    /// The signer's error, unless it is only that the signer was asked too late.
+    pub(crate) fn of_signer(error: SignerError, had_time: bool) -> Failure {
+        match error {
+            SignerError::TimedOut { .. } if !had_time => Failure::NoTimeLeft,
+            error => error.into(),
+        }
+    }
+
     /// The reason as one word, for metrics and logs.
     pub fn code(&self) -> &'static str {
         match self {
@@ -59,6 +70,7 @@ impl Failure {
             Failure::Ledger(_) => "ledger_refused",
             Failure::HeadOptimistic => Reason::HeadOptimistic.code(),
             Failure::NoHead => Reason::BeaconNodeSilent.code(),
+            Failure::NoTimeLeft => Reason::Expired.code(),
             Failure::OtherDuty(_) => "other_duty",
         }
     }

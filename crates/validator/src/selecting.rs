@@ -87,7 +87,9 @@ impl<N: Node> Client<N> {
             (duty.pubkey, Signed::CommitteeSelection { slot: duty.slot, validator: duty.validator_index })
         };
         let signing = turn.lock().await;
-        let signed = self.sign(self.parts.spec.first_slot(epoch), duties.iter().map(message)).await;
+        // The node may learn the duties in the middle of their epoch, as after a start.
+        let due = self.parts.spec.first_slot(epoch).max(self.next_slot());
+        let signed = self.sign(due, duties.iter().map(message)).await;
         drop(signing);
         let selection = |(position, selection_proof): (usize, SignatureBytes)| {
             let AttesterDuty { validator_index, slot, .. } = duties[position];

@@ -35,11 +35,12 @@ impl<N: Node> Client<N> {
         let messages = messages.into_iter().map(|(pubkey, message)| (GroupKey(pubkey), message.into()));
         let order = SigningOrder::unslashable(messages, &self.parts.spec, self.end_of(slot));
         let order = order.expect("nothing is signed here that needs a permit or consent");
+        let had_time = slot >= self.slot_now();
         let signatures = self.parts.signer.sign(order).await;
         let good = |(position, signature): (usize, Result<SignatureBytes, SignerError>)| match signature {
             Ok(signature) => Some((position, signature)),
             Err(why) => {
-                report(slot, &why.into());
+                report(slot, &Failure::of_signer(why, had_time));
                 None
             }
         };
@@ -62,11 +63,11 @@ impl<N: Node> Client<N> {
         }
         let order = SigningOrder::permitted(permit, messages, self.end_of(duty.slot));
         let keys: Vec<PublicKeyBytes> = order.messages().iter().map(|message| message.key().0).collect();
-        let mut signed = Vec::with_capacity(keys.len());
+        let (mut signed, had_time) = (Vec::with_capacity(keys.len()), duty.slot >= self.slot_now());
         for (key, signature) in keys.into_iter().zip(self.parts.signer.sign(order).await) {
             match signature {
                 Ok(signature) => signed.push((key, signature)),
-                Err(why) => report(duty.slot, &why.into()),
+                Err(why) => report(duty.slot, &Failure::of_signer(why, had_time)),
             }
         }
         Ok(signed)
@@ -82,5 +83,9 @@ impl<N: Node> Client<N> {
 
 /// Logs a failure that concerns a part of a slot's validators.
 pub(crate) fn report(slot: Slot, why: &Failure) {
+    // The node logs a slashing once.
+    if matches!(why, Failure::Ledger(Refusal::ValidatorSlashed)) {
+        return;
+    }
     tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "a validator's part of a duty was not signed");
 }

@@ -1,5 +1,6 @@
 //! Finds out what delayed a missed duty. The result affects only the reason that is reported.
 
+use eth::Slot;
 use qbft::{PeerIndex, Time};
 
 use super::{Engine, share_of};
@@ -81,11 +82,13 @@ impl Engine {
         fetched.0 - asked.0 >= (deadline.0 - due.0) / 2 && (has_quorum || fetched >= deadline)
     }
 
-    /// Whether the ledger was slow, and left the validator client too little time.
+    /// Whether the ledger was slow, and left the signer too little time. Signers give up with the duty's slot.
     fn is_permit_late(&self, duty: Duty, times: Times) -> bool {
         let signing_ns = self.window.slot_ns() / SIGNING_PART;
+        let gives_up =
+            self.window.answer_by(duty).min(self.window.slot_start(Slot(duty.slot.0.saturating_add(1))));
         times.permit_asked.zip(times.permitted).is_some_and(|(asked, permitted)| {
-            permitted.0 - asked.0 >= signing_ns && permitted.0 >= self.window.answer_by(duty).0 - signing_ns
+            permitted.0 - asked.0 >= signing_ns && permitted.0 >= gives_up.0 - signing_ns
         })
     }
 

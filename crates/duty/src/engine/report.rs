@@ -19,8 +19,13 @@ impl Engine {
             out.push(Output::Notice(Notice::HeadsDiffered { duty, heads }));
         }
         let mut missed = BTreeSet::new();
+        let slashed: BTreeSet<_> =
+            self.brake.slashed().filter_map(|index| self.schedule.key_of(index)).collect();
         for (seat, _) in state.expected().filter(|(_, done)| !done) {
-            let cause = miss_cause(duty, Some(seat), Some(state), self.progress(duty, state, seat));
+            let cause = match slashed.contains(&seat.key) {
+                true => Reason::ValidatorSlashed.into(),
+                false => miss_cause(duty, Some(seat), Some(state), self.progress(duty, state, seat)),
+            };
             missed.insert(cause.reason);
             out.push(self.report(duty, state, *seat, Some(cause)));
         }

@@ -32,8 +32,8 @@ impl Reason {
             ),
             Reason::RandaoIncomplete => (
                 "randao_incomplete",
-                "Fewer partial RANDAO reveals than the threshold arrived, so no block could be asked for. Check that \
-                 enough peers' validator clients are running.",
+                "Fewer partial RANDAO reveals than the threshold arrived, so no block could be asked for. Check that enough peers \
+                 run and sign.",
             ),
             Reason::LedgerRefused => (
                 "ledger_refused",
@@ -47,9 +47,8 @@ impl Reason {
             ),
             Reason::ValidatorClientSilent => (
                 "validator_client_silent",
-                "The cluster decided, but this node's validator client did not sign. Check that it runs, that it is \
-                 pointed at this node and that it holds this node's key shares. If the node signs by itself or with a \
-                 remote signer, /readyz and the log have the cause.",
+                "The cluster decided, but nothing signed with this node's key share. The log and /readyz name the signer and the \
+                 cause. Check that it runs, that it reaches this node, and that it holds this node's key shares.",
             ),
             Reason::PartialsMissing => (
                 "partials_missing",
@@ -62,8 +61,8 @@ impl Reason {
             ),
             Reason::WrongSignature => (
                 "wrong_signature",
-                "The signature is not by this node's share of the validator's key. Check that the validator client \
-                 holds the shares of this node and no others, and that it is on the right network.",
+                "The signature is not by this node's share of the validator's key. Check that the signer holds the shares of this \
+                 node and no others, and that it is on the right network.",
             ),
             Reason::NotTheDecidedValue => (
                 "not_the_decided_value",
@@ -128,7 +127,7 @@ impl Reason {
             Reason::WrongFeeRecipient => (
                 "wrong_fee_recipient",
                 "A block or a proposer's preferences name another fee recipient than `phalanx fee-recipient list` shows. Check \
-                 the one set at the leader's beacon node, or for preferences in the validator client.",
+                 the one set at the leader's beacon node, or for preferences in the program that signs them.",
             ),
             Reason::LedgerRefusesValue => (
                 "would_be_slashable",
@@ -147,9 +146,8 @@ impl Reason {
             ),
             Reason::SelectionsMissing => (
                 "selections_missing",
-                "Fewer partial selection proofs than the threshold arrived, so nobody can tell who \
-                 aggregates. Check that enough peers run their validator clients with the switch for \
-                 distributed validators on.",
+                "Fewer partial selection proofs than the threshold arrived, so nobody can tell who aggregates. Check that enough \
+                 peers sign them: where another program signs for a peer, it needs its switch for distributed validators.",
             ),
             Reason::NotAnAggregator => {
                 ("not_an_aggregator", "The validator is not selected to aggregate in this slot.")
@@ -161,9 +159,8 @@ impl Reason {
             ),
             Reason::HeadsDiffer => (
                 "heads_differ",
-                "Enough validator clients signed a sync committee message, but not for the same head \
-                 block. It happens when a block is late; if it happens often, one of the beacon nodes \
-                 lags.",
+                "Enough nodes signed a sync committee message, but not for the same head block. It happens when a block is late; \
+                 if it happens often, one of the beacon nodes lags.",
             ),
             Reason::SyncMessageIncomplete => (
                 "sync_message_incomplete",
@@ -187,8 +184,7 @@ impl Reason {
             ),
             Reason::SignedOtherwise => (
                 "signed_otherwise",
-                "This node's share has signed something else for the same duty before. Do not run two \
-                 validator clients with the same keys.",
+                "This node's share has signed something else for the same duty before. Let only one program sign with its keys.",
             ),
             Reason::BuilderNotWanted => (
                 "builder_not_wanted",
@@ -314,6 +310,10 @@ impl Reason {
                 "publication_unseen",
                 "The cluster signed a block that another node publishes, and this node's beacon nodes are down or behind, so it has not \
                  seen the block. It is probably on the chain. Check this node's beacon nodes.",
+            ),
+            Reason::ValidatorSlashed => (
+                "validator_slashed",
+                "The validator is slashed, so no duty is done for it any more. The chain makes it exit by itself.",
             ),
         }
     }

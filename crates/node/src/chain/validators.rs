@@ -142,17 +142,18 @@ impl ChainClient {
     /// Stops the duties of validators that are slashed on the chain, and gives the brake its evidence.
     async fn stop_slashed(&self, validators: &[Validator]) {
         let slashed = validators.iter().filter(|validator| validator.status.is_slashed());
-        self.config.status.set_slashed(slashed.clone().map(|validator| validator.index));
+        let is_news = self.config.status.set_slashed(slashed.clone().map(|validator| validator.index));
         self.state.slashings.recent.send_replace(self.state.validator_query.recently_slashed(validators));
         let slashed: BTreeSet<GroupKey> = slashed.map(|validator| GroupKey(validator.pubkey)).collect();
         self.config.ledger.set_slashed(slashed.clone()).await;
         self.config.metrics.slashed(slashed.len());
-        if slashed.is_empty() {
+        if slashed.is_empty() || !is_news {
             return;
         }
         let named: Vec<String> = slashed.iter().take(3).map(GroupKey::to_string).collect();
         tracing::error!(
             topic = "ledger",
+            reason = duty::Reason::ValidatorSlashed.code(),
             validators = slashed.len(),
             first = named.join(" "),
             "validators of this cluster are slashed on the chain, and this node does no duty for them any more. Find out what else \

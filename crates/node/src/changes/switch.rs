@@ -90,12 +90,17 @@ impl FirstStart {
         left_ns / spec.slot_duration_ns() > spec.slots_per_epoch as i64
     }
 
+    /// The Unix time at which the key shares begin.
+    pub(crate) fn time(&self, spec: &Spec) -> u64 {
+        unix_time(spec, spec.first_slot(self.shares.first_epoch))
+    }
+
     /// Waits for the moment at which the other nodes switch, or for the shutdown.
     pub(crate) async fn wait(&self, spec: &Spec, shutdown: &CancellationToken) {
         let (epoch, moment) = (self.shares.first_epoch, self.shares.switch_time(spec).0);
         let left_ns = || moment.saturating_sub(Clock::new(spec.genesis.genesis_time).now().0);
         if left_ns() > spec.slot_duration_ns() {
-            let time = utc_time(unix_time(spec, spec.first_slot(epoch)));
+            let time = utc_time(self.time(spec));
             tracing::info!(
                 topic = "change",
                 "this node's key shares begin at {time}, with epoch {epoch}. Keep it running"

@@ -75,7 +75,10 @@ impl Runtime {
             }
             Output::FastForward(seen) => self.fast_forward_ledger(seen),
             Output::StoreWatermarks(memory) => drop(self.parts.peer_watermarks.send_replace(memory)),
-            Output::StoreBrake(record) => drop(self.parts.brake.send_replace(record)),
+            Output::StoreBrake(record) => {
+                self.parts.status.history.set_acknowledged(record.acknowledged.clone());
+                self.parts.brake.send_replace(record);
+            }
             Output::StoreSelections { from, set } => self.store_selections(from, &set),
             Output::DeleteMarker(Marker::AfterCharon) => {
                 ledger_setup::remove_charon_marker(&self.parts.ledger_file);

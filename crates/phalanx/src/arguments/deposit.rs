@@ -27,6 +27,9 @@ pub(crate) enum Deposit {
 /// Flags of `phalanx deposit check`.
 #[derive(Debug, Args)]
 pub(crate) struct DepositCheck {
+    /// Say what to pay although nodes report no backup, because their key shares are backed up in another way
+    #[arg(long)]
+    pub(crate) without_backups: bool,
     #[command(flatten)]
     pub(crate) running: super::shared::RunningNode,
     #[command(flatten)]

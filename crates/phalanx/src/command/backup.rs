@@ -67,6 +67,16 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
     );
     let directory = Path::new(".").join(&path).with_file_name("");
     ensure!(directory.is_dir(), "cannot write {}: its directory does not exist", path.display());
+    let home = sources.lock_file.canonicalize().ok().and_then(|lock| Some(lock.parent()?.to_owned()));
+    let is_home = |place: &Path| {
+        home.as_ref().is_some_and(|home| place.canonicalize().is_ok_and(|place| place.starts_with(home)))
+    };
+    if is_home(&directory) {
+        let why = format!("{} is in the node's own directory, and would be lost with it", path.display());
+        // A service or a container runs in that directory, and can write nowhere else.
+        ensure!(is_home(Path::new(".")), "no backup was made: {why}. Name a file elsewhere");
+        eprintln!("note: {}. Copy it to another machine now", terminal::one_line(&why));
+    }
     let passphrase = match &arguments.password_file {
         Some(file) => passphrase::accept_new(Passphrase::read(file)?)?,
         None => passphrase::choose_for("the backup", PASSWORD_FLAG)?,

@@ -6,6 +6,7 @@ use cluster::OperatorName;
 use cluster::words::count;
 use serde::Deserialize;
 use telemetry::node_status::{BeaconNodes, Change, Duty, NodeStatus, NodeVerdict, OperatorClients, Peer};
+use telemetry::starting;
 
 use crate::arguments::StatusOf;
 use crate::command::changes::before_first_epoch;
@@ -30,9 +31,18 @@ const MAX_CAUSES: usize = 6;
 /// Prints the state of a running node. The exit code is 0 if the node can do its duties.
 pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
     let address = arguments.running.monitoring_address;
-    let json: serde_json::Value = runtime()?.block_on(telemetry::fetch_status(address)).map_err(|error| {
-        before_first_epoch(&arguments.node).map_or_else(|| error.into(), anyhow::Error::msg)
-    })?;
+    let runtime = runtime()?;
+    let json: serde_json::Value = match runtime.block_on(telemetry::fetch_status(address)) {
+        Ok(json) => json,
+        Err(error) => match runtime.block_on(starting::fetch_title(address)) {
+            Some(title) => return waiting(&title, arguments.json),
+            None => {
+                return Err(
+                    before_first_epoch(&arguments.node).map_or_else(|| error.into(), anyhow::Error::msg)
+                );
+            }
+        },
+    };
     let status = NodeStatus::deserialize(&json)
         .map_err(|error| telemetry::Error::NoStatus { address, why: error.to_string() })?;
     match arguments.json {
@@ -42,6 +52,21 @@ pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
     // A node of an older release tells only whether it is ready.
     let is_working = status.verdict.is_working.unwrap_or(status.ready.is_ready);
     Ok(if is_working { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Prints the state of a node whose key shares have not begun.
+fn waiting(title: &str, as_json: bool) -> anyhow::Result<ExitCode> {
+    let verdict =
+        serde_json::json!({ "level": "poor", "state": "starting", "title": title, "is_working": false });
+    match as_json {
+        true => terminal::say(&serde_json::to_string_pretty(&serde_json::json!({ "verdict": verdict }))?)?,
+        false => terminal::say(&format!(
+            "{}\n\nWhat to do\n  {}",
+            terminal::one_line(title),
+            starting::NOTHING_TO_DO
+        ))?,
+    }
+    Ok(ExitCode::FAILURE)
 }
 
 /// The verdict, its facts and what to do. The details follow in the order of the dashboard. Whatever the node has written stays on its

@@ -295,6 +295,15 @@ impl Machines {
         assert!(said.contains("Make no deposit yet") && said.to_lowercase().contains(ADDRESS), "{said}");
     }
 
+    /// `phalanx backup` of a machine into this directory.
+    fn back_up(&self, machine: usize, into: &Path) -> Said {
+        let passphrase = self.place.path().join("passphrase");
+        fs::write(&passphrase, "a sample, and no secret").expect("written");
+        let mut backup = phalanx();
+        backup.arg("backup").arg(into).arg("--password-file").arg(passphrase);
+        finish(backup.arg("--data-dir").arg(self.data(machine)))
+    }
+
     /// `phalanx deposit check` on the first machine.
     fn check_deposits(&self, beacon_nodes: &str) -> Said {
         let mut check = phalanx();
@@ -323,6 +332,7 @@ fn only_deposits_that_the_chain_has_not_seen_are_asked_for() {
     let complete = beacon_node::start_with_queue(vec![active], queue.to_vec());
     let without_queue = beacon_node::start(beacon_node::HOODI);
     machines.beacon_node.clone_from(&empty);
+    (0..4).for_each(|machine| drop(machines.back_up(machine, machines.place.path()).well()));
     let _others = [1, 2, 3].map(|machine| Running::start(&mut machines.up(machine, &[])));
     let remaining = machines.data(0).join("remaining-deposits/deposit-data.json");
     let mut told = |beacon_node: String, flags: &[&str], end: &str| {
@@ -369,7 +379,12 @@ fn no_deposit_is_asked_for_that_could_be_lost() {
     let first = Terminal::start(&machines.up(0, &[]));
     first.shows("the node is running");
     refusal(&machines.beacon_node, "the node of operator 3 is not connected");
+    (1..4).for_each(|machine| drop(machines.back_up(machine, machines.place.path()).well()));
     let _others = [1, 2, 3].map(|machine| Running::start(&mut machines.up(machine, &[])));
+    assert!(!first.shows("--without-backups").contains("deposit-data"));
+    refusal(&machines.beacon_node, "None is known of operator 0.");
+    machines.back_up(0, &machines.data(0)).refused(&["in the node's own directory"]);
+    machines.back_up(0, machines.place.path()).well();
     first.shows("make the deposits now");
     assert!(machines.check_deposits(&machines.beacon_node).well().stdout.contains("node0/deposit-data.json"));
 

@@ -112,8 +112,23 @@ pub fn exit_forecast(facts: &Facts, keys: &[GroupKey]) -> Vec<String> {
     });
     let exits: Vec<_> = validators.iter().map(|validator| (*validator, last.unwrap_or(at_least))).collect();
     lines.extend(sync_committee_warning(facts, &exits));
+    lines.extend(validators.iter().filter_map(|target| consolidation_warning(facts, target)));
     lines.extend(payments(facts, &validators, last.ok_or(at_least)));
     lines
+}
+
+/// Says that other validators' stakes are on their way into this one.
+fn consolidation_warning(facts: &Facts, target: &Validator) -> Option<String> {
+    let sources = facts.consolidations.iter().flatten().filter(|(_, into)| **into == target.index);
+    let sources: Vec<_> = sources.map(|(source, _)| *source).collect();
+    (!sources.is_empty()).then(|| {
+        format!(
+            "Warning: a consolidation of {} into validator {} is pending. That stake leaves with this exit too, and comes on top of the \
+             amount below.",
+            named(sources.into_iter()),
+            target.index
+        )
+    })
 }
 
 /// Says until when validators that exit in these epochs may have sync committee duties, if that is later.

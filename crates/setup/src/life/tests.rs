@@ -237,6 +237,13 @@ fn an_exit_joins_the_queue_as_the_specification_says() {
     );
     scene.facts.consolidations = Some([(ValidatorIndex(50), ValidatorIndex(5))].into());
     assert!(scene.forecast(&[0]).contains("epoch 1005,"), "consolidations have a queue of their own");
+    assert!(!scene.forecast(&[0]).contains("consolidation"));
+    scene.facts.consolidations = Some([(ValidatorIndex(50), scene.validator(0).index)].into());
+    assert!(
+        scene.forecast(&[0]).contains("a consolidation of validator 50 into"),
+        "{}",
+        scene.forecast(&[0])
+    );
 }
 
 #[test]

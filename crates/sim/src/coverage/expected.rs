@@ -120,7 +120,7 @@ const fn of_reason(reason: Reason) -> [Expected; 7] {
         Reason::TooManyExits => [NOT, NOT, NOT, NOT, NOT, LONG, NOT],
         Reason::LedgerUnwitnessed => [NOT, NOT, NOT, NOT, YES, FEW, FEW],
         Reason::RunTwice => [NOT, NOT, NOT, NOT, FEW, FEW, FEW],
-        Reason::Brake => [NOT, NOT, NOT, NOT, FEW, FEW, FEW],
+        Reason::Brake | Reason::ValidatorSlashed => [NOT, NOT, NOT, NOT, FEW, FEW, FEW],
         Reason::SharesExpired => [HANDOVER, HANDOVER, NOT, NOT, HANDOVER, HANDOVER, HANDOVER],
         Reason::HeadUnknown => [YES, NOT, NOT, NOT, NOT, NOT, NOT],
         Reason::SelectionIncomplete => [NOT, NOT, NOT, NOT, NOT, YES, NOT],

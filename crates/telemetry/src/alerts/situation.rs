@@ -132,7 +132,7 @@ impl<'a> Situation<'a> {
         undecided.extend(facts.attestations.first().is_none_or(is_missed).then(|| VOTES.to_owned()));
         undecided.retain(|_| facts.active > 0);
 
-        let mut news = sources.earnings.map_or_else(Vec::new, paid_blocks);
+        let mut news = sources.earnings.map_or_else(Vec::new, |summary| paid_blocks(summary, &facts.blocks));
         news.extend(
             facts.blocks[..seen(&facts.blocks)].iter().filter_map(|block| seen_block(block, &sources)),
         );
@@ -293,15 +293,16 @@ fn lost_fee(fee: &Fee) -> Option<(u64, Alert)> {
     Some((fee.time, alert))
 }
 
-fn paid_blocks(summary: &Summary) -> Vec<(u64, Alert)> {
+fn paid_blocks(summary: &Summary, seen: &[Tally]) -> Vec<(u64, Alert)> {
     let alert = |proposal: &Proposal| {
         let eth = |gwei| eth_cut(gwei, 4);
         let mut details = Vec::new();
         let loss =
             summary.losses.iter().find(|loss| loss.duty == PaidDuty::Block && loss.slot == proposal.slot);
-        details.extend(
-            loss.filter(|_| proposal.is_missed).map(|loss| sentence(earnings::reason_text(&loss.reason))),
-        );
+        let is_in_outage = seen.iter().any(|block| block.slot.0 == proposal.slot && block.is_in_outage);
+        let why =
+            loss.map(|loss| if is_in_outage { TOO_FEW_NODES } else { earnings::reason_text(&loss.reason) });
+        details.extend(why.filter(|_| proposal.is_missed).map(sentence));
         details.extend(
             proposal
                 .consensus_gwei
@@ -316,14 +317,14 @@ fn paid_blocks(summary: &Summary) -> Vec<(u64, Alert)> {
 }
 
 /// A missed block is told when it has a reason and no doubt is left. A proposed one waits for its reward, until the next epoch is over.
-fn seen_block(tally: &Tally, Sources { facts, spec, slot, .. }: &Sources) -> Option<(u64, Alert)> {
+fn seen_block(tally: &Tally, Sources { spec, slot, .. }: &Sources) -> Option<(u64, Alert)> {
     let is_missed = tally.succeeded < tally.expected;
     let details = match is_missed {
         true if tally.reason == Some(Reason::StartedLate.code()) => return None,
         true if slot.0 < tally.slot.0 + BLOCK_DOUBT_SLOTS => return None,
         true if tally.is_in_outage => TOO_FEW_NODES.to_owned(),
         true => {
-            format!("{} `phalanx replay --missed` shows each step.", cause(tally, DutyKind::Proposer, facts)?)
+            format!("{} `phalanx replay --missed` shows each step.", cause(tally, DutyKind::Proposer)?)
         }
         false if spec.epoch_of(*slot).0 < spec.epoch_of(tally.slot).0 + 2 => return None,
         false => "The beacon node has not told its reward.".to_owned(),

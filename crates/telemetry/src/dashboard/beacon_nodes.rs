@@ -80,6 +80,13 @@ impl BeaconNodes {
             },
         })
     }
+
+    /// Takes back the promise that no bug can stop the cluster. It holds only while all nodes work.
+    pub(super) fn note_failed_nodes(&mut self) {
+        for line in self.exposure.lines.iter_mut().filter(|line| *line == words::NO_HARM) {
+            words::NO_WRONG_FORK.clone_into(line);
+        }
+    }
 }
 
 fn own((name, detail): (String, &EndpointDetail)) -> Own {

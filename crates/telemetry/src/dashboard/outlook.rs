@@ -4,6 +4,7 @@ use eth::{Epoch, Slot, Spec, ValidatorIndex};
 use serde::Serialize;
 
 use crate::history::{Known, Outcome};
+use crate::verdict::Restart;
 
 /// Slots that are searched for the next duty.
 const AHEAD: u64 = 64;
@@ -22,7 +23,7 @@ pub(super) struct Outlook {
 
 impl Outlook {
     /// While no duty succeeds, nothing is said of a restart: that it costs nothing would read like good news.
-    pub(super) fn of(known: &Known, slot: Slot, spec: &Spec, is_working: bool) -> Outlook {
+    pub(super) fn of(known: &Known, slot: Slot, spec: &Spec, restart: Option<Restart>) -> Outlook {
         let planned = known.planned.values().flat_map(|planned| planned.proposals.iter().copied());
         let mut proposals: Vec<_> = planned.filter(|(at, _)| *at > slot).collect();
         proposals.sort_unstable();
@@ -45,10 +46,15 @@ impl Outlook {
             }
             (now, _) => lines.push(format!("Validators in the sync committee: {now}")),
         }
-        let quiet_slots = quiet_slots(known, slot, spec);
-        lines.extend(is_working.then(|| match quiet_slots {
-            0 => "A restart now may cost a duty".to_owned(),
-            slots => format!("A restart now costs nothing for {}", time(slots)),
+        let quiet_slots = if restart == Some(Restart::Stops) { 0 } else { quiet_slots(known, slot, spec) };
+        lines.extend(restart.map(|restart| match (restart, quiet_slots) {
+            (Restart::Stops, _) => "Do not restart: the cluster would stop".to_owned(),
+            (Restart::AlwaysStops, 0) => "A restart stops this cluster, and now may cost a duty".to_owned(),
+            (Restart::AlwaysStops, slots) => {
+                format!("A restart stops this cluster, but no duty is due for {}", time(slots))
+            }
+            (Restart::Survived, 0) => "A restart now may cost a duty".to_owned(),
+            (Restart::Survived, slots) => format!("A restart now costs nothing for {}", time(slots)),
         }));
         Outlook { proposals, sync_members, quiet_slots, lines }
     }
@@ -113,7 +119,7 @@ mod tests {
             };
             history.happened(&Input::Resolved(duties), Time(0), &spec);
         };
-        let at = |slot| Outlook::of(&history.known(), Slot(slot), &spec, true);
+        let at = |slot| Outlook::of(&history.known(), Slot(slot), &spec, Some(Restart::Survived));
         tell(vec![PayloadMember { slot: Slot(20), key, validator: ValidatorIndex(1) }], DutyKind::Proposer);
         assert_eq!(at(5).quiet_slots, 0, "a proposal may be due");
         tell(Vec::new(), DutyKind::PayloadAttestation);
@@ -123,7 +129,9 @@ mod tests {
             "A restart now costs nothing for 2 minutes",
             "168 seconds are not 3 minutes"
         );
-        assert_eq!(Outlook::of(&history.known(), Slot(5), &spec, false).lines, ["No proposal is known"]);
+        assert_eq!(Outlook::of(&history.known(), Slot(5), &spec, None).lines, ["No proposal is known"]);
+        let needed = Outlook::of(&history.known(), Slot(5), &spec, Some(Restart::Stops));
+        assert_eq!((needed.quiet_slots, &*needed.lines[1]), (0, "Do not restart: the cluster would stop"));
         let duty = Duty::new(Slot(4), DutyKind::Attester);
         history.noticed(&Notice::Expected { duty, key }, qbft::PeerIndex(0), Time(0), &spec);
         assert_eq!(at(5).quiet_slots, 0, "the vote of the slot before is not published yet");

@@ -209,8 +209,11 @@ impl<'a> Snapshot<'a> {
         let is_shown = |duty: &DutyState| {
             duty.kind != DutyKind::ProposerPreferences.name() || duty.outcome == Outcome::Missed
         };
-        let next = Outlook::of(&known, slot, spec, verdict.is_working);
-        let beacon_nodes = BeaconNodes::of(status, &operators);
+        let next = Outlook::of(&known, slot, spec, verdict.restart(me));
+        let mut beacon_nodes = BeaconNodes::of(status, &operators);
+        if verdict.margin.able + verdict.margin.starting < verdict.margin.nodes {
+            beacon_nodes.iter_mut().for_each(BeaconNodes::note_failed_nodes);
+        }
         Snapshot {
             node: Node {
                 name: &identity.peer_name,

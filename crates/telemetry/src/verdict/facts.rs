@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use cluster::OperatorName;
 use duty::beacon_nodes::{BeaconReport, Condition};
-use duty::{DutyKind, Time};
+use duty::{DutyKind, Reason, Time};
 use earnings::{Fee, FeeOutcome};
 use eth::{Epoch, Slot, Spec};
 use qbft::PeerIndex;
@@ -56,6 +56,8 @@ pub(crate) struct Facts {
     pub(crate) validators: usize,
     pub(crate) active: usize,
     pub(crate) slashed: usize,
+    /// How many of these slashings the operator has acknowledged.
+    pub(crate) acknowledged: usize,
     /// Empty until a beacon node has told them.
     pub(crate) stages: Stages,
     /// The attestations of the last epochs that are over, by slot, the latest first.
@@ -218,6 +220,11 @@ impl Facts {
             validators: identity.validators,
             active: states.clone().filter(|status| status.is_active() && !status.is_slashed()).count(),
             slashed: states.filter(|status| status.is_slashed()).count(),
+            acknowledged: known
+                .validators
+                .iter()
+                .filter(|it| it.status.is_slashed() && known.acknowledged.contains(&it.index))
+                .count(),
             stages,
             attestations: by_kind.remove(&DutyKind::Attester).unwrap_or_default(),
             blocks: by_kind.remove(&DutyKind::Proposer).unwrap_or_default(),
@@ -287,17 +294,19 @@ fn best_condition(report: &Option<BeaconReport>) -> Option<Condition> {
 
 fn tallies(known: &Known, kind: DutyKind, now: Slot, is_in_outage: impl Fn(Slot) -> bool) -> Vec<Tally> {
     let ended = known.duties.iter().rev().filter(|(duty, steps)| {
-        duty.kind == kind && !matches!(steps.outcome(duty.slot, now), Outcome::Open | Outcome::None)
+        duty.kind == kind
+            && steps.slashed < steps.expected
+            && !matches!(steps.outcome(duty.slot, now), Outcome::Open | Outcome::None)
     });
     let tally = |(duty, steps): (&duty::Duty, &Steps)| Tally {
         slot: duty.slot,
-        succeeded: steps.succeeded(),
-        expected: steps.expected,
-        reason: steps.missed.first().copied(),
+        succeeded: steps.succeeded().min(steps.expected - steps.slashed),
+        expected: steps.expected - steps.slashed,
+        reason: steps.missed.iter().copied().find(|code| *code != Reason::ValidatorSlashed.code()),
         last_step: steps.last_step(kind),
         is_awaited: matches!(kind, DutyKind::Attester | DutyKind::SyncMessage)
-            && steps.done >= steps.expected
-            && steps.inclusion.included + steps.inclusion.left_out < steps.expected
+            && steps.done + steps.slashed >= steps.expected
+            && steps.inclusion.included + steps.inclusion.left_out < steps.done
             && now.0 <= duty.slot.0 + INCLUSION_SLOTS,
         is_left_out: steps.inclusion.left_out > 0,
         is_in_outage: is_in_outage(duty.slot),

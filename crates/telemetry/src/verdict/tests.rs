@@ -34,6 +34,7 @@ pub(crate) fn healthy(nodes: usize) -> Facts {
         validators: 1,
         active: 1,
         slashed: 0,
+        acknowledged: 0,
         stages: [(Stage::Active, None)].into_iter().collect(),
         attestations: vec![tally(9, 1)],
         blocks: Vec::new(),

@@ -91,15 +91,16 @@ fn trouble(key: Subject, level: Level, title: impl Into<String>, remedy: impl In
 }
 
 pub(super) fn brake(facts: &Facts) -> Option<Trouble> {
-    let title = "A slashing has stopped all attestations and blocks";
+    let title = "A slashing has stopped this node's attestations and blocks";
     (facts.readiness == Readiness::Brake)
         .then(|| trouble(Subject::Brake, Level::Wrong, title, sentence(&facts.explanation)))
 }
 
+/// A slashing that the operator has acknowledged is only a fact among the stages.
 pub(super) fn slashed(facts: &Facts) -> Option<Trouble> {
     let title = format!("{} of {} slashed", facts.slashed, count(facts.validators, "validator"));
     let remedy = "Find out with the other operators whether the validators' keys sign anywhere else, and stop that at once.";
-    (facts.slashed > 0).then(|| trouble(Subject::Slashed, Level::Wrong, title, remedy))
+    (facts.slashed > facts.acknowledged).then(|| trouble(Subject::Slashed, Level::Wrong, title, remedy))
 }
 
 /// If more peers differ than may fail, the outdated lock may well be this node's.
@@ -158,7 +159,7 @@ pub(super) fn peer(position: usize, node: &Node) -> Option<Trouble> {
         ),
         NodeState::NotSigning => (
             Subject::PeerSigning(position),
-            format!("Ask {operator} to check its log and its validator client."),
+            format!("Ask {operator} to check its log and whatever signs for its node."),
         ),
     };
     Some(trouble(key, Level::Poor, node.in_words(), remedy))

@@ -220,7 +220,8 @@ impl Parcels {
             .map(|peer| peer.index)
             .partition(|peer| receipts.get(peer).is_some_and(|kept| kept.contains(&label)));
         let mut text = format!(
-            "The parcel with which older backups restore the latest key shares is at {} of {}.",
+            "Your older backups {}. They need a sealed copy of the latest key shares, and this parcel is at {} of {}.",
+            if keeping.is_empty() { "may not work yet" } else { "still work" },
             keeping.len(),
             count(keeping.len() + lacking.len(), "peer")
         );

@@ -81,23 +81,39 @@ pub(in crate::command) fn advice_text(
     Ok(lines.join("\n"))
 }
 
-/// What comes before any text that allows a payment, if these operators are not known to have a backup. It is no obstacle, because other
-/// programs and remote signers have backups that no node can see.
+fn allows_payment(advised: &Result<Advice, Obstacle>) -> bool {
+    advised.as_ref().is_ok_and(Advice::asks_for_payment) || matches!(advised, Err(Obstacle::NoDeposit(_)))
+}
+
+/// What stands in place of any text that allows a payment, while the nodes of these operators report that they have no backup.
 pub(in crate::command) fn backups_first(
     advised: &Result<Advice, Obstacle>,
+    nodes: &[NodeState],
     lacking: &[OperatorName],
+) -> Option<String> {
+    (allows_payment(advised) && !lacking.is_empty()).then(|| {
+        format!(
+            "{}\nBACKUPS FIRST: pay nothing until every operator has a backup of its key shares, or failed disks can lose the validators' keys.\n\
+             None is known of {}. `phalanx backup` makes one, and `phalanx deposit check` sees it within a minute.\n\
+             If the key shares are backed up in another way, as in a remote signer, ask `phalanx deposit check --without-backups`.",
+            nodes_text(nodes),
+            setup::joining::listed(lacking)
+        )
+    })
+}
+
+/// What comes before any text that allows a payment, if the nodes of these operators tell nothing of backups, as other programs do.
+pub(in crate::command) fn untold_backups(
+    advised: &Result<Advice, Obstacle>,
+    untold: &[OperatorName],
 ) -> String {
-    let allows_payment = advised.as_ref().is_ok_and(Advice::asks_for_payment)
-        || matches!(advised, Err(Obstacle::NoDeposit(_)));
-    if lacking.is_empty() || !allows_payment {
-        return String::new();
+    match allows_payment(advised) && !untold.is_empty() {
+        true => format!(
+            "Before anybody pays, have {} confirm a backup of the key shares.\n",
+            setup::joining::listed(untold)
+        ),
+        false => String::new(),
     }
-    format!(
-        "BACKUPS FIRST: pay nothing until every operator has a backup of its key shares, or failed disks can lose the validators' keys.\n\
-         None is known of {}. `phalanx backup` makes one, and `phalanx deposit check` sees it within a minute.\n\
-         When all have one, this holds:\n\n",
-        setup::joining::listed(lacking)
-    )
 }
 
 /// Checks the withdrawal addresses of the validators that are to be paid. Another program or an earlier release may have made the lock.
@@ -398,15 +414,17 @@ mod tests {
         let unpaid = Advice { unpaid: vec![GroupKey(eth::PublicKeyBytes([1; 48]))], ..Advice::default() };
         let lacking = [1_u8, 3].map(OperatorName::at);
         for advised in [Ok(unpaid.clone()), Err(Obstacle::NoDeposit(Box::new(unpaid)))] {
-            let text = backups_first(&advised, &lacking);
+            let text = backups_first(&advised, &READY, &lacking).expect("a payment is withheld");
             assert!(
-                text.starts_with("BACKUPS FIRST: pay nothing") && text.contains("of operators 1 and 3."),
+                text.contains("BACKUPS FIRST: pay nothing") && text.contains("of operators 1 and 3."),
                 "{text}"
             );
-            assert_eq!(backups_first(&advised, &[]), "");
+            assert_eq!(backups_first(&advised, &READY, &[]), None);
+            assert!(untold_backups(&advised, &lacking).contains("have operators 1 and 3 confirm a backup"));
         }
         for advised in [Ok(Advice::default()), Err(Obstacle::TooFewNodes)] {
-            assert_eq!(backups_first(&advised, &lacking), "");
+            assert_eq!(backups_first(&advised, &READY, &lacking), None);
+            assert_eq!(untold_backups(&advised, &lacking), "");
         }
     }
 

@@ -40,11 +40,16 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
         runtime.block_on(terminal::asking_chain(view.observe_chain(&arguments.beacon.endpoints(), &lock)));
     let nodes = view.nodes(&lock);
     let advised = funding::advise(&lock, &nodes, &chain.observations);
+    let withheld = advice::backups_first(&advised, &nodes, &view.with_backup(&lock, Some(false)));
+    if let Some(text) = withheld.filter(|_| !arguments.without_backups) {
+        terminal::say(&text)?;
+        return Ok(ExitCode::FAILURE);
+    }
     let text = match &advised {
         Ok(advice) => advice::advice_text(advice, &lock, &nodes, &chain.problems, Reader::Asker, data)?,
         Err(obstacle) => advice::obstacle_text(obstacle, &nodes, &chain.problems),
     };
-    terminal::say(&(advice::backups_first(&advised, &view.without_backup(&lock)) + &text))?;
+    terminal::say(&(advice::untold_backups(&advised, &view.with_backup(&lock, None)) + &text))?;
     Ok(if advised.is_ok_and(|advice| advice.asks_for_payment()) {
         ExitCode::SUCCESS
     } else {

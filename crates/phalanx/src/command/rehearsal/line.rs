@@ -22,6 +22,9 @@ const OUTSIDE: [&[&str]; 9] = [
 const AWAITED: [Stage; 5] =
     [Stage::Activating, Stage::Active, Stage::Exiting, Stage::Exited, Stage::Withdrawn];
 
+const NAME_A_VALIDATOR: &str =
+    "name a validator by its index, as in `slash 8`: `phalanx validators` lists them";
+
 /// Operators are named by their numbers.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Line {
@@ -37,6 +40,8 @@ pub(super) enum Line {
     Log(u8),
     /// The reader's machine loses its disk.
     Lose,
+    /// Another signer gets the validator with this index slashed.
+    Slash(u64),
     /// Until the validators have this stage, or else for an epoch.
     Wait(Option<Stage>),
     Help,
@@ -56,6 +61,8 @@ impl Line {
             ["log"] => Line::Log(0),
             ["log", operator] => Line::Log(number(operator)?),
             ["lose"] => Line::Lose,
+            ["slash", index] => Line::Slash(index.parse().ok().context(NAME_A_VALIDATOR)?),
+            ["slash", ..] => bail!(NAME_A_VALIDATOR),
             ["wait"] => Line::Wait(None),
             ["wait", name] => Line::Wait(Some(stage(name)?)),
             ["help"] => Line::Help,

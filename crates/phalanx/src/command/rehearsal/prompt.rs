@@ -141,6 +141,13 @@ impl Prompt {
                     "Your node and its directory are gone. `phalanx restore FILE` brings them back from a backup.",
                 )
             }
+            Line::Slash(index) => {
+                self.scene.runtime.block_on(devnet::rehearsal::slash(self.scene.chain.address(), index))?;
+                terminal::say(&format!(
+                    "The next block slashes validator {index}. If it is the cluster's, the brake stops all nodes: `phalanx status` says \
+                     how each operator releases it, and `as N phalanx …` does that for the others."
+                ))
+            }
             Line::Wait(stage) => self.wait(stage),
         }
     }

@@ -21,6 +21,7 @@ as N phalanx …  the same on the machine of operator N
 stop N          switches off the node of operator N, who then approves nothing
 start N         starts it again; `phalanx up` starts your own
 lose            destroys your node and its directory, but not your backups
+slash N         has the chain slash the validator with the index N
 wait [STAGE]    waits for an epoch, or for a stage such as active or withdrawn
 log [N]         shows the end of a node's log
 help            shows this list

@@ -51,6 +51,7 @@ fn wait_for_advice(data: &Path, monitoring: SocketAddr, endpoints: &Endpoints) -
     let runtime = runtime()?;
     let lock = cluster_files::load_lock(&data.join(names::LOCK))?;
     let (mut pause, mut running_since, mut told) = (PAUSE, None, None);
+    let mut waits_for_backups = false;
     loop {
         std::thread::sleep(std::mem::replace(&mut pause, PAUSE));
         // The node does not answer while it waits for its beacon node, and says so in its log.
@@ -64,19 +65,29 @@ fn wait_for_advice(data: &Path, monitoring: SocketAddr, endpoints: &Endpoints) -
         if told == Some(discriminant(&Obstacle::TooFewNodes)) && !funding::has_enough_nodes(&lock, &nodes) {
             continue;
         }
+        let lacking = view.with_backup(&lock, Some(false));
+        if waits_for_backups && !lacking.is_empty() {
+            continue;
+        }
         let chain = runtime.block_on(view.observe_chain(endpoints, &lock));
         let advised = funding::advise(&lock, &nodes, &chain.observations);
-        let backups_first = advice::backups_first(&advised, &view.without_backup(&lock));
+        if let Some(text) = advice::backups_first(&advised, &nodes, &lacking) {
+            terminal::say(&text)?;
+            waits_for_backups = true;
+            continue;
+        }
+        let caution = advice::untold_backups(&advised, &view.with_backup(&lock, None));
         let obstacle = match advised {
             Ok(advice) => {
                 let reader =
                     if view.position() == Some(0) { Reader::FirstOperator } else { Reader::OtherOperator };
-                return Ok(backups_first
-                    + &advice::advice_text(&advice, &lock, &nodes, &chain.problems, reader, data)?);
+                return Ok(
+                    caution + &advice::advice_text(&advice, &lock, &nodes, &chain.problems, reader, data)?
+                );
             }
             Err(obstacle) => obstacle,
         };
-        let text = backups_first + &advice::obstacle_text(&obstacle, &nodes, &chain.problems);
+        let text = caution + &advice::obstacle_text(&obstacle, &nodes, &chain.problems);
         pause = match obstacle {
             Obstacle::ForeignCredentials(_) | Obstacle::Amounts(_) | Obstacle::NoDeposit(_) => {
                 return Ok(text);

@@ -36,7 +36,7 @@ fn a_slashing_stops_the_other_validator_also_after_a_restore_until_three_operato
     cluster.chain.slash(&index);
     nodes.iter_mut().for_each(|node| drop(node.wait_for(STOPPED)));
     let stopped_in = cluster.verdict()["epoch"].as_u64();
-    let status = cluster.status_with(1, "A slashing has stopped all attestations and blocks");
+    let status = cluster.status_with(1, "A slashing has stopped this node's attestations and blocks");
     assert!(status.contains(&format!("--slashed {index}`")) && !status.contains("failed nodes"), "{status}");
 
     wait_until(|| (0..4).all(|node| cluster.directory(node).join("brake.json").exists()));

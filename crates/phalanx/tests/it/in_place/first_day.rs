@@ -49,7 +49,9 @@ fn a_first_day_backup_signs_for_all_validators_after_three_changes_and_a_removed
 
     cluster.change(&[0, 1, 2, 3], &["validators", "1"], &mut nodes);
     let deposits = cluster.directory(0).join("remaining-deposits/deposit-data.json");
-    wait_until(|| cluster.at(0, &["deposit", "check"]).code == Some(0) && deposits.exists());
+    wait_until(|| {
+        cluster.at(0, &["deposit", "check", "--without-backups"]).code == Some(0) && deposits.exists()
+    });
     cluster.chain.pay(&deposits).well();
     let [mut first, removed, mut second, mut lost] = nodes;
     drop(removed);

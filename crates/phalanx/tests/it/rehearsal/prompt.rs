@@ -179,6 +179,12 @@ fn the_commands_of_the_page_lead_from_the_deposit_to_the_exit() {
     let [start, steps @ .., quit] = &lines[..] else { panic!("the page has no commands") };
     let mut reader = Reader::start(&format!("{start} --slot-ms 1000"));
     for step in steps {
+        if step.starts_with("phalanx deposit check") {
+            let has_backup = |peer: &Value| peer["has_backup"] == true;
+            reader.see("status", |status| {
+                status["peers"].as_array().is_some_and(|peers| peers.iter().all(has_backup))
+            });
+        }
         let shown = reader.succeed(step);
         let operators = |count: u64| move |status: &Value| status["verdict"]["margin"]["able"] == count;
         match step.split('#').next().unwrap_or_default().trim() {

@@ -127,7 +127,7 @@ fn the_brake_is_told_at_once_ends_no_other_trouble_and_hides_no_dead_peer() {
     assert_eq!(node.run(60), ["Operator 1 cannot do its duties"]);
     node.facts.readiness = Readiness::Brake;
     node.facts.nodes.iter_mut().for_each(|node| node.says_unable = true);
-    assert_eq!(node.run(10), ["A slashing has stopped all attestations and blocks"]);
+    assert_eq!(node.run(10), ["A slashing has stopped this node's attestations and blocks"]);
     assert_eq!(node.run(600), NOTHING);
     node.connect(&[2], false);
     assert_eq!(node.run(600), ["Operator 2 is not connected"]);

@@ -47,7 +47,7 @@ export function showWaiting() {
   byId("waiting").hidden = mine.length + others.length === 0 && status.verdict.advice.length > 0;
   byId("waiting").classList.toggle("due", mine.length > 0);
   fill("waiting",
-    mine.length > 0 ? [make("h2", "Waiting for you"), mine] : state("none", "Nothing waits for you."),
+    mine.length > 0 ? [make("h2", "Waiting for you"), mine] : status.verdict.advice.length === 0 && state("none", "Nothing waits for you."),
     others.length > 0 && [make("h3", "Other changes"), others]);
 }
 
@@ -60,16 +60,16 @@ export function showOperators() {
     const who = make("div.who", make("span.number", String(position)), make("div",
       make("p", make("strong", name), " ", make("span.faint", label), " ", peer.is_me && make("span.tag", "you")),
       faint(make("span", peer.program ?? "version unknown"), " ", make("span", clients.join(", ") || "clients unknown"))));
-    // What a node signed before it failed says nothing about now.
+    const month = status.earnings?.operators.find((it) => it.position === position);
+    const ofMonth = month?.attestations > 0 && faint(`${percent(month.signed, month.attestations)} in 30\u00a0days`);
+    // What a node signed just before it failed says nothing about now.
     if (node.state !== "able") {
       const last = status.duties.find((duty) => duty.signers.includes(position));
-      return [who, [state(NODE_LEVELS[node.state] ?? "wrong", node.text.replace(/^is /, "")), last && faint(`last signed ${second(timeOf(last.slot))}`)], make("td.figure", "–")];
+      return [who, [state(NODE_LEVELS[node.state] ?? "wrong", node.text.replace(/^is /, "")), last && faint(`last signed ${second(timeOf(last.slot))}`)], make("td.figure", "–", ofMonth)];
     }
-    const month = status.earnings?.operators.find((it) => it.position === position);
     return [who,
       [peer.trouble ? state("poor", peer.trouble) : state("good", "working"), peer.late > 0 && faint(`${percent(peer.late, peer.signed)} late`)],
-      make("td.figure", percent(peer.signed, peer.expected),
-        month?.attestations > 0 && faint(`${percent(month.signed, month.attestations)} in 30\u00a0days`))];
+      make("td.figure", percent(peer.signed, peer.expected), ofMonth)];
   };
   fill("peers", table(["Operator", "State", make("th.figure", "Signed")], status.peers.map(row)));
 }

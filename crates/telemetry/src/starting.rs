@@ -1,0 +1,59 @@
+//! What a node shows while it waits for its start, and has no dashboard yet.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::http::{StatusCode, header};
+use axum::response::Html;
+use axum::routing::get;
+use https::web;
+use parking_lot::Mutex;
+
+use crate::status::Readiness;
+use crate::verdict::sentence;
+
+/// Serves the title of a node that waits for its key shares to begin.
+const PATH: &str = "/starting";
+
+/// What such a node needs of its operator.
+pub const NOTHING_TO_DO: &str =
+    "Nothing. Keep the node running: it connects to its peers and signs by itself when its key shares begin.";
+
+const STYLE: &str = ":root{color-scheme:light dark}body{font:1rem/1.5 system-ui,sans-serif;max-width:44rem;margin:4rem auto;padding:0 1rem}";
+
+/// When the key shares begin, once a beacon node has told the chain's clock.
+pub(crate) type Begin = Arc<Mutex<Option<String>>>;
+
+pub(crate) fn routes(readiness: Readiness, begin: &Begin) -> Router {
+    let begin = Arc::clone(begin);
+    let title = move || begin.lock().as_ref().map(|time| format!("Starting: attests from {time}"));
+    let page = {
+        let title = title.clone();
+        move || {
+            let (title, advice) = match title() {
+                Some(title) => (title, NOTHING_TO_DO.to_owned()),
+                None if readiness.is_ready() => return Err(StatusCode::NOT_FOUND),
+                None => (
+                    "Starting: waits for a beacon node".to_owned(),
+                    sentence(Readiness::BeaconNodeDown.text()),
+                ),
+            };
+            let page = format!(
+                "<!doctype html><html lang=en><meta charset=utf-8><meta name=viewport content='width=device-width'>\
+                 <meta http-equiv=refresh content=5><title>Phalanx</title><style>{STYLE}</style>\
+                 <h1>{title}</h1><h2>What to do</h2><p>{advice}</p></html>"
+            );
+            Ok(([(header::CACHE_CONTROL, "no-store")], Html(page)))
+        }
+    };
+    Router::new()
+        .route("/", get(move || std::future::ready(page())))
+        .route(PATH, get(move || std::future::ready(title().ok_or(StatusCode::NOT_FOUND))))
+}
+
+/// The title of the node at this monitoring address, if it waits for its key shares to begin.
+pub async fn fetch_title(address: SocketAddr) -> Option<String> {
+    let title = String::from_utf8(web::get_at(address, PATH, 256).await.ok()?.to_vec()).ok()?;
+    title.starts_with("Starting: ").then_some(title)
+}
