@@ -5,14 +5,14 @@ mod rollback;
 mod start;
 
 use cluster::words::count;
-use duty::{DoppelgangerEnd, Duty, DutyKind, DutyReport, LeaderShare, Notice, Reason, SkipCause};
+use duty::{DoppelgangerEnd, Duty, DutyKind, DutyReport, LeaderShare, Notice, Reason, SkipCause, Step};
 use eth::Epoch;
 use qbft::{PeerIndex, Round};
 use slashing::{Handover, Refusal};
 
-pub use self::beacon_nodes::log_beacon_node;
+pub use self::beacon_nodes::{log_beacon_node, log_lasting_trouble};
 use crate::protocol::{self, leader_of};
-use crate::status::Status;
+use crate::status::{BeaconNode, Status};
 
 pub use start::{at_switch, since_start};
 
@@ -57,6 +57,13 @@ pub fn log(
         | Notice::ValueRefused { duty, refusal: Some(Refusal::ValidatorSlashed), .. }
         | Notice::Over(DutyReport { duty, missed: Some(Reason::ValidatorSlashed), .. }) => {
             tracing::debug!(topic = "ledger", %duty, "nothing is signed for a slashed validator");
+        }
+        // The outage has its own lines, and this node does not see meanwhile what its peers do without it.
+        Notice::Over(DutyReport { duty, missed: Some(reason), .. })
+        | Notice::ValueRefused { duty, reason, .. }
+            if status.state().beacon == BeaconNode::Down && reason.step() != Step::Permit =>
+        {
+            tracing::debug!(topic = "tracker", %duty, reason = reason.code(), "no beacon node answers, so this node has not done its part");
         }
         Notice::BlockChosen { duty, leader } => {
             tracing::debug!(topic = "qbft", %duty, leader = peer_name(*leader), "this leader has chosen the decided block");
@@ -355,6 +362,35 @@ mod tests {
         assert_eq!(level(DutyKind::SyncContribution, Reason::ThinAggregate), "INFO");
         assert_eq!(level(DutyKind::Aggregator, Reason::OmitsValidators), "INFO");
         assert_eq!(level(DutyKind::Attester, Reason::OmitsValidators), "WARN");
+    }
+
+    #[test]
+    fn an_outage_of_the_beacon_nodes_and_a_slashing_cause_no_line_for_each_duty() {
+        let lines = |beacon, reason| {
+            let (status, file) = (Status::new(0, Time(0)), tempfile::NamedTempFile::new().expect("a file"));
+            status.update(|state| state.beacon = beacon);
+            let (duty, key) = (
+                Duty::new(eth::Slot(5), DutyKind::Attester),
+                cluster::GroupKey(eth::PublicKeyBytes([7; 48])),
+            );
+            let over = DutyReport {
+                duty,
+                key,
+                missed: Some(reason),
+                refusal: None,
+                participants: Vec::new(),
+                absent: Vec::new(),
+            };
+            let lines = tracing_subscriber::fmt().with_writer(file.reopen().expect("a file")).finish();
+            tracing::subscriber::with_default(lines, || {
+                log(&Notice::Over(over), &status, |_| String::new(), |_| true)
+            });
+            std::fs::read_to_string(file.path()).expect("text").lines().count()
+        };
+        let up = BeaconNode::Up { syncing: false, behind: 0, peers: None };
+        assert_eq!([up, BeaconNode::Down].map(|beacon| lines(beacon, Reason::PublicationFailed)), [1, 0]);
+        assert_eq!(lines(BeaconNode::Down, Reason::LedgerRefused), 1, "that is another cause");
+        assert_eq!(lines(up, Reason::ValidatorSlashed), 0);
     }
 
     #[test]

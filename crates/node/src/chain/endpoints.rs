@@ -30,6 +30,17 @@ const BETWEEN_POLLS: Duration = Duration::from_secs(6);
 /// Epochs between two requests for the names of a beacon node's clients. An execution client can change without a reconnect.
 const BETWEEN_NAMES_EPOCHS: u32 = 16;
 
+/// The pause between two log lines about a beacon node that stays in trouble.
+const BETWEEN_REMINDERS: Duration = Duration::from_secs(600);
+
+/// A time in which a beacon node is not healthy.
+#[derive(Clone, Copy)]
+struct Outage {
+    since: Instant,
+    condition: Condition,
+    told_at: Instant,
+}
+
 /// What is known of the endpoints, by their positions.
 #[derive(Default)]
 pub(super) struct Findings {
@@ -38,6 +49,7 @@ pub(super) struct Findings {
     /// For those that are synced, the slot since which their polls have said so.
     synced_since: BTreeMap<usize, Slot>,
     peers: BTreeMap<usize, u64>,
+    outages: BTreeMap<usize, Outage>,
     overview: Arc<Overview>,
 }
 
@@ -109,6 +121,7 @@ impl ChainClient {
                 lacks_execution: told.is_optimistic || told.el_offline,
             });
             self.find(|findings| findings.note_status(position, told, self.current_slot()));
+            self.remind_of_outage(position);
             if inputs.send(Input::SyncStatus { source: id(position), status }).await.is_err() {
                 return;
             }
@@ -217,13 +230,34 @@ impl ChainClient {
         let is_unwell = !matches!(condition, Condition::Healthy | Condition::Idle);
         client.set_unwell(position, is_unwell);
         let problem = client.problem_at(position).filter(|_| is_unwell).map(|problem| problem.to_string());
-        let detail = self.state.endpoints.lock().overview.local.get(position).copied();
+        let (mut findings, now) = (self.state.endpoints.lock(), Instant::now());
+        let since = findings.outages.remove(&position).map(|outage| outage.since);
+        let outage = Outage { since: since.unwrap_or(now), condition, told_at: now };
+        findings.outages.extend(is_unwell.then_some((position, outage)));
+        let detail = findings.overview.local.get(position).copied();
+        drop(findings);
         notices::log_beacon_node(
             &client.endpoints()[position],
             condition,
             detail.as_ref(),
             problem.as_deref(),
+            since.map(|since| now - since),
         );
+    }
+
+    fn remind_of_outage(&self, position: usize) {
+        let mut findings = self.state.endpoints.lock();
+        let outage = findings.outages.get_mut(&position);
+        if let Some(outage) = outage.filter(|outage| outage.told_at.elapsed() >= BETWEEN_REMINDERS) {
+            outage.told_at = Instant::now();
+            let Outage { since, condition, .. } = *outage;
+            drop(findings);
+            notices::log_lasting_trouble(
+                &self.config.client.endpoints()[position],
+                condition,
+                since.elapsed(),
+            );
+        }
     }
 }
 

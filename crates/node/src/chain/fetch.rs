@@ -109,10 +109,10 @@ impl ChainClient {
             client.positions().into_iter().filter(|at| !client.is_idle(*at)).map(id).collect();
         let errors = self.state.fetches.lock().failed(duty, source, error.to_string(), &in_use);
         match errors {
-            Some(error) => {
+            Some(error) if !self.config.client.are_all_unwell() => {
                 tracing::warn!(topic = "fetcher", %duty, %error, "cannot fetch a value for the duty from a beacon node")
             }
-            None => {
+            _ => {
                 tracing::debug!(topic = "fetcher", %duty, %error, "a request for the duty's value has failed")
             }
         }

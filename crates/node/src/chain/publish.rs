@@ -58,7 +58,7 @@ impl ChainClient {
                         break;
                     }
                     if asked >= left {
-                        tracing::error!(topic = "bcast", %duty, %error, "cannot publish signatures; giving up");
+                        self.log_unpublished(duty, &what, &error);
                         return Input::Published { duty, seats, accepted: false };
                     }
                     if !self.config.client.are_all_unwell() {
@@ -71,6 +71,25 @@ impl ChainClient {
         self.count(duty);
         self.await_inclusion(duty, &what, &[]);
         Input::Published { duty, seats, accepted: true }
+    }
+
+    /// Each node publishes, so a failure here is an error only for what the peers may lack.
+    fn log_unpublished(&self, duty: Duty, what: &Publication, error: &beacon::Error) {
+        let is_shared = !matches!(what, Publication::Block(_) | Publication::Payload(_));
+        match (is_shared, self.config.client.are_all_unwell()) {
+            (true, true) => {
+                tracing::debug!(topic = "bcast", %duty, %error, "no beacon node is healthy, so this node publishes nothing")
+            }
+            (true, false) => {
+                tracing::warn!(topic = "bcast", %duty, %error, "cannot publish signatures; that is left to the peers")
+            }
+            (false, true) => {
+                tracing::info!(topic = "bcast", %duty, "no beacon node is healthy, so only a peer can publish this")
+            }
+            (false, false) => {
+                tracing::error!(topic = "bcast", %duty, %error, "cannot publish signatures; giving up")
+            }
+        }
     }
 
     async fn submit(

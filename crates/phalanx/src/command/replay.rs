@@ -1,5 +1,7 @@
 //! `phalanx replay`: shows what a node recorded, and why duties were missed.
 
+mod causes;
+
 use std::process::ExitCode;
 
 use anyhow::bail;
@@ -10,6 +12,7 @@ use qbft::{PeerIndex, Round};
 use recording::replay::{ReplayError, Step, files, replay, shown_message};
 use telemetry::{beacon_nodes, protocol};
 
+use self::causes::Causes;
 use crate::arguments::Replay;
 use crate::terminal;
 
@@ -31,12 +34,14 @@ pub(crate) fn run(arguments: &Replay) -> anyhow::Result<ExitCode> {
         bail!("{} holds no recording; a node makes them unless --record-minutes is 0", path.display());
     }
     let mut others = files.len() - 1;
-    let mut steps = 0_u64;
+    let (mut steps, mut causes) = (0_u64, Causes::default());
     for file in files {
         let mut result = Ok(());
         let replayed = replay(&file, |step| {
             steps += 1;
-            if result.is_ok() {
+            if filter.missed && filter.duty.is_none() {
+                causes.note(step);
+            } else if result.is_ok() {
                 result = show(step, &filter);
             }
         });
@@ -50,6 +55,7 @@ pub(crate) fn run(arguments: &Replay) -> anyhow::Result<ExitCode> {
         }
         result?;
     }
+    causes.lines().iter().try_for_each(|line| terminal::say(line))?;
     eprintln!("{steps} steps");
     Ok(ExitCode::SUCCESS)
 }

@@ -5,6 +5,7 @@ use std::fmt::{self, Write as _};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use duty::DutyKind;
 use parking_lot::Mutex;
 use tracing::callsite::Identifier;
 use tracing::field::{Field, Visit};
@@ -21,13 +22,20 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(6 * 3600);
 const MAX_LINES: usize = 1_024;
 
 /// Fields whose numbers make a line new. In other fields numbers are ignored.
-const NEWS: [&str; 5] = ["duty", "slot", "epoch", "index", "validator"];
+const NEWS: [&str; 2] = ["index", "validator"];
+
+/// Fields that say for which of the recurring duties a line is written. One cause spoils many of them, so they make a line new only if it
+/// is about a block.
+const OCCASIONS: [&str; 4] = ["duty", "slot", "epoch", "key"];
+
+/// The topic in which a line with a slot is about that slot's block.
+const TRACKER: &str = "tracker";
 
 /// The lowest port that clients use for outgoing connections. Such ports differ with each connection.
 const CALLERS_PORTS: u16 = 32_768;
 
 /// Passes warnings and errors that are new. An information line of the same topic resets its lines, since the problem
-/// may be over; lines about a single duty stay suppressed.
+/// may be over; lines about duties stay suppressed.
 #[derive(Debug, Default)]
 pub(super) struct Repeats(Mutex<HashMap<(Identifier, String), Written>>);
 
@@ -51,13 +59,18 @@ impl Repeats {
             written.retain(|_, line| line.topic != topic || line.is_of_a_duty);
             return true;
         }
-        let mut words = Words(String::new());
+        let mut words = Words {
+            is_of_a_block: topic == TRACKER && metadata.fields().field("slot").is_some(),
+            ..Words::default()
+        };
         event.record(&mut words);
+        let is_of_a_duty = !words.occasion.is_empty();
+        let words = if words.is_of_a_block { words.text + &words.occasion } else { words.text };
         if written.len() >= MAX_LINES {
             written.retain(|_, line| now < line.at + line.pause);
         }
         let is_full = written.len() >= MAX_LINES;
-        match written.get_mut(&(metadata.callsite(), words.0.clone())) {
+        match written.get_mut(&(metadata.callsite(), words.clone())) {
             Some(line) if now < line.at + line.pause => false,
             Some(line) => {
                 let lasts = now < line.at + 2 * line.pause;
@@ -67,9 +80,8 @@ impl Repeats {
             }
             None => {
                 if !is_full {
-                    let is_of_a_duty = metadata.fields().field("duty").is_some();
                     let line = Written { topic, is_of_a_duty, at: now, pause: FIRST_PAUSE };
-                    written.insert((metadata.callsite(), words.0), line);
+                    written.insert((metadata.callsite(), words), line);
                 }
                 true
             }
@@ -88,25 +100,39 @@ impl<S: Subscriber> Filter<S> for Repeats {
 }
 
 /// The text of a line without numbers that differ each time, like durations and attempts.
-struct Words(String);
+#[derive(Default)]
+struct Words {
+    text: String,
+    /// The values of the [`OCCASIONS`].
+    occasion: String,
+    is_of_a_block: bool,
+}
 
 impl Words {
     fn add(&mut self, field: &Field, value: &str) {
-        self.0.push_str(field.name());
+        self.text.push_str(field.name());
+        if OCCASIONS.contains(&field.name()) {
+            self.occasion.push_str(value);
+            if let Some((_, kind)) = value.split_once('/').filter(|_| field.name() == "duty") {
+                self.text.push_str(kind);
+                self.is_of_a_block |= kind == DutyKind::Proposer.name();
+            }
+            return;
+        }
         if NEWS.contains(&field.name()) {
-            self.0.push_str(value);
+            self.text.push_str(value);
             return;
         }
         for word in value.split_whitespace() {
-            self.0.push(' ');
+            self.text.push(' ');
             match word.trim_matches(|c: char| !c.is_alphanumeric()) {
                 number if is_number(number) => {}
                 word => match word.parse::<SocketAddr>() {
                     Ok(caller) if caller.port() >= CALLERS_PORTS => {
                         // Writing to a string cannot fail.
-                        let _ = write!(self.0, "{}", caller.ip());
+                        let _ = write!(self.text, "{}", caller.ip());
                     }
-                    _ => self.0.push_str(word),
+                    _ => self.text.push_str(word),
                 },
             }
         }
@@ -186,13 +212,33 @@ mod tests {
         let news = news(|_| {
             warn("5/attester", "timed out after 2.013 s");
             warn("5/attester", "timed out after 1.998 s");
-            warn("6/attester", "timed out after 2.013 s");
+            warn("5/aggregator", "timed out after 2.013 s");
             warn("5/attester", "http://10.0.0.1:5052 refused");
             warn("5/attester", "http://10.0.0.2:5052 refused");
             warn("5/attester", "10.0.0.3:41000 has no certificate");
             warn("5/attester", "10.0.0.3:41002 has no certificate");
         });
         assert_eq!(news, [true, false, true, true, true, true, false]);
+    }
+
+    #[test]
+    fn one_cause_is_one_line_for_all_slots_and_validators_but_each_block_has_its_own() {
+        let news = news(|_| {
+            for (duty, key) in [
+                ("5/attester", "a"),
+                ("5/attester", "b"),
+                ("6/attester", "c"),
+                ("5/proposer", "a"),
+                ("6/proposer", "a"),
+            ] {
+                tracing::warn!(topic = "tracker", duty, key, "duty missed");
+            }
+            for slot in [5, 6] {
+                tracing::warn!(topic = "tracker", slot, "the block is orphaned");
+                tracing::warn!(topic = "sign", slot, "the signer is down");
+            }
+        });
+        assert_eq!(news, [true, false, false, true, true, true, true, true, false]);
     }
 
     #[test]

@@ -1,5 +1,8 @@
 //! Logs each change of a beacon node's condition, of a split and of the cluster's exposure in one line.
 
+use std::time::Duration;
+
+use cluster::words::duration;
 use duty::beacon_nodes::{Condition, EndpointDetail, Exposure, Harm, Overview, Side};
 use qbft::PeerIndex;
 
@@ -7,16 +10,19 @@ use crate::beacon_nodes;
 use crate::status::Status;
 
 /// Logs the new condition of one of this node's beacon nodes. `problem` is its latest failed request, with the remedy for that.
+/// `lasted` is the length of a trouble that has ended.
 pub fn log_beacon_node(
     endpoint: &str,
     condition: Condition,
     detail: Option<&EndpointDetail>,
     problem: Option<&str>,
+    lasted: Option<Duration>,
 ) {
     let (words, text) = (beacon_nodes::condition(condition), beacon_nodes::remedy(condition));
     let condition = condition.name();
     if text.is_none() {
-        return tracing::info!(topic = "beacon", endpoint, condition, "a beacon node is {words}");
+        let after = lasted.map(|lasted| duration(lasted.as_secs()));
+        return tracing::info!(topic = "beacon", endpoint, condition, after, "a beacon node is {words}");
     }
     let slots_behind = detail.map(|detail| detail.slots_behind).filter(|slots| *slots > 0);
     tracing::warn!(
@@ -28,6 +34,13 @@ pub fn log_beacon_node(
         text,
         "a beacon node is {words}"
     );
+}
+
+/// Reminds of a beacon node that has not been healthy for so long.
+pub fn log_lasting_trouble(endpoint: &str, condition: Condition, lasted: Duration) {
+    let (words, text) = (beacon_nodes::condition(condition), beacon_nodes::remedy(condition));
+    let (condition, minutes) = (condition.name(), lasted.as_secs() / 60);
+    tracing::warn!(topic = "beacon", endpoint, condition, minutes, text, "a beacon node is still {words}");
 }
 
 pub(super) fn log_split(sides: &[Side], status: &Status, name: impl Fn(PeerIndex) -> String) {
@@ -66,8 +79,8 @@ mod tests {
         status.set_beacon_overview(overview.clone().into());
         let lines = tracing_subscriber::fmt().without_time().with_target(false).with_ansi(false);
         tracing::subscriber::with_default(lines.with_writer(file.reopen().expect("a file")).finish(), || {
-            log_beacon_node("one", Condition::Behind, overview.local.first(), Some("timed out"));
-            log_beacon_node("one", Condition::Healthy, overview.local.first(), Some("timed out"));
+            log_beacon_node("one", Condition::Behind, overview.local.first(), Some("timed out"), None);
+            log_beacon_node("one", Condition::Healthy, overview.local.first(), Some("timed out"), None);
             log_split(&overview.split, &status, name);
             log_split(&[], &status, name);
             log_exposure(&overview.exposure, &status, name);

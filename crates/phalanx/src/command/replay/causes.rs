@@ -1,0 +1,115 @@
+//! Groups the missed duties of recordings by their cause, as `phalanx status` does.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use duty::{Duty, DutyKind, DutyReport, Notice, Output, Reason};
+use eth::Slot;
+use qbft::PeerIndex;
+use recording::replay::Step;
+use slashing::Refusal;
+
+/// The missed duties so far, by their reason and the ledger's code.
+#[derive(Default)]
+pub(super) struct Causes {
+    groups: BTreeMap<(Reason, Option<&'static str>), Group>,
+    unrecorded: u64,
+}
+
+struct Group {
+    first: Slot,
+    latest: Duty,
+    by_kind: BTreeMap<DutyKind, usize>,
+    /// The peers whose signature was missing each time.
+    absent: BTreeSet<PeerIndex>,
+}
+
+impl Causes {
+    pub(super) fn note(&mut self, step: &Step<'_>) {
+        self.unrecorded += step.lost;
+        for output in step.outputs {
+            if let Output::Notice(Notice::Over(report)) = output {
+                self.add(report);
+            }
+        }
+    }
+
+    fn add(&mut self, DutyReport { duty, missed, refusal, absent, .. }: &DutyReport) {
+        let Some(reason) = *missed else { return };
+        let new = || Group {
+            first: duty.slot,
+            latest: *duty,
+            by_kind: BTreeMap::new(),
+            absent: absent.iter().copied().collect(),
+        };
+        let group = self.groups.entry((reason, refusal.as_ref().map(Refusal::code))).or_insert_with(new);
+        group.first = group.first.min(duty.slot);
+        if duty.slot >= group.latest.slot {
+            group.latest = *duty;
+        }
+        *group.by_kind.entry(duty.kind).or_default() += 1;
+        group.absent.retain(|peer| absent.contains(peer));
+    }
+
+    /// An entry for each cause, the latest last.
+    pub(super) fn lines(&self) -> Vec<String> {
+        let mut groups = Vec::from_iter(&self.groups);
+        groups.sort_by_key(|(_, group)| group.latest.slot);
+        let entry = |((reason, code), Group { first, latest, by_kind, absent }): (
+            &(Reason, Option<&str>),
+            &Group,
+        )| {
+            let kinds: Vec<String> =
+                by_kind.iter().map(|(kind, number)| format!("{number} {}", kind.name())).collect();
+            let slots = if *first == latest.slot {
+                format!("slot {first}")
+            } else {
+                format!("slots {first} to {}", latest.slot)
+            };
+            format!(
+                "MISSED {} in {slots}\n  stopped at: {}\n  reason: {}{}\n  no partial signature of: {}\n  {}\n  `phalanx replay --duty \
+                 {latest}` shows each step of the latest.",
+                kinds.join(", "),
+                reason.step().name(),
+                reason.code(),
+                code.map(|code| format!(" ({code})")).unwrap_or_default(),
+                super::peers(&Vec::from_iter(absent.iter().copied())),
+                reason.text()
+            )
+        };
+        let gap = (self.unrecorded > 0).then(|| format!("! {} inputs were not recorded", self.unrecorded));
+        gap.into_iter().chain(groups.into_iter().map(entry)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_standstill_of_any_length_is_one_entry() {
+        let mut causes = Causes::default();
+        for slot in 10..500 {
+            let kind = if slot == 20 { DutyKind::Proposer } else { DutyKind::Attester };
+            causes.add(&DutyReport {
+                duty: Duty::new(Slot(slot), kind),
+                key: cluster::GroupKey(eth::PublicKeyBytes([7; 48])),
+                missed: (slot < 499).then_some(Reason::PartialsMissing),
+                refusal: None,
+                participants: Vec::new(),
+                absent: if slot == 30 {
+                    vec![PeerIndex(1), PeerIndex(2), PeerIndex(3)]
+                } else {
+                    vec![PeerIndex(2), PeerIndex(3)]
+                },
+            });
+        }
+        assert_eq!(
+            causes.lines(),
+            [format!(
+                "MISSED 1 proposer, 488 attester in slots 10 to 498\n  stopped at: exchange\n  reason: partials_missing\n  no partial \
+                 signature of: peers 2, 3\n  {}\n  `phalanx replay --duty 498/attester` shows each step of the latest.",
+                Reason::PartialsMissing.text()
+            )]
+        );
+    }
+}
