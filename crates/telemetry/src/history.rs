@@ -17,7 +17,7 @@ use earnings::Journal;
 const EPOCHS: u64 = 3;
 
 /// The duties that are shown. The others are steps of these.
-const KINDS: [DutyKind; 8] = [
+pub(crate) const KINDS: [DutyKind; 8] = [
     DutyKind::Proposer,
     DutyKind::Attester,
     DutyKind::Aggregator,

@@ -30,7 +30,6 @@ pub(crate) use self::readings::Readings;
 use self::rollback::RollbackMetrics;
 use self::tracker::Tracker;
 pub use self::upstream::UpstreamMetrics;
-use crate::verdict::Trouble;
 
 /// Bucket boundaries for delays within a slot, and for short operations.
 const SLOT_SECONDS: [f64; 14] = [0.05, 0.1, 0.25, 0.5, 1.0, 1.5, 2.0, 3.0, 4.0, 4.5, 5.0, 6.0, 8.0, 12.0];
@@ -211,7 +210,6 @@ impl Metrics {
 
     /// Prometheus sees no increase in a series that appears with its first event.
     fn begin_at_zero(&self) {
-        self.losing(&[]);
         for kind in tracker::KINDS {
             let duty = kind.name();
             drop(self.broadcasts.get_or_create(&OfDuty { duty }));
@@ -230,12 +228,9 @@ impl Metrics {
         }
     }
 
-    /// Shows which losses are among these troubles.
-    pub(crate) fn losing(&self, troubles: &[Trouble]) {
-        for what in crate::losses::names() {
-            let is_lost = troubles.iter().any(|trouble| trouble.key.loss() == Some(what));
-            self.losing.get_or_create(&OfLoss { what }).set(is_lost.into());
-        }
+    /// Sets whether the loss with this name lasts.
+    pub(crate) fn losing(&self, what: &'static str, is_lost: bool) {
+        self.losing.get_or_create(&OfLoss { what }).set(is_lost.into());
     }
 
     fn register_chain(&self, registry: &mut Registry) {

@@ -171,7 +171,7 @@ impl Monitor {
 async fn metrics(State(monitor): State<Monitor>) -> impl IntoResponse {
     monitor.readiness();
     let Monitor { identity, me, status, clock, spec, .. } = &monitor;
-    monitor.metrics.losing(&Verdict::now(identity, me.0.into(), status, clock.now(), spec).troubles);
+    Verdict::now(identity, me.0.into(), status, clock.now(), spec).show_losses(&monitor.metrics);
     page(&monitor.registry)
 }
 

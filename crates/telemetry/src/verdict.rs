@@ -20,7 +20,7 @@ pub(crate) use self::facts::{Facts, Tally, operators};
 pub(crate) use self::troubles::{Subject, Trouble};
 use crate::beacon_nodes as words;
 use crate::life::Stage;
-use crate::metrics::Identity;
+use crate::metrics::{Identity, Metrics};
 use crate::status::{Readiness, Status};
 
 /// A peer does not sign if the attestations that lack its signature span this many slots. One or two may be lost on the way.
@@ -216,6 +216,13 @@ impl Verdict {
             () if able == nodes => Restart::AlwaysStops,
             () => Restart::Stops,
         })
+    }
+
+    /// Sets the gauge of each loss. It is called before each scrape, so all of them exist from the first one on.
+    pub(crate) fn show_losses(&self, metrics: &Metrics) {
+        for what in crate::losses::names() {
+            metrics.losing(what, self.troubles.iter().any(|trouble| trouble.key.loss() == Some(what)));
+        }
     }
 
     /// Whether the cluster lacks nodes that will not come by themselves.

@@ -111,7 +111,7 @@ impl Node {
         let trouble = verdict.troubles.iter().find(|trouble| String::from(trouble.key) == key);
         assert!(trouble.is_none() || verdict.level == Level::Poor, "{key}: {}", verdict.title);
 
-        self.metrics.losing(&verdict.troubles);
+        verdict.show_losses(&self.metrics);
         let mut page = String::new();
         prometheus_client::encoding::text::encode(&mut page, &self.registry).expect("text");
         let what = key.trim_end_matches("/0");
@@ -210,7 +210,6 @@ fn the_counters_of_losses_exist_before_the_first_one() {
         r#"phalanx_signatures_left_out_total{duty="sync_message"} 0"#,
         r#"phalanx_ledger_refusals_total{duty="attester",reason="double_vote"} 0"#,
         r#"phalanx_block_fees_total{outcome="unknown"} 0"#,
-        r#"phalanx_losing{what="fees"} 0"#,
     ] {
         assert!(page.contains(series), "{series}");
     }

@@ -10,8 +10,7 @@ use eth::{Epoch, Slot, Spec};
 use qbft::PeerIndex;
 
 use super::stages::Stages;
-use crate::history::{Known, Outcome, Steps};
-use crate::losses::RULES;
+use crate::history::{KINDS, Known, Outcome, Steps};
 use crate::metrics::Identity;
 use crate::status::{Lapse, Readiness, State, Status};
 
@@ -197,7 +196,7 @@ impl Facts {
         let states = known.validators.iter().map(|validator| validator.status);
         let is_in_outage = |slot| status.outages.covers(slot, spec);
         let mut by_kind: BTreeMap<DutyKind, Vec<Tally>> =
-            RULES.iter().map(|rule| (rule.kind, tallies(&known, rule.kind, slot, is_in_outage))).collect();
+            KINDS.map(|kind| (kind, tallies(&known, kind, slot, is_in_outage))).into();
         Facts {
             now: unix_time(now, spec),
             me,
