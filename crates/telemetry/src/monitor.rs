@@ -161,7 +161,9 @@ impl Monitor {
             let is_unable = |peer: &PeerIndex| {
                 self.status.peers.get(*peer).is_some_and(|told| told.is_able == Some(false))
             };
-            if look % ASK_AGAIN_AFTER == 0 && connected.iter().any(is_unable) {
+            // The brake mostly stops the peers too, and they are released one by one.
+            let is_braked = self.status.state().withheld == Some(duty::Reason::Brake);
+            if look % ASK_AGAIN_AFTER == 0 && (is_braked || connected.iter().any(is_unable)) {
                 host.refresh_peer_info();
             }
         }

@@ -370,6 +370,7 @@ fn advice(facts: &Facts, troubles: &[Trouble]) -> Vec<String> {
     let remedy = |trouble: &Trouble| match trouble.key {
         Subject::Peer(_) | Subject::PeerSigning(_) if lacks_nodes => None,
         Subject::Duties if has_causes => None,
+        Subject::Loss(rule) => Some(format!("{}: {}", rule.what, trouble.remedy)),
         Subject::Slashed if facts.readiness == Readiness::Brake => None,
         Subject::BeaconNode(at) => {
             Some(format!("The beacon node {}: {}", facts.beacon_nodes[at].0, trouble.remedy))
@@ -377,7 +378,6 @@ fn advice(facts: &Facts, troubles: &[Trouble]) -> Vec<String> {
         _ => Some(trouble.remedy.clone()),
     };
     let mut advice: Vec<String> = troubles.iter().filter_map(remedy).collect();
-    advice.dedup();
     if facts.stages.has([Stage::Unpaid, Stage::Underpaid]) {
         advice.push("Run `phalanx deposit check`, which says whether to pay, and what.".to_owned());
     }

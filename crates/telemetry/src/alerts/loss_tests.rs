@@ -84,7 +84,7 @@ impl Node {
             }
             self.slot += 1;
         }
-        // The newest votes are published, and their blocks have not been read.
+        // The newest votes are published, and no block follows for a while.
         if matches!(kind, DutyKind::Attester | DutyKind::SyncMessage) && fate == Fate::LeftOut {
             let (duty, history) = (Duty::new(Slot(self.slot), kind), &self.status.history);
             history.noticed(&Notice::Expected { duty, key: KEY }, PeerIndex(0), self.now(), &self.spec);
@@ -93,7 +93,7 @@ impl Node {
                 self.now(),
                 &self.spec,
             );
-            self.slot += 1;
+            self.slot += 10;
         }
     }
 

@@ -297,6 +297,8 @@ fn tallies(known: &Known, kind: DutyKind, now: Slot, is_in_outage: impl Fn(Slot)
             && steps.slashed < steps.expected
             && !matches!(steps.outcome(duty.slot, now), Outcome::Open | Outcome::None)
     });
+    // While the chain leaves signatures out, only a block that includes one shows that this has ended.
+    let needs_proof = ended.clone().any(|(_, steps)| steps.inclusion.left_out > 0);
     let tally = |(duty, steps): (&duty::Duty, &Steps)| Tally {
         slot: duty.slot,
         succeeded: steps.succeeded().min(steps.expected - steps.slashed),
@@ -306,7 +308,7 @@ fn tallies(known: &Known, kind: DutyKind, now: Slot, is_in_outage: impl Fn(Slot)
         is_awaited: matches!(kind, DutyKind::Attester | DutyKind::SyncMessage)
             && steps.done + steps.slashed >= steps.expected
             && steps.inclusion.included + steps.inclusion.left_out < steps.done
-            && now.0 <= duty.slot.0 + INCLUSION_SLOTS,
+            && (needs_proof || now.0 <= duty.slot.0 + INCLUSION_SLOTS),
         is_left_out: steps.inclusion.left_out > 0,
         is_in_outage: is_in_outage(duty.slot),
     };
