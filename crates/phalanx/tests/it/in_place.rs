@@ -296,8 +296,10 @@ fn a_ceremony_that_an_approver_has_left_is_withdrawn_and_the_next_one_adds_a_val
 #[test]
 fn a_node_that_is_stopped_tells_its_peers() {
     let cluster = Cluster::new();
-    let [mut staying, mut leaving] = [0, 1].map(|node| cluster.start(node));
-    leaving.wait_for("peer connected");
+    let [mut staying, leaving, _third, _fourth] = [0, 1, 2, 3].map(|node| cluster.start(node));
+    for node in [0, 1] {
+        cluster.status_with(node, "The cluster uses the fast protocol");
+    }
     let (code, said) = leaving.end("TERM");
     assert_eq!(code, Some(0), "{said}");
     assert!(staying.wait_for("a peer leaves").contains("operator 1"));
