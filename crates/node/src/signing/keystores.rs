@@ -21,10 +21,15 @@ const BETWEEN_REPORTS: Duration = Duration::from_secs(10);
 /// all shares.
 const BETWEEN_USES: Duration = Duration::from_millis(200);
 
+const PASSPHRASE_WRONG: &str =
+    "the passphrase is missing or wrong: name its file with --validator-keys-password-file";
+
 /// The keystores of a node, read but not decrypted.
 pub(crate) struct Keystores {
     directory: KeystoreDirectory,
     count: usize,
+    /// Why other files of the directory are not used.
+    unused: Vec<SignerFileError>,
     keyring: NodeKeyring,
     keys: Arc<KeyTable>,
     share: bls::ShareIndex,
@@ -79,6 +84,7 @@ impl Keystores {
         Ok(Keystores {
             directory: found,
             count,
+            unused: useless,
             keyring,
             keys: membership.key_table(),
             share: membership.share,
@@ -89,6 +95,20 @@ impl Keystores {
     pub(super) fn signer(&self, custody: &CustodyHandle, spec: Arc<Spec>) -> OwnShares {
         custody.hold(&self.keyring, spec);
         OwnShares { custody: custody.clone(), keys: Arc::clone(&self.keys), share: self.share }
+    }
+
+    /// Decrypts them for a start on trial. Returns why keystores would be dropped, if that leaves validators without a key share.
+    ///
+    /// It takes one thread, because each needs much memory, and the node may run in the same container.
+    pub(crate) fn try_all(self) -> Vec<String> {
+        let failures = parking_lot::Mutex::new(self.unused);
+        self.keyring.fill(&self.directory, 1, |added| failures.lock().extend(added.err()));
+        if self.keyring.missing().is_empty() {
+            return Vec::new();
+        }
+        let is_locked = self.directory.own_passwords().1 > 0 && !self.directory.accepts_passphrase();
+        let locked = is_locked.then(|| PASSPHRASE_WRONG.to_owned());
+        locked.into_iter().chain(failures.into_inner().iter().map(ToString::to_string)).collect()
     }
 
     /// Decrypts them before the node starts, which then need not. Failures are logged at that start.

@@ -9,14 +9,14 @@ use prometheus_client::registry::Registry;
 use store::chain_file::ChainFile;
 use tokio_util::sync::CancellationToken;
 
-use super::{Setup, settings};
+use super::{Keystores, Setup, settings};
 use crate::{Config, Error, graffiti};
 
-/// Tries the start of a node.
+/// Tries the start of a node. Returns why it would drop keystores that it needs.
 ///
 /// # Errors
 /// Those of [`crate::run`] before it asks a beacon node, except for a port that is taken.
-pub async fn check_start(config: &Config) -> Result<(), Error> {
+pub async fn check_start(config: &Config) -> Result<Vec<String>, Error> {
     check_settings(config)?;
     let any_port = |address: &SocketAddr| SocketAddr::new(address.ip(), 0);
     let config = Config {
@@ -27,13 +27,13 @@ pub async fn check_start(config: &Config) -> Result<(), Error> {
     };
     let shutdown = CancellationToken::new();
     let _ends_all_parts = shutdown.clone().drop_guard();
-    let membership = Setup::prepare(&config, true, &shutdown).await?.membership;
+    let Setup { membership, keystores, .. } = Setup::prepare(&config, true, &shutdown).await?;
     if let Some(known) =
         ChainFile::beside(&config.ledger_file).known(membership.lock.definition.fork_version)?
     {
         settings::remote_signers(&config, &membership, &known.spec)?;
     }
-    Ok(())
+    Ok(keystores.map(Keystores::try_all).unwrap_or_default())
 }
 
 /// Checks what does not depend on the cluster.

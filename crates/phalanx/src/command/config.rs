@@ -2,9 +2,11 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use clap::ArgMatches;
+use indicatif::ProgressBar;
 use net::RelaySource;
+use setup::check::Verdict;
 use url::Url;
 
 use super::cluster_files::runtime;
@@ -12,6 +14,9 @@ use super::run::{config, start_log, verify_wallets};
 use crate::arguments::{Log, Run, Secret};
 use crate::settings::Settings;
 use crate::terminal;
+
+/// How many keystores a message names.
+const NAMED_KEYSTORES: usize = 5;
 
 /// Shows the settings of `phalanx run` that are not defaults and where each comes from, then tries its start.
 pub(crate) fn check(arguments: Run, settings: &Settings) -> anyhow::Result<ExitCode> {
@@ -31,9 +36,9 @@ pub(crate) fn check(arguments: Run, settings: &Settings) -> anyhow::Result<ExitC
     terminal::say(&lines.join("\n"))?;
     let is_named = settings.given("lock-file").is_some();
     let has_cluster = is_named || !matches!(arguments.node.lock_file.try_exists(), Ok(false));
-    let config = try_start(&arguments, has_cluster)
+    let dropped = try_start(&arguments, has_cluster)
         .context("`phalanx run` would not start with this configuration")?;
-    require_open_keystores(&config)?;
+    require_keystores(&dropped, !arguments.signing.remote_signers().is_empty())?;
     if !has_cluster {
         eprintln!(
             "There is no {} yet, which `phalanx run` needs and `phalanx up` makes. All that does not depend on it is right",
@@ -43,7 +48,8 @@ pub(crate) fn check(arguments: Run, settings: &Settings) -> anyhow::Result<ExitC
     Ok(ExitCode::SUCCESS)
 }
 
-fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<node::Config> {
+/// Returns why the start would drop keystores.
+fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<Vec<String>> {
     // A log file that this user made could keep the node's user from writing it.
     if let Some(path) = &arguments.log.log_output_path {
         let has_place =
@@ -54,10 +60,15 @@ fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<node::Config>
     runtime()?.block_on(async {
         if !has_cluster {
             node::check_settings(&config)?;
-            return Ok(config);
+            return Ok(Vec::new());
         }
         let config = node::Config { wallets_verified: verify_wallets(arguments).await?.is_some(), ..config };
-        node::check_start(&config).await?;
+        let spinner =
+            ProgressBar::new_spinner().with_message("trying the start; each keystore may take a second");
+        spinner.enable_steady_tick(std::time::Duration::from_millis(200));
+        let dropped = node::check_start(&config).await;
+        spinner.finish_and_clear();
+        let dropped = dropped?;
         for damage in store::damage::passed_over(&config.ledger_file, &config.overrides_file) {
             eprintln!("warning: {}", terminal::one_line(&damage));
         }
@@ -67,23 +78,28 @@ fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<node::Config>
         let no_log = tracing::subscriber::NoSubscriber::default();
         let problem =
             tracing::subscriber::with_default(no_log, || setup::check::ledger_problem(&examined, &lock));
-        problem.filter(|_| !is_new).map_or(Ok(config), |problem| Err(anyhow::Error::msg(problem)))
+        match problem.filter(|_| !is_new) {
+            Some(problem) if problem.verdict == Verdict::Wrong => bail!(problem.text),
+            Some(doubt) => eprintln!("warning: {}", terminal::one_line(&doubt.text)),
+            None => {}
+        }
+        Ok(dropped)
     })
 }
 
-/// The node starts without its passphrase too, as it always has, but is of no use then.
-fn require_open_keystores(config: &node::Config) -> anyhow::Result<()> {
-    let Some(directory) = &config.validator_keys_dir else { return Ok(()) };
-    let read = custody::KeystoreDirectory::read(directory, config.validator_keys_passphrase.as_ref());
-    let Some((found, _)) = read.ok().filter(|(found, _)| !found.accepts_passphrase()) else { return Ok(()) };
-    let (open, locked) = found.own_passwords();
-    let why = format!(
-        "the node would not sign with {} in {}: the passphrase is missing or wrong. Name its file with --validator-keys-password-file",
-        cluster::words::count(locked, "keystore"),
-        terminal::one_line(&directory.display().to_string())
+/// The node starts without these keystores, but is of no use to their validators unless a remote signer stands in.
+fn require_keystores(dropped: &[String], has_remote_signer: bool) -> anyhow::Result<()> {
+    let mut reasons: Vec<String> =
+        dropped.iter().take(NAMED_KEYSTORES).map(|why| terminal::one_line(why)).collect();
+    reasons.extend(
+        (dropped.len() > NAMED_KEYSTORES).then(|| format!("and {} more", dropped.len() - NAMED_KEYSTORES)),
     );
-    ensure!(open > 0, why);
-    eprintln!("warning: {why}");
+    if !reasons.is_empty() {
+        let why =
+            format!("the node would start, but not sign with all its keystores: {}", reasons.join("; "));
+        ensure!(has_remote_signer, why);
+        eprintln!("warning: {why}");
+    }
     Ok(())
 }
 

@@ -36,7 +36,7 @@ const COMMANDS: [(Rule, &[&str]); 12] = [
     (Rule::StartsNode, &["run", "up", "config check"]),
     (Rule::TakesNoKeystoresFromCharon, &["run", "config check"]),
     (Rule::ExcusesOnceIgnoredFlags, &["run", "config check"]),
-    (Rule::NeedsNodeFile, &["up", "check"]),
+    (Rule::NeedsNodeFile, &["up", "check", "config check"]),
     (Rule::DropsDefaultPaths, &["up", "check"]),
     (Rule::AlwaysTakesDataDir, &["up", "check", "enr"]),
     (Rule::NeedsNamedDirectory, &["status", "config check"]),

@@ -92,6 +92,24 @@ fn config_check_fails_where_run_does_and_changes_nothing() {
     assert_eq!(files(), before);
     fs::write(place.path().join(names::LEDGER), "x".repeat(8192)).expect("written");
     finish(&mut typed(place.path(), "config check")).refused(&[names::LEDGER]);
+    finish(typed(place.path(), "config check").env("TMPDIR", "/nowhere")).refused(&["is no slashing ledger"]);
+}
+
+#[test]
+fn config_check_fails_for_a_file_that_stops_up_and_for_a_keystore_that_the_start_drops() {
+    let (_place, cluster) = create(&["--num-validators=2"]);
+    let nowhere = beacon_node::nowhere();
+    let check = format!(
+        "config check --data-dir node0 --validator-keys-dir node0/validator_keys --beacon-node {nowhere}"
+    );
+    finish(&mut typed(&cluster, &check)).well();
+    fs::write(cluster.join("node0/validator_keys/keystore-insecure-1.txt"), "").expect("written");
+    finish(&mut typed(&cluster, &check))
+        .refused(&["not sign with all its keystores", "keystore-insecure-1.json"]);
+    fs::write(cluster.join("node0/phalanx.toml"), "graffiti = hello").expect("written");
+    for words in [check, format!("up --data-dir node0 --beacon-node {nowhere}")] {
+        finish(&mut typed(&cluster, &words)).refused(&["not valid TOML"]);
+    }
 }
 
 #[test]

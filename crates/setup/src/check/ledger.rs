@@ -1,5 +1,6 @@
 //! The slashing ledger. A copy is opened as a starting node would open it: opening writes, and locks a node out.
 
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -16,15 +17,18 @@ use super::{Config, Finding, Verdict};
 const SUBJECT: &str = "slashing ledger";
 const COPY: &str = "ledger";
 
+/// The first bytes of every SQLite file.
+const DATABASE_BEGIN: &[u8] = b"SQLite format 3\0";
+
 /// How often the ledger is copied if a running node writes to it meanwhile.
 const ATTEMPTS: usize = 5;
 
-/// Why a node would not start with its ledger, as far as that shows without a beacon node.
-pub fn ledger_problem(config: &Config, lock: &Lock) -> Option<String> {
+/// Why a node would not start with its ledger, or why that is in doubt, as far as it shows without a beacon node.
+pub fn ledger_problem(config: &Config, lock: &Lock) -> Option<Finding> {
     let known =
         store::chain_file::ChainFile::beside(&config.files.ledger_file).known(lock.definition.fork_version);
     let finding = check(config, lock, known.ok().flatten().map(|known| known.spec).as_ref(), None);
-    (finding.verdict == Verdict::Wrong).then_some(finding.text)
+    (finding.verdict != Verdict::Good).then_some(finding)
 }
 
 pub(super) fn check(
@@ -53,6 +57,12 @@ pub(super) fn check(
     }
     let place = match if exists { copy(path) } else { tempfile::tempdir() } {
         Ok(place) => place,
+        Err(_) if exists && is_no_database(path) => {
+            let text = format!(
+                "{name} is no slashing ledger: it is damaged, or another file is in its place. Restore a backup"
+            );
+            return Finding::new(SUBJECT, Verdict::Wrong, text);
+        }
         Err(error) => {
             let text = format!(
                 "cannot examine a copy of {name}: {error}. Try again, or name another place with TMPDIR"
@@ -97,6 +107,14 @@ fn open(
         validators: lock.validators.iter().map(|validator| validator.group_key).collect(),
     };
     ledger_setup::open_ledger(copy, declaration, &owner).map(drop)
+}
+
+/// Whether the file's first bytes show that it is no database. That needs no copy.
+fn is_no_database(ledger: &Path) -> bool {
+    let mut begin = Vec::new();
+    let read = fs::File::open(ledger)
+        .and_then(|file| file.take(DATABASE_BEGIN.len() as u64).read_to_end(&mut begin));
+    read.is_ok() && begin != DATABASE_BEGIN
 }
 
 /// Copies the ledger with its write-ahead log, as they were at one moment.
