@@ -97,3 +97,13 @@ fn a_signature_that_is_permitted_or_being_verified_stays_when_the_brake_engages(
     let after = moments.find(|ms| sent(*ms)).expect("the block is signed within a second");
     assert!((after - 50..after).filter(|ms| !sent(*ms)).count() > 0);
 }
+
+#[test]
+fn what_a_slashed_validator_misses_has_that_one_reason() {
+    let mut world = cluster(4);
+    (1..4).for_each(|node| world.crash(node));
+    world.inject(0, Input::Slashed((0..16).map(validator_index).collect()));
+    world.run_until_slot(11);
+    let is_slashed = |notice: &Notice| matches!(notice, Notice::Over(report) if report.duty == proposing(8) && report.missed == Some(Reason::ValidatorSlashed));
+    assert!(world.when(0, is_slashed).is_some());
+}
