@@ -36,6 +36,9 @@ pub(crate) enum Message {
     Close(oneshot::Sender<()>),
 }
 
+/// A sound disk takes milliseconds for the ledger's work.
+const SLOW: std::time::Duration = std::time::Duration::from_secs(1);
+
 /// Starts the thread, and returns its queue.
 pub(crate) fn spawn<S, F, E>(ledger: Ledger<S>, clock: EpochClock, reopen: F) -> mpsc::Sender<Message>
 where
@@ -52,7 +55,16 @@ where
                 let _ = closed.send(());
                 return;
             }
+            let began = Instant::now();
             thread.serve(message);
+            // Checks and permits wait behind whatever the ledger does, so each kind of work counts.
+            if began.elapsed() >= SLOW {
+                tracing::warn!(
+                    topic = "ledger",
+                    took_ms = began.elapsed().as_millis(),
+                    "the slashing ledger is slow, and this node neither votes nor signs meanwhile: check the load and health of its disk"
+                );
+            }
         }
     };
     std::thread::Builder::new().name("ledger".to_owned()).spawn(work).expect("the system has threads");

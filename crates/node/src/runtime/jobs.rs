@@ -10,9 +10,6 @@ use slashing::{Request, Watermark};
 
 use super::{Components, Runtime};
 
-/// A sound disk takes milliseconds for a permit.
-const SLOW_LEDGER: std::time::Duration = std::time::Duration::from_secs(1);
-
 impl Runtime {
     /// Asks the ledger whether the value could be signed. Nothing is recorded.
     pub(super) fn check_ledger(&self, duty: Duty, value: Hash, request: Request) {
@@ -32,14 +29,7 @@ impl Runtime {
         self.spawn(|parts| {
             let (ledger, status) = (parts.ledger.clone(), Arc::clone(&parts.status));
             async move {
-                let asked = tokio::time::Instant::now();
                 let permit = ledger.permit(request).await;
-                if asked.elapsed() >= SLOW_LEDGER {
-                    tracing::warn!(
-                        topic = "ledger", %duty, took_ms = asked.elapsed().as_millis(),
-                        "the slashing ledger is slow, and nothing is signed before it is written: check the load and health of its disk"
-                    );
-                }
                 status.update(|state| state.is_ledger_closed = permit.is_err());
                 Input::Permitted { duty, permit }
             }
