@@ -35,7 +35,9 @@ def is_told_right(fee: Any, part: str, is_builders: bool) -> bool:
     if part == "unpaid":
         # Only a balance shows that no contract has passed the payment on.
         is_shown = fee["evidence"] == "balance"
-        return bool(fee["outcome"] == ("diverted" if is_shown else "unknown") and (fee["leader"] is not None) == is_shown)
+        return bool(
+            fee["outcome"] == ("diverted" if is_shown else "unknown") and (fee["leader"] is not None) == is_shown
+        )
     if fee["leader"] is None:
         return False
     # Nobody sends transactions here, so a leader without the relay has an empty block, and a node with a bid reports that.
