@@ -101,6 +101,22 @@ impl SqliteStore {
         open::open(path, None)
     }
 
+    /// Reads and checks a copy of the ledger in memory. It writes nothing, and a node may have the file open.
+    ///
+    /// # Errors
+    /// Those of [`open`](SqliteStore::open) that concern what the file holds.
+    pub fn examine(path: &Path, owner: Option<&Owner>) -> Result<Contents, Error> {
+        open::examine(path, owner)
+    }
+
+    /// Checks that no file is in the way of a new ledger.
+    ///
+    /// # Errors
+    /// Those of [`create`](SqliteStore::create) for such a file.
+    pub fn require_room(path: &Path) -> Result<(), Error> {
+        open::require_room(path)
+    }
+
     /// Whether a process has the ledger open now.
     pub fn is_in_use(path: &Path) -> bool {
         // The lock file lies beside the ledger itself, not beside a link.

@@ -69,3 +69,16 @@ pub enum Error {
     #[error(transparent)]
     Store(#[from] store::Error),
 }
+
+impl Error {
+    /// Whether only the operator can mend it, so that a service manager should not start the node again. A file, a port or a beacon
+    /// node may come right without that.
+    pub fn is_final(&self) -> bool {
+        use beacon::Error::{BadEndpoint, BadHeader, NoEndpoint};
+        match self {
+            Error::Setting { .. } | Error::Peers(_) | Error::NothingSigns | Error::Left => true,
+            Error::Beacon(error) => matches!(error, BadEndpoint { .. } | BadHeader { .. } | NoEndpoint),
+            _ => false,
+        }
+    }
+}

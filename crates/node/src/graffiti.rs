@@ -11,27 +11,36 @@ use crate::Error;
 /// The graffiti of each validator. Without a text it is the program's name.
 ///
 /// If the text has as many comma-separated parts as the lock has validators, each validator gets one, in the lock's
-/// order. Otherwise all validators get the whole text.
+/// order. So do the first ones if it has fewer parts and is too long for one block. Otherwise all validators get the whole text.
 pub(crate) fn of_validators(text: Option<&str>, lock: &Lock) -> Result<BTreeMap<GroupKey, Graffiti>, Error> {
-    let keys = || lock.validators.iter().map(|validator| validator.group_key);
-    let text = text.map_or_else(|| format!("phalanx/{}", env!("CARGO_PKG_VERSION")), str::to_owned);
-    let texts: Vec<&str> = text.split(',').collect();
-    if texts.len() == lock.validators.len() {
-        return keys().zip(texts).map(|(key, text)| Ok((key, bytes(text)?))).collect();
+    let keys = lock.validators.iter().map(|validator| validator.group_key);
+    let default = format!("phalanx/{}", env!("CARGO_PKG_VERSION"));
+    let text = text.unwrap_or(&default);
+    let (count, validators) = (parts(text).count(), lock.validators.len());
+    // A cluster that has added validators has more of them than the list has parts, and its node must still start.
+    let is_list = count > 1 && (count == validators || (count < validators && bytes(text).is_err()));
+    if count > 1 && validators > 1 && count != validators {
+        let so =
+            if is_list { "the last validators have the default" } else { "it counts as one text for all" };
+        tracing::warn!(topic = "app", "--graffiti has {count} parts for {validators} validators, so {so}");
     }
-    if texts.len() > 1 && lock.validators.len() > 1 {
-        let (parts, validators) = (texts.len(), lock.validators.len());
-        tracing::warn!(
-            topic = "app",
-            "--graffiti has {parts} parts for {validators} validators, so it counts as one text for all"
-        );
-    }
-    let graffiti = bytes(&text)?;
-    Ok(keys().map(|key| (key, graffiti)).collect())
+    let (own, rest) = if is_list { (count, default.as_str()) } else { (0, text) };
+    let texts = parts(text).take(own).chain(std::iter::repeat(rest));
+    keys.zip(texts).map(|(key, text)| Ok((key, bytes(text)?))).collect()
+}
+
+/// Refuses a text that no number of validators could use.
+pub(crate) fn check(text: &str) -> Result<(), Error> {
+    parts(text).try_for_each(|part| bytes(part).map(drop))
+}
+
+/// A space beside a comma belongs to the list, and not into a block.
+fn parts(text: &str) -> impl Iterator<Item = &str> {
+    text.split(',').map(str::trim)
 }
 
 /// Pads the text to 32 bytes.
-pub(crate) fn bytes(text: &str) -> Result<Graffiti, Error> {
+fn bytes(text: &str) -> Result<Graffiti, Error> {
     let mut bytes = [0; 32];
     let Some(place) = bytes.get_mut(..text.len()) else {
         let why = format!("\"{}\" has {} bytes, but graffiti has at most 32", shown(text), text.len());
@@ -80,7 +89,11 @@ mod tests {
         let lock = lock(2);
         assert_eq!(texts(Some("one"), &lock), ["one", "one"]);
         assert_eq!(texts(Some("first,second"), &lock), ["first", "second"]);
+        assert_eq!(texts(Some("one, two"), &lock), ["one", "two"]);
         assert_eq!(texts(Some("a,b,c"), &lock), ["a,b,c", "a,b,c"]);
+        let (long, three) = ("l".repeat(30), self::lock(3));
+        let given = texts(Some(&format!("{long},short")), &three);
+        assert!(given[..2] == [long.as_str(), "short"] && given[2].starts_with("phalanx/"), "{given:?}");
         assert!(texts(None, &lock)[0].starts_with("phalanx/"));
         assert!(of_validators(Some(&"x".repeat(33)), &lock).is_err());
         assert!(of_validators(Some(&"é".repeat(17)), &lock).is_err(), "bytes count, not letters");

@@ -6,14 +6,16 @@ mod settings;
 pub(crate) mod trial;
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use beacon::client::Client;
+use beacon::client::{Client, ClientConfig};
 use beacon::server::Tls;
 use cluster::GroupKey;
 use eth::{Graffiti, KnownChain};
 use futures::future::LocalBoxFuture;
 use net::peers;
+use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
 use store::chain_file::ChainFile;
 use store::cluster_files::Membership;
@@ -75,6 +77,7 @@ async fn start_and_run(
         }
     }));
     let _ends_all_parts = shutdown.clone().drop_guard();
+    check_settings(&config)?;
     switch::require_member(&config)?;
     switch::catch_up(&config)?;
     let mut setup = Setup::prepare(&config, false, &shutdown).await?;
@@ -142,6 +145,43 @@ async fn start_and_run(
     restart.reason().map_or(Ok(()), |reason| Err(Error::RestartNeeded { reason }))
 }
 
+/// The first step of a start: checks what does not depend on the cluster.
+///
+/// # Errors
+/// No node would start with these settings.
+pub fn check_settings(config: &Config) -> Result<(), Error> {
+    config.graffiti.as_deref().map(graffiti::check).transpose()?;
+    peers::external(&config.p2p_external)?;
+    config.validator_api_tls.clone().map(Tls::load).transpose()?;
+    config.remote_signers.iter().try_for_each(signer::RemoteSignerConfig::check)?;
+    let (endpoints, headers) = (config.all_beacon_node_endpoints(), config.beacon_node_headers.clone());
+    Client::new(ClientConfig { endpoints, headers, ..ClientConfig::default() }, &mut Registry::default())?;
+    let listeners = [
+        ("--validator-api-address", config.validator_api_address.as_slice()),
+        ("--monitoring-address", std::slice::from_ref(&config.monitoring_address)),
+        ("--p2p-tcp-address", &config.p2p_tcp_addresses),
+    ];
+    let overlap = |one: &SocketAddr, other: &SocketAddr| {
+        let has_all =
+            one.is_ipv4() == other.is_ipv4() && (one.ip().is_unspecified() || other.ip().is_unspecified());
+        one.port() != 0 && one.port() == other.port() && (one.ip() == other.ip() || has_all)
+    };
+    for (earlier, later) in [(0, 1), (0, 2), (1, 2)] {
+        let ((other, taken), (flag, wanted)) = (listeners[earlier], listeners[later]);
+        if let Some(address) = wanted.iter().find(|one| taken.iter().any(|other| overlap(one, other))) {
+            let why = format!("{other} has the port {} too. Give each its own", address.port());
+            return Err(Error::Setting { flag, why });
+        }
+    }
+    Ok(())
+}
+
+/// Whether this start begins a ledger in the directory of a Charon node.
+fn begins_after_charon(config: &Config) -> Result<bool, Error> {
+    Ok(config.is_after_charon
+        && ledger_setup::trace_of_phalanx(&config.ledger_file, &config.signing_history_file)?.is_none())
+}
+
 /// What a node reads, checks and binds before it needs a beacon node.
 struct Setup {
     membership: Membership,
@@ -162,7 +202,7 @@ impl Setup {
         let membership = Membership::load(&config.membership())?;
         let graffiti = graffiti::of_validators(config.graffiti.as_deref(), &membership.lock)?;
         let (ledger, history) = (&config.ledger_file, &config.signing_history_file);
-        let begins = config.is_after_charon && ledger_setup::trace_of_phalanx(ledger, history)?.is_none();
+        let begins = begins_after_charon(config)?;
         if begins && !is_trial {
             ledger_setup::declare_after_charon(ledger, history)?;
         }

@@ -21,8 +21,8 @@
 //! ```
 //!
 //! **Never here:** what a node does (`node`), what a cluster is (`cluster`). This crate parses arguments, talks to the operator
-//! and sets exit codes: 0 success, 1 failure, 2 wrong usage, an unreadable file for `phalanx cluster verify`, or the start of a node that
-//! has left its cluster.
+//! and sets exit codes: 0 success, 1 failure, 2 wrong usage or a wrong setting, an unreadable file for `phalanx cluster verify`, or the
+//! start of a node that has left its cluster.
 
 #![deny(unsafe_code)]
 #![allow(
@@ -71,23 +71,21 @@ fn main() -> ExitCode {
     };
     // They may explain the error.
     settings.print_warnings();
-    let (text, code) = match error.downcast_ref::<clap::Error>() {
-        // The packaged service does not restart the program after code 2.
-        None if matches!(error.downcast_ref(), Some(node::Error::Left)) => (format!("error: {error}"), 2),
-        None => (format!("error: {}", terminal::in_full(&error)), 1),
+    let text = match error.downcast_ref::<clap::Error>() {
+        None => format!("error: {}", terminal::in_full(&error)),
         Some(help) if !help.use_stderr() => help.exit(),
-        Some(usage) if settings.command == "config check" && usage.kind() != ErrorKind::UnknownArgument => (
-            format!(
-                "error: `phalanx run` would not start with this configuration: {}",
-                settings::in_short(usage)
-            ),
-            1,
-        ),
-        Some(usage) => (usage.to_string().trim_end().to_owned(), 2),
+        Some(usage) if settings.command == "config check" && usage.kind() != ErrorKind::UnknownArgument => {
+            format!("error: {}: {}", command::config::WOULD_NOT_START, settings::in_short(usage))
+        }
+        Some(usage) => usage.to_string().trim_end().to_owned(),
     };
+    // The packaged service does not restart the program after code 2.
+    let is_final = error.is::<clap::Error>()
+        || error.downcast_ref().is_some_and(node::Error::is_final)
+        || settings.is_about_mistyped_path(&text);
     let remedy = settings.remedy(&text).map(|remedy| format!("\n{}", terminal::one_line(&remedy)));
     logging::last_words(&(text + &remedy.unwrap_or_default()));
-    ExitCode::from(code)
+    ExitCode::from(if is_final { 2 } else { 1 })
 }
 
 fn run(settings: &mut Settings) -> anyhow::Result<ExitCode> {

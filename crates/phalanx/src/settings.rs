@@ -120,7 +120,11 @@ pub(crate) struct Settings {
     files: Vec<PathBuf>,
     /// Whether the file that `phalanx up` made has the node sign with its own keystores.
     has_keystores_of_up: bool,
+    /// Whether the command starts or examines a node as `phalanx up` runs it.
+    is_like_up: bool,
     pub(crate) warnings: Vec<String>,
+    /// Warnings about settings that only `phalanx up` takes. They are wrong for a node that it starts.
+    unless_like_up: Vec<String>,
     /// The command's values with their types.
     pub(crate) matches: ArgMatches,
 }
@@ -136,7 +140,9 @@ impl Settings {
             other_words: Vec::new(),
             files: Vec::new(),
             has_keystores_of_up: false,
+            is_like_up: false,
             warnings: Vec::new(),
+            unless_like_up: Vec::new(),
             matches: ArgMatches::default(),
         }
     }
@@ -152,14 +158,12 @@ impl Settings {
         };
         given.into_iter().try_for_each(|setting| self.take(setting))?;
         if self.flags.iter().any(|flag| flag.get_env().is_some() && !flag.is_global_set()) {
-            self.offer(variables("PHALANX_"))?;
-            self.offer(variables("CHARON_"))?;
-            self.read_files()?;
-            // The lock of `restore` is that of a parcel, and has no variable.
-            if self.flag("lock-file").and_then(Arg::get_env).is_some() {
-                self.read_directory()?;
-            }
-            self.warn_of_lone_settings();
+            self.read_other_sources().map_err(|error| {
+                match self.is_one_of(&["run", "up", "relay", "config check"]) {
+                    true if !error.is::<clap::Error>() => wrong_usage(&crate::terminal::in_full(&error)),
+                    _ => error,
+                }
+            })?;
         }
         let names = std::iter::once("phalanx").chain(self.command.split(' ')).map(OsString::from);
         let words = names.chain(self.taken.iter().map(Setting::word)).chain(self.other_words.iter().cloned());
@@ -168,6 +172,18 @@ impl Settings {
         let innermost = std::iter::successors(Some(&matches), |outer| Some(outer.subcommand()?.1)).last();
         self.matches = innermost.cloned().unwrap_or_default();
         Ok(Arguments::from_arg_matches(&matches)?)
+    }
+
+    fn read_other_sources(&mut self) -> anyhow::Result<()> {
+        self.offer(variables("PHALANX_"))?;
+        self.offer(variables("CHARON_"))?;
+        self.read_files()?;
+        // The lock of `restore` is that of a parcel, and has no variable.
+        if self.flag("lock-file").and_then(Arg::get_env).is_some() {
+            self.read_directory()?;
+        }
+        self.warn_of_lone_settings();
+        Ok(())
     }
 
     /// The parser of the completed command line. Its usage does not list the flags that were filled in, as if they were needed.
@@ -351,6 +367,7 @@ pub(crate) fn in_short(error: &clap::Error) -> String {
     first.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-fn wrong_usage(why: &str) -> anyhow::Error {
+/// An error that ends the program with code 2.
+pub(crate) fn wrong_usage(why: &str) -> anyhow::Error {
     clap::Error::raw(ErrorKind::ValueValidation, format!("{why}\n")).into()
 }

@@ -23,7 +23,6 @@ use store::cluster_files::{Membership, MembershipConfig};
 use telemetry::status::Readiness;
 use url::Url;
 
-pub use self::ledger::ledger_problem;
 use self::running::RunningNode;
 
 /// The part of a node's configuration that is examined.

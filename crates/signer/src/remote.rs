@@ -84,6 +84,16 @@ pub struct RemoteKeys {
     pub missing: BTreeSet<GroupKey>,
 }
 
+impl RemoteSignerConfig {
+    /// Checks the address and the certificate files, without a request.
+    ///
+    /// # Errors
+    /// Those of [`RemoteSigner::new`].
+    pub fn check(&self) -> Result<(), Error> {
+        Connection::new(self).map(drop)
+    }
+}
+
 impl RemoteSigner {
     /// A client of the signer, which is not asked before [`refresh`](RemoteSigner::refresh). `validators` pairs each
     /// validator of the lock with the public key of this node's share.

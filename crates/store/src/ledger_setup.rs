@@ -22,11 +22,12 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use cluster::GroupKey;
+use cluster::{GroupKey, Lock};
 use custody::{Owner, SqliteStore};
+use eth::Root;
 use slashing::{Imported, Interchange, Ledger, MemoryStore, Strategy};
 
-use crate::{Error, directory};
+use crate::{Error, directory, names};
 use declaration::Declaration;
 
 pub(crate) use markers::write_doppelganger_marker;
@@ -57,6 +58,46 @@ pub fn require(path: &Path, declaration: &Path) -> Result<(), Error> {
 /// validators, or its history must be declared. Or a file cannot be used.
 pub fn open_ledger(path: &Path, declaration: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
     open_declared(path, declaration, owner).map(|(ledger, _)| ledger)
+}
+
+/// Takes the decisions of [`open_ledger`] without opening the ledger, so that its node may run. `network` is the chain's genesis
+/// validators root; without it, that of the files is taken to be right.
+///
+/// # Errors
+/// Those of [`open_ledger`], except that another process has the ledger.
+pub fn try_ledger(path: &Path, declaration: &Path, lock: &Lock, network: Option<Root>) -> Result<(), Error> {
+    require(path, declaration)?;
+    let held = exists(path)?.then(|| SqliteStore::examine(path, None)).transpose()?;
+    let of_files = match &held {
+        Some(held) => Some(held.genesis_validators_root),
+        None => declared(path, declaration)?.map(|(_, history)| history.metadata.genesis_validators_root),
+    };
+    let owner = owner(lock, network.or(of_files).unwrap_or_default());
+    let unknown = held.map_or(owner.validators.clone(), |held| {
+        unknown_among(
+            &owner,
+            held.validators.iter().map(|(key, _)| key).collect(),
+            held.genesis_validators_root,
+        )
+    });
+    require_declared(path, &unknown, declaration::read_all(path, declaration, &owner)?)?;
+    match exists(path)? {
+        true => drop(SqliteStore::examine(path, Some(&owner))?),
+        false => SqliteStore::require_room(path)?,
+    }
+    let file = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let directory = Path::new(".").join(file.with_file_name(""));
+    let files = ["", ".lock", names::LEDGER_LOG_SUFFIX].map(|suffix| declaration::with_suffix(&file, suffix));
+    files.into_iter().filter(|file| file.exists()).chain([directory]).try_for_each(|path| {
+        let written = rustix::fs::access(&path, rustix::fs::Access::WRITE_OK);
+        written.map_err(|cause| Error::Write { path, cause: cause.into() })
+    })
+}
+
+/// The owner of the ledger of a node with this lock, on the chain with this genesis validators root.
+pub fn owner(lock: &Lock, genesis_validators_root: Root) -> Owner {
+    let validators = lock.validators.iter().map(|validator| validator.group_key).collect();
+    Owner { genesis_validators_root, lock_hash: lock.lock_hash, validators }
 }
 
 /// The result of an import.
@@ -167,13 +208,15 @@ pub fn unknown_validators(path: &Path, owner: &Owner) -> Result<Vec<GroupKey>, E
         return Ok(owner.validators.clone());
     }
     let ledger = rules(path, Ledger::open(SqliteStore::open_unowned(path)?))?;
-    let known: BTreeSet<&GroupKey> = ledger.validators().collect();
+    Ok(unknown_among(owner, ledger.validators().collect(), ledger.genesis_validators_root()))
+}
+
+fn unknown_among(owner: &Owner, known: BTreeSet<&GroupKey>, network: Root) -> Vec<GroupKey> {
     let is_new = |key: &&GroupKey| !known.contains(key);
     let unknown: Vec<GroupKey> = owner.validators.iter().filter(is_new).copied().collect();
     // If the ledger belongs to another cluster, opening it reports a better error.
     let is_foreign = !known.is_empty() && unknown.len() == owner.validators.len();
-    let is_elsewhere = ledger.genesis_validators_root() != owner.genesis_validators_root;
-    Ok(if is_foreign || is_elsewhere { Vec::new() } else { unknown })
+    if is_foreign || network != owner.genesis_validators_root { Vec::new() } else { unknown }
 }
 
 /// Opens an existing ledger.

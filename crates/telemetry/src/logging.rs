@@ -204,6 +204,14 @@ const PARTS: [(&str, &[&str]); 3] = [
     ("signer", &["custody::keyring", "custody::keystore", "custody::ledger_file"]),
 ];
 
+/// Checks a level or a filter.
+///
+/// # Errors
+/// That of [`start`] for it.
+pub fn check_level(level: &str) -> Result<(), String> {
+    filter(level).map(drop)
+}
+
 /// Makes a filter from a level. Libraries log only errors, unless the operator names them; `yamux` logs an error
 /// whenever a peer disconnects.
 fn filter(level: &str) -> Result<EnvFilter, String> {
@@ -252,11 +260,28 @@ fn filter(level: &str) -> Result<EnvFilter, String> {
     EnvFilter::try_new(&directives).map_err(|error| format!("--log-level {level:?}: {error}"))
 }
 
+/// Checks that the log could be written to this file, without making it: a file of another user could lock the node out.
+///
+/// # Errors
+/// That of [`start`] for the file.
+pub fn try_file(path: &Path) -> Result<(), String> {
+    let tried = match path.is_dir() {
+        true => Err(rustix::io::Errno::ISDIR),
+        false if path.exists() => rustix::fs::access(path, rustix::fs::Access::WRITE_OK),
+        false => {
+            rustix::fs::access(Path::new(".").join(path.with_file_name("")), rustix::fs::Access::WRITE_OK)
+        }
+    };
+    tried.map_err(|error| cannot_write(path, &error.into()))
+}
+
 fn open(path: &Path) -> Result<LogFile, String> {
-    LogFile::open(path).map_err(|error| {
-        let remedy = store::remedy(&error).unwrap_or("Name a file in a directory that exists");
-        format!("--log-output-path: cannot write {}: {error}. {remedy}", path.display())
-    })
+    LogFile::open(path).map_err(|error| cannot_write(path, &error))
+}
+
+fn cannot_write(path: &Path, error: &std::io::Error) -> String {
+    let remedy = store::remedy(error).unwrap_or("Name a file in a directory that exists");
+    format!("--log-output-path: cannot write {}: {error}. {remedy}", path.display())
 }
 
 impl<S: Subscriber> Layer<S> for Counters {

@@ -11,6 +11,10 @@ use crate::Error;
 const SQLITE_MAGIC: &[u8; 16] = b"SQLite format 3\0";
 const SQLITE_HEADER_BYTES: usize = 100;
 const APPLICATION_ID_AT: usize = 68;
+const FORMAT_VERSIONS: std::ops::Range<usize> = 18..20;
+
+/// How often a ledger is read if its node writes to it meanwhile.
+const COPY_ATTEMPTS: usize = 20;
 
 /// A lock file beside the ledger, held by the operating system for this process.
 ///
@@ -45,26 +49,61 @@ pub(super) fn beside(path: &Path, suffix: &str) -> PathBuf {
 /// Refuses files that are not ledgers, and damage that SQLite does not report. Returns whether there is a write-ahead log with
 /// frames.
 pub(super) fn examine(path: &Path) -> Result<bool, Error> {
-    let mut file = File::open(path).map_err(|error| Error::io(path, "open", error))?;
-    let mut header = [0; SQLITE_HEADER_BYTES];
-    let not_ours = |what: &str| Error::NotALedger { path: path.to_owned(), what: what.to_owned() };
-    file.read_exact(&mut header).map_err(|_| not_ours("it is shorter than any database"))?;
-    if !header.starts_with(SQLITE_MAGIC) {
-        return Err(not_ours("it is not an SQLite database"));
-    }
-    if header[APPLICATION_ID_AT..APPLICATION_ID_AT + 4] != APPLICATION_ID.to_be_bytes() {
-        return Err(not_ours("it is an SQLite database of another program"));
-    }
-    examine_log(path)
+    let mut header = Vec::new();
+    let file = File::open(path).map_err(|error| Error::io(path, "open", error))?;
+    // A directory opens, and then is as short as an empty file.
+    let _ = file.take(SQLITE_HEADER_BYTES as u64).read_to_end(&mut header);
+    examine_header(path, &header)?;
+    examine_log(path, &read_log(path)?)
 }
 
-fn examine_log(path: &Path) -> Result<bool, Error> {
-    let log_path = beside(path, "-wal");
-    let log = match std::fs::read(&log_path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
-        other => other.map_err(|error| Error::io(&log_path, "read", error))?,
+/// The same checks on a copy in memory, for which a running node need not stop. Returns the database with its log merged into it.
+pub(super) fn copy(path: &Path) -> Result<(Vec<u8>, bool), Error> {
+    let state = || {
+        [path.to_owned(), beside(path, "-wal")]
+            .map(|file| file.metadata().ok().map(|file| (file.len(), file.modified().ok())))
     };
-    let what = match wal::examine(&log) {
+    for _ in 0..COPY_ATTEMPTS {
+        let before = state();
+        let mut database = std::fs::read(path).map_err(|error| Error::io(path, "open", error))?;
+        let log = read_log(path)?;
+        if state() != before {
+            continue;
+        }
+        examine_header(path, &database)?;
+        let has_log = examine_log(path, &log)?;
+        if has_log {
+            wal::merge(&mut database, &log);
+        }
+        // SQLite opens a database in memory only if its header names no write-ahead log.
+        database.get_mut(FORMAT_VERSIONS).into_iter().for_each(|versions| versions.fill(1));
+        return Ok((database, has_log));
+    }
+    Err(Error::io(path, "copy", std::io::Error::other("it changes all the time")))
+}
+
+fn examine_header(path: &Path, database: &[u8]) -> Result<(), Error> {
+    let what = match database.get(..SQLITE_HEADER_BYTES) {
+        None => "it is shorter than any database",
+        Some(header) if !header.starts_with(SQLITE_MAGIC) => "it is not an SQLite database",
+        Some(header) if !header[APPLICATION_ID_AT..].starts_with(&APPLICATION_ID.to_be_bytes()) => {
+            "it is an SQLite database of another program"
+        }
+        Some(_) => return Ok(()),
+    };
+    Err(Error::NotALedger { path: path.to_owned(), what: what.to_owned() })
+}
+
+fn read_log(path: &Path) -> Result<Vec<u8>, Error> {
+    let log = beside(path, "-wal");
+    match std::fs::read(&log) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        other => other.map_err(|error| Error::io(&log, "read", error)),
+    }
+}
+
+fn examine_log(path: &Path, log: &[u8]) -> Result<bool, Error> {
+    let what = match wal::examine(log) {
         Wal::Empty => return Ok(false),
         Wal::Sound => return Ok(true),
         Wal::HeaderDamaged => "the header of its write-ahead log is unreadable",

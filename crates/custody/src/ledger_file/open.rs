@@ -24,14 +24,7 @@ const CHECKPOINT_PAGES: u32 = 16_384;
 
 pub(super) fn create(path: &Path, owner: &Owner) -> Result<SqliteStore, Error> {
     let lock = Lock::take(path)?;
-    if path.symlink_metadata().is_ok() {
-        return Err(Error::LedgerExists { path: path.to_owned() });
-    }
-    // SQLite would apply its commits to the new file.
-    let log = beside(path, "-wal");
-    if log.symlink_metadata().is_ok() {
-        return Err(Error::LedgerLogLeft { path: log });
-    }
+    require_room(path)?;
     let draft = beside(path, ".new");
     remove_leftovers(&draft)?;
     write_empty(&draft, owner)?;
@@ -40,13 +33,44 @@ pub(super) fn create(path: &Path, owner: &Owner) -> Result<SqliteStore, Error> {
     open_locked(path, Some(owner), lock)
 }
 
-pub(super) fn open(path: &Path, owner: Option<&Owner>) -> Result<SqliteStore, Error> {
-    // This comes before the lock file, which must not be created for a missing ledger.
+pub(super) fn require_room(path: &Path) -> Result<(), Error> {
+    if path.symlink_metadata().is_ok() {
+        return Err(Error::LedgerExists { path: path.to_owned() });
+    }
+    // SQLite would apply its commits to the new file.
+    let log = beside(path, "-wal");
+    if log.symlink_metadata().is_ok() {
+        return Err(Error::LedgerLogLeft { path: log });
+    }
+    Ok(())
+}
+
+/// The file itself: SQLite keeps the log in its directory, not in that of a link.
+fn find(path: &Path) -> Result<PathBuf, Error> {
     if !path.try_exists().map_err(|error| Error::io(path, "look for", error))? {
         return Err(Error::LedgerMissing { path: path.to_owned() });
     }
-    // SQLite keeps the log in the directory of the file itself, not of a link.
-    let path = &path.canonicalize().map_err(|error| Error::io(path, "look for", error))?;
+    path.canonicalize().map_err(|error| Error::io(path, "look for", error))
+}
+
+/// The store of the copy never leaves this function, because its commits would reach no disk.
+pub(super) fn examine(path: &Path, owner: Option<&Owner>) -> Result<Contents, Error> {
+    let path = &find(path)?;
+    let (database, has_log) = access::copy(path)?;
+    let in_memory = || {
+        let mut connection = Connection::open_in_memory()?;
+        connection.deserialize_read_exact("main", &database[..], database.len(), true)?;
+        connection.pragma_update(None, "trusted_schema", false)?;
+        connection.pragma_update(None, "cell_size_check", true).map(|()| connection)
+    };
+    let (store, contents) = read(path, in_memory().map_err(|error| refusal(path, error))?, has_log, None)?;
+    owner.map(|owner| store.new_validators_of(owner)).transpose()?;
+    Ok(contents)
+}
+
+pub(super) fn open(path: &Path, owner: Option<&Owner>) -> Result<SqliteStore, Error> {
+    // This comes before the lock file, which must not be created for a missing ledger.
+    let path = &find(path)?;
     match Lock::take(path) {
         Err(Error::Io { cause, .. }) if owner.is_none() && cause.kind() == ErrorKind::ReadOnlyFilesystem => {
             open_to_read(path)
@@ -171,8 +195,8 @@ impl Header {
 }
 
 impl SqliteStore {
-    /// Checks that the file belongs to the owner, and records its new lock and validators.
-    fn adopt(&mut self, owner: &Owner, contents: Contents) -> Result<(), Error> {
+    /// Checks that the file belongs to the owner. Returns the owner's validators that it does not know.
+    fn new_validators_of(&self, owner: &Owner) -> Result<Vec<GroupKey>, Error> {
         let (found, expected) = (self.genesis_validators_root, owner.genesis_validators_root);
         if found != expected {
             return Err(Error::WrongNetwork { path: self.path.clone(), found, expected });
@@ -191,7 +215,12 @@ impl SqliteStore {
                 last: handover.last_epoch,
             });
         }
-        self.added = added;
+        Ok(added)
+    }
+
+    /// Records the owner's new lock and validators.
+    fn adopt(&mut self, owner: &Owner, contents: Contents) -> Result<(), Error> {
+        self.added = self.new_validators_of(owner)?;
         self.previous_lock = (self.lock_hash != owner.lock_hash).then_some(self.lock_hash);
         self.begin(owner.lock_hash, contents)
     }
@@ -349,6 +378,31 @@ mod tests {
         assert_eq!(read.validators.iter().map(|(key, _)| *key).collect::<Vec<_>>(), validators);
         let files = directory.path().read_dir().expect("readable").count();
         assert_eq!(files, 1, "the ledger alone");
+    }
+
+    #[test]
+    fn a_copy_of_an_open_ledger_has_the_commits_of_its_log_and_leaves_the_files_alone() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let path = directory.path().join("ledger.sqlite");
+        let owner = Owner {
+            genesis_validators_root: Root([7; 32]),
+            lock_hash: Root([8; 32]),
+            validators: Vec::new(),
+        };
+        let files = || [path.clone(), beside(&path, "-wal")].map(|file| std::fs::read(file).ok());
+        let mut store = create(&path, &owner).expect("a new ledger");
+        // So many rows need more pages than the database has.
+        for count in 1..=200 {
+            let key = GroupKey(eth::PublicKeyBytes([count; 48]));
+            store.change(|connection, state| state.add_validator(connection, key)).expect("written");
+            let before = files();
+            assert_eq!(examine(&path, None).expect("intact").validators.len(), usize::from(count));
+            assert!(files() == before);
+        }
+        let other = Owner { genesis_validators_root: Root([6; 32]), ..owner };
+        assert!(matches!(examine(&path, Some(&other)), Err(Error::WrongNetwork { .. })));
+        std::fs::remove_file(beside(&path, "-wal")).expect("removes");
+        assert!(matches!(examine(&path, None), Err(Error::LedgerLogMissing { .. })));
     }
 
     /// The log's header has a sync of its own, which no duty should wait for.

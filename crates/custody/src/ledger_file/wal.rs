@@ -28,13 +28,26 @@ pub(super) fn examine(log: &[u8]) -> Wal {
         return Wal::Empty;
     }
     let Some(header) = Header::read(log) else { return Wal::HeaderDamaged };
-    let frames = log[HEADER_BYTES..].chunks_exact(FRAME_HEADER_BYTES + header.page_bytes);
-    let frames: Vec<&[u8]> = frames.collect();
-    let valid = header.valid_frames(&frames);
-    let committed = frames[..valid].iter().rposition(|frame| is_commit(frame)).map_or(0, |last| last + 1);
+    let (frames, valid, committed) = header.frames(log);
     match is_one_transaction(&header, &frames[committed..], valid - committed) {
         true => Wal::Sound,
         false => Wal::Damaged,
+    }
+}
+
+/// Puts the whole commits of a log that is not [`Wal::Empty`] into the bytes of its database, as SQLite's checkpoint would.
+pub(super) fn merge(database: &mut Vec<u8>, log: &[u8]) {
+    let Some(header) = Header::read(log) else { return };
+    let (frames, _, committed) = header.frames(log);
+    let Some(last) = frames[..committed].last() else { return };
+    // Each page is in the database or in the log, so a damaged number cannot take more memory than the files have.
+    let bytes = (word(last, 4) as usize).saturating_mul(header.page_bytes).min(database.len() + log.len());
+    database.resize(bytes, 0);
+    let mut pages: Vec<&mut [u8]> = database.chunks_exact_mut(header.page_bytes).collect();
+    for frame in &frames[..committed] {
+        if let Some(page) = (page_of(frame) as usize).checked_sub(1).and_then(|at| pages.get_mut(at)) {
+            page.copy_from_slice(&frame[FRAME_HEADER_BYTES..]);
+        }
     }
 }
 
@@ -76,6 +89,15 @@ impl Header {
         let is_sound = sum == (word(log, 24), word(log, 28)) && (512..=65_536).contains(&page_bytes);
         let salts = log[16..24].try_into().ok()?;
         is_sound.then_some(Header { page_bytes, salts, sum, is_big_endian })
+    }
+
+    /// All frames, how many of them are valid, and how many belong to whole commits.
+    fn frames<'a>(&self, log: &'a [u8]) -> (Vec<&'a [u8]>, usize, usize) {
+        let frames: Vec<&[u8]> =
+            log[HEADER_BYTES..].chunks_exact(FRAME_HEADER_BYTES + self.page_bytes).collect();
+        let valid = self.valid_frames(&frames);
+        let committed = frames[..valid].iter().rposition(|frame| is_commit(frame)).map_or(0, |last| last + 1);
+        (frames, valid, committed)
     }
 
     /// How many frames from the start belong to this log and are undamaged.

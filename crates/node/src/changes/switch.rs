@@ -33,9 +33,14 @@ pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
 
 /// Makes the switch that was due while the node did not run, or that a kill has interrupted.
 pub(crate) fn catch_up(config: &Config) -> Result<(), Error> {
+    Succession::beside(&config.ledger_file).clear_leftovers();
+    if is_due(config)? { to_next_lock(config) } else { Ok(()) }
+}
+
+/// Whether a start would first switch to the next lock.
+pub(crate) fn is_due(config: &Config) -> Result<bool, Error> {
     let succession = Succession::beside(&config.ledger_file);
-    succession.clear_leftovers();
-    let Some(NextLock { lock, last_epoch }) = succession.next_lock()? else { return Ok(()) };
+    let Some(NextLock { lock, last_epoch }) = succession.next_lock()? else { return Ok(false) };
     let pending = match last_epoch {
         _ if succession.is_switching() => Pending::Interrupted,
         None => Pending::MoreValidators { is_ceremony_over: !succession.journal().exists() },
@@ -48,25 +53,20 @@ pub(crate) fn catch_up(config: &Config) -> Result<(), Error> {
         }
     };
     // A second process must not take the files from under the node that runs.
-    if pending.is_due() && !custody::SqliteStore::is_in_use(&config.ledger_file) {
-        to_next_lock(config)
-    } else {
-        Ok(())
-    }
+    Ok(pending.is_due() && !custody::SqliteStore::is_in_use(&config.ledger_file))
+}
+
+/// The lock of the cluster that the operator has left, if it is the node's.
+pub(crate) fn left_lock(config: &Config) -> Result<Option<cluster::Lock>, Error> {
+    let Some(left) = succession::left_lock(&config.ledger_file) else { return Ok(None) };
+    Ok(Some(cluster_files::load_lock(&config.lock_file)?).filter(|lock| lock.lock_hash == left))
 }
 
 /// Refuses the start of a node whose operator has left the cluster. A kill may have kept it from putting its shares away.
 pub(crate) fn require_member(config: &Config) -> Result<(), Error> {
-    let Some(left) = succession::left_lock(&config.ledger_file) else { return Ok(()) };
-    let lock = cluster_files::load_lock(&config.lock_file)?;
-    if lock.lock_hash != left {
-        return Ok(());
-    }
-    succession::leave(
-        &config.replaced_paths(),
-        &lock,
-        &cluster_files::load_key(&config.private_key_file)?.public_key(),
-    )?;
+    let Some(lock) = left_lock(config)? else { return Ok(()) };
+    let key = cluster_files::load_key(&config.private_key_file)?;
+    succession::leave(&config.replaced_paths(), &lock, &key.public_key())?;
     Err(Error::Left)
 }
 

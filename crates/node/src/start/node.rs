@@ -376,7 +376,7 @@ fn doppelganger_epochs(config: &Config, spec: &Spec, has_new_shares: bool) -> Re
 }
 
 fn open_ledger(config: &Config, membership: &Membership, spec: &Spec) -> Result<CustodyHandle, Error> {
-    let owner = settings::ledger_owner(membership, spec);
+    let owner = ledger_setup::owner(&membership.lock, spec.genesis.genesis_validators_root);
     let path = config.ledger_file.clone();
     let ledger = ledger_setup::open_ledger(&path, &config.signing_history_file, &owner)?;
     Ok(CustodyHandle::start(ledger, EpochClock::of(spec), move || ledger_setup::open(&path, &owner)))

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use beacon::client::ClientConfig;
 use beacon::server::{ServerConfig, Shares, Tls};
-use custody::Owner;
 use duty::Time;
 use eth::{KnownChain, Spec, Version};
 use net::peers;
@@ -104,14 +103,6 @@ pub(super) fn builders(config: &Config) -> Builders {
         chosen_boost: config.builder_boost_factor,
         min_bid: config.builder_min_bid,
         asked: config.builder_urls.iter().filter_map(Builder::at).collect(),
-    }
-}
-
-pub(super) fn ledger_owner(membership: &Membership, spec: &Spec) -> Owner {
-    Owner {
-        genesis_validators_root: spec.genesis.genesis_validators_root,
-        lock_hash: membership.lock.lock_hash,
-        validators: membership.lock.validators.iter().map(|validator| validator.group_key).collect(),
     }
 }
 

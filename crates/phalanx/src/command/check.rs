@@ -33,7 +33,7 @@ pub(crate) fn check(arguments: Check, settings: &Settings) -> anyhow::Result<Exi
 }
 
 /// What is examined of a node with this configuration.
-pub(super) fn of_node(config: node::Config, uplink_mbit: Option<u32>) -> setup::check::Config {
+fn of_node(config: node::Config, uplink_mbit: Option<u32>) -> setup::check::Config {
     setup::check::Config {
         files: config.membership(),
         signing_history_file: config.signing_history_file,

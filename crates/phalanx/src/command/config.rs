@@ -2,11 +2,11 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 use clap::ArgMatches;
 use indicatif::ProgressBar;
 use net::RelaySource;
-use setup::check::Verdict;
+use telemetry::logging;
 use url::Url;
 
 use super::cluster_files::runtime;
@@ -15,10 +15,12 @@ use crate::arguments::{Log, Run, Secret};
 use crate::settings::Settings;
 use crate::terminal;
 
+pub(crate) const WOULD_NOT_START: &str = "the node would not start with this configuration";
+
 /// How many keystores a message names.
 const NAMED_KEYSTORES: usize = 5;
 
-/// Shows the settings of `phalanx run` that are not defaults and where each comes from, then tries its start.
+/// Shows the settings of the node that are not defaults and where each comes from, then tries its start.
 pub(crate) fn check(arguments: Run, settings: &Settings) -> anyhow::Result<ExitCode> {
     let given = settings.taken.iter().filter_map(|setting| settings.given(&setting.name));
     let mut lines: Vec<String> = Vec::new();
@@ -36,8 +38,7 @@ pub(crate) fn check(arguments: Run, settings: &Settings) -> anyhow::Result<ExitC
     terminal::say(&lines.join("\n"))?;
     let is_named = settings.given("lock-file").is_some();
     let has_cluster = is_named || !matches!(arguments.node.lock_file.try_exists(), Ok(false));
-    let dropped = try_start(&arguments, has_cluster)
-        .context("`phalanx run` would not start with this configuration")?;
+    let dropped = try_start(&arguments, has_cluster).context(WOULD_NOT_START)?;
     require_keystores(&dropped, !arguments.signing.remote_signers().is_empty())?;
     if !has_cluster {
         eprintln!(
@@ -50,12 +51,13 @@ pub(crate) fn check(arguments: Run, settings: &Settings) -> anyhow::Result<ExitC
 
 /// Returns why the start would drop keystores.
 fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<Vec<String>> {
-    // A log file that this user made could keep the node's user from writing it.
-    if let Some(path) = &arguments.log.log_output_path {
-        let has_place =
-            std::path::absolute(path)?.parent().is_some_and(std::path::Path::is_dir) && !path.is_dir();
-        ensure!(has_place, "--log-output-path: {} is no file in a directory that exists", path.display());
-    }
+    arguments
+        .log
+        .log_output_path
+        .as_deref()
+        .map(logging::try_file)
+        .transpose()
+        .map_err(anyhow::Error::msg)?;
     let config = config(arguments, start_log(&Log { log_output_path: None, ..arguments.log.clone() })?)?;
     runtime()?.block_on(async {
         if !has_cluster {
@@ -71,17 +73,6 @@ fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<Vec<String>> 
         let dropped = dropped?;
         for damage in store::damage::passed_over(&config.ledger_file, &config.overrides_file) {
             eprintln!("warning: {}", terminal::one_line(&damage));
-        }
-        let is_new = config.is_after_charon && !config.ledger_file.exists();
-        let (examined, lock) = (super::check::of_node(config.clone(), None), arguments.node.lock()?);
-        // The log would tell of what happens to the copy as if it were the ledger.
-        let no_log = tracing::subscriber::NoSubscriber::default();
-        let problem =
-            tracing::subscriber::with_default(no_log, || setup::check::ledger_problem(&examined, &lock));
-        match problem.filter(|_| !is_new) {
-            Some(problem) if problem.verdict == Verdict::Wrong => bail!(problem.text),
-            Some(doubt) => eprintln!("warning: {}", terminal::one_line(&doubt.text)),
-            None => {}
         }
         Ok(dropped)
     })

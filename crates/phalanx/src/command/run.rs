@@ -14,7 +14,7 @@ use url::Url;
 use crate::arguments::{Log, LogColor, LogFormat, P2P_PORT, Run, Secret};
 use crate::command::cluster_files::{require_signed, runtime};
 use crate::command::version;
-use crate::settings::Settings;
+use crate::settings::{Settings, wrong_usage};
 use crate::signals::{self, StopSignals};
 use crate::{passphrase, terminal};
 
@@ -108,6 +108,7 @@ pub(super) async fn verify_wallets(arguments: &Run) -> anyhow::Result<Option<eth
 
 /// Starts the log with these flags.
 pub(crate) fn start_log(log: &Log) -> anyhow::Result<telemetry::logging::Counters> {
+    telemetry::logging::check_level(&log.log_level).map_err(|why| wrong_usage(&why))?;
     let options = telemetry::logging::Options {
         format: match log.log_format {
             LogFormat::Console => telemetry::logging::Format::Console,
@@ -129,8 +130,30 @@ pub(super) fn config(
     arguments: &Run,
     log_counters: telemetry::logging::Counters,
 ) -> anyhow::Result<node::Config> {
+    let config = config_without_passphrase(arguments, log_counters)?;
+    Ok(node::Config { validator_keys_passphrase: arguments.signing.passphrase()?, ..config })
+}
+
+/// The same for a node that has no keystores yet. It reads no file, so each of its errors is a wrong setting.
+pub(super) fn config_without_passphrase(
+    arguments: &Run,
+    log_counters: telemetry::logging::Counters,
+) -> anyhow::Result<node::Config> {
+    from_flags(arguments, log_counters).map_err(|error| wrong_usage(&terminal::in_full(&error)))
+}
+
+fn from_flags(arguments: &Run, log_counters: telemetry::logging::Counters) -> anyhow::Result<node::Config> {
     check_nickname(&arguments.nickname)?;
     let beacon_nodes = arguments.beacon_nodes()?;
+    let lacks_tls = |signer: &signer::RemoteSignerConfig| {
+        signer.url.scheme() == "http"
+            && (signer.certificate_authority.is_some() || signer.client_certificate.is_some())
+    };
+    let remote_signers = arguments.signing.remote_signers();
+    anyhow::ensure!(
+        !remote_signers.iter().any(lacks_tls),
+        "--web3signer-url: certificates need an address with https://"
+    );
     let Run { node, beacon, signing, validator_api, .. } = arguments;
     let (ip, host) = (arguments.p2p_external_ip, arguments.p2p_external_hostname.clone());
     Ok(node::Config {
@@ -149,8 +172,8 @@ pub(super) fn config(
         beacon_node_timeout: beacon.beacon_node_timeout.unwrap_or(Duration::from_secs(2)),
         beacon_node_submit_timeout: beacon.beacon_node_submit_timeout,
         validator_keys_dir: signing.validator_keys_dir.clone(),
-        validator_keys_passphrase: signing.passphrase()?,
-        remote_signers: signing.remote_signers(),
+        validator_keys_passphrase: None,
+        remote_signers,
         doppelganger_epochs: arguments.doppelganger_epochs,
         validator_api_address: validator_api.address(),
         validator_api_tls: validator_api.tls(),
@@ -291,7 +314,6 @@ mod tests {
                 .collect::<Vec<_>>()
         };
         assert_eq!(with_authority(&["http://127.0.0.1:9000", "https://signer:9000"]), [false, true]);
-        assert_eq!(with_authority(&["http://127.0.0.1:9000"]), [true], "the node refuses the flag");
     }
 
     #[test]

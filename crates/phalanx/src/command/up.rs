@@ -30,21 +30,21 @@ use self::set_up::{make_keys, prepare};
 use crate::arguments::Up;
 use crate::command::devnet::terminal_log;
 use crate::command::run::{self, start_log};
-use crate::settings::Settings;
+use crate::settings::{Settings, wrong_usage};
 use crate::signals;
 
 /// Sets the node up, unless that is done, and runs it.
 pub(crate) fn up(arguments: Up, settings: &mut Settings) -> anyhow::Result<ExitCode> {
     let place = Place::new(&arguments.run.node.data_dir)?;
-    flags::require_usable(&arguments.run)?;
+    flags::require_usable(&arguments.run).map_err(|error| wrong_usage(&error.to_string()))?;
     if place.is_set_up()? {
         role::warn_of_another_cluster(&arguments);
         flags::warn_of_late(&arguments, settings);
         deposits::announce(&place, &arguments.run);
         return run::run(arguments.run, settings);
     }
-    arguments.run.beacon_nodes()?;
-    arguments.run.alerts.config()?;
+    // The other operators must not have done their part for a node that then does not start.
+    node::check_settings(&run::config_without_passphrase(&arguments.run, Default::default())?)?;
     flags::warn_of_foreign_terms(&arguments, settings);
     settings.print_warnings();
     let program = std::env::current_exe().context("cannot find this program")?;

@@ -1,5 +1,6 @@
 //! Finds the node's directory, and completes the settings with what is there.
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
@@ -13,84 +14,114 @@ use crate::arguments::P2P_PORT;
 /// The node's directory in its parent, as Charon names it.
 const DEFAULT: &str = ".charon";
 
+/// The node's directory, and how the settings had led there before it completed them.
+struct Directory {
+    path: PathBuf,
+    /// The `data-dir` that was given. It may be another one than the lock's.
+    named: Option<PathBuf>,
+    /// Where earlier releases looked for every file that was not named.
+    former: Option<PathBuf>,
+    /// Whether the lock or the key was named.
+    has_named_files: bool,
+    /// Whether the operator has gone into it or pointed at it.
+    is_chosen: bool,
+}
+
+impl Directory {
+    /// The file of this name in the first place that has it, or else in the directory.
+    fn find<'a>(&self, name: &str, places: impl IntoIterator<Item = &'a PathBuf>) -> PathBuf {
+        let mut paths = places.into_iter().map(|place| place.join(name));
+        paths.find(|path| path.exists()).unwrap_or_else(|| self.path.join(name))
+    }
+
+    fn other_places(&self) -> impl Iterator<Item = &PathBuf> {
+        self.named.iter().chain(&self.former)
+    }
+
+    /// Whether it has a cluster that `phalanx up` has not made.
+    fn is_of_charon(&self) -> bool {
+        let has = |name| self.path.join(name).exists();
+        self.named.is_none() && has(names::LOCK) && !has(names::CONFIGURATION)
+    }
+}
+
 impl Settings {
     pub(super) fn read_directory(&mut self) -> anyhow::Result<()> {
         self.prefer_named_directory()?;
-        let names_files = self.get("lock-file").or(self.get("private-key-file")).is_some();
-        let directory = self.directory()?;
-        // It is no error, because a command may have all that it needs in its flags.
-        if directory
-            .join(names::LOCK)
-            .try_exists()
-            .is_err_and(|error| error.kind() == std::io::ErrorKind::PermissionDenied)
-        {
-            self.warnings.push(format!(
-                "this user has no permission to enter {}, so the node's files and settings are not read. Run the command as the node's user",
-                directory.display()
-            ));
-        }
-        let (named, own) = (self.path("data-dir"), directory.join(names::CONFIGURATION));
-        // Earlier releases looked in the default directory for every file that was not named.
-        let default =
-            Some(PathBuf::from(DEFAULT)).filter(|_| named.is_none() || self.get("lock-file").is_some());
-        let is_here = is_same(&directory, Path::new("."));
-        // Earlier releases of `phalanx run` ignored a variable or a key, which is often there for other commands.
-        let is_only_way = self.get("lock-file").is_none() && !is_same(&directory, Path::new(DEFAULT));
-        let is_chosen = is_here
-            || self.get("data-dir").is_some_and(|named| {
-                is_same(named.value.as_ref(), &directory) && (named.origin == Origin::Flag || is_only_way)
-            });
-        if named.as_ref() != Some(&directory) {
-            self.remove("data-dir");
-        }
-        self.set_default("data-dir", &directory);
-        self.set_default("lock-file", &directory.join(names::LOCK));
-
+        let directory = self.choose_directory()?;
         if self.follows(Rule::TakesAnyClusterFile) && !self.other_words.is_empty() {
             return Ok(());
         }
-        if own.is_file() && !self.files.iter().any(|read| is_same(read, &own)) {
-            let is_asked_for = is_here && self.get("config-file").is_none();
-            self.read_file(if is_asked_for {
-                Origin::File(own.clone())
-            } else {
-                Origin::NodeFile(own.clone())
-            })?;
-        }
-        let repeats = self.read_last_start(&directory.join(names::LAST_START))?;
-
-        let first = |places: &[Option<PathBuf>], name: &str| {
-            let mut paths = places.iter().flatten().map(|place| place.join(name));
-            paths.find(|path| path.exists()).unwrap_or_else(|| directory.join(name))
-        };
-        self.set_default("private-key-file", &first(&[named.clone(), default.clone()], names::PRIVATE_KEY));
-        let is_of_charon = named.is_none() && directory.join(names::LOCK).exists() && !own.exists();
-        let is_like_up = self.follows(Rule::SetsUpNode)
-            || (self.follows(Rule::AssumesSetUp) && !(repeats || names_files || is_of_charon));
-        if is_like_up {
+        self.read_node_file(&directory.path)?;
+        let repeats = self.read_last_start(&directory.path.join(names::LAST_START))?;
+        self.set_default("private-key-file", &directory.find(names::PRIVATE_KEY, directory.other_places()));
+        self.is_like_up = self.follows(Rule::SetsUpNode)
+            || (self.follows(Rule::FollowsLastStart) && self.was_started_by_up(&directory.path))
+            || (self.follows(Rule::AssumesSetUp)
+                && !(repeats || directory.has_named_files || directory.is_of_charon()));
+        if self.is_like_up {
             self.set_default("p2p-tcp-address", format!("0.0.0.0:{P2P_PORT}").as_ref());
         }
-        let keystores = match self.describes_node() {
-            true => (is_like_up || self.runs_node_of_up(is_chosen, repeats))
-                .then(|| directory.join(names::KEYSTORES)),
-            false => Some(first(&[Some(directory.clone()), named, default], names::KEYSTORES)),
-        };
-        if let Some(keystores) =
-            keystores.filter(|path| self.get("web3signer-url").is_none() || custody::has_keystores(path))
-        {
+        let is_needed = |path: &PathBuf| self.get("web3signer-url").is_none() || custody::has_keystores(path);
+        if let Some(keystores) = self.default_keystores(&directory, repeats).filter(is_needed) {
             self.set_default("validator-keys-dir", &keystores);
         }
-        self.warn_of_dropped_settings(&directory);
+        self.warn_of_dropped_settings(&directory.path);
         Ok(())
     }
 
-    /// Whether `phalanx run` signs with the node's keystores although no setting names them. It leaves them to a validator client, unless
-    /// the operator has chosen the directory of a node that `phalanx up` made. A start that repeats the last one has that one's settings.
-    fn runs_node_of_up(&self, is_directory_chosen: bool, repeats_last_start: bool) -> bool {
-        self.has_keystores_of_up
-            && is_directory_chosen
+    /// Settles `data-dir` and `lock-file`.
+    fn choose_directory(&mut self) -> anyhow::Result<Directory> {
+        let path = self.directory()?;
+        // It is no error, because a command may have all that it needs in its flags.
+        if path.join(names::LOCK).try_exists().is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
+        {
+            self.warnings.push(format!(
+                "this user has no permission to enter {}, so the node's files and settings are not read. Run the command as the node's user",
+                path.display()
+            ));
+        }
+        let (named, names_lock) = (self.path("data-dir"), self.get("lock-file").is_some());
+        // Earlier releases of `phalanx run` ignored a variable or a key, which is often there for other commands.
+        let is_only_way = !names_lock && !is_same(&path, Path::new(DEFAULT));
+        let is_pointed_at = |named: &Setting| {
+            is_same(named.value.as_ref(), &path) && (named.origin == Origin::Flag || is_only_way)
+        };
+        let is_chosen = is_same(&path, Path::new(".")) || self.get("data-dir").is_some_and(is_pointed_at);
+        let former = (named.is_none() || names_lock).then(|| PathBuf::from(DEFAULT));
+        let has_named_files = names_lock || self.get("private-key-file").is_some();
+        if named.as_ref() != Some(&path) {
+            self.remove("data-dir");
+        }
+        self.set_default("data-dir", &path);
+        self.set_default("lock-file", &path.join(names::LOCK));
+        Ok(Directory { path, named, former, has_named_files, is_chosen })
+    }
+
+    /// Reads `phalanx.toml` in the node's directory. In the current directory it is a configuration file like any other.
+    fn read_node_file(&mut self, directory: &Path) -> anyhow::Result<()> {
+        let own = directory.join(names::CONFIGURATION);
+        if !own.is_file() || self.files.iter().any(|read| is_same(read, &own)) {
+            return Ok(());
+        }
+        let is_asked_for = is_same(directory, Path::new(".")) && self.get("config-file").is_none();
+        self.read_file(if is_asked_for { Origin::File(own) } else { Origin::NodeFile(own) })
+    }
+
+    /// `phalanx run` leaves the keystores to a validator client, unless the operator has chosen the directory of a node that `phalanx up`
+    /// made. A start that repeats the last one has that one's settings.
+    fn default_keystores(&self, directory: &Directory, repeats_last_start: bool) -> Option<PathBuf> {
+        if !self.describes_node() {
+            return Some(
+                directory
+                    .find(names::KEYSTORES, [&directory.path].into_iter().chain(directory.other_places())),
+            );
+        }
+        let runs_node_of_up = self.has_keystores_of_up
+            && directory.is_chosen
             && !repeats_last_start
-            && !self.is_settled("validator-keys-dir")
+            && !self.is_settled("validator-keys-dir");
+        (self.is_like_up || runs_node_of_up).then(|| directory.path.join(names::KEYSTORES))
     }
 
     /// `--data-dir` on the command line never gets the files that a variable or a file names for another node.

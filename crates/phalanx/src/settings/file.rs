@@ -119,7 +119,7 @@ pub(crate) fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string().replace('\u{7f}', "\\u007f")
 }
 
-fn read(path: &Path) -> anyhow::Result<String> {
+pub(super) fn read(path: &Path) -> anyhow::Result<String> {
     let cannot_read = || format!("cannot read the configuration file {}", path.display());
     let length = std::fs::metadata(path).with_context(cannot_read)?.len();
     if length > MAX_BYTES {

@@ -7,16 +7,20 @@ use std::fmt::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use clap::Arg;
 use store::names;
 
 use super::beacon_nodes::ENDPOINTS;
 use super::file::{self, quoted};
 use super::rules::Rule;
-use super::value::is_path;
+use super::value::{is_path, switch};
 use super::{Origin, Setting, Settings};
 use crate::terminal;
 
 const HEAD: &str = "# Written at each start of the node, for the other commands. Your own settings belong into phalanx.toml.\n";
+
+/// The line that marks a start by `phalanx up`. It is a comment, because earlier releases warn of a key that they do not know.
+const BY_UP: &str = "# Started by `phalanx up`.\n";
 
 /// The key that lists which settings came from configuration files.
 const FROM_FILES: &str = "from-files";
@@ -24,6 +28,10 @@ const FROM_FILES: &str = "from-files";
 /// What finds this file, and confirmations that hold for one start.
 const NOT_SAVED: [&str; 6] =
     ["config-file", "data-dir", "lock-file", "trust-ledger", "after-charon", "no-verify"];
+
+/// Flags whose default is a file in the node's directory.
+const BESIDE_LOCK: [(&str, &str); 2] =
+    [("slashing-ledger-file", names::LEDGER), ("overrides-file", names::FEE_OVERRIDES)];
 
 impl Settings {
     /// Returns whether the file was used.
@@ -59,18 +67,61 @@ impl Settings {
         Ok(true)
     }
 
+    /// Earlier releases wrote no mark. There it is a node that `phalanx up` made, and that has signed with keystores.
+    pub(super) fn was_started_by_up(&self, directory: &Path) -> bool {
+        let text = file::read(&directory.join(names::LAST_START)).unwrap_or_default();
+        text.contains(BY_UP)
+            || (self.has_keystores_of_up && saved(directory).contains_key("validator-keys-dir"))
+    }
+
+    /// Whether the error of a start is about a path that does not exist, among settings that have changed since the last start. With
+    /// unchanged settings, or without the node's own files, a disk may only be mounted late.
+    pub(crate) fn is_about_mistyped_path(&self, error: &str) -> bool {
+        let Some(directory) = self.path("data-dir").filter(|_| self.follows(Rule::StartsNode)) else {
+            return false;
+        };
+        let changed_at = |name| directory.join(name).metadata().and_then(|file| file.modified()).ok();
+        let (saved, (now, _)) = (saved(&directory), self.to_save(&directory));
+        let is_new = |setting: &Setting| match now.get(setting.name.as_str()) {
+            Some(value) => saved.get(&setting.name) != Some(value),
+            None => changed_at(names::LAST_START)
+                .is_none_or(|started| changed_at(names::CONFIGURATION) > Some(started)),
+        };
+        let is_mistyped = |setting: &Setting| {
+            let path = Path::new(&setting.value);
+            let is_missing =
+                path.try_exists().is_ok_and(|exists| !exists) && error.contains(&*path.to_string_lossy());
+            setting.origin != Origin::Default
+                && !["private-key-file", "slashing-ledger-file"].contains(&setting.name.as_str())
+                && self.flag(&setting.name).is_some_and(is_path)
+                && is_missing
+                && is_new(setting)
+        };
+        self.path("lock-file").is_some_and(|lock| lock.exists()) && self.taken.iter().any(is_mistyped)
+    }
+
     /// Names the settings of the last start that this one goes without. It needs the defaults, since those were saved too.
     pub(super) fn warn_of_dropped_settings(&mut self, directory: &Path) {
         let starts = self.follows(Rule::StartsNode);
         let is_stored = |it: &&Setting| !matches!(it.origin, Origin::Flag | Origin::LastStart(_));
         let Some(beacon_node) = self.get(ENDPOINTS).filter(is_stored).filter(|_| starts) else { return };
-        let saved = file::read_toml(&directory.join(names::LAST_START), &mut Vec::new()).unwrap_or_default();
-        let mut saved: BTreeMap<String, String> = saved.into_iter().collect();
+        let mut saved = saved(directory);
         let (from_files, (now, _)) = (saved.remove(FROM_FILES).unwrap_or_default(), self.to_save(directory));
         let is_dropped = |(name, value): &(&String, &String)| {
             let is_decided = self.given(name).is_some() || self.emptied.contains(name);
             let was_in_file = from_files.split(',').any(|listed| listed == *name);
-            self.flag(name).is_some() && !is_decided && !was_in_file && now.get(name.as_str()) != Some(value)
+            let is_in_effect = |flag: &Arg| match (now.get(name.as_str()), flag.get_default_values()) {
+                (Some(now), _) if is_path(flag) => directory.join(now) == directory.join(value),
+                (Some(now), _) => now == *value,
+                (None, [default]) if flag.is_require_equals_set() => {
+                    switch(default) == switch(value.as_ref())
+                }
+                (None, [default]) => *default == ***value,
+                (None, _) => BESIDE_LOCK
+                    .iter()
+                    .any(|(flag, file)| flag == name && directory.join(file) == directory.join(value)),
+            };
+            self.flag(name).is_some_and(|flag| !is_in_effect(flag)) && !is_decided && !was_in_file
         };
         let dropped: Vec<String> =
             saved.iter().filter(is_dropped).map(|(name, _)| format!("--{name}")).collect();
@@ -123,7 +174,8 @@ impl Settings {
 
     fn saved_text(&self, directory: &Path) -> String {
         let (values, from_files) = self.to_save(directory);
-        let mut text = format!("{HEAD}{FROM_FILES} = [{}]\n", from_files.join(", "));
+        let mark = if self.follows(Rule::SetsUpNode) { BY_UP } else { "" };
+        let mut text = format!("{HEAD}{mark}{FROM_FILES} = [{}]\n", from_files.join(", "));
         for (name, value) in values {
             writeln!(text, "{name} = {}", quoted(&value)).expect("a string takes all");
         }
@@ -166,8 +218,12 @@ impl Settings {
 
 /// The first beacon node with which the node in this directory last started.
 pub(crate) fn first_beacon_node(directory: &Path) -> Option<url::Url> {
-    let saved = file::read_toml(&directory.join(names::LAST_START), &mut Vec::new()).ok()?;
-    saved.iter().find(|(name, _)| name == ENDPOINTS)?.1.split(',').next()?.parse().ok()
+    saved(directory).get(ENDPOINTS)?.split(',').next()?.parse().ok()
+}
+
+/// The settings of the last start. None if their file cannot be read.
+fn saved(directory: &Path) -> BTreeMap<String, String> {
+    file::read_toml(&directory.join(names::LAST_START), &mut Vec::new()).into_iter().flatten().collect()
 }
 
 /// Whether another process finds the same content there. From `/dev/stdin` it would take its own input for the passphrase.

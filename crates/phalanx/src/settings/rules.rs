@@ -27,12 +27,14 @@ pub(super) enum Rule {
     SetsUpNode,
     /// The command examines a node as `phalanx up` would run it, unless something shows that it is run otherwise.
     AssumesSetUp,
+    /// The command examines a node as `phalanx up` would run it if that made the last start.
+    FollowsLastStart,
     /// The flags of Charon that it ignores are those of a ceremony.
     IgnoresCeremonyFlags,
 }
 
 /// The commands of each rule. A name stands for its subcommands too.
-const COMMANDS: [(Rule, &[&str]); 12] = [
+const COMMANDS: [(Rule, &[&str]); 13] = [
     (Rule::StartsNode, &["run", "up", "config check"]),
     (Rule::TakesNoKeystoresFromCharon, &["run", "config check"]),
     (Rule::ExcusesOnceIgnoredFlags, &["run", "config check"]),
@@ -44,6 +46,7 @@ const COMMANDS: [(Rule, &[&str]); 12] = [
     (Rule::TakesAnyClusterFile, &["cluster"]),
     (Rule::SetsUpNode, &["up"]),
     (Rule::AssumesSetUp, &["check"]),
+    (Rule::FollowsLastStart, &["check", "config check"]),
     (Rule::IgnoresCeremonyFlags, &["create dkg"]),
 ];
 

@@ -110,7 +110,8 @@ fn a_node_names_every_key_of_other_commands() {
     let all: std::collections::BTreeSet<String> =
         flags(|_| true).into_iter().map(|(_, name, _)| name).collect();
     for command in ["run", "up", "check", "config check"] {
-        let (own, _) = resolved(command, &[]);
+        // Without a node, `check` examines the one that `up` would make, so the keys of `up` are in effect.
+        let (own, _) = resolved(if command == "check" { "up" } else { command }, &[]);
         let foreign: Vec<&String> = all.iter().filter(|name| own.flag(name).is_none()).collect();
         let (settings, _) =
             with_file(command, &foreign.iter().map(|name| format!("{name} = 1\n")).collect::<String>());

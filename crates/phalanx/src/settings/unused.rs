@@ -100,13 +100,20 @@ impl Settings {
             }
             _ => return Ok(()),
         };
-        if !self.warnings.contains(&warning) {
-            self.warnings.push(warning);
+        let up =
+            self.program.find_subcommand("up").filter(|_| self.describes_node() && self.flag(name).is_none());
+        let is_of_up = up.is_some_and(|up| command_with(up, name).is_some());
+        let warnings = if is_of_up { &mut self.unless_like_up } else { &mut self.warnings };
+        if !warnings.contains(&warning) {
+            warnings.push(warning);
         }
         Ok(())
     }
 
     pub(super) fn warn_of_lone_settings(&mut self) {
+        if !self.is_like_up {
+            self.warnings.append(&mut self.unless_like_up);
+        }
         for (name, needed) in NEEDS {
             let is_on = self.get(needed).is_some_and(|setting| switch(&setting.value) != Some(false));
             let Some(setting) = self.get(name).filter(|_| self.describes_node() && !is_on).cloned() else {

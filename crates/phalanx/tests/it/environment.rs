@@ -165,10 +165,10 @@ fn configuration_files_count_after_flags_and_variables() {
 fn a_wrong_configuration_file_is_refused_by_name() {
     let ours = |text| config_check(&[("phalanx.toml", text)], &[]);
     finish(&mut ours("beacon-node-endpoint = \"a\"\n"))
-        .refused(&["phalanx.toml", "no flag --beacon-node-endpoint"]);
-    finish(&mut ours("[run]\n")).refused(&["phalanx.toml", "neither a value nor a list"]);
-    finish(&mut config_check(&[], &["--config-file", "missing.toml"])).refused(&["missing.toml"]);
-    finish(&mut ours("threshold = 3\nbuilder-api = \"maybe\"\n")).refused(&["--builder-api"]);
+        .wrong(&["phalanx.toml", "no flag --beacon-node-endpoint"]);
+    finish(&mut ours("[run]\n")).wrong(&["phalanx.toml", "neither a value nor a list"]);
+    finish(&mut config_check(&[], &["--config-file", "missing.toml"])).wrong(&["missing.toml"]);
+    finish(&mut ours("threshold = 3\nbuilder-api = \"maybe\"\n")).wrong(&["--builder-api"]);
 }
 
 #[test]
@@ -191,7 +191,7 @@ fn the_operator_names_all_nodes_or_none() {
     for (names, why) in
         [("a,b,c", "4 different names"), ("a,b,c,a", "4 different names"), ("a,b,c,\"d", "is no name")]
     {
-        finish(&mut named(names)).refused(&["--peer-names", why]);
+        finish(&mut named(names)).wrong(&["--peer-names", why]);
     }
     let said = Running::start(&mut named("far-north, east, south, west")).wait_for("the node is running");
     assert!(said.contains("far-north"), "{said}");

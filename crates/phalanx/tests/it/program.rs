@@ -50,7 +50,18 @@ impl Said {
     /// Asserts that the run failed with a message that contains all these parts, and without a panic.
     #[track_caller]
     pub(crate) fn refused(self, parts: &[&str]) -> Said {
-        assert_eq!(self.code, Some(1), "stdout: {}\nstderr: {}", self.stdout, self.stderr);
+        self.failed(1, parts)
+    }
+
+    /// The same for wrong usage or a wrong setting.
+    #[track_caller]
+    pub(crate) fn wrong(self, parts: &[&str]) -> Said {
+        self.failed(2, parts)
+    }
+
+    #[track_caller]
+    fn failed(self, code: i32, parts: &[&str]) -> Said {
+        assert_eq!(self.code, Some(code), "stdout: {}\nstderr: {}", self.stdout, self.stderr);
         assert!(self.stderr.contains("error: ") && !self.stderr.contains("panicked"), "{}", self.stderr);
         for part in parts {
             assert!(self.stderr.contains(part), "expected {part:?} in: {}", self.stderr);

@@ -1,18 +1,50 @@
-//! What `phalanx run` refuses, with its messages.
+//! What `phalanx run` refuses, with its messages, and that `phalanx config check` says the same.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::net::TcpListener;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
 use crate::beacon_node::{self, GENESIS_VALIDATORS_ROOT, HOODI};
 use crate::program::{
-    Said, finish, foreign_directory, json as read_json, keys, node_directory, run_in, slashing,
+    Said, finish, foreign_directory, json as read_json, keys, node_directory, phalanx, run_in, slashing,
 };
 
 fn run_here(directory: &Path, more: &[&str]) -> Said {
-    finish(run_in(directory, &beacon_node::nowhere()).args(more))
+    run_with(directory, &beacon_node::nowhere(), more)
+}
+
+/// Runs `config check` without a temporary directory, and then the node. Both have to end with the same words and the same code.
+#[track_caller]
+fn run_with(directory: &Path, beacon_node: &str, more: &[&str]) -> Said {
+    let mut start = run_in(directory, beacon_node);
+    start.args(more).current_dir(directory);
+    let mut check = phalanx();
+    check
+        .args(["config", "check"])
+        .args(start.get_args().skip(1))
+        .current_dir(directory)
+        .env("TMPDIR", "/nowhere");
+    check.envs(start.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    let before = contents(directory);
+    let checked = finish(&mut check);
+    assert!(contents(directory) == before, "the check has changed a file");
+    let said = finish(&mut start);
+    let error = |said: &Said| {
+        let line = said.stderr.lines().find_map(|line| line.strip_prefix("error: "));
+        line.unwrap_or_default()
+            .trim_start_matches("the node would not start with this configuration: ")
+            .to_owned()
+    };
+    assert_eq!((error(&checked), checked.code), (error(&said), said.code));
+    said
+}
+
+fn contents(directory: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
+    let paths = fs::read_dir(directory).expect("a directory").map(|entry| entry.expect("an entry").path());
+    paths.map(|path| (path.clone(), fs::read(path).ok())).collect()
 }
 
 /// Creates the ledger of a node whose validators have never signed.
@@ -118,7 +150,7 @@ fn a_ledger_that_is_damaged_is_kept_as_it_is() {
     let place = node_directory();
     let ledger = place.path().join("slashing-ledger.sqlite");
     fs::write(&ledger, "x".repeat(8192)).expect("a file");
-    let said = finish(&mut run_in(place.path(), &beacon_node::start(HOODI)));
+    let said = run_with(place.path(), &beacon_node::start(HOODI), &[]);
     said.refused(&["slashing-ledger.sqlite"]);
     assert_eq!(fs::read(&ledger).expect("a file"), "x".repeat(8192).as_bytes());
     assert!(place.path().join("signing-history.json").exists(), "the declaration was not used up");
@@ -129,7 +161,7 @@ fn a_ledger_that_is_damaged_is_kept_as_it_is() {
     let middle = bytes.len() / 2;
     bytes[middle..].fill(0x55);
     fs::write(&ledger, &bytes).expect("a file");
-    finish(&mut run_in(place.path(), &beacon_node::start(HOODI))).refused(&["is damaged", "two epochs"]);
+    run_with(place.path(), &beacon_node::start(HOODI), &[]).refused(&["is damaged", "two epochs"]);
 }
 
 #[test]
@@ -139,7 +171,7 @@ fn the_ledger_of_another_cluster_or_network() {
     import(foreign.path(), &GENESIS_VALIDATORS_ROOT.to_string());
     fs::copy(ledger(foreign.path()), ledger(place.path())).expect("a copy");
     let url = beacon_node::start(HOODI);
-    finish(&mut run_in(place.path(), &url)).refused(&["belongs to another cluster", "its own ledger"]);
+    run_with(place.path(), &url, &[]).refused(&["belongs to another cluster", "its own ledger"]);
 
     fs::remove_file(ledger(place.path())).expect("it was there");
     fs::remove_file(place.path().join("signing-history.json")).expect("it was there");
@@ -149,11 +181,7 @@ fn the_ledger_of_another_cluster_or_network() {
         validators: vec![cluster::GroupKey(keys(place.path(), 0).0.parse().expect("a key"))],
     };
     drop(custody::SqliteStore::create(&ledger(place.path()), &owner).expect("a ledger"));
-    finish(&mut run_in(place.path(), &url)).refused(&[
-        "of another network",
-        &"77".repeat(32),
-        "its own ledger",
-    ]);
+    run_with(place.path(), &url, &[]).refused(&["of another network", &"77".repeat(32), "its own ledger"]);
 }
 
 #[test]
@@ -187,7 +215,7 @@ fn a_validator_the_ledger_does_not_know() {
     fs::remove_file(&declaration).expect("it was there");
     let url = beacon_node::start(HOODI);
     for _ in 0..2 {
-        finish(&mut run_in(place.path(), &url)).refused(&[&unknown, "slashing import", "slashing init"]);
+        run_with(place.path(), &url, &[]).refused(&[&unknown, "slashing import", "slashing init"]);
     }
     let said = slashing(place.path(), &["init", "--no-signing-history"]).well();
     assert!(said.stdout.starts_with("declared: 1 validator "), "{}", said.stdout);
@@ -207,19 +235,72 @@ fn a_beacon_node_of_another_network() {
 }
 
 #[test]
-fn invalid_endpoints_and_texts() {
+fn a_wrong_setting_ends_with_the_code_that_no_service_restarts() {
     let place = node_directory();
-    let refused = |endpoint: &str, parts: &[&str]| {
-        finish(&mut run_in(place.path(), endpoint)).refused(parts);
-    };
-    refused("localhost:5052", &["cannot be used", "http://"]);
-    refused("http://127.0.0.1:1?key=secret", &["query"]);
-    run_here(place.path(), &[&format!("--nickname={}", "n".repeat(33))]).refused(&["--nickname", "32"]);
-    run_here(place.path(), &[&format!("--graffiti={}", "g".repeat(33))]).refused(&["--graffiti", "33 bytes"]);
-    run_here(place.path(), &["--p2p-peers=9=127.0.0.1:1"])
-        .refused(&["--p2p-peers", "no operator 9, only 0 to 3"]);
-    run_here(place.path(), &["--p2p-external-hostname=a b"]).refused(&["--p2p-external-hostname"]);
-    run_here(place.path(), &["--log-level=node=loud"]).refused(&["--log-level"]);
-    run_here(place.path(), &["--log-output-path=/nowhere/log"])
-        .refused(&["--log-output-path", "/nowhere/log"]);
+    run_with(place.path(), "http://127.0.0.1:1?key=secret", &[]).wrong(&["query"]);
+    let (nickname, graffiti) =
+        (format!("--nickname={}", "n".repeat(33)), format!("--graffiti={}", "g".repeat(33)));
+    for (words, part) in [
+        (nickname.as_str(), "more than 32"),
+        (&graffiti, "33 bytes"),
+        ("--p2p-peers=9=127.0.0.1:1", "no operator 9, only 0 to 3"),
+        ("--peer-names=a,b", "--peer-names"),
+        ("--p2p-external-hostname=a/b", "--p2p-external-hostname"),
+        ("--log-level=node=loud", "--log-level"),
+        ("--log-output-path=/nowhere/log", "/nowhere/log"),
+        ("--beacon-node-quorum=2", "between 1 and"),
+        ("--beacon-node-headers=a(=b", "header"),
+        ("--no-validator-api", "nothing would sign"),
+        ("--monitoring-address=127.0.0.1:7 --validator-api-address=:7", "has the port 7 too"),
+        ("--validator-keys-dir=nowhere", "nowhere"),
+        ("--vc-tls-cert-file=no.crt --vc-tls-key-file=no.key", "no.crt"),
+        ("--web3signer-url=https://127.0.0.1:1 --web3signer-ca-file=no.pem", "no.pem"),
+        ("--web3signer-url=http://127.0.0.1:1 --web3signer-ca-file=cluster-lock.json", "https://"),
+    ] {
+        run_here(place.path(), &words.split(' ').collect::<Vec<_>>()).wrong(&[part]);
+    }
+    for (line, part) in [
+        ("graffiti = hello", "not valid TOML"),
+        ("grafiti = 1", "no flag"),
+        ("record-minutes = -1", "invalid"),
+    ] {
+        fs::write(place.path().join("phalanx.toml"), line).expect("a file");
+        run_here(place.path(), &[]).wrong(&[part]);
+    }
+}
+
+#[test]
+fn what_may_come_right_by_itself_ends_with_the_code_that_a_service_restarts() {
+    let place = node_directory();
+    // An address may be assigned late, and a disk that the last start had may be mounted late.
+    run_here(place.path(), &["--p2p-tcp-address=192.0.2.1:3610"])
+        .refused(&["192.0.2.1:3610", "does not have"]);
+    fs::write(place.path().join("last-start.toml"), "validator-keys-dir = \"/nowhere/keys\"")
+        .expect("a file");
+    run_here(place.path(), &["--validator-keys-dir=/nowhere/keys"]).refused(&["/nowhere/keys"]);
+}
+
+#[test]
+fn files_that_the_node_reads_when_a_beacon_node_has_answered() {
+    let url = beacon_node::start(HOODI);
+    for (name, part) in [
+        (store::names::BRAKE, "list of slashed validators"),
+        ("slashing-ledger.sqlite-wal", "earlier slashing ledger"),
+    ] {
+        let place = node_directory();
+        fs::write(place.path().join(name), "{").expect("a file");
+        run_with(place.path(), &url, &[]).refused(&[part]);
+    }
+    let place = node_directory();
+    fs::create_dir(place.path().join(store::names::ENDS)).expect("a directory");
+    run_with(place.path(), &url, &[]).refused(&["ends of cluster locks"]);
+}
+
+#[test]
+fn a_node_that_has_left_its_cluster() {
+    let place = node_directory();
+    let lock = read_json(&place.path().join("cluster-lock.json"));
+    fs::write(place.path().join(store::names::LEFT), lock["lock_hash"].as_str().expect("a hash"))
+        .expect("a file");
+    run_here(place.path(), &[]).wrong(&["has left the cluster"]);
 }

@@ -66,7 +66,7 @@ fn the_configuration_is_shown_without_its_secrets() {
         p2p-relays = "https://e.example/Hunter2?key=Hunter2"
         lock-file = "a/b.json"
     "#;
-    let page = shown(file).refused(&["would not start"]).stdout;
+    let page = shown(file).wrong(&["would not start"]).stdout;
     for part in [
         "https://a.example/…,http://b.example/ (with a secret)",
         "Authorization=…",
@@ -75,7 +75,7 @@ fn the_configuration_is_shown_without_its_secrets() {
     ] {
         assert!(page.contains(part), "{part}: {page}");
     }
-    shown("\nbeacon-node-endpoints = https://a.example/Hunter2").refused(&["not valid TOML: line 2"]);
+    shown("\nbeacon-node-endpoints = https://a.example/Hunter2").wrong(&["not valid TOML: line 2"]);
 }
 
 #[test]

@@ -63,36 +63,25 @@ fn after_up_no_command_needs_a_flag_to_find_files_password_and_beacon_node() {
 }
 
 #[test]
-fn config_check_fails_where_run_does_and_changes_nothing() {
-    let place = node_directory();
-    let endpoints = format!("beacon-node-endpoints = \"{}\"\n", beacon_node::nowhere());
-    let ports = "monitoring-address = \"127.0.0.1:0\"\nvalidator-api-address = \"127.0.0.1:0\"\n";
-    let write = |line: &str| {
-        fs::write(place.path().join("phalanx.toml"), [&endpoints, ports, line].concat()).expect("written")
+fn config_check_examines_a_node_of_up_as_up_starts_it_and_warns_of_nothing_in_effect() {
+    let (_place, cluster) = create(&[]);
+    let (node, beacon_node) = (cluster.join("node0"), beacon_node::start(HOODI));
+    let with_variables = |words| {
+        let mut command = typed(&cluster, words);
+        command.env("PHALANX_BEACON_NODE_ENDPOINTS", &beacon_node).env("PHALANX_NETWORK", "hoodi");
+        command
+            .env("PHALANX_VALIDATOR_API_ADDRESS", "127.0.0.1:0")
+            .env("PHALANX_MONITORING_ADDRESS", "127.0.0.1:0");
+        command.env("PHALANX_P2P_TCP_ADDRESS", free_address()).env("TMPDIR", "/nowhere");
+        command
     };
-    for (line, part) in [
-        ("graffiti = \"forty bytes are eight more than it takes\"", "--graffiti"),
-        ("log-level = \"loud\"", "--log-level"),
-        ("log-output-path = \"/nowhere/log\"", "--log-output-path"),
-        ("p2p-peers = \"9=127.0.0.1:1\"", "no operator 9"),
-        ("peer-names = \"a,b\"", "--peer-names"),
-        ("fallback-beacon-node-endpoints = \"localhost:5052\"", "http://"),
-        ("validator-keys-dir = \"nowhere\"", "nowhere"),
-        ("private-key-file = \"nowhere\"", "nowhere"),
-        ("lock-file = \"nowhere.json\"", "nowhere.json"),
-    ] {
-        write(line);
-        finish(&mut typed(place.path(), "run")).refused(&[part]);
-        finish(&mut typed(place.path(), "config check")).refused(&["would not start", part]);
-    }
-    write("");
-    let files = || fs::read_dir(place.path()).expect("readable").count();
-    let before = files();
-    assert!(!finish(&mut typed(place.path(), "config check")).well().stderr.contains("imported"));
-    assert_eq!(files(), before);
-    fs::write(place.path().join(names::LEDGER), "x".repeat(8192)).expect("written");
-    finish(&mut typed(place.path(), "config check")).refused(&[names::LEDGER]);
-    finish(typed(place.path(), "config check").env("TMPDIR", "/nowhere")).refused(&["is no slashing ledger"]);
+    let mut running =
+        Running::start(&mut with_variables("up --data-dir node0 --builder-api no --record-minutes 120"));
+    running.wait_for("the node is running");
+    let said = finish(&mut with_variables("config check --data-dir node0")).well();
+    assert!(!said.stderr.contains("warning"), "{}", said.stderr);
+    fs::write(node.join("validator_keys/keystore-insecure-0.txt"), "").expect("written");
+    finish(&mut with_variables("config check --data-dir node0")).refused(&["keystore-insecure-0.json"]);
 }
 
 #[test]
@@ -108,7 +97,7 @@ fn config_check_fails_for_a_file_that_stops_up_and_for_a_keystore_that_the_start
         .refused(&["not sign with all its keystores", "keystore-insecure-1.json"]);
     fs::write(cluster.join("node0/phalanx.toml"), "graffiti = hello").expect("written");
     for words in [check, format!("up --data-dir node0 --beacon-node {nowhere}")] {
-        finish(&mut typed(&cluster, &words)).refused(&["not valid TOML"]);
+        finish(&mut typed(&cluster, &words)).wrong(&["not valid TOML"]);
     }
 }
 
@@ -158,9 +147,8 @@ fn a_command_that_finds_no_node_or_no_start_says_how_to_name_it() {
     let said = finish(&mut typed(&cluster, "exit list --data-dir node0"));
     assert!(said.stderr.contains("No start of the node is saved in node0"), "{}", said.stderr);
     assert_eq!(said.code, Some(2));
-    for words in ["status", "config check --beacon-node http://127.0.0.1:1"] {
-        finish(&mut typed(&cluster, &format!("{words} --data-dir nod0"))).refused(&["no directory nod0"]);
-    }
+    finish(&mut typed(&cluster, "status --data-dir nod0")).refused(&["no directory nod0"]);
+    finish(&mut typed(&cluster, "config check --data-dir nod0")).wrong(&["no directory nod0"]);
 }
 
 #[test]

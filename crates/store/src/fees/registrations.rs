@@ -53,10 +53,7 @@ impl Registrations {
         ending: CancellationToken,
     ) -> Registrations {
         let held = held_by(Arc::clone(&lock));
-        let work = tokio::task::spawn_blocking(move || {
-            let context = BatchContext { workers: &Sequential, seed: batch_seed() };
-            lock.check_batched(Check::Registrations, &context).inspect(|()| marker.write())
-        });
+        let work = tokio::task::spawn_blocking(move || check(&lock).inspect(|()| marker.write()));
         let verdict = async move { work.await.expect("verifying does not panic").map(|()| held) };
         let verdict = verdict.boxed().shared();
         let outcome = verdict.clone();
@@ -104,12 +101,25 @@ impl Registrations {
     }
 }
 
+fn check(lock: &Lock) -> Result<(), cluster::Error> {
+    lock.check_batched(Check::Registrations, &BatchContext { workers: &Sequential, seed: batch_seed() })
+}
+
 /// The registrations in the lock. Locks of old versions have none.
 fn held_by(lock: Arc<Lock>) -> Held {
     Arc::new(move || lock.validators.iter().filter_map(|validator| validator.builder_registration).collect())
 }
 
 impl Membership {
+    /// Verifies the builder registrations of the lock at once, unless a start has done so, and writes no marker.
+    ///
+    /// # Errors
+    /// Those of [`Registrations::require_valid`].
+    pub fn try_registrations(&self) -> Result<(), Error> {
+        let verdict = self.marker.as_ref().map_or(Ok(()), |_| check(&self.lock));
+        verdict.map_err(|error| invalid("cluster lock", &self.lock_file, error))
+    }
+
     /// The builder registrations of the lock. If they are not verified yet, this starts to verify them; a wrong one
     /// shuts the node down.
     pub fn registrations(&self, ending: &CancellationToken) -> Registrations {

@@ -23,7 +23,7 @@ use super::{configuration, text};
 use crate::arguments::{CeremonyFlags, CharonVersion, KeymanagerFlags, PeerFlags, Run, Secret, Up};
 use crate::command::ceremony::{options, take_part_until};
 use crate::command::cluster_files::runtime;
-use crate::command::run::{check_nickname, external_addresses};
+use crate::command::run::external_addresses;
 use crate::signals::StopSignals;
 use crate::{passphrase, terminal};
 
@@ -46,7 +46,6 @@ pub(super) fn prepare(
     let run = &arguments.run;
     let claim = place.claim()?;
     place.require_usable(&named_files(arguments))?;
-    check_nickname(&run.nickname)?;
     require_free_ports(run)?;
     let beacon_nodes =
         runtime()?.block_on(terminal::asking_chain(BeaconNodes::ask(&run.beacon.endpoints())))?;

@@ -81,7 +81,10 @@ fn what_would_fail_after_the_ceremony_is_refused_before_anybody_is_invited() {
         &["--fallback-beacon-node-endpoints", &fallbacks],
         &["for hoodi, but the beacon node is on sepolia"],
     );
-    refused(&["--nickname", &"n".repeat(33)], &["--nickname"]);
+    for flag in ["--nickname", "--graffiti"] {
+        let said = finish(&mut machines.first(&[flag, &"n".repeat(33)])).wrong(&[flag]);
+        assert!(said.stdout.is_empty() && !machines.data(0).join(".phalanx.setup").exists());
+    }
     for (port, flag) in [(0, "--p2p-tcp-address"), (4, "--monitoring-address")] {
         let _used = TcpListener::bind(("127.0.0.1", machines.ports[port])).expect("it is free");
         refused(&[], &["cannot listen", flag]);
