@@ -25,7 +25,7 @@ mod shared;
 mod slashing;
 mod up;
 mod validators;
-mod values;
+pub(crate) mod values;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -59,8 +59,7 @@ pub(crate) use slashing::{
 };
 pub(crate) use up::{TermsFlags, Up};
 pub(crate) use validators::{ForWallet, Validators, ValidatorsList};
-pub(crate) use values::{GAS_LIMITS, bare, duration, ip_address, listen_address, unquoted};
-use values::{address, gwei, item, whole_eth};
+use values::{Gas, Gwei, PathToWrite, WholeEth, address, ip_address, item, listen_address};
 
 /// A distributed validator client for Ethereum: one validator, several nodes, no single point of failure.
 #[derive(Debug, Parser)]
@@ -199,7 +198,7 @@ pub(crate) enum Command {
     /// Write the manual pages
     Manual {
         /// The directory for them
-        directory: PathBuf,
+        directory: PathToWrite,
     },
     /// Print the version, and on standard error the commit.
     Version,
@@ -242,7 +241,7 @@ pub(crate) struct Log {
     pub(crate) log_color: LogColor,
     /// Also append the log to this file.
     #[arg(long, env = "PHALANX_LOG_OUTPUT_PATH")]
-    pub(crate) log_output_path: Option<PathBuf>,
+    pub(crate) log_output_path: Option<PathToWrite>,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -336,8 +335,14 @@ pub(crate) struct Run {
     )]
     pub(crate) builder_urls: Vec<Secret<Url>>,
     /// The least that a builder has to bid from Gloas on, in Gwei, also in the blocks of other leaders.
-    #[arg(long, env = "PHALANX_BUILDER_MIN_BID", value_name = "GWEI", value_parser = gwei, default_value_t = 0, requires = "builder_api")]
-    pub(crate) builder_min_bid: u64,
+    #[arg(
+        long,
+        env = "PHALANX_BUILDER_MIN_BID",
+        value_name = "GWEI",
+        default_value = "0",
+        requires = "builder_api"
+    )]
+    pub(crate) builder_min_bid: Gwei,
     /// The graffiti of blocks, 32 bytes at most; or one for each validator, comma separated.
     #[arg(long, env = "PHALANX_GRAFFITI")]
     pub(crate) graffiti: Option<String>,
@@ -399,7 +404,7 @@ pub(crate) struct Run {
 pub(crate) struct CreateCluster {
     /// The directory for the node directories. It must not exist, or be empty.
     #[arg(long, env = "PHALANX_CLUSTER_DIR", default_value = "cluster")]
-    pub(crate) cluster_dir: PathBuf,
+    pub(crate) cluster_dir: PathToWrite,
     /// The name of the cluster.
     #[arg(long, env = "PHALANX_NAME", default_value = "")]
     pub(crate) name: String,
@@ -422,11 +427,11 @@ pub(crate) struct CreateCluster {
     #[arg(long, env = "PHALANX_NETWORK", default_value = "mainnet")]
     pub(crate) network: String,
     /// The deposits to sign, in whole ETH, comma separated [default: 1 and 32; compounding: 1, 8, 32 and 256].
-    #[arg(long, value_parser = whole_eth, value_name = "ETH", env = "PHALANX_DEPOSIT_AMOUNTS", value_delimiter = ',')]
-    pub(crate) deposit_amounts: Vec<u64>,
+    #[arg(long, value_name = "ETH", env = "PHALANX_DEPOSIT_AMOUNTS", value_delimiter = ',')]
+    pub(crate) deposit_amounts: Vec<WholeEth>,
     /// The gas limit of builder registrations.
-    #[arg(long, env = "PHALANX_TARGET_GAS_LIMIT", value_parser = values::gas, default_value_t = cluster::create::DEFAULT_GAS_LIMIT)]
-    pub(crate) target_gas_limit: u64,
+    #[arg(long, env = "PHALANX_TARGET_GAS_LIMIT", value_name = "GAS", default_value_t = Gas(cluster::create::DEFAULT_GAS_LIMIT))]
+    pub(crate) target_gas_limit: Gas,
     /// Create compounding validators (0x02 withdrawal credentials).
     #[arg(long, env = "PHALANX_COMPOUNDING", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) compounding: bool,

@@ -10,6 +10,8 @@
 mod beacon_nodes;
 mod directory;
 mod file;
+#[cfg(test)]
+mod kinds;
 mod last_start;
 pub(crate) mod moved;
 mod rules;
@@ -30,7 +32,8 @@ use store::names;
 pub(crate) use self::file::{MADE_BY_UP, quoted};
 pub(crate) use self::last_start::first_beacon_node;
 use self::rules::Rule;
-use crate::arguments::{Arguments, help, unquoted, without_stray_word};
+use crate::arguments::values::unquoted;
+use crate::arguments::{Arguments, help, without_stray_word};
 
 /// Where a setting comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -175,8 +178,8 @@ impl Settings {
     }
 
     fn read_other_sources(&mut self) -> anyhow::Result<()> {
-        self.offer(variables("PHALANX_"))?;
-        self.offer(variables("CHARON_"))?;
+        self.offer(variables("PHALANX_", std::env::vars_os()))?;
+        self.offer(variables("CHARON_", std::env::vars_os()))?;
         self.read_files()?;
         // The lock of `restore` is that of a parcel, and has no variable.
         if self.flag("lock-file").and_then(Arg::get_env).is_some() {
@@ -349,7 +352,7 @@ fn is_named(flag: &Arg, name: &str) -> bool {
 
 /// The variables with this prefix. `docker --env-file` passes on the quotes of `KEY="value"`, lines of Windows files may end in
 /// CR, and compose files pass an empty text for what their `.env` lacks.
-fn variables(prefix: &str) -> Vec<Setting> {
+fn variables(prefix: &str, all: impl IntoIterator<Item = (OsString, OsString)>) -> Vec<Setting> {
     let setting = |(variable, value): (OsString, OsString)| {
         // A node that restarts sets this one for itself.
         let variable = variable.into_string().ok().filter(|variable| variable != "PHALANX_JUDGED_LOCK")?;
@@ -357,7 +360,7 @@ fn variables(prefix: &str) -> Vec<Setting> {
         let value = value.to_str().map_or(value.clone(), |text| unquoted(text).into());
         (!value.is_empty()).then_some(Setting { name, value, origin: Origin::Variable(variable) })
     };
-    std::env::vars_os().filter_map(setting).collect()
+    all.into_iter().filter_map(setting).collect()
 }
 
 /// An error of clap as one line, without its usage.

@@ -4,13 +4,14 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use super::values::PathToWrite;
 use super::{NodeFiles, Signing, ValidatorApi};
 
 /// Flags of `phalanx backup`.
 #[derive(Debug, Args)]
 pub(crate) struct Backup {
     /// The file to write, which must not exist, or a directory for it [default: the current directory]
-    pub(crate) file: Option<PathBuf>,
+    pub(crate) file: Option<PathToWrite>,
     /// A file with the passphrase for the backup; otherwise it is asked for
     #[arg(long, value_name = "FILE")]
     pub(crate) password_file: Option<PathBuf>,

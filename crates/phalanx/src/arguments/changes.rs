@@ -7,7 +7,7 @@ use eth::Address;
 use setup::life::Named;
 
 use super::shared::RunningNode;
-use super::values::{address, duration, gas, item, validator};
+use super::values::{Gas, Operator, address, duration, validator};
 use super::{BeaconNodes, NodeFiles, Signing};
 
 /// What an operator can suggest.
@@ -19,8 +19,8 @@ pub(crate) enum Suggest {
         #[arg(value_parser = address)]
         address: Option<Address>,
         /// The gas limit asked of builders. From Gloas on, 60000000 follows the network's schedule [default: as now]
-        #[arg(long, value_name = "GAS", value_parser = gas)]
-        gas_limit: Option<u64>,
+        #[arg(long, value_name = "GAS")]
+        gas_limit: Option<Gas>,
         /// The validators, by public key or by index on the chain [default: all]
         #[arg(long, value_name = "KEY|INDEX", value_parser = validator, value_delimiter = ',')]
         validators: Vec<Named>,
@@ -59,9 +59,9 @@ pub(crate) enum Suggest {
     /// It prints an invitation, which the newcomer pastes into `phalanx up`. The operator that leaves need not take part, so this
     /// also brings back an operator whose machine and backup are gone.
     ReplaceOperator {
-        /// The number of the operator that leaves, as `phalanx status` shows it
+        /// The operator that leaves: its number, nickname or name, as `phalanx status` shows them
         #[arg(value_name = "OPERATOR")]
-        leaving: u8,
+        leaving: Operator,
         #[command(flatten)]
         invite: InviteFlags,
     },
@@ -71,12 +71,12 @@ pub(crate) enum Suggest {
     AddOperator(InviteFlags),
     /// Fewer operators
     RemoveOperator {
-        /// The numbers of the operators that leave, as `phalanx status` shows them
-        #[arg(value_name = "OPERATOR", required = true, value_parser = item::<u8>, value_delimiter = ',')]
-        leaving: Vec<u8>,
+        /// The operators that leave: their numbers, nicknames or names, as `phalanx status` shows them
+        #[arg(value_name = "OPERATOR", required = true, value_delimiter = ',')]
+        leaving: Vec<Operator>,
         /// Those of them that still take part [default: as few as are needed, if the others hold too few key shares]
-        #[arg(long, value_name = "OPERATOR", value_parser = item::<u8>, value_delimiter = ',')]
-        helping: Vec<u8>,
+        #[arg(long, value_name = "OPERATOR", value_delimiter = ',')]
+        helping: Vec<Operator>,
         #[command(flatten)]
         common: SuggestFlags,
     },

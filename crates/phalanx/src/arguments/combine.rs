@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::NewKeystores;
+use super::values::PathToWrite;
 
 /// Flags of `phalanx combine`.
 #[derive(Debug, Args)]
@@ -23,7 +24,7 @@ pub(crate) struct Combine {
     pub(crate) node_dir: Vec<PathBuf>,
     /// The directory for the keystores. It must not exist, or be empty
     #[arg(long, env = "PHALANX_OUTPUT_DIR", default_value = "validator_keys", value_name = "DIR")]
-    pub(crate) output_dir: PathBuf,
+    pub(crate) output_dir: PathToWrite,
     /// Do not ask for a confirmation
     #[arg(long)]
     pub(crate) yes: bool,

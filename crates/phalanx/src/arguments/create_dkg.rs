@@ -1,18 +1,16 @@
 //! The arguments of `phalanx create dkg`.
 
-use std::path::PathBuf;
-
 use clap::{Args, ValueEnum};
 
 use super::Testnet;
-use super::values::{address, whole_eth};
+use super::values::{Gas, PathToWrite, WholeEth, address};
 
 /// Flags of `phalanx create dkg`.
 #[derive(Debug, Args)]
 pub(crate) struct CreateDkg {
     /// The directory for cluster-definition.json
     #[arg(long, env = "PHALANX_OUTPUT_DIR", default_value = ".charon", value_name = "DIR")]
-    pub(crate) output_dir: PathBuf,
+    pub(crate) output_dir: PathToWrite,
     /// The name of the cluster
     #[arg(long, env = "PHALANX_NAME", default_value = "")]
     pub(crate) name: String,
@@ -35,14 +33,14 @@ pub(crate) struct CreateDkg {
     #[arg(long, env = "PHALANX_NETWORK", default_value = "mainnet")]
     pub(crate) network: String,
     /// The deposits to sign, in whole ETH, comma separated [default: 1 and 32; compounding: 1, 8, 32 and 256]
-    #[arg(long, value_parser = whole_eth, env = "PHALANX_DEPOSIT_AMOUNTS", value_delimiter = ',')]
-    pub(crate) deposit_amounts: Vec<u64>,
+    #[arg(long, env = "PHALANX_DEPOSIT_AMOUNTS", value_delimiter = ',')]
+    pub(crate) deposit_amounts: Vec<WholeEth>,
     /// Create compounding validators (0x02 withdrawal credentials)
     #[arg(long, env = "PHALANX_COMPOUNDING", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) compounding: bool,
     /// The gas limit of builder registrations
-    #[arg(long, env = "PHALANX_TARGET_GAS_LIMIT", value_parser = super::values::gas, default_value_t = cluster::create::DEFAULT_GAS_LIMIT)]
-    pub(crate) target_gas_limit: u64,
+    #[arg(long, env = "PHALANX_TARGET_GAS_LIMIT", value_name = "GAS", default_value_t = Gas(cluster::create::DEFAULT_GAS_LIMIT))]
+    pub(crate) target_gas_limit: Gas,
     /// The preferred consensus protocol; there is only qbft
     #[arg(long, env = "PHALANX_CONSENSUS_PROTOCOL", default_value = "")]
     pub(crate) consensus_protocol: String,

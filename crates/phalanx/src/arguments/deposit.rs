@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::values::{address, item, whole_eth};
+use super::values::{PathToWrite, WholeEth, address, validator_key};
 use super::{BeaconNodes, NodeFiles, Signing, Testnet};
 
 /// The commands for deposits.
@@ -43,14 +43,20 @@ pub(crate) struct DepositCheck {
 #[command(group = clap::ArgGroup::new("validators").required(true))]
 pub(crate) struct DepositSign {
     /// The public keys of the validators
-    #[arg(long, value_parser = item::<eth::PublicKeyBytes>, env = "PHALANX_VALIDATOR_PUBLIC_KEYS", value_delimiter = ',', group = "validators", value_name = "KEY")]
+    #[arg(long, value_parser = validator_key, env = "PHALANX_VALIDATOR_PUBLIC_KEYS", value_delimiter = ',', group = "validators", value_name = "KEY")]
     pub(crate) validator_public_keys: Vec<eth::PublicKeyBytes>,
     /// All validators of the cluster
     #[arg(long, group = "validators")]
     pub(crate) all: bool,
     /// The deposits for each validator, in whole ETH, comma separated
-    #[arg(long, value_parser = whole_eth, env = "PHALANX_DEPOSIT_AMOUNTS", value_delimiter = ',', default_value = "32", value_name = "ETH")]
-    pub(crate) deposit_amounts: Vec<u64>,
+    #[arg(
+        long,
+        env = "PHALANX_DEPOSIT_AMOUNTS",
+        value_delimiter = ',',
+        default_value = "32",
+        value_name = "ETH"
+    )]
+    pub(crate) deposit_amounts: Vec<WholeEth>,
     /// Who receives the stake after an exit: one address, or one for each validator [default: as the cluster lock
     /// says]
     #[arg(long, env = "PHALANX_WITHDRAWAL_ADDRESSES", value_parser = address, value_delimiter = ',', value_name = "ADDRESS")]
@@ -60,7 +66,7 @@ pub(crate) struct DepositSign {
     pub(crate) compounding: Option<bool>,
     /// The file to write, which must not exist [default: deposits-share<k>.json]
     #[arg(long, value_name = "FILE")]
-    pub(crate) output: Option<PathBuf>,
+    pub(crate) output: Option<PathToWrite>,
     #[command(flatten)]
     pub(crate) node: NodeFiles,
     #[command(flatten)]
@@ -75,7 +81,7 @@ pub(crate) struct DepositCombine {
     pub(crate) files: Vec<PathBuf>,
     /// The directory for the launchpad's files. It must not exist, or be empty
     #[arg(long, env = "PHALANX_DEPOSIT_DATA_DIR", default_value = "deposits", value_name = "DIR")]
-    pub(crate) output_dir: PathBuf,
+    pub(crate) output_dir: PathToWrite,
     #[command(flatten)]
     pub(crate) testnet: Testnet,
     #[command(flatten)]

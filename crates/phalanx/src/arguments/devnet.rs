@@ -1,13 +1,11 @@
 //! Flags of `phalanx devnet`.
 
-use std::path::PathBuf;
-
 use clap::{Args, ValueEnum};
 use devnet::run::{BadBlocks, BeaconFault, Foreign, NamedClients, SlowNode};
 use mockchain::LaterFork;
 use url::Url;
 
-use super::values::{node_at_slot, validator_at_slot};
+use super::values::{PathToWrite, node_at_slot, validator_at_slot};
 use super::{Log, Secret};
 
 #[derive(Debug, Args)]
@@ -47,7 +45,7 @@ pub(crate) struct Devnet {
     /// The directory for all files. It must not exist, or be empty [default: a temporary directory, removed at the
     /// end].
     #[arg(long, help_heading = "Cluster")]
-    pub(crate) dir: Option<PathBuf>,
+    pub(crate) dir: Option<PathToWrite>,
     /// Print the report as JSON, and the progress on standard error
     #[arg(long)]
     pub(crate) json: bool,

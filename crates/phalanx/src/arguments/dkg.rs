@@ -7,7 +7,7 @@ use clap::{Args, ValueEnum};
 use net::PeerAddress;
 use url::Url;
 
-use super::values::{item, listen_address};
+use super::values::{PathToWrite, item, listen_address};
 use super::{Log, NewKeystores, Secret, Wallets};
 
 #[derive(Debug, Args)]
@@ -21,7 +21,7 @@ pub(crate) struct Dkg {
     pub(crate) definition_file: Option<Secret<String>>,
     /// The directory for the result. It must not exist, or be empty
     #[arg(long, env = "PHALANX_OUTPUT_DIR", default_value = "node")]
-    pub(crate) output_dir: PathBuf,
+    pub(crate) output_dir: PathToWrite,
     /// Take part even if the definition's hashes and signatures do not verify
     #[arg(long, env = "PHALANX_NO_VERIFY", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) no_verify: bool,
@@ -51,7 +51,7 @@ pub(crate) struct CeremonyFlags {
     /// The journal of the ceremony. After a restart the node must find it at the same path [default: next to the
     /// node's private key]
     #[arg(long, env = "PHALANX_JOURNAL_FILE")]
-    pub(crate) journal_file: Option<PathBuf>,
+    pub(crate) journal_file: Option<PathToWrite>,
     /// The cluster lock of another operator, for a node that missed the end of the ceremony when the others are gone
     #[arg(long, env = "PHALANX_FINISHED_LOCK_FILE")]
     pub(crate) finished_lock_file: Option<PathBuf>,

@@ -1,11 +1,9 @@
 //! The arguments of `phalanx edit`.
 
-use std::path::PathBuf;
-
 use clap::{Args, Subcommand};
 use cluster::Enr;
 
-use super::values::address;
+use super::values::{PathToWrite, address};
 use super::{CeremonyFlags, Log, NodeFiles, Signing, Testnet};
 
 /// The changes of a running cluster.
@@ -89,7 +87,7 @@ pub(crate) struct EditFlags {
     pub(crate) node_is_stopped: bool,
     /// The directory for the result. It must not exist, or be empty
     #[arg(long, env = "PHALANX_OUTPUT_DIR", default_value = "node-new")]
-    pub(crate) output_dir: PathBuf,
+    pub(crate) output_dir: PathToWrite,
     /// Some operators run Charon. The old and the new key shares then have no coordinated handover, so all nodes must
     /// be stopped for two epochs
     #[arg(long, env = "PHALANX_WITH_CHARON_NODES", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]

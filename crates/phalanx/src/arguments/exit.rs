@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use url::Url;
 
-use super::values::item;
+use super::values::{PathToWrite, validator_index, validator_key};
 use super::{BeaconNodes, NodeFiles, Secret, Signing, ValidatorApi};
 
 /// The commands for exits.
@@ -35,11 +35,11 @@ pub(crate) enum Exit {
 #[command(mut_arg("beacon_node_endpoints", |flag| flag.required(false)))]
 pub(crate) struct ExitSign {
     /// The validator to exit, by its public key
-    #[arg(long, value_parser = item::<eth::PublicKeyBytes>, env = "PHALANX_VALIDATOR_PUBLIC_KEY", group = "validators", value_name = "KEY")]
+    #[arg(long, value_parser = validator_key, env = "PHALANX_VALIDATOR_PUBLIC_KEY", group = "validators", value_name = "KEY")]
     pub(crate) validator_public_key: Option<eth::PublicKeyBytes>,
     /// The validator to exit, by its index on the chain
-    #[arg(long, env = "PHALANX_VALIDATOR_INDEX", group = "validators", value_name = "INDEX")]
-    pub(crate) validator_index: Option<u64>,
+    #[arg(long, value_parser = validator_index, env = "PHALANX_VALIDATOR_INDEX", group = "validators", value_name = "INDEX")]
+    pub(crate) validator_index: Option<eth::ValidatorIndex>,
     /// All validators of the cluster that can exit. The others are listed with the reason
     #[arg(long, group = "validators", conflicts_with_all = ["validator_public_key", "validator_index"])]
     pub(crate) all: bool,
@@ -51,7 +51,7 @@ pub(crate) struct ExitSign {
     pub(crate) node_url: Option<Secret<Url>>,
     /// Write the partial exits into this directory instead of sending them to the node
     #[arg(long, env = "PHALANX_OUTPUT_DIR", value_name = "DIR")]
-    pub(crate) output_dir: Option<PathBuf>,
+    pub(crate) output_dir: Option<PathToWrite>,
     /// Ask no beacon node, as if none were set. That needs the validator's key and index, --exit-epoch and --output-dir
     #[arg(long)]
     pub(crate) offline: bool,
@@ -82,7 +82,7 @@ pub(crate) struct ExitBroadcast {
     pub(crate) dry_run: bool,
     /// Also write the complete exits into this directory
     #[arg(long, value_name = "DIR")]
-    pub(crate) output_dir: Option<PathBuf>,
+    pub(crate) output_dir: Option<PathToWrite>,
     #[command(flatten)]
     pub(crate) beacon: BeaconNodes,
     #[command(flatten)]
@@ -112,11 +112,11 @@ pub(crate) struct ExitList {
 #[command(mut_arg("beacon_node_endpoints", |flag| flag.required(false)))]
 pub(crate) struct ExitDrop {
     /// The validator, by its public key
-    #[arg(long, value_parser = item::<eth::PublicKeyBytes>, env = "PHALANX_VALIDATOR_PUBLIC_KEY", group = "validators", value_name = "KEY")]
+    #[arg(long, value_parser = validator_key, env = "PHALANX_VALIDATOR_PUBLIC_KEY", group = "validators", value_name = "KEY")]
     pub(crate) validator_public_key: Option<eth::PublicKeyBytes>,
     /// The validator, by its index on the chain
-    #[arg(long, env = "PHALANX_VALIDATOR_INDEX", group = "validators", value_name = "INDEX")]
-    pub(crate) validator_index: Option<u64>,
+    #[arg(long, value_parser = validator_index, env = "PHALANX_VALIDATOR_INDEX", group = "validators", value_name = "INDEX")]
+    pub(crate) validator_index: Option<eth::ValidatorIndex>,
     /// All validators of the cluster
     #[arg(long, group = "validators")]
     pub(crate) all: bool,

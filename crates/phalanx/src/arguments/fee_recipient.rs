@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::values::{address, item};
+use super::values::{Gas, PathToWrite, address, validator_key};
 use super::{NodeFiles, Signing};
 
 /// The commands for fee recipients.
@@ -31,7 +31,7 @@ pub(crate) struct FeeRecipientSign {
     #[arg(group = "wanted", conflicts_with_all = ["fee_recipient", "gas_limit"])]
     pub(crate) file: Option<PathBuf>,
     /// The public keys of the validators
-    #[arg(long, value_parser = item::<eth::PublicKeyBytes>, env = "PHALANX_VALIDATOR_PUBLIC_KEYS", value_delimiter = ',', group = "wanted", value_name = "KEY")]
+    #[arg(long, value_parser = validator_key, env = "PHALANX_VALIDATOR_PUBLIC_KEYS", value_delimiter = ',', group = "wanted", value_name = "KEY")]
     pub(crate) validator_public_keys: Vec<eth::PublicKeyBytes>,
     /// All validators of the cluster
     #[arg(long, group = "wanted")]
@@ -40,11 +40,11 @@ pub(crate) struct FeeRecipientSign {
     #[arg(long, env = "PHALANX_FEE_RECIPIENT", value_parser = address, value_name = "ADDRESS")]
     pub(crate) fee_recipient: Option<eth::Address>,
     /// The gas limit asked of builders. From Gloas on, 60000000 follows the network's schedule [default: as now]
-    #[arg(long, env = "PHALANX_GAS_LIMIT", value_name = "GAS", value_parser = super::values::gas)]
-    pub(crate) gas_limit: Option<u64>,
+    #[arg(long, env = "PHALANX_GAS_LIMIT", value_name = "GAS")]
+    pub(crate) gas_limit: Option<Gas>,
     /// The file to write, which must not exist [default: fee-recipients-share<k>.json]
     #[arg(long, value_name = "FILE")]
-    pub(crate) output: Option<PathBuf>,
+    pub(crate) output: Option<PathToWrite>,
     /// Do not ask for a confirmation. Without a terminal only a file that changes the gas limit and returns to a former fee
     /// recipient needs this
     #[arg(long)]

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use super::NodeFiles;
+use super::values::PathToWrite;
 
 /// The commands that change how keystores are protected, or delete former ones.
 #[derive(Debug, Subcommand)]
@@ -51,7 +52,7 @@ pub(crate) struct KeysPlace {
     pub(crate) validator_keys_password_file: Option<PathBuf>,
     /// Write the new keystores into this new directory, and leave the old ones as they are
     #[arg(long, value_name = "DIR")]
-    pub(crate) output_dir: Option<PathBuf>,
+    pub(crate) output_dir: Option<PathToWrite>,
     #[command(flatten)]
     pub(crate) node: NodeFiles,
 }

@@ -7,7 +7,7 @@ use url::Url;
 
 use super::secret::{Readable, Secret};
 use super::shared::NodeFiles;
-use super::values::bare;
+use super::values::{bare, service};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Notify {
@@ -50,16 +50,15 @@ impl AlertFlags {
                 "{flag} names {given} addresses, and {MOST_RECEIVERS} are the most"
             );
         }
-        let is_web = |url: &Url| ["http", "https"].contains(&url.scheme());
-        ensure!(heartbeats.iter().all(is_web), "--heartbeat: begin the address with https:// or http://");
         Ok(alerts::Config { receivers, heartbeats })
     }
 }
 
 impl Readable for Receiver {
     fn read(text: &str) -> Result<Receiver, String> {
-        // This refuses a password that would be taken for the host, which is shown.
-        Url::read(text)?;
-        bare(text).parse()
+        let text = bare(text);
+        let (name, address) =
+            text.split_at(text.split("://").next().and_then(|start| start.find('+')).map_or(0, |at| at + 1));
+        format!("{name}{}", service(address)?).parse()
     }
 }

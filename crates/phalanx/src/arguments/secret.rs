@@ -11,14 +11,10 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, Command, Error};
 use url::Url;
 
-use super::values::bare;
+use super::values::{bare, service};
 
 /// Replaces the value in messages.
 const HIDDEN: &str = "…";
-
-/// How to write a password in an address.
-const ESCAPES: &str =
-    "In a user name or password, write # as %23, / as %2F, : as %3A, ? as %3F, @ as %40 and % as %25";
 
 /// A value that is never shown.
 #[derive(Clone)]
@@ -83,15 +79,7 @@ pub(crate) fn without_stray_word(error: Error) -> Error {
 /// An address on the web.
 impl Readable for Url {
     fn read(text: &str) -> Result<Url, String> {
-        let text = bare(text);
-        let url = Url::parse(text).map_err(|why| match () {
-            () if !text.contains("://") => "begin the address with http:// or https://".to_owned(),
-            () if text.contains('@') => format!("{why}. {ESCAPES}"),
-            () => why.to_string(),
-        })?;
-        // `http://user:12#3@host` is a valid address too, but of a host named `user`.
-        let is_cut = |rest: Option<&str>| rest.is_some_and(|rest| rest.contains('@') && !rest.contains('='));
-        if is_cut(url.fragment()) || is_cut(url.query()) { Err(ESCAPES.to_owned()) } else { Ok(url) }
+        service(text)
     }
 }
 
@@ -99,9 +87,7 @@ impl Readable for Url {
 impl Readable for net::RelaySource {
     fn read(text: &str) -> Result<net::RelaySource, String> {
         let text = bare(text);
-        if !text.starts_with('/') {
-            Url::read(text)?;
-        }
+        let text = if text.starts_with('/') { text.to_owned() } else { service(text)?.into() };
         text.parse().map_err(|why: net::RelaySourceError| why.to_string())
     }
 }

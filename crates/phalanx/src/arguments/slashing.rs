@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use super::NodeFiles;
+use super::values::{IndexOrAll, PathToWrite};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Slashing {
@@ -64,7 +65,7 @@ pub(crate) struct SlashingImport {
 #[derive(Debug, Args)]
 pub(crate) struct SlashingExport {
     /// The file to write, which must not exist; - prints to the terminal.
-    pub(crate) output: PathBuf,
+    pub(crate) output: PathToWrite,
     #[command(flatten)]
     pub(crate) node: NodeFiles,
 }
@@ -86,7 +87,7 @@ pub(crate) struct SlashingResume {
     pub(crate) no_new_shares: bool,
     /// The indices of slashed validators, or `all`. Confirm that you have stopped whatever else signed with their keys
     #[arg(long, value_name = "INDEX", value_delimiter = ',', conflicts_with = "no_new_shares")]
-    pub(crate) slashed: Vec<String>,
+    pub(crate) slashed: Vec<IndexOrAll>,
     /// Do not ask for a confirmation
     #[arg(long)]
     pub(crate) yes: bool,

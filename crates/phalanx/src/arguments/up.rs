@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::values::{address, duration, whole_eth};
+use super::values::{Gas, PathToWrite, WholeEth, address, duration};
 use super::{Run, Secret};
 
 /// Flags of `phalanx up`.
@@ -64,14 +64,14 @@ pub(crate) struct TermsFlags {
     #[arg(long, env = "PHALANX_NAME", default_value = "")]
     pub(crate) name: String,
     /// The deposits to sign, in whole ETH, comma separated [default: 1 and 32; compounding: 1, 8, 32 and 256]
-    #[arg(long, value_parser = whole_eth, env = "PHALANX_DEPOSIT_AMOUNTS", value_delimiter = ',')]
-    pub(crate) deposit_amounts: Vec<u64>,
+    #[arg(long, env = "PHALANX_DEPOSIT_AMOUNTS", value_delimiter = ',')]
+    pub(crate) deposit_amounts: Vec<WholeEth>,
     /// Create compounding validators (0x02 withdrawal credentials)
     #[arg(long, env = "PHALANX_COMPOUNDING", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) compounding: bool,
     /// The gas limit of builder registrations
-    #[arg(long, env = "PHALANX_TARGET_GAS_LIMIT", value_parser = super::values::gas, default_value_t = cluster::create::DEFAULT_GAS_LIMIT)]
-    pub(crate) target_gas_limit: u64,
+    #[arg(long, env = "PHALANX_TARGET_GAS_LIMIT", value_name = "GAS", default_value_t = Gas(cluster::create::DEFAULT_GAS_LIMIT))]
+    pub(crate) target_gas_limit: Gas,
     /// How long an invitation is valid
     #[arg(long, env = "PHALANX_INVITATION_VALIDITY", default_value = "24h", value_parser = duration)]
     pub(crate) invitation_validity: Duration,
@@ -83,5 +83,5 @@ pub(crate) struct TermsFlags {
     pub(crate) show_terms_hash: bool,
     /// Write the invitations into this directory, a file for each of your other machines. Nobody is asked to confirm
     #[arg(long, env = "PHALANX_SEATS", value_name = "DIR")]
-    pub(crate) seats: Option<PathBuf>,
+    pub(crate) seats: Option<PathToWrite>,
 }

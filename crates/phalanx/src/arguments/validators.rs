@@ -4,7 +4,7 @@ use clap::{Args, Subcommand};
 use setup::life::Named;
 use url::Url;
 
-use super::values::{address, amount, validator};
+use super::values::{Eth, address, validator};
 use super::{BeaconNodes, NodeFiles, Secret};
 
 /// The commands about the validators on the chain.
@@ -64,8 +64,8 @@ pub(crate) struct ForWallet {
 #[derive(Debug, Args)]
 pub(crate) struct ValidatorsTopUp {
     /// What each validator gets, at least 1 ETH
-    #[arg(long, value_parser = amount, value_name = "ETH")]
-    pub(crate) amount: u64,
+    #[arg(long, value_name = "ETH")]
+    pub(crate) amount: Eth,
     /// Confirm the validator's withdrawal address, if it is not the lock's
     #[arg(long, value_parser = address, value_name = "ADDRESS")]
     pub(crate) stake_goes_to: Option<eth::Address>,
@@ -90,8 +90,8 @@ pub(crate) struct ValidatorsConsolidate {
 #[derive(Debug, Args)]
 pub(crate) struct ValidatorsWithdraw {
     /// What each validator pays to its withdrawal address
-    #[arg(long, value_parser = amount, value_name = "ETH")]
-    pub(crate) amount: u64,
+    #[arg(long, value_name = "ETH")]
+    pub(crate) amount: Eth,
     #[command(flatten)]
     pub(crate) wallet: ForWallet,
 }

@@ -3,7 +3,7 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, bail, ensure};
@@ -15,6 +15,7 @@ use setup::backup::{self, Collected, Sealed, Sources};
 use store::recovery::RecoveryKeys;
 use store::{backups, directory, names};
 
+use crate::arguments::values::PathToWrite;
 use crate::arguments::{Backup, Restore};
 use crate::command::cluster_files::runtime;
 use crate::settings::{Origin, Settings, moved};
@@ -59,14 +60,8 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
          elsewhere, add --without-key-shares",
         count(collected.without_keystore, "validator")
     );
-    let path = output(arguments.file.as_deref(), &collected);
-    ensure!(
-        path.symlink_metadata().is_err(),
-        "{} exists, and is not overwritten. Name another file",
-        path.display()
-    );
+    let path = PathToWrite::new_file(arguments.file.as_ref(), &usual_name(&collected), "after `backup`")?;
     let directory = Path::new(".").join(&path).with_file_name("");
-    ensure!(directory.is_dir(), "cannot write {}: its directory does not exist", path.display());
     let home = sources.lock_file.canonicalize().ok().and_then(|lock| Some(lock.parent()?.to_owned()));
     let is_home = |place: &Path| {
         home.as_ref().is_some_and(|home| place.canonicalize().is_ok_and(|place| place.starts_with(home)))
@@ -125,15 +120,10 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
     Ok(ExitCode::SUCCESS)
 }
 
-fn output(named: Option<&Path>, collected: &Collected) -> PathBuf {
+fn usual_name(collected: &Collected) -> String {
     let time =
         utc_time(collected.backup.manifest.made_at).replace(" UTC", "").replace(':', "").replace(' ', "-");
-    let name = format!("phalanx-operator{}-{time}.tar.age", collected.operator);
-    match named {
-        Some(file) if !file.is_dir() => file.to_owned(),
-        Some(directory) => directory.join(name),
-        None => name.into(),
-    }
+    format!("phalanx-operator{}-{time}.tar.age", collected.operator)
 }
 
 /// It sets no permissions after the creation, which the file system of a USB stick would refuse.

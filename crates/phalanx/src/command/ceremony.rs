@@ -91,7 +91,7 @@ pub(crate) fn network(version: eth::Version, testnet: &Testnet) -> anyhow::Resul
 
 /// The journal that the flags name, or else the usual one.
 pub(crate) fn journal(flags: &CeremonyFlags, usual: PathBuf) -> PathBuf {
-    flags.journal_file.clone().unwrap_or(usual)
+    flags.journal_file.as_deref().map_or(usual, PathBuf::from)
 }
 
 /// The options that all ceremonies share. `ledger` and `fee_files` are for changes of a cluster only.

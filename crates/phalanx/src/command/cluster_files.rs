@@ -17,7 +17,7 @@ use crate::arguments::{ClusterShow, NodeFiles, Secret};
 use crate::terminal;
 
 pub(crate) use sign::{merge, sign, typed_data};
-pub(super) use summary::{GWEI, eth, paid, payments, recipients, stakes, withdrawal_addresses};
+pub(super) use summary::{eth, paid, payments, recipients, stakes, withdrawal_addresses};
 pub(crate) use verify::verify;
 pub(super) use wallets::{network, require_signed};
 

@@ -17,7 +17,7 @@ use slashing::Interchange;
 use store::directory::{self, WriteOptions};
 use store::ledger_setup;
 
-use super::cluster_files::{GWEI, paid, recipients};
+use super::cluster_files::{paid, recipients};
 use super::deposit::advice::NOT_YET;
 use super::histories;
 use crate::arguments::{CreateCluster, Testnet};
@@ -149,8 +149,8 @@ fn options(arguments: &CreateCluster, network: Network) -> anyhow::Result<Option
         fee_recipients: arguments.fee_recipient_addresses.clone(),
         withdrawals: arguments.withdrawal_addresses.clone(),
         network,
-        deposit_amounts: arguments.deposit_amounts.iter().map(|eth| eth.saturating_mul(GWEI)).collect(),
-        gas_limit: arguments.target_gas_limit,
+        deposit_amounts: arguments.deposit_amounts.iter().map(|amount| amount.0).collect(),
+        gas_limit: arguments.target_gas_limit.0,
         compounding: arguments.compounding,
         consensus_protocol: String::new(),
         timestamp: now()?,

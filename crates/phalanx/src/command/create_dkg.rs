@@ -8,7 +8,7 @@ use cluster::{Definition, DefinitionOptions, Options};
 use setup::burn;
 use store::{directory, names};
 
-use super::cluster_files::{GWEI, recipients};
+use super::cluster_files::recipients;
 use super::create_cluster::{network, now, randomness};
 use crate::arguments::CreateDkg;
 use crate::terminal;
@@ -46,8 +46,8 @@ fn options(arguments: &CreateDkg) -> anyhow::Result<Options> {
         fee_recipients: arguments.fee_recipient_addresses.clone(),
         withdrawals: arguments.withdrawal_addresses.clone(),
         network: network(&arguments.network, &arguments.testnet)?,
-        deposit_amounts: arguments.deposit_amounts.iter().map(|eth| eth.saturating_mul(GWEI)).collect(),
-        gas_limit: arguments.target_gas_limit,
+        deposit_amounts: arguments.deposit_amounts.iter().map(|amount| amount.0).collect(),
+        gas_limit: arguments.target_gas_limit.0,
         compounding: arguments.compounding,
         consensus_protocol: arguments.consensus_protocol.clone(),
         timestamp: now()?,

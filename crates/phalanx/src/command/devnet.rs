@@ -96,7 +96,7 @@ fn options(arguments: Devnet) -> anyhow::Result<Options> {
     options.one_subcommittee_from = arguments.one_subcommittee_from.map(ValidatorIndex);
     options.replace = arguments.replace.map(Slot);
     options.slot_ms = arguments.slot_ms.unwrap_or_else(|| options.good_slot_ms());
-    options.dir = arguments.dir;
+    options.dir = arguments.dir.as_deref().map(Into::into);
     options.beacon_node = arguments.beacon_node.map(|url| url.0);
     options.exits = exits(arguments.exit, &options);
     options.log_level = arguments.log.log_level;

@@ -45,7 +45,7 @@ fn options(arguments: &Dkg) -> anyhow::Result<Options> {
     terminal::warn(burn::check(definition.fork_version, burn::of_cluster(&definition))?);
     let plan = Plan::new(definition, network, key).context("this node cannot take part in the ceremony")?;
     let journal = ceremony::journal(&arguments.ceremony, arguments.data_dir.join(names::CEREMONY_JOURNAL));
-    let options = ceremony::options(plan, journal, arguments.output_dir.clone(), &arguments.ceremony)?;
+    let options = ceremony::options(plan, journal, arguments.output_dir.to_path_buf(), &arguments.ceremony)?;
     Ok(Options { passphrase: arguments.keystores.passphrase()?, ..options })
 }
 

@@ -168,7 +168,8 @@ fn options(common: &EditFlags, lock: Lock, change: Change) -> anyhow::Result<Opt
     let compatibility =
         if common.with_charon_nodes { Compatibility::WithCharon } else { Compatibility::PhalanxOnly };
     let plan = shares.plan_change((lock, network, key), change, compatibility)?;
-    let options = ceremony::options(plan, journal(common), common.output_dir.clone(), &common.ceremony)?;
+    let options =
+        ceremony::options(plan, journal(common), common.output_dir.to_path_buf(), &common.ceremony)?;
     let passphrase = passphrase::for_new_keystores(
         common.signing.validator_keys_password_file.as_deref(),
         common.ask_passphrase,

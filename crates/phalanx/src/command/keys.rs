@@ -64,7 +64,7 @@ fn protect(
             convert(from, old.as_ref(), new.as_ref())?
         }
     };
-    let to = place.output_dir.as_ref().unwrap_or(from).display();
+    let to = place.output_dir.as_deref().unwrap_or(from).display();
     let mut text = match &new {
         None => format!("The keystores in {to} ({count} in all) have their passwords beside them."),
         Some(new) => format!(

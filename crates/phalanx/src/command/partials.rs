@@ -41,11 +41,8 @@ pub(super) fn warn_of(signer: &ShareSigner) {
     signer.warnings().iter().for_each(|warning| eprintln!("warning: {}", crate::terminal::one_line(warning)));
 }
 
-/// Writes an operator's file. It must not exist.
-pub(super) fn write_new(path: &Path, content: &impl Serialize) -> anyhow::Result<()> {
-    if path.try_exists().with_context(|| format!("cannot look for {}", path.display()))? {
-        bail!("{} exists already and is not overwritten: name another file with --output", path.display());
-    }
+/// Writes an operator's file.
+pub(super) fn write(path: &Path, content: &impl Serialize) -> anyhow::Result<()> {
     let json = serde_json::to_vec_pretty(content).context("cannot write JSON")?;
     Ok(directory::replace_file(path, &json, 0o644)?)
 }

@@ -188,7 +188,7 @@ fn from_flags(arguments: &Run, log_counters: telemetry::logging::Counters) -> an
         builder_api: arguments.builder_api,
         builder_boost_factor: arguments.builder_boost_factor,
         builder_urls: builder_urls(Secret::all(arguments.builder_urls.clone()))?,
-        builder_min_bid: arguments.builder_min_bid,
+        builder_min_bid: arguments.builder_min_bid.0,
         graffiti: arguments.graffiti.clone(),
         record_minutes: arguments.record_minutes,
         optional_requests: arguments.optional_requests,
@@ -200,20 +200,16 @@ fn from_flags(arguments: &Run, log_counters: telemetry::logging::Counters) -> an
         no_verify: arguments.no_verify,
         version: version::VERSION.to_owned(),
         git_hash: version::COMMIT.to_owned(),
-        switch_keymanager: switch_keymanager(arguments)?,
+        switch_keymanager: switch_keymanager(arguments),
         execution_node: arguments.wallets.execution_client_rpc_endpoint.clone().map(|url| url.0),
         log_counters,
     })
 }
 
-/// Checks the address at the start, because no operator watches when the keystores are sent.
-fn switch_keymanager(arguments: &Run) -> anyhow::Result<Option<node::SwitchKeyManager>> {
-    let Some(Secret(address)) = arguments.switch_keymanager_address.clone() else { return Ok(None) };
+/// Warns at the start, because no operator watches when the keystores are sent.
+fn switch_keymanager(arguments: &Run) -> Option<node::SwitchKeyManager> {
+    let Secret(address) = arguments.switch_keymanager_address.clone()?;
     let token_file = arguments.switch_keymanager_token_file.clone();
-    anyhow::ensure!(
-        ["http", "https"].contains(&address.scheme()) && address.has_host(),
-        "--switch-keymanager-address needs an address such as http://127.0.0.1:5062"
-    );
     if (setup::keymanager::KeyManager { address: address.clone(), token: None }).is_unencrypted() {
         tracing::warn!(
             topic = "cmd",
@@ -226,7 +222,7 @@ fn switch_keymanager(arguments: &Run) -> anyhow::Result<Option<node::SwitchKeyMa
     {
         tracing::warn!(topic = "cmd", %path, %error, "cannot read --switch-keymanager-token-file, so no keystore can be imported yet");
     }
-    Ok(Some(node::SwitchKeyManager { address, token_file }))
+    Some(node::SwitchKeyManager { address, token_file })
 }
 
 /// Checks what a request to the builders could not say.
@@ -237,13 +233,11 @@ fn builder_urls(urls: Vec<Url>) -> anyhow::Result<Vec<Url>> {
         "--builder-urls names {} builders, and {most} are the most",
         urls.len()
     );
-    for url in &urls {
-        let is_web = ["http", "https"].contains(&url.scheme()) && url.host().is_some();
-        anyhow::ensure!(
-            is_web && url.as_str().len() <= eth::BUILDER_URL_MAX,
-            "--builder-urls needs addresses such as https://builder.example"
-        );
-    }
+    let longest = eth::BUILDER_URL_MAX;
+    anyhow::ensure!(
+        urls.iter().all(|url| url.as_str().len() <= longest),
+        "--builder-urls: an address has at most {longest} bytes"
+    );
     Ok(urls)
 }
 
@@ -334,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn builders_are_named_by_web_addresses_and_only_few() {
+    fn only_few_builders_can_be_named() {
         let urls = |urls: &[&str]| builder_urls(urls.iter().map(|url| url.parse().expect("a URL")).collect());
         let config = configured(&["--builder-api", "--builder-urls=https://a.example,http://b:18550"]);
         assert_eq!(config.expect("valid flags").builder_urls.len(), 2);
@@ -344,6 +338,5 @@ mod tests {
         );
         assert!(urls(&["https://a.example"; duty::BUILDERS_MAX]).is_ok());
         assert!(urls(&["https://a.example"; duty::BUILDERS_MAX + 1]).is_err());
-        assert!(urls(&["ftp://a.example"]).is_err() && urls(&["unix:/run/builder"]).is_err());
     }
 }

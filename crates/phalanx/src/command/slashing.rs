@@ -22,6 +22,7 @@ use store::{directory, ledger_setup, names};
 pub(crate) use self::resume::resume;
 use super::cluster_files::runtime;
 use super::histories;
+use crate::arguments::values::PathToWrite;
 use crate::arguments::{NodeFiles, SlashingExport, SlashingImport, SlashingInit, SlashingShow};
 use crate::terminal;
 
@@ -270,15 +271,15 @@ pub(crate) fn export(arguments: &SlashingExport) -> anyhow::Result<ExitCode> {
              it for good and export again"
         );
     }
-    if arguments.output == Path::new("-") {
+    if *arguments.output == *Path::new("-") {
         terminal::say(&json)?;
         return Ok(ExitCode::SUCCESS);
     }
-    refuse_existing(&arguments.output, "an existing file is not overwritten")?;
-    directory::write_file(&arguments.output, json.as_bytes(), 0o644)?;
+    let path = PathToWrite::new_file(Some(&arguments.output), "slashing-protection.json", "after `export`")?;
+    directory::write_file(&path, json.as_bytes(), 0o644)?;
     let advice =
         if ledger.is_node_running { "" } else { ". Stop this node for good before another one uses it" };
-    eprintln!("written to {}{advice}", arguments.output.display());
+    eprintln!("written to {}{advice}", path.display());
     Ok(ExitCode::SUCCESS)
 }
 
@@ -352,13 +353,6 @@ fn open(file: &NodeFiles) -> anyhow::Result<Ledger<SqliteStore>> {
 
 fn declaration(file: &NodeFiles) -> PathBuf {
     file.lock_file.with_file_name(names::SIGNING_HISTORY)
-}
-
-fn refuse_existing(path: &Path, why: &str) -> anyhow::Result<()> {
-    if exists(path)? {
-        bail!("{} exists: {why}", path.display());
-    }
-    Ok(())
 }
 
 fn exists(path: &Path) -> anyhow::Result<bool> {

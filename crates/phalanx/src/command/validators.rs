@@ -12,12 +12,12 @@ use crate::arguments::Validators;
 pub(crate) fn run(command: Validators) -> anyhow::Result<ExitCode> {
     match command {
         Validators::List(arguments) => list::list(&arguments),
-        Validators::TopUp(it) => wallet::print(&it.wallet, Action::TopUp(it.amount), it.stake_goes_to),
+        Validators::TopUp(it) => wallet::print(&it.wallet, Action::TopUp(it.amount.0), it.stake_goes_to),
         Validators::Compound(it) => wallet::print(&it, Action::Compound, None),
         Validators::Consolidate(it) => {
             wallet::print(&it.wallet, Action::Consolidate(it.into), it.stake_goes_to)
         }
-        Validators::Withdraw(it) => wallet::print(&it.wallet, Action::Withdraw(it.amount), None),
+        Validators::Withdraw(it) => wallet::print(&it.wallet, Action::Withdraw(it.amount.0), None),
         Validators::Exit(it) => wallet::print(&it, Action::Exit, None),
     }?;
     Ok(ExitCode::SUCCESS)

@@ -13,7 +13,7 @@ impl Settings {
     pub(super) fn leave_out_for_other_beacon_nodes(&mut self, source: &mut Vec<Setting>) {
         let own = |name: &str| {
             let is_it = |setting: &&Setting| self.flag(&setting.name).and_then(Arg::get_long) == Some(name);
-            source.iter().rfind(is_it).map(|setting| list(name, &setting.value.to_string_lossy(), false))
+            Some(list(self.flag(name)?, &source.iter().rfind(is_it)?.value.to_string_lossy(), false))
         };
         let is_replaced = |name: &str| {
             // Fallbacks that are added move the spares to other positions.

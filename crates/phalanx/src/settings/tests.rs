@@ -4,11 +4,10 @@ use std::fs;
 
 use tempfile::TempDir;
 
-use super::value::is_path;
 use super::*;
 
 /// All commands, each with its full name.
-fn commands() -> Vec<(String, Command)> {
+pub(super) fn commands() -> Vec<(String, Command)> {
     fn below(outer: &Command, path: &str) -> Vec<(String, Command)> {
         if !outer.has_subcommands() {
             return vec![(path.trim_start().to_owned(), outer.clone())];
@@ -136,15 +135,6 @@ fn a_word_after_any_switch_is_its_value() {
 }
 
 #[test]
-fn every_path_may_begin_at_the_home_directory() {
-    let home = std::env::home_dir().expect("a home directory");
-    for (command, name, _) in flags(|flag| is_path(flag) && flag.get_num_args().is_none()) {
-        let (settings, _) = resolved(&command, &[&format!("--{name}=~/no such place/file")]);
-        assert_eq!(settings.path(&name), Some(home.join("no such place/file")), "{command} {name}");
-    }
-}
-
-#[test]
 fn no_empty_value_passes_in_silence() {
     for (command, name, _) in flags(|flag| flag.get_env().is_some() && flag.get_long() != Some("output-dir"))
     {
@@ -174,42 +164,8 @@ fn what_the_first_release_ignored_still_starts() {
 }
 
 #[test]
-fn values_in_another_unit_or_form_are_named() {
-    for (command, word, part) in [
-        ("run", "--builder-min-bid=0.05", "whole number of Gwei"),
-        ("run", "--builder-min-bid=50000000000000000", "it is in Gwei"),
-        ("run", "--builder-boost-factor=1", "in percent"),
-        ("run", "--beacon-node-timeout=2ms", "a few seconds"),
-        ("run", "--execution-client-rpc-endpoint=nethermind:8545", "without http://"),
-        ("run", "--fallback-beacon-node-endpoints=127.0.0.1:5052", "begin the address with http://"),
-        ("create cluster", "--target-gas-limit=60", "it is in gas"),
-        ("fee-recipient sign", "--gas-limit=45M", "whole number of gas"),
-        ("deposit sign", "--deposit-amounts=1.5", "whole ETH"),
-        ("create dkg", "--deposit-amounts=32000000000", "no Gwei"),
-    ] {
-        let (settings, error) = resolved(command, &[word]);
-        assert!(warns(&settings, part) || error.contains(part), "{word}: {error}");
-    }
-}
-
-#[test]
 fn a_spelling_that_one_command_takes_is_taken_by_all() {
     let all = flags(|_| true);
-    for (flag, spelling) in [
-        ("deposit-amounts", "32.0"),
-        ("amount", "32.0"),
-        ("monitoring-address", "http://localhost:3620/"),
-        ("p2p-external-ip", "[2001:db8::7]"),
-        ("invitation-validity", "1d 12h"),
-        ("valid-for", "'14 d'"),
-    ] {
-        let mut named = all.iter().filter(|(_, name, _)| name == flag).peekable();
-        assert!(named.peek().is_some(), "{flag}");
-        for (command, name, _) in named {
-            let (_, error) = resolved(command, &[&format!("--{name}={spelling}")]);
-            assert!(!error.contains("invalid value"), "{command}: {error}");
-        }
-    }
     for (command, ..) in all.iter().filter(|(_, name, _)| name == "network") {
         assert_eq!(resolved(command, &["--network=Hoodi"]).0.text("network"), Some("hoodi"));
     }
@@ -236,6 +192,8 @@ fn a_setting_without_effect_or_reason_is_named() {
         ("run", "--no-validator-api --vc-tls-cert-file=a", "no effect beside"),
         ("run", "--web3signer-cert-file=a", "without --web3signer-url"),
         ("run", &data_dir, "this release has no flag --of-a-later-release"),
+        ("run", "--builder-boost-factor=1", "in percent"),
+        ("run", "--execution-client-rpc-endpoint=ws://a:8546", "is not used"),
         ("suggest new-shares", "--valid-for=1m", "far from usual"),
         ("up", "--invitation-validity=3650d", "far from usual"),
     ] {
@@ -513,17 +471,5 @@ fn the_short_help_of_every_command_fits_a_screen_and_has_an_example() {
         flags(|flag| flag.get_long() == Some("lock-file") || flag.get_long() == Some("log-level"))
     {
         assert!(resolved(&command, &["--help"]).1.contains(&format!("--{name} ")), "{command}");
-    }
-}
-
-#[test]
-fn a_list_without_a_flag_is_separated_like_any_other() {
-    let mut lists = commands();
-    lists.retain(|(_, command)| command.get_positionals().any(|it| it.get_value_delimiter().is_some()));
-    assert!(lists.len() > 1);
-    for (name, _) in lists {
-        for text in ["1,2", "1, 2", "1 2", "1\r\n2\r\n"] {
-            assert_eq!(resolved(&name, &[text]).0.other_words, ["1,2"], "{name}");
-        }
     }
 }

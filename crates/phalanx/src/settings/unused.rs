@@ -8,7 +8,7 @@ use clap::Command;
 use super::rules::Rule;
 use super::value::switch;
 use super::{Origin, Setting, Settings, is_named};
-use crate::arguments::{ip_address, listen_address};
+use crate::arguments::values::{ip_address, listen_address};
 
 const NO_TRACES: &str = "there are no traces: phalanx replay shows each step of a duty";
 

@@ -4,16 +4,23 @@ use std::any::TypeId;
 use std::ffi::OsStr;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use clap::{Arg, ArgAction, Command};
+use clap::{Arg, ArgAction, ArgMatches, Command};
+use net::RelaySource;
+use telemetry::alerts::Receiver;
 use url::Url;
 
 use super::rules::Rule;
 use super::{Origin, Setting, Settings, in_short, wrong_usage};
-use crate::arguments::{GAS_LIMITS, Secret, bare, duration};
+use crate::arguments::Secret;
+use crate::arguments::values::{GAS_LIMITS, Gas, Gwei, PathToWrite, bare, path, with_scheme};
 
 /// Flags that the first release of `phalanx run` ignored, with any value or none.
 pub(super) const ONCE_IGNORED: [&str; 3] = ["p2p-relays", "p2p-udp-address", "overrides-file"];
+
+/// Earlier releases took any address here, and most commands never ask it.
+const EXECUTION_NODE: &str = "execution-client-rpc-endpoint";
 
 /// Flags whose value on the command line is any text, also an empty one.
 const TEXTS: [&str; 6] = ["graffiti", "nickname", "name", "network", "accept-terms", CLIENTS];
@@ -21,11 +28,10 @@ const TEXTS: [&str; 6] = ["graffiti", "nickname", "name", "network", "accept-ter
 /// A list by position, whose empty items count.
 const CLIENTS: &str = "beacon-node-clients";
 
-/// The usual numbers beside zero, with durations in milliseconds. Others are most likely in another unit.
-const USUAL: [(&str, RangeInclusive<u64>, &str); 8] = [
+/// The usual numbers of flags beside zero, with durations in milliseconds. Others are most likely in another unit.
+const USUAL: [(&str, RangeInclusive<u64>, &str); 7] = [
     ("builder-min-bid", 1_000..=10_000_000_000, "it is in Gwei, and 0.01 ETH is 10000000"),
     ("builder-boost-factor", 10..=u64::MAX, "it is in percent, and 100 weighs both blocks alike"),
-    ("target-gas-limit", GAS_LIMITS, "it is in gas, such as 60000000"),
     ("beacon-node-timeout", 100..=300_000, "a few seconds are usual, such as 2s"),
     ("beacon-node-submit-timeout", 100..=300_000, "a few seconds are usual, such as 2s"),
     ("valid-for", 600_000..=u64::MAX, "the other operators need time to approve, such as 7d"),
@@ -42,10 +48,10 @@ impl Settings {
             setting.value.to_str().filter(|_| !(is_flag && TEXTS.contains(&setting.name.as_str())))
         {
             let is_list = flag.get_value_delimiter().is_some() && setting.name != CLIENTS;
-            let mut text = if is_list { list(&setting.name, text, true) } else { text.to_owned() };
+            let mut text = if is_list { list(&flag, text, true) } else { text.to_owned() };
             // An empty item may be an unset shell variable. Without it, one withdrawal address could get the stakes of two.
             if is_list && self.is_of_run(&setting.name) && setting.name != "peer-names" {
-                let full = list(&setting.name, &text, false);
+                let full = list(&flag, &text, false);
                 if !full.is_empty() && text.split(',').any(str::is_empty) {
                     self.warnings.push(format!("{setting} has an empty item, which is left out"));
                 }
@@ -63,6 +69,8 @@ impl Settings {
         }
         if is_path(&flag) {
             setting.value = self.whole_path(&setting)?.into();
+        } else if setting.name == "definition-file" {
+            setting.value = path::at_home(&setting.value);
         }
         let is_of_directory = setting.origin.node_file().is_some();
         if is_of_directory
@@ -73,13 +81,14 @@ impl Settings {
             return Ok(());
         }
         let is_excused = is_of_directory
+            || setting.name == EXECUTION_NODE
             || (self.follows(Rule::ExcusesOnceIgnoredFlags) && ONCE_IGNORED.contains(&setting.name.as_str()));
-        match refusal(&flag, &setting) {
-            Some(why) if is_excused => self.warnings.push(format!("{setting} is not used: {why}")),
-            Some(why) if !is_flag => return Err(wrong_usage(&format!("{}: {why}", setting.origin))),
-            Some(_) => self.taken.push(setting),
-            None => {
-                self.warnings.extend(doubt(&flag, &setting));
+        match parsed(&flag, &setting.value) {
+            Err(why) if is_excused => self.warnings.push(format!("{setting} is not used: {why}")),
+            Err(why) if !is_flag => return Err(wrong_usage(&format!("{}: {why}", setting.origin))),
+            Err(_) => self.taken.push(setting),
+            Ok(value) => {
+                self.warnings.extend(doubt(&flag, &setting, &value));
                 self.taken.push(setting);
             }
         }
@@ -106,7 +115,7 @@ impl Settings {
     /// Expands the home directory where no shell has. A path in a file of the node's directory starts there.
     fn whole_path(&mut self, setting: &Setting) -> anyhow::Result<PathBuf> {
         let path = PathBuf::from(&setting.value);
-        if let Some(rest) = ["~", "$HOME", "${HOME}"].iter().find_map(|home| path.strip_prefix(home).ok()) {
+        if let Some(rest) = path::below_home(&path) {
             // An earlier release has made a directory of that name, which may have the keys.
             if path.exists() {
                 self.warnings.push(format!(
@@ -119,7 +128,7 @@ impl Settings {
             let no_home = || {
                 wrong_usage(&format!("{setting}: the home directory is not known, so write the whole path"))
             };
-            return Ok(home.ok_or_else(no_home)?.join(rest));
+            return Ok(path::whole(&home.ok_or_else(no_home)?, rest, &path));
         }
         let Some(file) = setting.origin.node_file() else { return Ok(path) };
         let beside: PathBuf = file.with_file_name("").join(&path).components().collect();
@@ -128,8 +137,16 @@ impl Settings {
     }
 }
 
+pub(super) fn is<T: 'static>(flag: &Arg) -> bool {
+    flag.get_value_parser().type_id() == TypeId::of::<T>()
+}
+
 pub(super) fn is_path(flag: &Arg) -> bool {
-    flag.get_value_parser().type_id() == TypeId::of::<PathBuf>()
+    is::<PathBuf>(flag) || is::<PathToWrite>(flag)
+}
+
+pub(super) fn is_service(flag: &Arg) -> bool {
+    is::<Secret<Url>>(flag) || is::<Secret<Receiver>>(flag) || is::<Secret<RelaySource>>(flag)
 }
 
 /// What a word says as the value of a switch.
@@ -142,72 +159,77 @@ pub(super) fn switch(word: &OsStr) -> Option<bool> {
 }
 
 /// The list with commas between all items, also where it had spaces or lines.
-pub(super) fn list(name: &str, text: &str, keeps_empty: bool) -> String {
-    let mut items = Vec::new();
+pub(super) fn list(flag: &Arg, text: &str, keeps_empty: bool) -> String {
+    let takes = |text: &str| parsed(flag, text.as_ref()).is_ok();
+    let mut items: Vec<String> = Vec::new();
     for item in text.split(',').map(bare).filter(|item| keeps_empty || !item.is_empty()) {
-        let pieces = item
-            .split(|letter: char| letter.is_whitespace() || letter == ';')
-            .filter(|piece| !piece.is_empty());
-        match () {
-            () if item.is_empty() => items.push(item),
-            () if pieces.clone().all(is_web_address) => items.extend(pieces),
-            () if item.contains("://") || ["beacon-node-headers", "peer-names"].contains(&name) => {
-                items.push(item)
+        let words = || item.split_whitespace();
+        match items.last_mut() {
+            _ if item.is_empty() => items.push(String::new()),
+            Some(last) if is_service(flag) && continues(last, item) => *last = format!("{last}%2C{item}"),
+            _ if is_service(flag) => items.extend(addresses(item)),
+            _ if matches!(flag.get_long(), Some("beacon-node-headers" | "peer-names")) => {
+                items.push(item.into())
             }
-            () => items.extend(item.split_whitespace()),
+            // Such as `32 ETH`.
+            _ if words().count() > 1 && takes(item) && !words().all(takes) => items.push(item.into()),
+            _ => items.extend(words().map(str::to_owned)),
         }
     }
     items.join(",")
 }
 
-fn is_web_address(text: &str) -> bool {
-    text.split_once("://")
-        .is_some_and(|(scheme, _)| ["http", "https"].contains(&scheme.to_lowercase().as_str()))
+/// The addresses between two commas. A space may also be part of a password.
+fn addresses(item: &str) -> Vec<String> {
+    let words =
+        item.split(|letter: char| letter.is_whitespace() || letter == ';').filter(|word| !word.is_empty());
+    let words: Vec<String> = words.map(|word| with_scheme(word).into()).collect();
+    if words.iter().all(|word| begins_address(word)) { words } else { vec![item.to_owned()] }
 }
 
-/// Why the flag does not take this value.
-fn refusal(flag: &Arg, setting: &Setting) -> Option<String> {
-    let alone = Arg::new("value").long(setting.name.clone()).action(ArgAction::Append);
+fn begins_address(word: &str) -> bool {
+    let scheme = word.split_once("://").map(|(scheme, _)| scheme);
+    word.starts_with('/') || scheme.is_some_and(|scheme| !scheme.contains(['/', '=', '?', '@']))
+}
+
+/// Whether the comma between them is part of an address: of its query or of its password.
+fn continues(address: &str, rest: &str) -> bool {
+    let first = rest.split_whitespace().next().unwrap_or_default();
+    let Some((_, after_scheme)) = address.split_once("://") else { return false };
+    let is_in_password =
+        !after_scheme.contains(['@', '/']) && first.contains('@') && Url::parse(address).is_err();
+    (after_scheme.contains('?') || is_in_password) && !begins_address(&with_scheme(first))
+}
+
+/// What the flag's reader makes of this value, under the id `value`, or why it does not take it.
+pub(super) fn parsed(flag: &Arg, value: &OsStr) -> Result<ArgMatches, String> {
+    let name = flag.get_long().unwrap_or("value").to_owned();
+    let word: std::ffi::OsString = [format!("--{name}=").as_ref(), value].into_iter().collect();
+    let alone = Arg::new("value").long(name).action(ArgAction::Append);
     let alone =
         alone.value_parser(flag.get_value_parser().clone()).value_delimiter(flag.get_value_delimiter());
-    let parsed =
-        Command::new("phalanx").no_binary_name(true).arg(alone).try_get_matches_from([setting.word()]);
-    parsed.err().as_ref().map(in_short)
+    let parsed = Command::new("phalanx").no_binary_name(true).arg(alone).try_get_matches_from([word]);
+    parsed.map_err(|error| in_short(&error))
 }
 
 /// A warning about a value that the flag takes, and that can hardly be meant.
-fn doubt(flag: &Arg, setting: &Setting) -> Option<String> {
+fn doubt(flag: &Arg, setting: &Setting, parsed: &ArgMatches) -> Option<String> {
+    fn get<T: Copy + Send + Sync + 'static>(parsed: &ArgMatches) -> Option<T> {
+        parsed.try_get_one("value").ok()?.copied()
+    }
     let text = setting.value.to_str()?;
-    if flag.get_value_parser().type_id() == TypeId::of::<Secret<Url>>() {
-        let is_odd = |item: &str| !is_web_address(bare(item)) || bare(item).contains(char::is_whitespace);
-        let warning = format!("{setting} has an address with a space in it, or without http:// or https://");
-        return text.split(',').any(is_odd).then_some(warning);
+    if is_service(flag) {
+        return bare(text)
+            .contains(char::is_whitespace)
+            .then(|| format!("{setting} has an address with a space in it"));
     }
-    let (_, usual, hint) = USUAL.iter().find(|(name, ..)| *name == setting.name)?;
-    let number = text.parse().ok().or_else(|| u64::try_from(duration(text).ok()?.as_millis().max(1)).ok())?;
-    (number != 0 && !usual.contains(&number))
-        .then(|| format!("{setting} is {text}, which is far from usual: {hint}"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn items_are_separated_by_commas_spaces_or_lines() {
-        for (text, meant) in [
-            ("http://a:1/ http://b:2/", "http://a:1/,http://b:2/"),
-            ("http://a\nhttps://b;http://c", "http://a,https://b,http://c"),
-            (" 'http://a' ,, http://b,", "http://a,http://b"),
-            ("http://user:two words@a", "http://user:two words@a"),
-            ("1=a:1  2=b:2", "1=a:1,2=b:2"),
-            (" , ", ""),
-        ] {
-            assert_eq!(list("a-list", text, false), meant);
-        }
-        assert_eq!(
-            list("beacon-node-headers", "Authorization: Bearer x, a=b,", false),
-            "Authorization: Bearer x,a=b"
-        );
-    }
+    let hint = if let Some(Gas(gas)) = get(parsed) {
+        (!GAS_LIMITS.contains(&gas)).then_some("it is in gas, such as 60000000")?
+    } else {
+        let (_, usual, hint) = USUAL.iter().find(|(name, ..)| *name == setting.name)?;
+        let milliseconds = || u64::try_from(get::<Duration>(parsed)?.as_millis().max(1)).ok();
+        let number = get(parsed).or(get(parsed).map(|Gwei(gwei)| gwei)).or_else(milliseconds)?;
+        (number != 0 && !usual.contains(&number)).then_some(*hint)?
+    };
+    Some(format!("{setting} is {text}, which is far from usual: {hint}"))
 }

@@ -6,8 +6,9 @@ use std::os::unix::ffi::OsStrExt;
 use clap::Arg;
 
 use super::rules::Rule;
-use super::value::{ONCE_IGNORED, list, switch};
+use super::value::{ONCE_IGNORED, is_path, list, switch};
 use super::{Origin, Setting, Settings};
+use crate::arguments::values::path::at_home;
 
 impl Settings {
     /// `phalanx validators` without a further command means `phalanx validators list`. Its help shows all its commands.
@@ -46,7 +47,7 @@ impl Settings {
             let is_value = |next: &&OsString| *next == "-" || !next.as_bytes().starts_with(b"-");
             let flag = self.flag(&name).filter(|flag| has_one_value(flag));
             let value = match flag {
-                Some(_) if attached.is_some() => attached,
+                Some(_) if attached.is_some() => attached.clone(),
                 // `--builder-api false` must not turn builders on.
                 Some(flag) if flag.is_require_equals_set() => Some(
                     words.next_if(|next| switch(next).is_some()).cloned().unwrap_or_else(|| "true".into()),
@@ -69,10 +70,14 @@ impl Settings {
                     self.other_words.extend(std::iter::once(word).chain(&mut words).cloned())
                 }
                 None => {
-                    let takes_list = command.get_positionals().any(|it| it.get_value_delimiter().is_some());
-                    let items = word.to_str().filter(|text| takes_list && !text.starts_with('-'));
-                    self.other_words
-                        .push(items.map_or_else(|| word.clone(), |text| list("", text, true).into()));
+                    let of_list = command.get_positionals().find(|it| it.get_value_delimiter().is_some());
+                    self.other_words.push(match (of_list.zip(word.to_str()), attached) {
+                        (_, Some(value)) if self.flag(&name).is_some_and(is_path) => {
+                            [format!("--{name}=").into(), at_home(&value)].into_iter().collect()
+                        }
+                        (Some((flag, text)), _) if !text.starts_with('-') => list(flag, text, true).into(),
+                        _ => at_home(word),
+                    });
                 }
             }
         }

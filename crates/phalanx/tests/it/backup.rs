@@ -34,7 +34,8 @@ fn a_running_node_is_backed_up_and_two_commands_start_it_elsewhere() {
     let made = with_passphrase(&node, &["backup", &file], PASSPHRASE).well();
     assert!(made.stdout.starts_with(&format!("The backup of operator 1 with 2 validators is in {file}.\n")));
     assert_eq!(made.stderr, "");
-    with_passphrase(&node, &["backup", &file], PASSPHRASE).refused(&["exists, and is not overwritten"]);
+    with_passphrase(&node, &["backup", &file], PASSPHRASE)
+        .refused(&["exists already and is not overwritten"]);
     running.end("KILL");
     drop(old);
 

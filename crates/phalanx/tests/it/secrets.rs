@@ -60,13 +60,13 @@ fn the_configuration_is_shown_without_its_secrets() {
         said
     };
     let file = r#"
-        beacon-node-endpoints = ["https://a.example/Hunter2", "'http://u:Hunter2@b.example'", "c.example:1/Hunter2"]
+        beacon-node-endpoints = ["https://a.example/Hunter2", "'http://u:Hunter2@b.example'"]
         beacon-node-headers = "Authorization: Bearer Hunter2"
         web3signer-url = "http://d.example:9000#Hunter2"
         p2p-relays = "https://e.example/Hunter2?key=Hunter2"
         lock-file = "a/b.json"
     "#;
-    let page = shown(file).wrong(&["would not start"]).stdout;
+    let page = shown(file).refused(&["would not start"]).stdout;
     for part in [
         "https://a.example/…,http://b.example/ (with a secret)",
         "Authorization=…",
@@ -75,6 +75,7 @@ fn the_configuration_is_shown_without_its_secrets() {
     ] {
         assert!(page.contains(part), "{part}: {page}");
     }
+    shown("beacon-node-endpoints = \"c.example:1/Hunter2\"").wrong(&["begin the address with http://"]);
     shown("\nbeacon-node-endpoints = https://a.example/Hunter2").wrong(&["not valid TOML: line 2"]);
 }
 

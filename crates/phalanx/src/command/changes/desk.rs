@@ -1,18 +1,20 @@
 //! The suggestions of this operator's node, as its files have them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{bail, ensure};
 use change::{Board, Content, Entry, State};
-use cluster::{Lock, NodeKey};
+use cluster::{Lock, NodeKey, OperatorName};
 use store::changes::{Claim, StoredBoard};
 use store::clock::unix_now;
 use store::ledger_control::LedgerControl;
 use store::{cluster_files, succession};
 use tokio::runtime::Runtime;
 
-use crate::arguments::{Approver, Chosen, NodeFiles};
+use crate::arguments::values::Operator;
+use crate::arguments::{Approver, Chosen, NodeFiles, SuggestFlags};
 use crate::command::cluster_files::runtime;
 use crate::terminal;
 
@@ -86,6 +88,22 @@ impl<'a> Desk<'a> {
             .collect()
     }
 
+    /// The numbers of these operators, each once.
+    pub(super) fn numbers<'b>(
+        &self,
+        named: impl IntoIterator<Item = &'b Operator>,
+        flags: &SuggestFlags,
+    ) -> anyhow::Result<Vec<u8>> {
+        let by_keys = net::peers::names(&self.lock.operators()?, &[]);
+        let number = |operator: &Operator| match operator {
+            Operator::Number(number) => Ok(*number),
+            // A node may take the nickname of another, which only a person who sees the screen would notice.
+            Operator::Name(name) if flags.yes => number_of(name, &by_keys, &[]),
+            Operator::Name(name) => number_of(name, &by_keys, &self.operators(&flags.approver)),
+        };
+        Ok(named.into_iter().map(number).collect::<anyhow::Result<BTreeSet<u8>>>()?.into_iter().collect())
+    }
+
     /// Why the node takes no part in suggestions now, if so.
     pub(super) fn absence(&self) -> Option<String> {
         (!self.is_node_running())
@@ -156,6 +174,35 @@ impl<'a> Desk<'a> {
     }
 }
 
+/// The one operator that has this name from its key, or among the names in its line of the running node.
+fn number_of(name: &str, by_keys: &[String], lines: &[String]) -> anyhow::Result<u8> {
+    let line = |number: u8| {
+        let by_key = || OperatorName::at(number).peer_name(&by_keys[usize::from(number)]).to_string();
+        lines.get(usize::from(number)).cloned().unwrap_or_else(by_key)
+    };
+    let has_name = |number: &u8| {
+        let line = line(*number).to_lowercase();
+        by_keys[usize::from(*number)] == name
+            || line.split(['(', ',', ')']).skip(1).any(|one| one.trim() == name)
+    };
+    let all = || (0..=u8::MAX).take(by_keys.len());
+    let why = match all().filter(has_name).collect::<Vec<_>>()[..] {
+        [number] => {
+            eprintln!("{name} is {}.", line(number));
+            return Ok(number);
+        }
+        [] if lines.is_empty() => {
+            "is not known, since nicknames count only while the node runs, and not with --yes"
+        }
+        [] => "is not known",
+        _ => "fits several operators",
+    };
+    bail!(
+        "the name {name:?} {why}. Write the operator's number: {}",
+        all().map(line).collect::<Vec<_>>().join("; ")
+    )
+}
+
 /// What to tell of a node that has not run with its new key shares yet, such as that of a newcomer.
 pub(in crate::command) fn before_first_epoch(node: &NodeFiles) -> Option<String> {
     let last = succession::FirstEpoch::beside(&node.ledger()).last_old_epoch(node.lock().ok()?.lock_hash)?;
@@ -180,4 +227,30 @@ fn prefix(Chosen { id, yes }: &Chosen) -> anyhow::Result<Option<String>> {
         "name the suggestion by at least {least} of its hex digits, as `phalanx changes` lists them"
     );
     Ok(Some(prefix))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_counts_only_if_one_operator_has_it() {
+        let by_keys = ["iron-horse", "calm-lake", "red-fox"].map(str::to_owned);
+        let lines = [
+            "operator 0 (Anna, iron-horse)",
+            "operator 1 (bob, calm-lake)",
+            "operator 2 (calm-lake, red-fox)",
+        ];
+        let number =
+            |name| number_of(name, &by_keys, &lines.map(str::to_owned)).map_err(|error| error.to_string());
+        assert_eq!(["anna", "iron-horse", "bob", "red-fox"].map(number), [0, 0, 1, 2].map(Ok));
+        assert!(number("calm-lake").expect_err("two have it").contains("fits several"));
+        assert!(number("ann").expect_err("none has it").contains("number: operator 0 (Anna, iron-horse); "));
+        assert!(
+            number_of("anna", &by_keys, &[])
+                .expect_err("no node tells it")
+                .to_string()
+                .contains("while the node runs")
+        );
+    }
 }

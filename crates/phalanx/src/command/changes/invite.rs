@@ -14,13 +14,14 @@ use super::consent::{self, Checked, Given};
 use super::desk::{Desk, PAUSE};
 use super::screen;
 use crate::arguments::InviteFlags;
+use crate::arguments::values::Operator;
 use crate::terminal;
 
 /// How long the node may take to open the invitation.
 const OPENING: Duration = Duration::from_secs(30);
 
 /// Invites a newcomer, in the place of an operator or after the last. The same command goes on with an invitation that waits.
-pub(super) fn invite(flags: &InviteFlags, replaces: Option<u8>) -> anyhow::Result<()> {
+pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow::Result<()> {
     let approver = &flags.common.approver;
     ensure!(
         !flags.common.yes,
@@ -33,6 +34,7 @@ pub(super) fn invite(flags: &InviteFlags, replaces: Option<u8>) -> anyhow::Resul
     );
     let mut desk = Desk::open(&approver.node)?;
     desk.require_current_lock()?;
+    let replaces = desk.numbers(replaces, &flags.common)?.pop();
     let mut fresh = PendingInvitation::new(replaces, flags.invitation_validity, flags.common.valid_for);
     let example = fresh.example(&desk.key.public_key());
     let earlier = waiting(&desk, replaces)?;

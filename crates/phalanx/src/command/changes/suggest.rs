@@ -22,7 +22,7 @@ use crate::command::fee_recipient::Fees;
 pub(crate) fn suggest(arguments: &Suggest) -> anyhow::Result<ExitCode> {
     match arguments {
         Suggest::FeeRecipient { address, gas_limit, validators, common } => {
-            fee_recipient(common, validators, *address, *gas_limit)
+            fee_recipient(common, validators, *address, gas_limit.map(|gas| gas.0))
         }
         Suggest::Exit { validators, common, .. } => exits(common, validators),
         Suggest::Validators { count, withdrawal_address, fee_recipient_address, common } => {
@@ -31,11 +31,11 @@ pub(crate) fn suggest(arguments: &Suggest) -> anyhow::Result<ExitCode> {
             })
         }
         Suggest::NewShares(common) => ceremony(common, |_| Ok(Content::NewShares)),
-        Suggest::ReplaceOperator { leaving, invite: flags } => invite(flags, Some(*leaving)),
+        Suggest::ReplaceOperator { leaving, invite: flags } => invite(flags, Some(leaving)),
         Suggest::AddOperator(flags) => invite(flags, None),
-        Suggest::RemoveOperator { leaving, helping, common } => {
-            ceremony(common, |desk| Ok(fewer_operators(desk, leaving, helping)))
-        }
+        Suggest::RemoveOperator { leaving, helping, common } => ceremony(common, |desk| {
+            Ok(fewer_operators(desk, &desk.numbers(leaving, common)?, &desk.numbers(helping, common)?))
+        }),
     }?;
     Ok(ExitCode::SUCCESS)
 }

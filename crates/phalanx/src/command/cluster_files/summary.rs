@@ -8,9 +8,6 @@ pub(in crate::command) use cluster::words::eth;
 use cluster::{AddressText, Addresses, Definition, Lock, OperatorEntry, OperatorName, ValidatorAddresses};
 use eth::Address;
 
-/// One ETH in Gwei.
-pub(in crate::command) const GWEI: u64 = 1_000_000_000;
-
 /// How many validators are listed.
 const MAX_LISTED: usize = 100;
 

@@ -360,7 +360,8 @@ mod tests {
     use eth::Address;
 
     use super::*;
-    use crate::command::cluster_files::GWEI;
+
+    const GWEI: u64 = 1_000_000_000;
 
     const READY: [NodeState; 4] = [NodeState::Able; 4];
 

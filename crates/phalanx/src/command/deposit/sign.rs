@@ -1,6 +1,5 @@
 //! `phalanx deposit sign`.
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
@@ -12,7 +11,8 @@ use setup::burn::{self, Money};
 
 use super::PartialDeposits;
 use crate::arguments::DepositSign;
-use crate::command::cluster_files::{GWEI, runtime, stakes};
+use crate::arguments::values::PathToWrite;
+use crate::command::cluster_files::{runtime, stakes};
 use crate::command::partials;
 use crate::terminal;
 
@@ -30,9 +30,12 @@ pub(crate) fn sign(arguments: &DepositSign) -> anyhow::Result<ExitCode> {
     let index = signer.index();
     let partial =
         PartialDeposits { share_index: index.number(), fork_version: lock.definition.fork_version, deposits };
-    let path =
-        arguments.output.clone().unwrap_or_else(|| PathBuf::from(format!("deposits-share{index}.json")));
-    partials::write_new(&path, &partial)?;
+    let path = PathToWrite::new_file(
+        arguments.output.as_ref(),
+        &format!("deposits-share{index}.json"),
+        "with --output",
+    )?;
+    partials::write(&path, &partial)?;
     print_result(&path, &lock, &partial)?;
     Ok(ExitCode::SUCCESS)
 }
@@ -40,7 +43,7 @@ pub(crate) fn sign(arguments: &DepositSign) -> anyhow::Result<ExitCode> {
 /// The deposits to sign. They must be the same at all operators.
 fn messages(arguments: &DepositSign, lock: &Lock) -> anyhow::Result<Vec<DepositMessage>> {
     let compounding = arguments.compounding.unwrap_or(lock.definition.compounding);
-    let amounts: Vec<u64> = arguments.deposit_amounts.iter().map(|eth| eth.saturating_mul(GWEI)).collect();
+    let amounts: Vec<u64> = arguments.deposit_amounts.iter().map(|amount| amount.0).collect();
     amounts.iter().try_for_each(|gwei| cluster::check_top_up(*gwei, compounding))?;
     let wanted = wanted(arguments, lock)?;
     let withdrawals = withdrawals(arguments, lock, &wanted)?;

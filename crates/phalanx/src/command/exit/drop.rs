@@ -95,7 +95,7 @@ fn named(
         return Ok([key].into());
     }
     let Some(index) = arguments.validator_index else { return Ok(all) };
-    let found = known.iter().filter(|(_, exit)| exit.validator_index.0 == index);
+    let found = known.iter().filter(|(_, exit)| exit.validator_index == index);
     let found: BTreeSet<GroupKey> = found.map(|(key, _)| *key).collect();
     if !found.is_empty() {
         return Ok(found);
@@ -110,7 +110,7 @@ fn named(
     ensure!(!endpoints.urls.is_empty(), unknown());
     let fetch = terminal::asking_chain(ChainView::fetch(endpoints, lock, &arguments.node.lock_file));
     let chain = runtime()?.block_on(fetch).with_context(unknown)?;
-    let key = chain.validators.iter().find(|(_, validator)| validator.index.0 == index).map(|(key, _)| *key);
+    let key = chain.validators.iter().find(|(_, validator)| validator.index == index).map(|(key, _)| *key);
     Ok([key.with_context(|| format!("nothing was dropped: validator {index} is not of this cluster"))?]
         .into())
 }

@@ -6,7 +6,7 @@ use anyhow::{Context, bail, ensure};
 use cluster::words::count;
 use cluster::{GroupKey, Lock};
 use custody::Consent;
-use eth::{Epoch, SignedVoluntaryExit, Spec, ValidatorIndex, VoluntaryExit};
+use eth::{Epoch, SignedVoluntaryExit, Spec, VoluntaryExit};
 use setup::chain_view::{ChainView, Endpoints, submit_exit_to_node};
 use signer::ShareSigner;
 use store::chain_file::ChainFile;
@@ -100,7 +100,7 @@ async fn plan(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
         arguments.validator_public_key.is_none_or(|named| named == key.0)
             && arguments
                 .validator_index
-                .is_none_or(|named| chain.validators.get(key).is_some_and(|known| known.index.0 == named))
+                .is_none_or(|named| chain.validators.get(key).is_some_and(|known| known.index == named))
     };
     let is_selected =
         arguments.all || arguments.validator_public_key.is_some() || arguments.validator_index.is_some();
@@ -136,7 +136,7 @@ fn plan_offline(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
          exit is not valid, which `phalanx exit broadcast --dry-run` shows."
     );
     Ok(Planned {
-        exits: vec![(key, VoluntaryExit { epoch: Epoch(epoch), validator_index: ValidatorIndex(index) })],
+        exits: vec![(key, VoluntaryExit { epoch: Epoch(epoch), validator_index: index })],
         spec,
         screen,
     })

@@ -12,7 +12,8 @@ use store::fees::{self, LastPaid};
 
 use super::changes::{first_return, in_words, require_kept_recipients, require_sound};
 use super::holding::Holding;
-use crate::arguments::{GAS_LIMITS, NodeFiles};
+use crate::arguments::NodeFiles;
+use crate::arguments::values::GAS_LIMITS;
 
 /// What is to be signed. It must be the same at all operators.
 #[derive(Default)]

@@ -1,7 +1,7 @@
 //! `phalanx fee-recipient sign`.
 
 use std::io::IsTerminal;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::bail;
@@ -12,6 +12,7 @@ use eth::SignedValidatorRegistration;
 use super::PartialRegistrations;
 use super::review::{Change, Fees, Review};
 use crate::arguments::FeeRecipientSign;
+use crate::arguments::values::PathToWrite;
 use crate::command::cluster_files::runtime;
 use crate::command::partials;
 use crate::terminal;
@@ -28,6 +29,8 @@ pub(crate) fn sign(arguments: &FeeRecipientSign) -> anyhow::Result<ExitCode> {
     let wanted: Vec<GroupKey> = change.messages.iter().map(|message| GroupKey(message.pubkey)).collect();
     let runtime = runtime()?;
     let signer = runtime.block_on(partials::signer(&arguments.node, &arguments.signing, &lock, &wanted))?;
+    let usual = format!("fee-recipients-share{}.json", signer.index());
+    let path = PathToWrite::new_file(arguments.output.as_ref(), &usual, "with --output")?;
     confirm(&review, arguments.yes)?;
     let consent = Consent::given_by_operator(&change.messages);
     let (index, signatures) = (signer.index(), runtime.block_on(signer.registrations(&consent))?);
@@ -38,9 +41,7 @@ pub(crate) fn sign(arguments: &FeeRecipientSign) -> anyhow::Result<ExitCode> {
         registrations: change.messages.into_iter().zip(signatures).map(signed).collect(),
         fee_recipients_as_of: change.fee_recipients_as_of,
     };
-    let path = arguments.output.clone();
-    let path = path.unwrap_or_else(|| PathBuf::from(format!("fee-recipients-share{index}.json")));
-    partials::write_new(&path, &partial)?;
+    partials::write(&path, &partial)?;
     terminal::say(&format!(
         "{}: signed by {}\nThe other operators sign the same with this file: `phalanx fee-recipient sign FILE`. Files \
          of {} operators make the change complete: `phalanx fee-recipient apply`",
@@ -68,7 +69,7 @@ fn from_flags(arguments: &FeeRecipientSign, fees: &Fees<'_>) -> anyhow::Result<C
         bail!("--fee-recipient: no one controls the zero address, so the fees would be lost");
     }
     let named: Vec<GroupKey> = arguments.validator_public_keys.iter().copied().map(GroupKey).collect();
-    fees.change(&named, arguments.fee_recipient, arguments.gas_limit)
+    fees.change(&named, arguments.fee_recipient, arguments.gas_limit.map(|gas| gas.0))
 }
 
 /// Shows what changes, and asks if there is a terminal. A return to a former fee recipient needs an answer or `--yes`.

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-use anyhow::{Context, bail};
+use anyhow::bail;
 use cluster::words::count;
 use eth::ValidatorIndex;
 
 use crate::arguments::SlashingResume;
+use crate::arguments::values::IndexOrAll;
 use crate::terminal;
 
 /// How many validators a message names.
@@ -24,18 +25,15 @@ pub(super) fn release(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
             ledger.with_file_name(store::names::BRAKE).display()
         );
     }
-    if open.is_empty() && arguments.slashed == ["all"] {
+    if open.is_empty() && arguments.slashed == [IndexOrAll(None)] {
         terminal::say("Every slashing that this node has stored is acknowledged already.")?;
         return Ok(ExitCode::SUCCESS);
     }
-    for word in &arguments.slashed {
-        if word == "all" {
+    for named in &arguments.slashed {
+        let IndexOrAll(Some(index)) = *named else {
             record.acknowledged.extend(&open);
             continue;
-        }
-        let index = word.parse().ok().with_context(|| {
-            format!("--slashed takes validator indices or `all`, and {word:?} is neither")
-        })?;
+        };
         if !record.slashed.contains(&index) {
             bail!(
                 "this node has not stored a slashing of validator {index}, only of {}",

@@ -69,7 +69,7 @@ pub(super) fn warn_of_late(arguments: &Up, settings: &mut Settings) {
             paid != terms.fee_recipient_addresses.iter().copied().collect(),
             "phalanx suggest",
         ),
-        ("target-gas-limit", terms.target_gas_limit != made.target_gas_limit, "phalanx suggest"),
+        ("target-gas-limit", terms.target_gas_limit.0 != made.target_gas_limit, "phalanx suggest"),
         ("num-validators", terms.num_validators != lock.validators.len(), "phalanx suggest"),
         ("nodes", usize::from(terms.nodes) != made.operators.len(), "phalanx suggest"),
         (
@@ -79,7 +79,7 @@ pub(super) fn warn_of_late(arguments: &Up, settings: &mut Settings) {
         ),
         (
             "deposit-amounts",
-            terms.deposit_amounts.iter().any(|eth| !amounts.contains(&eth.saturating_mul(1_000_000_000))),
+            terms.deposit_amounts.iter().any(|amount| !amounts.contains(&amount.0)),
             "phalanx deposit",
         ),
         ("compounding", terms.compounding != made.compounding, "phalanx cluster show"),

@@ -78,7 +78,7 @@ impl Person {
             terms: terms.to_string(),
             shows_terms_hash: arguments.terms.show_terms_hash,
             shows_qr_codes: arguments.terms.qr,
-            seats: arguments.terms.seats.clone(),
+            seats: arguments.terms.seats.as_deref().map(Into::into),
             me,
             summary,
             machine,

@@ -11,7 +11,6 @@ use super::machine::Machine;
 use super::place::Place;
 use super::{invitation, text};
 use crate::arguments::{TermsFlags, Up};
-use crate::command::cluster_files::GWEI;
 use crate::command::create_cluster::{network, now, randomness};
 
 const REPLACED: &str = "this invitation replaces the earlier one";
@@ -266,9 +265,9 @@ fn terms(arguments: &Up) -> anyhow::Result<Terms> {
         nodes: flags.nodes,
         threshold: flags.threshold.unwrap_or(u8::try_from(quorum).unwrap_or(u8::MAX)),
         validators: flags.num_validators,
-        deposit_amounts: flags.deposit_amounts.iter().map(|eth| eth.saturating_mul(GWEI)).collect(),
+        deposit_amounts: flags.deposit_amounts.iter().map(|amount| amount.0).collect(),
         compounding: flags.compounding,
-        gas_limit: flags.target_gas_limit,
+        gas_limit: flags.target_gas_limit.0,
         withdrawal_addresses: withdrawal_addresses.clone(),
         fee_recipient_addresses: fee_recipients.clone(),
     })

@@ -85,10 +85,15 @@ pub(super) fn prepare(
 /// The files that this command reads or writes for its operator. In a container they may have no other place than the data directory.
 fn named_files(arguments: &Up) -> Vec<&Path> {
     let Up { invitation, seat, terms, run, .. } = arguments;
-    let flags = [seat, &terms.seats, &run.log.log_output_path, &run.signing.validator_keys_password_file];
+    let flags = [
+        seat.as_deref(),
+        terms.seats.as_deref(),
+        run.log.log_output_path.as_deref(),
+        run.signing.validator_keys_password_file.as_deref(),
+    ];
     let others =
         invitation.iter().map(|given| given.0.as_str()).chain(["/dev/stdin", "/dev/stdout", "/dev/stderr"]);
-    flags.into_iter().filter_map(Option::as_deref).chain(others.map(Path::new)).collect()
+    flags.into_iter().flatten().chain(others.map(Path::new)).collect()
 }
 
 /// Tries all ports of the node at once, also those that it needs only when it runs.

@@ -1,0 +1,82 @@
+//! Operators and validators, as a person names them.
+
+use std::str::FromStr;
+
+use cluster::GroupKey;
+use eth::{PublicKeyBytes, ValidatorIndex};
+use setup::life::Named;
+
+use super::text::bare;
+
+/// An operator: `2`, `anna`, `iron-horse`, or `operator 2 (anna, iron-horse)` as messages show it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Operator {
+    Number(u8),
+    /// A nickname, or the name of its node, in lower case.
+    Name(String),
+}
+
+impl FromStr for Operator {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Operator, &'static str> {
+        // The comma between the two names may have cut the parentheses apart.
+        let text =
+            bare(text).split('(').next().unwrap_or_default().trim_end_matches(')').trim().to_lowercase();
+        match after(&["operator", "node"], &text).parse() {
+            Ok(number) => Ok(Operator::Number(number)),
+            Err(_) if after(&["operator"], &text).contains(char::is_alphabetic) => Ok(Operator::Name(text)),
+            Err(_) => Err("write the operator's number, nickname or name, as `phalanx status` shows them"),
+        }
+    }
+}
+
+/// Parses a validator's index or public key.
+pub(crate) fn validator(text: &str) -> Result<Named, &'static str> {
+    let text = bare(text).to_lowercase();
+    let text = after(&["validator"], &text);
+    let index = text.parse().map(Named::Index).ok();
+    let key = || text.parse().map(|key| Named::Key(GroupKey(key))).ok();
+    index.or_else(key).ok_or("write an index, or a public key with 0x and 96 hex digits")
+}
+
+/// The same for a flag that works without the chain, and so cannot look an index up.
+pub(crate) fn validator_key(text: &str) -> Result<PublicKeyBytes, &'static str> {
+    match validator(text) {
+        Ok(Named::Key(key)) => Ok(key.0),
+        Ok(Named::Index(_)) => {
+            Err("this flag takes a public key, and no index: `phalanx validators` shows both")
+        }
+        Err(_) => Err("write a public key with 0x and 96 hex digits"),
+    }
+}
+
+/// The same for a flag that cannot look a key up.
+pub(crate) fn validator_index(text: &str) -> Result<ValidatorIndex, &'static str> {
+    match validator(text) {
+        Ok(Named::Index(index)) => Ok(index),
+        Ok(Named::Key(_)) => {
+            Err("this flag takes an index, and no public key: `phalanx validators` shows both")
+        }
+        Err(_) => Err("write an index, which is a whole number"),
+    }
+}
+
+/// A validator's index, or `None` for `all`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct IndexOrAll(pub(crate) Option<ValidatorIndex>);
+
+impl FromStr for IndexOrAll {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<IndexOrAll, String> {
+        let index = (!bare(text).eq_ignore_ascii_case("all")).then(|| validator_index(text));
+        index.transpose().map(IndexOrAll).map_err(|why| format!("{why}. `all` names them all"))
+    }
+}
+
+/// The text without the word that messages put before a number.
+fn after<'a>(words: &[&str], text: &'a str) -> &'a str {
+    let rest = words.iter().find_map(|word| text.strip_prefix(word)).unwrap_or(text);
+    rest.trim_start().trim_start_matches('#')
+}

@@ -1,0 +1,77 @@
+//! Paths. One to read is a plain [`PathBuf`].
+
+use std::ffi::OsString;
+use std::ops::Deref;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use anyhow::ensure;
+use clap::builder::{PathBufValueParser, TypedValueParser, ValueParser, ValueParserFactory};
+
+/// A file or a directory that a command makes.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PathToWrite(PathBuf);
+
+impl PathToWrite {
+    /// Where a new file goes. In a directory, or without any path, it gets the usual name. `place` says where the command takes a path.
+    pub(crate) fn new_file(named: Option<&PathToWrite>, usual: &str, place: &str) -> anyhow::Result<PathBuf> {
+        let is_directory = |path: &Path| path.is_dir() || path.as_os_str().as_bytes().ends_with(b"/");
+        let path = match named {
+            Some(PathToWrite(file)) if !is_directory(file) => file.clone(),
+            Some(PathToWrite(directory)) => directory.join(usual),
+            None => usual.into(),
+        };
+        let directory = path.with_file_name("");
+        ensure!(
+            Path::new(".").join(&directory).is_dir(),
+            "the directory {} does not exist: mount its disk, make it, or name another one {place}",
+            directory.display()
+        );
+        ensure!(
+            path.symlink_metadata().is_err(),
+            "{} exists already and is not overwritten: name another file {place}",
+            path.display()
+        );
+        Ok(path)
+    }
+}
+
+impl ValueParserFactory for PathToWrite {
+    type Parser = ValueParser;
+
+    fn value_parser() -> ValueParser {
+        PathBufValueParser::new().map(PathToWrite).into()
+    }
+}
+
+impl Deref for PathToWrite {
+    type Target = Path;
+
+    fn deref(&self) -> &Path {
+        &self.0
+    }
+}
+
+impl AsRef<Path> for PathToWrite {
+    fn as_ref(&self) -> &Path {
+        &self.0
+    }
+}
+
+/// What follows the home directory in a path that no shell has expanded.
+pub(crate) fn below_home(path: &Path) -> Option<&Path> {
+    ["~", "$HOME", "${HOME}"].iter().find_map(|home| path.strip_prefix(home).ok())
+}
+
+/// The word with the home directory expanded, unless a file has that very name.
+pub(crate) fn at_home(word: &OsString) -> OsString {
+    let rest = below_home(word.as_ref()).filter(|_| !Path::new(word).exists());
+    std::env::home_dir()
+        .zip(rest)
+        .map_or_else(|| word.clone(), |(home, rest)| whole(&home, rest, word.as_ref()).into())
+}
+
+/// Joins them, and keeps the slash with which the written path names a directory.
+pub(crate) fn whole(home: &Path, rest: &Path, written: &Path) -> PathBuf {
+    if written.as_os_str().as_bytes().ends_with(b"/") { home.join(rest).join("") } else { home.join(rest) }
+}
