@@ -89,7 +89,7 @@ impl ChainFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(cause) => return Err(cannot_read(cause)),
             Ok(file) if file.len() > MAX_BYTES => {
-                return Err(invalid(format!("it has {} bytes", file.len())));
+                return Err(invalid(format!("it has {} bytes, and the limit is {MAX_BYTES}", file.len())));
             }
             Ok(_) => {}
         }

@@ -20,6 +20,7 @@ use zeroize::Zeroizing;
 
 use self::verified::VerifiedMarker;
 use crate::Error;
+use crate::formats::Format;
 
 pub use source::{load_cluster_file, load_definition, read_definition};
 
@@ -210,7 +211,13 @@ pub fn load_lock(path: &Path) -> Result<Lock, Error> {
 fn read_lock(path: &Path) -> Result<(Lock, Vec<u8>), Error> {
     let missing = "Name the cluster lock with --lock-file; `phalanx create cluster` makes one";
     let json = read("cluster lock", path, missing, source::MAX_BYTES)?;
-    let lock = Lock::parse(&json).map_err(|error| invalid("cluster lock", path, error))?;
+    let lock = Lock::parse(&json).map_err(|error| {
+        invalid(
+            "cluster lock",
+            path,
+            Format::mistaken(&json, &[Format::LOCK]).unwrap_or_else(|| error.to_string()),
+        )
+    })?;
     Ok((lock, json))
 }
 
@@ -244,6 +251,11 @@ pub fn read(
     missing: &'static str,
     max_bytes: usize,
 ) -> Result<Vec<u8>, Error> {
+    let too_long = || invalid(what, path, format!("it is longer than {max_bytes} bytes, which is the limit"));
+    if path.metadata().is_ok_and(|file| file.is_file() && file.len() > max_bytes as u64) {
+        return Err(too_long());
+    }
+    // A pipe tells no length.
     let limited = |file: File| {
         // One byte more than the file has, so that the reader finds its end without growing the buffer.
         let length = file.metadata().map_or(0, |data| data.len()).min(max_bytes as u64);
@@ -252,10 +264,7 @@ pub fn read(
     };
     let bytes = File::open(path).and_then(limited);
     let bytes = bytes.map_err(|cause| Error::Read { what, path: path.to_owned(), cause, remedy: missing })?;
-    if bytes.len() > max_bytes {
-        return Err(invalid(what, path, format!("it is longer than {max_bytes} bytes")));
-    }
-    Ok(bytes)
+    if bytes.len() > max_bytes { Err(too_long()) } else { Ok(bytes) }
 }
 
 pub(crate) fn invalid(what: &'static str, path: &Path, why: impl std::fmt::Display) -> Error {

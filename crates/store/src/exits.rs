@@ -239,7 +239,7 @@ fn make_directory(path: &Path) -> Result<(), Error> {
 fn read(path: &Path) -> Result<SignedVoluntaryExit, String> {
     let length = fs::metadata(path).map_err(|error| error.to_string())?.len();
     if length > MAX_BYTES {
-        return Err(format!("it has {length} bytes"));
+        return Err(format!("it has {length} bytes, and the limit is {MAX_BYTES}"));
     }
     let json = fs::read(path).map_err(|error| error.to_string())?;
     serde_json::from_slice(&json).map_err(|error| error.to_string())

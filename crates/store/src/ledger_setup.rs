@@ -18,7 +18,6 @@ mod declaration;
 mod markers;
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -27,7 +26,7 @@ use custody::{Owner, SqliteStore};
 use eth::Root;
 use slashing::{Imported, Interchange, Ledger, MemoryStore, Strategy};
 
-use crate::{Error, directory, names};
+use crate::{Error, cluster_files, directory, names};
 use declaration::Declaration;
 
 pub(crate) use markers::write_doppelganger_marker;
@@ -228,24 +227,22 @@ pub fn open(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
 }
 
 /// Longest history that is read; it holds ten million attestations.
-const MAX_HISTORY_BYTES: u64 = 2 << 30;
+const MAX_HISTORY_BYTES: usize = 2 << 30;
 
-/// Reads an EIP-3076 file.
+/// Reads an EIP-3076 file that Phalanx has written.
 ///
 /// # Errors
 /// The file cannot be read, or is no EIP-3076 file of version 5.
 pub fn read_history(path: &Path) -> Result<Interchange, Error> {
-    let remedy = "Name an EIP-3076 file";
-    let what = "signing history";
-    let cannot_read = |cause| Error::Read { what, path: path.to_owned(), cause, remedy };
-    let bytes = fs::metadata(path).map_err(cannot_read)?.len();
-    if bytes > MAX_HISTORY_BYTES {
-        let why =
-            format!("it has {bytes} bytes, and the limit is {MAX_HISTORY_BYTES}. Export fewer keys at once");
-        return Err(Error::Invalid { what, path: path.to_owned(), why });
-    }
-    let json = fs::read(path).map_err(cannot_read)?;
-    Interchange::parse(&json).map_err(|error| in_file(path, error))
+    Interchange::parse(&history_bytes(path)?).map_err(|error| in_file(path, error))
+}
+
+/// The content of a file with signing histories.
+///
+/// # Errors
+/// It cannot be read, or is too long.
+pub fn history_bytes(path: &Path) -> Result<Vec<u8>, Error> {
+    cluster_files::read("signing history", path, "Name an EIP-3076 file", MAX_HISTORY_BYTES)
 }
 
 /// Opens the ledger with all declared histories. Reports the conflicts that they have.

@@ -3,6 +3,7 @@
 //! | subject | modules |
 //! |---|---|
 //! | which files there are | [`names`] |
+//! | what a file is that a user brings | [`formats`] |
 //! | writing completely or not at all | [`directory`] |
 //! | the cluster and its chain | [`cluster_files`], [`chain_file`], [`clock`] |
 //! | the slashing ledger | [`ledger_setup`], [`ledger_control`] |
@@ -34,6 +35,7 @@ pub mod exits;
 pub mod fees;
 #[cfg(test)]
 mod fixtures;
+pub mod formats;
 pub mod ledger_control;
 pub mod ledger_setup;
 pub mod names;

@@ -23,6 +23,8 @@ Made by `cargo xtask flags`. `phalanx COMMAND --help` says the same. `phalanx de
   as `%25`. Addresses with passwords, headers and tokens appear in no message and no log.
 - **Files.** Text files (keystores, passwords, private keys, cluster files, exits, deposits) may be UTF-8, or UTF-16 with
   a byte order mark, as PowerShell writes it. A directory for results may be a mount, a link or the current directory.
+- **Exits, deposits and signing histories** are also read from a list, an answer of an API, or a pasted message with broken lines. If one
+  entry is damaged, none is taken. A history that is cut is never taken. The limits are 64 MiB, 256 MiB and 2 GiB.
 ";
 
 /// What else to read about a command.

@@ -6,19 +6,15 @@ mod check;
 mod combine;
 mod sign;
 
-use std::path::Path;
-
 use eth::{DepositData, Version};
 use serde::{Deserialize, Serialize};
-
-use crate::command::partials;
 
 pub(crate) use check::check;
 pub(crate) use combine::combine;
 pub(crate) use sign::sign;
 
 /// Longest file that is read. It has room for 65,536 validators with a few deposits each.
-const MAX_BYTES: u64 = 256 << 20;
+const MAX_BYTES: usize = 256 << 20;
 
 /// Deposits signed with one node's shares.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -29,11 +25,4 @@ struct PartialDeposits {
     fork_version: Version,
     /// The deposits, signed with the share.
     deposits: Vec<DepositData>,
-}
-
-impl PartialDeposits {
-    /// Reads an operator's file.
-    fn read(path: &Path) -> anyhow::Result<PartialDeposits> {
-        partials::read(path, "phalanx deposit sign", MAX_BYTES)
-    }
 }

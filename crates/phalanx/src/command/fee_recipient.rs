@@ -38,7 +38,7 @@ pub(crate) fn list(node: &NodeFiles) -> anyhow::Result<ExitCode> {
 }
 
 /// Longest file that is read. It has room for 65,536 validators.
-const MAX_BYTES: u64 = 64 << 20;
+const MAX_BYTES: usize = 64 << 20;
 
 /// Registrations signed with one node's shares.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -58,6 +58,9 @@ struct PartialRegistrations {
 impl PartialRegistrations {
     /// Reads an operator's file.
     fn read(path: &Path) -> anyhow::Result<PartialRegistrations> {
-        partials::read(path, "phalanx fee-recipient sign", MAX_BYTES)
+        let all = partials::read(path, store::formats::Format::PARTIAL_FEES, MAX_BYTES)?;
+        let several =
+            |_| anyhow::anyhow!("{} holds several files: give each of them its own", path.display());
+        <[PartialRegistrations; 1]>::try_from(all).map(|[only]| only).map_err(several)
     }
 }

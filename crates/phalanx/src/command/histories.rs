@@ -3,18 +3,29 @@
 use std::io::IsTerminal;
 use std::path::PathBuf;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
 use cluster::GroupKey;
 use serde::Deserialize;
 use slashing::{Conflict, Interchange};
+use store::formats::Format;
 use store::ledger_setup;
 
 use crate::terminal;
 
 /// Reads all named files as one history.
 pub(super) fn read(named: &[PathBuf]) -> anyhow::Result<Interchange> {
-    let histories = files(named).into_iter().map(|path| ledger_setup::read_history(&path));
-    let histories = histories.collect::<Result<Vec<_>, _>>()?;
+    let parse = |json: &[u8]| {
+        Interchange::parse(json).map_err(|error| match error {
+            slashing::Error::Malformed(why) => why,
+            other => other.to_string(),
+        })
+    };
+    let mut histories = Vec::new();
+    for path in files(named) {
+        let read = Format::HISTORY.read(&ledger_setup::history_bytes(&path)?, parse);
+        histories
+            .extend(read.map_err(|why| anyhow!("signing history {} is not valid: {why}", path.display()))?);
+    }
     Interchange::join(histories).with_context(|| format!("cannot merge {}", names(named)))
 }
 
@@ -33,9 +44,10 @@ pub(super) fn failed_deletions(named: &[PathBuf]) -> Vec<String> {
     let mut failures = Vec::new();
     for path in files(named).iter().filter(|path| path.is_file()) {
         let bytes = std::fs::read(path).unwrap_or_default();
-        let answer =
-            cluster::text::decode(&bytes).ok().and_then(|text| serde_json::from_str::<Answer>(&text).ok());
-        let deletions = answer.into_iter().flat_map(|answer| answer.data).zip(1..);
+        let answers = Format::HISTORY.documents(&bytes).into_iter().flatten();
+        let deletions = answers
+            .flat_map(|json| serde_json::from_str::<Answer>(&json))
+            .flat_map(|answer| answer.data.into_iter().zip(1..));
         for (Deletion { status, message }, number) in
             deletions.filter(|(one, _)| ["error", "not_found"].contains(&one.status.to_lowercase().as_str()))
         {

@@ -2,10 +2,9 @@
 //! them makes the validator's. Deposits, registrations and exits have this in common.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::Path;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
 use bls::ShareIndex;
 use cluster::words::count;
 use cluster::{GroupKey, Lock, OperatorName};
@@ -15,6 +14,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use signer::{KeyTable, ShareSigner};
 use store::directory;
+use store::formats::Format;
 
 use crate::arguments::{NodeFiles, Signing};
 
@@ -47,15 +47,23 @@ pub(super) fn write(path: &Path, content: &impl Serialize) -> anyhow::Result<()>
     Ok(directory::replace_file(path, &json, 0o644)?)
 }
 
-/// Reads an operator's file, which this command wrote.
-pub(super) fn read<T: DeserializeOwned>(path: &Path, command: &str, max_bytes: u64) -> anyhow::Result<T> {
-    let cannot_read = || format!("cannot read {}", path.display());
-    let length = fs::metadata(path).with_context(cannot_read)?.len();
-    if length > max_bytes {
-        bail!("{} is no file of `{command}`: it has {length} bytes", path.display());
-    }
-    let json = fs::read(path).with_context(cannot_read)?;
-    cluster::text::from_json(&json).with_context(|| format!("{} is no file of `{command}`", path.display()))
+/// The content of a file that an operator names.
+pub(super) fn bytes(path: &Path, max_bytes: usize) -> anyhow::Result<Vec<u8>> {
+    Ok(store::cluster_files::read("the file", path, "Check its path", max_bytes)?)
+}
+
+/// The documents of this format in a file.
+pub(super) fn read<T: DeserializeOwned>(
+    path: &Path,
+    format: Format,
+    max_bytes: usize,
+) -> anyhow::Result<Vec<T>> {
+    parse(path, &bytes(path, max_bytes)?, format)
+}
+
+pub(super) fn parse<T: DeserializeOwned>(path: &Path, file: &[u8], format: Format) -> anyhow::Result<Vec<T>> {
+    let documents = format.read(file, |json| cluster::text::from_json(json).map_err(|why| why.to_string()));
+    documents.map_err(|why| anyhow!("cannot use {}: {why}", path.display()))
 }
 
 /// Verifies the signatures of an operator's file and adds them. `to_sign` gives a message's validator and signing root.

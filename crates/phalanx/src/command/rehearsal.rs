@@ -20,6 +20,7 @@ use cluster::words;
 use eth::{Container, DepositData, Root, Version};
 use mockchain::{Chain, ChainConfig, Transaction, Verdict};
 use serde::Deserialize;
+use store::formats::Format;
 use tokio_util::sync::CancellationToken;
 
 use super::cluster_files::runtime;
@@ -29,7 +30,7 @@ use crate::signals::StopSignals;
 use crate::{settings, terminal};
 
 /// The longest file: some 20,000 deposits.
-const MAX_BYTES: u64 = 16 << 20;
+const MAX_BYTES: usize = 16 << 20;
 
 pub(crate) fn run(command: Rehearsal) -> anyhow::Result<ExitCode> {
     match command {
@@ -101,7 +102,7 @@ impl Entry {
     /// Checks what the launchpad and the deposit contract would. The chain checks the signature.
     fn deposit(&self) -> anyhow::Result<DepositData> {
         fn hex<T: std::str::FromStr>(field: &str, digits: &str) -> anyhow::Result<T> {
-            format!("0x{digits}").parse().ok().with_context(|| format!("its {field} is damaged"))
+            digits.parse().ok().with_context(|| format!("its {field} is damaged"))
         }
         ensure!(
             hex::<Version>("fork_version", &self.fork_version)? == REHEARSAL.genesis_fork_version,
@@ -124,7 +125,9 @@ async fn send(file: &Path, chain: SocketAddr) -> anyhow::Result<ExitCode> {
     struct Printed {
         transactions: Vec<Transaction>,
     }
-    let Printed { transactions } = partials::read(file, "phalanx validators … --json", MAX_BYTES)?;
+    let printed: Vec<Printed> = partials::read(file, Format::TRANSACTIONS, MAX_BYTES)?;
+    let transactions: Vec<Transaction> =
+        printed.into_iter().flat_map(|printed| printed.transactions).collect();
     for (sent, transaction) in transactions.iter().enumerate() {
         let stopped =
             || format!("{sent} of {} went through", words::count(transactions.len(), "transaction"));
@@ -136,8 +139,7 @@ async fn send(file: &Path, chain: SocketAddr) -> anyhow::Result<ExitCode> {
 }
 
 async fn deposit(file: &Path, chain: SocketAddr) -> anyhow::Result<ExitCode> {
-    let entries: Vec<Entry> = partials::read(file, "phalanx deposit", MAX_BYTES)?;
-    ensure!(!entries.is_empty(), "{} has no deposit", file.display());
+    let entries: Vec<Entry> = partials::read(file, Format::DEPOSITS, MAX_BYTES)?;
     let read = |(entry, number): (&Entry, usize)| {
         entry
             .deposit()

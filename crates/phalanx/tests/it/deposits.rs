@@ -143,7 +143,7 @@ fn a_wrong_share_is_named_by_its_file() {
     fs::write(scene.file(1), wrong.to_string()).expect("written");
     scene.combine(&[0, 1, 2]).refused(&["from-1.json", "not by operator 3", "must sign again"]);
     fs::write(scene.file(1), "{}").expect("written");
-    scene.combine(&[0, 1, 2]).refused(&["from-1.json", "is no file of `phalanx deposit sign`"]);
+    scene.combine(&[0, 1, 2]).refused(&["from-1.json", "not a file of `phalanx deposit sign`"]);
     assert!(!scene.output().exists());
 }
 

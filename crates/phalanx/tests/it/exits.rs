@@ -295,10 +295,32 @@ fn a_file_that_is_no_partial_exit_is_named() {
     fs::create_dir_all(scene.files()).expect("a directory");
     let broken = scene.files().join("exit-0x00-share1.json");
     fs::write(&broken, "{}").expect("written");
-    scene.broadcast(&[]).refused(&["exit-0x00-share1.json", "is no file of `phalanx exit sign`"]);
-    fs::write(&broken, vec![b' '; 10_000]).expect("written");
-    scene.broadcast(&[]).refused(&["it has 10000 bytes"]);
+    scene.broadcast(&[]).refused(&["exit-0x00-share1.json", "not a file of `phalanx exit sign`"]);
+    fs::File::create(&broken).and_then(|file| file.set_len(1 << 30)).expect("written");
+    scene.broadcast(&[]).refused(&["67108864 bytes, which is the limit"]);
     assert!(Path::new(&broken).exists());
+}
+
+#[test]
+fn exits_are_taken_from_a_list_and_none_from_a_damaged_one() {
+    let scene = Scene::new();
+    (0..3).for_each(|node| drop(scene.sign(node, &["--all", "--exit-epoch=1", "--yes"]).well()));
+    let (list, kept) = (scene.place.path().join("list.json"), scene.place.path().join("kept"));
+    let publish = |text: String, more: &[&str]| {
+        fs::write(&list, text).expect("written");
+        let from = format!("--from={}", list.display());
+        run([&["exit", "broadcast", &scene.lock(), &scene.beacon(), &from], more].concat())
+    };
+    let partials: Value = (0..6).map(|number| json(&scene.file(number / 3, number % 3 + 1))).collect();
+    publish(partials.to_string(), &["--dry-run", &format!("--output-dir={}", kept.display())]).well();
+    let complete: Value =
+        scene.validators.iter().map(|key| json(&kept.join(format!("exit-{key}.json")))).collect();
+    let text = serde_json::json!({ "data": complete }).to_string();
+    let said = publish(text[..text.len() - 20].to_owned(), &[])
+        .refused(&["a complete exit, but its end is cut off"]);
+    assert!(!said.stderr.contains("public_key") && scene.given().is_empty(), "{}", said.stderr);
+    publish(text, &[]).well();
+    assert_eq!(scene.given().len(), 2);
 }
 
 #[test]

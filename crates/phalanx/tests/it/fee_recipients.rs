@@ -128,7 +128,9 @@ fn what_cannot_be_signed_is_refused_in_words() {
     scene.sign(0, &["--all", "--gas-limit=36000000"]).well();
     scene.sign(0, &["--all", "--gas-limit=36000000"]).refused(&["exists already"]);
     let lock = scene.cluster.join("node0/cluster-lock.json").display().to_string();
-    scene.sign(1, &[&lock]).refused(&["is no file of `phalanx fee-recipient sign`"]);
+    scene
+        .sign(1, &[&lock])
+        .refused(&["it seems to be a cluster lock, and not a file of `phalanx fee-recipient sign`"]);
     // The file of one operator under the name of another's share.
     let mut forged = json(scene.file(0).as_ref());
     forged["share_index"] = 2.into();

@@ -88,7 +88,9 @@ fn the_chain_takes_only_intact_deposits_of_its_own_network_and_tells_of_them() {
 
     chain.pay(&changed).refused(&["deposit 2", "the file was changed"]);
     chain.pay(&program::node_directory().path().join("deposit-data.json")).refused(&["--network rehearsal"]);
-    chain.pay(&file.with_file_name("cluster-lock.json")).refused(&["is no file of"]);
+    chain
+        .pay(&file.with_file_name("cluster-lock.json"))
+        .refused(&["it seems to be a cluster lock, and not a file of complete deposits"]);
     assert!(chain.pay(&file).well().stdout.starts_with("The chain has queued 2 deposits with 64 ETH."));
     assert!(chain.pay(&file).well().stdout.contains("For 2 deposits the key was paid before"));
 

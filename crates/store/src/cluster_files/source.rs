@@ -7,6 +7,7 @@ use https::web;
 use url::Url;
 
 use crate::Error;
+use crate::formats::Format;
 
 /// Longest cluster file that is read from a disk. A file with 65,536 validators and four nodes has less than 100 MiB.
 pub(super) const MAX_BYTES: usize = 256 << 20;
@@ -62,7 +63,10 @@ async fn load(source: &str, wanted: Wanted) -> Result<ClusterFile, Error> {
 }
 
 fn parse(json: &[u8], path: &Path) -> Result<ClusterFile, Error> {
-    ClusterFile::parse(json).map_err(|error| super::invalid("cluster file", path, error))
+    ClusterFile::parse(json).map_err(|error| {
+        let mistaken = Format::mistaken(json, &[Format::DEFINITION, Format::LOCK]);
+        super::invalid("cluster file", path, mistaken.unwrap_or_else(|| error.to_string()))
+    })
 }
 
 fn definition_of(file: ClusterFile, path: &Path) -> Result<Definition, Error> {

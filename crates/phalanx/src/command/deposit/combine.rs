@@ -10,9 +10,10 @@ use cluster::{GroupKey, Lock, Network};
 use eth::{DepositData, DepositMessage, Root};
 use setup::burn::{self, Money};
 use signer::KeyTable;
+use store::formats::Format;
 use store::{cluster_files, directory};
 
-use super::PartialDeposits;
+use super::{MAX_BYTES, PartialDeposits};
 use crate::arguments::DepositCombine;
 use crate::command::cluster_files::{network, stakes};
 use crate::command::partials::{self, Gathered};
@@ -66,13 +67,15 @@ fn before_paying(lock: &Lock, deposits: &[DepositData]) -> String {
 fn gather(files: &[PathBuf], keys: &KeyTable, network: &Network) -> anyhow::Result<Gathered<DepositMessage>> {
     let mut gathered = Gathered::new();
     for path in files {
-        let partial = PartialDeposits::read(path)?;
-        if partial.fork_version != network.genesis_fork_version {
-            bail!("{}: these deposits are for another network than {}", path.display(), network.name);
+        for partial in partials::read::<PartialDeposits>(path, Format::PARTIAL_DEPOSITS, MAX_BYTES)? {
+            if partial.fork_version != network.genesis_fork_version {
+                bail!("{}: these deposits are for another network than {}", path.display(), network.name);
+            }
+            let signed =
+                partial.deposits.iter().map(|deposit| (deposit.message(), deposit.signature)).collect();
+            let from = (path.as_path(), partial.share_index);
+            partials::gather(&mut gathered, from, signed, keys, |message| to_sign(message, network))?;
         }
-        let signed = partial.deposits.iter().map(|deposit| (deposit.message(), deposit.signature)).collect();
-        let from = (path.as_path(), partial.share_index);
-        partials::gather(&mut gathered, from, signed, keys, |message| to_sign(message, network))?;
     }
     Ok(gathered)
 }

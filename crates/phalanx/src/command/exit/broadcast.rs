@@ -14,7 +14,7 @@ use signer::KeyTable;
 use store::cluster_files;
 use store::exits::ExitStore;
 
-use super::file::{self, PartialExit};
+use super::file::{self, Exits, PartialExit};
 use crate::arguments::ExitBroadcast;
 use crate::command::cluster_files::runtime;
 use crate::command::partials::missing;
@@ -27,9 +27,8 @@ type Gathered = Vec<(PathBuf, PartialExit)>;
 pub(crate) fn broadcast(arguments: ExitBroadcast) -> anyhow::Result<ExitCode> {
     let lock = arguments.node.lock()?;
     let keys = cluster_files::key_table(&lock, &arguments.node.lock_file)?;
-    let partials = file::read_all(&arguments.from, arguments.from_dir.as_deref())?;
-    let kept: Vec<_> =
-        arguments.from.iter().filter_map(|path| Some((path, file::read_complete(path)?))).collect();
+    let Exits { partial: partials, complete: kept } =
+        file::read_all(&arguments.from, arguments.from_dir.as_deref())?;
     if partials.is_empty() && kept.is_empty() {
         bail!("there is no partial exit. `phalanx exit sign --output-dir DIR` makes one at each operator");
     }

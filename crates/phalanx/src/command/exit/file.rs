@@ -4,14 +4,18 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use eth::{PublicKeyBytes, SignedVoluntaryExit};
 use serde::{Deserialize, Serialize};
+use store::formats::Format;
 
 use crate::command::partials;
 
-/// Longest file that is read.
-const MAX_BYTES: u64 = 4_096;
+/// Longest file that is read. It has room for a list with the exits of 65,536 validators.
+const MAX_BYTES: usize = 64 << 20;
+
+/// A complete exit may be kept in a directory for later, so it is published only if it is named.
+const KEPT_FOR_LATER: &str = "it is a complete exit, which `phalanx exit broadcast --from FILE` publishes";
 
 /// One operator's signature for an exit.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -28,9 +32,9 @@ impl PartialExit {
     /// Writes `exit-<validator>-share<index>.json`, and replaces an older file of the same share.
     pub(super) fn write(&self, directory: &Path) -> anyhow::Result<PathBuf> {
         let name = format!("exit-{}-share{}.json", self.public_key, self.share_index);
-        let older = partials::read::<PartialExit>(&directory.join(&name), "", MAX_BYTES)
+        let older = read(&directory.join(&name))
             .ok()
-            .map(|older| older.signed_exit.message);
+            .and_then(|mut older| Some(older.partial.pop()?.1.signed_exit.message));
         if let Some(older) = older.filter(|older| *older != self.signed_exit.message) {
             eprintln!(
                 "warning: this replaces the file for validator {} and epoch {}, whose copies stay valid",
@@ -53,28 +57,38 @@ pub(super) fn write(directory: &Path, name: &str, content: &impl Serialize) -> a
     Ok(path)
 }
 
-/// The complete exit in this file, if it has one.
-pub(super) fn read_complete(path: &Path) -> Option<SignedVoluntaryExit> {
-    path.is_file().then(|| partials::read(path, "", MAX_BYTES).ok())?
+/// Exits, each with its file.
+#[derive(Default)]
+pub(super) struct Exits {
+    pub(super) partial: Vec<(PathBuf, PartialExit)>,
+    pub(super) complete: Vec<(PathBuf, SignedVoluntaryExit)>,
 }
 
-/// Reads the partial exits among these files, and every `exit-*-share*.json` in the directory.
-pub(super) fn read_all(
-    files: &[PathBuf],
-    directory: Option<&Path>,
-) -> anyhow::Result<Vec<(PathBuf, PartialExit)>> {
-    let mut paths: Vec<PathBuf> =
-        files.iter().filter(|path| read_complete(path).is_none()).cloned().collect();
+/// Reads a file of complete exits, or else of partial ones.
+fn read(path: &Path) -> anyhow::Result<Exits> {
+    let (file, mut exits) = (partials::bytes(path, MAX_BYTES)?, Exits::default());
+    let paths = || std::iter::repeat(path.to_owned());
+    match Format::of(&file) {
+        Some(Format::COMPLETE_EXIT) => {
+            exits.complete.extend(paths().zip(partials::parse(path, &file, Format::COMPLETE_EXIT)?))
+        }
+        _ => exits.partial.extend(paths().zip(partials::parse(path, &file, Format::PARTIAL_EXIT)?)),
+    }
+    Ok(exits)
+}
+
+/// Reads these files, and the partial exits in every `exit-*-share*.json` of the directory.
+pub(super) fn read_all(files: &[PathBuf], directory: Option<&Path>) -> anyhow::Result<Exits> {
+    let mut paths = files.to_vec();
     if let Some(directory) = directory {
         let entries =
             fs::read_dir(directory).with_context(|| format!("cannot read {}", directory.display()))?;
         let found = entries.filter_map(|entry| Some(entry.ok()?.path()));
         let (found, others): (Vec<PathBuf>, Vec<PathBuf>) = found.partition(|path| is_partial_exit(path));
         for path in others.iter().filter(|path| name_of(path).ends_with(".json") && !files.contains(path)) {
-            // A complete exit may be kept here for later, so it is published only if it is named.
-            let why = match read_complete(path) {
-                Some(_) => "it is a complete exit, which `phalanx exit broadcast --from FILE` publishes",
-                None => "partial exits are named exit-*-share*.json",
+            let why = match path.is_file() && read(path).is_ok_and(|exits| !exits.complete.is_empty()) {
+                true => KEPT_FOR_LATER,
+                false => "partial exits are named exit-*-share*.json",
             };
             eprintln!("{}", crate::terminal::one_line(&format!("{} is left out: {why}", path.display())));
         }
@@ -82,11 +96,18 @@ pub(super) fn read_all(
     }
     paths.sort();
     paths.dedup();
-    let read = |path: PathBuf| {
-        let exit = partials::read(&path, "phalanx exit sign", MAX_BYTES)?;
-        Ok((path, exit))
-    };
-    paths.into_iter().map(read).collect()
+    let mut all = Exits::default();
+    for path in paths {
+        let Exits { partial, complete } = read(&path)?;
+        ensure!(
+            complete.is_empty() || files.contains(&path),
+            "cannot use {}: {KEPT_FOR_LATER}",
+            path.display()
+        );
+        all.partial.extend(partial);
+        all.complete.extend(complete);
+    }
+    Ok(all)
 }
 
 fn is_partial_exit(path: &Path) -> bool {

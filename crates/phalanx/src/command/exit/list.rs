@@ -41,7 +41,7 @@ struct Signer {
 pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
     let (lock, runtime) = (arguments.node.lock()?, runtime()?);
     let mut exits: BTreeMap<GroupKey, OpenExit> = BTreeMap::new();
-    for (_, partial) in file::read_all(&[], arguments.from_dir.as_deref())? {
+    for (_, partial) in file::read_all(&[], arguments.from_dir.as_deref())?.partial {
         let signers = &mut exits.entry(GroupKey(partial.public_key)).or_default().signers;
         signers.entry(partial.signed_exit.message.epoch).or_default().insert(partial.share_index);
     }
