@@ -45,7 +45,7 @@ up() { # MACHINE ARGUMENT…
 # A command in a terminal, whose operator answers the one question when all have compared the number.
 in_terminal() { # MACHINE LOG ARGUMENT…
   count "$1" "${@:3}"
-  { until [ -e "$dir/compared" ]; do sleep 0.2; done; echo yes; } |
+  { until [ -e "$dir/compared" ] && grep -qs 'Type "yes"' "$dir/$1/$2"; do sleep 0.2; done; echo yes; } |
     on "$1" script --quiet --return --flush --command "$(printf '%q ' "$program" "${@:3}")" /dev/null >"$dir/$1/$2" 2>&1 &
 }
 

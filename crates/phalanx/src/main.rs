@@ -83,8 +83,7 @@ fn main() -> ExitCode {
     let is_final = error.is::<clap::Error>()
         || error.downcast_ref().is_some_and(node::Error::is_final)
         || settings.is_about_mistyped_path(&text);
-    let remedy = settings.remedy(&text).map(|remedy| format!("\n{}", terminal::one_line(&remedy)));
-    logging::last_words(&(text + &remedy.unwrap_or_default()));
+    logging::last_words(&settings.with_remedy(text));
     ExitCode::from(if is_final { 2 } else { 1 })
 }
 

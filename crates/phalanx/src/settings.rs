@@ -14,6 +14,7 @@ mod file;
 mod kinds;
 mod last_start;
 pub(crate) mod moved;
+pub(crate) mod remedy;
 mod rules;
 #[cfg(test)]
 mod tests;
@@ -195,32 +196,6 @@ impl Settings {
         match below.split_first() {
             Some((name, rest)) => command.mut_subcommand(name, |inner| self.parser(inner, rest)),
             None => help::with_short_usage(command, &self.command),
-        }
-    }
-
-    /// What to do if an error comes from a command that has found no node, or one that has never started.
-    pub(crate) fn remedy(&self, error: &str) -> Option<String> {
-        let directory =
-            self.path("data-dir").filter(|_| !self.follows(Rule::SetsUpNode))?.display().to_string();
-        let has_node = match self.path("lock-file")?.try_exists() {
-            Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => return None,
-            found => found.unwrap_or(false),
-        };
-        let lacks_beacon_node =
-            error.contains("not provided") && error.contains("--beacon-node-endpoints <URL>");
-        if has_node && lacks_beacon_node {
-            Some(format!(
-                "No start of the node is saved in {directory}, so name its beacon node with --beacon-node"
-            ))
-        } else if !has_node
-            && self.given("lock-file").is_none()
-            && (lacks_beacon_node || error.contains(&format!("{directory}/")))
-        {
-            Some(format!(
-                "There is no node in {directory}: go into the node's directory, or name it with --data-dir"
-            ))
-        } else {
-            None
         }
     }
 

@@ -1,6 +1,8 @@
 //! Output of commands, and questions to the operator.
 
-use std::io::{self, IsTerminal, Write};
+use std::fmt;
+use std::io::{self, BufRead, BufReader, IsTerminal, Read, Write};
+use std::os::fd::{AsFd, AsRawFd};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
@@ -71,16 +73,42 @@ pub(crate) fn one_line(text: &str) -> String {
     })
 }
 
+/// The operator has not confirmed.
+#[derive(Debug)]
+pub(crate) struct Declined;
+
+impl fmt::Display for Declined {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("stopped: nothing was done")
+    }
+}
+
 /// Asks for a confirmation: the operator has to type `word`.
 pub(crate) fn confirm(question: &str, word: &str) -> anyhow::Result<()> {
     if !io::stdin().is_terminal() {
         bail!("cannot ask for a confirmation without a terminal: add --yes to confirm");
     }
-    eprint!("{question} Type \"{word}\" to continue: ");
-    io::stderr().flush().ok();
+    let mut question = format!("{question} Type \"{word}\" to continue: ");
+    loop {
+        match ask(io::stdin(), &question).context("cannot read the answer")?.as_deref() {
+            Some(answer) if answer == word => return Ok(()),
+            None | Some("" | "n" | "no") => bail!(Declined),
+            Some(_) => question = format!("Type \"{word}\" to continue, or \"no\": "),
+        }
+    }
+}
+
+/// The answer at a terminal in lower case, or `None` at the end of the input. What was typed before the question is dropped, because
+/// nobody had read the screen then.
+#[allow(unsafe_code, reason = "the terminal is used through the C library")]
+pub(crate) fn ask(keyboard: impl Read + AsFd, question: &str) -> io::Result<Option<String>> {
+    // SAFETY: the call touches no memory.
+    if unsafe { libc::tcflush(keyboard.as_fd().as_raw_fd(), libc::TCIFLUSH) } != 0 {
+        return Err(io::Error::last_os_error());
+    }
+    eprint!("{question}");
     let mut answer = String::new();
-    io::stdin().read_line(&mut answer).context("cannot read the answer")?;
-    if answer.trim() == word { Ok(()) } else { bail!("stopped: nothing was done") }
+    Ok((BufReader::new(keyboard).read_line(&mut answer)? > 0).then(|| answer.trim().to_lowercase()))
 }
 
 /// A moment to come, and the time until then.

@@ -126,7 +126,8 @@ pub fn log(
             if peers.is_empty() {
                 tracing::warn!(topic = "qbft", %duty, "a value is needed, and no peer that voted for it can be asked");
             } else {
-                tracing::warn!(topic = "qbft", %duty, ?peers, "peers voted for a value and did not send it on request");
+                // That blames nobody: after a start, this node may have asked too late. A duty that is lost has its own line.
+                tracing::info!(topic = "qbft", %duty, ?peers, "a value that was requested from peers has not arrived");
             }
         }
         Notice::SkewedShare(LeaderShare { leader, led, turns, blocks }) => tracing::warn!(
@@ -421,7 +422,7 @@ mod tests {
             [
                 "INFO asked the peers to skip a round topic=qbft duty=5/proposer round=1 leader=node-2 cause=patience_over",
                 "INFO round timed out topic=qbft duty=5/attester round=1 missing=Prepares",
-                "WARN peers voted for a value and did not send it on request topic=qbft duty=5/proposer peers=[node-2]",
+                "INFO a value that was requested from peers has not arrived topic=qbft duty=5/proposer peers=[node-2]",
                 "INFO peers have not seen this node's block yet, so one of them gets a copy to publish. If this happens often, check the \
                  beacon node's peers and its uplink topic=bcast duty=5/proposer peer=node-2",
             ]

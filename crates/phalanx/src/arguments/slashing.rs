@@ -83,7 +83,7 @@ pub(crate) struct SlashingShow {
 pub(crate) struct SlashingResume {
     /// Confirm that no operator has a cluster lock with newer key shares. Otherwise old and new shares sign at the same
     /// time, and the validators are slashed.
-    #[arg(long, required_unless_present = "slashed")]
+    #[arg(long)]
     pub(crate) no_new_shares: bool,
     /// The indices of slashed validators, or `all`. Confirm that you have stopped whatever else signed with their keys
     #[arg(long, value_name = "INDEX", value_delimiter = ',', conflicts_with = "no_new_shares")]

@@ -4,9 +4,7 @@ mod consequences;
 mod newcomers;
 
 use std::fs;
-use std::io::Write;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use change::{Body, Content, Exiting, Statement, Suggestion};
@@ -47,13 +45,9 @@ impl Scene {
 
     /// Runs a command at a terminal, types the answer, and returns the screen.
     fn typed(&self, node: usize, words: &str, answer: &str) -> String {
-        let command = format!("'{}' {words}", env!("CARGO_BIN_EXE_phalanx"));
-        let mut script = Command::new("script");
-        script.args(["-qec", &command, "/dev/null"]).current_dir(self.node(node));
-        let mut terminal =
-            script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("script is there");
-        writeln!(terminal.stdin.as_mut().expect("a pipe"), "{answer}").expect("it is typed");
-        Said::from(terminal.wait_with_output().expect("it ends")).stdout
+        let mut command = phalanx();
+        command.args(words.split(' ')).current_dir(self.node(node));
+        crate::terminal::answered(command, answer)
     }
 
     fn board(&self, node: usize) -> StoredBoard {

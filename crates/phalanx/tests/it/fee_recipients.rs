@@ -3,9 +3,7 @@
 mod edit;
 
 use std::fs;
-use std::io::Write;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
@@ -172,19 +170,12 @@ fn the_change_is_shown_once_and_signed_at_a_terminal_only_after_yes() {
     let said = scene.sign(0, &["--all", "--fee-recipient", NEW]).well();
     assert!(said.stdout.starts_with(&shown) && said.stdout.matches(NEW).count() == 1, "{}", said.stdout);
     let keystores = scene.node(1).join("validator_keys");
-    let (program, lock) = (env!("CARGO_BIN_EXE_phalanx"), scene.lock());
-    let (from, to, keystores) = (scene.file(0), scene.file(1), keystores.display());
-    let sign = format!(
-        "'{program}' fee-recipient sign '{from}' '{lock}' --validator-keys-dir='{keystores}' --output='{to}'"
-    );
+    let (from, to) = (scene.file(0), scene.file(1));
     for (answer, is_signed) in [("no", false), ("yes", true)] {
-        // `script` of util-linux provides the terminal.
-        let mut script = Command::new("script");
-        script.env_clear().args(["--quiet", "--command", &sign, "/dev/null"]);
-        let mut terminal = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
-        let mut keyboard = terminal.stdin.take().expect("a pipe");
-        writeln!(keyboard, "{answer}").expect("it reads");
-        let screen = Said::from(terminal.wait_with_output().expect("it ends")).stdout;
+        let mut sign = crate::program::phalanx();
+        sign.args(["fee-recipient", "sign", &from, &scene.lock(), "--output", &to, "--validator-keys-dir"])
+            .arg(&keystores);
+        let screen = crate::terminal::answered(sign, answer);
         assert!(screen.contains(&shown) && screen.contains("Sign?"), "{screen}");
         assert_eq!(fs::exists(&to).expect("a directory"), is_signed, "{screen}");
     }

@@ -51,7 +51,7 @@ fn keystores_get_a_passphrase_from_a_file_and_open_with_a_credential() {
         let said = finish(check.args(["--monitoring-address", &nowhere.replace("http://", "")]));
         said.stdout.lines().find(|line| line.contains("passwords:")).expect(&said.stderr).to_owned()
     };
-    assert!(passwords(&[]).contains("1 of 1 keystores lie beside them"));
+    assert!(passwords(&[]).starts_with("good   passwords: those of 1 of 1 keystores lie beside them"));
     finish(&mut keys(place, &["encrypt"])).refused(&["without a terminal", "--new-password-file"]);
     fs::write(place.join("validator-keys-password"), format!("{PHRASE}\r\n")).expect("written");
     let said = finish(&mut keys(place, &["encrypt", "--new-password-file=validator-keys-password"])).well();

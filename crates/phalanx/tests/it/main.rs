@@ -34,6 +34,7 @@ mod mounts;
 mod packaging;
 mod process;
 mod program;
+mod questions;
 mod rehearsal;
 mod relay;
 mod released;

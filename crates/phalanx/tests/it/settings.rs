@@ -137,13 +137,19 @@ fn a_command_that_finds_no_node_or_no_start_says_how_to_name_it() {
         "exit list",
         "check",
         "run",
+        "backup",
+        "status",
     ] {
         let said = finish(&mut typed(place.path(), words)).stderr;
         assert!(
-            said.contains("There is no node in .charon") && !said.contains("--lock-file <"),
+            said.contains("There is no node in .charon")
+                && !said.contains("--lock-file")
+                && !said.contains("create cluster"),
             "{words}: {said}"
         );
     }
+    finish(&mut typed(place.path(), "up")).wrong(&["no node in .charon", "--beacon-node", "phalanx restore"]);
+    finish(&mut typed(&cluster, "slashing resume --data-dir node0")).wrong(&["--slashed", "--no-new-shares"]);
     let said = finish(&mut typed(&cluster, "exit list --data-dir node0"));
     assert!(said.stderr.contains("No start of the node is saved in node0"), "{}", said.stderr);
     assert_eq!(said.code, Some(2));
@@ -216,11 +222,14 @@ fn completions_and_manual_pages_know_the_commands() {
 fn a_second_start_leaves_the_settings_of_the_running_node() {
     let place = node_directory();
     let start = || crate::program::run_in(place.path(), &beacon_node::start(HOODI));
-    let mut first = Running::start(&mut start());
+    let port = format!("--monitoring-address={}", free_address());
+    let mut first = Running::start(start().arg(&port));
     first.wait_for("the node is running");
     let saved = || fs::read_to_string(place.path().join(names::LAST_START)).expect("saved");
     let before = saved();
     finish(&mut start()).refused(&[names::LEDGER]);
+    let said = finish(start().arg(&port)).refused(&["runs already"]);
+    assert!(!said.stderr.contains("another address"), "{}", said.stderr);
     assert_eq!(saved(), before);
 }
 

@@ -1,7 +1,7 @@
 //! Runs the program on a terminal of its own.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, Read, Write};
 use std::os::fd::FromRawFd;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command};
@@ -29,4 +29,32 @@ pub(crate) fn start(mut command: Command) -> (Child, File) {
     let kept = copy(&terminal);
     drop((terminal, side));
     (command.spawn().expect("the program starts"), kept)
+}
+
+/// Reads the screen up to these words.
+pub(crate) fn read_until(terminal: &mut File, words: &str) -> String {
+    let (mut screen, mut byte) = (Vec::new(), [0]);
+    while !screen.ends_with(words.as_bytes()) {
+        assert!(
+            terminal.read_exact(&mut byte).is_ok(),
+            "no {words:?} in: {}",
+            String::from_utf8_lossy(&screen)
+        );
+        screen.push(byte[0]);
+    }
+    String::from_utf8_lossy(&screen).into_owned()
+}
+
+/// Runs a command to its end, types these lines when it asks for a confirmation, and returns the screen up to the question.
+pub(crate) fn answered(command: Command, lines: &str) -> String {
+    let (mut child, mut terminal) = start(command);
+    let screen = read_until(&mut terminal, "to continue: ");
+    for (number, line) in lines.lines().enumerate() {
+        if number > 0 {
+            read_until(&mut terminal, "or \"no\": ");
+        }
+        writeln!(terminal, "{line}").expect("it is typed");
+    }
+    child.wait().expect("it ends");
+    screen
 }

@@ -62,11 +62,13 @@ fn where_passwords_are(
     let poor = |text: String| Some(Finding::new("passwords", Verdict::Poor, text));
     let (with, without) = found.own_passwords();
     if with > 0 {
-        return poor(format!(
+        let text = format!(
             "those of {with} of {} keystores lie beside them, so a copy of these files has the key shares: `phalanx keys encrypt` \
              replaces them by one passphrase",
             with + without
-        ));
+        );
+        // That is the default, with which a node starts unattended. Only a mixture is most likely a mistake.
+        return if without == 0 { Some(Finding::good("passwords", text)) } else { poor(text) };
     }
     let passphrase = passphrase.filter(|_| without > 0)?;
     let real = passphrase.file().and_then(|file| file.canonicalize().ok()).zip(directory.canonicalize().ok());

@@ -193,7 +193,16 @@ impl Checked {
     ) -> anyhow::Result<()> {
         let number = self.show(desk, entry, !given.yes)?;
         let is_asked = entry.needed.operators.contains(&desk.board().me());
-        ask(self.word(entry.content()), number.as_deref(), given, is_asked)?;
+        ask(self.word(entry.content()), number.as_deref(), given, is_asked).map_err(|error| {
+            let verb = if entry.author == desk.board().me() { "retract" } else { "decline" };
+            match error.is::<terminal::Declined>() && new.is_none() {
+                true => anyhow::anyhow!(
+                    "you have not approved it, and it stays open. To end that: phalanx {verb} {}",
+                    entry.id
+                ),
+                false => error,
+            }
+        })?;
         let signatures = self.sign(desk, entry.content())?;
         let claim = desk.claim()?;
         let (now, board) = (unix_now(), &mut desk.stored.board);

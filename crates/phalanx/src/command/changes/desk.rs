@@ -1,6 +1,5 @@
 //! The suggestions of this operator's node, as its files have them.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -88,7 +87,7 @@ impl<'a> Desk<'a> {
             .collect()
     }
 
-    /// The numbers of these operators, each once.
+    /// The numbers of these operators.
     pub(super) fn numbers<'b>(
         &self,
         named: impl IntoIterator<Item = &'b Operator>,
@@ -101,7 +100,15 @@ impl<'a> Desk<'a> {
             Operator::Name(name) if flags.yes => number_of(name, &by_keys, &[]),
             Operator::Name(name) => number_of(name, &by_keys, &self.operators(&flags.approver)),
         };
-        Ok(named.into_iter().map(number).collect::<anyhow::Result<BTreeSet<u8>>>()?.into_iter().collect())
+        let mut numbers = Vec::new();
+        for operator in named {
+            let number = number(operator)?;
+            // A pasted `operator 2 (anna, iron-horse)` is a list of two. A number that comes twice stays, for the board to refuse.
+            if matches!(operator, Operator::Number(_)) || numbers.last() != Some(&number) {
+                numbers.push(number);
+            }
+        }
+        Ok(numbers)
     }
 
     /// Why the node takes no part in suggestions now, if so.

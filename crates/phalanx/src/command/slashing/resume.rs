@@ -15,12 +15,19 @@ use store::{backups, cluster_files, names};
 
 use super::{exists, open, read};
 use crate::arguments::{NodeFiles, SlashingResume};
+use crate::settings::wrong_usage;
 use crate::terminal;
 
 /// Cancels the expiry of this ledger's key shares, or confirms those of a restored node.
 pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     if !arguments.slashed.is_empty() {
         return super::brake::release(arguments);
+    }
+    if !arguments.no_new_shares {
+        return Err(wrong_usage(
+            "say what has stopped the node; `phalanx status` tells. After a slashing, add --slashed with the validator's index. Only after \
+             a failed change or a restore, and if no operator has newer key shares, add --no-new-shares",
+        ));
     }
     if waits_only_after_restore(&arguments.node)? {
         return confirm_restored_shares(&arguments.node);

@@ -12,6 +12,7 @@ use anyhow::Context;
 use setup::joining::{Invitation, InvitationError, MAX_MESSAGE_BYTES};
 
 use crate::arguments::{Secret, Up};
+use crate::settings::remedy::RESTORE;
 use crate::terminal;
 
 /// The silence after which a pipe counts as ended. A supervisor may keep it open and never write.
@@ -27,7 +28,9 @@ const PASTE_SILENCE: Duration = Duration::from_millis(300);
 pub(super) fn required(arguments: &Up) -> anyhow::Result<Invitation> {
     let given = named(arguments)
         .or_else(|| if stdin().is_terminal() { pasted() } else { piped_at_last() }.transpose());
-    given.context("there is no invitation: give it as an argument, or add --new to begin a new cluster")?
+    given.context(format!(
+        "there is no invitation: give it as an argument, or add --new to begin a new cluster. {RESTORE}"
+    ))?
 }
 
 /// The invitation that is given to a node that has a role already. Nobody is asked.
@@ -69,7 +72,7 @@ fn from_file(path: &Path) -> anyhow::Result<Invitation> {
 
 /// Asks until it has an invitation, or gets an empty line. It reads all that is pasted, so that no greeting answers a later question.
 fn pasted() -> anyhow::Result<Option<Invitation>> {
-    eprintln!("Paste the invitation that you were sent. To begin a new cluster: phalanx up --new");
+    eprintln!("Paste the invitation that you were sent. To begin a new cluster: phalanx up --new\n{RESTORE}");
     let mut all = Vec::new();
     loop {
         let latest = input(None, PASTE_SILENCE)?;

@@ -1,7 +1,8 @@
 //! The operator at the terminal, or what the flags say instead.
 
 use std::fs::File;
-use std::io::{BufRead, BufReader, IsTerminal, stderr, stdin};
+use std::io::{IsTerminal, stderr, stdin};
+use std::os::fd::AsFd;
 use std::path::PathBuf;
 
 use cluster::{Definition, Network, utc_time};
@@ -177,18 +178,14 @@ fn decide(consent: &Consent, names: &[&str]) -> Option<bool> {
         }
         Consent::Ask => {}
     }
-    let Some(mut answers) = keyboard() else {
+    let Some(keyboard) = keyboard() else {
         let number = names.last().copied().unwrap_or_default().replace(' ', "-");
         eprintln!("If all operators have the same number, run the same command with --accept-terms {number}");
         return None;
     };
     loop {
-        eprint!("Do all operators see this number, and are the terms right? Type \"yes\" or \"no\": ");
-        let mut answer = String::new();
-        if answers.read_line(&mut answer).ok()? == 0 {
-            return None;
-        }
-        match answer.trim().to_lowercase().as_str() {
+        let question = "Do all operators see this number, and are the terms right? Type \"yes\" or \"no\": ";
+        match terminal::ask(&keyboard, question).ok()??.as_str() {
             "yes" => return Some(true),
             "no" => return Some(false),
             _ => {}
@@ -197,12 +194,11 @@ fn decide(consent: &Consent, names: &[&str]) -> Option<bool> {
 }
 
 /// Where a person can answer. Standard input may have been the invitation.
-fn keyboard() -> Option<Box<dyn BufRead>> {
+fn keyboard() -> Option<File> {
     if stdin().is_terminal() {
-        return Some(Box::new(BufReader::new(stdin())));
+        return stdin().as_fd().try_clone_to_owned().ok().map(File::from);
     }
-    let terminal = stderr().is_terminal().then(|| File::open("/dev/tty").ok())??;
-    Some(Box::new(BufReader::new(terminal)))
+    stderr().is_terminal().then(|| File::open("/dev/tty").ok())?
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use super::*;
 #[test]
 fn a_removal_names_who_holds_the_whole_keys_and_takes_no_habitual_yes() {
     let scene = Scene::new();
-    for (answer, stored) in [("yes", 0), ("whole keys", 1)] {
+    for (answer, stored) in [("yes\nno", 0), ("whole keys", 1)] {
         assert_has(
             &scene.typed(0, "suggest remove-operator 1 2 3", answer),
             &[
@@ -19,6 +19,15 @@ fn a_removal_names_who_holds_the_whole_keys_and_takes_no_habitual_yes() {
         assert_eq!(scene.listed(0).len(), stored);
     }
     assert!(!scene.suggest(1, "remove-operator 2 3").1.contains("WHOLE KEYS"));
+}
+
+#[test]
+fn an_operator_is_removed_by_the_name_that_a_refusal_lists() {
+    let scene = Scene::new();
+    let said = scene.at(0, "suggest remove-operator anna").refused(&["Write the operator's number"]).stderr;
+    let name = said.split("operator 2 (").nth(1).and_then(|rest| rest.split(')').next()).expect("its name");
+    let (_, screen) = scene.suggest(0, &format!("remove-operator {}", name.to_uppercase()));
+    assert_has(&screen, &["remove operator 2"]);
 }
 
 #[test]

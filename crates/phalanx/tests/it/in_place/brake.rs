@@ -48,7 +48,7 @@ fn a_slashing_stops_the_other_validator_also_after_a_restore_until_three_operato
     nodes[3].wait_for(STOPPED);
 
     resume(0, "999999").refused(&["has not stored a slashing of validator 999999", &index]);
-    resume(0, "first").refused(&["indices or `all`"]);
+    resume(0, "first").wrong(&["write an index", "`all`"]);
     cluster.at(0, &["slashing", "resume", "--slashed", &index]).refused(&["--yes"]);
     for (node, which) in [(0, &*index), (1, "all")] {
         assert!(resume(node, which).well().stdout.starts_with("The brake of this node is released"));
