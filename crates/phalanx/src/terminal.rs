@@ -89,6 +89,7 @@ pub(crate) fn confirm(question: &str, word: &str) -> anyhow::Result<()> {
         bail!("cannot ask for a confirmation without a terminal: add --yes to confirm");
     }
     let mut question = format!("{question} Type \"{word}\" to continue: ");
+    drop_typed(io::stdin()).context("cannot use the terminal")?;
     loop {
         match ask(io::stdin(), &question).context("cannot read the answer")?.as_deref() {
             Some(answer) if answer == word => return Ok(()),
@@ -98,14 +99,28 @@ pub(crate) fn confirm(question: &str, word: &str) -> anyhow::Result<()> {
     }
 }
 
-/// The answer at a terminal in lower case, or `None` at the end of the input. What was typed before the question is dropped, because
-/// nobody had read the screen then.
+/// Drops what was typed before a question, because nobody had read the screen then.
 #[allow(unsafe_code, reason = "the terminal is used through the C library")]
-pub(crate) fn ask(keyboard: impl Read + AsFd, question: &str) -> io::Result<Option<String>> {
+pub(crate) fn drop_typed(keyboard: impl AsFd) -> io::Result<()> {
     // SAFETY: the call touches no memory.
-    if unsafe { libc::tcflush(keyboard.as_fd().as_raw_fd(), libc::TCIFLUSH) } != 0 {
-        return Err(io::Error::last_os_error());
+    if unsafe { libc::tcflush(keyboard.as_fd().as_raw_fd(), libc::TCIFLUSH) } == 0 {
+        Ok(())
+    } else {
+        Err(io::Error::last_os_error())
     }
+}
+
+/// Whether a person can sit at this terminal: it controls the process, or shows its output. Otherwise a program has made it to feed answers.
+#[allow(unsafe_code, reason = "the terminal is used through the C library")]
+pub(crate) fn is_attended(keyboard: impl AsFd) -> bool {
+    // SAFETY: the call touches no memory.
+    io::stdout().is_terminal()
+        || io::stderr().is_terminal()
+        || unsafe { libc::tcgetpgrp(keyboard.as_fd().as_raw_fd()) } >= 0
+}
+
+/// The answer in lower case, or `None` at the end of the input.
+pub(crate) fn ask(keyboard: impl Read, question: &str) -> io::Result<Option<String>> {
     eprint!("{question}");
     let mut answer = String::new();
     Ok((BufReader::new(keyboard).read_line(&mut answer)? > 0).then(|| answer.trim().to_lowercase()))

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 
 /// How much of a file's beginning is searched for the words of a format.
@@ -102,7 +103,15 @@ impl Format {
             Ok(only) => return Ok(vec![only]),
             Err(problem) => problem,
         };
-        let Some(documents) = self.documents(file) else { return Err(self.fault(file, &problem)) };
+        let Some(documents) = self.documents(file) else {
+            // What `parse` says about a list is only that it has expected a single document.
+            let problem = match cluster::text::from_json::<Vec<IgnoredAny>>(file) {
+                Ok(_) => "its list is empty, or has an entry that is no document".to_owned(),
+                Err(why) if file.trim_ascii_start().starts_with(b"[") => why.to_string(),
+                Err(_) => problem,
+            };
+            return Err(self.fault(file, &problem));
+        };
         let read = |(document, number): (&String, usize)| {
             let entry = if documents.len() > 1 {
                 format!("entry {number} of {}: ", documents.len())
@@ -276,6 +285,8 @@ mod tests {
             assert!((0..text.len()).all(|end| histories(&text[..end]).is_err()), "{text}");
         }
         assert!((2..list.len() / 2 - 1).all(|begin| histories(&list[begin..]).is_err()));
+        let doubled = history().replacen('{', &format!(r#"{{"slashing_protection":{},"#, history()), 1);
+        assert!(histories(&doubled).is_err_and(|why| why.contains("another one inside")));
         let list = format!("[{},{}]", exit(8), exit(9));
         assert!((0..list.len()).all(|end| exits(&list[..end]).is_err()));
         for empty in [
@@ -297,6 +308,8 @@ mod tests {
         let short = whole.replace(&"a9".repeat(96), "a9");
         for (text, words) in [
             (&whole[..whole.len() - 9], "it seems to be a complete exit, but its end is cut off"),
+            (&format!("[{whole},"), "but its end is cut off"),
+            (&format!("[{whole},null]"), "an entry that is no document"),
             (&short, "but its signature is damaged: "),
             (
                 &format!("[{whole},{short}]"),

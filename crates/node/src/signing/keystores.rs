@@ -21,6 +21,8 @@ const BETWEEN_REPORTS: Duration = Duration::from_secs(10);
 /// all shares.
 const BETWEEN_USES: Duration = Duration::from_millis(200);
 
+const OTHERS_HAVE_TO_SIGN: &str = "a validator client or a remote signer has to sign for these";
+
 const PASSPHRASE_WRONG: &str =
     "the passphrase is missing or wrong: name its file with --validator-keys-password-file";
 
@@ -106,6 +108,14 @@ impl Keystores {
         if self.keyring.missing().is_empty() {
             return Vec::new();
         }
+        let missing = self.keyring.missing().len();
+        if failures.lock().is_empty() {
+            tracing::warn!(
+                topic = "sign",
+                missing,
+                "some validators have no keystore: {OTHERS_HAVE_TO_SIGN}"
+            );
+        }
         let is_locked = self.directory.own_passwords().1 > 0 && !self.directory.accepts_passphrase();
         let locked = is_locked.then(|| PASSPHRASE_WRONG.to_owned());
         locked.into_iter().chain(failures.into_inner().iter().map(ToString::to_string)).collect()
@@ -168,8 +178,7 @@ impl Keystores {
                 ready,
                 missing,
                 took_ms,
-                "this node signs with its own key shares, but has none of some validators: a validator client or a remote \
-                 signer has to sign for these"
+                "this node signs with its own key shares, but has none of some validators: {OTHERS_HAVE_TO_SIGN}"
             ),
         }
         more();

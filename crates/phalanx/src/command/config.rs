@@ -6,6 +6,7 @@ use anyhow::{Context, ensure};
 use clap::ArgMatches;
 use indicatif::ProgressBar;
 use net::RelaySource;
+use store::names;
 use telemetry::logging;
 use url::Url;
 
@@ -37,7 +38,10 @@ pub(crate) fn check(arguments: Run, settings: &Settings) -> anyhow::Result<ExitC
     lines.dedup();
     terminal::say(&lines.join("\n"))?;
     let is_named = settings.given("lock-file").is_some();
-    let has_cluster = is_named || !matches!(arguments.node.lock_file.try_exists(), Ok(false));
+    // A node that has lost its lock is no node that is yet to be made.
+    let has_begun =
+        arguments.node.ledger().exists() || arguments.node.data_dir.join(names::KEYSTORES).exists();
+    let has_cluster = is_named || has_begun || !matches!(arguments.node.lock_file.try_exists(), Ok(false));
     let dropped = try_start(&arguments, has_cluster).context(WOULD_NOT_START)?;
     require_keystores(&dropped, !arguments.signing.remote_signers().is_empty())?;
     if !has_cluster {

@@ -97,6 +97,7 @@ const AMOUNT: Table = &[
     ("2_000_000_000 Gwei", Means("2000000000")),
     ("2 BTC", Refused("ETH")),
     ("1e3", Refused("ETH")),
+    ("1_5 ETH", Refused("ETH")),
     ("0.0000000001ETH", Refused("ETH")),
     ("1.2.3", Refused("ETH")),
 ];
@@ -112,7 +113,14 @@ const FRACTION: Table = &[
     ("1,5", Refused("such as 1.5")),
     ("1,500", Refused("such as 1.5")),
 ];
-const NO_FRACTION: Table = &[("1.5", Refused("whole ETH"))];
+const NO_FRACTION: Table = &[
+    ("1.5", Refused("whole ETH")),
+    ("8 gwei", Refused("whole ETH")),
+    ("1,256", Means("1000000000 256000000000")),
+    ("1,024", Refused("separate deposits")),
+    ("1 024", Refused("separate deposits")),
+    ("1,500 ETH", Refused("separate deposits")),
+];
 const IN_GWEI: Table = &[
     ("10000000", Means("10000000")),
     ("0.01 ETH", Means("10000000")),

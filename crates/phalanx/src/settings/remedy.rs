@@ -50,7 +50,8 @@ impl Settings {
                 )
             }
             true => error,
-            false if self.given("lock-file").is_some() => error,
+            // A node that has only lost its lock needs the error itself.
+            false if self.given("lock-file").is_some() || ledger.exists() => error,
             false if self.follows(Rule::SetsUpNode) && lacks_beacon_node => {
                 format!(
                     "error: there is no node in {directory}. To set one up, name its beacon node with --beacon-node. {RESTORE}"

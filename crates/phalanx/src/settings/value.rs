@@ -14,7 +14,7 @@ use url::Url;
 use super::rules::Rule;
 use super::{Origin, Setting, Settings, in_short, wrong_usage};
 use crate::arguments::Secret;
-use crate::arguments::values::{GAS_LIMITS, Gas, Gwei, PathToWrite, bare, path, with_scheme};
+use crate::arguments::values::{GAS_LIMITS, Gas, Gwei, PathToWrite, WholeEth, bare, path, with_scheme};
 
 /// Flags that the first release of `phalanx run` ignored, with any value or none.
 pub(super) const ONCE_IGNORED: [&str; 3] = ["p2p-relays", "p2p-udp-address", "overrides-file"];
@@ -63,6 +63,11 @@ impl Settings {
                 return self.leave_unset(setting);
             }
             setting.value = text.into();
+        }
+        if is::<WholeEth>(&flag) && is_one_number(&setting.value.to_string_lossy()) {
+            return Err(wrong_usage(&format!(
+                "{setting}: commas and spaces separate deposits, so write each as a plain number, such as 1024 or 1,32"
+            )));
         }
         if setting.name == "network" {
             setting.value.make_ascii_lowercase();
@@ -172,11 +177,23 @@ pub(super) fn list(flag: &Arg, text: &str, keeps_empty: bool) -> String {
                 items.push(item.into())
             }
             // Such as `32 ETH`.
-            _ if words().count() > 1 && takes(item) && !words().all(takes) => items.push(item.into()),
+            _ if words().count() > 1 && (is::<WholeEth>(flag) || takes(item)) && !words().all(takes) => {
+                items.push(item.into())
+            }
             _ => items.extend(words().map(str::to_owned)),
         }
     }
     items.join(",")
+}
+
+/// Whether a list of deposits is rather one amount with a separator, as in `1,024` or `1,500 ETH`.
+fn is_one_number(list: &str) -> bool {
+    let has_unit = |item: &str| item.contains(char::is_alphabetic);
+    let mut pairs = list.split(',').zip(list.split(',').skip(1));
+    pairs.any(|(one, next)| {
+        (next.len() > 1 && next.starts_with('0') && !next.starts_with("0."))
+            || (has_unit(next) && !has_unit(one))
+    })
 }
 
 /// The addresses between two commas. A space may also be part of a password.

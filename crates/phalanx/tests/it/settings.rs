@@ -82,6 +82,8 @@ fn config_check_examines_a_node_of_up_as_up_starts_it_and_warns_of_nothing_in_ef
     assert!(!said.stderr.contains("warning"), "{}", said.stderr);
     fs::write(node.join("validator_keys/keystore-insecure-0.txt"), "").expect("written");
     finish(&mut with_variables("config check --data-dir node0")).refused(&["keystore-insecure-0.json"]);
+    fs::remove_file(node.join(names::LOCK)).expect("it was there");
+    finish(&mut with_variables("config check --data-dir node0")).refused(&[names::LOCK]);
 }
 
 #[test]

@@ -208,6 +208,8 @@ fn modules_below(line: &str, screen: &str, width: usize) -> Vec<bool> {
 fn operators_at_terminals_get_qr_codes_paste_them_and_type_yes() {
     let machines = Machines { beacon_node: beacon_node::start_with_queue(vec![], vec![]), ..Machines::new() };
     let mut terminals = vec![Terminal::start(&machines.first(&["--qr"]))];
+    // Nobody has seen the number yet, so this declines nothing.
+    terminals[0].answer(INSTRUCTION, "no");
     for (invitation, machine) in terminals[0].invitations().iter().zip(1..) {
         let code =
             qrcode::QrCode::with_error_correction_level(invitation, qrcode::EcLevel::L).expect("it fits");

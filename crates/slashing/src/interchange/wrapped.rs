@@ -7,6 +7,7 @@
 use std::borrow::Cow;
 
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 
 use crate::Error;
@@ -16,6 +17,8 @@ use crate::Error;
 struct Answer<'a> {
     #[serde(borrow, alias = "slashingProtection")]
     slashing_protection: Option<&'a RawValue>,
+    /// Only a history has this one.
+    metadata: Option<IgnoredAny>,
 }
 
 /// The history's own JSON.
@@ -27,9 +30,14 @@ pub(super) fn unwrap(file: &[u8]) -> Result<Cow<'_, str>, Error> {
     };
     // Other JSON is refused later, by a message that quotes nothing of the file.
     let answer: Option<Answer> = serde_json::from_str(&file).ok();
-    match answer.and_then(|answer| answer.slashing_protection).map(RawValue::get) {
-        Some(inner) => Ok(Cow::Owned(unquote(inner)?.into_owned())),
-        None => Ok(file),
+    match answer {
+        Some(Answer { slashing_protection: Some(_), metadata: Some(_) }) => Err(Error::Malformed(
+            "it is a history with another one inside: give each its own file".to_owned(),
+        )),
+        Some(Answer { slashing_protection: Some(inner), .. }) => {
+            Ok(Cow::Owned(unquote(inner.get())?.into_owned()))
+        }
+        _ => Ok(file),
     }
 }
 

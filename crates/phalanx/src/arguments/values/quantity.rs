@@ -82,12 +82,13 @@ impl fmt::Display for Gas {
 
 /// The number in the smallest unit, if that needs no rounding. One comma could be a decimal one, so it takes two to group digits.
 fn exact(text: &str, units: &Units) -> Option<u64> {
-    let text = bare(text).to_lowercase().replace('_', "");
+    let text = bare(text).to_lowercase();
     let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
     let (_, power) = *units.iter().find(|(name, _)| *name == unit)?;
     let (whole, fraction) = number.trim_end().split_once('.').unwrap_or((number.trim_end(), ""));
-    let is_grouped = whole.matches(',').count() > 1 && whole.split(',').skip(1).all(|group| group.len() == 3);
-    let whole = if is_grouped { whole.replace(',', "") } else { whole.to_owned() };
+    let is_grouped =
+        whole.matches(',').count() != 1 && whole.split([',', '_']).skip(1).all(|group| group.len() == 3);
+    let whole = if is_grouped { whole.replace([',', '_'], "") } else { whole.to_owned() };
     let fraction = fraction.trim_end_matches('0');
     let is_plain = whole.ends_with(|last: char| last.is_ascii_digit()) && fraction.len() <= power;
     format!("{whole}{fraction:0<power$}").parse().ok().filter(|_| is_plain)

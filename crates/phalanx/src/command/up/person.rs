@@ -183,6 +183,10 @@ fn decide(consent: &Consent, names: &[&str]) -> Option<bool> {
         eprintln!("If all operators have the same number, run the same command with --accept-terms {number}");
         return None;
     };
+    // This question has no `--yes`, so programs have answered it through a terminal of their own.
+    if terminal::is_attended(&keyboard) {
+        terminal::drop_typed(&keyboard).ok()?;
+    }
     loop {
         let question = "Do all operators see this number, and are the terms right? Type \"yes\" or \"no\": ";
         match terminal::ask(&keyboard, question).ok()??.as_str() {
