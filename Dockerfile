@@ -13,12 +13,16 @@ RUN apt-get update \
     && apt-get install --yes --no-install-recommends ca-certificates \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --uid 3610 --home-dir /var/lib/phalanx phalanx \
-    && install --directory --owner phalanx --group phalanx --mode 0700 /var/lib/phalanx
+    && install --directory --owner phalanx --group phalanx --mode 0700 /var/lib/phalanx /var/lib/phalanx-passphrase
 COPY --from=build /phalanx /usr/bin/phalanx
 COPY packaging/debian/phalanx.toml /etc/phalanx/phalanx.toml
 # The DAppNode package begins with it, as root.
 COPY packaging/dappnode/start /usr/lib/phalanx/dappnode-start
+# A copy keeps the modes of the clone, which may be private.
+RUN chmod 644 /etc/phalanx/phalanx.toml /usr/lib/phalanx/dappnode-start
 ENV PHALANX_CONFIG_FILE=/etc/phalanx/phalanx.toml
+# As under systemd, the file validator-keys-password in this directory has the passphrase of the keystores, if it exists.
+ENV CREDENTIALS_DIRECTORY=/var/lib/phalanx-passphrase
 USER 3610:3610
 WORKDIR /var/lib/phalanx
 # Healthy is a node that can do its duties. An unhealthy one mostly waits for its beacon node or its peers: no restart helps.

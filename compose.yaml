@@ -9,18 +9,25 @@ services:
     stop_grace_period: 30s
     # The machine's own network: a beacon node is found at 127.0.0.1, and peers see the machine's address.
     network_mode: host
-    # Each is a flag of `phalanx up`. Write the values into a file .env, or edit them here.
+    # Each flag of `phalanx up` is a variable, which you write into this file.
+    env_file:
+      - path: .env
+        required: false
+    # These may also come from the shell.
     environment:
-      PHALANX_BEACON_NODE_ENDPOINTS: ${PHALANX_BEACON_NODE_ENDPOINTS:-http://127.0.0.1:5052}
+      PHALANX_BEACON_NODE_ENDPOINTS:
       PHALANX_BUILDER_API:
       PHALANX_NICKNAME:
       PHALANX_P2P_EXTERNAL_HOSTNAME:
       PHALANX_P2P_EXTERNAL_IP:
       PHALANX_P2P_PEERS:
       PHALANX_P2P_RELAYS:
-      PHALANX_P2P_TCP_ADDRESS: ${PHALANX_P2P_TCP_ADDRESS:-0.0.0.0:3610}
+      PHALANX_P2P_TCP_ADDRESS:
     volumes:
       - data:/var/lib/phalanx
+      - passphrase:/var/lib/phalanx-passphrase
+    # A rehearsal keeps its files there.
+    tmpfs: /tmp
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
@@ -28,3 +35,5 @@ services:
 volumes:
   # The key shares and the slashing ledger: `docker compose down --volumes` deletes them for good.
   data: {}
+  # The passphrase of the keystores, if they have one. It is apart from them, so that a copy of `data` opens nothing.
+  passphrase: {}

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   command line ─► PHALANX_* ─► CHARON_* ─► --config-file, or ./phalanx.toml and ./charon.yaml
-//!                ─► phalanx.toml in the node's directory ─► last-start.toml there ─► defaults
+//!                ─► phalanx.toml in the node's directory ─► last-start.toml there ─► keys with `default-` ─► defaults
 //! ```
 //!
 //! The result is one command line, which clap turns into [`Arguments`]. What is given and does not count leaves a warning.
@@ -35,6 +35,12 @@ pub(crate) use self::last_start::first_beacon_node;
 use self::rules::Rule;
 use crate::arguments::values::unquoted;
 use crate::arguments::{Arguments, help, without_stray_word};
+
+/// Marks a key that counts only if no other source has the setting, not even the last start. Packages bring their defaults in this way.
+const DEFAULT_PREFIX: &str = "default-";
+
+/// Variables that are no settings: one that a restarting node sets for itself, and one of the build, which `.env` may pass on.
+const NO_SETTINGS: [&str; 2] = ["PHALANX_JUDGED_LOCK", "PHALANX_GIT_COMMIT"];
 
 /// Where a setting comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -122,6 +128,8 @@ pub(crate) struct Settings {
     other_words: Vec<OsString>,
     /// The configuration files that were read.
     files: Vec<PathBuf>,
+    /// The keys with [`DEFAULT_PREFIX`], without it.
+    package_defaults: Vec<Setting>,
     /// Whether the file that `phalanx up` made has the node sign with its own keystores.
     has_keystores_of_up: bool,
     /// Whether the command starts or examines a node as `phalanx up` runs it.
@@ -143,6 +151,7 @@ impl Settings {
             emptied: Vec::new(),
             other_words: Vec::new(),
             files: Vec::new(),
+            package_defaults: Vec::new(),
             has_keystores_of_up: false,
             is_like_up: false,
             warnings: Vec::new(),
@@ -185,6 +194,8 @@ impl Settings {
         // The lock of `restore` is that of a parcel, and has no variable.
         if self.flag("lock-file").and_then(Arg::get_env).is_some() {
             self.read_directory()?;
+        } else {
+            self.offer(self.package_defaults.clone())?;
         }
         self.warn_of_lone_settings();
         Ok(())
@@ -207,11 +218,16 @@ impl Settings {
 
     fn read_files(&mut self) -> anyhow::Result<()> {
         if let Some(named) = self.path("config-file") {
-            return self.read_file(Origin::File(named));
+            self.read_file(Origin::File(named.clone()))?;
+            // The image names its file of defaults for every command. That must not hide the operator's files.
+            if self.package_defaults.is_empty() || !file::has_only_defaults(&named) {
+                return Ok(());
+            }
         }
         // The file of `phalanx up` is read later, and only if the command is about its node.
         let ours = Path::new(names::CONFIGURATION);
-        if ours.is_file() && !self.is_of_up(ours) {
+        if ours.is_file() && !self.is_of_up(ours) && !self.files.iter().any(|read| file::is_same(read, ours))
+        {
             self.read_file(Origin::File(ours.into()))?;
         }
         let mut others =
@@ -329,8 +345,8 @@ fn is_named(flag: &Arg, name: &str) -> bool {
 /// CR, and compose files pass an empty text for what their `.env` lacks.
 fn variables(prefix: &str, all: impl IntoIterator<Item = (OsString, OsString)>) -> Vec<Setting> {
     let setting = |(variable, value): (OsString, OsString)| {
-        // A node that restarts sets this one for itself.
-        let variable = variable.into_string().ok().filter(|variable| variable != "PHALANX_JUDGED_LOCK")?;
+        let variable =
+            variable.into_string().ok().filter(|variable| !NO_SETTINGS.contains(&variable.as_str()))?;
         let name = variable.strip_prefix(prefix)?.to_lowercase().replace('_', "-");
         let value = value.to_str().map_or(value.clone(), |text| unquoted(text).into());
         (!value.is_empty()).then_some(Setting { name, value, origin: Origin::Variable(variable) })

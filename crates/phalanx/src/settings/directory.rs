@@ -54,6 +54,7 @@ impl Settings {
         }
         self.read_node_file(&directory.path)?;
         let repeats = self.read_last_start(&directory.path.join(names::LAST_START))?;
+        self.offer(self.package_defaults.clone())?;
         self.set_default("private-key-file", &directory.find(names::PRIVATE_KEY, directory.other_places()));
         self.is_like_up = self.follows(Rule::SetsUpNode)
             || (self.follows(Rule::FollowsLastStart) && self.was_started_by_up(&directory.path))
@@ -66,7 +67,9 @@ impl Settings {
         if let Some(keystores) = self.default_keystores(&directory, repeats).filter(is_needed) {
             self.set_default("validator-keys-dir", &keystores);
         }
-        self.warn_of_dropped_settings(&directory.path);
+        if !repeats {
+            self.warn_of_dropped_settings(&directory.path);
+        }
         Ok(())
     }
 

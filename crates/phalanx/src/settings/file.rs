@@ -9,7 +9,7 @@ use saphyr_parser::{Event, Parser};
 use store::names;
 
 use super::rules::Rule;
-use super::{Origin, Setting, Settings};
+use super::{DEFAULT_PREFIX, Origin, Setting, Settings};
 use crate::terminal;
 
 /// The files that Charon reads, of which the first counts.
@@ -71,7 +71,14 @@ impl Settings {
             }
             pairs.retain(|(key, _)| own_name(key).is_none());
         }
-        self.offer(pairs.iter().map(|(key, value)| Setting::new(key, value, origin.clone())).collect())
+        let mut settings = Vec::new();
+        for (key, value) in &pairs {
+            match key.strip_prefix(DEFAULT_PREFIX) {
+                Some(name) => self.package_defaults.push(Setting::new(name, value, origin.clone())),
+                None => settings.push(Setting::new(key, value, origin.clone())),
+            }
+        }
+        self.offer(settings)
     }
 
     /// Whether the command needs a node, and this is the file that `phalanx up` wrote for the node beside it.
@@ -81,6 +88,11 @@ impl Settings {
             && read(path).is_ok_and(|text| text.starts_with(MADE_BY_UP))
             && !read_toml(path, &mut Vec::new()).is_ok_and(|pairs| names_another_lock(path, &pairs))
     }
+}
+
+pub(super) fn has_only_defaults(path: &Path) -> bool {
+    read_toml(path, &mut Vec::new())
+        .is_ok_and(|pairs| pairs.iter().all(|(key, _)| key.starts_with(DEFAULT_PREFIX)))
 }
 
 fn lock_in(pairs: &Pairs) -> Option<&Path> {

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, absolute};
 
 use clap::Arg;
 use store::names;
@@ -81,11 +81,17 @@ impl Settings {
             return false;
         };
         let changed_at = |name| directory.join(name).metadata().and_then(|file| file.modified()).ok();
-        let (saved, (now, _)) = (saved(&directory), self.to_save(&directory));
-        let is_new = |setting: &Setting| match now.get(setting.name.as_str()) {
-            Some(value) => saved.get(&setting.name) != Some(value),
-            None => changed_at(names::LAST_START)
-                .is_none_or(|started| changed_at(names::CONFIGURATION) > Some(started)),
+        let saved = saved(&directory);
+        let is_new = |setting: &Setting| match (saved.get(&setting.name), &setting.origin) {
+            (Some(value), _) => absolute(directory.join(value)).ok() != absolute(&setting.value).ok(),
+            // The settings of the node's own file are not saved.
+            (None, Origin::File(file) | Origin::NodeFile(file))
+                if file::is_same(file, &directory.join(names::CONFIGURATION)) =>
+            {
+                changed_at(names::LAST_START)
+                    .is_none_or(|started| changed_at(names::CONFIGURATION) > Some(started))
+            }
+            (None, _) => true,
         };
         let is_mistyped = |setting: &Setting| {
             let path = Path::new(&setting.value);
@@ -184,7 +190,7 @@ impl Settings {
 
     /// The values by their names, and the quoted names of those that come from files.
     fn to_save(&self, directory: &Path) -> (BTreeMap<&str, String>, Vec<String>) {
-        let whole = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.into());
+        let whole = |path: &Path| absolute(path).unwrap_or_else(|_| path.into());
         let (mut values, mut from_files) = (BTreeMap::new(), Vec::new());
         for Setting { name, value, origin } in &self.taken {
             // Every command reads the node's own file. The beacon nodes are saved to tell whose the saved headers are.
@@ -209,8 +215,10 @@ impl Settings {
             } else {
                 values.insert(name.as_str(), self.joined(name));
             }
-            from_files
-                .extend(matches!(origin, Origin::File(_) | Origin::CharonFile(_)).then(|| quoted(name)));
+            // A package passes its variables at every start, so one that is gone was removed on purpose.
+            let is_read_anew = matches!(origin, Origin::File(_) | Origin::CharonFile(_))
+                || (matches!(origin, Origin::Variable(_)) && !self.package_defaults.is_empty());
+            from_files.extend(is_read_anew.then(|| quoted(name)));
         }
         (values, from_files)
     }

@@ -304,6 +304,30 @@ fn a_beacon_node_in_a_file_drops_the_flags_of_the_last_start_with_a_warning() {
 }
 
 #[test]
+fn a_default_of_a_package_yields_to_what_was_typed_and_pins_nothing() {
+    let (place, data_dir) = directory(&[(names::KEYSTORES, "")]);
+    let package = place.path().join("package.toml");
+    let start = |text: &str, words: &[&str]| {
+        fs::write(&package, text).expect("written");
+        let (settings, error) =
+            resolved("up", &[&[&data_dir, "--config-file", &*package.to_string_lossy()], words].concat());
+        assert_eq!((error.as_str(), &settings.warnings), ("", &Vec::new()));
+        settings.save();
+        ["beacon-node-endpoints", "nickname"].map(|name| settings.text(name).unwrap_or("-")).join(" ")
+    };
+    let default = |url| format!("default-beacon-node-endpoints = \"{url}\"\n");
+    assert_eq!(start(&(default("http://a") + "nickname = \"anna\""), &[]), "http://a anna");
+    assert_eq!(start(&default("http://b"), &[]), "http://b -");
+    assert_eq!(
+        start(&default("http://b"), &["--beacon-node=http://typed", "--nickname=bob"]),
+        "http://typed bob"
+    );
+    for _ in 0..2 {
+        assert_eq!(start(&default("http://b"), &[]), "http://typed bob");
+    }
+}
+
+#[test]
 fn the_file_of_up_means_its_own_directory_and_stops_no_node() {
     let text = "# Made by `phalanx up`. `phalanx run --config-file` takes it too.\nlock-file = \".charon/cluster-lock.json\"\n\
                 private-key-file = \".charon/charon-enr-private-key\"\nvalidator-keys-dir = \".charon/validator_keys\"\n\

@@ -30,18 +30,43 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 
 #[test]
 fn the_settings_are_valid_with_the_commented_ones_too() {
-    let text =
-        file("packaging/debian/phalanx.toml").replace("\n#p2p", "\np2p").replace("\n#notify", "\nnotify");
+    let text = file("packaging/debian/phalanx.toml")
+        .replace("\n#p2p", "\np2p")
+        .replace("\n#notify", "\nnotify")
+        .replace("\n#beacon", "\nbeacon");
     let place = tempfile::tempdir().expect("a place");
     let settings = place.path().join("phalanx.toml");
     fs::write(&settings, &text).expect("written");
     let said = run(["config", "check", "--config-file", &settings.display().to_string()]).well();
-    let keys: Vec<&str> =
-        text.lines().filter_map(|line| line.split_once(" = ")).map(|(key, _)| key).collect();
+    let keys: Vec<&str> = text
+        .lines()
+        .filter_map(|line| line.split_once(" = "))
+        .map(|(key, _)| key.trim_start_matches("default-"))
+        .collect();
     assert!(keys.len() > 3, "{text}");
     for key in keys {
         assert!(said.stdout.contains(&format!("--{key} ")), "{key} in {}", said.stdout);
     }
+}
+
+#[test]
+fn the_images_defaults_hide_no_file_and_a_removed_variable_is_gone() {
+    let (place, beacon_node) =
+        (crate::program::node_directory(), crate::beacon_node::start(crate::beacon_node::HOODI));
+    let in_image = |words: &str| {
+        let mut command = crate::program::phalanx();
+        command.current_dir(place.path()).args(words.split(' '));
+        command.env("PHALANX_CONFIG_FILE", path("packaging/debian/phalanx.toml"));
+        command
+    };
+    let ports =
+        "--monitoring-address=127.0.0.1:0 --validator-api-address=127.0.0.1:0 --p2p-tcp-address=127.0.0.1:0";
+    let mut start = in_image(&format!("run --beacon-node={beacon_node} {ports}"));
+    crate::program::Running::start(start.env("PHALANX_NICKNAME", "anna")).wait_for("the node is running");
+    let shown = || crate::program::finish(&mut in_image("config check")).well().stdout;
+    assert!(shown().contains(&beacon_node) && !shown().contains("anna"), "{}", shown());
+    fs::write(place.path().join("charon.yaml"), "beacon-node-endpoints: http://a.example").expect("written");
+    assert!(shown().contains("http://a.example    from charon.yaml"), "{}", shown());
 }
 
 #[test]

@@ -253,6 +253,7 @@ fn a_wrong_setting_ends_with_the_code_that_no_service_restarts() {
         ("--no-validator-api", "nothing would sign"),
         ("--monitoring-address=127.0.0.1:7 --validator-api-address=:7", "has the port 7 too"),
         ("--validator-keys-dir=nowhere", "nowhere"),
+        ("--validator-keys-dir=. --validator-keys-password-file=no.txt", "no.txt"),
         ("--vc-tls-cert-file=no.crt --vc-tls-key-file=no.key", "no.crt"),
         ("--web3signer-url=https://127.0.0.1:1 --web3signer-ca-file=no.pem", "no.pem"),
         ("--web3signer-url=http://127.0.0.1:1 --web3signer-ca-file=cluster-lock.json", "https://"),

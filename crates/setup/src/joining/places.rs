@@ -14,7 +14,9 @@ const MAX_ADDRESSES: usize = 4;
 pub(super) fn of_this_node(key: &NodeKey, connection: &Connection) -> Member {
     let interfaces = || {
         let found = if_addrs::get_if_addrs().inspect_err(|error| tracing::debug!(%error, "no interfaces"));
-        found.unwrap_or_default().into_iter().map(|interface| interface.ip()).collect()
+        let shared =
+            found.unwrap_or_default().into_iter().filter(|interface| !is_local_bridge(&interface.name));
+        shared.map(|interface| interface.ip()).collect()
     };
     let addresses = addresses(connection, interfaces);
     let socket = addresses.iter().find_map(|address| address.parse().ok());
@@ -54,6 +56,16 @@ fn addresses(connection: &Connection, interfaces: impl Fn() -> Vec<IpAddr>) -> V
     once
 }
 
+/// Whether the interface leads only to this machine's containers or virtual machines. Other machines have the same address on theirs,
+/// and would find themselves there. A bridge that an operator has named, such as `br0` or `br-lan`, may be the way out.
+fn is_local_bridge(name: &str) -> bool {
+    let is_id = |id: &str| id.len() == 12 && id.bytes().all(|digit| digit.is_ascii_hexdigit());
+    ["docker", "podman", "cni", "flannel", "virbr", "lxcbr", "lxdbr", "incusbr"]
+        .iter()
+        .any(|begin| name.starts_with(begin))
+        || name.strip_prefix("br-").is_some_and(is_id)
+}
+
 fn is_known_elsewhere(ip: IpAddr) -> bool {
     match ip {
         IpAddr::V4(ip) => !ip.is_loopback() && !ip.is_link_local(),
@@ -75,6 +87,16 @@ mod tests {
         let machine =
             || ["127.0.0.1", "10.0.0.5", "fe80::1", "::1"].map(|ip| ip.parse().expect("an IP")).to_vec();
         addresses(&connection, machine).join(" ")
+    }
+
+    #[test]
+    fn only_the_bridges_of_container_engines_are_local() {
+        assert!(["docker0", "br-3f9a61c2e0b7", "podman1", "cni0", "virbr0"].into_iter().all(is_local_bridge));
+        assert!(
+            !["eth0", "enp3s0", "br0", "br-lan", "vmbr0", "wg0", "tailscale0"]
+                .into_iter()
+                .any(is_local_bridge)
+        );
     }
 
     #[test]
