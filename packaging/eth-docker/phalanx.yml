@@ -26,6 +26,7 @@ services:
       - ${HOST_IP:-}:${OBOL_P2P_PORT:-3610}:${OBOL_P2P_PORT:-3610}/tcp
     volumes:
       - phalanx_data:/var/lib/phalanx
+      - phalanx_passphrase:/var/lib/phalanx-passphrase
       - /etc/localtime:/etc/localtime:ro
     labels:
       logs.collect: "true"
@@ -44,6 +45,7 @@ services:
 volumes:
   # The key shares and the slashing ledger, which nobody can make again. `ethd terminate` passes over a name with an underscore.
   phalanx_data: {}
+  phalanx_passphrase: {}
 
 networks:
   default:
