@@ -90,6 +90,8 @@ pub enum Progress {
     Unconfirmed(Vec<OperatorName>),
     /// This node waits for the others until this time, in Unix seconds.
     Until(u64),
+    /// The others may be unable to reach the first operator's node, with what to do then.
+    Advice(String),
     /// The first operator's node does not answer.
     NoAnswer(String),
     /// The set-up has ended for all, and the others are being informed.

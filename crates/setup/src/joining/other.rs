@@ -526,9 +526,14 @@ impl Joining<'_> {
                 "the first operator's node ({places}) refuses the invitation. If you have a newer one, give it as an argument. \
                  Otherwise somebody else has used yours: tell the first operator"
             ),
+            // A node that has answered can be reached.
+            _ if self.was_answered => format!(
+                "the first operator's node does not answer ({places}). Does it run? This node keeps trying until {}",
+                utc_time(self.until)
+            ),
             _ => format!(
-                "the first operator's node does not answer ({places}). Does it run, and can its port be reached? This node \
-                 keeps trying until {}",
+                "the first operator's node does not answer ({places}). If it runs, {}. This node keeps trying until {}",
+                places::ways_out("ask that operator to forward its TCP port in the router"),
                 utc_time(self.until)
             ),
         };

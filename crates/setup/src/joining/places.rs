@@ -12,14 +12,10 @@ const MAX_ADDRESSES: usize = 4;
 
 /// This node, as it presents itself to the others.
 pub(super) fn of_this_node(key: &NodeKey, connection: &Connection) -> Member {
-    let interfaces = || {
-        let found = if_addrs::get_if_addrs().inspect_err(|error| tracing::debug!(%error, "no interfaces"));
-        let shared =
-            found.unwrap_or_default().into_iter().filter(|interface| !is_local_bridge(&interface.name));
-        shared.map(|interface| interface.ip()).collect()
-    };
-    let addresses = addresses(connection, interfaces);
-    let socket = addresses.iter().find_map(|address| address.parse().ok());
+    let addresses = addresses(connection, &interfaces());
+    // The record is signed for good, so a local address must not stand in for a host name.
+    let lasting = if connection.external.is_empty() { &addresses } else { &connection.external };
+    let socket = lasting.iter().find_map(|address| address.parse().ok());
     let (ip, port) = match socket {
         Some(SocketAddr::V4(socket)) => (Some(*socket.ip()), Some(socket.port())),
         _ => (None, None),
@@ -27,26 +23,72 @@ pub(super) fn of_this_node(key: &NodeKey, connection: &Connection) -> Member {
     Member { record: Enr::new(key, ip, port).to_string(), addresses, nickname: connection.nickname.clone() }
 }
 
-/// The addresses that the operator names. Otherwise those that are listened on, the public one first.
-fn addresses(connection: &Connection, interfaces: impl Fn() -> Vec<IpAddr>) -> Vec<String> {
-    let mut addresses = connection.external.clone();
-    if addresses.is_empty() {
-        let mut sockets = Vec::new();
-        for socket in &connection.listen {
-            if !socket.ip().is_unspecified() {
-                sockets.push(*socket);
-                continue;
-            }
-            let public = connection.public_ip.map(IpAddr::V4);
-            let others = interfaces().into_iter().filter(|ip| ip.is_ipv4() == socket.is_ipv4());
-            sockets.extend(public.into_iter().chain(others).map(|ip| SocketAddr::new(ip, socket.port())));
-        }
-        // An address of this machine alone is of use only if there is no other.
-        if sockets.iter().any(|socket| is_known_elsewhere(socket.ip())) {
-            sockets.retain(|socket| is_known_elsewhere(socket.ip()));
-        }
-        addresses.extend(sockets.iter().map(SocketAddr::to_string));
+/// What the first operator has to know if the invitations may lead nowhere. Nothing on this machine shows whether a port is forwarded.
+pub(super) fn advice(connection: &Connection) -> Option<String> {
+    advice_with(connection, &interfaces())
+}
+
+fn advice_with(connection: &Connection, interfaces: &[IpAddr]) -> Option<String> {
+    let own = listened(&Connection { public_ip: None, ..connection.clone() }, interfaces);
+    let port = own.iter().find(|socket| is_known_elsewhere(socket.ip()))?.port();
+    if !connection.relays.is_empty() || own.iter().any(|socket| is_public(socket.ip())) {
+        return None;
     }
+    let lacks_address = match lacks_public_address(connection) {
+        true => {
+            "Its public address is not known, so the invitations work only in this network. For operators elsewhere, run the command \
+                 again with --p2p-external-ip or --p2p-external-hostname, and send the new invitations. "
+        }
+        false => "",
+    };
+    Some(format!(
+        "This machine is behind a router. {lacks_address}If the others read that your node does not answer, {}",
+        ways_out(&format!("forward TCP port {port} to this machine in your router"))
+    ))
+}
+
+pub(super) fn lacks_public_address(connection: &Connection) -> bool {
+    connection.public_ip.is_none() && connection.external.is_empty()
+}
+
+/// The remedies when the first operator's node cannot be reached. `forward` is the first of them, in the words for the reader.
+pub(super) fn ways_out(forward: &str) -> String {
+    format!(
+        "{forward}; or let an operator with an open port begin the cluster; or begin it with a relay in --p2p-relays"
+    )
+}
+
+fn interfaces() -> Vec<IpAddr> {
+    let found = if_addrs::get_if_addrs().inspect_err(|error| tracing::debug!(%error, "no interfaces"));
+    let shared = found.unwrap_or_default().into_iter().filter(|interface| !is_local_bridge(&interface.name));
+    shared.map(|interface| interface.ip()).collect()
+}
+
+/// The addresses that are listened on, the public one first.
+fn listened(connection: &Connection, interfaces: &[IpAddr]) -> Vec<SocketAddr> {
+    let public = connection.public_ip.filter(|_| connection.external.is_empty()).map(IpAddr::V4);
+    let of_listener = |socket: &SocketAddr| {
+        let others = interfaces.iter().copied().filter(|ip| ip.is_ipv4() == socket.is_ipv4());
+        match socket.ip().is_unspecified() {
+            true => public.into_iter().chain(others).map(|ip| SocketAddr::new(ip, socket.port())).collect(),
+            false => vec![*socket],
+        }
+    };
+    connection.listen.iter().flat_map(of_listener).collect()
+}
+
+/// The addresses that the operator names, and then those that are listened on: many routers do not turn a housemate's connection to the
+/// public address back inside.
+fn addresses(connection: &Connection, interfaces: &[IpAddr]) -> Vec<String> {
+    let mut sockets = listened(connection, interfaces);
+    // An address of this machine alone is of use only if there is no other.
+    if !connection.external.is_empty() || sockets.iter().any(|socket| is_known_elsewhere(socket.ip())) {
+        sockets.retain(|socket| is_known_elsewhere(socket.ip()));
+    }
+    // Container engines hand out 172.16.0.0/12, where other operators would find their own containers.
+    let is_of_container = |socket: &SocketAddr| matches!(socket.ip(), IpAddr::V4(ip) if ip.is_private() && ip.octets()[0] == 172);
+    sockets.retain(|socket| connection.external.is_empty() || !is_of_container(socket));
+    let addresses = connection.external.iter().cloned().chain(sockets.iter().map(SocketAddr::to_string));
     let mut once: Vec<String> = Vec::new();
     for address in addresses {
         if !once.contains(&address) && once.len() < MAX_ADDRESSES {
@@ -64,6 +106,15 @@ fn is_local_bridge(name: &str) -> bool {
         .iter()
         .any(|begin| name.starts_with(begin))
         || name.strip_prefix("br-").is_some_and(is_id)
+}
+
+/// Whether the internet routes it. Providers that translate addresses use 100.64.0.0/10.
+pub(super) fn is_public(ip: IpAddr) -> bool {
+    let is_private = match ip {
+        IpAddr::V4(ip) => ip.is_private() || matches!(ip.octets(), [100, 64..128, ..]),
+        IpAddr::V6(ip) => ip.is_unique_local(),
+    };
+    is_known_elsewhere(ip) && !is_private && !ip.is_unspecified()
 }
 
 fn is_known_elsewhere(ip: IpAddr) -> bool {
@@ -85,8 +136,36 @@ mod tests {
             ..Connection::default()
         };
         let machine =
-            || ["127.0.0.1", "10.0.0.5", "fe80::1", "::1"].map(|ip| ip.parse().expect("an IP")).to_vec();
-        addresses(&connection, machine).join(" ")
+            ["127.0.0.1", "10.0.0.5", "172.18.0.2", "fe80::1", "::1"].map(|ip| ip.parse().expect("an IP"));
+        addresses(&connection, &machine).join(" ")
+    }
+
+    #[test]
+    fn only_a_first_operator_behind_a_router_is_advised() {
+        let advice = |listen: &str, interface: &str, change: fn(&mut Connection)| {
+            let mut connection =
+                Connection { listen: vec![listen.parse().expect("a socket")], ..Connection::default() };
+            change(&mut connection);
+            advice_with(&connection, &[interface.parse().expect("an IP")]).unwrap_or_default()
+        };
+        let known = advice("0.0.0.0:7", "192.168.1.5", |it| it.public_ip = Some([198, 51, 100, 7].into()));
+        assert!(
+            known.contains("forward TCP port 7")
+                && known.contains("--p2p-relays")
+                && !known.contains("external"),
+            "{known}"
+        );
+        assert!(advice("0.0.0.0:7", "100.64.1.2", |_| ()).contains("--p2p-external-ip"));
+        assert!(
+            !advice("0.0.0.0:7", "10.0.0.5", |it| it.external = vec!["a.example:7".into()])
+                .contains("external")
+        );
+        assert_eq!(advice("0.0.0.0:7", "198.51.100.7", |_| ()), "");
+        assert_eq!(advice("127.0.0.1:7", "10.0.0.5", |_| ()), "");
+        assert_eq!(
+            advice("0.0.0.0:7", "10.0.0.5", |it| it.relays = vec!["http://a".parse().expect("a relay")]),
+            ""
+        );
     }
 
     #[test]
@@ -101,11 +180,14 @@ mod tests {
 
     #[test]
     fn others_are_told_the_addresses_that_they_can_use() {
-        assert_eq!(told("0.0.0.0:3610", &[], None), "10.0.0.5:3610");
-        assert_eq!(told("0.0.0.0:3610", &[], Some([198, 51, 100, 7])), "198.51.100.7:3610 10.0.0.5:3610");
+        assert_eq!(told("0.0.0.0:3610", &[], None), "10.0.0.5:3610 172.18.0.2:3610");
+        assert_eq!(
+            told("0.0.0.0:3610", &[], Some([198, 51, 100, 7])),
+            "198.51.100.7:3610 10.0.0.5:3610 172.18.0.2:3610"
+        );
         assert_eq!(
             told("0.0.0.0:3610", &["node.example.org:1"], Some([198, 51, 100, 7])),
-            "node.example.org:1"
+            "node.example.org:1 10.0.0.5:3610"
         );
         assert_eq!(told("127.0.0.1:3610", &[], Some([198, 51, 100, 7])), "127.0.0.1:3610");
     }

@@ -110,7 +110,7 @@ impl Operator for Person {
                 eprintln!("this node waits until {}", utc_time(until));
                 Ok(())
             }
-            Progress::NoAnswer(why) => {
+            Progress::NoAnswer(why) | Progress::Advice(why) => {
                 eprintln!("{}", terminal::one_line(&why));
                 Ok(())
             }

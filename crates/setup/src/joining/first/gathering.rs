@@ -33,6 +33,9 @@ const LAST_ANSWER: Duration = Duration::from_millis(500);
 /// The time in which every node that runs has asked or connected at least once.
 const ROUND: Duration = Duration::from_secs(2);
 
+/// How long nobody may have got through before the operator of a node behind a router reads what could help.
+const SILENCE: Duration = Duration::from_secs(15);
+
 /// How often the times of the set-up are looked at.
 const TICK: Duration = Duration::from_millis(250);
 
@@ -64,6 +67,7 @@ impl First {
                 confirmed_by: None,
                 undecided: None,
                 farewell_ends: None,
+                advice: None,
                 first: self,
             };
             gathering.run(operator, &stop).await?;
@@ -113,6 +117,8 @@ struct Gathering<'a> {
     undecided: Option<(Error, Instant)>,
     /// When the node stops trying to tell the others that the set-up has ended.
     farewell_ends: Option<Instant>,
+    /// What to tell this operator, and when, unless a node gets through before.
+    advice: Option<(Instant, String)>,
 }
 
 impl Gathering<'_> {
@@ -123,6 +129,11 @@ impl Gathering<'_> {
             let (host, requests) = Host::start(self.first.network(self.connection, sender)?).await?;
             if !invitations.is_empty() && self.first.stopped().is_none() {
                 operator.tell(Progress::Invitations(std::mem::take(&mut invitations)));
+                // Invitations that lack the public address should not even be sent.
+                let patience =
+                    if places::lacks_public_address(self.connection) { Duration::ZERO } else { SILENCE };
+                self.advice =
+                    places::advice(self.connection).map(|advice| (Instant::now() + patience, advice));
             }
             let next = self.serve(operator, (requests, refused), stop).await;
             if !matches!(next, Ok(Next::Ceremony)) {
@@ -152,8 +163,14 @@ impl Gathering<'_> {
             if let Some(next) = next {
                 return Ok(next);
             }
+            if let Some((_, advice)) = self.advice.take_if(|(due, _)| *due <= Instant::now()) {
+                operator.tell(Progress::Advice(advice));
+            }
             tokio::select! {
-                Some(asked) = requests.recv() => self.answer(asked)?,
+                Some(asked) = requests.recv() => {
+                    self.advice = None;
+                    self.answer(asked)?;
+                }
                 Some(peer) = refused.recv() => self.note_confirmation(&peer),
                 is_accepted = decided(&mut self.deciding) => {
                     match is_accepted {
