@@ -54,6 +54,13 @@ impl Settings {
         {
             saved.retain(|name, _| !from_files.split(',').any(|listed| listed == name));
         }
+        // A service that uses `run` leaves the keystores to a validator client, also after a set-up by `up`.
+        if self.is_one_of(&["run"])
+            && !self.package_defaults.is_empty()
+            && file::read(path).is_ok_and(|text| text.contains(BY_UP))
+        {
+            saved.remove("validator-keys-dir");
+        }
         // Headers have access keys, which must not go to another beacon node.
         if self.get(ENDPOINTS).is_some()
             && saved.get(ENDPOINTS).map(String::as_str) != Some(&self.joined(ENDPOINTS))

@@ -325,6 +325,8 @@ fn a_default_of_a_package_yields_to_what_was_typed_and_pins_nothing() {
     for _ in 0..2 {
         assert_eq!(start(&default("http://b"), &[]), "http://typed bob");
     }
+    let (run, _) = resolved("run", &[&data_dir, "--config-file", &package.to_string_lossy()]);
+    assert_eq!((run.text("nickname"), run.text("validator-keys-dir")), (Some("bob"), None));
 }
 
 #[test]
