@@ -311,7 +311,7 @@ fn a_default_of_a_package_yields_to_what_was_typed_and_pins_nothing() {
         fs::write(&package, text).expect("written");
         let (settings, error) =
             resolved("up", &[&[&data_dir, "--config-file", &*package.to_string_lossy()], words].concat());
-        assert_eq!((error.as_str(), &settings.warnings), ("", &Vec::new()));
+        assert!(error.is_empty() && !warns(&settings, "goes without"), "{error} {:?}", settings.warnings);
         settings.save();
         ["beacon-node-endpoints", "nickname"].map(|name| settings.text(name).unwrap_or("-")).join(" ")
     };

@@ -88,7 +88,7 @@ fn the_validator_api_can_be_switched_off_if_something_else_signs() {
     let taken = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let mut command = run_in(place.path(), &beacon_node::start(HOODI));
     command.arg(format!("--validator-api-address={}", taken.local_addr().expect("it is bound")));
-    finish(command.arg("--no-validator-api")).refused(&["nothing would sign", "--validator-keys-dir"]);
+    finish(command.arg("--no-validator-api")).wrong(&["nothing would sign", "--validator-keys-dir"]);
 
     let mut running = Running::start(command.args(["--web3signer-url", &beacon_node::nowhere()]));
     running.wait_for("a remote signer cannot be used");
