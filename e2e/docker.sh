@@ -28,7 +28,7 @@ set_notify() {
 }
 protect_keystores() {
   echo "the passphrase of keystores in a test" >"$dir/$1/PASSPHRASE"
-  for words in validator-keys-password "keys encrypt" "compose restart"; do type_line "$1" "$(manual install.md "$words")"; done
+  for words in CREDENTIALS_DIRECTORY "node phalanx keys encrypt" "compose restart"; do type_line "$1" "$(manual install.md "$words")"; done
 }
 back_up() {
   local file
