@@ -156,11 +156,15 @@ impl Duties {
             if matches!(state.phase, Phase::AwaitingSelection) && now >= window.answer_by(*duty) {
                 state.phase = Phase::Idle;
             }
-            // Selection proofs are kept for two epochs. By now they have been reported, and no peer is sent them again.
-            let is_selection =
-                matches!(duty.kind, DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution);
-            if is_selection && now >= window.answer_by(*duty) {
-                state.signatures.keep_only_complete();
+            // Selection proofs are kept for two epochs, and attestations for one. By now no peer is sent them again. A node that has not
+            // decided still needs its peers' messages, to follow them.
+            match (duty.kind, &state.phase) {
+                _ if now < window.answer_by(*duty) => {}
+                (DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution, _) => {
+                    state.signatures.keep_only_complete();
+                }
+                (DutyKind::Attester, Phase::Decided(_)) => state.signatures.keep_only_signers(),
+                _ => {}
             }
             now < window.deadline(*duty)
         });

@@ -22,9 +22,8 @@ pub(crate) struct PartialSignatures {
     /// Whether a share's signature may be replaced. This is true only for proposer preferences, because a reorganisation changes the
     /// block on which they depend.
     may_change: bool,
-    /// Once a duty of selection proofs is over: the complete proofs, in the order of their seats. These seats have left `seats`, where
-    /// they took three times the memory.
-    proofs: Option<Box<[(Seat, SignatureBytes)]>>,
+    /// The seats that have left `seats`, where they took five times the memory, in their order. `None` until the duty is over.
+    settled: Option<Box<[Settled]>>,
 }
 
 /// For how many validators a share can sign the RANDAO reveal or the proposer preferences of one slot. Nodes sign these before the
@@ -57,6 +56,34 @@ struct Stored {
     /// The signing root and the message, shared by the shares that have signed the same. None if they are the complete signature's.
     message: Option<Arc<(Root, Signed)>>,
     signature: SignatureBytes,
+}
+
+/// What remains of a seat with a complete signature when its duty is over.
+#[derive(Debug)]
+struct Settled {
+    seat: Seat,
+    signature: SignatureBytes,
+    /// Of a published attestation: the root that each share has signed, in the order of the shares. Late shares still count as
+    /// participation. `None` for a selection proof.
+    signers: Option<Box<[(ShareIndex, Root)]>>,
+}
+
+impl Settled {
+    fn root_of(&self, share: ShareIndex) -> Option<Root> {
+        self.signers.iter().flatten().find(|(signer, _)| *signer == share).map(|(_, root)| *root)
+    }
+
+    fn add(&mut self, share: ShareIndex, root: Root) -> Added {
+        match (self.root_of(share), &mut self.signers) {
+            (Some(known), _) if known != root => Added::Conflicting,
+            (None, Some(signers)) => {
+                *signers = [signers, &[(share, root)][..]].concat().into();
+                signers.sort_unstable();
+                Added::New
+            }
+            _ => Added::Known,
+        }
+    }
 }
 
 /// A complete signature and what it is over.
@@ -101,7 +128,7 @@ impl PartialSignatures {
             _ => usize::MAX,
         };
         let may_change = duty.kind == DutyKind::ProposerPreferences;
-        PartialSignatures { seats: BTreeMap::new(), most_seats, may_change, proofs: None }
+        PartialSignatures { seats: BTreeMap::new(), most_seats, may_change, settled: None }
     }
 
     /// Stores a partial signature over the signing root.
@@ -110,8 +137,8 @@ impl PartialSignatures {
         if self.signs_for_too_many(&seat, partial.share) {
             return Added::OtherValidator;
         }
-        if self.proofs.is_some() && self.signature(&seat).is_some() {
-            return Added::Known;
+        if let (Some(place), Some(settled)) = (self.place_of(&seat), &mut self.settled) {
+            return settled[place].add(partial.share, root);
         }
         let gathered = self.seats.entry(seat).or_default();
         if gathered.culprits.contains(&partial.share) {
@@ -163,10 +190,36 @@ impl PartialSignatures {
     /// Keeps only the signature of each seat that has a complete one, and takes no more partial signatures for it. For selection proofs
     /// that have been reported, and are not sent again.
     pub(crate) fn keep_only_complete(&mut self) {
-        if self.proofs.is_none() {
-            self.proofs = Some(self.signatures().map(|(seat, signature)| (*seat, *signature)).collect());
-            self.seats.retain(|_, gathered| gathered.complete.is_none());
+        self.settle(|seat, gathered| {
+            Some(Settled { seat, signature: gathered.complete.as_ref()?.signature, signers: None })
+        });
+    }
+
+    /// Keeps of each published seat only its signature, and who has signed which root. For attestations that are not sent again.
+    pub(crate) fn keep_only_signers(&mut self) {
+        self.settle(|seat, gathered| {
+            let is_plain = gathered.is_published && gathered.culprits.is_empty();
+            let signature = gathered.complete.as_ref().filter(|_| is_plain)?.signature;
+            let signers = gathered.partials.iter().map(|stored| (stored.share, gathered.message(stored).0));
+            Some(Settled { seat, signature, signers: Some(signers.collect()) })
+        });
+    }
+
+    /// Replaces seats by what remains of them. Only the first call has an effect.
+    fn settle(&mut self, remains: impl Fn(Seat, &Gathered) -> Option<Settled>) {
+        if self.settled.is_none() {
+            let mut settled = Vec::with_capacity(self.seats.len());
+            self.seats.retain(|seat, gathered| remains(*seat, gathered).map(|it| settled.push(it)).is_none());
+            self.settled = Some(settled.into());
         }
+    }
+
+    fn place_of(&self, seat: &Seat) -> Option<usize> {
+        self.settled.as_ref()?.binary_search_by_key(seat, |settled| settled.seat).ok()
+    }
+
+    fn settled(&self, seat: &Seat) -> Option<&Settled> {
+        self.settled.as_ref()?.get(self.place_of(seat)?)
     }
 
     /// The beacon node took the complete signature of that seat.
@@ -178,6 +231,7 @@ impl PartialSignatures {
 
     pub(crate) fn is_published(&self, seat: &Seat) -> bool {
         self.seats.get(seat).is_some_and(|gathered| gathered.is_published)
+            || self.settled(seat).is_some_and(|settled| settled.signers.is_some())
     }
 
     /// Notes that the result of combining will never arrive, so that combining may be tried again.
@@ -213,20 +267,19 @@ impl PartialSignatures {
 
     /// The complete signature of the seat.
     pub(crate) fn signature(&self, seat: &Seat) -> Option<SignatureBytes> {
-        let proofs = self.proofs.as_deref().unwrap_or_default();
-        match proofs.binary_search_by_key(&seat, |(seat, _)| seat) {
-            Ok(place) => Some(proofs[place].1),
-            Err(_) => Some(self.seats.get(seat)?.complete.as_ref()?.signature),
+        match self.settled(seat) {
+            Some(settled) => Some(settled.signature),
+            None => Some(self.seats.get(seat)?.complete.as_ref()?.signature),
         }
     }
 
     /// All complete signatures.
     pub(crate) fn signatures(&self) -> impl Iterator<Item = (&Seat, &SignatureBytes)> {
-        let proofs = self.proofs.iter().flatten().map(|(seat, proof)| (seat, proof));
-        proofs.chain(self.all_complete().map(|(seat, complete)| (seat, &complete.signature)))
+        let settled = self.settled.iter().flatten().map(|settled| (&settled.seat, &settled.signature));
+        settled.chain(self.all_complete().map(|(seat, complete)| (seat, &complete.signature)))
     }
 
-    /// The complete signatures with their messages, for their publication. Selection proofs that are over are not among them.
+    /// The complete signatures with their messages, for their publication. Settled seats are not among them.
     pub(crate) fn all_complete(&self) -> impl Iterator<Item = (&Seat, &Complete)> {
         self.seats.iter().filter_map(|(seat, gathered)| Some((seat, gathered.complete.as_deref()?)))
     }
@@ -244,12 +297,9 @@ impl PartialSignatures {
 
     /// The shares that have signed for the seat.
     pub(crate) fn shares(&self, seat: &Seat) -> Vec<ShareIndex> {
-        self.seats
-            .get(seat)
-            .into_iter()
-            .flat_map(|gathered| &gathered.partials)
-            .map(|stored| stored.share)
-            .collect()
+        let signers = self.settled(seat).and_then(|settled| settled.signers.as_ref()).into_iter().flatten();
+        let stored = self.seats.get(seat).into_iter().flat_map(|gathered| &gathered.partials);
+        signers.map(|(share, _)| *share).chain(stored.map(|stored| stored.share)).collect()
     }
 
     /// How the share's signature over the root compares with the stored one.
@@ -260,6 +310,9 @@ impl PartialSignatures {
         root: Root,
         signature: &SignatureBytes,
     ) -> SignatureStatus {
+        if self.settled(seat).and_then(|settled| settled.root_of(share)).is_some_and(|known| known != root) {
+            return SignatureStatus::Otherwise;
+        }
         match self.seats.get(seat).and_then(|gathered| gathered.of(share)) {
             None => SignatureStatus::New,
             Some(stored) if stored == (root, *signature) => SignatureStatus::Known,

@@ -193,6 +193,13 @@ impl RollbackCheck {
         self.foreign.get(key).is_some_and(|foreign| foreign.conflicts_with(what))
     }
 
+    /// Rebuilds the watermarks. Maps that are built at once have full nodes, and take about half the memory of those that have grown.
+    pub(crate) fn compact(&mut self) {
+        for marks in self.seen.values_mut().chain([&mut self.sent]) {
+            *marks = std::mem::take(marks).into_iter().collect();
+        }
+    }
+
     /// What is to be kept for the next process.
     pub(crate) fn memory(&self, now: Time) -> PeerMemory {
         let linked = self.links.unbroken(now);

@@ -13,7 +13,7 @@ use super::causes::{
     HEAD_MISSED, INCLUDED_LATE, NOT_INCLUDED, NOT_OBSERVED, ORPHANED, SEVERAL, WRONG_TARGET,
 };
 use super::figures::{PaidDuty, Proposal, Totals};
-use super::journal::{Seen, SeenDuty};
+use super::journal::{Seen, SeenDuty, ShortKey};
 
 /// How many different losses of each kind an epoch keeps. They bound the size of the history in a bad year.
 const KEPT_LOSSES: [(PaidDuty, usize); 2] = [(PaidDuty::Attestation, 5), (PaidDuty::SyncMessage, 2)];
@@ -192,7 +192,7 @@ impl Clerk<'_> {
             .duties
             .iter()
             .filter(|(duty, _)| duty.kind == DutyKind::Attester && spec.epoch_of(duty.slot) == epoch);
-        let duties: BTreeMap<GroupKey, (Slot, &SeenDuty)> = duties
+        let duties: BTreeMap<ShortKey, (Slot, &SeenDuty)> = duties
             .flat_map(|(duty, seen)| seen.ended.iter().map(move |key| (*key, (duty.slot, &**seen))))
             .collect();
         let rates = payments.attestations.as_ref().map(|rewards| Rates::of(rewards, validators));
@@ -221,7 +221,7 @@ impl Clerk<'_> {
                 (true, false) => WRONG_TARGET,
                 (true, true) => HEAD_MISSED,
             };
-            let (slot, seen) = duties.get(&GroupKey(validator.pubkey)).copied().unzip();
+            let (slot, seen) = duties.get(&ShortKey::of(&GroupKey(validator.pubkey))).copied().unzip();
             let slot = slot.unwrap_or(spec.first_slot(epoch));
             self.enter(Entry { duty: PaidDuty::Attestation, validator, slot, seen, symptom, totals });
         }
@@ -301,7 +301,9 @@ impl Clerk<'_> {
         let is_absent = matches!(symptom, NOT_INCLUDED | ORPHANED);
         let (reason, absent) = match seen.and_then(|seen| seen.missed.get(&key)) {
             Some(miss) if is_absent => (miss.reason.code(), miss.absent.as_ref()),
-            None if is_absent && seen.is_none_or(|seen| !seen.ended.contains(&key)) => (NOT_OBSERVED, None),
+            None if is_absent && seen.is_none_or(|seen| !seen.ended.contains(&ShortKey::of(&key))) => {
+                (NOT_OBSERVED, None)
+            }
             _ => (symptom, None),
         };
         // If the duty was done although this node saw too few others for it, then this node was the one that was cut off.

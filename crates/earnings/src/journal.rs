@@ -1,6 +1,7 @@
 //! What this node has seen of the paid duties of the last epochs, kept until the chain tells what they earned.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use cluster::GroupKey;
@@ -35,7 +36,7 @@ pub(super) struct SeenDuty {
     /// This node and the peers that were connected when the duty began.
     pub(super) present: Option<BTreeSet<PeerIndex>>,
     /// The validators whose duty is over, once for each seat. A large cluster has a hundred thousand of these, so it is a plain list.
-    pub(super) ended: Vec<GroupKey>,
+    pub(super) ended: Vec<ShortKey>,
     /// Why some of them were missed.
     pub(super) missed: BTreeMap<GroupKey, Miss>,
     /// What the payloads of this node's own blocks pay, in Gwei.
@@ -43,6 +44,16 @@ pub(super) struct SeenDuty {
     pub(super) decided: Option<Hash>,
     /// The leader that has chosen the decided block.
     pub(crate) author: Option<PeerIndex>,
+}
+
+/// Stands for a validator's key, in a sixth of the memory. If two keys had the same, a loss could be given the other validator's cause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct ShortKey(u64);
+
+impl ShortKey {
+    pub(super) fn of(key: &GroupKey) -> ShortKey {
+        ShortKey(BuildHasherDefault::<DefaultHasher>::default().hash_one(key))
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -104,7 +115,7 @@ impl Journal {
                     let tells = reason.peers_could_sign() && !report.participants.is_empty();
                     Miss { reason, absent: tells.then(|| report.absent.clone()) }
                 });
-                seen.ended.push(report.key);
+                seen.ended.push(ShortKey::of(&report.key));
                 if let Some(miss) = miss {
                     // A validator may have several seats in the sync committee.
                     seen.missed.entry(report.key).or_insert(miss);

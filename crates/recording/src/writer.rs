@@ -8,9 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use cluster::GroupKey;
 use duty::beacon_nodes::BeaconRules;
-use duty::{ConsensusRules, Input, Time, ValidatorConfig};
+use duty::{ConsensusRules, Input, Time};
 use eth::Spec;
 use qbft::PeerIndex;
 use store::DataDirectory;
@@ -79,8 +78,6 @@ pub struct RecorderConfig {
     pub spec: Arc<Spec>,
     /// The cluster lock.
     pub lock: Arc<cluster::Lock>,
-    /// The validators with the fee recipients of the lock.
-    pub validators: BTreeMap<GroupKey, ValidatorConfig>,
     /// The nodes' public keys, by operator.
     pub peers: Vec<cluster::NodePublicKey>,
 }
@@ -289,7 +286,6 @@ impl Writer {
             began,
             spec,
             lock,
-            validators,
             peers,
             ..
         } = &self.config;
@@ -313,7 +309,7 @@ impl Writer {
             cluster: Some(Cluster {
                 peers: peers.iter().map(|peer| Bytes(peer.to_bytes().to_vec())).collect(),
                 threshold: lock.definition.threshold as usize,
-                validators: validators
+                validators: store::cluster_files::validators(lock)
                     .iter()
                     .map(|(key, validator)| (key.0, validator.fee_recipient))
                     .collect(),
@@ -397,6 +393,7 @@ pub(super) fn recordings(directory: &Path) -> io::Result<Vec<PathBuf>> {
 #[cfg(test)]
 pub(super) mod tests {
     use bls::ShareIndex;
+    use cluster::GroupKey;
     use duty::{Duty, DutyKind, Partial, PartialSet, Signed};
     use eth::{Epoch, PublicKeyBytes, SignatureBytes, Slot};
 

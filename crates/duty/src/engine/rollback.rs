@@ -208,6 +208,7 @@ impl Engine {
     pub(super) fn sweep_rollback_check(&mut self, out: &mut Vec<Output>) {
         self.report_duplicates(out);
         self.rollback.duplicates.sweep(self.now);
+        self.rollback.compact();
         out.push(Output::StoreWatermarks(self.memory()));
     }
 

@@ -137,6 +137,37 @@ fn a_duty_that_is_over_keeps_partial_signatures_only_where_no_complete_one_is() 
 }
 
 #[test]
+fn of_a_published_attestation_only_its_signers_remain() {
+    let mut signatures = signatures(DutyKind::Attester);
+    for validator in 1..=2 {
+        [1, 2, 4].into_iter().for_each(|number| _ = signatures.add(key(validator), ROOT, partial(number)));
+    }
+    let complete = SignatureBytes([9; 96]);
+    for (seat, _) in signatures.ready(3) {
+        signatures.combined(seat, Combination { signature: Some(complete), culprits: vec![] });
+    }
+    let (published, refused) = (Seat::from(key(1)), Seat::from(key(2)));
+    signatures.publish(&published);
+    signatures.keep_only_signers();
+    assert_eq!(signatures.len(), 3, "the signatures of the other seat stay");
+    assert_eq!([published, refused].map(|seat| signatures.is_published(&seat)), [true, false]);
+    assert_eq!([published, refused].map(|seat| signatures.signature(&seat)), [Some(complete); 2]);
+
+    let late = [(ROOT, 3), (ROOT, 3), (OTHER, 3), (ROOT, 1), (OTHER, 1)];
+    assert_eq!(
+        late.map(|(root, number)| signatures.add(key(1), root, partial(number))),
+        [Added::New, Added::Known, Added::Conflicting, Added::Known, Added::Conflicting]
+    );
+    assert_eq!(signatures.shares(&published), [1, 2, 3, 4].map(share));
+    assert!(signatures.ready(3).is_empty(), "it is not published again");
+    assert_eq!(
+        [ROOT, OTHER].map(|root| signatures.signature_status(&published, share(1), root, &complete)),
+        [SignatureStatus::New, SignatureStatus::Otherwise],
+        "no signature counts as verified, and no second root is signed"
+    );
+}
+
+#[test]
 fn what_was_given_up_is_combined_again() {
     let mut signatures = signatures(DutyKind::Attester);
     (1..=3).for_each(|number| _ = signatures.add(key(1), ROOT, partial(number)));

@@ -206,7 +206,6 @@ pub(super) fn recorder(
         began,
         spec: Arc::clone(spec),
         lock: Arc::clone(&membership.lock),
-        validators: membership.validators(),
         peers: operators(config, membership)?.into_iter().map(|operator| operator.public_key).collect(),
     })
 }

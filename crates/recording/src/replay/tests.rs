@@ -54,7 +54,6 @@ fn recorder_config(place: &Path, lock: Lock) -> RecorderConfig {
         beacon_nodes: Default::default(),
         began: Time(0),
         spec: spec(Preset::Minimal).into(),
-        validators: store::cluster_files::validators(&lock),
         lock: lock.into(),
         peers,
     }
