@@ -175,7 +175,19 @@ impl World {
         let end = Time(self.at(duty.slot.0, length_ms).0 + due_ns);
         let decided =
             self.when(node, |notice| matches!(notice, Notice::Decided { duty: of, .. } if *of == duty));
-        self.is_fast() && decided.is_some_and(|at| at <= end)
+        self.may_skip_rounds() && decided.is_some_and(|at| at <= end)
+    }
+
+    /// Whether a node is at times connected to no old peer. That is also so if the only old node is at one end of a flapping connection.
+    fn may_skip_rounds(&self) -> bool {
+        let is_old = |node: &usize| self.nodes[*node].engine.is_some() && !self.speaks_fast(*node);
+        let old: Vec<usize> = (0..self.nodes.len()).filter(is_old).collect();
+        match (&old[..], self.trouble) {
+            ([old], Some((Trouble::Flapping { .. }, node))) => {
+                [node, (node + 1) % self.settings.nodes].contains(old)
+            }
+            _ => old.is_empty(),
+        }
     }
 
     /// The latest round that may decide the duty. None if that depends on more than the leaders.

@@ -29,6 +29,14 @@ fn nodes_that_liars_excluded_count_as_faulty() {
     }
 }
 
+/// While its connection to the only old node is down, a node uses the fast protocol, and skips that node's round.
+#[test]
+fn a_mixed_cluster_may_skip_an_old_leader_whose_connection_flaps() {
+    let plan = Plan::new(1, 40).only(&[1405, 1406, 1407, 1408, 1409]);
+    assert!(matches!(plan.trouble, Some((Trouble::Flapping { .. }, _))), "{:?}", plan.trouble);
+    assert_eq!(run(&plan, false).violation, None);
+}
+
 #[test]
 fn all_invariants_hold_with_real_signatures() {
     let mut plan = planned(5, 20);
