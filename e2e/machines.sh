@@ -6,6 +6,11 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 
 [ "$(id -u)" = 0 ] || { echo "only root can make network namespaces" >&2; exit 2; }
 
+read -ra routers <<< "${ROUTERS:-}"
+for kind in "${routers[@]}"; do
+  [[ $kind =~ ^(forwarded|plain|strict)$ ]] || { echo "ROUTERS: $kind is none of: forwarded plain strict" >&2; exit 2; }
+done
+
 # A package is installed over this system's directories, where only this run sees it.
 if [ -n "${PACKAGE:-}" ]; then
   [ "${1:-}" = --in-own-mounts ] || exec unshare --mount --propagation private bash "$0" --in-own-mounts
@@ -59,29 +64,66 @@ else
   ip -n "$hub" address add 10.77.0.100/16 dev switch
 fi
 
-add_host() { # NAME ADDRESS
+add_namespace() { # NAME
   hosts+=("$1")
   ip netns add "$name-$1"
+  ip -n "$name-$1" link set lo up
+  mkdir -p "$dir/$1"
+}
+
+add_host() { # NAME ADDRESS
+  add_namespace "$1"
   # Connections that are still closing keep the namespace of an earlier run alive.
   ip -n "$hub" link delete "port$run-$1" 2>/dev/null || true
   ip -n "$hub" link add "port$run-$1" type veth peer name eth0 netns "$name-$1"
   ip -n "$hub" link set "port$run-$1" master switch up
-  for link in lo eth0; do ip -n "$name-$1" link set "$link" up; done
+  ip -n "$name-$1" link set eth0 up
   ip -n "$name-$1" address add "$2/16" dev eth0
-  mkdir -p "$dir/$1"
 }
 
 # With ROUND_TRIP_MS the machine is that far from the other machines, and sends them UPLINK_MBIT a second. Its beacon node is near.
 add_machine() { # NUMBER
-  add_host "$1" "10.77.$run.1$1"
+  local outer=$1 internet=10.77.$run
+  if [ ${#routers[@]} -eq 0 ]; then add_host "$1" "$internet.1$1"; else outer=router$1 internet=198.18.$run && add_home "$1"; fi
   [ -n "${ROUND_TRIP_MS:-}" ] || return 0
-  ip -n "$name-$1" tuntap add line mode tun
-  on "$1" python3 "$here/real/line.py" $((ROUND_TRIP_MS / 2)) &
-  ip -n "$name-$1" link set line up
-  ip -n "$name-$1" route add "10.77.$run.0/26" dev line src "10.77.$run.1$1"
-  tc -n "$name-$1" qdisc add dev line root tbf rate "${UPLINK_MBIT:-25}mbit" burst 16k latency 200ms
+  ip -n "$name-$outer" tuntap add line mode tun
+  on "$outer" python3 "$here/real/line.py" $((ROUND_TRIP_MS / 2)) &
+  ip -n "$name-$outer" link set line up
+  ip -n "$name-$outer" route add "$internet.0/26" dev line src "$internet.1$1"
+  tc -n "$name-$outer" qdisc add dev line root tbf rate "${UPLINK_MBIT:-25}mbit" burst 16k latency 200ms
   # Answers come in through another device than the questions took.
-  (on "$1" sysctl -q net.ipv4.conf.{all,eth0}.rp_filter=0)
+  (on "$outer" sysctl -q net.ipv4.conf.{all,eth0}.rp_filter=0)
+}
+
+# The machine is behind a router of the kind that ROUTERS names for it; routers/homes.sh describes the kinds. Phalanx treats private
+# addresses differently from public ones, so the routers talk to each other in 198.18.0.0/15.
+add_home() { # NUMBER
+  local router=$name-router$1 kind=${routers[$1 < ${#routers[@]} ? $1 : -1]} inside=192.168.$1 random='' forwarding=''
+  add_host "router$1" "10.77.$run.1$1"
+  add_namespace "$1"
+  ip -n "$router" address add "198.18.$run.1$1/24" dev eth0
+  ip -n "$router" link add name lan up type veth peer name eth0 netns "$name-$1"
+  ip -n "$router" address add "$inside.1/24" dev lan
+  ip -n "$name-$1" link set eth0 up
+  ip -n "$name-$1" address add "$inside.2/24" dev eth0
+  ip -n "$name-$1" route add default via "$inside.1"
+  (on "router$1" sysctl -q net.ipv4.ip_forward=1)
+  [ "$kind" != strict ] || random=fully-random
+  [ "$kind" != forwarded ] || forwarding="iifname eth0 meta l4proto { tcp, udp } th dport 3610 dnat to $inside.2;"
+  # The router's own packets are those that line.py has delayed, and they are translated already.
+  ip netns exec "$router" nft -f - <<NFT
+table ip router {
+  chain inward { type nat hook prerouting priority dstnat; $forwarding }
+  chain outward {
+    type nat hook postrouting priority srcnat
+    iifname lan ip daddr 198.18.0.0/15 snat to 198.18.$run.1$1 $random
+    iifname lan snat to 10.77.$run.1$1
+  }
+  chain delayed { type filter hook output priority raw; notrack; }
+  chain own { type filter hook input priority 0; drop; }
+  chain through { type filter hook forward priority 0; iifname eth0 ct state new ct status ! dnat drop; }
+}
+NFT
 }
 
 # Nobody can connect to the machine, as behind a router without an open port. It needs nft.
@@ -117,7 +159,7 @@ wait_for_validators() { wait_for_chain 40 "$1 active validators" ".validators.ac
 # Sets up a cluster on the machines 0 to 3, and pays its deposits. The script has the function `up MACHINE ARGUMENT…`.
 make_cluster() { # VALIDATORS
   up 0 --new "${network[@]}" --num-validators "$1" --withdrawal-addresses "$owner" --seats "$dir/sent" \
-    --beacon-node "$(beacon_nodes_of 0)"
+    --beacon-node "$(beacon_nodes_of 0)" ${routers:+--p2p-external-ip "198.18.$run.10"}
   for i in 1 2 3; do
     wait_for 60 "an invitation" test -s "$dir/sent/seat$i.txt"
     up "$i" --seat "$dir/sent/seat$i.txt" --beacon-node "$(beacon_nodes_of "$i")"
