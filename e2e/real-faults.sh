@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A cluster beside a solo validator client on the chain of real clients, while one part after the other fails. It compares their
+# A cluster beside a solo validator client on the chain of real clients, while their parts fail. It compares their
 # rewards, and shows what the nodes use over time. See README.md beside this file.
 #
 #   SLOT                            seconds a slot; an epoch has 8 (default: 8)
@@ -7,19 +7,25 @@
 #   SITES                           the beacon nodes of the four nodes (default: 0 1 2 1,2)
 #   ROUND_TRIP_MS, UPLINK_MBIT      the connections between the nodes (default: 80, 25)
 #   HEALTHY_MINUTES, FAULT_MINUTES  the two parts of real-faults.sh (default: 60, 120)
-#   FAULTS, SEED                    the faults to choose from, as in "kill:execution2 cut:node1 freeze:beacon1", and their order (default:
-#                                   all, 1)
+#   FAULTS, SEED                    the faults to choose from, as in "kill:execution2 cut:node1 cut:beacon1+freeze:node1", and their order.
+#                                   Faults that a + joins overlap (default: all single faults, 1)
+#   OVERLAP                         if set, FAULTS and SITES default to pairs of faults that leave three nodes with a working beacon node.
+#                                   The first fault of each pair is a beacon node without gossip
 #   DIR                             where files and logs go and stay (default: a temporary directory)
 #   CHAIN                           the DIR of a running real-chain.sh. Runs that share a chain feel each other's faults. With the DIR of an
 #                                   earlier run, its cluster goes on (default: a chain of its own)
 [ -n "${CHAIN:-}" ] || : "${GETH:?set it to the program geth}"
+if [ -n "${OVERLAP:-}" ]; then
+  : "${SITES:=0 1 2,0 1,0}" "${FAULTS:=$(echo cut:beacon1+{kill,freeze,cut}:{node1,execution2} \
+    cut:beacon2+{{freeze,cut}:node0,{kill,freeze,cut}:{node1,node3,execution1}})}"
+fi
 # shellcheck source=machines.sh
 . "$(dirname "$0")/machines.sh"
 
 validators=${VALIDATORS:-$solo} healthy=${HEALTHY_MINUTES:-60} faulty=${FAULT_MINUTES:-120}
 # Node 0 is never killed, so that one process shows the whole run. Site 0 has the solo validators, and never fails.
 read -ra faults <<< "${FAULTS:-$(echo {freeze,cut}:node0 {kill,freeze,cut}:{node1,node2,node3,beacon1,beacon2,execution1,execution2})}"
-for fault in "${faults[@]}"; do
+for fault in $(tr + ' ' <<< "${faults[*]}"); do
   [[ $fault =~ ^(kill|freeze|cut):(node[0-3]|beacon[12]|execution[12])$ ]] || { echo "FAULTS: $fault is unknown" >&2; exit 2; }
 done
 RANDOM=${SEED:-1}
@@ -35,40 +41,61 @@ until_time() { # a signal ends a wait, but not a sleep
   sleep $((left > 0 ? left : 0)) & wait $!
 }
 
+# Sets `action`, `kind`, `number`, and the part's `pid` and `namespace`.
+read_fault() { # ACTION:KINDNUMBER
+  local part=${1#*:}
+  action=${1%:*} kind=${part%?} number=${part: -1}
+  if [ "$kind" = node ]; then
+    pid=$(cat "$dir/$number/node.pid") namespace=$name-$number
+  else
+    pid=$(cat "$chain_dir/site$number/$kind.pid") namespace=$sites-site$number
+  fi
+}
+
 # A beacon node that is cut off loses its peers and still answers. An execution client loses its beacon node.
-cut_off() { # KIND NUMBER
-  local namespace=$sites-site$2 packets
-  case $1 in
-    node) namespace=$name-$2 packets='meta iifname != "lo"' ;;
+cut_off() {
+  local packets
+  case $kind in
+    node) packets='meta iifname != "lo"' ;;
     beacon) packets="ip saddr { $(IFS=,; echo "${site[*]}") } meta iifname != \"lo\"" ;;
     execution) packets='tcp dport 8551' ;;
   esac
-  ip netns exec "$namespace" nft "table inet cut { chain input { type filter hook input priority 0; $packets drop; }; }"
-  echo "$namespace"
+  ip netns exec "$namespace" nft "table inet cut_$kind { chain input { type filter hook input priority 0; $packets drop; }; }"
 }
 
-# The part is down for one to two epochs. The fault counts until it works again.
-play() { # ACTION:KINDNUMBER
-  local action=${1%:*} part=${1#*:} kind number pid namespace began
-  kind=${part%?} number=${part: -1} began=$(date +%s)
-  if [ "$kind" = node ]; then pid=$(cat "$dir/$number/node.pid"); else pid=$(cat "$chain_dir/site$number/$kind.pid"); fi
-  echo "slot $(present_slot): $action $part"
-  case $action in
-    kill) kill -KILL "$pid" ;;
-    freeze) kill -STOP "$pid" ;;
-    cut) namespace=$(cut_off "$kind" "$number") ;;
-  esac
-  until_time $((began + epoch + RANDOM % epoch))
-  case $action in
-    kill) "start_$kind" "$number" ;;
-    freeze) kill -CONT "$pid" ;;
-    cut) ip netns exec "$namespace" nft delete table inet cut ;;
-  esac
-  # After a silence both kinds of beacon node may connect again and pass no gossip. The next fault would then be a second one.
-  [ "$kind" != beacon ] || [ "$action" = kill ] || restart_beacon "$number"
-  [ "$kind" = node ] || wait_for $((10 * epoch)) "site $number working again" site_works "$number"
+# Each further fault begins within half an epoch. Then all parts stay down for one to two epochs. The faults count until all parts work
+# again.
+play() { # FAULT…
+  local fault action kind number pid namespace began parts=()
+  began=$(date +%s)
+  for fault; do
+    [ "$fault" = "$1" ] || until_time $(($(date +%s) + RANDOM % (epoch / 2)))
+    read_fault "$fault"
+    echo "slot $(present_slot): $action $kind$number"
+    parts+=("$action $kind $number")
+    case $action in
+      kill) kill -KILL "$pid" ;;
+      freeze) kill -STOP "$pid" ;;
+      cut) cut_off ;;
+    esac
+  done
+  until_time $(($(date +%s) + epoch + RANDOM % epoch))
+  for fault; do
+    read_fault "$fault"
+    case $action in
+      kill) "start_$kind" "$number" ;;
+      freeze) kill -CONT "$pid" ;;
+      cut) ip netns exec "$namespace" nft delete table inet "cut_$kind" ;;
+    esac
+    # After a silence both kinds of beacon node may connect again and pass no gossip. The next fault would then be a further one.
+    [ "$kind" != beacon ] || [ "$action" = kill ] || restart_beacon "$number"
+  done
+  for fault; do
+    read_fault "$fault"
+    [ "$kind" = node ] || wait_for $((10 * epoch)) "site $number working again" site_works "$number"
+  done
   wait_for_able_nodes 0
-  echo "$began $(date +%s) $action $kind $number" >>"$dir/faults"
+  echo "$began $(date +%s) ${parts[*]}" >>"$dir/faults"
 }
 
 for i in 0 1 2 3; do add_machine "$i"; done
@@ -95,7 +122,8 @@ while [ "$(date +%s)" -lt $((end - 3 * epoch)) ]; do
   # Each fault comes once, in random order, before any comes again.
   [ ${#left[@]} -gt 0 ] || left=("${faults[@]}")
   chosen=$((RANDOM % ${#left[@]}))
-  play "${left[chosen]}"
+  IFS=+ read -ra together <<< "${left[chosen]}"
+  play "${together[@]}"
   left=("${left[@]:0:chosen}" "${left[@]:chosen+1}")
   until_time $((genesis + ($(present_slot) / epoch_slots + 2) * epoch + slot + RANDOM % (epoch / 2)))
 done

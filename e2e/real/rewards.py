@@ -3,7 +3,7 @@
     rewards.py URL EPOCHS_FILE OWNER SOLO_VALIDATORS FIRST-LAST FAULTS_FILE LOG…
 
 The figure is what a validator earns if it gets its fair share of duties. A block counts with the mean reward of all blocks, since
-what it can include is luck; the column "in a block" shows the true rewards. The exit code is 1 below the goal.
+what it can include is luck; the column "in a block" shows the true rewards. The exit code is 1 below a goal.
 """
 
 import re
@@ -15,7 +15,7 @@ from typing import Any
 from api import Beacon
 from judge import duties, epochs_in, validators_of
 
-GOAL = 99.9
+GOALS = {"healthy": 99.9, "one part down": 99.9, "two parts down": 99.5}
 
 
 def tally(epochs: list[Any], validators: set[int]) -> Counter[str]:
@@ -60,10 +60,11 @@ def main() -> None:
     ours, solo = set(validators_of(beacon, owner)), set(range(int(solo_count)))
 
     # A fault in the first slot of an epoch can cost the last attestations of the epoch before.
-    fault_of: dict[int, tuple[str, str, str]] = {}
-    for began, ended, action, kind, number in map(str.split, Path(faults_file).read_text().splitlines()):
+    # Each part that is down has three words: the action, the kind of part and its number.
+    fault_of: dict[int, list[str]] = {}
+    for began, ended, *words in map(str.split, Path(faults_file).read_text().splitlines()):
         for slot in range(beacon.slot_at(int(began)) - 1, beacon.slot_at(int(ended)) + 1):
-            fault_of[slot // beacon.epoch_slots] = (action, kind, number)
+            fault_of[slot // beacon.epoch_slots] = words
     # Another run on this chain can overload the machine with blobs, or leave a slot empty. That hurts both groups by chance.
     troubles = [*map(int, Path(epochs_file).with_name("blob-slots").read_text().split())]
     empty = [slot for epoch in epochs for slot in epoch["slots"] if slot["reward"] is None]
@@ -73,7 +74,9 @@ def main() -> None:
     disturbed -= {slot["slot"] // beacon.epoch_slots for slot in empty if slot["proposer"] in ours}
     plain = [epoch for epoch in epochs if epoch["epoch"] not in disturbed]
     phases = {"healthy": [epoch for epoch in plain if epoch["epoch"] not in fault_of]}
-    phases["one part down"] = down = [epoch for epoch in plain if epoch["epoch"] in fault_of]
+    down = [epoch for epoch in plain if epoch["epoch"] in fault_of]
+    phases["one part down"] = [epoch for epoch in down if len(fault_of[epoch["epoch"]]) == 3]
+    phases["two parts down"] = [epoch for epoch in down if len(fault_of[epoch["epoch"]]) > 3]
     for word in ("node", "beacon", "execution", "kill", "freeze", "cut"):
         phases[f"  {word}"] = [epoch for epoch in down if word in fault_of[epoch["epoch"]]]
     phases["disturbed by a run"] = [epoch for epoch in epochs if epoch["epoch"] in disturbed]
@@ -101,7 +104,7 @@ def main() -> None:
             reasons = Counter(reason for line in lines for reason in re.findall(r'reason="?(\w+)', line))
             fault = " ".join(fault_of.get(epoch["epoch"], ["disturbed" if epoch["epoch"] in disturbed else "healthy"]))
             print(f"missed: {count} x {kind} {when} ({fault}); the nodes said: {dict(reasons) or 'nothing'}")
-    sys.exit(any(figures.get(name, GOAL) < GOAL for name in ("healthy", "one part down")))
+    sys.exit(any(figures.get(name, goal) < goal for name, goal in GOALS.items()))
 
 
 main()
