@@ -198,6 +198,8 @@ mod tests {
     use eth::{CommitteeIndex, Fork, Genesis, Preset, Root, Slot, Spec, Version};
 
     use super::*;
+    use crate::permit::PermitStatus;
+    use crate::{Combination, Partial, Signed};
 
     const SLOT_NS: i64 = 12_000_000_000;
 
@@ -248,6 +250,29 @@ mod tests {
         assert_eq!(awaits(4 * SLOT_NS), Some(false));
         let end = window.deadline(aggregating).0;
         assert_eq!((awaits(end - 1), awaits(end)), (Some(false), None));
+    }
+
+    #[test]
+    fn partial_signatures_of_an_attestation_stay_while_they_may_be_sent_again_or_followed() {
+        let (mut duties, window) = (Duties::default(), window());
+        let (key, share) =
+            (GroupKey(eth::PublicKeyBytes([1; 48])), bls::ShareIndex::new(1).expect("not zero"));
+        let signature = eth::SignatureBytes([2; 96]);
+        let signed =
+            Signed::Attestation { data: Default::default(), validator: None, committee: CommitteeIndex(0) };
+        for slot in 0..3 {
+            let signatures = &mut duties.state(duty(slot)).signatures;
+            signatures.add(key, Root::ZERO, Partial { share, signed: signed.clone(), signature });
+            let (seat, _) = signatures.ready(1).remove(0);
+            signatures.combined(seat, Combination { signature: Some(signature), culprits: Vec::new() });
+            signatures.publish(&seat);
+        }
+        for slot in 1..3 {
+            duties.state(duty(slot)).phase = Phase::Decided(PermitStatus::NotAsked);
+        }
+        duties.sweep(Time(3 * SLOT_NS), &window);
+        let kept = [0, 1, 2].map(|slot| duties.state(duty(slot)).signatures.len());
+        assert_eq!(kept, [1, 0, 1], "undecided, over, and of the previous slot");
     }
 
     #[test]
