@@ -10,6 +10,7 @@ read -ra routers <<< "${ROUTERS:-}"
 for kind in "${routers[@]}"; do
   [[ $kind =~ ^(forwarded|plain|strict)$ ]] || { echo "ROUTERS: $kind is none of: forwarded plain strict" >&2; exit 2; }
 done
+[ "${routers[0]:-forwarded}" = forwarded ] || { echo "ROUTERS: the first operator invites the others, so begin with forwarded" >&2; exit 2; }
 
 # A package is installed over this system's directories, where only this run sees it.
 if [ -n "${PACKAGE:-}" ]; then

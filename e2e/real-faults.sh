@@ -8,7 +8,7 @@
 #   ROUND_TRIP_MS, UPLINK_MBIT      the connections between the nodes (default: 80, 25)
 #   HEALTHY_MINUTES, FAULT_MINUTES  the two parts of real-faults.sh (default: 60, 120)
 #   FAULTS, SEED                    the faults to choose from, as in "kill:execution2 cut:node1 cut:beacon1+freeze:node1", and their order.
-#                                   Faults that a + joins overlap (default: all single faults, 1)
+#                                   Two faults that a + joins overlap (default: all single faults, 1)
 #   OVERLAP                         if set, FAULTS and SITES default to pairs of faults that leave three nodes with a working beacon node.
 #                                   The first fault of each pair is a beacon node without gossip
 #   DIR                             where files and logs go and stay (default: a temporary directory)
@@ -25,8 +25,10 @@ fi
 validators=${VALIDATORS:-$solo} healthy=${HEALTHY_MINUTES:-60} faulty=${FAULT_MINUTES:-120}
 # Node 0 is never killed, so that one process shows the whole run. Site 0 has the solo validators, and never fails.
 read -ra faults <<< "${FAULTS:-$(echo {freeze,cut}:node0 {kill,freeze,cut}:{node1,node2,node3,beacon1,beacon2,execution1,execution2})}"
-for fault in $(tr + ' ' <<< "${faults[*]}"); do
-  [[ $fault =~ ^(kill|freeze|cut):(node[0-3]|beacon[12]|execution[12])$ ]] || { echo "FAULTS: $fault is unknown" >&2; exit 2; }
+single='(kill|freeze|cut):(node[0-3]|beacon[12]|execution[12])'
+for fault in "${faults[@]}"; do
+  [[ $fault =~ ^$single(\+$single)?$ ]] || { echo "FAULTS: $fault is unknown" >&2; exit 2; }
+  [ "${BASH_REMATCH[2]}" != "${BASH_REMATCH[5]}" ] || { echo "FAULTS: $fault names one part twice" >&2; exit 2; }
 done
 RANDOM=${SEED:-1}
 
