@@ -102,7 +102,8 @@ step_replacement() {
   add_machine 4
   echo "beacon-node-endpoints = \"$(beacon_nodes_of 4)\"" >"$dir/4/fleet.toml"
   type_in 1 fleet suggest replace-operator 3 "$dir/4/invitations.txt"
-  number=$({ look 4 fleet join invitations.txt 2>/dev/null || true; } | number_in - | tr ' ' -)
+  # The number of all clusters has a line of its own, after that of each cluster.
+  number=$({ look 4 fleet join invitations.txt 2>/dev/null || true; } | grep '^[ 0-9]*$' | number_in - | tr ' ' -)
   type_in 4 fleet join invitations.txt --number "$number" &
   joining=$!
   for i in 0 1 2; do
