@@ -119,10 +119,11 @@ impl Fault {
         let Fault { error, calls, at, extent } = self;
         let plus = if *extent == Extent::Once { "" } else { "+" };
         let inject = format!("{calls}:error={error}:when={at}{plus}");
-        let slot = cluster.next_slot();
-        cluster.until(slot, EARLY).await;
+        cluster.until(cluster.next_slot(), EARLY).await;
         let before = Image::of(cluster.ledger())?;
         let tracer = attach(cluster, Some(inject), scratch).await?;
+        // On a busy machine the slot may have begun before the fault, and a signature may rightly have left in it.
+        let slot = cluster.next_slot();
         cluster.until(Slot(slot.0 + 1), EARLY).await;
         cluster.read_new()?;
         let mut wrong = Vec::new();

@@ -12,12 +12,9 @@ use eth::Slot;
 
 use crate::checks;
 use crate::cluster::Cluster;
-use crate::faults::without_ledger;
+use crate::faults::{EARLY, without_ledger};
 use crate::report::Report;
 use devnet::Error;
-
-/// The disk changes this long before a slot.
-const EARLY: Duration = Duration::from_millis(150);
 
 /// Slots without space.
 const FULL_SLOTS: u64 = 2;
@@ -89,9 +86,10 @@ async fn full(
     // A node that has just started may miss its first slot, whatever its disk does.
     let started = cluster.next_slot();
     let mut wrong: Vec<String> = checks::attests(cluster, started, report).await?.into_iter().collect();
-    let slot = cluster.next_slot();
-    cluster.until(slot, EARLY).await;
+    cluster.until(cluster.next_slot(), EARLY).await;
     let filler = disk.fill();
+    // On a busy machine the slot may have begun before the disk was full.
+    let slot = cluster.next_slot();
     cluster.until(Slot(slot.0 + FULL_SLOTS), EARLY).await;
     cluster.read_new()?;
     wrong.extend(checks::in_ledger(cluster, scratch)?);
@@ -139,9 +137,9 @@ async fn turned_read_only(
     report: &mut Report,
     progress: &mut impl FnMut(&str),
 ) -> Result<(), Error> {
-    let slot = cluster.next_slot();
-    cluster.until(slot, EARLY).await;
+    cluster.until(cluster.next_slot(), EARLY).await;
     disk.remount("abort").map_err(Error::Tracing)?;
+    let slot = cluster.next_slot();
     cluster.until(Slot(slot.0 + DEAD_SLOTS), EARLY).await;
     cluster.read_new()?;
     let mut wrong = checks::in_ledger(cluster, scratch)?;

@@ -205,7 +205,8 @@ impl Tracers {
         // Any thread may do this, so the filter is by file.
         let writer = |files| Watch { id: threads.process, whole_process: true, files, inject: None };
         let watch = match role {
-            ThreadRole::Network => alone(threads.network),
+            // The runtime's worker moves to another thread whenever a task blocks, so all threads are watched.
+            ThreadRole::Network => writer(Vec::new()),
             ThreadRole::Ledger | ThreadRole::Upkeep => alone(threads.ledger),
             ThreadRole::Recorder => writer(cluster.recording().into_iter().collect()),
             ThreadRole::Watermarks => writer(
@@ -213,12 +214,10 @@ impl Tracers {
             ),
         };
         let watch = Watch { inject: inject.map(str::to_owned), ..watch };
-        let ledger = match role {
-            ThreadRole::Network => {
-                Some(Tracer::attach(&alone(threads.ledger), scratch.join("ledger.strace")).await?)
-            }
-            // Only one `strace` can attach to a thread, and a filter by file needs all threads.
-            ThreadRole::Ledger | ThreadRole::Upkeep | ThreadRole::Recorder | ThreadRole::Watermarks => None,
+        // Only one `strace` can attach to a thread.
+        let ledger = match role == ThreadRole::Network && threads.is_confined {
+            true => Some(Tracer::attach(&alone(threads.ledger), scratch.join("ledger.strace")).await?),
+            false => None,
         };
         Ok(Tracers { role: Tracer::attach(&watch, scratch.join("lane.strace")).await?, ledger })
     }

@@ -4,13 +4,13 @@ use std::path::PathBuf;
 
 use devnet::Error;
 
-/// Threads of a node with one worker.
+/// Threads of a node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Threads {
     /// The main thread of the process with the engine, whose id is that of the process.
     pub(crate) process: u32,
-    /// The engine and the sockets.
-    pub(crate) network: u32,
+    /// Whether that is another process than the keeper's.
+    pub(crate) is_confined: bool,
     /// The ledger, in the keeper's process.
     pub(crate) ledger: u32,
 }
@@ -23,12 +23,7 @@ impl Threads {
     pub(crate) fn of(keeper: u32) -> Result<Threads, Error> {
         // A node that is not confined runs in its keeper's process.
         let process = telemetry::usage::with_children(keeper).pop().unwrap_or(keeper);
-        // The first thread of that name is the worker; the others do blocking work.
-        Ok(Threads {
-            process,
-            network: Threads::find(process, "tokio-")?,
-            ledger: Threads::find(keeper, "ledger")?,
-        })
+        Ok(Threads { process, is_confined: process != keeper, ledger: Threads::find(keeper, "ledger")? })
     }
 
     fn find(process: u32, wanted: &str) -> Result<u32, Error> {
