@@ -51,6 +51,8 @@ pub struct Life {
     passed_brake: StoredBrake,
     /// Whether the engine has been told that peers contradict the key shares.
     is_stopped: bool,
+    /// The peers that the engine has been told to doubt.
+    doubted: BTreeSet<PeerIndex>,
 }
 
 /// The slot in which a node restarts, while the others run.
@@ -78,6 +80,7 @@ impl Life {
             replaced_since: None,
             passed_brake: StoredBrake::default(),
             is_stopped: false,
+            doubted: BTreeSet::new(),
         }
     }
 
@@ -88,6 +91,7 @@ impl Life {
         self.keep_brake(facts, &mut step);
         self.compare_locks(facts, &mut step);
         self.judge_shares(facts, &mut step);
+        self.doubt_peers(facts, &mut step);
         self.judge_restored_shares(facts, &mut step);
         self.note_replacement(facts, &mut step);
         self.keep_parcels(facts, &mut step);
@@ -192,6 +196,21 @@ impl Life {
         if must_stop != self.is_stopped {
             self.is_stopped = must_stop;
             step.actions.push(Action::PassContradiction(must_stop));
+        }
+    }
+
+    /// A backup from before a ceremony lacks the promise to stop. The peers of that ceremony attest until the promised epoch, which must
+    /// not end the restored node's wait. Neither may a peer that has not said yet whether it has promised.
+    fn doubt_peers(&mut self, facts: &Facts<'_>, step: &mut Step) {
+        let mut doubted = BTreeSet::new();
+        if self.is_restored && facts.disk.promised.is_none() {
+            let peers = facts.operators.iter().filter(|(peer, _)| **peer != self.me);
+            let may_know_end = peers.filter(|(_, operator)| operator.has_promised || operator.lock.is_none());
+            doubted.extend(may_know_end.map(|(peer, _)| *peer));
+        }
+        if doubted != self.doubted {
+            self.doubted = doubted.clone();
+            step.actions.push(Action::PassDoubtedPeers(doubted));
         }
     }
 

@@ -7,7 +7,8 @@
 //!
 //! A node that was restored from a backup runs the check too. New key shares may have replaced its own, and the backup lacks the
 //! promise to stop. Peers with such expired shares can sign without lying, so here it takes a threshold of them, and their signatures
-//! are verified. Then these shares sign for the validators without this node, and it adds no risk.
+//! are verified. Then these shares sign for the validators without this node, and it adds no risk. A peer that has promised to stop does
+//! not count, because this node would go on signing after that peer's last epoch.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,6 +46,8 @@ pub struct DoppelgangerCheck {
     sampled: BTreeMap<PeerIndex, Slot>,
     /// For each peer, the latest epoch in which it has signed with its share of this node's lock.
     verified: BTreeMap<PeerIndex, Epoch>,
+    /// The peers whose signatures do not end the wait of a restored node.
+    doubted: BTreeSet<PeerIndex>,
 }
 
 /// Why the doppelganger check has ended.
@@ -70,6 +73,7 @@ impl DoppelgangerCheck {
             is_restored: false,
             sampled: BTreeMap::new(),
             verified: BTreeMap::new(),
+            doubted: BTreeSet::new(),
         })
     }
 
@@ -114,7 +118,13 @@ impl DoppelgangerCheck {
     /// Notes that the peer has signed an attestation with its share of this node's lock. True if the check is over.
     pub fn note_verified_peer(&mut self, peer: PeerIndex, epoch: Epoch, threshold: usize) -> bool {
         self.verified.insert(peer, epoch);
-        self.verified.values().filter(|signed| **signed == epoch).count() >= threshold
+        let signers = self.verified.iter().filter(|(_, signed)| **signed == epoch);
+        signers.filter(|(peer, _)| !self.doubted.contains(peer)).count() >= threshold
+    }
+
+    /// Replaces the peers that may know of an end of the key shares which this node lacks.
+    pub fn doubt_peers(&mut self, peers: BTreeSet<PeerIndex>) {
+        self.doubted = peers;
     }
 
     /// The reason given for what the check holds back: the same as for attestations.

@@ -272,6 +272,7 @@ impl Engine {
             Input::Slashed(slashed) => self.slashings_seen(slashed, out),
             Input::Brake(stored) => self.brake_read(stored, out),
             Input::SharesContradicted(are_contradicted) => self.note_contradiction(are_contradicted, out),
+            Input::DoubtedPeers(peers) => self.doubt_peers(peers),
             Input::Resolved(duties) => self.resolved(duties, out),
             // The epoch's duties are requested again in the next slot.
             Input::ResolveFailed(_) => {}

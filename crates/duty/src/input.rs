@@ -37,7 +37,8 @@ pub enum Input {
     Brake(BrakeRecord),
     /// Whether more peers than may lie show that the node's key shares are replaced. Meanwhile it signs no attestation and no block.
     SharesContradicted(bool),
-
+    /// The peers that may know of an end of the key shares which this restored node lacks. Their attestations do not end its wait.
+    DoubtedPeers(BTreeSet<PeerIndex>),
     /// All validators of the cluster that the beacon nodes show as recently slashed, whenever that changes.
     Slashed(BTreeSet<ValidatorIndex>),
     /// The duties of an epoch, as the beacon node reports them.

@@ -61,6 +61,7 @@ impl Line {
                 Line::Brake { slashed: stored.slashed.clone(), acknowledged: stored.acknowledged.clone() }
             }
             Input::SharesContradicted(are_contradicted) => Line::SharesContradicted(*are_contradicted),
+            Input::DoubtedPeers(peers) => Line::DoubtedPeers(peers.iter().map(|peer| peer.0).collect()),
             Input::Leave => Line::Leave,
             Input::Builders(builders) => Line::Builders(builders.clone()),
             Input::Slashed(slashed) => Line::Slashed(slashed.clone()),
@@ -169,6 +170,7 @@ impl Line {
             Line::Tick => Input::Tick,
             Line::Leave => Input::Leave,
             Line::SharesContradicted(are_contradicted) => Input::SharesContradicted(are_contradicted),
+            Line::DoubtedPeers(peers) => Input::DoubtedPeers(peers.into_iter().map(PeerIndex).collect()),
             Line::Builders(builders) => Input::Builders(builders),
             Line::Resolved(duties) => Input::Resolved((*duties).into()),
             Line::ResolveFailed(epoch) => Input::ResolveFailed(epoch),

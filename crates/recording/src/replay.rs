@@ -360,6 +360,7 @@ fn shown(input: &Input) -> String {
         }
         Input::SharesContradicted(true) => "peers show that this node's key shares are replaced".to_owned(),
         Input::SharesContradicted(false) => "peers no longer contradict this node's key shares".to_owned(),
+        Input::DoubtedPeers(peers) => format!("{} peers cannot end the wait after the restore", peers.len()),
         Input::Slashed(slashed) => format!("the beacon node shows {} slashed validators", slashed.len()),
         Input::Builders(list) => format!("the cluster lists {} builders", list.builders.len()),
         Input::FeeRecipients(changed) => {

@@ -367,6 +367,7 @@ impl Writer {
             }
             Line::Brake { .. } => drop(self.context.insert("brake".to_owned(), packed()?)),
             Line::SharesContradicted(_) => drop(self.context.insert("shares".to_owned(), packed()?)),
+            Line::DoubtedPeers(_) => drop(self.context.insert("doubted".to_owned(), packed()?)),
             Line::Slashed(_) => drop(self.context.insert("slashed".to_owned(), packed()?)),
             Line::FeeRecipients(_) => drop(self.context.insert("fees".to_owned(), packed()?)),
             Line::Builders(_) => drop(self.context.insert("builders".to_owned(), packed()?)),

@@ -29,6 +29,8 @@ pub enum Action {
     Keys(KeyAction),
     /// Once: tell the engine whether to withhold attestations and blocks, because peers contradict the node's key shares.
     PassContradiction(bool),
+    /// Once: tell the engine whose attestations do not end the wait after a restore.
+    PassDoubtedPeers(BTreeSet<PeerIndex>),
     /// Check the next lock as a start would.
     VerifyNext,
     /// Once: ask the peers whether they can sign.

@@ -353,6 +353,17 @@ fn a_peer_that_has_promised_an_end_confirms_no_restored_shares() {
 }
 
 #[test]
+fn a_restored_node_doubts_peers_with_a_promise_that_it_lacks() {
+    let mut node = Node::new(Markers { is_restored: true, ..Markers::default() });
+    node.operator(2).has_promised = true;
+    node.operator(3).lock = None;
+    assert_eq!(node.actions(0), [Action::PassDoubtedPeers([PeerIndex(2), PeerIndex(3)].into())]);
+    assert_eq!(node.actions(0), []);
+    node.disk.promised = Some(Epoch(9));
+    assert_eq!(node.actions(0), [Action::PassDoubtedPeers(BTreeSet::new())]);
+}
+
+#[test]
 fn a_promise_without_a_lock_gets_its_remedy_eight_epochs_before_the_stop() {
     let mut node = Node::new(Markers { has_begun_change: true, ..Markers::default() });
     node.disk.promised = Some(Epoch(20));

@@ -52,6 +52,12 @@ impl Engine {
         }
     }
 
+    pub(super) fn doubt_peers(&mut self, peers: BTreeSet<PeerIndex>) {
+        if let Some(check) = &mut self.doppelganger {
+            check.doubt_peers(peers);
+        }
+    }
+
     /// Notes that a peer has sent partial signatures for the duty.
     pub(super) fn note_signing_peer(&mut self, peer: PeerIndex, duty: Duty, out: &mut Vec<Output>) {
         let faults = qbft::faults(self.config.peers);

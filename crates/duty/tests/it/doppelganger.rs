@@ -195,6 +195,19 @@ fn a_restored_node_signs_the_duty_that_a_threshold_of_peers_signs_with_its_share
 }
 
 #[test]
+fn a_peer_that_has_promised_to_stop_does_not_end_the_wait() {
+    let mut node = restored();
+    node.at(10, 4_000);
+    node.step(Input::DoubtedPeers([PeerIndex(2)].into()));
+    for peer in 1..4 {
+        assert!(!deletes_marker(&attests(&mut node, peer, 10, true)));
+    }
+    node.step(Input::DoubtedPeers([].into()));
+    node.at(11, 4_000);
+    assert!(deletes_marker(&attests(&mut node, 1, 11, true)));
+}
+
+#[test]
 fn a_restored_node_never_signs_beside_new_key_shares() {
     let mut node = restored();
     node.at(10, 4_000);

@@ -83,6 +83,9 @@ async fn carry_out(action: Action, context: &Context, jobs: &mut Jobs, engine: &
         Action::PassContradiction(are_contradicted) => {
             let _ = engine.send(Input::SharesContradicted(are_contradicted)).await;
         }
+        Action::PassDoubtedPeers(peers) => {
+            let _ = engine.send(Input::DoubtedPeers(peers)).await;
+        }
         Action::Keys(KeyAction::Expire(last)) => keys::expire(context, last).await,
         Action::Keys(KeyAction::Switch) => context.restart.request(RestartReason::NextLock),
         Action::Keys(KeyAction::Leave) => keys::leave(context).await,

@@ -50,7 +50,7 @@ pub fn expected(case: Case) -> Expected {
         Case::Refusal(refusal) => of_refusal(refusal)[1],
         Case::Input(InputKind::PeerReadsNoPlurals | InputKind::WatermarksUnsupported) => OTHER_CLIENTS,
         Case::Input(InputKind::Builders) => Expected::Unreached("only scenarios list builders"),
-        Case::Input(InputKind::SharesContradicted) => {
+        Case::Input(InputKind::SharesContradicted | InputKind::DoubtedPeers) => {
             Expected::Unreached("only lives have several key shares")
         }
         Case::Input(InputKind::Leave) => {

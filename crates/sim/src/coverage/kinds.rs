@@ -39,6 +39,7 @@ kinds! {
         Input::Builders(_) => Builders,
         Input::Brake(_) => Brake,
         Input::SharesContradicted(_) => SharesContradicted,
+        Input::DoubtedPeers(_) => DoubtedPeers,
         Input::Slashed(_) => Slashed,
         Input::Resolved(_) => Resolved,
         Input::ResolveFailed(_) => ResolveFailed,

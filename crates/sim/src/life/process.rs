@@ -185,6 +185,11 @@ impl World {
                 );
                 process.is_contradicted = is_contradicted && is_obeyed;
             }
+            Action::PassDoubtedPeers(peers) => {
+                if let Some(check) = &mut process.check {
+                    check.doubt_peers(peers);
+                }
+            }
             Action::VerifyNext => process.is_next_verified = true,
             Action::PassBrake(stored) => {
                 _ = process
