@@ -250,6 +250,15 @@ pub(crate) fn is_already_known(message: &str) -> bool {
     KNOWN.iter().any(|known| letters.contains(known))
 }
 
+impl IndexedFailure {
+    /// Whether the beacon node will refuse the item for good. Other refusals may end, as when the beacon node gets the block that a
+    /// vote names, or when its clock reaches the vote's slot.
+    pub fn is_final(&self) -> bool {
+        let letters = letters(&self.message);
+        ["signature", "pastslot"].iter().any(|words| letters.contains(words))
+    }
+}
+
 /// Whether an error message may mean that the beacon node is importing the submitted block from the network. Lodestar says
 /// `REPEAT_PROPOSAL` also of a conflicting block, and `duplicate column index` as soon as one column has arrived. Flashbots' relay says
 /// `already delivered` to the later of two simultaneous requests, but also of a conflicting block.

@@ -4,7 +4,8 @@
 //! If the best one fails, the next one is asked at once; if it is slow, the next one is asked as well, and the first good answer wins
 //! (`failover.rs`). Submissions go to all endpoints (`submit.rs`), and each must acknowledge what it needs to build our blocks
 //! (`proposers.rs`). Blocks are submitted until their duty ends (`publication.rs`). An endpoint of another chain is refused
-//! (`network.rs`). Every answer has a size limit (`call.rs`). `reporting.rs` decides what the log says of an endpoint.
+//! (`network.rs`). Every answer has a size limit (`call.rs`), and a deadline (`exchange.rs`).
+//! `reporting.rs` decides what the log says of an endpoint.
 
 mod attestations;
 mod blocks;
@@ -14,6 +15,7 @@ mod config;
 mod duties;
 mod endpoint;
 mod events;
+mod exchange;
 mod exits;
 mod failover;
 mod followed;
@@ -88,6 +90,8 @@ pub struct Client {
     source: Option<Arc<OnceLock<usize>>>,
     /// The position of the only endpoint that is asked, if [`at`](Client::at) has named one.
     only: Option<usize>,
+    /// When the answers become useless, if [`until`](Client::until) has said so.
+    deadline: Option<tokio::time::Instant>,
 }
 
 pub(crate) struct Inner {
@@ -126,6 +130,7 @@ impl Client {
         Ok(Client {
             source: None,
             only: None,
+            deadline: None,
             inner: Arc::new(Inner {
                 ranking: watch::Sender::new(Ranking::configured(&config)),
                 heads: Mutex::new(Heads::new(endpoints.len())),

@@ -91,8 +91,10 @@ pub(crate) struct OwnView {
     pub(crate) refused: Option<Reason>,
     /// The round in which the beacon node first returned final payload attestation data, and the time. That may take some rounds.
     pub(crate) votes_since: Option<(Round, Time)>,
-    /// When the first request for a value ended, with a value or without.
+    /// When the first request for a value ended, with a value or without, or became overdue.
     pub(crate) answered_at: Option<Time>,
+    /// When the first request becomes overdue, unless an inquiry has made it.
+    pub(crate) overdue_at: Option<Time>,
     /// Whether a request is running, or an inquiry is open.
     pub(crate) fetching: bool,
     /// The requests to several beacon nodes.
@@ -286,6 +288,7 @@ impl Agreement {
     /// still missing.
     pub(crate) fn note_answer(&mut self, duty: Duty, now: Time) {
         self.own.fetching = false;
+        self.own.overdue_at = None;
         self.own.answered_at.get_or_insert(now);
         if duty.kind.is_leaderless_at_first() {
             self.requests.hurry(now);

@@ -1,12 +1,13 @@
 //! What the node knows of the time besides its own clock: the machine's wall time, the peers' clocks, and the head of the chain.
 //!
 //! The node's clock is monotonic and follows wall time only in small steps. The two part after the machine has slept, or when someone
-//! sets wall time wrong. One table of the peers' clocks answers three questions:
+//! sets wall time wrong. One table of the peers' clocks answers four questions:
 //!
 //! | question | rule |
 //! |---|---|
 //! | May the rollback check rely on the time? | f + 1 peers are within a quarter of a slot, and the head is recent |
 //! | Is the operator to be warned? | most peers are more than a second away from wall time or from the node's clock |
+//! | May the node's clock catch up at once? | it is behind by less than a slot, and f + 1 peers have this machine's wall time |
 //! | Must the node restart to take up wall time? | wall time has been a slot or more away for long, and the peers do not contradict it |
 
 use std::collections::BTreeMap;
@@ -18,6 +19,12 @@ use crate::window::Window;
 
 /// The difference between clocks from which duties are missed. A consensus round takes about as long.
 const WARNING_NS: i64 = 1_000_000_000;
+
+/// A clock that is so far behind wall time catches up at once. Small steps would take ten seconds.
+const LAG_NS: i64 = 500_000_000;
+
+/// While the node's clock lags, the peers' clocks are measured again after so many comparisons.
+const BETWEEN_MEASUREMENTS: u32 = 10;
 
 /// Comparisons in a row that must find the two clocks apart before a restart. An operator may set wall time wrong and correct it soon.
 const COMPARISONS: u32 = 10;
@@ -54,7 +61,32 @@ impl ClockSample {
 pub(crate) enum ClockAction {
     Nothing,
     MeasurePeers,
+    CatchUp,
     Restart,
+}
+
+/// How the node's clock and wall time differ.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Gap {
+    /// Small steps close the gap, if there is one.
+    #[default]
+    Small,
+    /// The node's clock is behind, by less than a slot.
+    Lag,
+    /// They are a slot or more apart.
+    Wide,
+}
+
+impl Gap {
+    fn of(wall_ahead_ns: i64, window: &Window) -> Gap {
+        if wall_ahead_ns.saturating_abs() >= window.slot_ns() {
+            Gap::Wide
+        } else if wall_ahead_ns >= LAG_NS {
+            Gap::Lag
+        } else {
+            Gap::Small
+        }
+    }
 }
 
 /// The clocks that this node has compared its own with.
@@ -63,7 +95,8 @@ pub(crate) struct Clocks {
     peers: BTreeMap<PeerIndex, PeerClock>,
     /// How far wall time is ahead of the node's clock, in nanoseconds.
     wall_ahead_ns: i64,
-    /// Comparisons in a row that found wall time a slot or more away.
+    gap: Gap,
+    /// Comparisons in a row that have found this gap, unless it is small.
     apart: u32,
     /// The slot of the beacon node's head.
     head: Option<Slot>,
@@ -134,7 +167,7 @@ impl Clocks {
         has_head && self.is_plausible(faults, window)
     }
 
-    /// When the time was first confirmed. From then on the node's clock runs without jumps.
+    /// When the time was first confirmed. From then on the node's clock jumps only forward, to a time that peers confirm.
     pub(crate) fn confirmed_at(&mut self, faults: usize, now: Time, window: &Window) -> Option<Time> {
         if self.confirmed_at.is_none() && self.is_confirmed(faults, now, window) {
             self.confirmed_at = Some(now);
@@ -160,8 +193,8 @@ impl Clocks {
 
     /// Takes how far wall time is ahead of the node's clock, once a second.
     ///
-    /// The peers show which of the two is right. After the machine has slept the node's clock is behind theirs, and only a restart
-    /// moves it. After a wrong setting only wall time differs from theirs, and a restart would adopt the mistake.
+    /// The peers show which of the two is right. After the machine has slept, the node's clock is behind theirs. After a wrong setting only
+    /// wall time differs from theirs, and the node must not adopt the mistake.
     pub(crate) fn compare_wall_time(
         &mut self,
         wall_ahead_ns: i64,
@@ -169,12 +202,45 @@ impl Clocks {
         window: &Window,
     ) -> ClockAction {
         self.wall_ahead_ns = wall_ahead_ns;
-        if wall_ahead_ns.saturating_abs() < window.slot_ns() {
-            self.apart = 0;
-            self.peers.values_mut().for_each(|clock| clock.is_for_wall_time = None);
+        let gap = Gap::of(wall_ahead_ns, window);
+        if gap != self.gap {
+            self.begin_gap(gap);
+        }
+        if gap == Gap::Small {
             return ClockAction::Nothing;
         }
         self.apart = self.apart.saturating_add(1);
+        match gap {
+            Gap::Lag => self.judge_lag(faults),
+            _ => self.judge_wide_gap(faults),
+        }
+    }
+
+    fn begin_gap(&mut self, gap: Gap) {
+        self.gap = gap;
+        self.apart = 0;
+        self.peers.values_mut().for_each(|clock| clock.is_for_wall_time = None);
+    }
+
+    /// To the engine, a clock that jumps forward looks like a process that was suspended.
+    fn judge_lag(&mut self, faults: usize) -> ClockAction {
+        let is_near_wall_time =
+            |sample: ClockSample| sample.ahead_ns.abs_diff(self.wall_ahead_ns) < LAG_NS.unsigned_abs();
+        let confirms = |clock: &&PeerClock| {
+            clock.is_for_wall_time == Some(true) && clock.sample.is_some_and(is_near_wall_time)
+        };
+        if self.peers.values().filter(confirms).count() > faults {
+            self.wall_ahead_ns = 0;
+            self.begin_gap(Gap::Small);
+            return ClockAction::CatchUp;
+        }
+        if self.apart % BETWEEN_MEASUREMENTS == 1 {
+            return ClockAction::MeasurePeers;
+        }
+        ClockAction::Nothing
+    }
+
+    fn judge_wide_gap(&self, faults: usize) -> ClockAction {
         let sides = || self.peers.values().filter_map(|clock| clock.is_for_wall_time);
         let for_wall_time = sides().filter(|is_for_wall_time| *is_for_wall_time).count();
         let needed = if for_wall_time > faults { COMPARISONS } else { COMPARISONS_WITHOUT_PEERS };
@@ -296,7 +362,7 @@ mod tests {
     #[test]
     fn peers_are_measured_once_when_the_two_clocks_part() {
         let mut clocks = Clocks::default();
-        let actions = [11, 12, 12, 0, -12].map(|ahead_s| clocks.compare_wall_time(ahead_s * S, 1, &window()));
+        let actions = [-11, 12, 12, 0, -12].map(|ahead_s| clocks.compare_wall_time(ahead_s * S, 1, &window()));
         assert_eq!(
             actions.map(|action| action == ClockAction::MeasurePeers),
             [false, true, false, false, true]

@@ -274,8 +274,7 @@ impl Engine {
             Input::SharesContradicted(are_contradicted) => self.note_contradiction(are_contradicted, out),
             Input::DoubtedPeers(peers) => self.doubt_peers(peers),
             Input::Resolved(duties) => self.resolved(duties, out),
-            // The epoch's duties are requested again in the next slot.
-            Input::ResolveFailed(_) => {}
+            Input::ResolveFailed(epoch) => self.schedule.note_lack(&self.window, self.now, epoch, true),
             Input::Head { source, head } => self.head_announced(source, head, out),
             Input::SyncStatus { source, status } => self.sync_status(source, status),
             Input::Clients { source, clients } => self.beacon.local.note_clients(source, clients),
@@ -370,6 +369,10 @@ impl Engine {
         match self.clocks.compare_wall_time(ahead_ns, qbft::faults(self.config.peers), &self.window) {
             ClockAction::Nothing => {}
             ClockAction::MeasurePeers => out.push(Output::MeasureClocks),
+            ClockAction::CatchUp => {
+                out.push(Output::TakeUpWallTime { ahead_ns });
+                out.push(Output::MeasureClocks);
+            }
             ClockAction::Restart => out.push(Output::Restart),
         }
     }

@@ -22,7 +22,8 @@ use crate::{
 /// What comes out of [`crate::Engine::step`].
 #[derive(Debug)]
 pub enum Output {
-    /// Request the duties of the epoch from the beacon node; respond with `Resolved` or `ResolveFailed`.
+    /// Request the duties of the epoch from the beacon node; respond with `Resolved` or `ResolveFailed`. If some kinds of
+    /// duties take longer, respond again with all that is known then. A request that still runs need not be repeated.
     Resolve(Epoch),
     /// Request a value to propose from the beacon node; respond with `Fetched` or `FetchFailed`.
     Fetch {
@@ -114,6 +115,11 @@ pub enum Output {
     },
     /// Measure the clocks of all connected peers now; respond with a `PeerClock` for each.
     MeasureClocks,
+    /// Move the node's clock forward to wall time, which the peers have confirmed.
+    TakeUpWallTime {
+        /// How far wall time is ahead, in nanoseconds.
+        ahead_ns: i64,
+    },
     /// Shut the node down cleanly, so that it is started again with a clock that is set to wall time.
     Restart,
 

@@ -1,11 +1,14 @@
 //! Which duties there are, and when each begins.
 
+mod retries;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::GroupKey;
 use eth::{AttesterDuty, Epoch, Fork, Root, Slot, ValidatorIndex};
 use qbft::Time;
 
+use self::retries::Retries;
 use crate::window::Window;
 use crate::{Duty, DutyKind, EpochDuties, Head, PayloadMember, ProposerSlot, SyncMember};
 
@@ -36,9 +39,10 @@ const KINDS: [DutyKind; 6] = [
 #[derive(Debug, Default)]
 pub(crate) struct Schedule {
     epochs: BTreeMap<Epoch, Resolved>,
-    /// When each epoch's duties were last requested. They are requested at most once a slot, whatever the beacon node responds,
-    /// unless a new head gives a reason to expect another response.
+    /// When each epoch's duties were last requested. They are requested once a slot, unless a request has failed or a new head gives a
+    /// reason to expect another response.
     asked: BTreeMap<Epoch, Time>,
+    retries: Retries,
     head: Option<Head>,
     /// The latest block that was a verified head before the attestations of its slot were due.
     timely: Option<Root>,
@@ -211,6 +215,11 @@ impl Schedule {
         for PayloadMember { slot, key, validator } in duties.payload_committee {
             payload_committee.entry(slot).or_default().insert(key, validator);
         }
+        if duties.unknown.is_empty() {
+            self.retries.end(duties.epoch);
+        } else {
+            self.note_lack(window, now, duties.epoch, duties.unknown.contains(&DutyKind::SyncMessage));
+        }
         self.validators = duties.validators;
         let mut resolved = Resolved {
             attester_dependent_root: duties.attester_dependent_root,
@@ -232,6 +241,19 @@ impl Schedule {
         }
         self.epochs.insert(duties.epoch, resolved);
         self.quiet_until = None;
+    }
+
+    /// Notes that a response lacks duties of the epoch, and repeats the request soon if they are needed in this slot. An epoch's last slot
+    /// needs the sync committee of the next epoch.
+    pub(crate) fn note_lack(&mut self, window: &Window, now: Time, epoch: Epoch, lacks_sync_committee: bool) {
+        let slot = window.slot_at(now);
+        let is_present = epoch == window.spec().epoch_of(slot);
+        let is_of_next_slot = epoch == window.spec().epoch_of(Slot(slot.0.saturating_add(1)));
+        let is_needed = is_present || (is_of_next_slot && lacks_sync_committee);
+        if is_needed && now >= window.slot_start(Slot(0)) {
+            self.retries.plan(window, epoch, now);
+            self.quiet_until = None;
+        }
     }
 
     /// Notes that the epoch's duties have just come from beacon nodes of which none is healthy. Every block up to the end of the epoch
@@ -336,7 +358,7 @@ impl Schedule {
         self.head.as_ref()
     }
 
-    /// The epochs whose duties are to be requested from the beacon node now; each is requested at most once a slot.
+    /// The epochs whose duties are to be requested from the beacon node now.
     pub(crate) fn wanted(&mut self, window: &Window, now: Time) -> Vec<Epoch> {
         let slot = window.slot_at(now);
         let epoch = window.spec().epoch_of(slot);
@@ -358,8 +380,12 @@ impl Schedule {
         }
         let this_slot = window.began(now);
         wanted.retain(|epoch| self.asked.get(epoch).is_none_or(|asked| *asked < this_slot));
+        wanted.extend(self.retries.due(epoch, now));
+        wanted.sort_unstable();
+        wanted.dedup();
         for epoch in &wanted {
             self.asked.insert(*epoch, now);
+            self.retries.note_request(*epoch);
         }
         wanted
     }
@@ -443,14 +469,24 @@ impl Schedule {
         }
     }
 
-    /// A duty begins when it is due. A duty that signs the head begins earlier, as soon as the slot's block is the head, unless that
-    /// head shows that the duties have changed.
+    /// A duty that signs the head begins early, as soon as the slot's block is the head, unless that head shows that the duties have changed.
     fn may_begin(&self, window: &Window, duty: Duty, now: Time) -> bool {
         let head_is_here = self.head.is_some_and(|head| head.slot >= duty.slot);
-        let is_outdated =
-            self.epochs.get(&window.spec().epoch_of(duty.slot)).is_some_and(|resolved| resolved.is_outdated);
-        let due = now >= window.due(duty) || (signs_the_head(duty.kind) && head_is_here && !is_outdated);
-        due && now < window.deadline(duty)
+        let is_early = signs_the_head(duty.kind) && head_is_here && !self.is_outdated(window, duty.slot);
+        (is_early || now >= self.latest_begin(window, duty)) && now < window.deadline(duty)
+    }
+
+    /// A duty begins when it is due. But outdated attesters wait for the new ones until the aggregates are due, because a vote in the wrong
+    /// slot earns nothing, and takes the place of the validator's only vote of the epoch.
+    fn latest_begin(&self, window: &Window, duty: Duty) -> Time {
+        if duty.kind == DutyKind::Attester && self.is_outdated(window, duty.slot) {
+            return window.due(Duty::new(duty.slot, DutyKind::Aggregator));
+        }
+        window.due(duty)
+    }
+
+    fn is_outdated(&self, window: &Window, slot: Slot) -> bool {
+        self.epochs.get(&window.spec().epoch_of(slot)).is_some_and(|resolved| resolved.is_outdated)
     }
 
     /// Whether no duty can begin and no request is due, because nothing has changed since `settle` and the next event lies ahead.
@@ -489,8 +525,9 @@ impl Schedule {
         let next_slot = window.slot_start(Slot(current.0.saturating_add(1)));
         let duties =
             KINDS.map(|kind| Duty::new(current, kind)).into_iter().chain([registration(window, current)]);
-        let waiting = duties.filter(|duty| now < window.due(*duty) && self.is_to_begin(window, *duty));
-        waiting.map(|duty| window.due(duty)).fold(next_slot, Time::min)
+        let waiting = duties.filter(|duty| self.is_to_begin(window, *duty));
+        let events = waiting.map(|duty| self.latest_begin(window, duty)).chain(self.retries.next());
+        events.filter(|at| now < *at).fold(next_slot, Time::min)
     }
 
     /// How many epochs are known.

@@ -60,7 +60,10 @@ impl DutyState {
             Timer::Follow => undecided()?.follow_at,
             Timer::OwnBlock => undecided()?.own.compare_at,
             Timer::WeakerRules => undecided()?.relax_at,
-            Timer::Inquiry => undecided()?.own.inquiry.check_at,
+            Timer::Inquiry => {
+                let own = &undecided()?.own;
+                own.inquiry.check_at.or(own.overdue_at)
+            }
             Timer::AskAgain => undecided()?.own.ask_at,
             Timer::ValueRequest => {
                 agreement.filter(|_| self.is_agreeing() || self.lacks_decided_value())?.requests.deadline()

@@ -30,6 +30,8 @@ struct Inner {
     slot_ns: i64,
     faults: watch::Sender<Vec<(Fault, Range<Slot>)>>,
     requests: Mutex<BTreeMap<String, u64>>,
+    /// The latest slot in which each route has refused its first request.
+    refused: Mutex<BTreeMap<String, Slot>>,
     /// Until when it answers nothing, in nanoseconds since genesis.
     busy_until_ns: AtomicI64,
 }
@@ -44,6 +46,7 @@ impl Endpoint {
             slot_ns,
             faults,
             requests,
+            refused: Mutex::default(),
             busy_until_ns: i64::MIN.into(),
         }))
     }
@@ -80,6 +83,17 @@ impl Endpoint {
     /// Its requests since the last call, answered or not, by method and route: `GET /eth/v1/beacon/headers/{id}`.
     pub fn take_requests(&self) -> BTreeMap<String, u64> {
         std::mem::take(&mut self.requests())
+    }
+
+    /// Whether this is the route's first request in the present slot.
+    pub(crate) fn is_first_in_slot(&self, route: &str) -> bool {
+        let slot = self.slot();
+        self.0
+            .refused
+            .lock()
+            .expect("nothing panics while it holds the counts")
+            .insert(route.to_owned(), slot)
+            != Some(slot)
     }
 
     pub(crate) fn count(&self, route: String) {

@@ -15,6 +15,8 @@ pub enum Fault {
     Later(u32),
     /// Each answer takes this many milliseconds. Its events are in time.
     Slow(u32),
+    /// It answers the first request of each route in each slot with 503.
+    RefusesOnce,
     /// It accepts connections and answers nothing, and its event streams are silent.
     Hung,
     /// It sees no more blocks. It calls itself synced, with its execution client online, and serves duties on its old head.
@@ -61,7 +63,7 @@ pub enum BuildFault {
     UnknownParent,
 }
 
-const WITHOUT_NUMBER: [(&str, Fault); 16] = [
+const WITHOUT_NUMBER: [(&str, Fault); 17] = [
     ("hung", Fault::Hung),
     ("stale", Fault::Stale),
     ("optimistic", Fault::Optimistic),
@@ -74,6 +76,7 @@ const WITHOUT_NUMBER: [(&str, Fault); 16] = [
     ("overstating", Fault::Overstating),
     ("v1-only", Fault::V1Only),
     ("keeps-blocks", Fault::KeepsBlocks),
+    ("refuses-once", Fault::RefusesOnce),
     ("habits", Fault::Habits),
     ("silent", Fault::Build(BuildFault::Silent)),
     ("fee-recipient", Fault::Build(BuildFault::WrongFeeRecipient)),
@@ -98,6 +101,7 @@ pub struct Behaviour {
     pub(crate) view: View,
     pub(crate) later_ms: u32,
     pub(crate) slow_ms: u32,
+    pub(crate) refuses_once: bool,
     pub(crate) is_hung: bool,
     pub(crate) is_optimistic: bool,
     pub(crate) is_syncing: bool,
@@ -120,6 +124,7 @@ impl Behaviour {
         match fault {
             Fault::Later(ms) => self.later_ms = ms,
             Fault::Slow(ms) => self.slow_ms = ms,
+            Fault::RefusesOnce => self.refuses_once = true,
             Fault::Hung => self.is_hung = true,
             Fault::Stale | Fault::Syncing => {
                 // Every beacon node has the genesis block.

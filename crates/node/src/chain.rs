@@ -14,6 +14,7 @@ mod heads;
 mod inclusion;
 mod life;
 mod liveness;
+mod open_epochs;
 pub(crate) mod pace;
 pub(crate) mod progress;
 mod publish;
@@ -34,6 +35,7 @@ use eth::{Address, Graffiti, Root, SignedBuilderRequestAuth, Slot, Spec, Validat
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 pub(crate) use self::builders::Builders;
 use crate::config::OptionalRequests;
@@ -48,6 +50,8 @@ use telemetry::status::Status;
 pub(crate) struct ChainClient {
     pub(crate) config: Arc<ChainConfig>,
     pub(crate) state: Arc<ChainState>,
+    /// When the answers become useless, if this clone works for one duty.
+    deadline: Option<Instant>,
 }
 
 /// What a [`ChainClient`] needs.
@@ -103,8 +107,8 @@ pub(crate) struct ChainState {
     head: Mutex<Option<Head>>,
     /// How many reorganisations the beacon nodes have announced.
     reorganisations: AtomicU32,
-    /// How many requests in a row for the current epoch's duties had no complete answer.
-    incomplete_answers: AtomicU32,
+    /// The epochs of which some duties are requested or lacking.
+    open_epochs: Mutex<open_epochs::OpenEpochs>,
     /// The slots from the current one on in which the cluster proposes.
     pub(crate) proposals: Mutex<BTreeSet<Slot>>,
     /// The builder authorizations that have the cluster's signature, by slot and the signed data (Gloas).
@@ -119,7 +123,20 @@ pub(crate) struct ChainState {
 
 impl ChainClient {
     pub(crate) fn new(config: ChainConfig) -> ChainClient {
-        ChainClient { config: Arc::new(config), state: Arc::default() }
+        ChainClient { config: Arc::new(config), state: Arc::default(), deadline: None }
+    }
+
+    /// A clone for the requests of a duty that ends at this moment.
+    pub(crate) fn until(&self, deadline: Instant) -> ChainClient {
+        ChainClient { deadline: Some(deadline), ..self.clone() }
+    }
+
+    /// The client of the beacon nodes, which pursues each request until this clone's deadline.
+    fn pursuing_client(&self) -> Client {
+        match self.deadline {
+            Some(deadline) => self.config.client.until(deadline),
+            None => self.config.client.clone(),
+        }
     }
 
     pub(crate) fn current_slot(&self) -> Slot {

@@ -36,10 +36,10 @@ pub struct Config {
     pub beacon_node_clients: Vec<Clients>,
     /// Headers for beacon nodes.
     pub beacon_node_headers: Vec<(String, String)>,
-    /// Longest wait for one beacon node's answer.
-    pub beacon_node_timeout: Duration,
-    /// Longest wait for one beacon node to take a submission other than a block.
-    pub beacon_node_submit_timeout: Duration,
+    /// Longest wait for one beacon node's answer. Without one, the node waits until the answer is useless.
+    pub beacon_node_timeout: Option<Duration>,
+    /// The same for a submission other than a block.
+    pub beacon_node_submit_timeout: Option<Duration>,
     /// The file with registrations that replace those in the lock.
     pub overrides_file: PathBuf,
     /// The directory of this node's keystores, if the node signs with its own key shares.

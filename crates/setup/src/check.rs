@@ -9,12 +9,15 @@ mod ledger;
 mod network;
 mod running;
 mod signers;
+mod survival;
 mod upstream;
 mod verdict;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
+
+pub use self::survival::survival;
 
 use cluster::words::count;
 use net::PeerAddress;
@@ -141,6 +144,7 @@ pub async fn check(config: &Config) -> Vec<Finding> {
     findings.push(confinement(config, node));
     findings.extend(network::proxy());
     findings.extend(upstream);
+    findings.push(survival::check(config, &lock.definition));
     findings.extend(node.iter().flat_map(|node| cluster_beacon_nodes::findings(&node.status.beacon_nodes)));
     findings.extend(builders::check(config, spec.as_ref(), node).await);
     findings.extend(signers::check(config, &membership, spec.as_ref()).await);

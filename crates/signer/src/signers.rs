@@ -19,6 +19,12 @@ const PATIENCE: Duration = Duration::from_secs(1);
 /// For how long a signer that has failed is asked last.
 const REST: Duration = Duration::from_secs(30);
 
+/// The pause after the first failure that may pass. It doubles each time.
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
+
+/// For how long finished signatures wait while the rest of their order is tried again.
+const HELD_BACK: Duration = Duration::from_millis(500);
+
 /// The result for each message of an order.
 type Signatures = Vec<Result<SignatureBytes, SignerError>>;
 
@@ -63,6 +69,46 @@ impl Signers {
     /// Which signer has which key shares, now and later.
     pub fn assignment(&self) -> Arc<Assignment> {
         Arc::clone(&self.assignment)
+    }
+
+    /// Asks again for the signatures whose failure may pass, as when a remote signer restarts or is overloaded.
+    async fn sign_until_deadline(&self, order: SigningOrder) -> Signatures {
+        let began = Instant::now();
+        let mut results = unsigned(&order);
+        let mut open: Vec<usize> = (0..results.len()).collect();
+        let mut pause = FIRST_PAUSE;
+        loop {
+            for (place, result) in open.iter().zip(self.sign_once(order.part(&open, order.until())).await) {
+                results[*place] = result;
+            }
+            open.retain(|place| results[*place].as_ref().is_err_and(may_pass));
+            let mut end = order.until();
+            if results.iter().any(Result::is_ok) {
+                end = end.min(began + HELD_BACK);
+            }
+            if open.is_empty() || Instant::now() + pause >= end {
+                return results;
+            }
+            tokio::time::sleep(pause).await;
+            pause *= 2;
+        }
+    }
+
+    /// Gives each message to the signers that have its key share.
+    async fn sign_once(&self, order: SigningOrder) -> Signatures {
+        let mut results = unsigned(&order);
+        let parts: Vec<_> = {
+            let assigned = self.assignment.holders.read();
+            let parts = order.split(|key| assigned.get(key)).into_iter();
+            parts.filter_map(|(holders, part)| Some((holders?.clone(), part))).collect()
+        };
+        let signed = join_all(parts.into_iter().map(|(holders, (places, order))| async move {
+            places.into_iter().zip(self.sign_in_turn(holders, order).await)
+        }));
+        for (place, signature) in signed.await.into_iter().flatten() {
+            results[place] = signature;
+        }
+        results
     }
 
     /// Asks these signers one after the other, each for what is still unsigned. One that was only cut short is asked again later,
@@ -113,6 +159,13 @@ impl Signers {
     }
 }
 
+fn may_pass(error: &SignerError) -> bool {
+    matches!(
+        error,
+        SignerError::Unreachable { .. } | SignerError::Failed { status: 408 | 429 | 500 | 502..=504, .. }
+    )
+}
+
 fn unsigned(order: &SigningOrder) -> Signatures {
     order.messages().iter().map(|message| Err(SignerError::NoShare { key: message.key() })).collect()
 }
@@ -128,21 +181,7 @@ impl Signer for Signers {
     }
 
     fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Signatures> {
-        let mut results = unsigned(&order);
-        let parts: Vec<_> = {
-            let assigned = self.assignment.holders.read();
-            let parts = order.split(|key| assigned.get(key)).into_iter();
-            parts.filter_map(|(holders, part)| Some((holders?.clone(), part))).collect()
-        };
-        Box::pin(async move {
-            let signed = join_all(parts.into_iter().map(|(holders, (places, order))| async move {
-                places.into_iter().zip(self.sign_in_turn(holders, order).await)
-            }));
-            for (place, signature) in signed.await.into_iter().flatten() {
-                results[place] = signature;
-            }
-            results
-        })
+        Box::pin(self.sign_until_deadline(order))
     }
 }
 
@@ -185,6 +224,41 @@ mod tests {
             signer.0.lock().expect("no panic").clone_from(&listed);
             signers.assign();
             assert_eq!((signers.validators(), signers.assignment().name_for(&key)), (listed, signer.name()));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_signer_is_asked_again_only_if_its_failure_may_pass() {
+        /// Fails once with this status.
+        #[derive(Debug)]
+        struct FailsOnce(Mutex<Option<u16>>);
+        const KEY: GroupKey = GroupKey(eth::PublicKeyBytes([1; 48]));
+        impl Signer for FailsOnce {
+            fn name(&self) -> String {
+                String::new()
+            }
+
+            fn validators(&self) -> BTreeSet<GroupKey> {
+                [KEY].into()
+            }
+
+            fn sign(&self, _: SigningOrder) -> BoxFuture<'_, Signatures> {
+                let result = match self.0.lock().expect("no panic").take() {
+                    Some(status) => {
+                        Err(SignerError::Failed { signer: String::new(), status, message: String::new() })
+                    }
+                    None => Ok(SignatureBytes([2; 96])),
+                };
+                Box::pin(async { vec![result] })
+            }
+        }
+        for (status, is_signed) in [(429, true), (503, true), (400, false)] {
+            let signers = Signers::new(vec![Arc::new(FailsOnce(Mutex::new(Some(status))))]);
+            let message = eth::ValidatorRegistration { pubkey: KEY.0, ..Default::default() };
+            let consent = custody::Consent::given_by_operator(&[message]);
+            let until = Instant::now() + Duration::from_secs(3_600);
+            let order = SigningOrder::registrations(&consent, eth::Version([0; 4]), until);
+            assert_eq!(signers.sign(order).await[0].is_ok(), is_signed, "{status}");
         }
     }
 

@@ -185,6 +185,7 @@ fn of_output(output: &Output) -> (&'static str, Option<Duty>, u64) {
         Output::ExchangePriorities { slot, .. } => ("exchange priorities", None, slot.0),
         Output::AnnounceHead(_) => ("announce head", None, 0),
         Output::MeasureClocks => ("measure clocks", None, 0),
+        Output::TakeUpWallTime { ahead_ns } => ("take up wall time", None, *ahead_ns as u64),
         Output::Restart => ("restart", None, 0),
         Output::StoreBrake(record) => ("store brake", None, record.open().count() as u64),
         Output::StoreSelections { from, set } => ("store selections", Some(set.duty), u64::from(from.0)),

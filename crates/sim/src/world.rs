@@ -139,6 +139,8 @@ pub struct Node {
     pub clock: Clock,
     /// How far the machine's wall time is ahead of that clock, in nanoseconds.
     pub wall_ahead_ns: i64,
+    /// When the node's clock has last caught up with wall time.
+    clock_jumped_at: Option<Time>,
     /// Whether a comparison of the two clocks is scheduled.
     compares_wall_time: bool,
     /// Its first beacon node.
@@ -483,7 +485,10 @@ impl World {
         let Some(engine) = &it.engine else { return };
         let local = it.clock.local(self.now);
         let deadline = engine.deadline(local);
-        self.checks.check_timer(node, deadline, local);
+        // A clock that has just jumped forward has passed timers that the engine has not seen yet.
+        if it.clock_jumped_at != Some(self.now) {
+            self.checks.check_timer(node, deadline, local);
+        }
         let wake = it.clock.truth(deadline).max(Time(self.now.0 + 1));
         if it.wake != Some(wake) {
             self.nodes[node].wake = Some(wake);
@@ -500,6 +505,7 @@ impl Node {
             engine: None,
             clock: Clock::default(),
             wall_ahead_ns: 0,
+            clock_jumped_at: None,
             compares_wall_time: false,
             beacon: Beacon::default(),
             endpoints: Endpoints::new(settings.beacon_nodes_of(peer)),

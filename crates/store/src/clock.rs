@@ -65,6 +65,11 @@ impl Clock {
         drift
     }
 
+    /// Moves the clock forward at once, but never beyond wall time.
+    pub fn catch_up(&self, by_ns: i64) {
+        self.offset_ns.fetch_add(by_ns.min(self.behind_ns()).max(0), Ordering::Relaxed);
+    }
+
     /// How far wall time is ahead, in nanoseconds.
     pub fn behind_ns(&self) -> i64 {
         self.wall_ns().saturating_sub(self.now().0)
@@ -93,6 +98,17 @@ mod tests {
         assert!((100_000_000_000..102_000_000_000).contains(&now.0), "{now:?}");
         assert!(clock.now() >= now);
         assert!(Clock::new(wall + 100).now().0 < 0, "before genesis time is negative");
+    }
+
+    #[test]
+    fn a_clock_catches_up_at_most_with_wall_time_and_never_goes_back() {
+        let clock = Clock::new(0);
+        clock.offset_ns.fetch_sub(3_600_000_000_000, Ordering::Relaxed);
+        clock.catch_up(i64::MAX);
+        assert!(clock.behind_ns().abs() < 60_000_000_000);
+        let offset_ns = clock.offset_ns.fetch_add(3_600_000_000_000, Ordering::Relaxed);
+        clock.catch_up(1);
+        assert_eq!(clock.offset_ns.load(Ordering::Relaxed), offset_ns + 3_600_000_000_000);
     }
 
     #[test]

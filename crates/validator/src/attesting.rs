@@ -19,38 +19,60 @@ use crate::{Client, Failure, Node};
 /// What is less urgent waits so long for attestations. The signatures of a large sync committee would keep every processor busy.
 const HEAD_START: Duration = Duration::from_millis(250);
 
-/// Attests with every validator on duty in the slot, and aggregates with those that were selected.
+/// The node answers a request for attestation data in the attestation's slot and in the next one.
+const ANSWERED_SLOTS: u64 = 2;
+
+/// Attests with every validator on duty in the slot, and aggregates with those that were selected. A duty that becomes known late is done
+/// as long as the node would answer for it.
 pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
-    let spec = &client.parts.spec;
     // The node chooses what to vote for, and refuses a block that is not verified.
-    client.until_head(slot, spec.attestation_due_ns(slot)).await;
-    let own = client.parts.signer.validators();
-    let is_own = |duty: &AttesterDuty| duty.slot == slot && client.has(&own, &duty.pubkey);
-    let duties = client.duties.attesters_with(spec.epoch_of(slot), is_own).duties;
-    drop(own);
-    let voted = if duties.is_empty() { None } else { Some(attest_with(&client, slot, &duties).await) };
-    if matches!(voted, Some(Ok(_))) {
-        let _ = timeout(HEAD_START, client.parts.node.attestations_published(slot)).await;
-    }
-    client.attested.send_if_modified(|last| std::mem::replace(last, slot.max(*last)) < slot);
-    match voted {
-        None => {}
-        Some(Ok(data)) => aggregate(&client, data, duties).await,
-        Some(Err(why)) => {
-            tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "no attestation was signed");
+    client.until_head(slot, client.parts.spec.attestation_due_ns(slot)).await;
+    let mut failed = Vec::new();
+    loop {
+        let other_attesters = || {
+            let duties = attesters(&client, slot);
+            if duties.is_empty() {
+                client.note_attested(slot);
+                return None;
+            }
+            (duties != failed).then_some(duties)
+        };
+        let Some(duties) = client.find_duties(Slot(slot.0 + ANSWERED_SLOTS), other_attesters).await else {
+            return;
+        };
+        match vote(&client, slot).await {
+            Ok((data, duties)) => {
+                let _ = timeout(HEAD_START, client.parts.node.attestations_published(slot)).await;
+                client.note_attested(slot);
+                return aggregate(&client, data, duties).await;
+            }
+            Err(why) => {
+                client.note_attested(slot);
+                tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "no attestation was signed");
+                failed = duties;
+            }
         }
     }
 }
 
-async fn attest_with<N: Node>(
+/// The slot's attesters whose key shares the signer has.
+fn attesters<N: Node>(client: &Client<N>, slot: Slot) -> Vec<AttesterDuty> {
+    let own = client.parts.signer.validators();
+    let is_own = |duty: &AttesterDuty| duty.slot == slot && client.has(&own, &duty.pubkey);
+    client.duties.attesters_with(client.parts.spec.epoch_of(slot), is_own).duties
+}
+
+/// Signs what the node has decided. Returns that, and the attesters.
+async fn vote<N: Node>(
     client: &Client<N>,
     slot: Slot,
-    duties: &[AttesterDuty],
-) -> Result<AttestationData, Failure> {
+) -> Result<(AttestationData, Vec<AttesterDuty>), Failure> {
     let data = client.parts.node.attestation_data(slot, CommitteeIndex(0)).await?;
     if data.slot != slot {
         return Err(Failure::OtherDuty(format!("attestation data of slot {}", data.slot)));
     }
+    // The node may have waited for new duties before it decided.
+    let duties = attesters(client, slot);
     let message = |duty: &AttesterDuty| {
         let signed = Signed::Attestation {
             data,
@@ -76,10 +98,14 @@ async fn attest_with<N: Node>(
             report(slot, &refused.into());
         }
     }
-    Ok(data)
+    Ok((data, duties))
 }
 
 impl<N> Client<N> {
+    fn note_attested(&self, slot: Slot) {
+        self.attested.send_if_modified(|last| std::mem::replace(last, slot.max(*last)) < slot);
+    }
+
     /// Waits until the slot's attestations are done, if there are any, but not for long.
     pub(crate) async fn after_attestations(&self, slot: Slot) {
         let mut attested = self.attested.subscribe();

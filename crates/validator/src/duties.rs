@@ -16,9 +16,7 @@ const KEPT: usize = 4;
 #[derive(Debug, Default)]
 pub struct Duties {
     known: Mutex<Known>,
-    /// Counts the changes of proposers.
-    proposers_changed: watch::Sender<u64>,
-    payload_committees_changed: watch::Sender<()>,
+    changed: watch::Sender<()>,
 }
 
 #[derive(Debug, Default)]
@@ -42,6 +40,11 @@ pub struct Attesters {
 }
 
 impl Duties {
+    /// Changes whenever duties of any kind are set. It stays open as long as `self` lives.
+    pub(crate) fn changes(&self) -> watch::Receiver<()> {
+        self.changed.subscribe()
+    }
+
     /// Drops the attesters and selection proofs of the epochs before this one. They are the only duties that every validator has.
     pub(crate) fn forget_attesters_before(&self, epoch: Epoch) {
         let mut known = self.known();
@@ -62,12 +65,12 @@ impl Duties {
     /// Sets the proposers of an epoch.
     pub fn set_proposers(&self, epoch: Epoch, duties: Vec<ProposerDuty>) {
         keep(&mut self.known().proposers, epoch, duties);
-        self.proposers_changed.send_modify(|changes| *changes += 1);
+        self.changed.send_replace(());
     }
 
     /// The validator that proposes in a slot, if any. Waits until the proposers of the epoch are known.
     pub async fn proposer(&self, epoch: Epoch, slot: Slot) -> Option<ProposerDuty> {
-        let mut changes = self.proposers_changed.subscribe();
+        let mut changes = self.changes();
         loop {
             changes.mark_unchanged();
             if let Some(duties) = self.known().proposers.get(&epoch) {
@@ -80,7 +83,7 @@ impl Duties {
 
     /// Waits until another validator proposes in the slot than this one.
     pub(crate) async fn proposer_changed(&self, epoch: Epoch, slot: Slot, known: Option<ProposerDuty>) {
-        let mut changes = self.proposers_changed.subscribe();
+        let mut changes = self.changes();
         while self.proposer(epoch, slot).await == known {
             // The sender lives as long as this.
             let _ = changes.changed().await;
@@ -94,6 +97,8 @@ impl Duties {
             known.selections.remove(&epoch);
         }
         keep(&mut known.attesters, epoch, attesters);
+        drop(known);
+        self.changed.send_replace(());
     }
 
     /// The attesters of an epoch, if they are known.
@@ -148,19 +153,7 @@ impl Duties {
     /// Sets the members of an epoch's payload committees (Gloas).
     pub fn set_payload_committee(&self, epoch: Epoch, duties: Vec<PtcDuty>) {
         keep(&mut self.known().payload_committees, epoch, duties);
-        self.payload_committees_changed.send_replace(());
-    }
-
-    /// Waits until the members of an epoch's payload committees are known.
-    pub(crate) async fn wait_for_payload_committee(&self, epoch: Epoch) -> Vec<PtcDuty> {
-        let mut changes = self.payload_committees_changed.subscribe();
-        loop {
-            if let Some(duties) = self.payload_committee(epoch) {
-                return duties;
-            }
-            // The sender lives as long as `self`, so the wait cannot fail.
-            let _ = changes.changed().await;
-        }
+        self.changed.send_replace(());
     }
 
     /// The members of an epoch's payload committees, if they are known.
@@ -171,6 +164,7 @@ impl Duties {
     /// Sets the duties of a sync committee period.
     pub fn set_sync(&self, period: u64, duties: Vec<SyncDuty>) {
         keep(&mut self.known().sync, period, duties);
+        self.changed.send_replace(());
     }
 
     /// The duties of a sync committee period, if they are known.

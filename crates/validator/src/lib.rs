@@ -177,6 +177,20 @@ impl<N: Node> Client<N> {
         self.parts.clock.until(self.parts.spec.slot_start_ns(slot)).await;
     }
 
+    /// Looks for duties now and whenever the duties change, until it finds some or the slot `end` begins.
+    async fn find_duties<T>(&self, end: Slot, find: impl Fn() -> Option<T>) -> Option<T> {
+        let mut changes = self.duties.changes();
+        loop {
+            if let Some(found) = find() {
+                return Some(found);
+            }
+            tokio::select! {
+                _ = changes.changed() => {}
+                () = self.until_slot(end) => return None,
+            }
+        }
+    }
+
     /// Waits until so many percent of the current slot are over.
     pub async fn until_part(&self, percent: i64) {
         let (spec, slot) = (&self.parts.spec, self.slot_now());

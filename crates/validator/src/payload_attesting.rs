@@ -17,16 +17,13 @@ pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
     }
     client.parts.clock.until(spec.slot_start_ns(slot) + spec.payload_due_ns()).await;
     // The first committees of Gloas may become known only after the slot's block. A vote counts until its slot ends.
-    let mut duties = tokio::select! {
-        biased;
-        duties = client.duties.wait_for_payload_committee(epoch) => duties,
-        () = client.until_slot(Slot(slot.0 + 1)) => return,
+    let members = || {
+        let mut duties = client.duties.payload_committee(epoch)?;
+        let own = client.parts.signer.validators();
+        duties.retain(|duty| duty.slot == slot && client.has(&own, &duty.pubkey));
+        (!duties.is_empty()).then_some(duties)
     };
-    let own = client.parts.signer.validators();
-    duties.retain(|duty| duty.slot == slot && client.has(&own, &duty.pubkey));
-    if duties.is_empty() {
-        return;
-    }
+    let Some(duties) = client.find_duties(Slot(slot.0 + 1), members).await else { return };
     if let Err(why) = attest_with(&client, slot, &duties).await {
         tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "no vote on the payload was signed");
     }

@@ -9,7 +9,7 @@ use custody::{Message, OrderedMessage, SignerError, SigningOrder, SigningPermit}
 use duty::Signed;
 use eth::{PublicKeyBytes, SignatureBytes, Slot};
 use futures::future::BoxFuture;
-use slashing::{DutyId, Refusal, Request};
+use slashing::{DutyId, Kind, Refusal, Request};
 
 use crate::{Client, Failure, Node};
 
@@ -61,9 +61,10 @@ impl<N: Node> Client<N> {
         for (_, refusal) in permit.refused() {
             report(duty.slot, &Failure::Ledger(refusal.clone()));
         }
-        let order = SigningOrder::permitted(permit, messages, self.end_of(duty.slot));
+        let order = SigningOrder::permitted(permit, messages, self.deadline_of(duty));
         let keys: Vec<PublicKeyBytes> = order.messages().iter().map(|message| message.key().0).collect();
-        let (mut signed, had_time) = (Vec::with_capacity(keys.len()), duty.slot >= self.slot_now());
+        let had_time = order.until() > Instant::now();
+        let mut signed = Vec::with_capacity(keys.len());
         for (key, signature) in keys.into_iter().zip(self.parts.signer.sign(order).await) {
             match signature {
                 Ok(signature) => signed.push((key, signature)),
@@ -71,6 +72,16 @@ impl<N: Node> Client<N> {
             }
         }
         Ok(signed)
+    }
+
+    /// An attestation still earns after its slot, so its signer always gets half a slot. A longer wait for one signer would hold back the
+    /// signatures of the others.
+    fn deadline_of(&self, duty: DutyId) -> Instant {
+        let half_slot = Duration::from_millis(self.parts.spec.slot_duration_ms / 2);
+        match duty.kind {
+            Kind::Attestation => self.end_of(duty.slot).max(Instant::now() + half_slot),
+            Kind::Block => self.end_of(duty.slot),
+        }
     }
 
     /// The end of a slot, after which its signatures are of little use.

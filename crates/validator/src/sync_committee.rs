@@ -39,6 +39,8 @@ async fn select_ahead<N: Node>(client: &Client<N>, slot: Slot) {
 }
 
 async fn serve_now<N: Node>(client: &Client<N>, slot: Slot) {
+    let known = || client.duties.sync(period_of(client, slot)).map(drop);
+    client.find_duties(Slot(slot.0 + 1), known).await;
     let duties = members(client, slot);
     // Nobody signs the genesis.
     if duties.is_empty() || slot == Slot(0) {
@@ -65,13 +67,16 @@ async fn serve_now<N: Node>(client: &Client<N>, slot: Slot) {
     }
 }
 
-/// The members whose shares the signer has. The messages of a slot go into the next slot's block, so that slot's committee signs
-/// them.
-fn members<N: Node>(client: &Client<N>, slot: Slot) -> Vec<SyncDuty> {
+/// The messages of a slot go into the next slot's block, so that slot's committee signs them.
+fn period_of<N: Node>(client: &Client<N>, slot: Slot) -> u64 {
     let spec = &client.parts.spec;
-    let period = spec.epoch_of(Slot(slot.0 + 1)).0 / spec.epochs_per_sync_committee_period;
+    spec.epoch_of(Slot(slot.0 + 1)).0 / spec.epochs_per_sync_committee_period
+}
+
+/// The members whose shares the signer has.
+fn members<N: Node>(client: &Client<N>, slot: Slot) -> Vec<SyncDuty> {
     let own = client.parts.signer.validators();
-    let duties = client.duties.sync(period).unwrap_or_default().into_iter();
+    let duties = client.duties.sync(period_of(client, slot)).unwrap_or_default().into_iter();
     duties.filter(|duty| client.has(&own, &duty.pubkey)).collect()
 }
 

@@ -9,7 +9,7 @@ use eth::{
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::call::{Answer, Call, Limits};
+use super::call::{Answer, Call, Limits, PlainerForm};
 use super::{Client, read};
 use crate::error::{Error, Problem};
 
@@ -27,13 +27,14 @@ impl Client {
     ) -> Result<AttestationData, Error> {
         let committee = committee.map(|index| format!("&committee_index={index}")).unwrap_or_default();
         let path = format!("/eth/v1/validator/attestation_data?slot={slot}{committee}");
-        let older_path = committee.is_empty().then(|| format!("{path}&committee_index=0"));
+        let plainer_form =
+            committee.is_empty().then(|| PlainerForm::OlderPath(format!("{path}&committee_index=0")));
         let read = |answer: &Answer| match read::data::<AttestationData>(answer)? {
             data if data.slot == slot => Ok(data),
             data => Err(Problem::Malformed(format!("asked for slot {slot}, answered slot {}", data.slot))),
         };
         let call = self.get("attestation_data", path, Limits::SMALL);
-        self.first(Call { timeout: call.timeout.max(patience), needs_head: true, older_path, ..call }, read)
+        self.first(Call { timeout: call.timeout.max(patience), needs_head: true, plainer_form, ..call }, read)
             .await
     }
 

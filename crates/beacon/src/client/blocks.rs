@@ -5,7 +5,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::Client;
-use super::call::{Answer, Call, Limits, SSZ_OR_JSON, json_body};
+use super::call::{Answer, Call, Limits, PlainerForm, SSZ_OR_JSON, json_body};
 use super::read::{self, malformed};
 use crate::api::{
     BLOCK_VALUE, BUILDER_URL, CONSENSUS_VERSION, MediaType, PAYLOAD_BLINDED, PAYLOAD_INCLUDED, PAYLOAD_VALUE,
@@ -112,6 +112,7 @@ impl Client {
         let config = &self.inner.config;
         let call = Call {
             accept: SSZ_OR_JSON,
+            plainer_form: Some(PlainerForm::JsonAnswer),
             // Blobs hardly shrink, so compressing their megabytes would only delay the proposal.
             headers: vec![("accept-encoding", "identity".to_owned())],
             timeout: config.block_timeout,

@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use super::config::ClientConfig;
 use crate::api::{BLOCK_BODY_MAX, MediaType};
+use crate::error::Problem;
 
 /// Most bytes read of each kind of answer, after decompression.
 pub struct Limits;
@@ -45,8 +46,8 @@ pub(crate) struct Call {
     pub(crate) method: Method,
     /// Path and query.
     pub(crate) path: String,
-    /// The same request in an older form, for endpoints that refuse `path` as invalid.
-    pub(crate) older_path: Option<String>,
+    /// Another form of the request, for endpoints at which this one does not work.
+    pub(crate) plainer_form: Option<PlainerForm>,
     pub(crate) accept: &'static str,
     pub(crate) body: Option<(MediaType, Bytes)>,
     pub(crate) fork: Option<Fork>,
@@ -54,6 +55,8 @@ pub(crate) struct Call {
     pub(crate) headers: Vec<(&'static str, String)>,
     pub(crate) limit: usize,
     pub(crate) timeout: Duration,
+    /// Whether the request goes on after `timeout`, until its answer is useless.
+    pub(crate) is_pursued: bool,
     /// After this time the next endpoint is asked as well; `None`: after the time that the first one usually takes.
     pub(crate) hedge_delay: Option<Duration>,
     /// Whether status 503 only says that there is nothing to answer yet.
@@ -62,6 +65,34 @@ pub(crate) struct Call {
     pub(crate) needs_sync: bool,
     /// Whether the endpoints that have the followed head are asked first.
     pub(crate) needs_head: bool,
+}
+
+/// How a request can be made plainer.
+#[derive(Clone, Debug)]
+pub(crate) enum PlainerForm {
+    /// The path and query of an older version of the Beacon API.
+    OlderPath(String),
+    /// An answer in JSON. An answer in SSZ depends on headers, which some gateways drop.
+    JsonAnswer,
+}
+
+impl PlainerForm {
+    /// Whether the request's other form may avoid this problem.
+    pub(crate) fn may_avoid(&self, problem: &Problem) -> bool {
+        match self {
+            PlainerForm::OlderPath(_) => matches!(problem, Problem::Status { code: 400 | 422, .. }),
+            PlainerForm::JsonAnswer => {
+                matches!(problem, Problem::Malformed(_) | Problem::Status { code: 406 | 415, .. })
+            }
+        }
+    }
+
+    pub(crate) fn of(&self, call: &Call) -> Call {
+        match self {
+            PlainerForm::OlderPath(path) => Call { path: path.clone(), ..call.clone() },
+            PlainerForm::JsonAnswer => Call { accept: MediaType::Json.as_str(), ..call.clone() },
+        }
+    }
 }
 
 /// A complete answer with a 2xx status.
@@ -85,13 +116,14 @@ impl Call {
             name,
             method: Method::GET,
             path: path.into(),
-            older_path: None,
+            plainer_form: None,
             accept: MediaType::Json.as_str(),
             body: None,
             fork: None,
             headers: Vec::new(),
             limit,
             timeout: config.timeout,
+            is_pursued: config.pursues_queries,
             hedge_delay: None,
             may_be_early: false,
             needs_sync: false,
@@ -120,7 +152,13 @@ impl Call {
         body: Bytes,
     ) -> Call {
         let call = Call::get(config, name, path, Limits::ERROR);
-        Call { method: Method::POST, body: Some((media, body)), timeout: config.submit_timeout, ..call }
+        Call {
+            method: Method::POST,
+            body: Some((media, body)),
+            timeout: config.submit_timeout,
+            is_pursued: config.pursues_submissions,
+            ..call
+        }
     }
 
     /// Whether the answer takes much work: duties, validators or a block.

@@ -20,13 +20,17 @@ pub struct ClientConfig {
     pub genesis_fork_version: Option<Version>,
     /// What is known of the chain. Endpoints with other constants or other settled forks are refused.
     pub chain: Option<KnownChain>,
-    /// Longest wait for one endpoint's answer to a query.
+    /// The time that one endpoint has for a query.
     pub timeout: Duration,
-    /// Longest wait for one endpoint to produce a block, which may include asking builders.
+    /// The time that one endpoint has to produce a block, which may include asking builders.
     pub block_timeout: Duration,
-    /// Longest wait for one endpoint to accept a submission. For a block the wait lasts until its duty ends, and this
+    /// The time that one endpoint has to accept a submission. For a block the wait lasts until its duty ends, and this
     /// much longer. If an endpoint does not answer within this time, it gets the block a second time.
     pub submit_timeout: Duration,
+    /// Whether a query goes on after its timeout, until its answer is useless. Otherwise the timeout cancels the query.
+    pub pursues_queries: bool,
+    /// The same for a submission.
+    pub pursues_submissions: bool,
     /// If an endpoint has not answered after this time, the next one is asked as well. For an endpoint that is usually quick the
     /// time is shorter, down to a tenth.
     pub hedge_delay: Duration,
@@ -53,6 +57,8 @@ impl Default for ClientConfig {
             timeout: Duration::from_secs(2),
             block_timeout: Duration::from_secs(4),
             submit_timeout: Duration::from_secs(2),
+            pursues_queries: false,
+            pursues_submissions: false,
             hedge_delay: Duration::from_millis(500),
             grace: Duration::from_millis(100),
             forward_timeout: Duration::from_secs(10),

@@ -35,8 +35,8 @@ pub(crate) struct Endpoint {
     pub(super) verified: AtomicBool,
     /// The unsupported event topics that have been logged.
     pub(super) logged_topics: Mutex<BTreeSet<String>>,
-    /// The names of the requests that it has last answered in their older form.
-    older_forms: Mutex<BTreeSet<&'static str>>,
+    /// The names of the requests that have last worked in their plainer form.
+    plainer_forms: Mutex<BTreeSet<&'static str>>,
 }
 
 impl Endpoint {
@@ -83,7 +83,7 @@ impl Endpoint {
             latencies: Mutex::default(),
             verified: AtomicBool::new(false),
             logged_topics: Mutex::default(),
-            older_forms: Mutex::default(),
+            plainer_forms: Mutex::default(),
         })
     }
 
@@ -114,37 +114,38 @@ impl Endpoint {
         EndpointFailure { endpoint: self.name.clone(), problem }
     }
 
+    /// Whether this kind of request has last worked in its plainer form.
+    pub(crate) fn takes_plainer_form(&self, request: &'static str) -> bool {
+        self.plainer_forms.lock().contains(request)
+    }
+
+    /// Notes in which form this kind of request has worked.
+    pub(crate) fn note_form(&self, request: &'static str, is_plainer: bool) {
+        let mut plainer_forms = self.plainer_forms.lock();
+        if is_plainer {
+            plainer_forms.insert(request);
+        } else {
+            plainer_forms.remove(request);
+        }
+    }
+
     /// Sends a request and reads the answer. The caller sets the time limit; the size limit is the call's.
     ///
-    /// Of two forms, the one that was answered last comes first. The other follows a refusal, because the beacon node may be updated.
-    pub(crate) async fn ask(&self, call: &Call) -> Result<Answer, Problem> {
-        let Some(older_path) = &call.older_path else { return self.ask_at(&call.path, call).await };
-        let took_older = self.older_forms.lock().contains(call.name);
-        let (first, second) = if took_older { (older_path, &call.path) } else { (&call.path, older_path) };
-        match self.ask_at(first, call).await {
-            Err(Problem::Status { code: 400 | 422, .. }) => self.ask_at(second, call).await.inspect(|_| {
-                let mut older_forms = self.older_forms.lock();
-                _ = if took_older { older_forms.remove(call.name) } else { older_forms.insert(call.name) };
-            }),
-            result => result,
-        }
-    }
-
     /// Retries once if the connection breaks, because a beacon node may close a reused connection at any time. All requests may
     /// safely arrive twice.
-    async fn ask_at(&self, path: &str, call: &Call) -> Result<Answer, Problem> {
-        match self.ask_once(path, call).await {
-            Err(Problem::Broke(_)) => self.ask_once(path, call).await,
+    pub(crate) async fn ask(&self, call: &Call) -> Result<Answer, Problem> {
+        match self.ask_once(call).await {
+            Err(Problem::Broke(_)) => self.ask_once(call).await,
             result => result,
         }
     }
 
-    async fn ask_once(&self, path: &str, call: &Call) -> Result<Answer, Problem> {
+    async fn ask_once(&self, call: &Call) -> Result<Answer, Problem> {
         #[cfg(feature = "fuzzing")]
         if let Some(answer) = crate::fuzzing::answer(call) {
             return answer;
         }
-        let mut request = self.http.request(call.method.clone(), self.address(path));
+        let mut request = self.http.request(call.method.clone(), self.address(&call.path));
         request = request.headers(self.headers.clone()).header(ACCEPT, call.accept);
         if let Some((media, body)) = &call.body {
             request = request.header(CONTENT_TYPE, media.as_str()).body(body.clone());

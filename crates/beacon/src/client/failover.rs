@@ -1,14 +1,17 @@
 //! Queries to the endpoints by their ranks. The best one is asked first and the next one when it fails or is slow, and the first good
-//! answer wins. Aggregates are requested from all preferred endpoints at once.
+//! answer wins. Aggregates are requested from all preferred endpoints at once. For the choice of the next endpoint, an overdue request
+//! counts as failed. Its answer still wins if it comes first.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::StreamExt;
+use futures::future::{Either, select};
 use futures::stream::FuturesUnordered;
-use tokio::time::{sleep, timeout};
+use tokio::time::{sleep, sleep_until, timeout};
 
 use super::Client;
 use super::call::{Answer, Call, Limits};
@@ -50,10 +53,10 @@ impl Client {
         call: Call,
         read: impl Fn(&Answer) -> Result<T, Problem> + Send + Sync,
     ) -> Result<T, Error> {
-        let Order { preferred, reserve } = if call.needs_head { self.order_by_head() } else { self.order() };
+        let order = if call.needs_head { self.order_by_head() } else { self.order() };
         let started = self.begin(&call);
-        let outcome = self.race(preferred, &call, &read).await;
-        self.conclude(outcome, reserve, &call, &read, started).await
+        let outcome = self.race(order, &call, &read).await;
+        self.conclude(outcome, &call, started)
     }
 
     /// Returns the answer that is worth most among those that come within the grace time after the first.
@@ -66,7 +69,22 @@ impl Client {
         read: impl Fn(&Answer) -> Result<T, Problem> + Send + Sync,
         worth: impl Fn(&T) -> usize + Send + Sync,
     ) -> Result<T, Error> {
-        let (Order { preferred, reserve }, started) = (self.order(), self.begin(&call));
+        let Order { preferred, reserve } = self.order();
+        let started = self.begin(&call);
+        let of_preferred = Box::pin(self.fullest_of(&preferred, &call, &read, &worth));
+        let of_reserve = Box::pin(self.race(Order { preferred: Vec::new(), reserve }, &call, &read));
+        let overdue_after = self.outlasts_timeout(&call).then_some(call.timeout);
+        let outcome = or_reserve(of_preferred, overdue_after, of_reserve).await;
+        self.conclude(outcome, &call, started)
+    }
+
+    async fn fullest_of<T: Send>(
+        &self,
+        preferred: &[Arc<Endpoint>],
+        call: &Call,
+        read: &(impl Fn(&Answer) -> Result<T, Problem> + Send + Sync),
+        worth: &(impl Fn(&T) -> usize + Send + Sync),
+    ) -> Outcome<T> {
         let is_awaited =
             |endpoint: &Endpoint| endpoint.state() == State::Healthy && !self.lacks_head(endpoint.position);
         let patience = |answers: &[Option<Result<T, Problem>>]| {
@@ -79,10 +97,10 @@ impl Client {
                 .iter()
                 .flatten()
                 .any(|answer| answer.as_ref().is_err_and(|problem| !problem.is_own_fault()));
-            (is_denied && running.all(|(endpoint, _)| endpoint.is_silent())).then_some(Duration::ZERO)
+            let are_all_silent = running.all(|(endpoint, _)| endpoint.is_silent());
+            is_denied.then_some(if are_all_silent { Duration::ZERO } else { call.timeout })
         };
-        let requests: Vec<_> =
-            preferred.iter().map(|endpoint| self.attempt(endpoint, &call, &read)).collect();
+        let requests: Vec<_> = preferred.iter().map(|endpoint| self.attempt(endpoint, call, read)).collect();
         let answers = gather(requests, patience).await;
         let (mut values, mut failures) = (Vec::new(), Vec::new());
         for (endpoint, answer) in preferred.iter().zip(answers) {
@@ -92,8 +110,7 @@ impl Client {
                 None => {}
             }
         }
-        let outcome = values.into_iter().min_by_key(|(_, value)| Reverse(worth(value))).ok_or(failures);
-        self.conclude(outcome, reserve, &call, &read, started).await
+        values.into_iter().min_by_key(|(_, value)| Reverse(worth(value))).ok_or(failures)
     }
 
     fn begin(&self, call: &Call) -> Instant {
@@ -101,51 +118,37 @@ impl Client {
         Instant::now()
     }
 
-    /// Turns to the reserve, one endpoint after the other, as long as all that were asked have failed by their own fault.
-    async fn conclude<T: Send>(
-        &self,
-        mut outcome: Outcome<T>,
-        reserve: Vec<Arc<Endpoint>>,
-        call: &Call,
-        read: &(impl Fn(&Answer) -> Result<T, Problem> + Send + Sync),
-        started: Instant,
-    ) -> Result<T, Error> {
-        for endpoint in reserve {
-            let Err(failures) = &mut outcome else { break };
-            if !failures.iter().all(|failure| failure.problem.is_own_fault()) {
-                break;
-            }
-            match self.attempt(&endpoint, call, read).await {
-                Ok(value) => outcome = Ok((endpoint.position, value)),
-                Err(problem) => failures.push(endpoint.failure(problem)),
-            }
-        }
+    fn conclude<T>(&self, outcome: Outcome<T>, call: &Call, started: Instant) -> Result<T, Error> {
         self.count_finished(call.name, started, outcome.is_err());
         let (position, value) = outcome.map_err(|failures| Error::Failed { request: call.name, failures })?;
         self.source.iter().for_each(|source| _ = source.set(position));
         Ok(value)
     }
 
+    /// Asks the preferred endpoints. Then it turns to the reserve, one endpoint after the other, as long as all that were asked are
+    /// overdue or have failed by their own fault.
     async fn race<T: Send>(
         &self,
-        preferred: Vec<Arc<Endpoint>>,
+        order: Order,
         call: &Call,
         read: &(impl Fn(&Answer) -> Result<T, Problem> + Send + Sync),
     ) -> Outcome<T> {
-        let hedge_delay = call.hedge_delay.unwrap_or_else(|| {
-            preferred[0].latencies.lock().hedge_delay(
-                call.name,
-                call.is_heavy(),
-                self.inner.config.hedge_delay,
-            )
-        });
-        let mut waiting = VecDeque::from(preferred);
-        let mut asked: Vec<Arc<Endpoint>> = Vec::new();
+        let hedge_delay = self.hedge_delay(order.preferred.first(), call);
+        let outlasts_timeout = self.outlasts_timeout(call);
+        let mut waiting = VecDeque::from(order.preferred);
+        let mut reserve = VecDeque::from(order.reserve);
+        let mut asked: Vec<Asked> = Vec::new();
         let mut running = FuturesUnordered::new();
         let mut failures = Vec::new();
         loop {
+            if asked.is_empty() && waiting.is_empty() {
+                if !are_own_faults(&failures) {
+                    return Err(failures);
+                }
+                waiting.extend(reserve.pop_front());
+            }
             // Beside an endpoint with the followed head, another one is asked only once it has announced that head too.
-            let needs_head = call.needs_head && asked.iter().any(|endpoint| self.has_head(endpoint));
+            let needs_head = call.needs_head && asked.iter().any(|one| self.has_head(&one.endpoint));
             if needs_head {
                 waiting.make_contiguous().sort_by_cached_key(|endpoint| !self.has_head(endpoint));
             }
@@ -153,35 +156,44 @@ impl Client {
                 && (!needs_head || self.has_head(&waiting[0]))
                 && let Some(endpoint) = waiting.pop_front()
             {
-                asked.push(endpoint.clone());
+                let started = Instant::now();
+                asked.push(Asked { endpoint: endpoint.clone(), overdue_at: started + call.timeout });
                 running.push(async move {
-                    let started = Instant::now();
                     let result = self.attempt(&endpoint, call, read).await;
                     (endpoint, started.elapsed(), result)
                 });
             } else if running.is_empty() {
                 return Err(failures);
             }
+            let overdue_at = asked.first().map(|one| one.overdue_at).filter(|_| outlasts_timeout);
             tokio::select! {
                 Some((endpoint, took, result)) = running.next() => match result {
                     Ok(value) => {
-                        // Those that were asked earlier would have taken at least as long.
-                        for earlier in asked.iter().take_while(|other| other.position != endpoint.position) {
-                            earlier.latencies.lock().record(call.name, took);
-                        }
-                        endpoint.latencies.lock().record(call.name, took);
+                        record_latency(&endpoint, &asked, call, took);
                         return Ok((endpoint.position, value));
                     }
                     Err(problem) => {
                         if !problem.is_own_fault() {
                             waiting.retain(|other| !other.is_silent());
                         }
-                        asked.retain(|other| other.position != endpoint.position);
+                        asked.retain(|one| one.endpoint.position != endpoint.position);
                         failures.push(endpoint.failure(problem));
                     }
                 },
                 () = sleep(hedge_delay), if can_hedge(&waiting, &asked, call) => {}
+                () = sleep_until(overdue_at.unwrap_or_else(Instant::now).into()), if overdue_at.is_some() => {
+                    asked.remove(0);
+                }
             }
+        }
+    }
+
+    fn hedge_delay(&self, first: Option<&Arc<Endpoint>>, call: &Call) -> Duration {
+        let longest = self.inner.config.hedge_delay;
+        match (call.hedge_delay, first) {
+            (Some(delay), _) => delay,
+            (None, Some(first)) => first.latencies.lock().hedge_delay(call.name, call.is_heavy(), longest),
+            (None, None) => longest,
         }
     }
 
@@ -252,38 +264,59 @@ impl Client {
     pub(super) fn sync_status_call(&self) -> Call {
         Call::get(&self.inner.config, "node_syncing", "/eth/v1/node/syncing", Limits::SMALL)
     }
+}
 
-    /// Sends the request to one endpoint of the right network, within the call's time limit.
-    pub(crate) async fn exchange<T>(
-        &self,
-        endpoint: &Endpoint,
-        call: &Call,
-        read: &(impl Fn(&Answer) -> Result<T, Problem> + Send + Sync),
-    ) -> Result<T, Problem> {
-        self.exchange_within(call.timeout, endpoint, call, read).await
-    }
+/// An endpoint whose request runs, and is not overdue.
+struct Asked {
+    endpoint: Arc<Endpoint>,
+    overdue_at: Instant,
+}
 
-    /// Like `exchange`, with another time limit.
-    pub(crate) async fn exchange_within<T>(
-        &self,
-        limit: Duration,
-        endpoint: &Endpoint,
-        call: &Call,
-        read: &(impl Fn(&Answer) -> Result<T, Problem> + Send + Sync),
-    ) -> Result<T, Problem> {
-        let exchange = async {
-            endpoint.verify(&self.inner).await?;
-            read(&endpoint.ask(call).await?)
-        };
-        timeout(limit, exchange).await.unwrap_or(Err(Problem::TimedOut(limit)))
+/// The outcome of the preferred endpoints, or that of the reserve if they fail by their own fault or are overdue.
+async fn or_reserve<T>(
+    preferred: impl Future<Output = Outcome<T>>,
+    overdue_after: Option<Duration>,
+    reserve: impl Future<Output = Outcome<T>>,
+) -> Outcome<T> {
+    let (mut preferred, mut reserve) = (pin!(preferred), pin!(reserve));
+    let in_time = match overdue_after {
+        Some(limit) => timeout(limit, &mut preferred).await.ok(),
+        None => Some(preferred.as_mut().await),
+    };
+    let first = match in_time {
+        Some(outcome) => Either::Left(outcome),
+        None => match select(preferred.as_mut(), reserve.as_mut()).await {
+            Either::Left((outcome, _)) => Either::Left(outcome),
+            Either::Right((outcome, _)) => Either::Right(outcome),
+        },
+    };
+    match first {
+        Either::Left(Err(failures)) if are_own_faults(&failures) => {
+            reserve.await.map_err(|of_reserve| [failures, of_reserve].concat())
+        }
+        Either::Right(Err(of_reserve)) => preferred.await.map_err(|failures| [failures, of_reserve].concat()),
+        Either::Left(outcome) | Either::Right(outcome) => outcome,
     }
+}
+
+fn are_own_faults(failures: &[EndpointFailure]) -> bool {
+    failures.iter().all(|failure| failure.problem.is_own_fault())
+}
+
+/// Records the time of the winning answer. The endpoints that were asked earlier would have taken at least as long.
+fn record_latency(winner: &Endpoint, asked: &[Asked], call: &Call, took: Duration) {
+    let place = asked.iter().position(|one| one.endpoint.position == winner.position);
+    for earlier in &asked[..place.unwrap_or(0)] {
+        earlier.endpoint.latencies.lock().record(call.name, took);
+    }
+    winner.latencies.lock().record(call.name, took);
 }
 
 /// Whether the next waiting endpoint may be asked in addition to `asked`. An endpoint that is behind would quickly return an old answer,
 /// so it is asked only when all synced ones have failed.
-fn can_hedge(waiting: &VecDeque<Arc<Endpoint>>, asked: &[Arc<Endpoint>], call: &Call) -> bool {
-    let is_behind = |endpoint: &Arc<Endpoint>| endpoint.state() == State::Syncing;
-    waiting.front().is_some_and(|next| !is_behind(next) || asked.iter().all(is_behind))
+fn can_hedge(waiting: &VecDeque<Arc<Endpoint>>, asked: &[Asked], call: &Call) -> bool {
+    let is_behind = |endpoint: &Endpoint| endpoint.state() == State::Syncing;
+    waiting.front().is_some_and(|next| !is_behind(next) || asked.iter().all(|one| is_behind(&one.endpoint)))
         && (!call.is_heavy() || asked.len() < HEAVY_AT_ONCE)
 }
 

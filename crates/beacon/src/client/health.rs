@@ -47,6 +47,19 @@ impl Health {
         matches!(self.failure, Some(Problem::TimedOut(_)))
     }
 
+    pub(crate) fn has_answered_since(&self, moment: Instant) -> bool {
+        self.answered_at.is_some_and(|at| at > moment)
+    }
+
+    /// Notes that a request has run for `timeout` and goes on. That is no sign of a restart, after which a slow endpoint would get all
+    /// subscriptions again.
+    pub(crate) fn note_overdue(&mut self, started: Instant, timeout: Duration) {
+        self.latest = Some((started + timeout, Problem::TimedOut(timeout)));
+        if !self.has_answered_since(started) {
+            self.failure.get_or_insert(Problem::TimedOut(timeout));
+        }
+    }
+
     /// What it admits, or else its latest problem if that is no older than `age_max`.
     pub(crate) fn problem(&self, now: Instant, age_max: Duration) -> Option<Problem> {
         let recent = self.latest.as_ref().filter(|(at, _)| now.duration_since(*at) <= age_max);

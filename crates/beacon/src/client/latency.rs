@@ -8,19 +8,33 @@ const SAMPLES: usize = 40;
 
 /// The times of an endpoint's latest answers, by kind of request.
 #[derive(Debug, Default)]
-pub(crate) struct Latencies(BTreeMap<&'static str, VecDeque<Duration>>);
+pub(crate) struct Latencies {
+    /// Of the queries that the endpoint has won or lost against other endpoints.
+    raced: BTreeMap<&'static str, VecDeque<Duration>>,
+    /// Of the latest request that was pursued.
+    latest: BTreeMap<&'static str, Duration>,
+}
 
 impl Latencies {
     pub(crate) fn record(&mut self, request: &'static str, took: Duration) {
-        let samples = self.0.entry(request).or_default();
+        let samples = self.raced.entry(request).or_default();
         samples.push_front(took);
         samples.truncate(SAMPLES);
+    }
+
+    pub(crate) fn note_latest(&mut self, request: &'static str, took: Duration) {
+        self.latest.insert(request, took);
+    }
+
+    /// After this time a request seems stuck, and not merely as slow as the one before it.
+    pub(crate) fn stuck_after(&self, request: &str, timeout: Duration) -> Duration {
+        self.latest.get(request).map_or(timeout, |took| timeout.max(*took * 3 / 2))
     }
 
     /// The 95th percentile, between a tenth of `longest` and all of it. A heavy request that usually takes longer than that gets half
     /// as much again, because it would otherwise burden two endpoints every time.
     pub(crate) fn hedge_delay(&self, request: &str, is_heavy: bool, longest: Duration) -> Duration {
-        let Some(samples) = self.0.get(request) else { return longest };
+        let Some(samples) = self.raced.get(request) else { return longest };
         let mut sorted: Vec<Duration> = samples.iter().copied().collect();
         sorted.sort_unstable();
         match sorted[(sorted.len() * 95).div_ceil(100) - 1] {

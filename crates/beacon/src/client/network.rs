@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use eth::{Epoch, Genesis, Slot, Spec};
 use serde_json::Value;
@@ -63,7 +64,7 @@ impl Client {
             let genesis = endpoint.genesis(inner).await?;
             endpoint.spec(inner, genesis).await
         };
-        let limit = inner.config.timeout.saturating_mul(2);
+        let limit = self.time_for_verification();
         let told = timeout(limit, ask).await.unwrap_or(Err(Problem::TimedOut(limit)));
         match told.as_ref().map_err(Problem::clone).and_then(|spec| inner.admit_spec(spec)) {
             Ok(()) if inner.knows_chain() => endpoint.verified.store(true, Ordering::Release),
@@ -81,8 +82,13 @@ impl Client {
         if endpoint.state() != State::WrongNetwork {
             return Ok(());
         }
-        let limit = self.inner.config.timeout;
+        let limit = self.time_for_verification();
         timeout(limit, endpoint.verify(&self.inner)).await.unwrap_or(Err(Problem::TimedOut(limit)))
+    }
+
+    /// The time for an endpoint's genesis and its configuration, which take two requests.
+    fn time_for_verification(&self) -> Duration {
+        self.time_limit(&spec_call(&self.inner)).saturating_mul(2)
     }
 }
 
@@ -119,9 +125,12 @@ impl Endpoint {
     }
 
     async fn spec(&self, inner: &Inner, genesis: Genesis) -> Result<Spec, Problem> {
-        let call = Call::get(&inner.config, "spec", "/eth/v1/config/spec", Limits::SPEC);
-        read_spec(&self.ask(&call).await?, genesis)
+        read_spec(&self.ask(&spec_call(inner)).await?, genesis)
     }
+}
+
+fn spec_call(inner: &Inner) -> Call {
+    Call::get(&inner.config, "spec", "/eth/v1/config/spec", Limits::SPEC)
 }
 
 impl Inner {

@@ -2,7 +2,7 @@
 //!
 //! All endpoints get the block in parallel, and each has the whole time of the duty to accept it: some beacon nodes ask
 //! builders before they answer, and stop when the connection closes. Failed endpoints are retried until a preferred one
-//! has the block.
+//! has the block. An endpoint that refuses SSZ gets JSON.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -182,8 +182,12 @@ impl Client {
         publication: &Arc<Publication>,
     ) -> Result<(), Problem> {
         let mut pause = FIRST_PAUSE;
+        let mut media = match endpoint.takes_plainer_form(publication.ssz.name) {
+            true => MediaType::Json,
+            false => MediaType::Ssz,
+        };
         loop {
-            let result = self.try_publish(endpoint, publication).await;
+            let result = self.try_publish(endpoint, publication, media).await;
             self.log_result(endpoint, publication.ssz.name, result.as_ref().err());
             let Err(problem) = result else {
                 if let Published::Block(root) = publication.published {
@@ -195,6 +199,10 @@ impl Client {
                 }
                 return Ok(());
             };
+            // A gateway that spoils one encoding makes the block look invalid.
+            if problem.is_refusal() || matches!(problem, Problem::Status { code: 500, .. }) {
+                media = other_encoding(media);
+            }
             let left = publication.until.saturating_duration_since(Instant::now());
             let asked = problem.pause(pause, left);
             if asked >= left {
@@ -216,10 +224,12 @@ impl Client {
         &self,
         endpoint: &Arc<Endpoint>,
         publication: &Arc<Publication>,
+        media: MediaType,
     ) -> Result<(), Problem> {
         let request = || {
             let (client, endpoint, publication) = (self.clone(), endpoint.clone(), publication.clone());
-            let request = tokio::spawn(async move { client.send_block(&endpoint, &publication).await });
+            let request =
+                tokio::spawn(async move { client.send_block(&endpoint, &publication, media).await });
             let ended = |_| Err(Problem::Broke("the node is shutting down".to_owned()));
             request.map(move |result| result.unwrap_or_else(ended)).boxed()
         };
@@ -232,12 +242,19 @@ impl Client {
     }
 
     /// Sends one request and interprets the answer.
-    async fn send_block(&self, endpoint: &Endpoint, publication: &Publication) -> Result<(), Problem> {
+    async fn send_block(
+        &self,
+        endpoint: &Endpoint,
+        publication: &Publication,
+        media: MediaType,
+    ) -> Result<(), Problem> {
         let left = publication.until.saturating_duration_since(Instant::now());
         let limit = left + self.inner.config.submit_timeout;
-        let mut result = self.exchange_within(limit, endpoint, &publication.ssz, &accepted).await;
+        let mut result = self.exchange_within(limit, endpoint, publication.call(media), &accepted).await;
         if let Err(Problem::Status { code: 415, .. }) = result {
-            result = self.exchange_within(limit, endpoint, &publication.json, &accepted).await;
+            let other = other_encoding(media);
+            endpoint.note_form(publication.ssz.name, other == MediaType::Json);
+            result = self.exchange_within(limit, endpoint, publication.call(other), &accepted).await;
         }
         let problem = match result {
             Ok(Accepted { is_imported: true, .. }) => return Ok(()),
@@ -320,7 +337,21 @@ impl Client {
     }
 }
 
+fn other_encoding(media: MediaType) -> MediaType {
+    match media {
+        MediaType::Ssz => MediaType::Json,
+        MediaType::Json => MediaType::Ssz,
+    }
+}
+
 impl Publication {
+    fn call(&self, media: MediaType) -> &Call {
+        match media {
+            MediaType::Ssz => &self.ssz,
+            MediaType::Json => &self.json,
+        }
+    }
+
     fn new(
         published: Published,
         ssz: Call,

@@ -59,12 +59,20 @@ impl Client {
         F: Future<Output = Result<(), Problem>> + Send + 'static,
     {
         let (sender, mut results) = mpsc::channel(self.inner.endpoints.len());
+        let after_success = self.slot_duration() + self.inner.config.submit_timeout;
         for endpoint in self.inner.endpoints.iter().cloned() {
             let sender = sender.clone();
             let submission = submit(self.clone(), endpoint.clone());
             tokio::spawn(async move {
-                // The receiver is gone after the first success.
-                let _ = sender.send((endpoint, submission.await)).await;
+                // The receiver is gone after the first success. A hung endpoint must not collect an epoch of open requests.
+                let is_superfluous = async {
+                    sender.closed().await;
+                    tokio::time::sleep(after_success).await;
+                };
+                tokio::select! {
+                    result = submission => drop(sender.send((endpoint, result)).await),
+                    () = is_superfluous => {}
+                }
             });
         }
         drop(sender);

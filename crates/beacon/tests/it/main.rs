@@ -11,6 +11,7 @@ mod client_gloas;
 mod client_parts;
 mod client_proposers;
 mod client_publication;
+mod client_pursuit;
 mod client_ranking;
 mod client_submissions;
 mod client_sync;

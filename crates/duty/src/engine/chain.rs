@@ -169,6 +169,7 @@ impl Engine {
         if let Some(only) = self.only_beacon_node().filter(|_| duty.kind == DutyKind::Attester) {
             self.beacon.local.note_request(only, duty.slot, now);
         }
+        self.watch_request(duty);
         out.push(request);
     }
 

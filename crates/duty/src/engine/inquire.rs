@@ -105,9 +105,26 @@ impl Engine {
         let now = self.now;
         let is_overdue =
             duty.kind == DutyKind::Attester && now >= self.window.due(duty).plus_ms(LAST_RESORT_MS);
+        self.agreement(duty).own.inquiry.check_at = Some(at);
+        if is_overdue {
+            self.note_overdue_request(duty, out);
+        }
+    }
+
+    /// Plans to notice that the only request for the duty's value is overdue. A block's duty ends too soon for that to help.
+    pub(super) fn watch_request(&mut self, duty: Duty) {
+        let overdue_at = self.now.plus_ms(LAST_RESORT_MS);
         let own = &mut self.agreement(duty).own;
-        own.inquiry.check_at = Some(at);
-        if is_overdue && own.answered_at.is_none() {
+        if own.answered_at.is_none() && duty.kind != DutyKind::Proposer {
+            own.overdue_at = Some(overdue_at);
+        }
+    }
+
+    /// Tells the peers not to wait for this node's value. The request goes on, and its answer still counts.
+    pub(super) fn note_overdue_request(&mut self, duty: Duty, out: &mut Vec<Output>) {
+        let now = self.now;
+        let own = &mut self.agreement(duty).own;
+        if own.answered_at.is_none() {
             own.answered_at = Some(now);
             self.announce_failures(out);
             self.hasten(duty, out);

@@ -123,6 +123,9 @@ impl Engine {
         if is_past(&mut self.agreement(duty).own.inquiry.check_at) {
             self.inquire(duty, out);
         }
+        if is_past(&mut self.agreement(duty).own.overdue_at) {
+            self.note_overdue_request(duty, out);
+        }
         self.ask_again_if_due(duty, out);
     }
 

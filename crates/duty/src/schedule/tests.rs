@@ -259,7 +259,8 @@ fn a_head_that_outdates_the_duties_hurries_nobody() {
     schedule.set_head(&window, head(10, 3));
     schedule.resolve(&window, at(10, 100), duties(1, 3, &[10]));
     schedule.set_head(&window, head(10, 4));
-    assert_eq!(schedule.begin(&window, at(10, 3_999)), [attesting(10)], "nobody answered in time");
+    assert_eq!(schedule.begin(&window, at(10, 3_999)), [], "the new duties may still come");
+    assert!(schedule.begin(&window, at(10, 8_000)).contains(&attesting(10)), "nobody answered in time");
 }
 
 #[test]
@@ -436,7 +437,7 @@ fn a_payload_committee_that_was_refused_at_the_fork_is_requested_again_with_the_
         schedule.resolve(&window, at(7, 0), refused());
         assert!(requests(&mut schedule, at(slot, 0)));
         schedule.resolve(&window, at(slot, 20), refused());
-        assert!(!requests(&mut schedule, at(slot, 500)), "the beacon node would refuse again");
+        assert!(!requests(&mut schedule, at(slot, 200)), "the pause after a refusal is not over");
 
         schedule.set_head(&window, head(slot, 1));
         assert!(requests(&mut schedule, at(slot, 1_000)));

@@ -70,6 +70,7 @@ mod selections;
 mod several;
 mod shortcuts;
 mod shown_proofs;
+mod slow_chain;
 mod slow_lines;
 mod sweep;
 mod sync_committee;

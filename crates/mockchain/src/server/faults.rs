@@ -37,6 +37,8 @@ pub(super) async fn apply(State(chain): Api, request: Request, next: Next) -> Re
     let is_signed = route.contains("/validator/") && SIGNED.iter().any(|part| route.contains(part));
     let mut response = if chain.endpoint.is_down() {
         Refusal::unavailable("the beacon node is down").into_response()
+    } else if behaviour.refuses_once && chain.endpoint.is_first_in_slot(&route) {
+        Refusal::unavailable("the beacon node is busy").into_response()
     } else if behaviour.is_syncing && (is_signed || route.contains("/duties/")) {
         Refusal::unavailable("the beacon node is syncing").into_response()
     } else if behaviour.is_optimistic && is_signed {

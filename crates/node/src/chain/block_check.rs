@@ -14,7 +14,7 @@ impl ChainClient {
     /// What the beacon nodes know of a block that a value of this duty attests to or builds on.
     pub(crate) async fn check_block(self, duty: Duty, block: Root) -> Input {
         let (client, mut check) =
-            (self.config.client.noting_source(), BlockCheck::new(duty, block, &self.config.spec));
+            (self.pursuing_client().noting_source(), BlockCheck::new(duty, block, &self.config.spec));
         loop {
             match check.answer(header(&client, check.query()).await) {
                 ControlFlow::Continue(next) => check = next,

@@ -1,145 +1,209 @@
 //! Fetches the validators' duties of an epoch.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
+use std::time::Duration;
 
-use beacon::api::Dependent;
 use cluster::GroupKey;
 use duty::{DutyKind, EpochDuties, Input, PayloadMember, ProposerSlot, SyncMember};
-use eth::{AttesterDuty, Epoch, Fork, PtcDuty, Root, Slot, SyncDuty, ValidatorIndex};
+use eth::{AttesterDuty, Epoch, Fork, ProposerDuty, PtcDuty, Root, Slot, SyncDuty, ValidatorIndex};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout_at};
 
 use super::ChainClient;
+use super::open_epochs::{Answer, Begun, Told};
 
 /// Unknown duties of an epoch cause a warning from this many slots before that epoch.
 const SOON_SLOTS: u64 = 2;
 
-impl ChainClient {
-    /// Fetches the duties of an epoch. If the answer is incomplete, the engine asks for the rest in the next slot.
-    pub(crate) async fn resolve(self, epoch: Epoch) -> Input {
-        let Some(indices) = self.indices().await else {
-            tracing::warn!(
-                topic = "sched", %epoch,
-                "cannot fetch the duties of the epoch yet: no beacon node has told the indices of the validators"
-            );
-            self.note_answer(epoch, false);
-            return Input::ResolveFailed(epoch);
-        };
-        tokio::spawn(self.clone().subscribe_next_sync_members(epoch, indices.keys().copied().collect()));
-        let duties = self.duties(epoch, indices).await;
-        self.note_proposals(duties.proposers.iter().map(|proposer| proposer.slot));
-        self.subscribe_proposers(&duties.proposers);
-        if !duties.unknown.contains(&DutyKind::Attester) {
-            self.subscribe_attesters(epoch, &duties.attesters);
-        }
-        self.note_answer(epoch, duties.unknown.is_empty());
-        Input::Resolved(duties)
-    }
+/// How long an answer waits for those about the other kinds of duties, so that the engine usually gets all at once.
+const GRACE: Duration = Duration::from_millis(250);
 
-    /// Reports missing duties of the current epoch only after two incomplete answers: the next slot's request may
-    /// succeed.
-    fn note_answer(&self, epoch: Epoch, is_whole: bool) {
-        let spec = &self.config.spec;
-        if epoch != spec.epoch_of(spec.slot_at_ns(self.config.clock.now().0)) {
+type Indices = BTreeMap<ValidatorIndex, GroupKey>;
+
+impl ChainClient {
+    /// Fetches the duties of an epoch, and tells the engine all that is known whenever requests have ended. The engine asks again for
+    /// what is lacking.
+    pub(crate) async fn resolve(self, epoch: Epoch, inputs: mpsc::Sender<Input>) {
+        let begun = self.begin_requests(epoch);
+        if begun.kinds.is_empty() {
             return;
         }
-        let unanswered = match is_whole {
-            true => 0,
-            false => self.state.incomplete_answers.load(Ordering::Relaxed).saturating_add(1),
+        let Some(indices) = self.indices_for(&begun).await else {
+            let failures = begun.kinds.iter().map(|kind| (*kind, None)).collect();
+            self.end_requests(&begun, failures);
+            let _ = inputs.send(Input::ResolveFailed(epoch)).await;
+            return;
         };
-        self.state.incomplete_answers.store(unanswered, Ordering::Relaxed);
-        self.config.status.update(|state| state.are_duties_unknown = unanswered > 1);
+        let validators: Vec<ValidatorIndex> = indices.keys().copied().collect();
+        let mut running: FuturesUnordered<_> =
+            begun.kinds.iter().map(|kind| self.request_duties(&begun, *kind, &validators)).collect();
+        while let Some(first) = running.next().await {
+            let mut ends = vec![first];
+            let grace_ends = Instant::now() + GRACE;
+            while let Ok(Some(next)) = timeout_at(grace_ends, running.next()).await {
+                ends.push(next);
+            }
+            let ended: Vec<DutyKind> = ends.iter().map(|(kind, _)| *kind).collect();
+            let Some(told) = self.end_requests(&begun, ends) else { return };
+            let duties = self.duties_of(epoch, told, &indices);
+            self.subscribe_duties(&duties, &ended);
+            let _ = inputs.send(Input::Resolved(duties)).await;
+        }
+    }
+
+    fn begin_requests(&self, epoch: Epoch) -> Begun {
+        let mut kinds = vec![DutyKind::Proposer, DutyKind::Attester, DutyKind::SyncMessage];
+        if self.config.spec.fork_at(epoch) >= Fork::Gloas {
+            kinds.push(DutyKind::PayloadAttestation);
+        }
+        let dependent_root = self.dependent_root(epoch);
+        let begun = self.state.open_epochs.lock().begin(epoch, &kinds, self.current_slot(), dependent_root);
+        self.show_lacking_duties();
+        begun
+    }
+
+    fn end_requests(&self, begun: &Begun, ends: Vec<(DutyKind, Option<Answer>)>) -> Option<Told> {
+        let told = self.state.open_epochs.lock().end(begun, ends, self.current_slot());
+        self.show_lacking_duties();
+        told
+    }
+
+    /// The block that fixes the epoch's attesters, if the head names it.
+    fn dependent_root(&self, epoch: Epoch) -> Option<Root> {
+        let head = (*self.state.head.lock())?;
+        let root = match epoch.0.checked_sub(self.config.spec.epoch_of(head.slot).0)? {
+            0 => head.previous_dependent_root,
+            1 => head.current_dependent_root,
+            _ => return None,
+        };
+        Some(root).filter(|root| !root.is_zero())
+    }
+
+    /// The cluster's validators. A repeated request does not refresh them, because that is the heaviest query of all.
+    async fn indices_for(&self, begun: &Begun) -> Option<Indices> {
+        let known = self.known_indices();
+        if begun.is_repeated && !known.is_empty() {
+            return Some(known);
+        }
+        let epoch = begun.epoch;
+        let indices = self.indices().await;
+        match &indices {
+            Some(indices) => {
+                let validators = indices.keys().copied().collect();
+                tokio::spawn(self.clone().subscribe_next_sync_members(epoch, validators));
+            }
+            None if begun.is_repeated => {}
+            None => tracing::warn!(
+                topic = "sched", %epoch,
+                "cannot fetch the duties of the epoch yet: no beacon node has told the indices of the validators"
+            ),
+        }
+        indices
+    }
+
+    /// Reports lacking duties of the current epoch only after a slot of it, because a further request may succeed.
+    fn show_lacking_duties(&self) {
+        let (spec, slot) = (&self.config.spec, self.current_slot());
+        let epoch = spec.epoch_of(slot);
+        let since = self.state.open_epochs.lock().lacking_since(epoch);
+        let are_unknown = since.is_some_and(|since| since.max(spec.first_slot(epoch)) < slot);
+        self.config.status.update(|state| state.are_duties_unknown = are_unknown);
     }
 
     /// Whether the epoch runs or is about to. Earlier, a beacon node may legitimately not know all duties of the epoch, for example
     /// those of a fork that begins with it.
     fn is_soon(&self, epoch: Epoch) -> bool {
-        let spec = &self.config.spec;
-        let soon = spec.slot_at_ns(self.config.clock.now().0).0.saturating_add(SOON_SLOTS);
-        spec.epoch_of(Slot(soon)) >= epoch
+        let soon = Slot(self.current_slot().0.saturating_add(SOON_SLOTS));
+        self.config.spec.epoch_of(soon) >= epoch
     }
 
-    async fn duties(&self, epoch: Epoch, indices: BTreeMap<ValidatorIndex, GroupKey>) -> EpochDuties {
-        let list: Vec<ValidatorIndex> = indices.keys().copied().collect();
-        let client = &self.config.client;
-        let (attesters, proposers, sync, payload_committee) = tokio::join!(
-            client.attester_duties(epoch, &list),
-            client.proposer_duties(epoch),
-            client.sync_duties(epoch, &list),
-            self.payload_committee(epoch, &list),
-        );
-        if let Ok(members) = &sync {
-            self.subscribe_sync_members(epoch, members);
-        }
-        let mut missing = BTreeMap::new();
-        let attesters = or_missing(DutyKind::Attester, attesters, &mut missing).unwrap_or_else(no_duties);
-        let proposers = or_missing(DutyKind::Proposer, proposers, &mut missing).unwrap_or_else(no_duties);
-        let sync = or_missing(DutyKind::SyncMessage, sync, &mut missing).unwrap_or_default();
-        let payload_committee = or_missing(DutyKind::PayloadAttestation, payload_committee, &mut missing);
-        let unknown = missing.keys().copied().collect();
-        let is_soon = self.is_soon(epoch);
-        for (kind, error) in missing {
-            if is_soon {
+    /// Requests one kind of duties. The answer is of use until the epoch ends.
+    async fn request_duties(
+        &self,
+        begun: &Begun,
+        kind: DutyKind,
+        validators: &[ValidatorIndex],
+    ) -> (DutyKind, Option<Answer>) {
+        let (spec, epoch) = (&self.config.spec, begun.epoch);
+        let end_ns = spec.slot_start_ns(spec.first_slot(Epoch(epoch.0.saturating_add(1))));
+        let client = self.config.client.until(self.config.clock.instant(duty::Time(end_ns)).into());
+        let answer = match kind {
+            DutyKind::Proposer => client.proposer_duties(epoch).await.map(Answer::Proposers),
+            DutyKind::SyncMessage => client.sync_duties(epoch, validators).await.map(Answer::SyncMembers),
+            DutyKind::PayloadAttestation => {
+                client.ptc_duties(epoch, validators).await.map(|told| Answer::PayloadCommittee(told.data))
+            }
+            _ => client.attester_duties(epoch, validators).await.map(Answer::Attesters),
+        };
+        match &answer {
+            Ok(Answer::SyncMembers(members)) => self.subscribe_sync_members(epoch, members),
+            Ok(_) => {}
+            Err(error) if self.is_soon(epoch) && !begun.is_repeated => {
                 tracing::warn!(topic = "sched", %epoch, %kind, %error, "cannot fetch these duties of the epoch yet");
-            } else {
-                tracing::debug!(topic = "sched", %epoch, %kind, %error, "cannot fetch these duties of the next epoch yet");
+            }
+            Err(error) => {
+                tracing::debug!(topic = "sched", %epoch, %kind, %error, "a request for these duties has failed");
             }
         }
-        // The index decides which validator a duty is for, whatever key the beacon node writes next to it.
+        (kind, answer.ok())
+    }
+
+    /// Subscribes the beacon nodes for the duties whose answers have just come.
+    fn subscribe_duties(&self, duties: &EpochDuties, ended: &[DutyKind]) {
+        let is_new = |kind| ended.contains(&kind) && !duties.unknown.contains(&kind);
+        if is_new(DutyKind::Proposer) {
+            self.note_proposals(duties.proposers.iter().map(|proposer| proposer.slot));
+            self.subscribe_proposers(&duties.proposers);
+        }
+        if is_new(DutyKind::Attester) {
+            self.subscribe_attesters(duties.epoch, &duties.attesters);
+        }
+    }
+
+    /// The index decides which validator a duty is for, whatever key the beacon node writes next to it.
+    fn duties_of(&self, epoch: Epoch, told: Told, indices: &Indices) -> EpochDuties {
+        let spec = &self.config.spec;
         let attesting = |mut duty: AttesterDuty| {
             duty.pubkey = indices.get(&duty.validator_index)?.0;
             Some(duty)
         };
-        let of_epoch =
-            proposers.data.into_iter().filter(|duty| self.config.spec.epoch_of(duty.slot) == epoch);
-        let proposing = of_epoch.filter_map(|duty| {
+        let proposing = |duty: ProposerDuty| {
             let key = *indices.get(&duty.validator_index)?;
-            Some(ProposerSlot { slot: duty.slot, key, validator: duty.validator_index })
-        });
+            let proposer = ProposerSlot { slot: duty.slot, key, validator: duty.validator_index };
+            (spec.epoch_of(duty.slot) == epoch).then_some(proposer)
+        };
         let voting = |duty: PtcDuty| {
             let key = *indices.get(&duty.validator_index)?;
             Some(PayloadMember { slot: duty.slot, key, validator: duty.validator_index })
         };
-        let preset = self.config.spec.preset;
         let in_committee = |duty: SyncDuty| {
             let key = *indices.get(&duty.validator_index)?;
-            let subcommittees = duty.subcommittees(preset).into_iter().collect();
+            let subcommittees = duty.subcommittees(spec.preset).into_iter().collect();
             Some(SyncMember { key, validator: duty.validator_index, subcommittees })
         };
-        EpochDuties {
-            epoch,
-            attester_dependent_root: attesters.dependent_root,
-            attesters: attesters.data.into_iter().filter_map(attesting).collect(),
-            proposer_dependent_root: proposers.dependent_root,
-            proposers: proposing.collect(),
-            sync_members: sync.into_iter().filter_map(in_committee).collect(),
-            payload_committee: payload_committee.unwrap_or_default().into_iter().filter_map(voting).collect(),
-            validators: indices,
-            unknown,
+        let unknown = told.unknown.into_iter().collect();
+        let mut duties =
+            EpochDuties { epoch, validators: indices.clone(), unknown, ..EpochDuties::default() };
+        for answer in told.answers {
+            match answer {
+                Answer::Attesters(attesters) => {
+                    duties.attester_dependent_root = attesters.dependent_root;
+                    duties.attesters = attesters.data.into_iter().filter_map(attesting).collect();
+                }
+                Answer::Proposers(proposers) => {
+                    duties.proposer_dependent_root = proposers.dependent_root;
+                    duties.proposers = proposers.data.into_iter().filter_map(proposing).collect();
+                }
+                Answer::SyncMembers(members) => {
+                    duties.sync_members = members.into_iter().filter_map(in_committee).collect();
+                }
+                Answer::PayloadCommittee(members) => {
+                    duties.payload_committee = members.into_iter().filter_map(voting).collect();
+                }
+            }
         }
+        duties
     }
-
-    /// The slots in which these validators make payload attestations: none before Gloas.
-    async fn payload_committee(
-        &self,
-        epoch: Epoch,
-        validators: &[ValidatorIndex],
-    ) -> Result<Vec<PtcDuty>, beacon::Error> {
-        if self.config.spec.fork_at(epoch) < Fork::Gloas {
-            return Ok(Vec::new());
-        }
-        Ok(self.config.client.ptc_duties(epoch, validators).await?.data)
-    }
-}
-
-/// The answer, if there is one. Otherwise the error is recorded for this kind of duty.
-fn or_missing<T>(
-    kind: DutyKind,
-    answer: Result<T, beacon::Error>,
-    missing: &mut BTreeMap<DutyKind, beacon::Error>,
-) -> Option<T> {
-    answer.map_err(|error| missing.insert(kind, error)).ok()
-}
-
-fn no_duties<T>() -> Dependent<Vec<T>> {
-    Dependent { dependent_root: Root::ZERO, execution_optimistic: false, data: Vec::new() }
 }

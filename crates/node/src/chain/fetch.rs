@@ -98,7 +98,11 @@ impl ChainClient {
     }
 
     fn client_of(&self, source: Option<BeaconNodeId>) -> Client {
-        source.map_or_else(|| self.config.client.clone(), |source| self.config.client.at(source.0.into()))
+        match source {
+            // The engine may wait for this beacon node before it takes another's answer, so it has to hear of a failure in time.
+            Some(source) => self.config.client.at(source.0.into()),
+            None => self.pursuing_client(),
+        }
     }
 
     /// Warns once of a duty that no beacon node serves.

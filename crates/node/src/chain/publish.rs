@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use beacon::api::IndexedFailure;
 use duty::{Duty, Input, Publication, Seat};
-use eth::Slot;
+use eth::{SignedVoluntaryExit, Slot};
 use https::Backoff;
+use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::ChainClient;
@@ -13,64 +15,113 @@ use super::ChainClient;
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(4);
 
+/// The longest pause before a refused signature is offered again. It may be invalid after all, so the tries are few.
+const LONGEST_PAUSE_AFTER_REFUSAL: Duration = Duration::from_secs(128);
+
 impl ChainClient {
-    /// Publishes until a preferred beacon node accepts the signatures or refuses some of them, or until they are useless.
+    /// Publishes until a preferred beacon node has accepted each signature or refuses it for good, or until they are useless. The engine
+    /// hears of each accepted part at once.
     pub(crate) async fn publish(
         self,
         duty: Duty,
-        seats: Vec<Seat>,
-        what: Publication,
+        mut seats: Vec<Seat>,
+        mut what: Publication,
         until: Instant,
-    ) -> Input {
-        // An exit never expires, so `exits.rs` makes all further attempts.
+        inputs: mpsc::Sender<Input>,
+    ) {
+        // Sending fails only when the node stops.
+        let report =
+            async |seats, accepted| drop(inputs.send(Input::Published { duty, seats, accepted }).await);
         if let Publication::Exit(exit) = what {
-            let mut accepted = false;
-            for seat in &seats {
-                accepted |= self.publish_exit(seat.key, exit).await;
-            }
-            if accepted {
-                self.count(duty);
-            }
-            return Input::Published { duty, seats, accepted };
+            let accepted = self.publish_exit_once(duty, &seats, exit).await;
+            return report(seats, accepted).await;
         }
+        let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE_AFTER_REFUSAL);
+        let mut is_repeated = false;
+        loop {
+            let refusals = match self.deliver(duty, &seats, &what, until).await {
+                Ok(()) => Vec::new(),
+                Err(beacon::Error::Rejected { failures, .. }) => failures,
+                Err(error) => {
+                    self.log_unpublished(duty, &what, &error);
+                    return report(seats, false).await;
+                }
+            };
+            report(self.take_accepted(duty, &seats, &what, &refusals), true).await;
+            if refusals.is_empty() {
+                return;
+            }
+            let again_at = Instant::now() + backoff.pause();
+            let may_change = |refusal: &&IndexedFailure| !refusal.is_final() && again_at < until;
+            let places: Vec<usize> =
+                refusals.iter().filter(may_change).map(|refusal| refusal.index).collect();
+            let rest = part_of(&what, &places).filter(|_| !places.is_empty());
+            let repeated = if rest.is_some() { places.len() } else { 0 };
+            log_refusals(duty, &refusals, repeated, is_repeated);
+            let Some(rest) = rest else { return };
+            what = rest;
+            seats = at_places(&seats, &places);
+            is_repeated = true;
+            tokio::time::sleep_until(again_at).await;
+        }
+    }
+
+    /// Makes one attempt. An exit never expires, so `exits.rs` makes all further ones.
+    async fn publish_exit_once(&self, duty: Duty, seats: &[Seat], exit: SignedVoluntaryExit) -> bool {
+        let mut accepted = false;
+        for seat in seats {
+            accepted |= self.publish_exit(seat.key, exit).await;
+        }
+        if accepted {
+            self.count(duty);
+        }
+        accepted
+    }
+
+    /// Submits until a preferred beacon node has judged the signatures, or until they are useless.
+    async fn deliver(
+        &self,
+        duty: Duty,
+        seats: &[Seat],
+        what: &Publication,
+        until: Instant,
+    ) -> Result<(), beacon::Error> {
         let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
         let mut is_in_reserve = false;
         loop {
-            match self.submit(duty.slot, &seats, &what, until).await {
-                Ok(()) => break,
-                Err(ref error @ beacon::Error::Rejected { ref failures, request }) => {
-                    let refused: Vec<u64> = failures.iter().map(|failure| failure.index as u64).collect();
-                    tracing::error!(topic = "bcast", %duty, request, %error, "the beacon node refused signatures");
-                    let accepted =
-                        |(index, seat): (usize, Seat)| (!refused.contains(&(index as u64))).then_some(seat);
-                    let seats: Vec<_> = seats.into_iter().enumerate().filter_map(accepted).collect();
-                    if !seats.is_empty() {
-                        self.count(duty);
-                        self.await_inclusion(duty, &what, &refused);
-                    }
-                    return Input::Published { duty, seats, accepted: true };
-                }
-                Err(error) => {
-                    let left = until.saturating_duration_since(Instant::now());
-                    let asked = error.pause(backoff.pause(), left);
-                    is_in_reserve |= error.is_accepted_in_reserve();
-                    if asked >= left && is_in_reserve {
-                        break;
-                    }
-                    if asked >= left {
-                        self.log_unpublished(duty, &what, &error);
-                        return Input::Published { duty, seats, accepted: false };
-                    }
-                    if !self.config.client.are_all_unwell() {
-                        tracing::warn!(topic = "bcast", %duty, %error, "cannot publish signatures yet; trying again");
-                    }
-                    tokio::time::sleep(asked).await;
-                }
+            let error = match self.submit(duty.slot, seats, what, until).await {
+                judged @ (Ok(()) | Err(beacon::Error::Rejected { .. })) => return judged,
+                Err(error) => error,
+            };
+            let left = until.saturating_duration_since(Instant::now());
+            let pause = error.pause(backoff.pause(), left);
+            is_in_reserve |= error.is_accepted_in_reserve();
+            if pause >= left {
+                return if is_in_reserve { Ok(()) } else { Err(error) };
             }
+            if !self.config.client.are_all_unwell() {
+                tracing::warn!(topic = "bcast", %duty, %error, "cannot publish signatures yet; trying again");
+            }
+            tokio::time::sleep(pause).await;
         }
-        self.count(duty);
-        self.await_inclusion(duty, &what, &[]);
-        Input::Published { duty, seats, accepted: true }
+    }
+
+    /// Counts the signatures that are not refused, and looks for them in blocks from now on. Returns their seats.
+    fn take_accepted(
+        &self,
+        duty: Duty,
+        seats: &[Seat],
+        what: &Publication,
+        refusals: &[IndexedFailure],
+    ) -> Vec<Seat> {
+        let refused: Vec<u64> = refusals.iter().map(|refusal| refusal.index as u64).collect();
+        let is_accepted = |(place, _): &(u64, &Seat)| !refused.contains(place);
+        let accepted: Vec<Seat> = (0..).zip(seats).filter(is_accepted).map(|(_, seat)| *seat).collect();
+        if refused.is_empty() || !accepted.is_empty() {
+            self.count(duty);
+            self.await_inclusion(duty, what, &refused);
+        }
+        accepted
     }
 
     /// Each node publishes, so a failure here is an error only for what the peers may lack.
@@ -99,7 +150,7 @@ impl ChainClient {
         what: &Publication,
         until: Instant,
     ) -> Result<(), beacon::Error> {
-        let client = &self.config.client;
+        let client = self.config.client.until(until);
         let fork = || self.config.spec.fork_at(self.config.spec.epoch_of(slot));
         match what {
             Publication::Attestations(attestations) => client.submit_attestations(fork(), attestations).await,
@@ -124,5 +175,38 @@ impl ChainClient {
 
     fn count(&self, duty: Duty) {
         self.config.metrics.published(duty, &self.config.spec, self.config.clock.now());
+    }
+}
+
+/// The items at these places of a list. `None` for what is no list, or has its own way of being repeated.
+fn part_of(what: &Publication, places: &[usize]) -> Option<Publication> {
+    match what {
+        Publication::Attestations(items) => Some(Publication::Attestations(at_places(items, places))),
+        Publication::Aggregates(items) => Some(Publication::Aggregates(at_places(items, places))),
+        Publication::SyncMessages(items) => Some(Publication::SyncMessages(at_places(items, places))),
+        Publication::Contributions(items) => Some(Publication::Contributions(at_places(items, places))),
+        Publication::PayloadAttestations(items) => {
+            Some(Publication::PayloadAttestations(at_places(items, places)))
+        }
+        Publication::Block(_)
+        | Publication::Payload(_)
+        | Publication::Exit(_)
+        | Publication::ProposerPreferences(_)
+        | Publication::BuilderRequests(_) => None,
+    }
+}
+
+/// A beacon node names the places, so some may lie beyond the list.
+fn at_places<T: Clone>(items: &[T], places: &[usize]) -> Vec<T> {
+    places.iter().filter_map(|place| items.get(*place)).cloned().collect()
+}
+
+/// Logs refused signatures, of which so many are offered again. Only their first refusal and their last one are worth a line.
+fn log_refusals(duty: Duty, refusals: &[IndexedFailure], repeated: usize, was_repeated: bool) {
+    let (refused, error) = (refusals.len(), refusals.first().map_or("", |refusal| refusal.message.as_str()));
+    if repeated < refused {
+        tracing::error!(topic = "bcast", %duty, refused, error, "the beacon node refused signatures");
+    } else if !was_repeated {
+        tracing::warn!(topic = "bcast", %duty, refused, error, "the beacon node refused signatures; trying again");
     }
 }

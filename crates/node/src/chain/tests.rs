@@ -105,6 +105,22 @@ pub(crate) async fn chain_of(fork: Fork, beacon_node: Router) -> ChainClient {
     chain_with(fork, ClientConfig { endpoints, ..ClientConfig::default() })
 }
 
+impl ChainClient {
+    /// The last that the engine hears of a request for the epoch's duties.
+    async fn resolved(self, epoch: Epoch) -> Input {
+        let (inputs, mut told) = mpsc::channel(8);
+        self.resolve(epoch, inputs).await;
+        std::iter::from_fn(|| told.try_recv().ok()).last().expect("the request was made")
+    }
+
+    /// The first that the engine hears of a publication.
+    async fn published(self, duty: Duty, seats: Vec<Seat>, what: Publication, until: Instant) -> Input {
+        let (inputs, mut told) = mpsc::channel(8);
+        tokio::spawn(self.publish(duty, seats, what, until, inputs));
+        told.recv().await.expect("every publication is reported")
+    }
+}
+
 async fn serve(beacon_node: Router) -> url::Url {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
@@ -166,7 +182,7 @@ async fn publish(pool: Vec<(u16, Value)>, timeout: Duration) -> (Vec<GroupKey>, 
     let attestations = vec![SingleAttestation::default(); 2];
     let until = Instant::now() + timeout;
     let what = Publication::Attestations(attestations);
-    match chain(pool).await.publish(DUTY, KEYS.map(Seat::from).to_vec(), what, until).await {
+    match chain(pool).await.published(DUTY, KEYS.map(Seat::from).to_vec(), what, until).await {
         Input::Published { duty, seats, accepted } => {
             assert_eq!(duty, DUTY);
             (seats.into_iter().map(|seat| seat.key).collect(), accepted)
@@ -196,6 +212,24 @@ async fn publication_ends_when_the_signatures_are_useless() {
 async fn a_refused_item_does_not_affect_the_others() {
     assert_eq!(publish(vec![refused(0)], Duration::from_secs(60)).await, (vec![KEYS[1]], true));
     assert_eq!(publish(vec![refused(1)], Duration::from_secs(60)).await, (vec![KEYS[0]], true));
+}
+
+#[tokio::test]
+async fn an_item_is_offered_again_if_its_refusal_can_end() {
+    let (_, mut unknown) = refused(0);
+    unknown["failures"][0]["message"] = json!("UnknownHeadBlock");
+    for (refusal, expected) in [((400, unknown), vec![KEYS[1], KEYS[0]]), (refused(0), vec![KEYS[1]])] {
+        let what = Publication::Attestations(vec![SingleAttestation::default(); 2]);
+        let (inputs, mut told) = mpsc::channel(8);
+        let until = Instant::now() + Duration::from_secs(60);
+        let chain = chain(vec![refusal, (200, json!({}))]).await;
+        chain.publish(DUTY, KEYS.map(Seat::from).to_vec(), what, until, inputs).await;
+        let mut published = Vec::new();
+        while let Some(Input::Published { seats, accepted: true, .. }) = told.recv().await {
+            published.extend(seats.into_iter().map(|seat| seat.key));
+        }
+        assert_eq!(published, expected);
+    }
 }
 
 #[tokio::test]
@@ -229,15 +263,25 @@ async fn a_refused_kind_of_duties_affects_no_other_kind_and_then_the_readiness()
         _ => (404, json!({ "code": 404, "message": "no such route" })),
     })
     .await;
+    // The second slot of an epoch has begun, and lasts for an hour.
+    let chain = changed(chain, |config| {
+        Arc::make_mut(&mut config.spec).slot_duration_ms = 3_600_000;
+        config.clock = Clock::new(store::clock::unix_now() - 3_601);
+    });
     let spec = chain.config.spec.clone();
     let now = spec.epoch_of(spec.slot_at_ns(chain.config.clock.now().0));
     let ask = || async {
-        let Input::Resolved(duties) = chain.clone().resolve(now).await else { panic!("some are told") };
+        let Input::Resolved(duties) = chain.clone().resolved(now).await else { panic!("some are told") };
         assert_eq!(duties.attesters.len(), 1);
         let readiness = chain.config.status.readiness(chain.config.clock.now(), &spec);
         (duties.unknown.into_iter().collect::<Vec<_>>(), readiness == Readiness::DutiesUnknown)
     };
     assert_eq!(ask().await, (vec![DutyKind::Proposer], false));
+    assert_eq!(ask().await, (vec![DutyKind::Proposer], false), "the slot is not over");
+    // The same lack has now lasted since the slot before.
+    *chain.state.open_epochs.lock() = Default::default();
+    let begun = chain.state.open_epochs.lock().begin(now, &[DutyKind::Proposer], spec.first_slot(now), None);
+    chain.state.open_epochs.lock().end(&begun, vec![(DutyKind::Proposer, None)], spec.first_slot(now));
     assert_eq!(ask().await, (vec![DutyKind::Proposer], true));
     refuses.store(false, Ordering::SeqCst);
     assert_eq!(ask().await, (vec![], false));
@@ -282,7 +326,7 @@ async fn a_head_with_two_events_is_passed_on_once() {
 #[tokio::test]
 async fn the_engine_learns_that_a_beacon_node_does_not_answer() {
     let silent = chain(vec![(503, json!({}))]).await;
-    assert!(matches!(silent.clone().resolve(Epoch(3)).await, Input::ResolveFailed(Epoch(3))));
+    assert!(matches!(silent.clone().resolved(Epoch(3)).await, Input::ResolveFailed(Epoch(3))));
     let what = Fetch::Attestation(Vec::new());
     assert!(matches!(
         silent.clone().fetch(DUTY, what, None, None).await,
@@ -393,7 +437,7 @@ async fn nothing_is_signed_for_a_slashed_validator() {
     })
     .await;
     let ledger = chain.config.ledger.clone();
-    chain.clone().resolve(Epoch(0)).await;
+    chain.clone().resolved(Epoch(0)).await;
     assert_eq!([0, 1].map(|index| chain.state.progress.is_slashed(ValidatorIndex(index))), [false, true]);
     assert_eq!(crate::testing::vote(&ledger, KEYS[0], 1).await, Ok(()));
     assert_eq!(crate::testing::vote(&ledger, KEYS[1], 1).await, Err("validator_slashed"));

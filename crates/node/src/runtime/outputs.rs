@@ -19,9 +19,12 @@ const STATUS_LIFETIME: Duration = Duration::from_secs(2);
 impl Runtime {
     pub(super) fn carry_out(&mut self, output: Output) {
         match output {
-            Output::Resolve(epoch) => self.spawn(|parts| parts.chain.clone().resolve(epoch)),
+            Output::Resolve(epoch) => {
+                self.tasks.spawn(self.parts.chain.clone().resolve(epoch, self.result_sender.clone()));
+            }
             Output::Fetch { duty, what, head, source } => {
-                self.spawn(|parts| parts.chain.clone().fetch(duty, what, head, source))
+                let until = self.expiry(duty);
+                self.spawn(|parts| parts.chain.until(until).fetch(duty, what, head, source))
             }
             Output::Survey { source, slot } => self.spawn(|parts| parts.chain.clone().survey(source, slot)),
             Output::RankBeaconNodes(ranking) => self.parts.chain.rank(&ranking),
@@ -36,9 +39,19 @@ impl Runtime {
                 _ = self.parts.chain.state.progress.peers_head.send_replace(Some(head))
             }
             Output::MeasureClocks => self.parts.host.refresh_peer_info(),
+            Output::TakeUpWallTime { ahead_ns } => {
+                self.parts.clock.catch_up(ahead_ns);
+                let by_ms = ahead_ns / 1_000_000;
+                tracing::info!(
+                    topic = "clock",
+                    by_ms,
+                    "the peers confirm wall time, so the node's clock catches up"
+                );
+            }
             Output::Restart => self.parts.restart.request(RestartReason::Clock),
             Output::CheckBlock { duty, block } => {
-                self.spawn(|parts| parts.chain.clone().check_block(duty, block));
+                let until = self.expiry(duty);
+                self.spawn(|parts| parts.chain.until(until).check_block(duty, block));
             }
             Output::Register(epoch) => {
                 let chain = self.parts.chain.clone();
@@ -46,8 +59,8 @@ impl Runtime {
             }
             Output::Subscribe(aggregators) => self.parts.chain.subscribe_aggregators(&aggregators),
             Output::Publish { duty, seats, what } => {
-                let until = self.expiry(duty);
-                self.spawn(|parts| parts.chain.clone().publish(duty, seats, what, until));
+                let (until, inputs) = (self.expiry(duty), self.result_sender.clone());
+                self.tasks.spawn(self.parts.chain.clone().publish(duty, seats, what, until, inputs));
             }
             Output::Send { to, duty, draft, values, sends_value } => {
                 let message = wire::charon::sign(&self.parts.key, self.parts.me, duty, draft);

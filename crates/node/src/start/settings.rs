@@ -84,6 +84,7 @@ fn network_name(fork_version: Version) -> String {
 }
 
 pub(super) fn client(config: &Config, membership: &Membership, chain: Option<KnownChain>) -> ClientConfig {
+    let usual = ClientConfig::default();
     ClientConfig {
         endpoints: config.all_beacon_node_endpoints(),
         spares: config.spare_beacon_node_endpoints.len(),
@@ -91,9 +92,11 @@ pub(super) fn client(config: &Config, membership: &Membership, chain: Option<Kno
         chain,
         headers: config.beacon_node_headers.clone(),
         genesis_fork_version: Some(membership.lock.definition.fork_version),
-        timeout: config.beacon_node_timeout,
-        submit_timeout: config.beacon_node_submit_timeout,
-        ..ClientConfig::default()
+        timeout: config.beacon_node_timeout.unwrap_or(usual.timeout),
+        submit_timeout: config.beacon_node_submit_timeout.unwrap_or(usual.submit_timeout),
+        pursues_queries: config.beacon_node_timeout.is_none(),
+        pursues_submissions: config.beacon_node_submit_timeout.is_none(),
+        ..usual
     }
 }
 

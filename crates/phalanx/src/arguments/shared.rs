@@ -171,13 +171,13 @@ pub(crate) struct BeaconNodes {
     /// Beacon nodes with a rate limit. They get all submissions, and are asked only while no other one is healthy
     #[arg(long, env = "PHALANX_SPARE_BEACON_NODE_ENDPOINTS", value_name = "URL", value_delimiter = ',')]
     pub(crate) spare_beacon_node_endpoints: Vec<Secret<Url>>,
-    /// Longest wait for a beacon node's answer [default: 2s for a node, 30s for other commands]
+    /// Longest wait for a beacon node's answer [default: a node waits until the answer is useless, a command 30s]
     #[arg(long, env = "PHALANX_BEACON_NODE_TIMEOUT", value_name = "TIME", value_parser = duration)]
     pub(crate) beacon_node_timeout: Option<Duration>,
     /// Longest wait for a beacon node to accept a submission. A block is different: the node waits until the duty is
-    /// over, and sends the block again after this time
-    #[arg(long, env = "PHALANX_BEACON_NODE_SUBMIT_TIMEOUT", value_name = "TIME", default_value = "2s", value_parser = duration)]
-    pub(crate) beacon_node_submit_timeout: Duration,
+    /// over, and sends the block again after this time [default: the node waits until the submission is useless]
+    #[arg(long, env = "PHALANX_BEACON_NODE_SUBMIT_TIMEOUT", value_name = "TIME", value_parser = duration)]
+    pub(crate) beacon_node_submit_timeout: Option<Duration>,
     /// Headers for every request to a beacon node: name=value, or "name: value" as for curl
     #[arg(long, env = "PHALANX_BEACON_NODE_HEADERS", value_name = "HEADER", value_delimiter = ',')]
     pub(crate) beacon_node_headers: Vec<Secret<(String, String)>>,

@@ -213,6 +213,7 @@ fn line(output: &Output, is_fast: bool) -> Option<String> {
         Output::CheckLiveness(epoch) => format!("ask which validators have attested in epoch {epoch}"),
         Output::ExchangePriorities { slot, .. } => format!("exchange priorities for slot {slot}"),
         Output::AnnounceHead(head) => format!("announce the peers' head {} to validator clients", head.root),
+        Output::TakeUpWallTime { ahead_ns } => format!("move the clock {} ms forward", ahead_ns / 1_000_000),
         Output::MeasureClocks => "measure the peers' clocks".to_owned(),
         Output::Restart => "restart, to set the node's clock".to_owned(),
         Output::StoreBrake(_)

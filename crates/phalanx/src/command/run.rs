@@ -202,7 +202,7 @@ fn from_flags(arguments: &Run, log_counters: telemetry::logging::Counters) -> an
         two_client_rule: beacon_nodes.two_clients,
         beacon_node_clients: beacon_nodes.clients,
         beacon_node_headers: Secret::all(beacon.beacon_node_headers.clone()),
-        beacon_node_timeout: beacon.beacon_node_timeout.unwrap_or(Duration::from_secs(2)),
+        beacon_node_timeout: beacon.beacon_node_timeout,
         beacon_node_submit_timeout: beacon.beacon_node_submit_timeout,
         validator_keys_dir: signing.validator_keys_dir.clone(),
         validator_keys_passphrase: None,

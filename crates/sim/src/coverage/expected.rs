@@ -2,7 +2,7 @@
 
 use duty::Reason;
 
-use super::{Case, Coverage, FaultKind, InputKind, NoticeKind, RefusalKind, ValueKind};
+use super::{Case, Coverage, FaultKind, InputKind, NoticeKind, OutputKind, RefusalKind, ValueKind};
 
 /// Worlds that a run needs for the comparison.
 pub const ENOUGH_WORLDS: u64 = 10_000;
@@ -56,6 +56,7 @@ pub fn expected(case: Case) -> Expected {
         Case::Input(InputKind::Leave) => {
             Expected::Unreached("the nodes of worlds crash, and only scenarios stop one")
         }
+        Case::Output(OutputKind::TakeUpWallTime) => FEW,
         Case::Notice(NoticeKind::DecidedWithoutStart) => {
             Expected::Unreached("no node decides a duty before it has begun it")
         }

@@ -123,6 +123,7 @@ kinds! {
         Output::ExchangePriorities { .. } => ExchangePriorities,
         Output::MeasureClocks => MeasureClocks,
         Output::AnnounceHead(_) => AnnounceHead,
+        Output::TakeUpWallTime { .. } => TakeUpWallTime,
         Output::Restart => Restart,
         Output::StoreBrake(_) => StoreBrake,
         Output::StoreSelections { .. } => StoreSelections,

@@ -40,6 +40,7 @@ impl World {
             }
             Output::AnnounceHead(head) => self.nodes[node].memory.peers_head = Some((head.slot, head.root)),
             Output::MeasureClocks => self.measure_clocks(node),
+            Output::TakeUpWallTime { ahead_ns } => self.take_up_wall_time(node, ahead_ns),
             Output::Restart => self.restart_soon(node),
             Output::DeleteMarker(Marker::Doppelganger) => self.nodes[node].has_doppelganger_marker = false,
             // No ledger of a world began after a Charon node, and a restarted node goes without the stored proofs.
@@ -124,7 +125,8 @@ impl World {
     pub(super) fn publish(&mut self, node: usize, duty: Duty, seats: Vec<Seat>, what: Publication) {
         let is_spare_copy =
             duty.kind == DutyKind::Proposer && self.is_payload_held(duty.slot) && self.is_on_chain(duty);
-        if self.nodes[node].has_beacon() && self.chain_takes(node, duty, &what) {
+        let is_refused = self.is_refused_once(node, "publication", duty);
+        if self.nodes[node].has_beacon() && !is_refused && self.chain_takes(node, duty, &what) {
             if let Publication::Block(block) = &what
                 && self.settings.is_observed
             {

@@ -23,11 +23,19 @@ impl World {
         });
     }
 
+    /// Whether the node's first beacon node refuses this request, because it has not seen it before.
+    pub(super) fn is_refused_once(&mut self, node: usize, route: &'static str, duty: Duty) -> bool {
+        let beacon = &mut self.nodes[node].beacon;
+        beacon.refuses_once && beacon.refused.insert((route, duty))
+    }
+
     pub(super) fn resolve(&mut self, node: usize, epoch: Epoch) {
         if self.settings.is_observed {
             self.nodes[node].resolves.push((self.now, epoch));
         }
-        let input = match self.nodes[node].has_beacon() {
+        let route = if epoch == self.spec.epoch_of(self.slot()) { "duties" } else { "later duties" };
+        let is_refused = self.is_refused_once(node, route, Duty::new(self.slot(), DutyKind::Attester));
+        let input = match self.nodes[node].has_beacon() && !is_refused {
             true => Input::Resolved(self.chain_of(node).duties(epoch)),
             false => Input::ResolveFailed(epoch),
         };
@@ -36,9 +44,11 @@ impl World {
 
     /// The reserve is asked only if no preferred beacon node responds.
     pub(super) fn check_block(&mut self, node: usize, duty: Duty, block: Root) {
+        let is_refused = self.is_refused_once(node, "header", duty);
         let it = &self.nodes[node];
         let preferred = it.responding(&it.endpoints.ranking.preferred).count();
-        let (ids, beacons): (Vec<_>, Vec<_>) = it.ranked().take(preferred.max(1)).unzip();
+        let (ids, beacons): (Vec<_>, Vec<_>) =
+            it.ranked().take(preferred.max(1)).filter(|_| !is_refused).unzip();
         let mut checked = self.chain.check_block(duty, block, &beacons);
         if let Input::BlockChecked { source: Some(source), .. } = &mut checked {
             *source = ids[usize::from(source.0)];
@@ -60,6 +70,9 @@ impl World {
         what: &Fetch,
         head: Option<&Head>,
     ) {
+        if self.is_refused_once(node, "value", duty) {
+            return self.input_from_beacon(node, Input::FetchFailed { duty, source: named });
+        }
         let it = &mut self.nodes[node];
         if self.settings.is_observed {
             it.fetches.push((self.now, duty));

@@ -52,6 +52,13 @@ impl World {
         self.reachable_from(node).into_iter().for_each(|peer| self.measure_clock(node, peer));
     }
 
+    pub(super) fn take_up_wall_time(&mut self, node: usize, ahead_ns: i64) {
+        let it = &mut self.nodes[node];
+        it.clock.ahead_ns += ahead_ns;
+        it.wall_ahead_ns -= ahead_ns;
+        it.clock_jumped_at = Some(self.now);
+    }
+
     /// The node has asked to be restarted.
     pub(super) fn restart_soon(&mut self, node: usize) {
         let restarts = self.nodes[node].restarts;

@@ -147,7 +147,7 @@ async fn preferences_replace_fee_recipients_which_are_sent_only_before_a_proposa
     let until = Instant::now() + Duration::from_secs(60);
     let what = Publication::ProposerPreferences(preferences.to_vec());
     *asked.lock().expect("no panic") = vec![String::new()];
-    let published = chain.clone().publish(asking, vec![KEYS[0].into()], what, until).await;
+    let published = chain.clone().published(asking, vec![KEYS[0].into()], what, until).await;
     assert!(matches!(published, Input::Published { accepted: true, .. }));
     assert_eq!(asked.lock().expect("no panic")[1..], ["POST /eth/v1/validator/proposer_preferences"]);
     let soon = chain.preferences_of_next_slots();

@@ -335,6 +335,6 @@ async fn attestations_that_only_a_spare_accepts_count_as_published_when_the_time
     let spare = Endpoint::start(|_| Some(StatusCode::OK.into_response())).await;
     let what = Publication::Attestations(vec![SingleAttestation::default(); 2]);
     let published =
-        chain_over([&busy, &spare], 1).publish(DUTY, KEYS.map(Seat::from).to_vec(), what, Instant::now());
+        chain_over([&busy, &spare], 1).published(DUTY, KEYS.map(Seat::from).to_vec(), what, Instant::now());
     assert!(matches!(published.await, Input::Published { accepted: true, .. }));
 }

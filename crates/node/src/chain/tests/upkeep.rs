@@ -46,7 +46,7 @@ fn with_duties() -> Router {
 
 /// How many validators attest in the epoch; none if its duties cannot be fetched.
 async fn attesters(chain: &ChainClient, epoch: Epoch) -> Option<usize> {
-    match chain.clone().resolve(epoch).await {
+    match chain.clone().resolved(epoch).await {
         Input::Resolved(duties) => Some(duties.attesters.len()),
         _ => None,
     }
@@ -126,7 +126,7 @@ async fn validators_that_were_not_asked_for_are_nowhere() {
     let mut registry = Registry::default();
     let chain =
         changed(chain, |config| config.metrics = Metrics::register(&mut registry, &Identity::default(), 0));
-    let Input::Resolved(duties) = chain.clone().resolve(Epoch(3)).await else { panic!("duties are told") };
+    let Input::Resolved(duties) = chain.clone().resolved(Epoch(3)).await else { panic!("duties are told") };
     assert_eq!((duties.validators.len(), duties.attesters.len(), duties.sync_members.len()), (2, 2, 2));
     assert!((0..60).all(|index| !chain.state.progress.is_slashed(ValidatorIndex(index))));
     let mut text = String::new();

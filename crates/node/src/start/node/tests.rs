@@ -27,7 +27,7 @@ async fn end_in(
     let url = format!("http://{}", silent.local_addr().expect("it is bound")).parse().expect("a URL");
     let config = Config {
         beacon_node_endpoints: vec![url],
-        beacon_node_timeout: Duration::from_secs(60),
+        beacon_node_timeout: Some(Duration::from_secs(60)),
         is_after_charon: true,
         ..config(place, &cluster, &cluster.lock.to_json())
     };

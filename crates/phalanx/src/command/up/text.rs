@@ -143,6 +143,7 @@ pub(super) fn made(lock: &Lock, place: &Place) -> String {
             .take(MAX_LISTED)
             .map(|validator| format!("  validator {}", validator.group_key)),
     );
+    lines.push(format!("{}.", setup::check::survival(&lock.definition)));
     lines.push(format!(
         "When the node runs, make a backup with `phalanx backup --data-dir {data}`.\nThe node starts now. Pay nothing until it says so."
     ));

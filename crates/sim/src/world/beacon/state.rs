@@ -1,7 +1,9 @@
 //! The state of a beacon node, and its faults.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 
+use duty::Duty;
 use eth::{Address, AttestationData, Slot};
 
 /// The cluster's fee recipient.
@@ -14,6 +16,10 @@ pub struct Beacon {
     pub is_up: bool,
     /// Whether it takes requests and never responds.
     pub is_hung: bool,
+    /// Whether it refuses the first request of each kind for each duty.
+    pub refuses_once: bool,
+    /// The requests that it has refused for that reason.
+    pub refused: BTreeSet<(&'static str, Duty)>,
     /// Whether it is down in every other slot.
     pub flaps: bool,
     /// Whether it calls itself syncing, and gives no attestation data and no blocks.
@@ -170,6 +176,8 @@ impl Default for Beacon {
         Beacon {
             is_up: true,
             is_hung: false,
+            refuses_once: false,
+            refused: BTreeSet::new(),
             flaps: false,
             is_syncing: false,
             stalled_at: None,

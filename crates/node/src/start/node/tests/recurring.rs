@@ -139,8 +139,8 @@ async fn each_recurring_action_is_tried_a_second_time_and_again_after_a_failure(
     exits.write(&cluster.lock.validators[1].group_key, exit).expect("it is stored");
 
     config.beacon_node_endpoints = vec![beacon_node.serve().await];
-    config.beacon_node_timeout = Duration::from_secs(60);
-    config.beacon_node_submit_timeout = Duration::from_secs(60);
+    config.beacon_node_timeout = Some(Duration::from_secs(60));
+    config.beacon_node_submit_timeout = Some(Duration::from_secs(60));
     config.p2p_peers = vec![peer.address()];
     config.builder_api = true;
     config.is_after_charon = true;

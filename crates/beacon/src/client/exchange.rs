@@ -1,0 +1,133 @@
+//! One request to one endpoint: its forms, and for how long it is waited for (docs/protocol/beacon-requests.md).
+//!
+//! Beacon nodes are slow together when the chain does not finalize. A request that is cancelled and repeated then never gets an answer,
+//! and adds to the load. So a *pursued* request goes on until its answer is useless. After its timeout it is only *overdue*.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+
+use super::Client;
+use super::call::{Answer, Call};
+use super::endpoint::Endpoint;
+use crate::error::Problem;
+
+impl Client {
+    /// The same client, for requests whose answers become useless at this moment. Without one, an answer is of use for a slot.
+    pub fn until(&self, deadline: Instant) -> Client {
+        Client { deadline: Some(deadline), ..self.clone() }
+    }
+
+    /// After this time from now the request is cancelled.
+    pub(super) fn time_limit(&self, call: &Call) -> Duration {
+        if !call.is_pursued {
+            return call.timeout;
+        }
+        let left = match self.deadline {
+            Some(deadline) => deadline.saturating_duration_since(Instant::now()),
+            None => self.slot_duration(),
+        };
+        // The limit appears in messages, which need no fractions of a millisecond.
+        let left_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
+        Duration::from_millis(left_ms).max(call.timeout)
+    }
+
+    /// Whether the request would go on after its timeout.
+    pub(super) fn outlasts_timeout(&self, call: &Call) -> bool {
+        self.time_limit(call) > call.timeout
+    }
+
+    /// Sends the request to one endpoint of the right network, and reads the answer.
+    ///
+    /// Of two forms, the one that has worked last comes first. The other follows a failure, because the beacon node may be updated.
+    pub(crate) async fn exchange<T>(
+        &self,
+        endpoint: &Endpoint,
+        call: &Call,
+        read: &(impl Fn(&Answer) -> Result<T, Problem> + Send + Sync),
+    ) -> Result<T, Problem> {
+        let Some(form) = &call.plainer_form else { return read(&self.pursue(endpoint, call).await?) };
+        let plainer = form.of(call);
+        let took_plainer = endpoint.takes_plainer_form(call.name);
+        let (first, second) = if took_plainer { (&plainer, call) } else { (call, &plainer) };
+        match self.pursue(endpoint, first).await.and_then(|answer| read(&answer)) {
+            Err(problem) if form.may_avoid(&problem) => {}
+            result => return result,
+        }
+        let value = read(&self.pursue(endpoint, second).await?)?;
+        endpoint.note_form(call.name, !took_plainer);
+        Ok(value)
+    }
+
+    /// Sends the request once, in its own form, and cancels it after this time.
+    pub(crate) async fn exchange_within<T>(
+        &self,
+        limit: Duration,
+        endpoint: &Endpoint,
+        call: &Call,
+        read: &(impl Fn(&Answer) -> Result<T, Problem> + Send + Sync),
+    ) -> Result<T, Problem> {
+        read(&self.ask_within(limit, endpoint, call).await?)
+    }
+
+    async fn pursue(&self, endpoint: &Endpoint, call: &Call) -> Result<Answer, Problem> {
+        let limit = self.time_limit(call);
+        if limit <= call.timeout {
+            return self.ask_within(limit, endpoint, call).await;
+        }
+        let started = Instant::now();
+        tokio::select! {
+            biased;
+            result = self.ask_within(limit, endpoint, call) => {
+                if result.is_ok() {
+                    endpoint.latencies.lock().note_latest(call.name, started.elapsed());
+                }
+                result
+            }
+            result = self.keep_company(endpoint, call, started) => result,
+        }
+    }
+
+    /// Repeats a request that seems stuck, because its connection may be dead. Returns only with an answer that the first request would
+    /// get too, so a beacon node that turns the second request away for its load can still answer the first.
+    async fn keep_company(
+        &self,
+        endpoint: &Endpoint,
+        call: &Call,
+        started: Instant,
+    ) -> Result<Answer, Problem> {
+        let mut pause = endpoint.latencies.lock().stuck_after(call.name, call.timeout);
+        let longest_pause = pause.max(self.slot_duration());
+        sleep_until(started + call.timeout).await;
+        if self.has_several() {
+            endpoint.health.lock().note_overdue(started.into_std(), call.timeout);
+        }
+        sleep_until(started + pause).await;
+        loop {
+            pause = (2 * pause).min(longest_pause);
+            let next_try = Instant::now() + pause;
+            match timeout_at(next_try, self.ask(endpoint, call)).await {
+                Ok(Err(problem)) if problem.is_own_fault() => sleep_until(next_try).await,
+                Ok(result) => return result,
+                Err(_) => {}
+            }
+            // A beacon node that answers nothing at all gets no further request.
+            while !endpoint.health.lock().has_answered_since(started.into_std()) {
+                sleep(call.timeout).await;
+            }
+        }
+    }
+
+    async fn ask_within(&self, limit: Duration, endpoint: &Endpoint, call: &Call) -> Result<Answer, Problem> {
+        timeout(limit, self.ask(endpoint, call)).await.unwrap_or(Err(Problem::TimedOut(limit)))
+    }
+
+    /// The future is boxed because it is large, and its callers would hold several copies.
+    async fn ask(&self, endpoint: &Endpoint, call: &Call) -> Result<Answer, Problem> {
+        Box::pin(async {
+            endpoint.verify(&self.inner).await?;
+            endpoint.ask(call).await
+        })
+        .await
+    }
+}

@@ -1,0 +1,57 @@
+//! When a request for duties is repeated within its slot.
+
+use std::collections::BTreeMap;
+
+use eth::Epoch;
+use qbft::Time;
+
+use crate::window::Window;
+
+/// The pause after the first failure. A beacon node whose clock is a moment behind refuses the proposers of an epoch as it begins.
+const FIRST_PAUSE_MS: i64 = 250;
+
+/// The epochs whose duties are needed now, and lacking.
+#[derive(Debug, Default)]
+pub(super) struct Retries(BTreeMap<Epoch, Retry>);
+
+#[derive(Debug)]
+struct Retry {
+    failing_since: Time,
+    at: Option<Time>,
+}
+
+impl Retries {
+    /// Plans the next request. The pause is as long as the failures have lasted in the present epoch, so a beacon node that keeps failing
+    /// soon gets only the one request of each slot.
+    pub(super) fn plan(&mut self, window: &Window, epoch: Epoch, now: Time) {
+        let present = window.spec().epoch_of(window.slot_at(now));
+        let retry = self.0.entry(epoch).or_insert(Retry { failing_since: now, at: None });
+        let since = retry.failing_since.max(window.slot_start(window.spec().first_slot(present)));
+        let doubled = Time(now.0.saturating_add(now.0.saturating_sub(since.0)));
+        retry.at.get_or_insert(doubled.max(now.plus_ms(FIRST_PAUSE_MS)));
+    }
+
+    /// Notes that the epoch's duties are complete.
+    pub(super) fn end(&mut self, epoch: Epoch) {
+        self.0.remove(&epoch);
+    }
+
+    /// Notes that the epoch's duties are being requested.
+    pub(super) fn note_request(&mut self, epoch: Epoch) {
+        if let Some(retry) = self.0.get_mut(&epoch) {
+            retry.at = None;
+        }
+    }
+
+    /// Drops the epochs before this one, and returns those whose request is due.
+    pub(super) fn due(&mut self, present: Epoch, now: Time) -> Vec<Epoch> {
+        self.0.retain(|epoch, _| *epoch >= present);
+        let due = self.0.iter().filter(|(_, retry)| retry.at.is_some_and(|at| at <= now));
+        due.map(|(epoch, _)| *epoch).collect()
+    }
+
+    /// When the next request is due.
+    pub(super) fn next(&self) -> Option<Time> {
+        self.0.values().filter_map(|retry| retry.at).min()
+    }
+}

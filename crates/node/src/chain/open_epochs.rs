@@ -1,0 +1,170 @@
+//! Keeps the answers about an epoch's duties until all kinds have one. So a slow kind holds back no other, and no request is repeated
+//! while it runs.
+
+use std::collections::BTreeMap;
+
+use beacon::api::Dependent;
+use duty::DutyKind;
+use eth::{AttesterDuty, Epoch, ProposerDuty, PtcDuty, Root, Slot, SyncDuty};
+
+/// A beacon node's answer about one kind of duties.
+#[derive(Clone)]
+pub(super) enum Answer {
+    Attesters(Dependent<Vec<AttesterDuty>>),
+    Proposers(Dependent<Vec<ProposerDuty>>),
+    SyncMembers(Vec<SyncDuty>),
+    PayloadCommittee(Vec<PtcDuty>),
+}
+
+enum Request {
+    Running,
+    Failed,
+    /// The slot is that in which the answer came.
+    Answered(Slot, Answer),
+}
+
+struct OpenEpoch {
+    /// Tells this attempt apart from one that a reorganisation has outdated.
+    attempt: u64,
+    /// The block that fixes the epoch's attesters, if the head had named it when the attempt began.
+    dependent_root: Option<Root>,
+    first_asked_in: Slot,
+    last_asked_in: Slot,
+    requests: BTreeMap<DutyKind, Request>,
+}
+
+/// The epochs of which some kinds of duties have no answer.
+#[derive(Default)]
+pub(super) struct OpenEpochs {
+    epochs: BTreeMap<Epoch, OpenEpoch>,
+    attempts: u64,
+}
+
+/// The requests that one task makes.
+pub(super) struct Begun {
+    pub(super) epoch: Epoch,
+    pub(super) kinds: Vec<DutyKind>,
+    /// Whether the epoch was asked for in this slot already.
+    pub(super) is_repeated: bool,
+    attempt: u64,
+}
+
+/// All that the beacon nodes have told of an epoch so far.
+pub(super) struct Told {
+    pub(super) answers: Vec<Answer>,
+    pub(super) unknown: Vec<DutyKind>,
+}
+
+impl OpenEpochs {
+    /// Chooses the kinds to request in this slot: those that neither run nor have an answer of this slot.
+    pub(super) fn begin(
+        &mut self,
+        epoch: Epoch,
+        kinds: &[DutyKind],
+        slot: Slot,
+        dependent_root: Option<Root>,
+    ) -> Begun {
+        self.epochs.retain(|open, _| open.0.saturating_add(2) >= epoch.0);
+        let has_moved = |open: &OpenEpoch| match (open.dependent_root, dependent_root) {
+            (Some(before), Some(now)) => before != now,
+            _ => false,
+        };
+        if self.epochs.get(&epoch).is_some_and(has_moved) {
+            self.epochs.remove(&epoch);
+        }
+        let is_repeated = self.epochs.get(&epoch).is_some_and(|open| open.last_asked_in == slot);
+        self.attempts += 1;
+        let open = self.epochs.entry(epoch).or_insert(OpenEpoch {
+            attempt: self.attempts,
+            dependent_root,
+            first_asked_in: slot,
+            last_asked_in: slot,
+            requests: BTreeMap::new(),
+        });
+        open.dependent_root = open.dependent_root.or(dependent_root);
+        open.last_asked_in = slot;
+        let is_due = |kind: &DutyKind| match open.requests.get(kind) {
+            None | Some(Request::Failed) => true,
+            Some(Request::Running) => false,
+            Some(Request::Answered(answered_in, _)) => *answered_in < slot,
+        };
+        let kinds: Vec<DutyKind> = kinds.iter().copied().filter(is_due).collect();
+        open.requests.extend(kinds.iter().map(|kind| (*kind, Request::Running)));
+        Begun { epoch, kinds, is_repeated, attempt: open.attempt }
+    }
+
+    /// Takes the ends of some requests, each with its answer or without one. Returns `None` if a reorganisation has outdated them.
+    pub(super) fn end(
+        &mut self,
+        begun: &Begun,
+        ends: Vec<(DutyKind, Option<Answer>)>,
+        slot: Slot,
+    ) -> Option<Told> {
+        let open = self.epochs.get_mut(&begun.epoch).filter(|open| open.attempt == begun.attempt)?;
+        for (kind, answer) in ends {
+            let request = answer.map_or(Request::Failed, |answer| Request::Answered(slot, answer));
+            open.requests.insert(kind, request);
+        }
+        let mut told = Told { answers: Vec::new(), unknown: Vec::new() };
+        for (kind, request) in &open.requests {
+            match request {
+                Request::Answered(_, answer) => told.answers.push(answer.clone()),
+                Request::Running | Request::Failed => told.unknown.push(*kind),
+            }
+        }
+        if told.unknown.is_empty() {
+            self.epochs.remove(&begun.epoch);
+        }
+        Some(told)
+    }
+
+    /// The slot since which some duties of the epoch have been lacking.
+    pub(super) fn lacking_since(&self, epoch: Epoch) -> Option<Slot> {
+        self.epochs.get(&epoch).map(|open| open.first_asked_in)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use DutyKind::{Attester, Proposer, SyncMessage};
+
+    use super::*;
+
+    const EPOCH: Epoch = Epoch(3);
+    const KINDS: [DutyKind; 3] = [Proposer, Attester, SyncMessage];
+
+    fn answered(kind: DutyKind) -> (DutyKind, Option<Answer>) {
+        (kind, Some(Answer::SyncMembers(Vec::new())))
+    }
+
+    #[test]
+    fn a_repetition_asks_only_for_what_has_failed_and_the_next_slot_for_all_that_does_not_run() {
+        let mut open = OpenEpochs::default();
+        let first = open.begin(EPOCH, &KINDS, Slot(24), None);
+        assert_eq!((first.kinds.as_slice(), first.is_repeated), (&KINDS[..], false));
+        let told =
+            open.end(&first, vec![(Proposer, None), answered(SyncMessage)], Slot(24)).expect("current");
+        assert_eq!((told.answers.len(), told.unknown.len()), (1, 2));
+
+        let second = open.begin(EPOCH, &KINDS, Slot(24), None);
+        assert_eq!((second.kinds.as_slice(), second.is_repeated), (&[Proposer][..], true));
+        open.end(&second, vec![answered(Proposer)], Slot(24));
+
+        let third = open.begin(EPOCH, &KINDS, Slot(25), None);
+        assert_eq!(third.kinds, [Proposer, SyncMessage]);
+        open.end(&third, vec![answered(Proposer), answered(SyncMessage)], Slot(25));
+        assert_eq!(open.lacking_since(EPOCH), Some(Slot(24)));
+        let told = open.end(&first, vec![answered(Attester)], Slot(25)).expect("current");
+        assert_eq!((told.answers.len(), told.unknown, open.lacking_since(EPOCH)), (3, Vec::new(), None));
+    }
+
+    #[test]
+    fn a_reorganisation_outdates_the_running_requests() {
+        let mut open = OpenEpochs::default();
+        let before = open.begin(EPOCH, &KINDS, Slot(24), Some(Root([1; 32])));
+        let after = open.begin(EPOCH, &KINDS, Slot(24), Some(Root([2; 32])));
+        assert_eq!(after.kinds, KINDS);
+        assert!(open.end(&before, vec![answered(Attester)], Slot(24)).is_none());
+        assert!(open.end(&after, vec![answered(Attester)], Slot(24)).is_some());
+    }
+}
