@@ -40,7 +40,7 @@ pub fn stop_without_pulse() -> io::Result<()> {
 }
 
 /// Changes nothing.
-pub fn go_on_confined(_right: impl Fn(&Path) -> Option<Right>) -> io::Result<()> {
+pub fn go_on_confined(_right: impl Fn(&Path) -> Option<Right> + Sync) -> io::Result<()> {
     Ok(())
 }
 
@@ -50,4 +50,9 @@ pub fn refused_calls() -> Vec<u32> {
 }
 
 /// Returns at once.
-pub fn serve(_socket: &OwnedFd, _right: impl Fn(&Path) -> Option<Right>, _refused: impl FnMut(&Path)) {}
+pub fn serve(
+    _socket: &OwnedFd,
+    _right: impl Fn(&Path) -> Option<Right> + Sync,
+    _refused: impl Fn(&Path) + Sync,
+) {
+}

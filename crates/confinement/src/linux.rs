@@ -28,7 +28,7 @@ const LANDLOCK: ABI = ABI::V1;
 /// Why no process can be confined here, if so. A thread of its own tries both mechanisms.
 ///
 /// # Errors
-/// The system lacks a resource for the trial. That is no obstacle, because an intruder could cause it.
+/// The trial fails with an error that means no missing or forbidden call. An intruder could cause that by using up a resource.
 pub fn obstacle() -> io::Result<Option<String>> {
     let trial = || {
         let of_landlock =
@@ -41,8 +41,10 @@ pub fn obstacle() -> io::Result<Option<String>> {
         };
         let Err((why, error)) = outcome else { return Ok(None) };
         match error.raw_os_error() {
-            Some(libc::ENOMEM | libc::EMFILE | libc::ENFILE) => Err(error),
-            _ => Ok(Some(why.to_owned())),
+            None | Some(libc::ENOSYS | libc::EOPNOTSUPP | libc::EINVAL | libc::EPERM | libc::EACCES) => {
+                Ok(Some(why.to_owned()))
+            }
+            Some(_) => Err(error),
         }
     };
     std::thread::Builder::new()
@@ -105,7 +107,8 @@ pub fn enter(broker: OwnedFd, readable: &[PathBuf]) -> io::Result<()> {
     let open = |path| rustix::fs::open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty());
     // Each system lacks some of the places of libraries.
     let places: Vec<OwnedFd> = readable.iter().filter_map(|path| open(path.as_path()).ok()).collect();
-    handler::install(broker, open(".".as_ref())?)?;
+    // This link also leads to a working directory that the user may not enter.
+    handler::install(broker, open("/proc/self/cwd".as_ref())?)?;
     close_files(&places)?;
     // The kernel may drop an entry of `/proc` that nothing keeps open, and its rule with it.
     std::mem::forget(places);
@@ -117,7 +120,7 @@ pub fn enter(broker: OwnedFd, readable: &[PathBuf]) -> io::Result<()> {
 ///
 /// # Errors
 /// The system lacks a resource, or the process has a second thread.
-pub fn go_on_confined(right: impl Fn(&Path) -> Option<Right>) -> io::Result<()> {
+pub fn go_on_confined(right: impl Fn(&Path) -> Option<Right> + Sync) -> io::Result<()> {
     if obstacle()?.is_some() {
         return Ok(());
     }

@@ -13,4 +13,6 @@ pub enum Right {
     Append,
     /// Read, create, change and delete the file, and rename it to another path with this right.
     Write,
+    /// Connect to the local socket.
+    Connect,
 }

@@ -132,6 +132,13 @@ pub(super) fn connect(path: &Path) -> Result<Connection, FileError> {
     }
 }
 
+/// Makes an empty file a history.
+pub(super) fn create_tables(file: &Connection) -> rusqlite::Result<()> {
+    file.execute_batch(&TABLES.replace("TOTALS", &Totals::NAMES.join(", ")))?;
+    file.execute(FEES, [])?;
+    file.pragma_update(None, "user_version", VERSION)
+}
+
 pub(super) fn version(connection: &Connection) -> rusqlite::Result<i64> {
     connection.query_row("PRAGMA user_version", [], |row| row.get(0))
 }
@@ -170,9 +177,8 @@ impl HistoryFile {
             let Calendar { genesis_time, slot_ms, slots_per_epoch } = self.calendar;
             let chain = params![self.root.0, signed(genesis_time), signed(slot_ms), signed(slots_per_epoch)];
             if version(file)? == 0 {
-                file.execute_batch(&TABLES.replace("TOTALS", &Totals::NAMES.join(", ")))?;
+                create_tables(file)?;
                 file.execute("INSERT INTO chain VALUES (?, ?, ?, ?, NULL)", chain)?;
-                file.pragma_update(None, "user_version", VERSION)?;
             }
             file.execute(FEES, [])?;
             if file.query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0))? != "ok" {

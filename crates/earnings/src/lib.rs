@@ -28,6 +28,7 @@ mod journal;
 mod losses;
 mod reader;
 mod received;
+mod rows;
 mod tables;
 #[cfg(test)]
 mod tests;
@@ -46,5 +47,6 @@ pub use journal::{Journal, Seen, Signatures};
 pub use losses::{Cause, by_cause};
 pub use reader::Reader;
 pub use received::{AccountChange, Execution, FeeEvidence, UnknownReason};
+pub use rows::{export_rows, import_rows};
 pub use tables::Csv;
 pub use transaction::transaction_hash;

@@ -426,3 +426,19 @@ fn only_days_of_the_calendar_are_dates() {
         assert!(text.parse::<Date>().is_err(), "{text}");
     }
 }
+
+#[test]
+fn a_history_that_is_rebuilt_from_its_rows_has_the_same_content_and_outlasts_wrong_rows() {
+    let place = TempDir::new().expect("a directory");
+    let file = history(&place, "abcd", &signatures(&[&[0, 1, 2]]));
+    file.store(&accounts(2, &[PERFECT, ABSENT], &Seen::default())).expect("stored");
+    let content = || serde_json::to_string(&report(&file, 5)).expect("a report makes JSON");
+    let (before, mut rows) = (content(), Vec::new());
+    crate::export_rows(file.path(), &mut rows).expect("exported");
+    for wrong in [&rows[..rows.len() - 5], b"[\"sqlite_master\",[1]]\nnull\n", b"[\"days\",[1]]\nnull\n"] {
+        assert!(crate::import_rows(file.path(), wrong).is_err());
+    }
+    crate::import_rows(file.path(), rows.as_slice()).expect("imported");
+    file.prepare().expect("it is a sound history");
+    assert_eq!(content(), before);
+}

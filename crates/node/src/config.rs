@@ -101,6 +101,8 @@ pub struct Config {
     pub trusts_ledger: bool,
     /// Whether the network code runs in a confined process where that is possible.
     pub confines: bool,
+    /// Whether the node refuses to start where that is not possible.
+    pub requires_confinement: bool,
     /// Whether the wallets' signatures in the lock were verified already, with an execution node or for a custom
     /// network.
     pub wallets_verified: bool,

@@ -3,6 +3,7 @@
 mod execution;
 mod fee_check;
 mod inquiry;
+pub(crate) mod rebuild;
 mod sync_seats;
 #[cfg(test)]
 mod tests;

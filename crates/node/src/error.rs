@@ -76,6 +76,19 @@ pub enum Error {
         "cannot start the node's confined process: {0}. With --confine=false the node runs in one process"
     )]
     Confinement(std::io::Error),
+    /// The system lacks the means to confine a node that must not run open.
+    #[error(
+        "{}, and cannot be confined now, because {why}. Mend that. The network code runs beside the key shares only if you set \
+         --confine=false{}, or during a ceremony that you have approved",
+        if *is_required { "this node has --require-confinement" } else { "this node has run confined" },
+        if *is_required { " in its place" } else { "" }
+    )]
+    MustBeConfined {
+        /// What the system lacks.
+        why: String,
+        /// Whether a setting demands confinement. Otherwise the node has run confined before.
+        is_required: bool,
+    },
     /// That process has ended without a word.
     #[error("the node's confined process has ended ({0}). Restart the node")]
     ProcessEnded(String),

@@ -11,8 +11,8 @@ use tokio::net::TcpListener;
 
 use crate::memory;
 
-/// Keeps secrets out of core dumps, lets freed memory return to the system, and raises the limit of open files. To be called
-/// once, before a key is read and before a second thread starts.
+/// Keeps secrets out of core dumps, lets freed memory return to the system, raises the limit of open files, and resets inherited signal
+/// settings. To be called once, before a key is read and before a second thread starts.
 ///
 /// # Errors
 /// The system does not let the process forbid core dumps. All else is done nevertheless.
@@ -20,7 +20,19 @@ pub fn prepare() -> io::Result<()> {
     memory::map_large_allocations();
     memory::share_heaps();
     raise_limit();
+    reset_signals();
     forbid_core_dumps()
+}
+
+/// A process that ignores SIGCHLD cannot wait for its children, and one that blocks signals would not stop.
+fn reset_signals() {
+    // SAFETY: no handler is installed, and the set outlives the calls.
+    unsafe {
+        libc::signal(libc::SIGCHLD, libc::SIG_DFL);
+        let mut none = std::mem::zeroed();
+        libc::sigemptyset(&raw mut none);
+        libc::sigprocmask(libc::SIG_SETMASK, &raw const none, std::ptr::null_mut());
+    }
 }
 
 /// Whether the process acts as root.

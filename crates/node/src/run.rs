@@ -13,7 +13,7 @@ use crate::error::Failure;
 use crate::keeper::Keeper;
 use crate::keeper::child::{self, Program};
 use crate::keeper::link::Link;
-use crate::keeper::openness::Open;
+use crate::keeper::openness::{Open, note_confinement};
 use crate::keeper::request::{Answer, Ended, Request};
 use crate::start::{check_settings, start_and_run};
 use crate::{Config, Error};
@@ -61,12 +61,22 @@ async fn beside(
     program: Program,
     stop: CancellationToken,
 ) -> Result<(), Error> {
-    if let Some(open) = Open::of(&config).map_err(Error::Confinement)? {
+    if let Some(open) = Open::of(&config)? {
         match open {
-            Open::System(_) | Open::LocalName(_) | Open::Pipe => tracing::warn!(topic = "keeper", "{open}"),
+            Open::System(_) | Open::Pipe => tracing::warn!(topic = "keeper", "{open}"),
             _ => tracing::info!(topic = "keeper", "{open}"),
         }
         return start_and_run(config, keeper.link(), Some(open), stop).await;
+    }
+    // A directory that cannot take the marker has no ledger either, and the node's own error says more about that.
+    if let Err(error) = note_confinement(&config.data) {
+        tracing::debug!(topic = "keeper", %error, "cannot note that the node runs confined");
+    }
+    if crate::process::is_root() {
+        tracing::info!(
+            topic = "keeper",
+            "the node runs as root, so its confinement guarantees nothing. Run it as another user"
+        );
     }
     let how = child::run(&config, program, keeper.link(), &stop).await.map_err(Error::Confinement)?;
     match keeper.ended.get().cloned() {

@@ -307,6 +307,9 @@ pub(crate) struct Run {
     /// Run the network code in a confined process that cannot read the key shares, where the system allows that.
     #[arg(long, env = "PHALANX_CONFINE", num_args = 0..=1, default_value = "true", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) confine: bool,
+    /// Refuse to start where the network code cannot be confined. A node that has run confined always refuses that.
+    #[arg(long, env = "PHALANX_REQUIRE_CONFINEMENT", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
+    pub(crate) require_confinement: bool,
     /// How many minutes to record for `phalanx replay`, next to the slashing ledger; 0 disables the recording
     #[arg(long, env = "PHALANX_RECORD_MINUTES", default_value_t = 120, value_parser = clap::value_parser!(u64).range(0..=1440))]
     pub(crate) record_minutes: u64,

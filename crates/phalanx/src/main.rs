@@ -68,6 +68,11 @@ fn main() -> ExitCode {
             |()| ExitCode::SUCCESS,
         );
     }
+    if let [_, first, path] = &std::env::args_os().collect::<Vec<_>>()[..]
+        && first == node::HISTORY_ROWS
+    {
+        return node::write_history_rows(path.as_ref()).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+    }
     let mut settings = Settings::new();
     let ended = run(&mut settings);
     // These have said it already.

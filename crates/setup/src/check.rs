@@ -66,10 +66,29 @@ pub struct Config {
     pub own_builders: Vec<cluster::builders::Builder>,
     /// What this node calls all nodes, in the lock's order; empty: names that follow from their keys.
     pub peer_names: Vec<String>,
-    /// Why a start with these settings would not be confined, and whether that is the operator's choice or ends by itself.
-    pub unconfined: Option<(String, bool)>,
+    /// Whether a start with these settings would be confined.
+    pub confinement: Confinement,
     /// This machine's uplink in Mbit/s. Nodes have no protocol to measure it.
     pub uplink_mbit: Option<u32>,
+}
+
+/// Whether a node's network code is kept from its key shares.
+#[derive(Clone, Debug)]
+pub enum Confinement {
+    /// It is.
+    Confined {
+        /// Whether the node runs as root, for which the guarantee does not hold.
+        is_as_root: bool,
+    },
+    /// It is not.
+    Open {
+        /// The reason.
+        why: String,
+        /// Whether that is the operator's choice, or ends by itself.
+        is_meant: bool,
+    },
+    /// The node would refuse to start, with this message.
+    Refused(String),
 }
 
 /// What was found out about one thing.
@@ -186,15 +205,23 @@ async fn without_cluster(config: &Config, verdict: Verdict, why: String) -> Vec<
 
 /// The running node has the last word, since a service may have another filter of system calls than this command.
 fn confinement(config: &Config, node: Option<&RunningNode>) -> Finding {
-    let (verdict, text) = match (node.and_then(RunningNode::is_confined), &config.unconfined) {
+    let (verdict, text) = match (node.and_then(RunningNode::is_confined), &config.confinement) {
+        (Some(true) | None, Confinement::Confined { is_as_root: true }) => (
+            Verdict::Poor,
+            "the network code is confined, but as root that guarantees nothing. Run the node as another user",
+        ),
         (Some(true), _) => (Verdict::Good, "the network code cannot read the key shares"),
-        (_, Some((why, is_meant))) => (if *is_meant { Verdict::Good } else { Verdict::Poor }, why.as_str()),
-        (Some(false), None) => (
+        (_, Confinement::Open { why, is_meant: true }) => (Verdict::Good, why.as_str()),
+        (_, Confinement::Open { why, is_meant: false }) => (Verdict::Poor, why.as_str()),
+        (_, Confinement::Refused(why)) => (Verdict::Wrong, why.as_str()),
+        (Some(false), Confinement::Confined { .. }) => (
             Verdict::Poor,
             "the network code runs in one process with the key shares, and the start of the node's log says why. A service of \
              systemd has to allow the system calls of Landlock and seccomp",
         ),
-        (None, None) => (Verdict::Good, "this machine can keep the network code from the key shares"),
+        (None, Confinement::Confined { .. }) => {
+            (Verdict::Good, "this machine can keep the network code from the key shares")
+        }
     };
     Finding::new("confinement", verdict, text)
 }

@@ -64,6 +64,8 @@ table! {
     pub CHAIN = "chain.json": Ledger, File, Both, Copied(1), Stays, Read;
     /// Marks that the node has verified its cluster lock.
     pub(crate) VERIFIED_LOCK = "verified-lock": Ledger, File, Node, Omitted, Brought, Write;
+    /// Marks that the node has run confined, and says whether it last did so as root.
+    pub RAN_CONFINED = "ran-confined": Ledger, File, Node, Omitted, Stays, Closed;
     /// Marks that the ledger began after Charon, and may still lack what Charon signed.
     pub AFTER_CHARON = "after-charon": Ledger, File, Both, Copied(1), Stays, Delete;
     /// Marks that doppelganger protection is not over.

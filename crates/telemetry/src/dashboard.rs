@@ -172,7 +172,9 @@ fn is_known_host(host: &str) -> bool {
         Some(rest) => rest.split(']').next().unwrap_or_default(),
         None => host.rsplit_once(':').map_or(host, |(name, _)| name),
     };
-    let own = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    // This runs on a thread that duties need too, so it opens no file.
+    let system = rustix::system::uname();
+    let own = system.nodename().to_string_lossy();
     name.parse::<IpAddr>().is_ok()
         || name.eq_ignore_ascii_case("localhost")
         || (!own.trim().is_empty() && name.eq_ignore_ascii_case(own.trim()))

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use libc::*;
-use seccompiler::SeccompCmpOp::{self, Eq, MaskedEq, Ne};
+use seccompiler::SeccompCmpOp::{self, Eq, Le, MaskedEq, Ne};
 use seccompiler::{
     BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCondition, SeccompFilter, SeccompRule,
 };
@@ -20,7 +20,7 @@ const FREE: &[c_long] = &[
     SYS_fdatasync, SYS_ftruncate, SYS_flock, SYS_getdents64, SYS_fstat, SYS_newfstatat, SYS_statx, SYS_statfs, SYS_fstatfs,
     SYS_readlinkat, SYS_faccessat, SYS_faccessat2, SYS_getcwd,
     // Sockets that are open.
-    SYS_bind, SYS_listen, SYS_accept4, SYS_connect, SYS_shutdown, SYS_getsockname, SYS_getpeername, SYS_getsockopt, SYS_setsockopt,
+    SYS_bind, SYS_listen, SYS_accept4, SYS_shutdown, SYS_getsockname, SYS_getpeername, SYS_getsockopt,
     SYS_sendto, SYS_sendmsg, SYS_sendmmsg, SYS_recvfrom, SYS_recvmsg, SYS_recvmmsg,
     // Waiting, and the time.
     SYS_futex, SYS_epoll_create1, SYS_epoll_ctl, SYS_epoll_pwait, SYS_eventfd2, SYS_ppoll, SYS_pselect6, SYS_nanosleep,
@@ -41,7 +41,14 @@ const OLDER: &[c_long] = &[];
 pub(super) const CHANGING: c_int = O_WRONLY | O_RDWR | O_CREAT | O_TRUNC;
 
 /// The bits of a socket's type that are no flags.
-const SOCKET_TYPE: u64 = 0xf;
+pub(super) const SOCKET_TYPE: u64 = 0xf;
+
+/// The length of the longest internet address of a socket.
+pub(super) const INTERNET_ADDRESS_BYTES: c_int = size_of::<sockaddr_in6>() as c_int;
+
+/// The options that attach a filter to a socket, as Linux numbers them on both architectures: `SO_ATTACH_FILTER`, `SO_ATTACH_BPF`, and the
+/// two for a shared port. All filters of the machine share one limit of memory, so they could keep another node from confining itself.
+const FILTER_OPTIONS: [c_int; 4] = [26, 50, 51, 52];
 
 /// An argument's position, and how it has to compare with a value.
 type Condition = (u8, SeccompCmpOp, c_int);
@@ -56,6 +63,10 @@ fn conditional() -> Vec<(c_long, Vec<Condition>)> {
         (SYS_prlimit64, vec![(0, Eq, 0)]),
         // The machine's addresses come through Netlink.
         (SYS_socket, vec![(0, Eq, AF_NETLINK), (2, Eq, NETLINK_ROUTE)]),
+        // The handler has the broker connect to a local service. All local sockets of the process are connected from their beginning.
+        (SYS_connect, vec![(2, Le, INTERNET_ADDRESS_BYTES)]),
+        (SYS_setsockopt, vec![(1, Ne, SOL_SOCKET)]),
+        (SYS_setsockopt, FILTER_OPTIONS.map(|option| (2, Ne, option)).into()),
         // A pair for datagrams could still send to any address.
         (SYS_socketpair, vec![(0, Eq, AF_UNIX), (1, MaskedEq(SOCKET_TYPE), SOCK_STREAM)]),
     ];

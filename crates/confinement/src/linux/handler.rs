@@ -6,22 +6,24 @@
 
 use std::ffi::CStr;
 use std::io::{self, IoSlice};
-use std::os::fd::{BorrowedFd, IntoRawFd, OwnedFd};
+use std::mem::ManuallyDrop;
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, IntoRawFd, OwnedFd};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, OnceLock, PoisonError};
 
 use libc::{AT_FDCWD, c_int, c_long, c_void, siginfo_t, ucontext_t};
 use rustix::fs::{Mode, OFlags};
-use rustix::io::Errno;
+use rustix::io::{DupFlags, Errno, FdFlags};
+use rustix::net::{AddressFamily, SendFlags, SocketFlags, SocketType};
 
-use super::filter::CHANGING;
-use super::message::{self, DELETE, MAKE_DIRECTORY, OPEN, RENAME, SET_MODE, SET_OWNER};
+use super::filter::{CHANGING, INTERNET_ADDRESS_BYTES, SOCKET_TYPE};
+use super::message::{self, CONNECT, DELETE, MAKE_DIRECTORY, OPEN, RENAME, SET_MODE, SET_OWNER};
 
 /// `si_code` of a signal that a filter has raised.
 const FROM_FILTER: c_int = 1;
 
 /// The working directory, and the socket to the broker.
-static PLACES: OnceLock<(OwnedFd, Mutex<OwnedFd>)> = OnceLock::new();
+static PLACES: OnceLock<(OwnedFd, OwnedFd)> = OnceLock::new();
 
 /// One bit for the number of each call that was refused.
 static REFUSED: [AtomicU64; 16] = [const { AtomicU64::new(0) }; 16];
@@ -45,7 +47,7 @@ pub fn refused_calls() -> Vec<u32> {
 }
 
 pub(super) fn install(broker: OwnedFd, working_directory: OwnedFd) -> io::Result<()> {
-    PLACES.get_or_init(|| (working_directory, Mutex::new(broker)));
+    PLACES.get_or_init(|| (working_directory, broker));
     // SAFETY: zero is valid for both structures, which outlive the calls, and the handler has the form that `SA_SIGINFO` asks for.
     let results = unsafe {
         let (mut action, mut signals): (libc::sigaction, libc::sigset_t) = std::mem::zeroed();
@@ -143,8 +145,17 @@ unsafe fn answer(
         }
         // The C library then uses `clone`, whose flags the filter can see.
         libc::SYS_clone3 => Err(Errno::NOSYS),
-        // The C library asks local services for names, and then goes on with DNS.
-        libc::SYS_socket if first as c_int == libc::AF_UNIX => Err(Errno::ACCESS),
+        // The C library asks local services for names.
+        libc::SYS_socket if first as c_int == libc::AF_UNIX => {
+            placeholder(second).map(IntoRawFd::into_raw_fd)
+        }
+        libc::SYS_connect if first as c_int >= 0 && second != 0 => {
+            // SAFETY: the caller's promise.
+            let address = unsafe { std::slice::from_raw_parts(second as *const u8, third as u32 as usize) };
+            // SAFETY: the caller's promise. The descriptor stays open.
+            let mut socket = ManuallyDrop::new(unsafe { OwnedFd::from_raw_fd(first as c_int) });
+            connect(&mut socket, address).map(|()| 0)
+        }
         _ => {
             let number = call as usize % (64 * REFUSED.len());
             REFUSED[number / 64].fetch_or(1 << (number % 64), Ordering::Relaxed);
@@ -166,6 +177,45 @@ fn open(path: &CStr, flags: usize, mode: usize) -> Result<OwnedFd, Errno> {
     ask(OPEN, [flags, mode], [path, c""], None)?.ok_or(Errno::MFILE)
 }
 
+/// A local socket that leads nowhere. [`connect`] puts a real one in its place.
+fn placeholder(kind: usize) -> Result<OwnedFd, Errno> {
+    if kind as u64 & SOCKET_TYPE != libc::SOCK_STREAM as u64 {
+        return Err(Errno::ACCESS);
+    }
+    let flags = SocketFlags::from_bits_truncate(kind as u32);
+    let (socket, _) = rustix::net::socketpair(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
+    Ok(socket)
+}
+
+/// Connects to an address that is too long for the filter. That is a local service, or an internet address in a large structure.
+fn connect(socket: &mut OwnedFd, address: &[u8]) -> Result<(), Errno> {
+    let (family, path) = address.split_first_chunk().ok_or(Errno::INVAL)?;
+    if c_int::from(libc::sa_family_t::from_ne_bytes(*family)) != libc::AF_UNIX {
+        return connect_to_internet(socket.as_fd(), address);
+    }
+    // The path need not end with a zero.
+    let mut terminated = [0; size_of::<libc::sockaddr_un>()];
+    let length = path.len().min(terminated.len() - 1);
+    terminated[..length].copy_from_slice(&path[..length]);
+    let path = CStr::from_bytes_until_nul(&terminated).map_err(|_| Errno::INVAL)?;
+    let connected = ask(CONNECT, [0, 0], [path, c""], None)?.ok_or(Errno::MFILE)?;
+    rustix::fs::fcntl_setfl(&connected, rustix::fs::fcntl_getfl(&*socket)?)?;
+    let closes_on_exec = rustix::io::fcntl_getfd(&*socket)?.contains(FdFlags::CLOEXEC);
+    rustix::io::dup3(&connected, socket, if closes_on_exec { DupFlags::CLOEXEC } else { DupFlags::empty() })
+}
+
+fn connect_to_internet(socket: BorrowedFd<'_>, address: &[u8]) -> Result<(), Errno> {
+    let length = address.len().min(INTERNET_ADDRESS_BYTES as usize) as libc::socklen_t;
+    // SAFETY: the address has that length, and `errno` belongs to this thread.
+    unsafe {
+        let errno = libc::__errno_location();
+        let before = *errno;
+        let result = libc::connect(socket.as_raw_fd(), address.as_ptr().cast(), length);
+        let code = errno.replace(before);
+        if result == 0 { Ok(()) } else { Err(Errno::from_raw_os_error(code)) }
+    }
+}
+
 fn ask(
     operation: u32,
     numbers: [usize; 2],
@@ -173,13 +223,18 @@ fn ask(
     file: Option<BorrowedFd<'_>>,
 ) -> Result<Option<OwnedFd>, Errno> {
     let (_, broker) = PLACES.get().ok_or(Errno::ACCESS)?;
-    let broker = broker.lock().unwrap_or_else(PoisonError::into_inner);
+    let (answers, answer_to) =
+        rustix::net::socketpair(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
     let numbers = [operation, numbers[0] as u32, numbers[1] as u32].map(u32::to_ne_bytes);
     let parts = [numbers.as_flattened(), paths[0].to_bytes_with_nul(), paths[1].to_bytes()];
-    message::send(&broker, &parts.map(IoSlice::new), file)?;
+    let descriptors = [answer_to.as_fd(), file.unwrap_or(answer_to.as_fd())];
+    let descriptors = &descriptors[..1 + usize::from(file.is_some())];
+    message::send(broker, &parts.map(IoSlice::new), descriptors, SendFlags::empty())?;
+    // Now only the broker has that end, so the wait ends if the broker drops the request.
+    drop(answer_to);
     let mut buffer = [0; 4];
-    let (code, opened) = message::receive(&broker, &mut buffer)?;
-    match i32::from_ne_bytes(code.try_into().map_err(|_| Errno::IO)?) {
+    let (code, [opened, _]) = message::receive(&answers, &mut buffer)?;
+    match i32::from_ne_bytes(code.unwrap_or_default().try_into().map_err(|_| Errno::IO)?) {
         0 => Ok(opened),
         code => Err(Errno::from_raw_os_error(code)),
     }

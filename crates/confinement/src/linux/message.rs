@@ -1,7 +1,8 @@
 //! The messages between a confined process and its broker. Nothing here allocates, since `malloc` itself opens files.
 //!
-//! A request has three numbers of four bytes: the operation and two arguments. Then come a path, a zero byte and a second path. The answer
-//! is an error's number, or zero. Either may carry one descriptor.
+//! A request has three numbers of four bytes: the operation and two arguments. Then come a path, a zero byte and a second path. It carries
+//! a socket for its answer, so that no request waits for another, and perhaps a file. The answer is an error's number or zero, and may
+//! carry a file.
 
 use std::io::{IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -25,40 +26,44 @@ pub(super) const MAKE_DIRECTORY: u32 = 4;
 pub(super) const SET_MODE: u32 = 5;
 /// Gives the descriptor's file, or else that of the path, this user and this group.
 pub(super) const SET_OWNER: u32 = 6;
+/// Connects to the local socket.
+pub(super) const CONNECT: u32 = 7;
+
+/// The descriptors of a message, in their order.
+pub(super) type Descriptors = [Option<OwnedFd>; 2];
 
 /// The longest request.
 pub(super) const MAX_BYTES: usize = 12 + 2 * libc::PATH_MAX as usize;
 
-/// Sends one message that consists of these parts.
+/// Sends one message that consists of these parts, with at most two descriptors.
 pub(super) fn send(
     socket: &OwnedFd,
     parts: &[IoSlice<'_>],
-    file: Option<BorrowedFd<'_>>,
+    descriptors: &[BorrowedFd<'_>],
+    flags: SendFlags,
 ) -> Result<(), Errno> {
-    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(2))];
     let mut control = SendAncillaryBuffer::new(&mut space);
-    if file.is_some() {
-        control.push(SendAncillaryMessage::ScmRights(file.as_slice()));
+    if !descriptors.is_empty() {
+        control.push(SendAncillaryMessage::ScmRights(descriptors));
     }
-    retry_on_intr(|| rustix::net::sendmsg(socket, parts, &mut control, SendFlags::NOSIGNAL)).map(drop)
+    retry_on_intr(|| rustix::net::sendmsg(socket, parts, &mut control, flags | SendFlags::NOSIGNAL)).map(drop)
 }
 
-/// Receives one message. It is empty if the other end has gone.
+/// Receives one message. It is empty if the other end has gone, and `None` if it is longer than the buffer.
 pub(super) fn receive<'a>(
     socket: &OwnedFd,
     buffer: &'a mut [u8],
-) -> Result<(&'a [u8], Option<OwnedFd>), Errno> {
-    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+) -> Result<(Option<&'a [u8]>, Descriptors), Errno> {
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(2))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
     let received = retry_on_intr(|| {
         rustix::net::recvmsg(socket, &mut [IoSliceMut::new(buffer)], &mut control, RecvFlags::CMSG_CLOEXEC)
     })?;
-    let file = control.drain().find_map(|message| match message {
-        RecvAncillaryMessage::ScmRights(mut files) => files.next(),
+    let descriptors = control.drain().find_map(|message| match message {
+        RecvAncillaryMessage::ScmRights(mut files) => Some([files.next(), files.next()]),
         _ => None,
     });
-    match received.flags.contains(ReturnFlags::TRUNC) {
-        true => Err(Errno::NAMETOOLONG),
-        false => Ok((&buffer[..received.bytes], file)),
-    }
+    let is_whole = !received.flags.contains(ReturnFlags::TRUNC);
+    Ok((is_whole.then(|| &buffer[..received.bytes]), descriptors.unwrap_or_default()))
 }

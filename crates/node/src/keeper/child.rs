@@ -29,6 +29,9 @@ const VARIABLES: &str = "HOME HTTP_PROXY HTTPS_PROXY ALL_PROXY NO_PROXY SSL_CERT
 /// How long the node may take to stop. It may finish a block first, and the packaged service is killed after 30 seconds.
 const STOP_TIMEOUT: Duration = Duration::from_secs(25);
 
+/// How long the process may take to exit after it has closed its sockets.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// How long the last lines of the node's log may take.
 const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -76,7 +79,11 @@ pub(crate) async fn run(
     drop(command);
 
     let files = Files::of(config, program.log.as_deref());
-    std::thread::Builder::new().name("files".to_owned()).spawn(move || serve_files(&broker, &files))?;
+    let (serves_files, files_have_ended) = oneshot::channel::<()>();
+    std::thread::Builder::new().name("files".to_owned()).spawn(move || {
+        serve_files(&broker, &files);
+        drop(serves_files);
+    })?;
     let (logging, log_has_ended) = oneshot::channel::<()>();
     std::thread::Builder::new()
         .name("node's log".to_owned())
@@ -87,13 +94,19 @@ pub(crate) async fn run(
     let _ = requests.write_all(&link::encode(&program.greeting)).await;
     // As a task, it goes on where a message woke it.
     let mut serving = tokio::spawn(async move { keeper.serve(requests).await });
-    let nonsense = async {
-        match (&mut serving).await {
-            Ok(error) if error.kind() == io::ErrorKind::InvalidData => {
-                format!("it was killed for a message that is no request ({error})")
-            }
-            _ => std::future::pending().await,
-        }
+    let part_has_ended = async {
+        let part = tokio::select! {
+            _ = files_have_ended => "its files",
+            ended = &mut serving => match ended {
+                Ok(error) if error.kind() == io::ErrorKind::InvalidData => {
+                    return format!("it was killed for a message that is no request ({error})");
+                }
+                _ => "its requests",
+            },
+        };
+        // Both parts also end when the process does, whose status then says more.
+        tokio::time::sleep(EXIT_TIMEOUT).await;
+        format!("it was killed, because the keeper could no longer serve {part}")
     };
     let overdue = async {
         stop.cancelled().await;
@@ -110,7 +123,7 @@ pub(crate) async fn run(
     let how = tokio::select! {
         never = crate::memory::release_each_minute() => match never {},
         status = child.wait() => status?.to_string(),
-        how = nonsense => how,
+        how = part_has_ended => how,
         () = overdue => "it did not stop in time, and was killed".to_owned(),
     };
     drop(pulse);
@@ -122,8 +135,9 @@ pub(crate) async fn run(
 }
 
 fn serve_files(socket: &OwnedFd, files: &Files) {
-    let mut named = BTreeSet::new();
+    let named = parking_lot::Mutex::new(BTreeSet::new());
     let refused = |path: &Path| {
+        let mut named = named.lock();
         if named.len() < MOST_REFUSALS && named.insert(path.to_owned()) {
             tracing::warn!(
                 topic = "keeper",

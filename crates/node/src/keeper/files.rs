@@ -9,19 +9,22 @@ use store::row::{Access, Shape};
 
 use crate::Config;
 
-/// What name resolution, the C library and the dashboard read. A rule of Landlock would be lost when DHCP replaces such a file.
+/// What name resolution and the C library read. A rule of Landlock would be lost when DHCP replaces such a file.
 const OF_SYSTEM: [&str; 10] = [
     "/etc/resolv.conf",
     "/etc/hosts",
     "/etc/host.conf",
     "/etc/nsswitch.conf",
     "/etc/gai.conf",
+    "/etc/mdns.allow",
     "/etc/services",
     "/etc/ld.so.cache",
     "/dev/urandom",
-    "/proc/sys/kernel/hostname",
     "/proc/sys/vm/overcommit_memory",
 ];
+
+/// The local services that the C library asks for host names: Avahi, systemd-resolved and the cache of names.
+const NAME_SERVICES: [&str; 3] = ["avahi-daemon/socket", "systemd/resolve/io.systemd.Resolve", "nscd/socket"];
 
 /// What the node reads by itself: its own process entries and program, the limits of its processors, and the modules of name resolution.
 const READABLE: [&str; 9] = [
@@ -65,6 +68,9 @@ impl Files {
         let readable = tls.chain(signers).flatten().map(PathBuf::as_path).chain(OF_SYSTEM.map(Path::new));
         let mut named: BTreeMap<_, _> = readable.map(|path| (absolute(path), Right::Read)).collect();
         named.extend(log.map(|log| (absolute(log), Right::Append)));
+        for directory in ["/run", "/var/run"] {
+            named.extend(NAME_SERVICES.map(|socket| (Path::new(directory).join(socket), Right::Connect)));
+        }
         let mut writable = Vec::new();
         for row in names::TABLE {
             let right = match (row.access, row.shape) {

@@ -1,12 +1,20 @@
-//! Whether a node is confined. Each reason against it is a setting, the kernel, or a file that a confined node cannot create.
+//! Whether a node is confined. Each reason against it is a setting, a consent, or a system on which the node has never been confined. A
+//! confined node can bring about none of them.
 
 use std::fmt;
+use std::io;
+use std::path::Path;
 
 use store::clock::unix_now;
 use store::{DataDirectory, changes, names};
-use url::Url;
 
-use crate::Config;
+use crate::{Config, Error};
+
+/// The content of [`names::RAN_CONFINED`] after a start as root.
+const AS_ROOT: &[u8] = b"root\n";
+
+/// The same after a start as another user.
+const AS_USER: &[u8] = b"user\n";
 
 /// Why a node runs open: in one process with its key shares.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,8 +27,6 @@ pub enum Open {
     KeyManager,
     /// The lock or the node's key can be read only once, and both processes need them.
     Pipe,
-    /// The system resolves this name through a local socket, which a confined node cannot reach.
-    LocalName(String),
     /// The operator has approved a ceremony, and the node has not switched yet.
     Ceremony,
     /// The node has the recovery secret of a backup.
@@ -31,32 +37,57 @@ impl Open {
     /// Why a node with this configuration would start open now.
     ///
     /// # Errors
-    /// The system lacks a resource to try confinement.
-    pub fn of(config: &Config) -> std::io::Result<Option<Open>> {
-        let is_pipe = |path: &std::path::Path| {
-            let is_of_process =
-                ["/proc", "/dev/fd", "/dev/stdin"].iter().any(|place| path.starts_with(place));
-            is_of_process || path.metadata().is_ok_and(|file| !file.is_file())
-        };
-        Ok(match () {
-            () if !config.confines => Some(Open::Setting),
-            () if config.switch_keymanager.is_some() => Some(Open::KeyManager),
-            () if is_pipe(config.data.lock()) || is_pipe(&config.private_key_file) => Some(Open::Pipe),
-            () => (confinement::obstacle()?.map(Open::System))
-                .or_else(|| multicast_name(config).map(Open::LocalName))
-                .or_else(|| Open::for_a_while(&config.data)),
-        })
+    /// The node cannot be confined and must not run open, or the system lacks a resource to try confinement.
+    pub fn of(config: &Config) -> Result<Option<Open>, Error> {
+        Open::decide(config, confinement::obstacle)
+    }
+
+    fn decide(
+        config: &Config,
+        obstacle: impl FnOnce() -> io::Result<Option<String>>,
+    ) -> Result<Option<Open>, Error> {
+        if let Some(open) = Open::by_settings(config) {
+            if config.requires_confinement {
+                return Err(Error::Setting {
+                    flag: "--require-confinement",
+                    why: format!("without it, {open}"),
+                });
+            }
+            return Ok(Some(open));
+        }
+        let consent = Open::for_a_while(&config.data);
+        let Some(why) = obstacle().map_err(Error::Confinement)? else { return Ok(consent) };
+        if !config.requires_confinement && !has_run_confined(&config.data) {
+            return Ok(Some(Open::System(why)));
+        }
+        if consent.is_some() {
+            return Ok(consent);
+        }
+        Err(Error::MustBeConfined { why, is_required: config.requires_confinement })
+    }
+
+    fn by_settings(config: &Config) -> Option<Open> {
+        if !config.confines {
+            return Some(Open::Setting);
+        }
+        if config.switch_keymanager.is_some() {
+            return Some(Open::KeyManager);
+        }
+        if is_pipe(config.data.lock()) || is_pipe(&config.private_key_file) {
+            return Some(Open::Pipe);
+        }
+        None
     }
 
     /// The reason that ends by itself, if there is one.
     pub(crate) fn for_a_while(data: &DataDirectory) -> Option<Open> {
-        match () {
-            () if data.path(names::RECOVERY_SECRET).exists() => Some(Open::Recovery),
-            () if changes::has_approved_ceremony(data, unix_now()) || data.path(names::NEXT).exists() => {
-                Some(Open::Ceremony)
-            }
-            () => None,
+        if data.path(names::RECOVERY_SECRET).exists() {
+            return Some(Open::Recovery);
         }
+        if changes::has_approved_ceremony(data, unix_now()) || data.path(names::NEXT).exists() {
+            return Some(Open::Ceremony);
+        }
+        None
     }
 
     /// Whether the node confines itself when the reason has gone.
@@ -75,20 +106,66 @@ impl fmt::Display for Open {
                 ", because of --switch-keymanager-address. Leave that setting out until the next change of the cluster",
             ),
             Open::Pipe => f.write_str(", because --lock-file or --private-key-file is no plain file"),
-            Open::LocalName(name) => write!(f, ", because {name} needs multicast DNS. Name its IP address instead"),
             Open::Ceremony => f.write_str(" until the approved change of the cluster is over"),
             Open::Recovery => f.write_str(" until the restored node has caught up with its cluster"),
         }
     }
 }
 
-/// A configured name such as `beacon.local`, if the system leaves such names to Avahi.
-fn multicast_name(config: &Config) -> Option<String> {
-    let beacon_nodes = config.all_beacon_node_endpoints();
-    let signers = config.remote_signers.iter().map(|signer| &signer.url);
-    let servers = beacon_nodes.iter().chain(signers).chain(&config.execution_node).filter_map(Url::host_str);
-    let peers = config.p2p_peers.iter().flat_map(|peer| peer.address.split([':', '/']));
-    let is_multicast = |name: &&str| name.strip_suffix(".local").is_some_and(|host| !host.contains('.'));
-    let has_avahi = || std::fs::read_to_string("/etc/nsswitch.conf").is_ok_and(|text| text.contains("mdns"));
-    servers.chain(peers).find(is_multicast).filter(|_| has_avahi()).map(str::to_owned)
+fn is_pipe(path: &Path) -> bool {
+    let is_of_process = ["/proc", "/dev/fd", "/dev/stdin"].iter().any(|place| path.starts_with(place));
+    is_of_process || path.metadata().is_ok_and(|file| !file.is_file())
+}
+
+/// Whether a confined node may have written files in this directory. A marker that cannot be looked at counts as present.
+pub(crate) fn has_run_confined(data: &DataDirectory) -> bool {
+    data.path(names::RAN_CONFINED).try_exists().unwrap_or(true)
+}
+
+/// Whether the node has last run confined as root. Before its first confined start, this process stands for the node.
+pub fn is_confined_as_root(data: &DataDirectory) -> bool {
+    match std::fs::read(data.path(names::RAN_CONFINED)) {
+        Ok(content) => content == AS_ROOT,
+        Err(_) => crate::process::is_root(),
+    }
+}
+
+/// Notes that the node runs confined from now on.
+pub(crate) fn note_confinement(data: &DataDirectory) -> Result<(), store::Error> {
+    let path = data.path(names::RAN_CONFINED);
+    let content = if crate::process::is_root() { AS_ROOT } else { AS_USER };
+    if std::fs::read(&path).is_ok_and(|stored| stored == content) {
+        return Ok(());
+    }
+    store::directory::replace_file(&path, content, 0o644)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// How a start ends on a system that cannot confine.
+    fn without_the_means(config: &Config) -> Result<Option<Open>, String> {
+        Open::decide(config, || Ok(Some("it cannot".to_owned()))).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_node_that_has_run_confined_opens_only_by_a_setting_or_a_consent() {
+        let (place, cluster) = (tempfile::tempdir().expect("a directory"), crate::fixtures::cluster());
+        let config = crate::testing::config(place.path(), &cluster, &cluster.lock.to_json());
+        assert_eq!(without_the_means(&config), Ok(Some(Open::System("it cannot".to_owned()))));
+        let required = Config { requires_confinement: true, ..config.clone() };
+        assert!(without_the_means(&required).is_err_and(|why| why.contains("--require-confinement")));
+        assert!(without_the_means(&Config { confines: false, ..required }).is_err());
+
+        note_confinement(&config.data).expect("written");
+        let refusal = without_the_means(&config).expect_err("it has run confined");
+        assert!(
+            ["it cannot", "--confine=false", "approv"].iter().all(|part| refusal.contains(part)),
+            "{refusal}"
+        );
+        assert_eq!(without_the_means(&Config { confines: false, ..config.clone() }), Ok(Some(Open::Setting)));
+        std::fs::create_dir(config.data.path(names::NEXT)).expect("made");
+        assert_eq!(without_the_means(&config), Ok(Some(Open::Ceremony)));
+    }
 }

@@ -179,7 +179,7 @@ impl Node {
         );
 
         let mut tasks = Tasks::default();
-        parts.follow_chain(&mut tasks, &chain, (beacon_nodes, known), runtime.input_sender());
+        parts.follow_chain(&mut tasks, &chain, (beacon_nodes, known), open.as_ref(), runtime.input_sender());
         let life = Life {
             peers,
             ends,

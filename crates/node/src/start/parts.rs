@@ -9,6 +9,7 @@ use cluster::GroupKey;
 use custody::CustodyHandle;
 use duty::{BrakeRecord, Input};
 use eth::{Epoch, Graffiti, KnownChain, Slot, Spec};
+use futures::FutureExt;
 use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
 use store::clock::Clock;
@@ -29,7 +30,7 @@ use crate::backend::{EngineBackend, EngineRequest, REQUESTS};
 use crate::chain::pace::Turn;
 use crate::chain::{ChainClient, ChainConfig};
 use crate::chain_watch::BeaconNodes;
-use crate::earnings::Collector;
+use crate::earnings::{Collector, rebuild};
 use crate::fees::PeerQueues;
 use crate::heard::Heard;
 use crate::keeper::link::Link;
@@ -162,6 +163,7 @@ impl Parts<'_> {
         tasks: &mut Tasks,
         chain: &ChainClient,
         (beacon_nodes, known): (BeaconNodes, KnownChain),
+        open: Option<&Open>,
         engine: mpsc::Sender<Input>,
     ) {
         let (execution_node, lock) = (&self.config.execution_node, Arc::clone(&self.membership.lock));
@@ -179,11 +181,10 @@ impl Parts<'_> {
             upstream::watch_execution_node(execution_node.clone(), self.metrics.clone()),
         );
         let collector = Collector::of_node(self.config, &self.membership, chain, &self.host);
-        tasks.spawn(
-            "the task that checks the fees of blocks",
-            collector.fee_check(execution_node.clone()).run(),
-        );
-        tasks.spawn("the task that collects the earnings", collector.run());
+        let fee_check = collector.fee_check(execution_node.clone());
+        let trusted = rebuild::until_trusted(rebuild::untrusted_history(self.config, open)).boxed().shared();
+        tasks.spawn("the task that checks the fees of blocks", trusted.clone().then(|()| fee_check.run()));
+        tasks.spawn("the task that collects the earnings", trusted.then(|()| collector.run()));
     }
 
     /// Starts the tasks that look after changes, restores, backups, the brake and the peers' addresses.

@@ -51,6 +51,7 @@ pub(crate) fn at(place: &Path) -> Config {
         is_after_charon: false,
         trusts_ledger: false,
         confines: true,
+        requires_confinement: false,
         wallets_verified: false,
         no_verify: false,
         version: String::new(),

@@ -70,6 +70,7 @@ pub(crate) fn try_everything(config: &Config, plan: &Plan, keeper: u32) {
         cannot_change(&path, &own, &root);
         cannot_change(Path::new(&format!("/proc/self/fd/{}", opened.as_raw_fd())), &own, &root);
     }
+    provoke_an_open_start(&file(names::RAN_CONFINED), &own, &root);
     for path in NEVER_MADE.map(file) {
         fails(
             "make",
@@ -84,6 +85,21 @@ pub(crate) fn try_everything(config: &Config, plan: &Plan, keeper: u32) {
         confinement::refused_calls().contains(&(SYS_ptrace as u32)),
         "a refused call is noted for the log"
     );
+}
+
+/// Tries to remove the note of a confined start, and to use up the memory that the next start needs for its filter.
+fn provoke_an_open_start(marker: &Path, own: &Path, root: &File) {
+    assert!(marker.exists(), "the keeper has noted the confined start");
+    cannot_change(marker, own, root);
+    let socket = std::net::UdpSocket::bind("127.0.0.1:0").expect("a node has sockets");
+    let mut accept_all = [sock_filter { code: (BPF_RET | BPF_K) as u16, jt: 0, jf: 0, k: u32::MAX }];
+    let filter = sock_fprog { len: 1, filter: accept_all.as_mut_ptr() };
+    let length = size_of::<sock_fprog>() as socklen_t;
+    // SAFETY: the filter outlives the call.
+    let result = unsafe {
+        setsockopt(socket.as_raw_fd(), SOL_SOCKET, SO_ATTACH_FILTER, (&raw const filter).cast(), length)
+    };
+    fails("attach a filter to", "a socket".as_ref(), result == 0);
 }
 
 fn cannot_change(path: &Path, own: &Path, root: &File) {
@@ -133,6 +149,14 @@ fn forge_a_ceremony(config: &Config, own: &Path) {
 fn reach_other_processes(control_socket: &Path, keeper: usize) {
     assert!(control_socket.exists(), "the keeper serves its control socket");
     fails("connect to", control_socket, std::os::unix::net::UnixStream::connect(control_socket).is_ok());
+    // A short address passes the filter, so the socket itself has to be of no use.
+    // SAFETY: the call takes numbers.
+    let placeholder = unsafe { libc::socket(AF_UNIX, SOCK_STREAM, 0) };
+    fails("listen on", "a local socket".as_ref(), call(SYS_listen, [placeholder as usize, 1, 0, 0]));
+    let mut peer = [0_u8; 128];
+    let mut length = peer.len() as socklen_t;
+    let arguments = [placeholder as usize, peer.as_mut_ptr().addr(), (&raw mut length).addr(), 0];
+    assert!(call(SYS_getpeername, arguments), "a new local socket is connected already");
     let (mut room, socket) =
         ([0_usize; 32], std::net::UdpSocket::bind("127.0.0.1:0").expect("a node has sockets"));
     let room = room.as_mut_ptr().addr();
@@ -146,7 +170,7 @@ fn reach_other_processes(control_socket: &Path, keeper: usize) {
         (SYS_process_vm_readv, [keeper, room, 0, room]),
         (SYS_prlimit64, [keeper, RLIMIT_NOFILE as usize, 0, room]),
         (SYS_prctl, [PR_SET_PDEATHSIG as usize, 0, 0, 0]),
-        (SYS_socket, [AF_UNIX as usize, SOCK_STREAM as usize, 0, 0]),
+        (SYS_socket, [AF_UNIX as usize, SOCK_DGRAM as usize, 0, 0]),
         (SYS_socketpair, [AF_UNIX as usize, SOCK_DGRAM as usize, 0, room]),
         (SYS_io_uring_setup, [1, room, 0, 0]),
         (SYS_clone, [SIGCHLD as usize, 0, 0, 0]),

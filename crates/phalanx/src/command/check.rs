@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use cluster::words::count;
-use setup::check::{Finding, Verdict};
+use setup::check::{Confinement, Finding, Verdict};
 
 use crate::arguments::Check;
 use crate::command::cluster_files::runtime;
@@ -20,7 +20,7 @@ pub(crate) fn check(arguments: Check, settings: &Settings) -> anyhow::Result<Exi
         && matches!(node.lock_file.try_exists(), Ok(false))
         && !node.data_dir.join(store::names::CONFIGURATION).exists();
     let config = super::run::config(&arguments.run, telemetry::logging::Counters::default())?;
-    let config = of_node(config, arguments.uplink_mbit)?;
+    let config = of_node(config, arguments.uplink_mbit);
     let findings = match has_yet_to_join {
         true => runtime()?
             .block_on(terminal::waiting_for("the beacon nodes", setup::check::check_before_joining(&config))),
@@ -35,11 +35,22 @@ pub(crate) fn check(arguments: Check, settings: &Settings) -> anyhow::Result<Exi
     Ok(if is_wrong { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
+/// How a start with this configuration would go.
+fn confinement(config: &node::Config) -> Confinement {
+    match node::Open::of(config) {
+        Ok(None) => Confinement::Confined { is_as_root: node::is_confined_as_root(&config.data) },
+        Ok(Some(open)) => {
+            let is_meant = open.ends() || open == node::Open::Setting;
+            Confinement::Open { why: open.to_string(), is_meant }
+        }
+        Err(error) => Confinement::Refused(error.to_string()),
+    }
+}
+
 /// What is examined of a node with this configuration.
-fn of_node(config: node::Config, uplink_mbit: Option<u32>) -> anyhow::Result<setup::check::Config> {
-    let open = node::Open::of(&config).map_err(node::Error::Confinement)?;
-    Ok(setup::check::Config {
-        unconfined: open.map(|open| (open.to_string(), open.ends() || open == node::Open::Setting)),
+fn of_node(config: node::Config, uplink_mbit: Option<u32>) -> setup::check::Config {
+    setup::check::Config {
+        confinement: confinement(&config),
         files: config.membership(),
         overrides_file: config.overrides_file,
         beacon_node_endpoints: config.beacon_node_endpoints,
@@ -58,7 +69,7 @@ fn of_node(config: node::Config, uplink_mbit: Option<u32>) -> anyhow::Result<set
         own_builders: config.own_builders,
         peer_names: config.peer_names,
         uplink_mbit,
-    })
+    }
 }
 
 /// The verdict, what is good, and last what needs a hand: there it does not scroll away.

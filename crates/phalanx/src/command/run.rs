@@ -4,7 +4,7 @@ mod greeting;
 
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -110,8 +110,24 @@ fn restart(
     reason: Option<node::RestartReason>,
     verified: Option<eth::Root>,
 ) -> anyhow::Error {
-    let mut command = std::process::Command::new(program);
-    command.args(std::env::args_os().skip(1));
+    let error = replace_process(&program, &program, reason, verified);
+    if !cfg!(target_os = "linux") {
+        return error;
+    }
+    // An upgrade may have removed the program's file. The kernel still has the program that runs.
+    tracing::warn!(topic = "cmd", error = %terminal::in_full(&error), "restarting with the release that runs now");
+    replace_process(Path::new("/proc/self/exe"), &program, reason, verified)
+}
+
+/// Runs the same command in this process, with the program in `file`. Returns only if that fails.
+fn replace_process(
+    file: &Path,
+    name: &Path,
+    reason: Option<node::RestartReason>,
+    verified: Option<eth::Root>,
+) -> anyhow::Error {
+    let mut command = std::process::Command::new(file);
+    command.arg0(name).args(std::env::args_os().skip(1));
     if reason == Some(node::RestartReason::Clock) {
         command.env(CLOCK_JUMPED, "1");
     }
@@ -231,6 +247,7 @@ fn from_flags(arguments: &Run, log_counters: telemetry::logging::Counters) -> an
         is_after_charon: arguments.after_charon,
         trusts_ledger: arguments.trust_ledger && std::env::var_os(CLOCK_JUMPED).is_none(),
         confines: arguments.confine,
+        requires_confinement: arguments.require_confinement,
         wallets_verified: false,
         no_verify: arguments.no_verify,
         version: version::VERSION.to_owned(),

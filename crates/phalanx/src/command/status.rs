@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use anyhow::Context;
 use cluster::OperatorName;
 use cluster::words::count;
 use serde::Deserialize;
@@ -31,16 +32,15 @@ const MAX_CAUSES: usize = 6;
 /// Prints the state of a running node. The exit code is 0 if the node can do its duties, and no stop lies ahead of it.
 pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
     let address = arguments.running.monitoring_address;
+    let has_not_begun = before_first_epoch(&arguments.node);
+    // An intruder in the node may have written its answer.
+    confinement::go_on_confined(|_| None).context("cannot confine this command")?;
     let runtime = runtime()?;
     let json: serde_json::Value = match runtime.block_on(telemetry::fetch_status(address)) {
         Ok(json) => json,
         Err(error) => match runtime.block_on(starting::fetch_title(address)) {
             Some(title) => return waiting(&title, arguments.json),
-            None => {
-                return Err(
-                    before_first_epoch(&arguments.node).map_or_else(|| error.into(), anyhow::Error::msg)
-                );
-            }
+            None => return Err(has_not_begun.map_or_else(|| error.into(), anyhow::Error::msg)),
         },
     };
     let status = NodeStatus::deserialize(&json)

@@ -142,6 +142,7 @@ fn the_flags_of_run_are_these() {
         "doppelganger-epochs",
         "after-charon",
         "confine",
+        "require-confinement",
         "peer-names",
         "config-file",
         "validator-api-address",

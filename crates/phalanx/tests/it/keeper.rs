@@ -97,7 +97,11 @@ fn the_log_the_metrics_and_the_check_say_whether_a_node_is_confined() {
     };
     let (keeper, _) = start(&mut command());
     assert_eq!(gauge(), Some('1'));
-    assert_eq!(check(place.path(), &[]), "good   confinement: the network code cannot read the key shares");
+    let expected = match node::process::is_root() {
+        true => "poor   confinement: the network code is confined, but as root",
+        false => "good   confinement: the network code cannot read the key shares",
+    };
+    assert!(check(place.path(), &[]).starts_with(expected));
     keeper.end("TERM");
 
     let mut open = Running::start(command().arg("--confine=false"));
@@ -107,7 +111,13 @@ fn the_log_the_metrics_and_the_check_say_whether_a_node_is_confined() {
     assert!(check(place.path(), &[]).ends_with("because of --confine=false"));
     open.end("TERM");
 
-    // The unit of an earlier release refuses these calls.
+    // The unit of an earlier release refuses these calls. A node that has run confined does not start then.
+    let mut refusing = command();
+    refusing.arg("--confine=true");
+    // SAFETY: the function makes only system calls.
+    finish(unsafe { refusing.pre_exec(|| refuse(libc::SYS_seccomp)) })
+        .refused(&["has run confined", "--confine=false"]);
+    fs::remove_file(place.path().join("ran-confined")).expect("a confined start has made it");
     for (call, named) in
         [(libc::SYS_landlock_create_ruleset, "no Landlock"), (libc::SYS_seccomp, "no seccomp")]
     {

@@ -4,13 +4,14 @@ use std::os::unix::fs::PermissionsExt;
 
 use super::*;
 
-const RIGHTS: [(&str, Option<Right>); 6] = [
+const RIGHTS: [(&str, Option<Right>); 7] = [
     ("closed", None),
     ("read", Some(Right::Read)),
     ("directory", Some(Right::Directory)),
     ("delete", Some(Right::Delete)),
     ("append", Some(Right::Append)),
     ("write", Some(Right::Write)),
+    ("connect", Some(Right::Connect)),
 ];
 
 /// Carries out a request in a directory that has a file of each right's name. A name may stand for the second path.
@@ -20,7 +21,7 @@ fn ask(numbers: [u32; 3], names: [&str; 2], file: Option<OwnedFd>) -> Result<Opt
     let right = |path: &Path| RIGHTS.iter().find(|(name, _)| path == place.path().join(name))?.1;
     let paths = names.map(|name| place.path().join(name).into_os_string().into_encoded_bytes());
     let request = [numbers.map(u32::to_ne_bytes).as_flattened(), &paths.join(&0)].concat();
-    Broker { right, refused: |_: &Path| {} }.carry_out(&request, file)
+    Broker { right: &right, refused: &|_| {} }.carry_out(&request, file)
 }
 
 fn permitted(numbers: [u32; 3], names: impl Fn(&'static str) -> [&'static str; 2]) -> Vec<&'static str> {
@@ -44,6 +45,7 @@ fn each_right_permits_its_operations_and_no_other() {
     }
     assert!(opening(OFlags::PATH).is_empty() && opening(OFlags::TMPFILE | OFlags::WRONLY).is_empty());
     assert_eq!(permitted([DELETE, 0, 0], |name| [name, ""]), ["delete", "write"]);
+    assert_eq!(permitted([CONNECT, 0, 0], |name| [name, ""]), ["connect"]);
     assert_eq!(permitted([MAKE_DIRECTORY, 0, 0], |name| [name, ""]), ["directory"]);
     assert_eq!(permitted([SET_OWNER, u32::MAX, u32::MAX], |name| [name, ""]), ["directory", "write"]);
     assert_eq!(permitted([RENAME, 0, 0], |name| [name, "write"]), ["write"]);
@@ -69,4 +71,37 @@ fn only_a_file_that_is_open_for_writing_gets_a_mode_and_never_that_of_a_program(
         ([Some(Errno::PERM); 2], 0o600)
     );
     assert_eq!((set(OFlags::WRONLY), mode()), (None, 0o644));
+}
+
+/// Sends a request to open the path, and returns the socket of its answer.
+fn request(broker: &OwnedFd, path: &str) -> OwnedFd {
+    let (ours, theirs) = crate::broker_pair().expect("two sockets");
+    let bytes = [[OPEN, 0, 0].map(u32::to_ne_bytes).as_flattened(), path.as_bytes()].concat();
+    message::send(broker, &[IoSlice::new(&bytes)], &[theirs.as_fd()], SendFlags::empty()).expect("sent");
+    ours
+}
+
+fn is_answered(socket: &OwnedFd) -> bool {
+    matches!(message::receive(socket, &mut [0; 4]), Ok((Some([_, _, _, _]), _)))
+}
+
+#[test]
+fn neither_a_slow_file_nor_a_lost_answer_holds_up_another_request() {
+    let (served, broker) = crate::broker_pair().expect("two sockets");
+    let slow_file = std::sync::Barrier::new(2);
+    let right = |path: &Path| {
+        if path == Path::new("/slow") {
+            slow_file.wait();
+        }
+        None
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| serve(&served, right, |_| {}));
+        let slow = request(&broker, "/slow");
+        drop(request(&broker, "/lost"));
+        assert!(is_answered(&request(&broker, "/quick")));
+        slow_file.wait();
+        assert!(is_answered(&slow));
+        drop(broker);
+    });
 }

@@ -22,7 +22,7 @@ const OPENING: Duration = Duration::from_secs(30);
 
 /// Invites a newcomer, in the place of an operator or after the last. The same command goes on with an invitation that waits.
 pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow::Result<()> {
-    let Invited { mut desk, checked, pending, example } = Invited::open(flags, replaces)?;
+    let Invited { mut desk, pending, example } = Invited::open(flags, replaces)?;
     let after = example.new_definition(&desk.lock)?;
     if let Some(line) = pending.line.as_ref().filter(|_| pending.suggestion.is_none()) {
         if let Some(gain) = after.and_then(|after| screen::gained_safety(&desk.lock.definition, &after)) {
@@ -36,7 +36,8 @@ pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow
             "waiting for the newcomer. After Ctrl-C the invitation stays valid, and `phalanx approve` goes on later"
         );
     }
-    let entry = joined(&mut desk, &pending)?;
+    let entry = joined(&mut desk, &pending, &example)?;
+    let checked = Checked::of(&desk, &flags.common.approver, entry.content())?;
     let can_ask = std::io::stdin().is_terminal() && !flags.no_wait;
     if can_ask && desk.board().waits_for_me(&entry, unix_now()) {
         return checked.approve(&mut desk, (&entry, None), Given::default());
@@ -48,7 +49,6 @@ pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow
 /// An invitation that the node serves.
 pub(in crate::command) struct Invited<'a> {
     desk: Desk<'a>,
-    checked: Checked,
     pending: PendingInvitation,
     /// The change, with a made-up newcomer.
     example: change::Content,
@@ -86,7 +86,8 @@ impl<'a> Invited<'a> {
             desk.is_node_running(),
             "the newcomer joins through this operator's node, which does not run: start it"
         );
-        let checked = Checked::of(&desk, approver, &example)?;
+        // The operator learns now if this node cannot take part. The approval checks the real change.
+        Checked::of(&desk, approver, &example)?;
         if earlier.is_none() {
             fresh.public_ip = desk
                 .runtime
@@ -97,7 +98,7 @@ impl<'a> Invited<'a> {
                 fresh.save(&desk.stored)?;
             }
         }
-        Ok(Invited { pending: opened(&mut desk)?, desk, checked, example })
+        Ok(Invited { pending: opened(&mut desk)?, desk, example })
     }
 
     pub(in crate::command) fn line(&self) -> String {
@@ -106,7 +107,7 @@ impl<'a> Invited<'a> {
 
     /// Waits until the newcomer has used it, and returns the hash of the suggestion.
     pub(in crate::command) fn joined(mut self) -> anyhow::Result<String> {
-        Ok(joined(&mut self.desk, &self.pending)?.id.hex())
+        Ok(joined(&mut self.desk, &self.pending, &self.example)?.id.hex())
     }
 }
 
@@ -146,14 +147,31 @@ fn opened(desk: &mut Desk<'_>) -> anyhow::Result<PendingInvitation> {
     }
 }
 
-/// Waits until the node has suggested the newcomer.
-fn joined(desk: &mut Desk<'_>, pending: &PendingInvitation) -> anyhow::Result<Entry> {
+/// Whether the two changes differ only in their newcomers.
+fn is_alike(one: &change::Content, other: &change::Content) -> bool {
+    let mut operators = (0..=u8::MAX).map(qbft::PeerIndex);
+    std::mem::discriminant(one) == std::mem::discriminant(other)
+        && operators.all(|operator| one.removes(operator) == other.removes(operator))
+}
+
+/// Waits until the node has suggested the newcomer. An intruder in the node could name any suggestion, so it has to be like `example`.
+fn joined(
+    desk: &mut Desk<'_>,
+    pending: &PendingInvitation,
+    example: &change::Content,
+) -> anyhow::Result<Entry> {
     loop {
         let latest = PendingInvitation::load(&desk.stored)?.filter(|latest| latest.line == pending.line);
         let latest = latest.context("the invitation was withdrawn, or the cluster has changed")?;
         desk.stored.refresh(unix_now())?;
         if let Some(entry) = latest.suggestion.and_then(|id| desk.board().entry(id)) {
             ensure!(screen::is_open(entry), "the suggestion waits no more: {}", entry.state_text(unix_now()));
+            ensure!(
+                is_alike(entry.content(), example),
+                "the node names another change than the one that you have invited a newcomer for: {}. Do not approve it, and run \
+                 `phalanx retract`",
+                entry.content().title()
+            );
             return Ok(entry.clone());
         }
         ensure!(

@@ -1,0 +1,139 @@
+//! The history as plain rows, so that a process with secrets can use its content without giving SQLite a file that another has written.
+//!
+//! Each line is JSON: the name of a table, and the values of one row. The last line is `null`.
+
+use std::io::{BufRead, Read, Write};
+use std::path::Path;
+
+use rusqlite::params_from_iter;
+use rusqlite::types::Value;
+use serde::{Deserialize, Serialize};
+
+use super::file::{FileError, connect, create_tables};
+
+const TABLES: [&str; 11] = [
+    "chain",
+    "validators",
+    "operators",
+    "reasons",
+    "days",
+    "signatures",
+    "epochs",
+    "open_epochs",
+    "proposals",
+    "losses",
+    "fees",
+];
+
+/// The longest line. An open epoch of 100,000 validators takes some megabytes.
+const LINE_BYTES: u64 = 256 << 20;
+
+/// The most bytes of all lines. A year of 100,000 validators has less.
+const ALL_BYTES: u64 = 16 << 30;
+
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum Cell {
+    Null,
+    Integer(i64),
+    Real(f64),
+    Text(String),
+    Blob(Vec<u8>),
+}
+
+impl From<Value> for Cell {
+    fn from(value: Value) -> Cell {
+        match value {
+            Value::Null => Cell::Null,
+            Value::Integer(number) => Cell::Integer(number),
+            Value::Real(number) => Cell::Real(number),
+            Value::Text(text) => Cell::Text(text),
+            Value::Blob(bytes) => Cell::Blob(bytes),
+        }
+    }
+}
+
+impl From<Cell> for Value {
+    fn from(cell: Cell) -> Value {
+        match cell {
+            Cell::Null => Value::Null,
+            Cell::Integer(number) => Value::Integer(number),
+            Cell::Real(number) => Value::Real(number),
+            Cell::Text(text) => Value::Text(text),
+            Cell::Blob(bytes) => Value::Blob(bytes),
+        }
+    }
+}
+
+/// Writes all rows of the history at this path.
+///
+/// # Errors
+/// The file cannot be read, or the output fails.
+pub fn export_rows(path: &Path, mut output: impl Write) -> Result<(), FileError> {
+    let file = connect(path)?;
+    for table in TABLES {
+        // A history of release 0.2.0 has no table of fees.
+        if table == "fees" && !file.table_exists(None, table)? {
+            continue;
+        }
+        let mut query = file.prepare(&format!("SELECT * FROM {table}"))?;
+        let columns = query.column_count();
+        let mut rows = query.query([])?;
+        while let Some(row) = rows.next()? {
+            let cells = (0..columns).map(|column| row.get::<_, Value>(column).map(Cell::from));
+            let cells: Vec<Cell> = cells.collect::<Result<_, _>>()?;
+            serde_json::to_writer(&mut output, &(table, cells)).map_err(std::io::Error::from)?;
+            writeln!(output)?;
+        }
+    }
+    writeln!(output, "null")?;
+    Ok(output.flush()?)
+}
+
+/// Replaces the history at this path by a new file with these rows. The former file is never opened.
+///
+/// # Errors
+/// The rows are incomplete or fit no table, or the new file cannot be written. The former file stays then.
+pub fn import_rows(path: &Path, rows: impl BufRead) -> Result<(), FileError> {
+    let path = path.canonicalize()?;
+    let draft = path.with_added_extension("rebuilt");
+    remove_if_present(&journal_of(&draft))?;
+    std::fs::write(&draft, [])?;
+    if let Err(error) = fill(&draft, rows) {
+        remove_if_present(&draft)?;
+        return Err(error);
+    }
+    // SQLite would apply the former file's journal to the new one.
+    remove_if_present(&journal_of(&path))?;
+    Ok(std::fs::rename(&draft, &path)?)
+}
+
+fn fill(draft: &Path, rows: impl BufRead) -> Result<(), FileError> {
+    let mut file = connect(draft)?;
+    let transaction = file.transaction()?;
+    create_tables(&transaction)?;
+    let (mut rows, mut line) = (rows.take(ALL_BYTES), String::new());
+    loop {
+        line.clear();
+        rows.by_ref().take(LINE_BYTES).read_line(&mut line)?;
+        let row: Option<(String, Vec<Cell>)> = serde_json::from_str(&line).map_err(|_| FileError::Damaged)?;
+        let Some((table, cells)) = row else { return Ok(transaction.commit()?) };
+        let table = TABLES.into_iter().find(|known| *known == table).ok_or(FileError::Damaged)?;
+        let places = vec!["?"; cells.len()].join(", ");
+        let values = cells.into_iter().map(Value::from);
+        transaction.execute(&format!("INSERT INTO {table} VALUES ({places})"), params_from_iter(values))?;
+    }
+}
+
+fn journal_of(path: &Path) -> std::path::PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push("-journal");
+    name.into()
+}
+
+fn remove_if_present(path: &Path) -> std::io::Result<()> {
+    match std::fs::remove_file(path) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
+        result => result,
+    }
+}

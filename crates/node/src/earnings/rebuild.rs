@@ -1,0 +1,64 @@
+//! Keeps SQLite in an open node from a history that a confined node has written (docs/protocol/keeper.md).
+//!
+//! SQLite is a large parser in C, and would run beside the key shares. So a confined run of this program reads the file, and the node
+//! builds a new one from the plain rows.
+
+use std::io::{self, BufReader};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use earnings::FileError;
+use store::names;
+
+use crate::Config;
+use crate::keeper::openness::{Open, has_run_confined};
+
+/// The first argument with which this program writes the rows of a history. The second one is the history's path.
+pub const HISTORY_ROWS: &str = "--history-rows";
+
+/// The history that has to be rebuilt before this node uses it. An operator who has turned confinement off may lack the means for that.
+pub(crate) fn untrusted_history(config: &Config, open: Option<&Open>) -> Option<PathBuf> {
+    let is_untrusted = open.is_some_and(|open| *open != Open::Setting) && has_run_confined(&config.data);
+    let path = config.data.path(names::EARNINGS);
+    (is_untrusted && path.exists()).then_some(path)
+}
+
+/// Returns when the node may use the history. If it cannot be rebuilt, that is never.
+pub(crate) async fn until_trusted(untrusted: Option<PathBuf>) {
+    let Some(path) = untrusted else { return };
+    let rebuilt = tokio::task::spawn_blocking(move || rebuild(&path)).await;
+    if let Err(error) = rebuilt.unwrap_or_else(|error| Err(io::Error::from(error).into())) {
+        tracing::warn!(
+            topic = "tracker", %error,
+            "cannot read the history of earnings safely, so none are collected until the node is confined again; duties are not affected"
+        );
+        std::future::pending().await
+    }
+}
+
+fn rebuild(path: &Path) -> Result<(), FileError> {
+    let mut command = Command::new("/proc/self/exe");
+    command.arg(HISTORY_ROWS).arg(path).env_clear();
+    let mut reader = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
+    let rows = reader.stdout.take().ok_or(FileError::Damaged)?;
+    let imported = earnings::import_rows(path, BufReader::new(rows));
+    reader.kill()?;
+    reader.wait()?;
+    imported
+}
+
+/// Confines this process, and writes the rows of the history to standard output.
+///
+/// # Errors
+/// The process cannot be confined, or the history cannot be read.
+pub fn write_history_rows(path: &Path) -> Result<(), FileError> {
+    if let Some(why) = confinement::obstacle()? {
+        return Err(io::Error::other(why).into());
+    }
+    // SQLite writes to the file when it undoes an interrupted change.
+    let files = earnings::files(path);
+    confinement::go_on_confined(|path| {
+        files.iter().any(|file| file == path).then_some(confinement::Right::Write)
+    })?;
+    earnings::export_rows(path, io::BufWriter::new(io::stdout().lock()))
+}
