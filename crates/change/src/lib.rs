@@ -15,6 +15,7 @@
 #![forbid(unsafe_code)]
 
 pub mod builders;
+pub mod exit_record;
 pub mod exits;
 pub mod life;
 pub mod limits;

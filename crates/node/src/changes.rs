@@ -32,9 +32,11 @@ mod report;
 mod signatures;
 pub(crate) mod switch;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use change::exit_record::{ExitRecord, Holder};
 use change::{Action, Content, Id, Kind, State, Statement};
 use duty::{BrakeRecord, Input};
 use futures::FutureExt;
@@ -97,6 +99,7 @@ async fn run(line: &Line, report: &mut Report) -> Result<std::convert::Infallibl
         stored: block_in_place(|| StoredBoard::open(data, lock, context.key.clone(), unix_now()))?,
         ceremony: Ceremony::new(Arc::clone(context)),
         combining: Combining::new(Arc::clone(context)),
+        recorded: BTreeSet::new(),
         line,
     };
     let mut exchange = Exchange::start(context).await?;
@@ -120,6 +123,8 @@ struct Changes<'a> {
     stored: StoredBoard,
     ceremony: Ceremony,
     combining: Combining,
+    /// The suggestions whose exits this run has put into the record of exits.
+    recorded: BTreeSet<Id>,
     line: &'a Line,
 }
 
@@ -131,6 +136,8 @@ impl Changes<'_> {
             return Ok(());
         }
         let Some(_claim) = self.stored.try_claim(now)? else { return Ok(()) };
+        // The sweep forgets old suggestions, and a node that was off may have only just heard how they ended.
+        self.record_exits();
         self.stored.sweep(now);
         for id in self.combining.finished() {
             self.stored.finish(id)?;
@@ -139,6 +146,7 @@ impl Changes<'_> {
         for action in self.stored.board.actions(now) {
             self.start(action, now)?;
         }
+        self.record_exits();
         let is_closed = |entry: &&change::Entry| {
             entry.has_consent() && !matches!(entry.state(now), State::Open | State::Agreed)
         };
@@ -146,6 +154,20 @@ impl Changes<'_> {
             self.stored.board.entries().into_iter().filter(is_closed).map(|entry| entry.id).collect();
         closed.into_iter().for_each(|id| self.stored.drop_held_signatures(id));
         Ok(())
+    }
+
+    /// The board ends with its lock, so the lasting record takes over who has got signatures of exits.
+    fn record_exits(&mut self) {
+        let board = &self.stored.board;
+        for entry in board.entries() {
+            if self.recorded.contains(&entry.id) {
+                continue;
+            }
+            let Some(holder) = Holder::after(entry, board.lock(), board.me()) else { continue };
+            let news = ExitRecord::of(holder, &entry.content().signed_exits(board.lock()));
+            crate::exit_record::note(&self.line.context.config.data, &news);
+            self.recorded.insert(entry.id);
+        }
     }
 
     fn start(&mut self, action: Action, now: u64) -> Result<(), store::Error> {

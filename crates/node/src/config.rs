@@ -93,6 +93,8 @@ pub struct Config {
     pub optional_requests: OptionalRequests,
     /// This node's name among its peers.
     pub nickname: String,
+    /// The name of the node's directory, if that is in a fleet.
+    pub fleet_cluster: Option<String>,
     /// What this node calls all nodes, in the lock's order; empty: names that follow from their keys.
     pub peer_names: Vec<String>,
     /// Whether a ledger may begin because Charon ran in the directory until now.

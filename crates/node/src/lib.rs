@@ -29,6 +29,7 @@ mod changes;
 mod config;
 mod earnings;
 mod error;
+mod exit_record;
 mod fees;
 #[cfg(test)]
 #[path = "../../store/src/fixtures.rs"]

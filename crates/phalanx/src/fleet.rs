@@ -1,6 +1,6 @@
 //! A fleet: a directory with the directories of many nodes, their common settings, and the ports of each (docs/operate/fleet.md).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
@@ -9,11 +9,16 @@ use anyhow::{Context, ensure};
 use cluster::NodePublicKey;
 use store::{cluster_files, directory, names};
 
+use crate::settings::fleet::own_addresses;
+
 /// The settings of all nodes. This file makes a directory a fleet.
 pub(crate) const SETTINGS: &str = "fleet.toml";
 
 /// The number of each cluster by its name, from which its ports follow.
 const PORTS: &str = "fleet-ports.json";
+
+/// The directory with the directories of clusters that `fleet remove` has removed.
+const REMOVED: &str = ".removed";
 
 const MOST_CLUSTERS: u16 = 999;
 const NAME_CHARACTERS: usize = 40;
@@ -27,10 +32,23 @@ pub(crate) struct Member {
 }
 
 /// The addresses of a node in a fleet.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Ports(u16);
 
 impl Ports {
+    pub(crate) fn numbered(number: u16) -> Option<Ports> {
+        if (1..=MOST_CLUSTERS).contains(&number) { Some(Ports(number)) } else { None }
+    }
+
+    pub(crate) fn number(self) -> u16 {
+        self.0
+    }
+
+    /// The three ports among which this one is.
+    fn around(port: u16) -> Option<Ports> {
+        if (21_000..24_000).contains(&port) { Ports::numbered(port % 1_000) } else { None }
+    }
+
     pub(crate) fn peers(self) -> SocketAddr {
         (Ipv4Addr::UNSPECIFIED, 21_000 + self.0).into()
     }
@@ -53,6 +71,25 @@ impl Member {
     /// The node's identity. `None` before its set-up, or if its key cannot be read.
     pub(crate) fn identity(&self) -> Option<NodePublicKey> {
         Some(cluster_files::load_key(&self.directory.join(names::PRIVATE_KEY)).ok()?.public_key())
+    }
+
+    /// Whether the list of ports still has the cluster, and its directory is gone.
+    pub(crate) fn is_missing(&self) -> bool {
+        matches!(self.directory.try_exists(), Ok(false))
+    }
+
+    /// The addresses for peers that the node's own settings name. They count before those of the fleet.
+    pub(crate) fn own_addresses_for_peers(&self) -> Vec<SocketAddr> {
+        own_addresses(&self.directory, &["p2p-tcp-address"])
+    }
+
+    /// The numbers of the fleet whose ports the node's own settings name.
+    fn own_ports(&self) -> Vec<Ports> {
+        let flags = ["p2p-tcp-address", "p2p-udp-address", "monitoring-address", "validator-api-address"];
+        own_addresses(&self.directory, &flags)
+            .iter()
+            .filter_map(|address| Ports::around(address.port()))
+            .collect()
     }
 }
 
@@ -88,7 +125,7 @@ impl Fleet {
         Member { name: name.to_owned(), directory: self.0.join(name) }
     }
 
-    /// All directories that have ports or a file of a node, by name. With `named` only those.
+    /// All clusters that have ports, or a directory with a file of a node, by name. With `named` only those.
     pub(crate) fn members(&self, named: &[String]) -> anyhow::Result<Vec<Member>> {
         let ports = self.ports()?;
         let mut members = Vec::new();
@@ -105,6 +142,7 @@ impl Fleet {
                 members.push(Member { name, directory });
             }
         }
+        members.extend(ports.keys().map(|name| self.member(name)).filter(Member::is_missing));
         if let Some(unknown) = named.iter().find(|name| members.iter().all(|member| member.name != **name)) {
             anyhow::bail!("the fleet has no cluster {unknown:?}. `phalanx fleet status` lists them");
         }
@@ -130,45 +168,91 @@ impl Fleet {
         Ok(numbers.into_iter().map(|(name, number)| (name, Ports(number))).collect())
     }
 
-    /// The ports of a cluster. A new one gets the first that no cluster has and that are free on this machine.
+    /// The ports of a cluster. A new one gets those that its node names itself, or else the first that no cluster has and that are free on
+    /// this machine.
     pub(crate) fn admit(&self, name: &str) -> anyhow::Result<Ports> {
-        let claim =
-            File::open(&self.0).with_context(|| format!("cannot read the fleet {}", self.0.display()))?;
-        // Some file systems have no locks.
-        let _ = claim.lock();
+        self.admit_preferring(name, None)
+    }
+
+    /// The same for a cluster that has had these ports on another machine.
+    pub(crate) fn admit_preferring(&self, name: &str, former: Option<Ports>) -> anyhow::Result<Ports> {
+        let _claim = self.claim()?;
         let mut all = self.ports()?;
         if let Some(known) = all.get(name) {
             return Ok(*known);
         }
-        let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
-        ensure!(
-            name.starts_with(|first: char| first.is_ascii_alphanumeric())
-                && name.chars().all(is_plain)
-                && name.len() <= NAME_CHARACTERS,
-            "{name:?} cannot name a cluster of a fleet. Use up to {NAME_CHARACTERS} letters, digits, `-` and `_`, and begin with a letter or a digit"
-        );
-        let (identity, members) = (self.member(name).identity(), self.members(&[])?);
-        if let Some(twin) = members
-            .iter()
-            .find(|other| other.name != name && identity.is_some() && other.identity() == identity)
+        require_name(name)?;
+        let newcomer = self.member(name);
+        let mut others = self.members(&[])?;
+        others.retain(|other| other.name != name);
+        if let Some(identity) = newcomer.identity()
+            && let Some(twin) = others.iter().find(|other| other.identity() == Some(identity))
         {
             anyhow::bail!("{}", same_key(&twin.name));
         }
-        let is_unused = |ports: &Ports| all.values().all(|taken| taken.0 != ports.0) && ports.are_free();
-        let ports = (1..=MOST_CLUSTERS).map(Ports).find(is_unused).with_context(|| {
-            format!(
-                "no ports are free. A fleet has at most {MOST_CLUSTERS} clusters: remove former ones from {}",
-                self.ports_file().display()
-            )
+        // A stopped node holds no port, so only its settings tell that it needs one.
+        let mut taken: BTreeSet<Ports> = all.values().copied().collect();
+        taken.extend(others.iter().flat_map(Member::own_ports));
+        let preferred = newcomer.own_ports().into_iter().chain(former).find(|ports| !taken.contains(ports));
+        let first_free =
+            || (1..=MOST_CLUSTERS).map(Ports).find(|ports| !taken.contains(ports) && ports.are_free());
+        let ports = preferred.or_else(first_free).with_context(|| {
+            format!("no ports are free. A fleet has at most {MOST_CLUSTERS} clusters: end former ones with `phalanx fleet remove`")
         })?;
         all.insert(name.to_owned(), ports);
-        let numbers: BTreeMap<&String, u16> = all.iter().map(|(name, ports)| (name, ports.0)).collect();
-        directory::replace_file(&self.ports_file(), &serde_json::to_vec_pretty(&numbers)?, 0o644)
-            .with_context(|| {
-                format!("the cluster has no ports yet. Run `phalanx fleet add {name}` as the fleet's user")
-            })?;
+        self.write_ports(&all).with_context(|| {
+            format!("the cluster has no ports yet. Run `phalanx fleet add {name}` as the fleet's user")
+        })?;
         Ok(ports)
     }
+
+    /// Ends a membership, and frees its ports. Nobody can make key shares again, so the directory is only moved. Returns its new place.
+    pub(crate) fn remove(&self, member: &Member) -> anyhow::Result<Option<PathBuf>> {
+        let _claim = self.claim()?;
+        let mut all = self.ports()?;
+        let mut moved_to = None;
+        if !member.is_missing() {
+            let removed = self.0.join(REMOVED);
+            let place = removed.join(format!("{}-{}", member.name, store::clock::unix_now()));
+            fs::create_dir_all(&removed)
+                .with_context(|| format!("cannot make the directory {}", removed.display()))?;
+            directory::give_to_owner_of_parent(&removed);
+            fs::rename(&member.directory, &place).with_context(|| {
+                format!("cannot move {} to {}", member.directory.display(), place.display())
+            })?;
+            moved_to = Some(place);
+        }
+        if all.remove(&member.name).is_some() {
+            self.write_ports(&all)?;
+        }
+        Ok(moved_to)
+    }
+
+    /// Keeps other commands from changing the list of ports, until the file is closed.
+    fn claim(&self) -> anyhow::Result<File> {
+        let claim =
+            File::open(&self.0).with_context(|| format!("cannot read the fleet {}", self.0.display()))?;
+        // Some file systems have no locks.
+        let _ = claim.lock();
+        Ok(claim)
+    }
+
+    fn write_ports(&self, all: &BTreeMap<String, Ports>) -> anyhow::Result<()> {
+        let numbers: BTreeMap<&String, u16> = all.iter().map(|(name, ports)| (name, ports.0)).collect();
+        Ok(directory::replace_file(&self.ports_file(), &serde_json::to_vec_pretty(&numbers)?, 0o644)?)
+    }
+}
+
+/// A cluster's name becomes that of a directory and of a service.
+pub(crate) fn require_name(name: &str) -> anyhow::Result<()> {
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
+    ensure!(
+        name.starts_with(|first: char| first.is_ascii_alphanumeric())
+            && name.chars().all(is_plain)
+            && name.len() <= NAME_CHARACTERS,
+        "{name:?} cannot name a cluster of a fleet. Use up to {NAME_CHARACTERS} letters, digits, `-` and `_`, and begin with a letter or a digit"
+    );
+    Ok(())
 }
 
 /// What is wrong with a directory that has the key of another.

@@ -17,7 +17,7 @@ mod restore;
 #[cfg(test)]
 mod tests;
 
-pub use archive::{Sealed, WORK_FACTOR, seal};
+pub use archive::{Sealed, WORK_FACTOR, seal, seal_bytes};
 pub use collect::{Collected, Sources, collect};
 pub use content::{Backup, KEYSTORES_PASSPHRASE, Manifest, NAMED_FILES, Promise, named_file};
 pub use error::Error;

@@ -33,6 +33,7 @@ mod data_directory;
 pub mod directory;
 pub mod ends;
 mod error;
+pub mod exit_record;
 pub mod exits;
 pub mod fees;
 #[cfg(test)]

@@ -99,6 +99,9 @@ table! {
     /// The directory with the exits that enough operators have signed, until their validators have exited.
     pub COMPLETE_EXITS = "complete-exits": Ledger, Directory, Node, Copied(2), Stays, Write,
         damaged: "this node does not publish that exit";
+    /// Who has got signatures of exits.
+    pub EXIT_RECORD = "exit-record.json": Ledger, File, Both, Copied(6), Stays, Write,
+        damaged: "commands do not tell who has exit files";
     /// The secret with which this operator's command reads the signatures for exit files.
     pub EXIT_FILES_KEY = "exit-files-key": Ledger, File, Commands, Omitted, Stays, Closed;
     /// The directory with the partial selection proofs of the current and the next epochs.

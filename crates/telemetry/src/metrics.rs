@@ -93,6 +93,10 @@ pub struct Identity {
     pub peer_name: String,
     /// What this node calls itself; may be empty.
     pub nickname: String,
+    /// The cluster's name in the node's fleet, or else in its lock; may be empty.
+    pub cluster: String,
+    /// Whether the node is in a fleet, where commands need its directory.
+    pub is_in_fleet: bool,
     /// The version of this program.
     pub version: String,
     /// The commit it was built from.

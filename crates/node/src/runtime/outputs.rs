@@ -138,8 +138,11 @@ impl Runtime {
     fn send_partials(&self, to: To, set: &PartialSet) {
         if set.duty.kind == DutyKind::Exit && to == To::All {
             self.parts.status.exits.note_own(set.partials.keys().copied());
-            let (exits, set) = (self.parts.exits.clone(), set.clone());
-            self.tasks.spawn_blocking(move || exits.store(&set));
+            let (exits, data, set) = (self.parts.exits.clone(), self.parts.data.clone(), set.clone());
+            self.tasks.spawn_blocking(move || {
+                exits.store(&set);
+                crate::exit_record::note_sent(&data, &set);
+            });
         }
         if set.duty.kind == DutyKind::Attester {
             let epoch = self.parts.spec.epoch_of(set.duty.slot);

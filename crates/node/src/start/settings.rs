@@ -167,6 +167,8 @@ pub(super) fn identity(config: &Config, membership: &Membership) -> Identity {
         validators: membership.lock.validators.len(),
         peer_name: peers.get(usize::from(membership.me.0)).cloned().unwrap_or_default(),
         nickname: config.nickname.clone(),
+        cluster: config.fleet_cluster.clone().unwrap_or_else(|| definition.name.clone()),
+        is_in_fleet: config.fleet_cluster.is_some(),
         version: config.version.clone(),
         git_hash: config.git_hash.clone(),
         peers,
@@ -179,9 +181,9 @@ pub(super) fn alerts(
     membership: &Membership,
     shutdown: &tokio_util::sync::CancellationToken,
 ) -> telemetry::alerts::Alerts {
-    let Identity { nickname, peer_name, network, .. } = identity(config, membership);
+    let Identity { nickname, peer_name, network, cluster: cluster_name, .. } = identity(config, membership);
     let operator = cluster::OperatorName::at(membership.me.0).nickname(&nickname).peer_name(&peer_name);
-    let sender = match membership.lock.definition.name.as_str() {
+    let sender = match cluster_name.as_str() {
         "" => format!("{operator} on {network}"),
         name => format!("{operator} on {network}, cluster {name}"),
     };

@@ -47,6 +47,7 @@ pub(crate) fn at(place: &Path) -> Config {
         record_minutes: 0,
         optional_requests: crate::OptionalRequests::Recent,
         nickname: String::new(),
+        fleet_cluster: None,
         peer_names: Vec::new(),
         is_after_charon: false,
         trusts_ledger: false,

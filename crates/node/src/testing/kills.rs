@@ -65,6 +65,7 @@ const KEPT: &[Kept] = &[
     kept(names::LEARNED_ADDRESSES, Promise::AtReturn, files::open_addresses, files::read_addresses),
     kept(names::EXITS, Promise::AtReturn, files::open_partial_exits, files::read_partial_exits),
     kept(names::COMPLETE_EXITS, Promise::AtReturn, files::open_complete_exits, files::read_complete_exits),
+    kept(names::EXIT_RECORD, Promise::AtReturn, files::open_exit_record, files::read_exit_record),
     kept(names::PEER_WATERMARKS, Promise::InBackground, files::open_watermarks, files::read_watermarks),
     kept("selections", Promise::InBackground, files::open_selections, files::read_selections),
 ];

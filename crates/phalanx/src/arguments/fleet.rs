@@ -20,6 +20,19 @@ pub(crate) enum Fleet {
         #[arg(long, env = "PHALANX_FLEET_DIR", value_name = "DIR", default_value = ".")]
         fleet_dir: PathBuf,
     },
+    /// End a cluster's membership in the fleet, and free its ports
+    ///
+    /// Its node has to be stopped. Its directory is moved into `.removed`, and nothing is deleted.
+    Remove {
+        /// The name of the cluster's directory
+        name: String,
+        /// Do not ask for a confirmation
+        #[arg(long)]
+        yes: bool,
+        /// The fleet's directory
+        #[arg(long, env = "PHALANX_FLEET_DIR", value_name = "DIR", default_value = ".")]
+        fleet_dir: PathBuf,
+    },
     /// Show one line for each cluster, the worst first
     ///
     /// The exit code is 1 if `phalanx status` would end with 1 at any node.
@@ -28,11 +41,23 @@ pub(crate) enum Fleet {
     ///
     /// The exit code is 1 if something is wrong at any node.
     Check(FleetFlags),
-    /// Write a backup of every node, under one passphrase
+    /// Write a backup of every node and of the fleet's settings, under one passphrase
     Backup {
         /// The directory for the backups. Each cluster gets a directory in it
         directory: PathToWrite,
         /// A file with the passphrase for the backups; otherwise it is asked for
+        #[arg(long, value_name = "FILE")]
+        password_file: Option<PathBuf>,
+        #[command(flatten)]
+        fleet: FleetFlags,
+    },
+    /// Restore a fleet from its latest backups
+    ///
+    /// It overwrites no node and no setting. The same command goes on after every stop.
+    Restore {
+        /// The directory that `phalanx fleet backup` has written
+        directory: PathBuf,
+        /// A file with the passphrase of the backups; otherwise it is asked for
         #[arg(long, value_name = "FILE")]
         password_file: Option<PathBuf>,
         #[command(flatten)]
@@ -80,7 +105,13 @@ pub(crate) enum Fleet {
     /// Restart the nodes in turn, each only if its cluster can spare it
     ///
     /// It runs `systemctl restart phalanx@NAME`, so it needs root. It ends when a node does not work again.
-    Restart(FleetFlags),
+    Restart {
+        /// Restart a node although `phalanx config check` fails, as when only its service has the keystores' passphrase
+        #[arg(long)]
+        no_check: bool,
+        #[command(flatten)]
+        fleet: FleetFlags,
+    },
     /// Write the nodes' addresses as targets for Prometheus
     Targets {
         /// The file for `file_sd_configs`, which is replaced [default: standard output]
@@ -129,7 +160,7 @@ pub(crate) enum FleetSuggest {
     ///
     /// It writes a file of invitations, which the newcomer gives to `phalanx fleet join`.
     ReplaceOperator {
-        /// The operator that leaves: its nickname, or its number if that is the same in all these clusters
+        /// The operator that leaves: its nickname, or its number if that is the same person's in all these clusters
         #[arg(value_name = "OPERATOR")]
         leaving: Operator,
         /// The file for the invitations
@@ -143,7 +174,7 @@ pub(crate) enum FleetSuggest {
     },
     /// One operator less
     RemoveOperator {
-        /// The operator that leaves: its nickname, or its number if that is the same in all these clusters
+        /// The operator that leaves: its nickname, or its number if that is the same person's in all these clusters
         #[arg(value_name = "OPERATOR")]
         leaving: Operator,
         #[command(flatten)]

@@ -44,9 +44,11 @@ const SHORT: &[(&str, &str, &str)] = &[
     ("retract", "yes data-dir", "3f9a61c2"),
     ("changes", "json data-dir", "--json"),
     ("fleet add", "fleet-dir", "pool-7"),
+    ("fleet remove", "yes fleet-dir", "pool-7"),
     ("fleet status", "clusters fleet-dir json", "--json"),
     ("fleet check", "clusters fleet-dir json", "--clusters pool-7"),
     ("fleet backup", "password-file clusters fleet-dir json", "/media/usb"),
+    ("fleet restore", "password-file clusters fleet-dir json", "/media/usb"),
     ("fleet report", "from to clusters fleet-dir json", "--from 2026-11-01 --to 2026-11-30"),
     ("fleet suggest fee-recipient", "gas-limit clusters yes fleet-dir", "0x…"),
     ("fleet suggest builders", "none clusters yes fleet-dir", "https://a.example https://b.example"),
@@ -56,7 +58,7 @@ const SHORT: &[(&str, &str, &str)] = &[
     ("fleet suggest exit-files", "clusters yes fleet-dir", "/srv/ejector/messages"),
     ("fleet approve", "number clusters yes fleet-dir", "3f9a61c2 77d0b41e"),
     ("fleet join", "number fleet-dir", "invitations.txt"),
-    ("fleet restart", "clusters fleet-dir json", "--fleet-dir /var/lib/phalanx-fleet"),
+    ("fleet restart", "no-check clusters fleet-dir json", "--fleet-dir /var/lib/phalanx-fleet"),
     ("fleet targets", "fleet-dir", "targets.json"),
     ("create cluster", "network nodes num-validators withdrawal-addresses fee-recipient-addresses cluster-dir",
         "--network hoodi \\\n    --withdrawal-addresses 0x… --fee-recipient-addresses 0x…"),
@@ -123,6 +125,26 @@ const SHORT: &[(&str, &str, &str)] = &[
     ("version", "", ""),
 ];
 
+/// The flags with which the long help of `up` begins.
+const FIRST_FLAGS_OF_UP: [&str; 5] =
+    ["beacon-node-endpoints", "data-dir", "nickname", "notify", "ask-passphrase"];
+
+const FOR_EXPERTS: &str = "For experts";
+
+/// The headings that follow them.
+const HEADINGS_OF_UP: [&str; 10] = [
+    "New cluster",
+    "Beacon node",
+    "Peers",
+    "Alerts",
+    "Signing",
+    "Services",
+    "Log",
+    "Node",
+    FOR_EXPERTS,
+    "Custom network",
+];
+
 /// The command line with its help. It shows no value of a variable, which may be a secret.
 pub(crate) fn command(is_short: bool) -> Command {
     let flag = |flag: Arg| match flag.is_global_set() {
@@ -164,6 +186,26 @@ fn with_groups(program: Command, is_short: bool) -> Command {
         .help_template(format!("{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{commands}{options}"))
 }
 
+/// Orders the flags of `up` by how soon a new operator needs them.
+fn with_first_things_first(up: Command) -> Command {
+    let mut up = up.mut_args(|flag| {
+        let Some(long) = flag.get_long() else { return flag };
+        if let Some(place) = FIRST_FLAGS_OF_UP.iter().position(|first| *first == long) {
+            return flag.help_heading(None::<&str>).display_order(place);
+        }
+        if flag.get_help_heading().is_none() { flag.help_heading(FOR_EXPERTS) } else { flag }
+    });
+    // Clap shows the headings in the order of their flags, and `mut_arg` moves a flag to the end.
+    for heading in HEADINGS_OF_UP {
+        let flags = up.get_arguments().filter(|flag| flag.get_help_heading() == Some(heading));
+        let ids: Vec<clap::Id> = flags.map(|flag| flag.get_id().clone()).collect();
+        for id in ids {
+            up = up.mut_arg(id, |flag| flag);
+        }
+    }
+    up
+}
+
 fn with_help(mut command: Command, path: &str, is_short: bool) -> Command {
     let is_below = |name: &str| path.is_empty() || name == path || name.starts_with(&format!("{path} "));
     let Some((name, flags, example)) = SHORT.iter().find(|(name, ..)| is_below(name)) else { return command };
@@ -173,6 +215,9 @@ fn with_help(mut command: Command, path: &str, is_short: bool) -> Command {
     }
     if path.is_empty() {
         command = with_groups(command, is_short);
+    }
+    if path == "up" && !is_short {
+        command = with_first_things_first(command);
     }
     if is_short && !command.has_subcommands() {
         command = with_short_usage(command, path).mut_args(|flag| {
@@ -198,6 +243,17 @@ mod tests {
         all.sort_unstable();
         grouped.sort_unstable();
         assert_eq!(grouped, all);
+    }
+
+    #[test]
+    fn the_long_help_of_up_begins_with_what_a_new_operator_needs() {
+        let mut program = command(false);
+        program.build();
+        let help = program.find_subcommand_mut("up").expect("it is a command").render_long_help().to_string();
+        let place = |flag: &str| help.find(&format!("      {flag}")).expect(flag);
+        let order =
+            ["--beacon-node-endpoints <", "--new\n", "--p2p-relays <", "--lock-file <", "--no-verify["];
+        assert!(order.map(place).is_sorted(), "{help}");
     }
 
     #[test]

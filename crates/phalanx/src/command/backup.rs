@@ -1,7 +1,7 @@
 //! `phalanx backup` and `phalanx restore`.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
+use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::process::ExitCode;
@@ -79,15 +79,13 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
         if arguments.only_this { RecoveryKeys::default() } else { recovery::read_keys(&sources.data) };
     collected.backup.add_recovery_key(&mut recovery_keys);
     let sealed = backup::seal(&collected.backup, &passphrase, backup::WORK_FACTOR)?;
-    let cannot_write = || format!("cannot write {}", path.display());
-    let mut file =
-        OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path).with_context(cannot_write)?;
-    let written = write(&mut file, &directory, &sealed).with_context(cannot_write).and_then(|()| {
+    write_new(&path, &sealed)?;
+    let read_back = || {
         let is_same = Sealed::read(&path)?.open(&passphrase)? == collected.backup;
         ensure!(is_same, "{} was not read back as it was written: check the disk", path.display());
         Ok(())
-    });
-    written.inspect_err(|_| drop(fs::remove_file(&path)))?;
+    };
+    read_back().inspect_err(|_| drop(fs::remove_file(&path)))?;
 
     let has_recovery_key = recovery::write_keys(&sources.data, &recovery_keys)
         .inspect_err(|error| {
@@ -122,12 +120,18 @@ fn usual_name(collected: &Collected) -> String {
     format!("phalanx-operator{}-{time}.tar.age", collected.operator)
 }
 
-/// It sets no permissions after the creation, which the file system of a USB stick would refuse.
-fn write(file: &mut File, directory: &Path, sealed: &Sealed) -> io::Result<()> {
-    file.write_all(sealed.bytes())?;
-    file.sync_all()?;
+/// Writes a new file, or leaves none. It sets no permissions after the creation, which the file system of a USB stick would refuse.
+pub(super) fn write_new(path: &Path, sealed: &Sealed) -> anyhow::Result<()> {
+    let cannot_write = || format!("cannot write {}", path.display());
+    let mut file =
+        OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).with_context(cannot_write)?;
+    if let Err(error) = file.write_all(sealed.bytes()).and_then(|()| file.sync_all()) {
+        let _ = fs::remove_file(path);
+        return Err(error).with_context(cannot_write);
+    }
     // Some file systems cannot sync a directory.
-    let _ = File::open(directory).and_then(|directory| directory.sync_all());
+    let _ =
+        File::open(Path::new(".").join(path).with_file_name("")).and_then(|directory| directory.sync_all());
     Ok(())
 }
 

@@ -10,14 +10,17 @@ mod answer;
 mod builders;
 mod consent;
 mod desk;
+mod exit_directory;
 pub(super) mod exit_files;
 mod invite;
 mod list;
+pub(super) mod nicknames;
 mod screen;
 mod suggest;
 
 pub(super) use answer::waiting;
 pub(crate) use answer::{approve, decline, retract};
+pub(super) use consent::summary::{Consequence, Summary};
 pub(super) use consent::{Proposal, SAFE_DIGITS, show, warn_if_short};
 pub(super) use desk::{before_first_epoch, prefix};
 pub(super) use invite::Invited;

@@ -21,11 +21,17 @@ pub(crate) fn check(arguments: Check, settings: &Settings) -> anyhow::Result<Exi
         && !node.data_dir.join(store::names::CONFIGURATION).exists();
     let config = super::run::config(&arguments.run, telemetry::logging::Counters::default())?;
     let config = of_node(config, arguments.uplink_mbit);
-    let findings = match has_yet_to_join {
-        true => runtime()?
-            .block_on(terminal::waiting_for("the beacon nodes", setup::check::check_before_joining(&config))),
-        false => runtime()?
-            .block_on(terminal::waiting_for("beacon nodes, signers or peers", setup::check::check(&config))),
+    let runtime = runtime()?;
+    let findings = if has_yet_to_join {
+        runtime
+            .block_on(terminal::waiting_for("the beacon nodes", setup::check::check_before_joining(&config)))
+    } else {
+        let exit_files = super::exit::record::check_exit_files(node, arguments.run.beacon.endpoints());
+        let both = async { tokio::join!(setup::check::check(&config), exit_files) };
+        let (mut findings, exit_files) =
+            runtime.block_on(terminal::waiting_for("beacon nodes, signers or peers", both));
+        findings.extend(exit_files);
+        findings
     };
     match arguments.json {
         true => terminal::say(&serde_json::to_string_pretty(&findings)?)?,

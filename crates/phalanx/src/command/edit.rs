@@ -60,6 +60,9 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
     let exposed =
         plan.running_lock().map(|lock| super::changes::whole_keys(&lock.definition, plan.new_definition()));
     exposed.into_iter().flatten().for_each(|warning| eprintln!("warning: {warning}"));
+    if let Some(lock) = plan.running_lock() {
+        terminal::warn(super::exit::record::read(&common.node).in_words(lock, |_| true));
+    }
     let made = ceremony::take_part(options, &common.ceremony.keymanager)?;
     if let Some(lock) = &made {
         // The change is made, so the operator gets its result whatever happens here.
@@ -71,6 +74,12 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
         }
         if let Err(error) = keep_chain(lock, common) {
             eprintln!("warning: copy chain.json from beside the ledger into the new directory: {error}");
+        }
+        if let Err(error) = keep_exit_record(common) {
+            eprintln!(
+                "warning: copy {} from beside the ledger into the new directory: {error}",
+                names::EXIT_RECORD
+            );
         }
     }
     print_result(made.as_ref(), &plan, common)?;
@@ -84,6 +93,12 @@ fn keep_chain(lock: &Lock, common: &EditFlags) -> Result<(), Box<store::Error>> 
         ChainFile::of(&DataDirectory::at(&common.output_dir)).write(&known)?;
     }
     Ok(())
+}
+
+/// Signatures of exits outlast the key shares, so the new directory has to know who holds them.
+fn keep_exit_record(common: &EditFlags) -> Result<(), Box<store::Error>> {
+    let record = store::exit_record::read(&common.node.data())?;
+    Ok(store::exit_record::add(&DataDirectory::at(&common.output_dir), &record)?)
 }
 
 fn change(edit: &Edit, lock: &Lock) -> anyhow::Result<Change> {

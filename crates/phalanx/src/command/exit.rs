@@ -5,6 +5,7 @@ mod drop;
 mod file;
 mod forecast;
 mod list;
+pub(super) mod record;
 mod review;
 mod sign;
 

@@ -1,20 +1,21 @@
 //! `phalanx fleet`: thin fronts that do another command at the node of each cluster.
 
+mod backups;
 mod changes;
 mod fronts;
 mod join;
+mod membership;
 mod newcomers;
 mod restart;
 mod rows;
+mod screen;
 mod status;
 
-use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::process::ExitCode;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use serde_json::json;
-use store::names;
 
 use crate::arguments::Fleet as Arguments;
 use crate::fleet::Fleet;
@@ -23,11 +24,15 @@ use crate::terminal;
 
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     match arguments {
-        Arguments::Add { name, fleet_dir } => add(fleet_dir, name),
+        Arguments::Add { name, fleet_dir } => membership::add(fleet_dir, name),
+        Arguments::Remove { name, yes, fleet_dir } => membership::remove(fleet_dir, name, *yes),
         Arguments::Status(flags) => status::status(flags),
         Arguments::Check(flags) => fronts::check(flags),
         Arguments::Backup { directory, password_file, fleet } => {
-            fronts::backup(fleet, directory, password_file.as_deref())
+            backups::backup(fleet, directory, password_file.as_deref())
+        }
+        Arguments::Restore { directory, password_file, fleet } => {
+            backups::restore(fleet, directory, password_file.as_deref())
         }
         Arguments::Report { from, to, fleet } => fronts::report(fleet, *from, *to),
         Arguments::Suggest(suggest) => changes::suggest(suggest),
@@ -37,28 +42,9 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
         Arguments::Join { invitations, number, fleet_dir } => {
             join::join(fleet_dir, invitations, number.as_deref())
         }
-        Arguments::Restart(flags) => restart::restart(flags),
+        Arguments::Restart { no_check, fleet } => restart::restart(fleet, !no_check),
         Arguments::Targets { file, fleet_dir } => targets(fleet_dir, file.as_deref()),
     }
-}
-
-fn add(fleet_dir: &Path, name: &str) -> anyhow::Result<ExitCode> {
-    let fleet = Fleet::open(fleet_dir)?;
-    let (ports, directory) = (fleet.admit(name)?, fleet.member(name).directory);
-    let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&directory);
-    made.with_context(|| format!("cannot make the directory {}", directory.display()))?;
-    let next = match directory.join(names::LOCK).exists() {
-        true => format!("With the package, `systemctl enable --now phalanx@{name}` starts its node."),
-        false => format!(
-            "Join its cluster with `phalanx up --data-dir {}`.",
-            terminal::one_line(&directory.display().to_string())
-        ),
-    };
-    let (peers, monitoring) = (ports.peers().port(), ports.monitoring());
-    terminal::say(&format!(
-        "The fleet gives {name} the port {peers} for peers, and {monitoring} for its dashboard.\n{next}"
-    ))?;
-    Ok(ExitCode::SUCCESS)
 }
 
 fn targets(fleet_dir: &Path, file: Option<&Path>) -> anyhow::Result<ExitCode> {

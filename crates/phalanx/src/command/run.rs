@@ -243,6 +243,7 @@ fn from_flags(arguments: &Run, log_counters: telemetry::logging::Counters) -> an
         record_minutes: arguments.record_minutes,
         optional_requests: arguments.optional_requests,
         nickname: arguments.nickname.clone(),
+        fleet_cluster: crate::fleet::Fleet::around(&arguments.node.data_dir).map(|(_, name)| name),
         peer_names: arguments.peer_names.clone(),
         is_after_charon: arguments.after_charon,
         trusts_ledger: arguments.trust_ledger && std::env::var_os(CLOCK_JUMPED).is_none(),

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use store::names;
 
-use super::file::read_toml;
+use super::file::{flag_name, quoted, read_toml};
 use super::rules::Rule;
 use super::{Origin, Setting, Settings};
 use crate::arguments::values::listen_address;
@@ -77,10 +77,83 @@ impl Settings {
 /// Where the node with this directory serves its status, as `phalanx status` finds it there. Reading all settings of hundreds of nodes
 /// would take seconds.
 pub(crate) fn monitoring_address(directory: &Path, ports: Option<Ports>) -> Option<SocketAddr> {
-    let named = |file| {
-        let pairs: BTreeMap<_, _> =
-            read_toml(&directory.join(file), &mut Vec::new()).ok()?.into_iter().collect();
-        listen_address(pairs.get(MONITORING)?).ok()
+    own_addresses(directory, &[MONITORING]).first().copied().or(ports.map(Ports::monitoring))
+}
+
+/// The addresses that the files in a node's directory give these flags.
+pub(crate) fn own_addresses(directory: &Path, flags: &[&str]) -> Vec<SocketAddr> {
+    let mut settings = BTreeMap::new();
+    // The later file counts first.
+    for file in [names::LAST_START, names::CONFIGURATION] {
+        settings.extend(read_toml(&directory.join(file), &mut Vec::new()).unwrap_or_default());
+    }
+    let lists = flags.iter().filter_map(|flag| settings.get(*flag));
+    lists.flat_map(|list| list.split(',')).filter_map(|address| listen_address(address).ok()).collect()
+}
+
+/// A fleet's settings, together with those of its backup.
+pub(crate) struct Merged {
+    /// The present text, and before it what only the backup has.
+    pub(crate) text: String,
+    /// The settings that only the backup has.
+    pub(crate) added: Vec<String>,
+    /// The settings that have another value in the backup. They keep the present one.
+    pub(crate) differing: Vec<String>,
+}
+
+/// Returns `None` unless both texts are TOML.
+pub(crate) fn merge(present: &str, backed_up: &str) -> Option<Merged> {
+    let known: toml::Table = toml::from_str(present).ok()?;
+    let known: BTreeMap<String, toml::Value> =
+        known.into_iter().map(|(key, value)| (flag_name(&key), value)).collect();
+    let mut lacking: toml::Table = toml::from_str(backed_up).ok()?;
+    let mut differing = Vec::new();
+    lacking.retain(|key, value| {
+        let Some(present_value) = known.get(&flag_name(key)) else { return true };
+        if present_value != value {
+            differing.push(key.to_owned());
+        }
+        false
+    });
+    let added: Vec<String> = lacking.keys().cloned().collect();
+    let text = if known.is_empty() {
+        // The backup's comments come along.
+        format!("{backed_up}\n{present}").trim_end().to_owned() + "\n"
+    } else {
+        let lines: String =
+            lacking.iter().map(|(key, value)| format!("{} = {}\n", flag_name(key), in_toml(value))).collect();
+        format!("# From the fleet's backup.\n{lines}\n{present}")
     };
-    named(names::CONFIGURATION).or_else(|| named(names::LAST_START)).or(ports.map(Ports::monitoring))
+    Some(Merged { text, added, differing })
+}
+
+/// A setting's value, which is a scalar or a list of scalars.
+fn in_toml(value: &toml::Value) -> String {
+    match value {
+        toml::Value::Array(items) => {
+            format!("[{}]", items.iter().map(in_toml).collect::<Vec<_>>().join(", "))
+        }
+        toml::Value::Boolean(flag) => flag.to_string(),
+        toml::Value::Integer(number) => number.to_string(),
+        toml::Value::Float(number) => number.to_string(),
+        other => quoted(other.as_str().unwrap_or_default()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backup_adds_the_settings_that_a_fleet_lacks_and_changes_none() {
+        let backed_up = "# Mine\nbeacon_node_endpoints = [\"http://old\"]\nnotify = [\"http://a\", \"http://b\"]\nbuilder-api = true\n";
+        let merged = merge("beacon-node-endpoints = [\"http://new\"]\n", backed_up).expect("both are TOML");
+        assert_eq!(
+            merged.text,
+            "# From the fleet's backup.\nbuilder-api = true\nnotify = [\"http://a\", \"http://b\"]\n\nbeacon-node-endpoints = [\"http://new\"]\n"
+        );
+        assert_eq!((merged.added.len(), merged.differing), (2, vec!["beacon_node_endpoints".to_owned()]));
+        assert_eq!(merge("", backed_up).expect("both are TOML").text, backed_up);
+        assert!(merge("graffiti = hello", backed_up).is_none());
+    }
 }

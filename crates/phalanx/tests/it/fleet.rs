@@ -130,3 +130,68 @@ WRONG  odd\\nname  No ports. Run `phalanx fleet add NAME`, and start the node
     )
     .well();
 }
+
+#[test]
+fn a_vanished_directory_is_named_until_it_is_removed_and_a_removal_deletes_nothing() {
+    let (_place, fleet) = fleet();
+    fs::write(fleet.join("fleet-ports.json"), r#"{"gone": 921, "node0": 922}"#).expect("written");
+    assert!(rows(&typed(&fleet, "fleet status --json")).contains(&("gone".to_owned(), "Missing".to_owned())));
+    typed(&fleet, "fleet remove gone").well();
+    typed(&fleet, "fleet remove gone").refused(&["has no cluster \"gone\""]);
+
+    typed(&fleet, "fleet remove node0").refused(&["still an operator", "--yes"]);
+    let running = std::net::TcpListener::bind("127.0.0.1:22922").expect("the port is free");
+    typed(&fleet, "fleet remove node0 --yes").refused(&["the node of node0 runs"]);
+    drop(running);
+    typed(&fleet, "fleet remove node0 --yes").well();
+    let moved =
+        fs::read_dir(fleet.join(".removed")).expect("it is there").flatten().next().expect("a directory");
+    assert!(moved.path().join("validator_keys").is_dir());
+    assert_eq!(program::json(&fleet.join("fleet-ports.json")), json!({}));
+    assert_eq!(rows(&typed(&fleet, "fleet status --json")).len(), 3);
+}
+
+#[test]
+fn the_fleet_records_the_port_that_a_node_names_itself_and_gives_it_to_no_other() {
+    let (_place, fleet) = fleet();
+    for (node, port) in [("node0", 21_933), ("node1", 21_001), ("node2", 21_933)] {
+        fs::write(fleet.join(node).join("phalanx.toml"), format!("p2p-tcp-address = [\"0.0.0.0:{port}\"]\n"))
+            .expect("written");
+    }
+    assert!(typed(&fleet, "fleet add node0").well().stdout.contains("the port 21933 for peers"));
+    assert!(typed(&fleet, "fleet add node2").well().stderr.contains("node0 has the port 21933 too"));
+    assert!(!typed(&fleet, "fleet add new").well().stdout.contains("21001"));
+}
+
+#[test]
+#[ignore = "takes over five seconds"]
+fn one_command_restores_a_fleet_with_its_settings_and_ports_but_no_removed_cluster() {
+    let (place, fleet) = fleet();
+    fs::write(fleet.join("fleet.toml"), "beacon-node-endpoints = [\"http://old:1\"]\nbuilder-api = true\n")
+        .expect("written");
+    fs::write(fleet.join("fleet-ports.json"), r#"{"node0": 941, "node1": 942}"#).expect("written");
+    fs::create_dir(place.path().join("usb")).expect("made");
+    fs::write(place.path().join("passphrase"), "one passphrase for all backups\n").expect("written");
+    let backup = "fleet backup ../usb --password-file ../passphrase --clusters";
+    typed(&fleet, &format!("{backup} node1")).well();
+    for name in ["node1", "node2", "node3"] {
+        typed(&fleet, &format!("fleet remove {name} --yes")).well();
+    }
+    typed(&fleet, &format!("{backup} node0")).well();
+
+    let new = place.path().join("new");
+    fs::create_dir(&new).expect("made");
+    fs::write(new.join("fleet.toml"), "beacon-node-endpoints = [\"http://new:1\"]\n").expect("written");
+    typed(&new, "fleet restore ../usb --password-file fleet.toml").refused(&["nothing was restored"]);
+    let restore = "fleet restore ../usb --password-file ../passphrase";
+    let said = typed(&new, restore).well();
+    assert!(said.stdout.ends_with("systemctl enable --now phalanx@node0\n"), "{}", said.stdout);
+    assert!(said.stderr.contains("keeps its own beacon-node-endpoints"), "{}", said.stderr);
+    let settings = typed(&new, "config check --data-dir node0").stdout;
+    assert!(
+        ["--builder-api true", "http://new:1", ":21941"].iter().all(|part| settings.contains(part)),
+        "{settings}"
+    );
+    assert!(typed(&new, restore).well().stdout.contains("Has a node already"));
+    assert!(!new.join("node1").exists());
+}

@@ -1,7 +1,7 @@
 //! The file of a backup: a tar archive, encrypted with age under a passphrase.
 
 use std::collections::BTreeMap;
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 use std::path::Path;
 
 use age::DecryptError;
@@ -33,11 +33,8 @@ const MAX_HEADER_BYTES: usize = 1_024;
 /// # Errors
 /// It is beyond the limits of [`Sealed::open`], or the system gives no random bytes.
 pub fn seal(backup: &Backup, passphrase: &Passphrase, work_factor: u8) -> Result<Sealed, Error> {
-    let mut recipient = age::scrypt::Recipient::new(secret(passphrase));
-    recipient.set_work_factor(work_factor);
     let write = || {
-        let encryptor = age::Encryptor::with_recipients(std::iter::once(&recipient as _));
-        let mut archive = tar::Builder::new(encryptor.map_err(io::Error::other)?.wrap_output(Vec::new())?);
+        let mut archive = tar::Builder::new(encrypting(passphrase, work_factor)?);
         let manifest = serde_json::to_vec_pretty(&backup.manifest)?;
         let files = backup.files.iter().map(|(name, bytes)| (name.as_str(), bytes.as_slice()));
         for (name, bytes) in std::iter::once((MANIFEST, manifest.as_slice())).chain(files) {
@@ -58,6 +55,26 @@ pub fn seal(backup: &Backup, passphrase: &Passphrase, work_factor: u8) -> Result
         )));
     }
     Ok(Sealed(bytes))
+}
+
+/// Encrypts any bytes as a backup is encrypted. [`Sealed::open_bytes`] gives them back.
+///
+/// # Errors
+/// The system gives no random bytes.
+pub fn seal_bytes(plain: &[u8], passphrase: &Passphrase, work_factor: u8) -> Result<Sealed, Error> {
+    let write = || {
+        let mut writer = encrypting(passphrase, work_factor)?;
+        writer.write_all(plain)?;
+        writer.finish()
+    };
+    write().map(Sealed).map_err(|error| Error::Unfit(format!("it cannot be encrypted: {error}")))
+}
+
+fn encrypting(passphrase: &Passphrase, work_factor: u8) -> io::Result<age::stream::StreamWriter<Vec<u8>>> {
+    let mut recipient = age::scrypt::Recipient::new(secret(passphrase));
+    recipient.set_work_factor(work_factor);
+    let encryptor = age::Encryptor::with_recipients(std::iter::once(&recipient as _));
+    encryptor.map_err(io::Error::other)?.wrap_output(Vec::new())
 }
 
 /// An encrypted backup.
@@ -98,11 +115,19 @@ impl Sealed {
         &self.0
     }
 
-    /// Decrypts and checks all of it. Systems write accents in two ways, so the passphrase is tried as typed, then in NFC and NFD.
+    /// Decrypts and checks all of it.
     ///
     /// # Errors
     /// [`Error::WrongPassphrase`]. Or it is damaged, beyond a limit, or of a later release.
     pub fn open(&self, passphrase: &Passphrase) -> Result<Backup, Error> {
+        unpack(&self.open_bytes(passphrase)?)
+    }
+
+    /// Decrypts it. Systems write accents in two ways, so the passphrase is tried as typed, then in NFC and NFD.
+    ///
+    /// # Errors
+    /// [`Error::WrongPassphrase`]. Or it is damaged, or beyond a limit.
+    pub fn open_bytes(&self, passphrase: &Passphrase) -> Result<Zeroizing<Vec<u8>>, Error> {
         let typed = passphrase.expose();
         let others = [typed.nfc().collect(), typed.nfd().collect()].map(Passphrase::new);
         std::iter::once(passphrase)
@@ -112,7 +137,7 @@ impl Sealed {
             .unwrap_or(Err(Error::WrongPassphrase))
     }
 
-    fn open_exactly(&self, passphrase: &Passphrase) -> Result<Backup, Error> {
+    fn open_exactly(&self, passphrase: &Passphrase) -> Result<Zeroizing<Vec<u8>>, Error> {
         let mut identity = age::scrypt::Identity::new(secret(passphrase));
         identity.set_max_work_factor(MAX_WORK_FACTOR);
         let decryptor = age::Decryptor::new_buffered(self.0.as_slice());
@@ -130,7 +155,7 @@ impl Sealed {
         reader.read_to_end(&mut plain).map_err(|_| {
             Error::Damaged("the passphrase is right, but the content is changed or cut off".to_owned())
         })?;
-        unpack(&plain)
+        Ok(plain)
     }
 }
 

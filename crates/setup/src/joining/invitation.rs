@@ -80,6 +80,9 @@ pub enum InvitationError {
 }
 
 impl Invitation {
+    /// How every invitation begins.
+    pub const PREFIX: &str = PREFIX;
+
     /// Finds the invitation in a file or in other input, whichever system has saved it.
     ///
     /// # Errors

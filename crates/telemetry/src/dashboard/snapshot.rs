@@ -69,6 +69,10 @@ struct Node<'a> {
     version: &'a str,
     commit: &'a str,
     network: &'a str,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    cluster: &'a str,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_in_fleet: bool,
     threshold: usize,
 }
 
@@ -221,6 +225,8 @@ impl<'a> Snapshot<'a> {
                 version: &identity.version,
                 commit: &identity.git_hash,
                 network: &identity.network,
+                cluster: &identity.cluster,
+                is_in_fleet: identity.is_in_fleet,
                 threshold: identity.threshold,
             },
             verdict,

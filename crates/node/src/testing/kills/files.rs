@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 
 use bls::ShareIndex;
+use change::exit_record::{ExitRecord, Holder};
 use change::parcel::{Generation, Label, Parcel};
 use change::{Body, Content, Id, Statement, Suggestion};
 use cluster::builders::BuilderList;
@@ -147,6 +148,20 @@ pub(super) fn open_builders(scene: &Scene) -> Change<'_> {
 
 pub(super) fn read_builders(scene: &Scene) -> u8 {
     small(store::builders::read(&scene.data).timestamp)
+}
+
+/// Each change adds a validator whose key begins with the number.
+pub(super) fn open_exit_record(scene: &Scene) -> Change<'_> {
+    Box::new(|number| {
+        let key = GroupKey(eth::PublicKeyBytes([number; 48]));
+        let news = ExitRecord::of(Holder::Cluster, &[(key, exit(number))]);
+        store::exit_record::add(&scene.data, &news).expect("it is stored");
+    })
+}
+
+pub(super) fn read_exit_record(scene: &Scene) -> u8 {
+    let record = store::exit_record::read(&scene.data).expect("it is sound");
+    without_gap(record.validators_of(Holder::Cluster).iter().map(|key| u64::from(key.0.0[0])))
 }
 
 fn board(scene: &Scene) -> StoredBoard {

@@ -1,14 +1,17 @@
 //! An operator's approval: what is checked and shown before the question, and what is signed and stored after it.
 
+pub(super) mod summary;
+
 use std::io::IsTerminal;
 
 use anyhow::{Context, bail, ensure};
+use change::exit_record::Holder;
 use change::{Content, Entry, NewValidators, Statement};
 use cluster::words::{count, duration};
 use cluster::{GroupKey, shown_address};
 use custody::{Consent, EnvelopeKey};
 use dkg::NOTICE_EPOCHS;
-use eth::{SignatureBytes, Spec};
+use eth::{SignatureBytes, Spec, ValidatorRegistration};
 use setup::burn::{self, Money};
 use setup::chain_view::ChainView;
 use signer::ShareSigner;
@@ -34,6 +37,8 @@ pub(super) struct Checked {
     operators: Vec<String>,
     /// What changes, as far as it does not concern the operators.
     lines: Vec<String>,
+    /// The registrations that a change of fees replaces, each with its successor.
+    fee_changes: Vec<(ValidatorRegistration, ValidatorRegistration)>,
     /// What follows from it.
     notes: Vec<String>,
     warnings: Vec<String>,
@@ -55,15 +60,6 @@ pub(in crate::command) struct Proposal<'a> {
 }
 
 impl Proposal<'_> {
-    /// The title, and the parts of the screen that are the same in clusters where the same happens.
-    pub(in crate::command) fn consequences(&self) -> anyhow::Result<(String, Vec<String>)> {
-        let author = self.checked.operators.get(usize::from(self.entry.author.0)).cloned();
-        let author = author.unwrap_or_else(|| cluster::OperatorName::at(self.entry.author.0).to_string());
-        let author = self.new.is_none().then(|| format!("suggested by {author}"));
-        let parts = author.into_iter().chain(self.checked.consequences(&self.desk, &self.entry)?);
-        Ok((self.entry.content().title(), parts.filter(|part| !part.is_empty()).collect()))
-    }
-
     /// What all compare, if there is a newcomer.
     pub(in crate::command) fn number(&self) -> Option<String> {
         screen::number(&self.desk.lock, &self.entry)
@@ -132,11 +128,17 @@ impl Checked {
         desk: &Desk<'_>,
         approver: &Approver,
         content: &Content,
-        Review { text, warnings, .. }: Review,
+        Review { text, warnings, pairs, .. }: Review,
     ) -> anyhow::Result<Checked> {
         let keys: Vec<_> = content.registrations(&desk.lock).iter().map(|one| GroupKey(one.pubkey)).collect();
         let signer = Some(signer(desk, approver, &keys)?);
-        Ok(Checked { lines: vec![text], warnings, signer, ..Checked::new(desk, approver) })
+        Ok(Checked {
+            lines: vec![text],
+            fee_changes: pairs,
+            warnings,
+            signer,
+            ..Checked::new(desk, approver)
+        })
     }
 
     pub(super) fn of_exits(
@@ -193,6 +195,13 @@ impl Checked {
             checked.lines.push(format!("validators: {before} → {}", before + added));
             checked.lines.extend(groups.iter().map(new_validators));
             checked.warnings.extend(groups.iter().filter_map(|group| foreign_stake(desk, group)));
+            let me = Holder::Operator(desk.key.public_key());
+            if !exit::record::read(desk.node).validators_of(me).is_empty() {
+                checked.notes.push(
+                    "You collect exit files. Repeat `phalanx suggest exit-files` after the deposits."
+                        .to_owned(),
+                );
+            }
             checked
                 .notes
                 .push("The nodes make the keys, and then restart in turns, an epoch apart.".to_owned());
@@ -203,6 +212,7 @@ impl Checked {
             let after = content.new_definition(lock)?.context("the change makes no lock")?;
             checked.warnings = screen::whole_keys(&lock.definition, &after);
             checked.exposes_whole_keys = !checked.warnings.is_empty();
+            checked.warnings.extend(leaving_holders(desk, content));
             let carries_exits = change::switch::carries_exits(lock.definition.threshold, after.threshold);
             if !carries_exits {
                 checked.notes.push(
@@ -438,6 +448,23 @@ fn require_able(desk: &Desk<'_>, Approver { node, signing, .. }: &Approver) -> a
         desk.runtime.block_on(desk.ledger().require_unchanged())?;
     }
     Ok(())
+}
+
+/// A warning for each operator who leaves with exit files.
+fn leaving_holders(desk: &Desk<'_>, content: &Content) -> Vec<String> {
+    let record = exit::record::read(desk.node);
+    let mut warnings = Vec::new();
+    for (position, operator) in (0..=u8::MAX).zip(desk.lock.operators().unwrap_or_default()) {
+        let has_files = !record.validators_of(Holder::Operator(operator.public_key)).is_empty();
+        if has_files && content.removes(qbft::PeerIndex(position)) {
+            warnings.push(format!(
+                "{} leaves with EXIT FILES, and can still exit their validators at any time. If it runs your ejector, another \
+                 operator has to collect exit files now",
+                cluster::OperatorName::at(position)
+            ));
+        }
+    }
+    warnings
 }
 
 fn new_validators(group: &NewValidators) -> String {

@@ -3,17 +3,17 @@
 //! Where the command stands follows from the node's suggestions and from the directory, so the same command goes on after every stop.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::{Context, bail, ensure};
 use bls::ShareIndex;
-use change::{Content, Entry, Exiting};
+use change::exit_record::Holder;
+use change::{Content, Entry, Exiting, Id};
 use cluster::words::count;
 use cluster::{GroupKey, OperatorName};
 use custody::{EnvelopeKey, Passphrase};
-use duty::{Combine, Signed, Verify};
+use duty::{Combine, Signed};
 use eth::{SignedVoluntaryExit, Spec};
-use setup::chain_view::{ChainView, ValidatorStatus};
 use signer::KeyTable;
 use store::chain_file::ChainFile;
 use store::clock::unix_now;
@@ -21,94 +21,139 @@ use store::{cluster_files, directory, names};
 
 use super::consent::{self, Checked, Given, Proposal};
 use super::desk::{Desk, PAUSE};
-use super::{screen, suggest};
+use super::{exit_directory, screen, suggest};
 use crate::arguments::ExitFiles;
 use crate::command::exit;
 use crate::terminal;
 
-/// The longest file of an exit that is read.
-const MAX_BYTES: usize = 4_096;
+/// Where the exit files of one cluster stand.
+pub(in crate::command) struct Progress<'a> {
+    /// How many files the command has just written.
+    pub(in crate::command) written: usize,
+    pub(in crate::command) next: Next<'a>,
+}
+
+/// What has to happen next.
+pub(in crate::command) enum Next<'a> {
+    /// Nothing. The directory has so many files of this cluster, and no other validator can get one now.
+    Nothing { held: usize },
+    /// This operator's earlier suggestion waits for the others, as the text says.
+    Wait { id: Id, text: String },
+    /// This operator approves a new suggestion.
+    Approve(Box<Proposal<'a>>),
+}
+
+/// What an operator is told when it has got exit files.
+pub(in crate::command) const KEEP_SAFE: &str =
+    "Nothing was published. Whoever has such a file can exit its validator: keep it like a key.";
 
 /// Suggests exit files unless that is done, and waits for them.
 pub(super) fn run(arguments: &ExitFiles) -> anyhow::Result<()> {
-    if let Some(Proposal { mut desk, entry, new, checked }) = collect_or_draft(arguments)? {
-        checked.approve(&mut desk, (&entry, new), Given { yes: arguments.common.yes, number: None })?;
+    let directory = arguments.directory.display();
+    loop {
+        let Progress { written, next } = collect_or_draft(arguments)?;
+        if written > 0 {
+            terminal::say(&format!("{directory} has {}. {KEEP_SAFE}", count(written, "new exit file")))?;
+        }
+        let id = match next {
+            Next::Nothing { .. } if written > 0 => return Ok(()),
+            Next::Nothing { held } => {
+                let files = count(held, "exit file");
+                return terminal::say(&format!(
+                    "{directory} has {files} of this cluster, and no other validator can get one now."
+                ));
+            }
+            Next::Wait { id, text } => {
+                terminal::say(&format!("Suggestion {id} waits. {text}"))?;
+                id
+            }
+            Next::Approve(proposal) => {
+                let Proposal { mut desk, entry, new, checked } = *proposal;
+                checked.approve(
+                    &mut desk,
+                    (&entry, new),
+                    Given { yes: arguments.common.yes, number: None },
+                )?;
+                entry.id
+            }
+        };
+        if arguments.no_wait {
+            return terminal::say("Repeat this command when the others have approved.");
+        }
+        eprintln!("Waiting for their signatures. After Ctrl-C, the same command goes on.");
+        wait_for_signatures(&mut Desk::open(&arguments.common.approver.node)?, id)?;
     }
-    let mut desk = Desk::open(&arguments.common.approver.node)?;
-    let Some(id) = awaited(&desk).map(|entry| entry.id) else { return Ok(()) };
-    if arguments.no_wait {
-        return terminal::say("Repeat this command when the others have approved.");
-    }
-    eprintln!("Waiting for their signatures. After Ctrl-C, the same command goes on.");
+}
+
+/// Returns when the released signatures make complete exits.
+fn wait_for_signatures(desk: &mut Desk<'_>, id: Id) -> anyhow::Result<()> {
     let mut tried = None;
     loop {
         drop(desk.claim()?);
         let entry = desk.board().entry(id).context("the suggestion is gone")?.clone();
+        ensure!(screen::is_open(&entry), "suggestion {id} waits no more: {}", entry.state_text(unix_now()));
         let released = Some(entry.signatures().count());
-        if std::mem::replace(&mut tried, released) != released
-            && collect(&mut desk, &entry, &arguments.directory)?
-        {
+        if tried != released && combine(desk, &entry)?.is_some() {
             return Ok(());
         }
-        ensure!(screen::is_open(&entry), "suggestion {id} waits no more: {}", entry.state_text(unix_now()));
+        tried = released;
         std::thread::sleep(4 * PAUSE);
     }
 }
 
-/// Writes the files of this operator's suggestion if enough others have signed. Without such a suggestion it returns a new one, unless the
-/// directory lacks nothing.
-pub(in crate::command) fn collect_or_draft(arguments: &ExitFiles) -> anyhow::Result<Option<Proposal<'_>>> {
+/// Writes the files of this operator's earlier suggestion if enough others have signed, and drafts a suggestion of those that still lack.
+pub(in crate::command) fn collect_or_draft(arguments: &ExitFiles) -> anyhow::Result<Progress<'_>> {
     let (flags, directory) = (&arguments.common, &*arguments.directory);
     let mut desk = Desk::open(&flags.approver.node)?;
-    if let Some(entry) = awaited(&desk) {
-        if !collect(&mut desk, &entry, directory)? {
-            terminal::say(&format!(
-                "Suggestion {} waits. {}",
-                entry.id,
-                consent::what_follows(&desk, &entry)
-            ))?;
-        }
-        return Ok(None);
-    }
     let chain = consent::chain(&desk, &flags.approver)?;
-    let (named, positions) =
-        (suggest::keys(&desk, &arguments.validators, Some(&chain))?, suggest::positions(&desk));
-    let wanted: Vec<GroupKey> =
-        positions.keys().copied().filter(|key| named.is_empty() || named.contains(key)).collect();
+    let named = suggest::keys(&desk, &arguments.validators, Some(&chain))?;
+    let positions = suggest::positions(&desk);
+    let wanted: BTreeSet<GroupKey> =
+        if named.is_empty() { positions.keys().copied().collect() } else { named };
+    let mut held = exit_directory::held(directory, &wanted, &chain, &key_table(&desk)?)?;
+
+    let mut written = 0;
+    if let Some(entry) = awaited(&desk) {
+        require_same_request(&desk, &entry, &wanted)?;
+        let Some(exits) = combine(&desk, &entry)? else {
+            let next = Next::Wait { id: entry.id, text: consent::what_follows(&desk, &entry) };
+            return Ok(Progress { written, next });
+        };
+        for (key, exit) in exits {
+            if held.insert(key) {
+                exit::write_file(directory, &exit_directory::file_name(&key), &exit)?;
+                written += 1;
+            }
+        }
+        finish(&mut desk, &entry)?;
+    }
+
     let unpaid = wanted.iter().filter(|key| !chain.validators.contains_key(key)).count();
-    terminal::warn((unpaid > 0).then(|| {
-        format!(
-            "the chain has no index yet for {}. Repeat this command after their deposits",
-            count(unpaid, "validator")
-        )
-    }));
-    let held = held(&desk, &chain, &wanted, directory)?;
-    let lacking = wanted.iter().filter(|key| !held.contains(key)).filter_map(|key| {
-        use ValidatorStatus::{ActiveOngoing, PendingInitialized, PendingQueued};
-        let known = chain
-            .validators
-            .get(key)
-            .filter(|known| matches!(known.status, PendingInitialized | PendingQueued | ActiveOngoing))?;
-        Some(Exiting { position: positions[key], index: known.index })
-    });
-    let validators: Vec<Exiting> = lacking.collect();
+    if unpaid > 0 {
+        let validators = count(unpaid, "validator");
+        terminal::warn([format!(
+            "the chain has no index yet for {validators}. Repeat this command after their deposits"
+        )]);
+    }
+    let mut validators = Vec::new();
+    for key in wanted.difference(&held) {
+        let Some(known) = chain.validators.get(key) else { continue };
+        if exit::record::needs_file(known.status) {
+            validators.push(Exiting { position: positions[key], index: known.index });
+        }
+    }
     if validators.is_empty() {
-        let text = format!(
-            "{} has {} of this cluster, and no other validator can get one now.",
-            directory.display(),
-            count(held.len(), "exit file")
-        );
-        return terminal::say(&text).map(|()| None);
+        return Ok(Progress { written, next: Next::Nothing { held: held.len() } });
     }
     // The others must not sign for a directory that then cannot be written.
     std::fs::remove_file(exit::write_file(directory, ".trial", &())?)
         .context("cannot delete a file in that directory")?;
     let content =
         Content::ExitFiles { epoch: chain.epoch(), validators, recipient: own_key(&desk)?.recipient() };
-    suggest::submit(desk, flags, content, |desk, content| {
+    let proposal = suggest::submit(desk, flags, content, |desk, content| {
         Checked::of_exit_files(desk, &flags.approver, content, chain)
-    })
-    .map(Some)
+    })?;
+    Ok(Progress { written, next: Next::Approve(Box::new(proposal)) })
 }
 
 /// The suggestion of exit files that this operator has made on this machine, and has not collected.
@@ -119,33 +164,26 @@ fn awaited(desk: &Desk<'_>) -> Option<Entry> {
     desk.board().entries().into_iter().filter(is_own).find(|entry| screen::is_open(entry)).cloned()
 }
 
-/// The validators whose files in the directory have a valid signature.
-fn held(
-    desk: &Desk<'_>,
-    chain: &ChainView,
-    wanted: &[GroupKey],
-    directory: &Path,
-) -> anyhow::Result<BTreeSet<GroupKey>> {
-    let claim = |key: &GroupKey| {
-        let json = cluster_files::read("exit", &directory.join(file_name(key)), "", MAX_BYTES).ok()?;
-        let exit: SignedVoluntaryExit = serde_json::from_slice(&json).ok()?;
-        let signing_root = Signed::Exit(exit.message).signing_root(&chain.spec);
-        let is_right = chain.validators.get(key)?.index == exit.message.validator_index;
-        is_right.then_some(Verify { key: *key, share: None, signing_root, signature: exit.signature })
-    };
-    let claims: Vec<Verify> = wanted.iter().filter_map(claim).collect();
-    let verdicts = key_table(desk)?.verify(&claims);
-    Ok(claims.iter().zip(verdicts).filter(|(_, is_valid)| *is_valid).map(|(claim, _)| claim.key).collect())
+/// The command writes no file of a validator that the operator has not named.
+fn require_same_request(desk: &Desk<'_>, earlier: &Entry, wanted: &BTreeSet<GroupKey>) -> anyhow::Result<()> {
+    let exits = earlier.content().signed_exits(&desk.lock);
+    let id = earlier.id;
+    ensure!(
+        exits.iter().all(|(key, _)| wanted.contains(key)),
+        "your suggestion {id} waits, and is for other validators than you have named now. Repeat its command until it has written its \
+         files, or end it with `phalanx retract {id}`"
+    );
+    Ok(())
 }
 
-/// Returns whether the files are written.
-fn collect(desk: &mut Desk<'_>, entry: &Entry, directory: &Path) -> anyhow::Result<bool> {
+/// The complete exits, if enough operators have released right signatures.
+fn combine(desk: &Desk<'_>, entry: &Entry) -> anyhow::Result<Option<Vec<(GroupKey, SignedVoluntaryExit)>>> {
     let (id, me, secret) = (entry.id, desk.board().me(), own_key(desk)?);
     if entry.content().recipient() != Some(&secret.recipient()) {
         bail!("the key of suggestion {id} is lost. Run `phalanx retract {id}`, and then this command again");
     }
     if entry.signatures().count() + 1 < entry.needed.count {
-        return Ok(false);
+        return Ok(None);
     }
     let (own, exits, spec) =
         (desk.stored.held_signatures(id)?, entry.content().signed_exits(&desk.lock), spec(desk)?);
@@ -173,20 +211,27 @@ fn collect(desk: &mut Desk<'_>, entry: &Entry, directory: &Path) -> anyhow::Resu
     );
     let Some(signatures) = combined.iter().map(|one| one.signature).collect::<Option<Vec<_>>>() else {
         eprintln!("The signatures do not combine, so one more operator has to approve {id}.");
-        return Ok(false);
+        return Ok(None);
     };
-    for ((key, message), signature) in exits.iter().zip(signatures) {
-        exit::write_file(directory, &file_name(key), &SignedVoluntaryExit { message: *message, signature })?;
+    let complete = exits.into_iter().zip(signatures);
+    Ok(Some(
+        complete
+            .map(|((key, message), signature)| (key, SignedVoluntaryExit { message, signature }))
+            .collect(),
+    ))
+}
+
+/// Records that this operator has the files, and tells the others that the suggestion is carried out.
+fn finish(desk: &mut Desk<'_>, entry: &Entry) -> anyhow::Result<()> {
+    let own = desk.stored.held_signatures(entry.id)?;
+    let _claim = desk.claim()?;
+    let me = Holder::Operator(desk.key.public_key());
+    exit::record::note(desk.node, me, &entry.content().signed_exits(&desk.lock));
+    // If the suggestion has ended meanwhile, there is nothing to tell.
+    if let Ok(done) = desk.stored.board.release(entry.id, own, unix_now()) {
+        desk.stored.store(&done)?;
     }
-    // That tells the others that the suggestion is carried out. If it has ended meanwhile, there is nothing to tell.
-    let claim = desk.claim()?;
-    desk.stored.board.release(id, own, unix_now()).ok().map_or(Ok(()), |done| desk.stored.store(&done))?;
-    drop(claim);
-    let (files, directory) = (count(exits.len(), "new exit file"), directory.display());
-    terminal::say(&format!(
-        "{directory} has {files}. Nothing was published. Whoever has such a file can exit its validator: keep it like a key."
-    ))?;
-    Ok(true)
+    Ok(())
 }
 
 /// A confined node cannot read this key, so an intruder in it gets no exit.
@@ -207,8 +252,4 @@ fn spec(desk: &Desk<'_>) -> anyhow::Result<Spec> {
 
 fn key_table(desk: &Desk<'_>) -> anyhow::Result<KeyTable> {
     Ok(cluster_files::key_table(&desk.lock, &desk.node.lock_file)?)
-}
-
-fn file_name(key: &GroupKey) -> String {
-    format!("exit-{key}.json")
 }

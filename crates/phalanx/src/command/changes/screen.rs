@@ -125,13 +125,19 @@ pub(in crate::command) fn operators(lock: &Lock, content: &Content, after: &Defi
         };
         lines.push(format!("a newcomer joins as {}, {place}", OperatorName::at(position.0)));
     }
-    let signers = |terms: &Definition| format!("{} of {}", terms.threshold, terms.operators.len());
-    lines.push(match signers(before) == signers(after) {
-        true => format!("as before, {} operators make a signature", signers(after)),
-        false => format!("operators that make a signature: {} → {}", signers(before), signers(after)),
-    });
-    lines.extend(gained_safety(before, after));
+    lines.extend(signers(before, after));
     lines
+}
+
+/// What a change does to the threshold, and to the faults that the cluster survives.
+pub(super) fn signers(before: &Definition, after: &Definition) -> Vec<String> {
+    let [old, new] = [before, after].map(|terms| format!("{} of {}", terms.threshold, terms.operators.len()));
+    let threshold = if old == new {
+        format!("as before, {new} operators make a signature")
+    } else {
+        format!("operators that make a signature: {old} → {new}")
+    };
+    [threshold].into_iter().chain(gained_safety(before, after)).collect()
 }
 
 /// What more operators are worth; `None` unless there are more.

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::{Context, ensure};
+use change::exit_record::ExitRecord;
 use cluster::words::count;
 use cluster::{GroupKey, Lock};
 use eth::VoluntaryExit;
@@ -30,8 +31,9 @@ pub(crate) fn drop(arguments: &ExitDrop) -> anyhow::Result<ExitCode> {
     let mut board = board(&arguments.node, &lock)?;
     let held = stores.iter().flat_map(ExitStore::by_validator).map(|(key, exit)| (key, exit.message));
     let entries = board.iter().flat_map(|stored| stored.board.entries());
-    let known: Vec<_> = held.chain(entries.flat_map(|entry| entry.content().exits(&lock))).collect();
-    let keys = named(arguments, &lock, &known)?;
+    let known: Vec<_> = held.chain(entries.flat_map(|entry| entry.content().signed_exits(&lock))).collect();
+    let record = super::record::read(&arguments.node);
+    let keys = named(arguments, &lock, &known, &record)?;
 
     let discard = |store: &ExitStore| store.discard(|key, _| keys.contains(key)).map(BTreeSet::from_iter);
     let [copies, pending, complete] = &stores;
@@ -48,6 +50,9 @@ pub(crate) fn drop(arguments: &ExitDrop) -> anyhow::Result<ExitCode> {
     lines.extend(complete.iter().map(|exit| line("the complete exit", exit)));
     if let Some(stored) = &mut board {
         lines.extend(take_back_approvals(stored, &keys)?);
+    }
+    for sentence in record.in_words(&lock, |key| keys.contains(key)) {
+        lines.push(format!("This cannot be taken back: {sentence}."));
     }
     if !partial.is_empty() {
         lines.push(
@@ -86,6 +91,7 @@ fn named(
     arguments: &ExitDrop,
     lock: &Lock,
     known: &[(GroupKey, VoluntaryExit)],
+    record: &ExitRecord,
 ) -> anyhow::Result<BTreeSet<GroupKey>> {
     let all: BTreeSet<GroupKey> = lock.validators.iter().map(|validator| validator.group_key).collect();
     if let Some(key) = arguments.validator_public_key.map(GroupKey) {
@@ -94,7 +100,8 @@ fn named(
     }
     let Some(index) = arguments.validator_index else { return Ok(all) };
     let found = known.iter().filter(|(_, exit)| exit.validator_index == index);
-    let found: BTreeSet<GroupKey> = found.map(|(key, _)| *key).collect();
+    let mut found: BTreeSet<GroupKey> = found.map(|(key, _)| *key).collect();
+    found.extend(record.keys_with(index).intersection(&all));
     if !found.is_empty() {
         return Ok(found);
     }
@@ -114,12 +121,12 @@ fn named(
         .into())
 }
 
-/// Declines the suggested exits of these validators that the operator has approved, if the node has not released its signatures yet.
-/// Returns a line for each.
+/// Declines the suggested exits and exit files of these validators that the operator has approved, if the node has not released its
+/// signatures yet. Returns a line for each.
 fn take_back_approvals(stored: &mut StoredBoard, keys: &BTreeSet<GroupKey>) -> anyhow::Result<Vec<String>> {
     let _claim = stored.claim(unix_now())?;
     let is_approved = |entry: &&change::Entry| {
-        let exits = entry.content().exits(stored.board.lock());
+        let exits = entry.content().signed_exits(stored.board.lock());
         entry.approved().contains(&stored.board.me()) && exits.iter().any(|(key, _)| keys.contains(key))
     };
     let approved: Vec<_> =

@@ -32,16 +32,32 @@ impl PartialExit {
     /// Writes `exit-<validator>-share<index>.json`, and replaces an older file of the same share.
     pub(super) fn write(&self, directory: &Path) -> anyhow::Result<PathBuf> {
         let name = format!("exit-{}-share{}.json", self.public_key, self.share_index);
-        let older = read(&directory.join(&name))
-            .ok()
-            .and_then(|mut older| Some(older.partial.pop()?.1.signed_exit.message));
-        if let Some(older) = older.filter(|older| *older != self.signed_exit.message) {
+        let path = directory.join(&name);
+        if path.symlink_metadata().is_err() {
+            return write(directory, &name, self);
+        }
+        let older = self.message_of_same_share(&path).with_context(|| {
+            format!(
+                "{} exists, and is no partial exit of this key share that you can read. Move it away",
+                path.display()
+            )
+        })?;
+        if older != self.signed_exit.message {
             eprintln!(
                 "warning: this replaces the file for validator {} and epoch {}, whose copies stay valid",
                 older.validator_index, older.epoch
             );
         }
         write(directory, &name, self)
+    }
+
+    fn message_of_same_share(&self, path: &Path) -> Option<eth::VoluntaryExit> {
+        let exits = read(path).ok()?;
+        let [(_, only)] = &exits.partial[..] else { return None };
+        if (only.public_key, only.share_index) != (self.public_key, self.share_index) {
+            return None;
+        }
+        Some(only.signed_exit.message)
     }
 }
 

@@ -1,6 +1,6 @@
 //! `phalanx exit list`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use cluster::GroupKey;
@@ -27,6 +27,9 @@ struct Row {
     partial_exits: Vec<Signer>,
     #[serde(skip_serializing_if = "Option::is_none")]
     outcome: Option<Outcome>,
+    /// Who has got signatures of its exit, at any time.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    holders: Vec<String>,
     #[serde(skip)]
     exit: OpenExit,
 }
@@ -61,6 +64,7 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
         true => runtime.block_on(terminal::asking_chain(chain.facts_for_stages(&lock))),
         false => chain.facts(),
     };
+    let record = super::record::read(&arguments.node);
     let row = |life: telemetry::life::ValidatorLife| {
         let exit = exits.remove(&life.key).unwrap_or_default();
         let signers = exit.signers.iter().flat_map(|(epoch, shares)| {
@@ -73,6 +77,7 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
             stage: life.stage,
             partial_exits: signers.collect(),
             outcome: exit.outcome,
+            holders: record.holders_of(&life.key).iter().map(|holder| holder.name(&lock)).collect(),
             exit,
         }
     };
@@ -81,6 +86,11 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
         terminal::say(&serde_json::to_string_pretty(&rows)?)?;
     } else {
         terminal::say(&table(&rows, lock.definition.threshold))?;
+        let staying = rows.iter().filter(|row| row.stage <= Stage::Active);
+        let staying: BTreeSet<GroupKey> = staying.map(|row| row.public_key).collect();
+        for sentence in record.in_words(&lock, |key| staying.contains(key)) {
+            terminal::say(&format!("Note: {sentence}"))?;
+        }
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, bail, ensure};
+use change::exit_record::Holder;
 use cluster::words::count;
 use cluster::{GroupKey, Lock};
 use custody::Consent;
@@ -51,6 +52,9 @@ async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
     eprintln!("{screen}\nYou sign for epoch {epoch}, so the other operators need --exit-epoch {epoch}.");
     if !arguments.yes {
         terminal::confirm("Sign?", "exit")?;
+    }
+    if arguments.output_dir.is_some() {
+        super::record::note(&arguments.node, Holder::File, &exits);
     }
     let consent = Consent::given_by_operator(&exits);
     for signer in signers {

@@ -27,6 +27,8 @@ pub(in crate::command) struct Change {
 pub(in crate::command) struct Review {
     /// Each distinct change, from old to new.
     pub(in crate::command) text: String,
+    /// Each validator's present registration, with its successor.
+    pub(in crate::command) pairs: Vec<(ValidatorRegistration, ValidatorRegistration)>,
     pub(in crate::command) warnings: Vec<String>,
     /// Whether it goes back to a former fee recipient, perhaps by mistake.
     pub(in crate::command) is_return: bool,
@@ -120,6 +122,7 @@ impl<'a> Fees<'a> {
         let is_return = returning.is_some();
         Ok(Review {
             text: in_words(&pairs),
+            pairs,
             warnings: outdated.into_iter().chain(returning).chain(burning).collect(),
             is_return,
         })

@@ -9,10 +9,12 @@ use anyhow::{Context, bail, ensure};
 use change::Content;
 use cluster::words::count;
 
-use super::{newcomers, rows};
+use super::{newcomers, rows, screen, status};
 use crate::arguments::values::Operator;
 use crate::arguments::{Command, FleetChoice, FleetSuggest, Suggest};
-use crate::command::changes::{self, Invited, Proposal};
+use crate::command::changes::exit_files::{self, Next, Progress};
+use crate::command::changes::nicknames::Nicknames;
+use crate::command::changes::{self, Invited, Proposal, Summary};
 use crate::fleet::Fleet;
 use crate::settings::Settings;
 use crate::terminal;
@@ -52,18 +54,26 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
             return invite(choice, leaving, invitations, *no_wait);
         }
         FleetSuggest::RemoveOperator { leaving, answer } => {
+            require_unambiguous(leaving, &answer.choice)?;
             (vec!["remove-operator".to_owned(), word_for(leaving)], answer)
         }
     };
     words.insert(0, "suggest".to_owned());
     words.extend(answer.yes.then(|| "--yes".to_owned()));
-    let ids = decide(&resolve(&answer.choice, &words)?, (answer.yes, None), |command| match command {
-        Command::Suggest(suggest) => match &**suggest {
-            Suggest::ExitFiles(files) => Ok(Vec::from_iter(changes::exit_files::collect_or_draft(files)?)),
+    let mut files = ExitFilesFound::default();
+    let clusters = resolve(&answer.choice, &words)?;
+    let (drafts, outcome) = examine(&clusters, |name, command| {
+        let Command::Suggest(suggest) = command else { bail!("this is no suggestion") };
+        match &**suggest {
+            Suggest::ExitFiles(arguments) => Ok(files.note(name, exit_files::collect_or_draft(arguments)?)),
             suggest => Ok(vec![changes::draft(suggest)?]),
-        },
-        _ => bail!("this is no suggestion"),
-    })?;
+        }
+    });
+    let has_told = files.tell()?;
+    if has_told && drafts.is_empty() {
+        return Ok(outcome.code());
+    }
+    let ids = decide(drafts, outcome, (answer.yes, None))?;
     if !ids.done.is_empty() {
         terminal::say(&format!(
             "Ask the other operators to type this in their fleets:\n  phalanx fleet approve {}",
@@ -71,6 +81,83 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
         ))?;
     }
     Ok(ids.code())
+}
+
+/// The clusters by where their exit files stand.
+#[derive(Default)]
+struct ExitFilesFound<'a> {
+    new_files: usize,
+    with_new_files: Vec<&'a str>,
+    complete: Vec<&'a str>,
+    waiting: Vec<&'a str>,
+}
+
+impl<'a> ExitFilesFound<'a> {
+    /// Returns what the operator has to approve in this cluster.
+    fn note(&mut self, name: &'a str, Progress { written, next }: Progress<'a>) -> Vec<Proposal<'a>> {
+        if written > 0 {
+            self.new_files += written;
+            self.with_new_files.push(name);
+        }
+        match next {
+            Next::Approve(proposal) => return vec![*proposal],
+            Next::Wait { .. } => self.waiting.push(name),
+            Next::Nothing { .. } if written == 0 => self.complete.push(name),
+            Next::Nothing { .. } => {}
+        }
+        Vec::new()
+    }
+
+    /// Returns whether there was anything to tell.
+    fn tell(&self) -> anyhow::Result<bool> {
+        let groups = [
+            (
+                &self.with_new_files,
+                format!("{}. {}", count(self.new_files, "new exit file"), exit_files::KEEP_SAFE),
+            ),
+            (&self.complete, "no further validator can get an exit file now.".to_owned()),
+            (
+                &self.waiting,
+                "your suggestion waits, and `phalanx fleet status` says for whom. Repeat this command later."
+                    .to_owned(),
+            ),
+        ];
+        let mut has_told = false;
+        for (names, text) in groups.into_iter().filter(|(names, _)| !names.is_empty()) {
+            terminal::say(&format!(
+                "In {}: {text}\n  {}",
+                count(names.len(), "cluster"),
+                screen::listed(names)
+            ))?;
+            has_told = true;
+        }
+        Ok(has_told)
+    }
+}
+
+/// The operators stand in another order in each cluster, so a number may mean several people.
+fn require_unambiguous(operator: &Operator, choice: &FleetChoice) -> anyhow::Result<()> {
+    match operator {
+        Operator::Number(number) => require_one_person(usize::from(*number), &status::nicknames(choice)?),
+        Operator::Name(_) => Ok(()),
+    }
+}
+
+fn require_one_person(number: usize, clusters: &BTreeMap<String, Nicknames>) -> anyhow::Result<()> {
+    let known = clusters.iter().find_map(|(name, nicknames)| Some((name, nicknames.at(number)?)));
+    let Some((first, person)) = known else { return Ok(()) };
+    for (name, nicknames) in clusters {
+        let other = match nicknames.at(number) {
+            Some(other) if other != person => other,
+            None if nicknames.position_of(person).is_some() => "somebody else",
+            _ => continue,
+        };
+        bail!(
+            "nothing was done: operator {number} is {person} in {first}, and {other} in {name}. Name the operator by its nickname, or \
+             choose the clusters with --clusters"
+        );
+    }
+    Ok(())
 }
 
 fn word_for(operator: &Operator) -> String {
@@ -83,6 +170,7 @@ fn word_for(operator: &Operator) -> String {
 /// Has each node serve an invitation, and approves when the newcomer has used them all.
 fn invite(choice: &FleetChoice, leaving: &Operator, file: &Path, no_wait: bool) -> anyhow::Result<ExitCode> {
     newcomers::require_replaceable(file)?;
+    require_unambiguous(leaving, choice)?;
     let clusters =
         resolve(choice, &["suggest".to_owned(), "replace-operator".to_owned(), word_for(leaving)])?;
     let (mut outcome, mut invited) = (Outcome::default(), Vec::new());
@@ -151,11 +239,12 @@ pub(super) fn approve(
         prefixes.iter().any(|prefix| hash.starts_with(prefix))
             || (prefixes.is_empty() && (number.is_none() || has_newcomer))
     };
-    let mut outcome =
-        decide(&resolve(choice, &["approve".to_owned()])?, (yes, number), |command| match command {
-            Command::Approve(approve) => changes::waiting(&approve.approver, &mut is_meant),
-            _ => bail!("this is no approval"),
-        })?;
+    let clusters = resolve(choice, &["approve".to_owned()])?;
+    let (waiting, outcome) = examine(&clusters, |_, command| match command {
+        Command::Approve(approve) => changes::waiting(&approve.approver, &mut is_meant),
+        _ => bail!("this is no approval"),
+    });
+    let mut outcome = decide(waiting, outcome, (yes, number))?;
     if !unknown.is_empty() {
         outcome.has_failed = true;
         eprintln!(
@@ -170,7 +259,9 @@ fn resolve(choice: &FleetChoice, words: &[String]) -> anyhow::Result<Vec<Resolve
     let fleet = Fleet::open(&choice.fleet_dir)?;
     let refusals = rows::refusals(&fleet.members(&[])?);
     let resolve = |name: &str, directory: &std::path::Path| {
-        refusals.get(name).map_or(Ok(()), |why| Err(anyhow::Error::msg(why.clone())))?;
+        if let Some(refusal) = refusals.get(name) {
+            bail!("{}", refusal.why);
+        }
         let words = ["phalanx"].into_iter().chain(words.iter().map(String::as_str)).map(OsString::from);
         Ok(Settings::new()
             .resolve(words.chain(["--data-dir".into(), std::path::absolute(directory)?.into()]).collect())?
@@ -201,40 +292,58 @@ impl Outcome {
     }
 }
 
-fn decide<'a>(
+/// A suggestion that has passed the checks of its cluster's node.
+struct Examined<'a> {
+    cluster: &'a str,
+    proposal: Proposal<'a>,
+    summary: Summary,
+}
+
+/// Finds what can be approved in each cluster. One that fails is named, and stops no other.
+fn examine<'a>(
     clusters: &'a [Resolved],
-    (yes, given): (bool, Option<&str>),
-    mut check: impl FnMut(&'a Command) -> anyhow::Result<Vec<Proposal<'a>>>,
-) -> anyhow::Result<Outcome> {
-    let (mut outcome, mut proposals, mut parts) = (Outcome::default(), Vec::new(), Vec::new());
-    for (at, (name, command)) in clusters.iter().enumerate() {
-        let checked = command
-            .as_ref()
-            .map_err(|error| anyhow::Error::msg(terminal::in_full(error)))
-            .and_then(&mut check);
-        let described = |found: Vec<Proposal<'a>>| {
-            // The screen sorts consequences by cluster, and could not tell two suggestions of one cluster apart.
-            ensure!(
-                found.len() <= 1,
-                "{} suggestions wait in it. Answer one at a time: name its digits, or run `phalanx approve` with that cluster's --data-dir",
-                found.len()
-            );
-            Ok((found.iter().map(Proposal::consequences).collect::<anyhow::Result<Vec<_>>>()?, found))
-        };
-        match checked.and_then(described) {
-            Ok((consequences, found)) => {
-                parts.extend(consequences.into_iter().map(|consequences| (name.as_str(), consequences)));
-                proposals.extend(found.into_iter().map(|proposal| (name, proposal)));
-            }
-            Err(error) => outcome.fail(name, &error),
+    mut find: impl FnMut(&'a str, &'a Command) -> anyhow::Result<Vec<Proposal<'a>>>,
+) -> (Vec<Examined<'a>>, Outcome) {
+    let mut examine_one = |(cluster, command): &'a Resolved| -> anyhow::Result<Option<Examined<'a>>> {
+        let command = command.as_ref().map_err(|error| anyhow::Error::msg(terminal::in_full(error)))?;
+        let mut found = find(cluster, command)?;
+        // The screen sorts consequences by cluster, and could not tell two suggestions of one cluster apart.
+        ensure!(
+            found.len() <= 1,
+            "{} suggestions wait in it. Answer one at a time: name its digits, or run `phalanx approve` with that cluster's --data-dir",
+            found.len()
+        );
+        let Some(proposal) = found.pop() else { return Ok(None) };
+        Ok(Some(Examined { cluster, summary: proposal.summary()?, proposal }))
+    };
+    let mut outcome = Outcome::default();
+    let mut all = Vec::new();
+    for (at, resolved) in clusters.iter().enumerate() {
+        match examine_one(resolved) {
+            Ok(examined) => all.extend(examined),
+            Err(error) => outcome.fail(&resolved.0, &error),
         }
         rows::show_progress(at + 1, clusters.len());
     }
-    if proposals.is_empty() {
+    (all, outcome)
+}
+
+/// Shows all suggestions on one screen, asks once, and approves them.
+fn decide(
+    examined: Vec<Examined<'_>>,
+    mut outcome: Outcome,
+    (yes, given): (bool, Option<&str>),
+) -> anyhow::Result<Outcome> {
+    if examined.is_empty() {
         terminal::say("There is nothing to approve.")?;
         return Ok(outcome);
     }
-    changes::show(&screen(&parts), !yes)?;
+    let (mut proposals, mut summaries) = (Vec::new(), Vec::new());
+    for Examined { cluster, proposal, summary } in examined {
+        proposals.push((cluster, proposal));
+        summaries.push((cluster, summary));
+    }
+    changes::show(&screen::page(&summaries), !yes)?;
     let numbers: Vec<String> = proposals.iter().filter_map(|(_, proposal)| proposal.number()).collect();
     let (clusters, number) = (numbers.len(), newcomers::number(numbers));
     number.iter().try_for_each(|number| {
@@ -271,44 +380,26 @@ fn decide<'a>(
     Ok(outcome)
 }
 
-/// Each kind of change with its clusters, and below it each distinct consequence. One that only some clusters have names them.
-fn screen(all: &[(&str, (String, Vec<String>))]) -> String {
-    let mut by_title: BTreeMap<&str, Vec<(&str, &[String])>> = BTreeMap::new();
-    all.iter().for_each(|(name, (title, parts))| by_title.entry(title).or_default().push((name, parts)));
-    let listed = |names: &[&str]| terminal::one_line(&names.join(", "));
-    let mut sections = Vec::new();
-    for (title, clusters) in by_title {
-        let names: Vec<&str> = clusters.iter().map(|(name, _)| *name).collect();
-        sections.push(format!("In {}: {title}\n  {}", count(names.len(), "cluster"), listed(&names)));
-        let mut distinct: Vec<(&String, Vec<&str>)> = Vec::new();
-        for (name, part) in
-            clusters.iter().flat_map(|(name, parts)| parts.iter().map(move |part| (*name, part)))
-        {
-            match distinct.iter_mut().find(|(known, _)| *known == part) {
-                Some((_, sharing)) => sharing.push(name),
-                None => distinct.push((part, vec![name])),
-            }
-        }
-        // After "Only in", a consequence for all would seem to be one of those clusters alone.
-        distinct.sort_by_key(|(_, sharing)| *sharing != names);
-        let section = |(part, sharing): (&String, Vec<&str>)| {
-            if sharing == names { part.clone() } else { format!("Only in {}:\n{part}", listed(&sharing)) }
-        };
-        sections.extend(distinct.into_iter().map(section));
-    }
-    sections.join("\n\n")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn what_all_clusters_share_comes_before_what_only_some_have() {
-        let of = |own: &str| ("new shares".to_owned(), vec![own.to_owned(), "A backup is due.".to_owned()]);
-        assert_eq!(
-            screen(&[("a", of("One.")), ("b", of("Two."))]),
-            "In 2 clusters: new shares\n  a, b\n\nA backup is due.\n\nOnly in a:\nOne.\n\nOnly in b:\nTwo."
-        );
+    fn a_number_is_refused_if_it_means_different_people() {
+        let cluster = |name: &str, nicknames: [&str; 3]| {
+            let label = |(at, nickname): (usize, &&str)| {
+                cluster::OperatorName::at(at).nickname(nickname).peer_name("key").to_string()
+            };
+            (name.to_owned(), Nicknames::new(nicknames.iter().enumerate().map(label).collect()))
+        };
+        let first = || cluster("a", ["anna", "cleo", "dara"]);
+        let judge =
+            |other| require_one_person(2, &[first(), other].into()).map_err(|error| error.to_string());
+        assert_eq!(judge(cluster("b", ["cleo", "anna", "dara"])), Ok(()));
+        assert_eq!(judge(cluster("b", ["anna", "", ""])), Ok(()));
+        let refusal = judge(cluster("b", ["anna", "dara", "cleo"])).expect_err("they are two");
+        assert!(refusal.contains("operator 2 is dara in a, and cleo in b"), "{refusal}");
+        let refusal = judge(cluster("b", ["anna", "dara", ""])).expect_err("dara has another number");
+        assert!(refusal.contains("and somebody else in b"), "{refusal}");
     }
 }

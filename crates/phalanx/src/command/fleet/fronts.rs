@@ -1,41 +1,45 @@
-//! `phalanx fleet check`, `backup` and `report`. Each node gets a process of its own, so a damaged directory stops no other.
+//! `phalanx fleet check` and `report`, and how a command runs at each node. Each node gets a process of its own, so a damaged directory stops no other.
 
 use std::ffi::OsString;
+use std::fmt;
 use std::io::{BufRead, BufReader, Write};
-use std::path::Path;
 use std::process::{Command, ExitCode, Output, Stdio};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use cluster::words::{count, eth_cut};
-use custody::Passphrase;
 use earnings::Date;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::rows::{self, Level, Row};
+use super::rows::{self, Cause, Level, Row};
+use super::status;
 use crate::arguments::FleetFlags;
+use crate::command::changes::nicknames::Nicknames;
 use crate::fleet::{Fleet, Member};
 use crate::settings::fleet::OF_ONE_NODE;
-use crate::{passphrase, terminal};
+use crate::terminal;
 
 /// How many nodes are examined at once. A check mostly waits for answers.
 const CHECKS_AT_ONCE: usize = 8;
 
+/// The share of the possible rewards that a healthy cluster earns.
+const HEALTHY_SHARE: f64 = 0.98;
+
 /// Does the work for each chosen member, so many at once.
-fn each(
+pub(super) fn each(
     flags: &FleetFlags,
     threads: usize,
     work: impl Fn(&Member) -> anyhow::Result<Row> + Sync,
-) -> anyhow::Result<ExitCode> {
+) -> anyhow::Result<Vec<(String, Row)>> {
     let fleet = Fleet::open(&flags.choice.fleet_dir)?;
     let (members, refusals) = (fleet.members(&flags.choice.clusters)?, rows::refusals(&fleet.members(&[])?));
     let row = |member: &Member| match refusals.get(&member.name) {
-        Some(why) => Row::failed("Refused", why),
+        Some(refusal) => refusal.row(),
         None => work(member).unwrap_or_else(|error| Row::failed("Failed", terminal::in_full(&error))),
     };
-    let rows = at_once(&members, threads, row).into_iter().map(|(member, row)| (member.name.clone(), row));
-    rows::show(rows.collect(), flags.json)
+    Ok(at_once(&members, threads, row).into_iter().map(|(member, row)| (member.name.clone(), row)).collect())
 }
 
 /// Does the work for each cluster on so many threads, and shows the progress.
@@ -61,11 +65,21 @@ pub(super) fn at_once<C: Sync, T: Send>(
 }
 
 /// Runs this program for one node, with this text as its input.
-fn run_at(member: &Member, words: &[OsString], input: &str) -> anyhow::Result<Output> {
+pub(super) fn run_at(member: &Member, words: &[OsString], input: &str) -> anyhow::Result<Output> {
     run_with(member, words, input, None, |_| {})
 }
 
-/// The same with one more variable. `warn` gets each warning while the command still runs.
+/// This program with these words, for one node.
+pub(super) fn command_at(member: &Member, words: &[OsString]) -> anyhow::Result<Command> {
+    let mut command = Command::new(std::env::current_exe().context("cannot find this program")?);
+    for flag in OF_ONE_NODE {
+        command.env_remove(format!("PHALANX_{}", flag.to_uppercase().replace('-', "_")));
+    }
+    command.args(words).arg("--data-dir").arg(std::path::absolute(&member.directory)?);
+    Ok(command)
+}
+
+/// Runs this program for one node, with one more variable. `warn` gets each warning while the command still runs.
 pub(super) fn run_with(
     member: &Member,
     words: &[OsString],
@@ -73,12 +87,8 @@ pub(super) fn run_with(
     variable: Option<(&str, &str)>,
     warn: impl Fn(&str) + Send,
 ) -> anyhow::Result<Output> {
-    let mut command = Command::new(std::env::current_exe().context("cannot find this program")?);
+    let mut command = command_at(member, words)?;
     command.envs(variable);
-    for flag in OF_ONE_NODE {
-        command.env_remove(format!("PHALANX_{}", flag.to_uppercase().replace('-', "_")));
-    }
-    command.args(words).arg("--data-dir").arg(std::path::absolute(&member.directory)?);
     let mut child = command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -100,13 +110,12 @@ pub(super) fn run_with(
     })
 }
 
-/// The command's lines that begin with this word, without it.
-fn said(output: &Output, word: &str) -> Vec<String> {
-    String::from_utf8_lossy(&output.stderr)
-        .lines()
-        .filter_map(|line| line.strip_prefix(word))
-        .map(str::to_owned)
-        .collect()
+/// The command's lines that begin with this word in small or capital letters, without it.
+pub(super) fn said(output: &Output, word: &str) -> Vec<String> {
+    let capitals = word.to_uppercase();
+    let text = String::from_utf8_lossy(&output.stderr);
+    let lines = text.lines().filter_map(|line| line.strip_prefix(word).or(line.strip_prefix(&capitals)));
+    lines.map(str::to_owned).collect()
 }
 
 pub(super) fn failure(output: &Output) -> anyhow::Error {
@@ -117,93 +126,98 @@ pub(super) fn failure(output: &Output) -> anyhow::Error {
     )
 }
 
-fn json_at(member: &Member, words: &[String]) -> anyhow::Result<Value> {
-    let output =
-        run_at(member, &words.iter().map(OsString::from).chain(["--json".into()]).collect::<Vec<_>>(), "")?;
-    serde_json::from_slice(&output.stdout).map_err(|_| failure(&output))
+/// What the command prints with `--json`, and its warnings.
+fn json_at(member: &Member, words: &[String]) -> anyhow::Result<(Value, Vec<String>)> {
+    let words: Vec<OsString> = words.iter().map(OsString::from).chain(["--json".into()]).collect();
+    let output = run_at(member, &words, "")?;
+    let json = serde_json::from_slice(&output.stdout).map_err(|_| failure(&output))?;
+    Ok((json, said(&output, "warning: ")))
 }
 
 pub(super) fn check(flags: &FleetFlags) -> anyhow::Result<ExitCode> {
-    each(flags, CHECKS_AT_ONCE, |member| {
-        let details = json_at(member, &["check".to_owned()])?;
-        let graded = |verdict: &str| -> Vec<String> {
+    let operators = status::nicknames(&flags.choice)?;
+    let rows = each(flags, CHECKS_AT_ONCE, |member| {
+        let (details, of_settings) = json_at(member, &["check".to_owned()])?;
+        let nicknames = operators.get(&member.name).cloned().unwrap_or_default();
+        let graded = |verdict: &str| -> Vec<Cause> {
             let findings =
                 details.as_array().into_iter().flatten().filter(|finding| finding["verdict"] == verdict);
-            findings
-                .map(|finding| {
-                    ["subject", "text"].map(|key| finding[key].as_str().unwrap_or_default()).join(": ")
-                })
-                .collect()
+            findings.map(|finding| cause_of(finding, member, &nicknames)).collect()
         };
-        let (faults, warnings) = (graded("wrong"), graded("poor"));
+        let faults = graded("wrong");
+        // A misspelt setting is a warning of the command, and no finding.
+        let mut warnings: Vec<Cause> = of_settings.into_iter().map(Cause::from).collect();
+        warnings.extend(graded("poor"));
         let (level, text) = match (faults.len(), count(warnings.len(), "warning")) {
             (0, _) if warnings.is_empty() => (Level::Good, "All is well".to_owned()),
             (0, warnings) => (Level::Poor, format!("No fault and {warnings}")),
             (faults, warnings) => (Level::Wrong, format!("{} and {warnings}", count(faults, "fault"))),
         };
         Ok(Row { level, text, causes: [faults, warnings].concat(), details })
-    })
+    })?;
+    rows::show(rows, flags.json)
 }
 
-pub(super) fn backup(
-    flags: &FleetFlags,
-    directory: &Path,
-    password_file: Option<&Path>,
-) -> anyhow::Result<ExitCode> {
-    Fleet::open(&flags.choice.fleet_dir)?.members(&flags.choice.clusters)?;
-    let place = directory.canonicalize().ok().filter(|place| place.is_dir());
-    let place = place
-        .with_context(|| format!("no backup was made: there is no directory {}", directory.display()))?;
-    ensure!(
-        !place.starts_with(flags.choice.fleet_dir.canonicalize()?),
-        "no backup was made: {} is in the fleet's directory, and would be lost with it. Name a directory elsewhere",
-        directory.display()
-    );
-    let passphrase = match password_file {
-        Some(file) => passphrase::accept_new(Passphrase::read(file)?)?,
-        None => passphrase::choose_for("the backups", "--password-file")?,
-    };
-    // Encrypting takes much memory, and the nodes run meanwhile.
-    each(flags, 1, |member| {
-        let own = place.join(&member.name);
-        std::fs::create_dir_all(&own)
-            .with_context(|| format!("cannot make the directory {}", own.display()))?;
-        let output = run_at(
-            member,
-            &["backup".into(), "--password-file=/dev/stdin".into(), own.into()],
-            passphrase.expose(),
-        )?;
-        ensure!(output.status.success(), failure(&output));
-        let (text, warnings) = (String::from_utf8_lossy(&output.stdout), said(&output, "warning: "));
-        let level = if warnings.is_empty() { Level::Good } else { Level::Poor };
-        Ok(Row::new(level, text.lines().next().unwrap_or_default().trim_end_matches('.'), warnings))
-    })
+/// Findings mean the same if only their measurements and their nodes' directories differ.
+fn cause_of(finding: &Value, member: &Member, nicknames: &Nicknames) -> Cause {
+    let [subject, text] =
+        ["subject", "text"].map(|key| nicknames.apply(finding[key].as_str().unwrap_or_default()));
+    let anywhere = text.replace(&format!("/{}/", member.name), "/");
+    Cause {
+        meaning: format!("{subject}: {}", rows::without_counts(&anywhere)),
+        text: format!("{subject}: {text}"),
+    }
 }
 
 pub(super) fn report(flags: &FleetFlags, from: Option<Date>, to: Option<Date>) -> anyhow::Result<ExitCode> {
     let days =
         [("from", from), ("to", to)].into_iter().filter_map(|(flag, day)| Some(format!("--{flag}={}", day?)));
     let words: Vec<String> = ["report".to_owned()].into_iter().chain(days).collect();
-    each(flags, 2, |member| {
-        let details = json_at(member, &words)?;
-        let [earned, possible] = ["earned_gwei", "possible_gwei"].map(|key| details["total"][key].as_i64());
-        let (earned, possible) = earned.zip(possible).context("the report has no sums")?;
-        if possible <= 0 {
-            return Ok(Row {
-                details,
-                ..Row::new(Level::Poor, "Nothing is known of these days", Vec::new())
-            });
+    let rows = each(flags, 2, |member| {
+        let (details, _warnings) = json_at(member, &words)?;
+        let sums = Sums::in_report(&details).context("the report has no sums")?;
+        let (level, text) = match sums.share() {
+            None => (Level::Poor, "Nothing is known of these days".to_owned()),
+            Some(share) if share < HEALTHY_SHARE => (Level::Poor, format!("Earned {sums}")),
+            Some(_) => (Level::Good, format!("Earned {sums}")),
+        };
+        Ok(Row { details, ..Row::new(level, text, Vec::new()) })
+    })?;
+    let known: Vec<Sums> = rows.iter().filter_map(|(_, row)| Sums::in_report(&row.details)).collect();
+    let total = Sums {
+        earned_gwei: known.iter().map(|sums| sums.earned_gwei).sum(),
+        possible_gwei: known.iter().map(|sums| sums.possible_gwei).sum(),
+    };
+    let text = format!("In total, {} earned {total}", count(known.len(), "cluster"));
+    rows::show_with_total(rows, flags.json, Some(rows::Total { text, json: serde_json::to_value(total)? }))
+}
+
+/// What validators have earned, and what they could have.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+struct Sums {
+    earned_gwei: i64,
+    possible_gwei: i64,
+}
+
+impl Sums {
+    fn in_report(report: &Value) -> Option<Sums> {
+        Sums::deserialize(&report["total"]).ok()
+    }
+
+    fn share(self) -> Option<f64> {
+        if self.possible_gwei <= 0 {
+            return None;
         }
-        let share = earned as f64 / possible as f64;
-        let text = format!(
-            "Earned {} of {} ETH ({:.1} %)",
-            eth_cut(earned, 5),
-            eth_cut(possible, 5),
-            (1_000.0 * share).floor() / 10.0
-        );
-        Ok(Row {
-            details,
-            ..Row::new(if share < 0.98 { Level::Poor } else { Level::Good }, text, Vec::new())
-        })
-    })
+        Some(self.earned_gwei as f64 / self.possible_gwei as f64)
+    }
+}
+
+impl fmt::Display for Sums {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {} ETH", eth_cut(self.earned_gwei, 5), eth_cut(self.possible_gwei, 5))?;
+        match self.share() {
+            Some(share) => write!(f, " ({:.1} %)", (1_000.0 * share).floor() / 10.0),
+            None => Ok(()),
+        }
+    }
 }

@@ -3,16 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use setup::joining::{Invitation, fingerprint};
 
-use crate::terminal;
+use crate::{fleet, terminal};
 
 /// The longest file of invitations. One takes less than a kilobyte.
 const MAX_BYTES: usize = 4 << 20;
 
+/// A message with invitations has somebody's text too, so only a file as [`write_invitations`] leaves it is replaced.
 pub(super) fn require_replaceable(path: &Path) -> anyhow::Result<()> {
-    super::require_replaceable(path, "invitations", |path| read_invitations(path).is_ok())
+    super::require_replaceable(path, "invitations", |path| {
+        let Ok(text) = read_text(path) else { return false };
+        let has_two_words = |line: &str| line.split_whitespace().count() == 2;
+        find_invitations(&text).is_ok_and(|all| all.len() == text.lines().count())
+            && text.lines().all(has_two_words)
+    })
 }
 
 /// Writes one line for each cluster: its name, a space and its invitation.
@@ -23,32 +29,50 @@ pub(super) fn write_invitations(path: &Path, invitations: &BTreeMap<&str, String
 
 /// No error has an invitation, which is a secret.
 pub(super) fn read_invitations(path: &Path) -> anyhow::Result<BTreeMap<String, String>> {
-    let bytes = store::cluster_files::read("file of invitations", path, "Check its path", MAX_BYTES)?;
-    let (text, mut all) = (
-        cluster::text::decode(&bytes).with_context(|| format!("cannot read {}", path.display()))?,
-        BTreeMap::new(),
-    );
-    for (line, number) in text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty()) {
-        let place = format!("line {number} of {}", path.display());
-        let is_to_join = |invitation: &str| {
-            // An invitation may stand in other text, which here would be the rest of a name.
-            !invitation.contains(char::is_whitespace)
-                && invitation.parse::<Invitation>().is_ok_and(|parsed| parsed.is_to_running_cluster())
-        };
-        let parts = line
-            .trim()
-            .split_once(char::is_whitespace)
-            .filter(|(_, invitation)| is_to_join(invitation.trim()));
-        let (name, invitation) = parts.with_context(|| {
-            format!("{place} is not a name of one word and an invitation to a running cluster")
-        })?;
-        ensure!(
-            all.insert(name.to_owned(), invitation.trim().to_owned()).is_none(),
-            "{place} repeats a name"
-        );
-    }
+    let all = find_invitations(&read_text(path)?)
+        .map_err(|(line, why)| anyhow::anyhow!("line {line} of {}: {why}", path.display()))?;
     ensure!(!all.is_empty(), "{} has no invitation", path.display());
     Ok(all)
+}
+
+fn read_text(path: &Path) -> anyhow::Result<String> {
+    let bytes = store::cluster_files::read("file of invitations", path, "Check its path", MAX_BYTES)?;
+    // Names and invitations are ASCII, so the encoding of a greeting beside them does not matter.
+    Ok(cluster::text::decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes)).into_owned())
+}
+
+/// Finds each invitation in a message as `phalanx up` does. Its cluster's name is the last word before it. An error has its line.
+fn find_invitations(text: &str) -> Result<BTreeMap<String, String>, (usize, String)> {
+    let starts: Vec<usize> =
+        text.to_ascii_uppercase().match_indices(Invitation::PREFIX).map(|(start, _)| start).collect();
+    let mut all = BTreeMap::new();
+    let (mut previous, mut previous_start) = (String::new(), 0);
+    for (place, start) in starts.iter().copied().enumerate() {
+        let refusal = |why: String| (text[..start].matches('\n').count() + 1, why);
+        let end = starts.get(place + 1).copied().unwrap_or(text.len());
+        let invitation =
+            Invitation::from_bytes(text[start..end].as_bytes()).map_err(|why| refusal(why.to_string()))?;
+        if !invitation.is_to_running_cluster() {
+            return Err(refusal("this invitation is to a new cluster: give it to `phalanx up`".to_owned()));
+        }
+        let name = last_word(&text[previous_start..start]);
+        // Without a name, the last word is the end of the invitation before, which no message may repeat.
+        if fleet::require_name(name).is_err() || previous.ends_with(name) {
+            return Err(refusal("the invitation needs its cluster's name of one word before it".to_owned()));
+        }
+        (previous, previous_start) = (invitation.to_string(), start);
+        // A reply may quote the same invitation again.
+        if all.insert(name.to_owned(), previous.clone()).is_some_and(|earlier| earlier != previous) {
+            return Err(refusal("another invitation has the same name".to_owned()));
+        }
+    }
+    Ok(all)
+}
+
+/// The last word, without the marks of a quotation.
+fn last_word(text: &str) -> &str {
+    let is_mark = |letter: char| letter.is_whitespace() || ">|`\"'".contains(letter);
+    text.split(is_mark).rfind(|word| !word.is_empty()).unwrap_or_default()
 }
 
 /// The number that stands for the numbers of these clusters, in any order. That of one cluster stays as it is.
@@ -84,6 +108,31 @@ pub(super) fn require_same(given: &str, number: Option<&str>) -> anyhow::Result<
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const INVITATION: &str = "PHALANX1ANGGX5WVKW2KCO7UHBGISSXXPAVUBQSN6ZSTMLDWTIIYC2ZUIFRS6ADLGZI4YCLDTH42C6MGHROFVXV5OKMFR3ZUPX7SCMLX7TQ6FQL\
+                              OF3PXSUUASF4WN4QTXJMUJLXA6OLAXRFLQYAQ6MJSG4XDALRQFYYTUMRSGAYTAAEELUOP6";
+
+    #[test]
+    fn invitations_are_found_in_every_form_of_a_message_and_never_without_their_names() {
+        let (head, tail) = INVITATION.split_at(160);
+        let forms = [
+            format!("a {INVITATION}\nb {INVITATION}\n"),
+            format!("Hello!\n\n> a\n> {head}\n> {tail}\n>b {INVITATION}\nThanks"),
+            format!("```\r\na {head}\r\n{tail}\r\nb {INVITATION}\r\n```\r\n> a {INVITATION}"),
+        ];
+        let expected = BTreeMap::from(["a", "b"].map(|name| (name.to_owned(), INVITATION.to_owned())));
+        for form in forms {
+            assert_eq!(find_invitations(&form), Ok(expected.clone()), "{form}");
+        }
+        for (text, line) in [
+            (format!("a {head}\n{tail}\n{INVITATION}"), 3),
+            (format!("Here: {INVITATION}"), 1),
+            (format!("\na {head}"), 2),
+        ] {
+            let (found_line, why) = find_invitations(&text).expect_err("it is refused");
+            assert!(found_line == line && !why.contains(tail), "{why}");
+        }
+    }
 
     #[test]
     #[ignore = "takes over five seconds"]

@@ -1,15 +1,19 @@
 //! `phalanx fleet restart`. A node that gets the signal to stop waits for a moment between two duties by itself.
 
-use std::process::{Command, ExitCode};
+use std::os::unix::fs::MetadataExt;
+use std::os::unix::process::CommandExt;
+use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use tokio::runtime::Runtime;
 
+use super::fronts;
 use super::rows::{self, Level, Row};
 use super::status::{Node, is_working};
 use crate::arguments::FleetFlags;
 use crate::command::cluster_files::runtime;
+use crate::fleet::Member;
 use crate::terminal;
 
 /// How long a restarted node has to work again. Without its peers' word it waits two epochs.
@@ -18,32 +22,80 @@ const PATIENCE: Duration = Duration::from_secs(20 * 60);
 /// How long a restarted node has to answer at all.
 const SILENCE: Duration = Duration::from_secs(120);
 
+const NOT_RESTARTED: &str = "Not restarted";
+
 const PAUSE: Duration = Duration::from_millis(500);
 
-pub(super) fn restart(flags: &FleetFlags) -> anyhow::Result<ExitCode> {
-    let (nodes, runtime) = (Node::all(flags)?, runtime()?);
-    let (all, mut rows, mut has_failed) = (nodes.len(), Vec::new(), false);
-    for (name, node) in nodes {
-        let left = |cause: &str| Row::failed("Not restarted", cause);
-        let row = match node.and_then(|node| Ok((node, runtime.block_on(node.ask())?.0))) {
-            _ if has_failed => left("The restart of another node has failed."),
-            // A node that the operator has stopped may run elsewhere by now.
-            Err(row) => Row { text: "Not restarted".to_owned(), ..row },
-            Ok((node, status)) if !is_working(&status) || !node.can_be_spared(&status) => left(
-                "This node does not work, or its cluster cannot spare it. See `phalanx fleet status`, and repeat this later.",
-            ),
-            Ok((node, _)) => match restart_one(&name, node, &runtime) {
-                Ok(()) => Row::new(Level::Good, "Restarted", Vec::new()),
-                Err(error) => {
-                    has_failed = true;
-                    Row::failed("Failed", terminal::in_full(&error))
-                }
-            },
+pub(super) fn restart(flags: &FleetFlags, checks_start: bool) -> anyhow::Result<ExitCode> {
+    let (nodes, runtime) = (Node::all(&flags.choice)?, runtime()?);
+    let all = nodes.len();
+    let mut rows = Vec::new();
+    let mut has_failed = false;
+    for (member, node) in nodes {
+        let allowed = if has_failed {
+            Err(left_alone("The restart of another node has failed."))
+        } else {
+            may_stop(&member, node, checks_start, &runtime)
         };
-        rows.push((name, row));
+        let row = match allowed.map(|node| restart_one(&member.name, node, &runtime)) {
+            Err(refusal) => refusal,
+            Ok(Ok(())) => Row::new(Level::Good, "Restarted", Vec::new()),
+            Ok(Err(error)) => {
+                has_failed = true;
+                Row::failed("Failed", terminal::in_full(&error))
+            }
+        };
+        rows.push((member.name, row));
         rows::show_progress(rows.len(), all);
     }
     rows::show(rows, flags.json)
+}
+
+fn left_alone(cause: impl Into<String>) -> Row {
+    Row::failed(NOT_RESTARTED, cause)
+}
+
+/// A node may stop if it works, would start again, and is not needed by its cluster.
+fn may_stop(
+    member: &Member,
+    node: Result<Node, Row>,
+    checks_start: bool,
+    runtime: &Runtime,
+) -> Result<Node, Row> {
+    // A node that the operator has stopped may run elsewhere by now.
+    let unreachable = |row: Row| Row { text: NOT_RESTARTED.to_owned(), ..row };
+    let node = node.map_err(unreachable)?;
+    runtime.block_on(node.ask()).map_err(unreachable)?;
+    if checks_start && let Err(error) = try_start(member) {
+        let error = terminal::in_full(&error);
+        return Err(left_alone(format!(
+            "`phalanx config check` fails: {error}. If the node starts nonetheless, add --no-check"
+        )));
+    }
+    // The trial may have taken minutes, so the cluster's margin is asked for after it.
+    let (status, _) = runtime.block_on(node.ask()).map_err(unreachable)?;
+    if !is_working(&status) || !node.can_be_spared(&status) {
+        return Err(left_alone(
+            "This node does not work, or its cluster cannot spare it. See `phalanx fleet status`, and repeat this later.",
+        ));
+    }
+    Ok(node)
+}
+
+/// Root can read files that the node cannot, so the trial runs as the owner of the node's directory.
+fn try_start(member: &Member) -> anyhow::Result<()> {
+    let mut command = fronts::command_at(member, &["config".into(), "check".into()])?;
+    let directory = member.directory.metadata().context("cannot read the node's directory")?;
+    if node::process::is_root() {
+        command.uid(directory.uid()).gid(directory.gid());
+    }
+    let output = command
+        .current_dir(&member.directory)
+        .stdin(Stdio::null())
+        .output()
+        .context("cannot run this program")?;
+    ensure!(output.status.success(), fronts::failure(&output));
+    Ok(())
 }
 
 fn restart_one(name: &str, node: Node, runtime: &Runtime) -> anyhow::Result<()> {

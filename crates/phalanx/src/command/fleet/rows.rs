@@ -21,19 +21,24 @@ pub(super) enum Level {
 }
 
 /// What a command has found at one node.
-#[derive(Debug, Serialize)]
+#[derive(Debug)]
 pub(super) struct Row {
     pub(super) level: Level,
     pub(super) text: String,
-    /// What is wrong, each with its remedy, the worst first.
-    pub(super) causes: Vec<String>,
+    /// What is wrong, the worst first.
+    pub(super) causes: Vec<Cause>,
     /// What the command for one node prints with `--json`.
     pub(super) details: Value,
 }
 
 impl Row {
     pub(super) fn new(level: Level, text: impl Into<String>, causes: Vec<String>) -> Row {
-        Row { level, text: text.into(), causes, details: Value::Null }
+        Row {
+            level,
+            text: text.into(),
+            causes: causes.into_iter().map(Cause::from).collect(),
+            details: Value::Null,
+        }
     }
 
     pub(super) fn failed(text: &str, cause: impl Into<String>) -> Row {
@@ -41,20 +46,69 @@ impl Row {
     }
 }
 
-/// For each member, why no command touches it.
-pub(super) fn refusals(all: &[Member]) -> BTreeMap<String, String> {
+/// Something that is wrong, with its remedy.
+#[derive(Clone, Debug)]
+pub(super) struct Cause {
+    /// It is the same in all clusters that have this cause, also where their texts differ in a count or a time.
+    pub(super) meaning: String,
+    pub(super) text: String,
+}
+
+impl From<String> for Cause {
+    fn from(text: String) -> Cause {
+        Cause { meaning: text.clone(), text }
+    }
+}
+
+/// The text without its counts and measurements, and without the plural that they cause. The number of an operator stays.
+pub(super) fn without_counts(text: &str) -> String {
+    let mut kept = Vec::new();
+    let mut previous = "";
+    for word in text.split_whitespace() {
+        let is_count = word.trim_start_matches('(').starts_with(|first: char| first.is_ascii_digit())
+            && !word.starts_with("0x");
+        if !is_count || previous.eq_ignore_ascii_case("operator") {
+            kept.push(word.trim_end_matches(['.', ',', ':']).trim_end_matches('s'));
+        }
+        previous = word;
+    }
+    kept.join(" ")
+}
+
+/// Why no command touches a member.
+pub(super) struct Refusal {
+    title: &'static str,
+    pub(super) why: String,
+}
+
+impl Refusal {
+    pub(super) fn row(&self) -> Row {
+        Row::failed(self.title, &self.why)
+    }
+}
+
+/// The members that no command touches.
+pub(super) fn refusals(all: &[Member]) -> BTreeMap<String, Refusal> {
+    let mut refusals = BTreeMap::new();
     let mut by_key: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for member in all {
+        if member.is_missing() {
+            let why = "Its directory is gone. Put it back, or run `phalanx fleet restore`. If you have given the cluster up, run \
+                       `phalanx fleet remove NAME`";
+            refusals.insert(member.name.clone(), Refusal { title: "Missing", why: why.to_owned() });
+        }
         if let Some(identity) = member.identity() {
             by_key.entry(identity).or_default().push(&member.name);
         }
     }
-    let twins = by_key.values().filter(|names| names.len() > 1);
-    twins
-        .flat_map(|names| {
-            (0..names.len()).map(|at| (names[at].to_owned(), same_key(names[usize::from(at == 0)])))
-        })
-        .collect()
+    for twins in by_key.values() {
+        for name in twins {
+            if let Some(other) = twins.iter().find(|other| *other != name) {
+                refusals.insert((*name).to_owned(), Refusal { title: "Refused", why: same_key(other) });
+            }
+        }
+    }
+    refusals
 }
 
 /// Says on a terminal, or else in a line, that one more cluster is done.
@@ -65,40 +119,81 @@ pub(super) fn show_progress(done: usize, all: usize) {
     }
 }
 
+/// The sum of all rows.
+pub(super) struct Total {
+    pub(super) text: String,
+    pub(super) json: Value,
+}
+
+/// A cause that several clusters have.
+struct Shared<'a> {
+    /// The cause as the first of them has it.
+    first: &'a Cause,
+    clusters: Vec<&'a str>,
+    are_texts_equal: bool,
+}
+
 /// Prints the rows. The exit code is 1 if one of them is wrong.
-pub(super) fn show(mut rows: Vec<(String, Row)>, as_json: bool) -> anyhow::Result<ExitCode> {
+pub(super) fn show(rows: Vec<(String, Row)>, as_json: bool) -> anyhow::Result<ExitCode> {
+    show_with_total(rows, as_json, None)
+}
+
+pub(super) fn show_with_total(
+    mut rows: Vec<(String, Row)>,
+    as_json: bool,
+    total: Option<Total>,
+) -> anyhow::Result<ExitCode> {
     rows.sort_by(|(name, row), (other_name, other)| (row.level, name).cmp(&(other.level, other_name)));
-    let mut sharing: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for (name, row) in &rows {
-        for cause in &row.causes {
-            let names = sharing.entry(cause).or_default();
-            names.extend(Some(name.as_str()).filter(|name| names.last() != Some(name)));
+    let shared = shared_causes(&rows);
+    if as_json {
+        let mut all = in_json(&rows, &shared);
+        if let Some(total) = total {
+            all["total"] = total.json;
+        }
+        terminal::say(&serde_json::to_string_pretty(&all)?)?;
+    } else {
+        terminal::say(&page(&rows, &shared))?;
+        if let Some(total) = total.filter(|_| !rows.is_empty()) {
+            terminal::say(&format!("\n{}", total.text))?;
         }
     }
-    let mut shared: Vec<(&str, Vec<&str>)> =
-        sharing.into_iter().filter(|(_, names)| names.len() > 1).collect();
-    // The rows and their causes have the worst first.
-    shared.sort_by_cached_key(|(cause, _)| {
-        rows.iter().flat_map(|(_, row)| &row.causes).position(|known| known == cause)
-    });
-    terminal::say(&if as_json { in_json(&rows, &shared)? } else { page(&rows, &shared) })?;
-    Ok(if rows.iter().any(|(_, row)| row.level == Level::Wrong) {
-        ExitCode::FAILURE
-    } else {
-        ExitCode::SUCCESS
-    })
+    let is_wrong = rows.iter().any(|(_, row)| row.level == Level::Wrong);
+    Ok(if is_wrong { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
-fn in_json(rows: &[(String, Row)], shared: &[(&str, Vec<&str>)]) -> serde_json::Result<String> {
-    let cluster = |(name, row): &(String, Row)| json!({ "name": name, "level": row.level, "text": row.text, "causes": row.causes, "details": row.details });
+/// They come in the order of the rows and their causes, so the worst is first.
+fn shared_causes(rows: &[(String, Row)]) -> Vec<Shared<'_>> {
+    let mut all: Vec<Shared<'_>> = Vec::new();
+    let mut places: BTreeMap<&str, usize> = BTreeMap::new();
+    for (name, row) in rows {
+        for cause in &row.causes {
+            let place = *places.entry(&cause.meaning).or_insert(all.len());
+            if place == all.len() {
+                all.push(Shared { first: cause, clusters: Vec::new(), are_texts_equal: true });
+            }
+            let shared = &mut all[place];
+            shared.are_texts_equal &= shared.first.text == cause.text;
+            if shared.clusters.last() != Some(&name.as_str()) {
+                shared.clusters.push(name);
+            }
+        }
+    }
+    all.retain(|shared| shared.clusters.len() > 1);
+    all
+}
+
+fn in_json(rows: &[(String, Row)], shared: &[Shared<'_>]) -> Value {
+    let cluster = |(name, row): &(String, Row)| {
+        let causes: Vec<&String> = row.causes.iter().map(|cause| &cause.text).collect();
+        json!({ "name": name, "level": row.level, "text": row.text, "causes": causes, "details": row.details })
+    };
+    let clusters: Vec<Value> = rows.iter().map(cluster).collect();
     let shared: Vec<Value> =
-        shared.iter().map(|(cause, names)| json!({ "cause": cause, "clusters": names })).collect();
-    serde_json::to_string_pretty(
-        &json!({ "clusters": rows.iter().map(cluster).collect::<Vec<_>>(), "shared_causes": shared }),
-    )
+        shared.iter().map(|one| json!({ "cause": one.first.text, "clusters": one.clusters })).collect();
+    json!({ "clusters": clusters, "shared_causes": shared })
 }
 
-fn page(rows: &[(String, Row)], shared: &[(&str, Vec<&str>)]) -> String {
+fn page(rows: &[(String, Row)], shared: &[Shared<'_>]) -> String {
     if rows.is_empty() {
         return "The fleet has no cluster yet. Join one with `phalanx up --data-dir NAME` in its directory."
             .to_owned();
@@ -106,31 +201,84 @@ fn page(rows: &[(String, Row)], shared: &[(&str, Vec<&str>)]) -> String {
     let number = |level| rows.iter().filter(|(_, row)| row.level == level).count();
     let [wrong, poor, good] = [Level::Wrong, Level::Poor, Level::Good].map(number);
     let head = format!("{}: {wrong} wrong, {poor} poor, {good} good", count(rows.len(), "cluster"));
-    let causes = (1..).zip(shared).map(|(mark, (cause, names))| {
-        terminal::one_line(&format!("[{mark}] {} clusters: {cause}", names.len()))
-    });
+    let mut causes = Vec::new();
+    for (mark, Shared { first, clusters, are_texts_equal }) in (1..).zip(shared) {
+        let example = if *are_texts_equal { String::new() } else { format!(", such as {}", clusters[0]) };
+        causes.push(terminal::one_line(&format!(
+            "[{mark}] {} clusters{example}: {}",
+            clusters.len(),
+            first.text
+        )));
+    }
     let width = rows.iter().map(|(name, _)| terminal::one_line(name).chars().count()).max().unwrap_or(0);
-    let line = |(name, row): &(String, Row)| {
-        let level = match row.level {
-            Level::Wrong => "WRONG",
-            Level::Poor => "poor ",
-            Level::Good => "good ",
-        };
-        let marks = (1..)
-            .zip(shared)
-            .filter(|(_, (_, names))| names.contains(&name.as_str()))
-            .map(|(mark, _)| format!(" [{mark}]"));
-        let own = row.causes.iter().find(|cause| shared.iter().all(|(known, _)| known != cause));
-        let own =
-            own.map(|cause| format!(". {}", cause.strip_prefix(&format!("{}. ", row.text)).unwrap_or(cause)));
-        let (name, marks) = (terminal::one_line(name), marks.collect::<String>());
-        terminal::one_line(&format!(
-            "{level}  {name:<width$}  {}{marks}{}",
-            row.text,
-            own.unwrap_or_default()
-        ))
+    let lines: Vec<String> = rows.iter().flat_map(|(name, row)| lines_of(name, row, shared, width)).collect();
+    let mut parts = vec![head, causes.join("\n"), lines.join("\n")];
+    parts.retain(|part| !part.is_empty());
+    parts.join("\n\n")
+}
+
+/// A cluster's line, and one more for each further cause that it has alone.
+fn lines_of(name: &str, row: &Row, shared: &[Shared<'_>], width: usize) -> Vec<String> {
+    let level = match row.level {
+        Level::Wrong => "WRONG",
+        Level::Poor => "poor ",
+        Level::Good => "good ",
     };
-    let parts =
-        [head, causes.collect::<Vec<_>>().join("\n"), rows.iter().map(line).collect::<Vec<_>>().join("\n")];
-    parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n\n")
+    let mut line = format!("{level}  {:<width$}  {}", terminal::one_line(name), row.text);
+    for (mark, one) in (1..).zip(shared) {
+        if one.clusters.contains(&name) {
+            line.push_str(&format!(" [{mark}]"));
+        }
+    }
+    let mut own =
+        row.causes.iter().filter(|cause| shared.iter().all(|one| one.first.meaning != cause.meaning));
+    if let Some(Cause { text, .. }) = own.next() {
+        let title = format!("{}. ", row.text);
+        line.push_str(&format!(". {}", text.strip_prefix(&title).unwrap_or(text)));
+    }
+    let indent = " ".repeat(level.len() + width + 4);
+    let further = own.map(|cause| format!("{indent}{}", terminal::one_line(&cause.text)));
+    [terminal::one_line(&line)].into_iter().chain(further).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_mean_nothing_and_the_number_of_an_operator_does() {
+        assert_eq!(
+            without_counts("exit 1 validator in 20 ms."),
+            without_counts("exit 12 validators in 7 ms.")
+        );
+        assert_ne!(without_counts("ask operator 1"), without_counts("ask operator 2"));
+        assert_ne!(without_counts("pays 0x11"), without_counts("pays 0x22"));
+    }
+
+    #[test]
+    fn a_cause_of_twenty_clusters_stands_once_and_the_exception_in_its_own_line() {
+        let row = |number: usize| {
+            let text = format!("dara has been silent for {number} slots");
+            let mut row = Row::new(Level::Poor, "One node is missing", Vec::new());
+            row.causes.push(Cause { meaning: without_counts(&text), text });
+            if number == 7 {
+                row.causes
+                    .extend(["A backup is due", "It waits for ben"].map(|text| Cause::from(text.to_owned())));
+            }
+            (format!("pool-{number:02}"), row)
+        };
+        let rows: Vec<_> = (1..=20).map(row).collect();
+        let page = page(&rows, &shared_causes(&rows));
+        assert!(
+            page.contains("[1] 20 clusters, such as pool-01: dara has been silent for 1 slots\n"),
+            "{page}"
+        );
+        assert!(
+            page.contains(
+                "pool-07  One node is missing [1]. A backup is due\n                It waits for ben\n"
+            ),
+            "{page}"
+        );
+        assert_eq!(page.lines().count(), 25);
+    }
 }

@@ -1,16 +1,20 @@
 //! `phalanx fleet status`: asks all nodes at once, in this process.
 
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use eth::Root;
 use serde::Deserialize;
-use store::{cluster_files, names};
+use store::{DataDirectory, cluster_files, names};
+use telemetry::node_status::{Change, Trouble};
 use telemetry::{NodeStatus, starting};
 
-use super::rows::{self, Level, Row};
-use crate::arguments::FleetFlags;
+use super::rows::{self, Cause, Level, Row};
+use crate::arguments::{FleetChoice, FleetFlags};
+use crate::command::changes::nicknames::Nicknames;
 use crate::command::cluster_files::runtime;
 use crate::fleet::{Fleet, Member};
 use crate::settings::fleet::monitoring_address;
@@ -43,19 +47,19 @@ pub(super) struct Node {
 
 impl Node {
     /// The nodes that a command is about, or why one cannot be asked.
-    pub(super) fn all(flags: &FleetFlags) -> anyhow::Result<Vec<(String, Result<Node, Row>)>> {
-        let fleet = Fleet::open(&flags.choice.fleet_dir)?;
+    pub(super) fn all(choice: &FleetChoice) -> anyhow::Result<Vec<(Member, Result<Node, Row>)>> {
+        let fleet = Fleet::open(&choice.fleet_dir)?;
         let (ports, refusals) = (fleet.ports()?, rows::refusals(&fleet.members(&[])?));
         let find = |member: Member| {
             let node = match refusals.get(&member.name) {
-                Some(why) => Err(Row::failed("Refused", why)),
+                Some(refusal) => Err(refusal.row()),
                 None => {
                     Node::of(&member, monitoring_address(&member.directory, ports.get(&member.name).copied()))
                 }
             };
-            (member.name, node)
+            (member, node)
         };
-        Ok(fleet.members(&flags.choice.clusters)?.into_iter().map(find).collect())
+        Ok(fleet.members(&choice.clusters)?.into_iter().map(find).collect())
     }
 
     fn of(member: &Member, address: Option<SocketAddr>) -> Result<Node, Row> {
@@ -72,18 +76,30 @@ impl Node {
                 "Go on with `phalanx up --data-dir NAME`, or remove the directory",
             ));
         }
-        let damaged = |why: String| Row::failed("Damaged", why);
-        let json = cluster_files::read("cluster lock", &path, "Restore the node's backup", LOCK_BYTES)
-            .map_err(|error| damaged(error.to_string()))?;
-        let lock = cluster::text::from_json(&json)
-            .map_err(|_| damaged("Its cluster lock is damaged. Get another operator's copy".to_owned()))?;
+        let json = match cluster_files::read("cluster lock", &path, "Restore the node's backup", LOCK_BYTES) {
+            Ok(json) => json,
+            Err(store::Error::Read { cause, .. }) if cause.kind() == ErrorKind::PermissionDenied => {
+                return Err(Row::failed(
+                    "No access",
+                    "This user cannot read its files. Run the command as the fleet's user",
+                ));
+            }
+            Err(error) => return Err(Row::failed("Damaged", error.to_string())),
+        };
+        let lock: LockHead = cluster::text::from_json(&json).map_err(|_| {
+            Row::failed("Damaged", "Its cluster lock is damaged. Get another operator's copy")
+        })?;
+        if DataDirectory::at(&member.directory).standing().has_left(lock.lock_hash) {
+            let remedy = "You have left this cluster. End its membership with `phalanx fleet remove NAME`";
+            return Err(Row::new(Level::Poor, "Left", vec![remedy.to_owned()]));
+        }
         let address = address
             .ok_or_else(|| Row::failed("No ports", "Run `phalanx fleet add NAME`, and start the node"))?;
         Ok(Node { address, lock })
     }
 
     /// The node's status, if the node that answers has this directory's lock. The JSON is as it came.
-    pub(super) async fn ask(self) -> Result<(NodeStatus, serde_json::Value), Row> {
+    pub(super) async fn ask(self) -> Answer {
         let asked = async {
             match telemetry::fetch_status(self.address).await {
                 Ok(json) => Ok(json),
@@ -126,37 +142,121 @@ pub(super) fn is_working(status: &NodeStatus) -> bool {
     status.verdict.is_working.unwrap_or(status.ready.is_ready)
 }
 
+/// What a node has told, or why it has not.
+pub(super) type Answer = Result<(NodeStatus, serde_json::Value), Row>;
+
+fn ask_all(choice: &FleetChoice) -> anyhow::Result<Vec<(String, Answer)>> {
+    let runtime = runtime()?;
+    let mut asked = Vec::new();
+    for (member, node) in Node::all(choice)? {
+        asked.push((member.name, runtime.spawn(async move { node?.ask().await })));
+    }
+    let mut answers = Vec::new();
+    for (name, task) in asked {
+        answers.push((name, runtime.block_on(task)?));
+    }
+    Ok(answers)
+}
+
+/// The operators of each cluster whose node answers.
+pub(super) fn nicknames(choice: &FleetChoice) -> anyhow::Result<BTreeMap<String, Nicknames>> {
+    let mut all = BTreeMap::new();
+    for (name, answer) in ask_all(choice)? {
+        if let Ok((status, _)) = answer {
+            all.insert(name, Nicknames::of_status(&status));
+        }
+    }
+    Ok(all)
+}
+
 pub(super) fn status(flags: &FleetFlags) -> anyhow::Result<ExitCode> {
-    let (nodes, runtime) = (Node::all(flags)?, runtime()?);
-    let ask = |(name, node): (String, Result<Node, Row>)| {
-        runtime.spawn(async move { (name, async { node?.ask().await }.await.map_or_else(|row| row, row)) })
-    };
-    let asked: Vec<_> = nodes.into_iter().map(ask).collect();
-    let rows = asked.into_iter().map(|task| runtime.block_on(task)).collect::<Result<_, _>>()?;
+    let mut rows = Vec::new();
+    for (name, answer) in ask_all(&flags.choice)? {
+        match answer {
+            Ok((status, details)) => rows.push((name, row(&status, details))),
+            Err(failure) => rows.push((name, failure)),
+        }
+    }
     rows::show(rows, flags.json)
 }
 
-fn row((status, details): (NodeStatus, serde_json::Value)) -> Row {
-    let verdict = &status.verdict;
-    let mut causes: Vec<String> =
-        verdict.troubles.iter().map(|trouble| format!("{}. {}", trouble.title, trouble.remedy)).collect();
-    let waiting = status.changes.iter().filter(|change| change.waits_for_me);
-    causes.extend(waiting.map(|change| {
-        format!("A suggestion to {} waits for you. Run `phalanx fleet approve`.", change.title)
-    }));
-    causes.extend(
-        status.backup_due.as_ref().map(|_| "A backup is due. Run `phalanx fleet backup`.".to_owned()),
-    );
+fn row(status: &NodeStatus, details: serde_json::Value) -> Row {
+    let (verdict, nicknames) = (&status.verdict, Nicknames::of_status(status));
+    let mut causes: Vec<Cause> =
+        verdict.troubles.iter().map(|trouble| of_trouble(trouble, &nicknames)).collect();
+    let open = status.changes.iter().filter(|change| !change.is_closed);
+    causes.extend(open.map(|change| of_change(change, status, &nicknames)));
+    if status.backup_due.is_some() {
+        causes.push("A backup is due. Run `phalanx fleet backup`.".to_owned().into());
+    }
     let level = match verdict.level.as_str() {
-        _ if !is_working(&status) => Level::Wrong,
+        _ if !is_working(status) => Level::Wrong,
         "wrong" => Level::Wrong,
         "good" if causes.is_empty() => Level::Good,
         _ => Level::Poor,
     };
-    Row {
-        level,
-        text: terminal::one_line(verdict.title.as_ref().unwrap_or(&status.ready.text)),
-        causes,
-        details,
+    let title = nicknames.apply(verdict.title.as_ref().unwrap_or(&status.ready.text));
+    Row { level, text: terminal::one_line(&title), causes, details }
+}
+
+fn of_trouble(trouble: &Trouble, nicknames: &Nicknames) -> Cause {
+    let text = nicknames.apply(&format!("{}. {}", trouble.title, trouble.remedy));
+    // After the slash comes a position, which differs between clusters. The text names the same operator or beacon node.
+    let kind = trouble.key.split('/').next().unwrap_or_default();
+    Cause { meaning: format!("{kind}: {}", rows::without_counts(&text)), text }
+}
+
+fn of_change(change: &Change, status: &NodeStatus, nicknames: &Nicknames) -> Cause {
+    let title = nicknames.apply(&change.title);
+    let is_own = status.node.operator.as_ref() == Some(&change.author);
+    let standing = if change.waits_for_me {
+        " waits for you. Run `phalanx fleet approve`".to_owned()
+    } else if is_own && change.state.ends_with("collect the files") {
+        " is approved. Repeat `phalanx fleet suggest exit-files` to collect the files".to_owned()
+    } else if change.state.starts_with("approved by") {
+        let mut missing: Vec<String> =
+            change.missing.iter().map(|operator| nicknames.apply(operator)).collect();
+        missing.sort();
+        format!(" is {}, and waits for {}", change.state, missing.join(", "))
+    } else {
+        format!(" is {}", nicknames.apply(&change.state))
+    };
+    let text = format!("A suggestion to {title}{standing}.");
+    Cause { meaning: rows::without_counts(&text), text }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// The status of a cluster in which dara, at this position, is off and has not approved.
+    fn without_dara(position: usize, validators: &str) -> Vec<Cause> {
+        let label = |at: usize| match at {
+            _ if at == position => format!("operator {at} (dara, key-{position})"),
+            _ => format!("operator {at} (key-{at})"),
+        };
+        let json = json!({
+            "peers": (0..4).map(|at| json!({ "operator": label(at) })).collect::<Vec<_>>(),
+            "verdict": { "troubles": [{
+                "key": format!("node/{position}"),
+                "title": format!("{} is not connected", label(position)),
+                "remedy": format!("Ask operator {position} to check its node."),
+            }] },
+            "changes": [{ "title": format!("exit {validators}"), "state": "approved by 2 of the 3 needed", "missing": [label(position)] }],
+        });
+        row(&NodeStatus::deserialize(&json).expect("it is a status"), json).causes
+    }
+
+    #[test]
+    fn one_operator_is_one_cause_at_any_position_and_a_change_says_for_whom_it_waits() {
+        let (one, other) = (without_dara(1, "1 validator"), without_dara(3, "20 validators"));
+        assert_eq!(one[0].text, "dara is not connected. Ask dara to check its node.");
+        assert_eq!(
+            one[1].text,
+            "A suggestion to exit 1 validator is approved by 2 of the 3 needed, and waits for dara."
+        );
+        assert!(one.iter().zip(&other).all(|(one, other)| one.meaning == other.meaning));
     }
 }

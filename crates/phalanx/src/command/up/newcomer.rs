@@ -1,6 +1,6 @@
 //! The set-up of a node that joins a running cluster: the terms, the number, the approvals, and the ceremony.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anyhow::Context;
@@ -12,7 +12,7 @@ use setup::ceremony::{self, FeeFiles, InLane, Options};
 use setup::chain_view::ChainView;
 use setup::joining::{Admission, Newcomer, fingerprint};
 use store::succession::{self, FirstEpoch};
-use store::{cluster_files, names};
+use store::{cluster_files, exit_record, names};
 use tokio_util::sync::CancellationToken;
 
 use super::place::Place;
@@ -69,7 +69,7 @@ pub(super) fn show_number(arguments: &Up, newcomer: Newcomer, prepared: &Prepare
         .context("the inviter's node does not answer. `phalanx up` with this cluster's --data-dir says why")?
 }
 
-/// Tells the node of a newcomer when its shares begin. It is called again after a crash, until the files are moved.
+/// Tells the node of a newcomer when its shares begin, and who has exits. It is called again after a crash, until the files are moved.
 pub(super) fn note_first_epoch(arguments: &Up, place: &Place) -> anyhow::Result<()> {
     let output = place.output();
     if place.setup().join(names::NEWCOMER).exists()
@@ -78,6 +78,8 @@ pub(super) fn note_first_epoch(arguments: &Up, place: &Place) -> anyhow::Result<
     {
         let lock = cluster_files::load_lock(&output.join(names::LOCK))?;
         FirstEpoch::of(&arguments.run.node.data()).write(lock.lock_hash, last)?;
+        let told = exit_record::read_file(&place.setup().join(names::EXIT_RECORD))?;
+        exit_record::add(&arguments.run.node.data(), &told)?;
     }
     Ok(())
 }
@@ -181,6 +183,10 @@ fn terms(admission: &Admission, entry: &Entry) -> anyhow::Result<String> {
     )];
     lines.extend(operators(lock, content, &after).iter().map(|line| format!("  {line}")));
     lines.extend(whole_keys(&lock.definition, &after).iter().map(|warning| format!("warning: {warning}")));
+    let of_cluster: BTreeSet<_> = lock.validators.iter().map(|validator| validator.group_key).collect();
+    for sentence in admission.exit_record()?.in_words(lock, |key| of_cluster.contains(key)) {
+        lines.push(format!("warning: {sentence}"));
+    }
     lines.push(format!("\nThe fees go to these addresses, as far as {author} knows:"));
     lines.extend(
         fees.iter()

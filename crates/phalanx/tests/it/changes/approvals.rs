@@ -67,13 +67,16 @@ fn kinds() -> Vec<Kind> {
             },
             shown: &["exit files of 1 validator", "Nothing is published now", "NAMED"],
             deleted: &[],
-            carried_out: Some(&[]),
+            carried_out: Some(&[(Difference::Added, names::EXIT_RECORD)]),
         },
         Kind {
             content: Content::Exit { epoch: EXIT_EPOCH, validators: exiting },
             shown: &["exit 1 validator", "NAMED"],
             deleted: &["exits/NAMED-5.dropped", "exits/NAMED-any.dropped"],
-            carried_out: Some(&[(Difference::Added, "complete-exits/NAMED-5.json")]),
+            carried_out: Some(&[
+                (Difference::Added, "complete-exits/NAMED-5.json"),
+                (Difference::Added, names::EXIT_RECORD),
+            ]),
         },
         ceremony(
             Content::Validators(vec![NewValidators {

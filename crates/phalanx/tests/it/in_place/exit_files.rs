@@ -48,6 +48,19 @@ fn only_the_author_gets_exit_files_and_nothing_is_published_until_it_uses_one() 
     wait_until(|| cluster.at(1, &publish).code == Some(0));
     wait_until(|| cluster.verdict()["exits"].as_array().map(Vec::len) == Some(1));
 
-    fs::write(&files[1], "{}").expect("damaged");
+    let listed = cluster.at(0, &["exit", "list"]).well().stdout;
+    assert!(listed.contains("operator 1 has exit files of "), "{listed}");
+    let dropped = cluster.at(2, &["exit", "drop", "--all"]).well().stdout;
+    assert!(dropped.contains("cannot be taken back: operator 1 has exit files of 2 validators"), "{dropped}");
+
+    let encrypted = r#"{"crypto": {}}"#;
+    fs::write(&files[1], encrypted).expect("it is written");
+    assert!(suggest().contains("has 2 exit files of this cluster"));
+    assert_eq!(fs::read_to_string(&files[1]).expect("it is there"), encrypted);
+    fs::write(&files[1], "{}").expect("it is written");
+    cluster.at(1, &words).refused(&["is no valid exit of that validator. Move it away"]);
+    fs::remove_file(&files[1]).expect("it is deleted");
     assert!(suggest().contains("give its author exit files of 1 validator"));
+    let other = ["--validators", exit["message"]["validator_index"].as_str().expect("an index")];
+    cluster.at(1, &[&words[..], &other].concat()).refused(&["is for other validators than you have named"]);
 }

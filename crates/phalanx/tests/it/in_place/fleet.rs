@@ -114,8 +114,8 @@ fn a_newcomer_joins_with_one_file_and_all_give_one_number() {
         said.stderr
     );
     let line = fs::read_to_string(place.join("cluster/invitations")).expect("it is there");
-    fs::write(place.join("cluster/invitations"), format!("my {line}")).expect("written");
-    finish(&mut join(&[])).refused(&["a name of one word"]);
+    fs::write(place.join("cluster/invitations"), line.replace("node0 ", "")).expect("written");
+    finish(&mut join(&[])).refused(&["name of one word"]);
     fs::write(place.join("cluster/invitations"), line).expect("written");
     let said = finish(&mut join(&[])).refused(&["you have not confirmed yet"]);
     assert!(said.stdout.starts_with("node0\n  You are invited by operator 0"), "{}", said.stdout);

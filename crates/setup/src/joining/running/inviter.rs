@@ -13,7 +13,7 @@ use qbft::PeerIndex;
 use store::DataDirectory;
 use store::changes::StoredBoard;
 use store::clock::unix_now;
-use store::fees;
+use store::{fees, names};
 use tokio::task::block_in_place;
 
 use super::doors::{Doors, in_lane};
@@ -120,6 +120,7 @@ impl Inviter {
         let (host, mut questions) = Host::start_with(lane, LIMITS).await?;
         let registrations = block_in_place(|| fees::read(&self.overrides_file)).unwrap_or_default();
         let (lock, fees) = block_in_place(|| (self.lock.to_json(), to_json(&registrations)));
+        let mut exit_record = Vec::new();
         loop {
             let question = tokio::time::timeout(TICK, questions.recv()).await;
             let is_served =
@@ -141,6 +142,14 @@ impl Inviter {
                     let bytes = match document {
                         Document::Lock => &lock,
                         Document::Fees => &fees,
+                        Document::ExitRecord => {
+                            // The record may have grown while the invitation waited.
+                            if from == 0 {
+                                let record = block_in_place(|| store::exit_record::read(&self.data));
+                                exit_record = to_json(&record.unwrap_or_default());
+                            }
+                            &exit_record
+                        }
                     };
                     question.answer(bytes.iter().skip(from).take(PART_BYTES).copied().collect());
                 }
@@ -151,6 +160,8 @@ impl Inviter {
                     };
                     if standing.refused.is_none() {
                         standing.peers = self.peers().await;
+                        standing.has_exit_record =
+                            block_in_place(|| self.data.path(names::EXIT_RECORD).exists());
                     }
                     question.answer(to_json(&standing));
                 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use change::exit_record::ExitRecord;
 use change::{Board, Entry, Kind, State, Statement};
 use cluster::{GroupKey, Lock, NodeKey, OperatorName, utc_time};
 use eth::ValidatorRegistration;
@@ -14,7 +15,7 @@ use net::{HostConfig, Lane, PeerAddress, PeerConfig, RelaySource, peers};
 use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
 use store::clock::unix_now;
-use store::{cluster_files, directory, fees, names};
+use store::{cluster_files, directory, exit_record, fees, names};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::question::{Document, GUEST, INVITER, LIMITS, PART_BYTES, Request, Standing, lane_name, to_json};
@@ -89,6 +90,11 @@ impl Newcomer {
     /// # Errors
     /// The directory cannot be written.
     pub fn create(directory: &Path, invitation: Invitation) -> Result<Newcomer, Error> {
+        // An earlier invitation may have been to another cluster.
+        let told_earlier = directory.join(names::EXIT_RECORD);
+        if told_earlier.exists() {
+            saved::remove(&told_earlier)?;
+        }
         let saved = Saved { invitation: invitation.to_string(), ..Saved::default() };
         let newcomer =
             Newcomer { directory: directory.to_owned(), key: saved::node_key(directory)?, invitation, saved };
@@ -155,6 +161,14 @@ impl Newcomer {
         directory::replace_file(&self.directory.join(names::FEE_OVERRIDES), &valid, 0o644)?;
         directory::replace_file(&path, &json, 0o644)?;
         Ok(lock)
+    }
+
+    async fn fetch_exit_record(&self, call: &mut Call) -> Result<(), Error> {
+        let json = self.fetch(call, Document::ExitRecord).await?;
+        if json.len() > exit_record::MAX_BYTES || serde_json::from_slice::<ExitRecord>(&json).is_err() {
+            return Err(self.end("the inviting node sends a record of exits that is not valid"));
+        }
+        Ok(directory::replace_file(&self.directory.join(names::EXIT_RECORD), &json, 0o644)?)
     }
 
     async fn fetch(&self, call: &mut Call, document: Document) -> Result<Vec<u8>, Error> {
@@ -248,6 +262,14 @@ impl Admission {
         Ok(all)
     }
 
+    /// Who has got signatures of exits, as far as the inviting node has told it.
+    ///
+    /// # Errors
+    /// Its file is damaged.
+    pub fn exit_record(&self) -> Result<ExitRecord, Error> {
+        Ok(exit_record::read_file(&self.newcomer.directory.join(names::EXIT_RECORD))?)
+    }
+
     /// Whether this operator has confirmed.
     pub fn has_confirmed(&self) -> bool {
         self.newcomer.saved.is_accepted
@@ -313,7 +335,14 @@ impl Admission {
             if let Some(answer) =
                 self.call.ask(&Request::Join { member: self.me.clone(), declines: false }).await
             {
-                self.take(&answer)?;
+                let standing: Standing = serde_json::from_slice(&answer).map_err(|_| {
+                    failed("the inviting node runs another release: all operators need the same one")
+                })?;
+                // The record belongs to the terms, so it has to be there before the suggestion is.
+                if standing.has_exit_record && self.suggestion().is_none() {
+                    self.newcomer.fetch_exit_record(&mut self.call).await?;
+                }
+                self.take(standing)?;
                 sleep(PAUSE).await;
             }
         }
@@ -350,9 +379,7 @@ impl Admission {
         PeerIndex(share.map_or(u8::MAX, |share| share.number() - 1))
     }
 
-    fn take(&mut self, answer: &Bytes) -> Result<(), Error> {
-        let Standing { statements, peers, refused } = serde_json::from_slice(answer)
-            .map_err(|_| failed("the inviting node runs another release: all operators need the same one"))?;
+    fn take(&mut self, Standing { statements, peers, refused, .. }: Standing) -> Result<(), Error> {
         if let Some(why) = refused {
             return Err(self.end(&cluster::text::shown(&why)));
         }

@@ -29,6 +29,8 @@ pub(super) enum Document {
     Lock,
     /// The signed registrations that have replaced those of the lock.
     Fees,
+    /// Who has got signatures of exits. A node of release 0.4.0 does not answer, so it is asked for only after [`Standing`] names it.
+    ExitRecord,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -49,6 +51,9 @@ pub(super) struct Standing {
     pub(super) peers: Vec<(u8, String)>,
     /// Why this node cannot join.
     pub(super) refused: Option<String>,
+    /// Whether there is a [`Document::ExitRecord`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_exit_record: bool,
 }
 
 pub(super) fn to_json(value: &impl Serialize) -> Vec<u8> {
@@ -64,12 +69,20 @@ mod tests {
         for json in [
             r#"{"part":{"document":"lock","from":0}}"#,
             r#"{"part":{"document":"fees","from":262144}}"#,
+            r#"{"part":{"document":"exit_record","from":0}}"#,
             r#"{"join":{"member":{"record":"enr:a","addresses":["a:1"]},"declines":false}}"#,
         ] {
             assert_eq!(to_json(&serde_json::from_str::<Request>(json).expect("it is read")), json.as_bytes());
         }
-        let json = r#"{"statements":[],"peers":[[2,"a:1"]],"refused":null}"#;
-        assert_eq!(to_json(&serde_json::from_str::<Standing>(json).expect("it is read")), json.as_bytes());
+        for json in [
+            r#"{"statements":[],"peers":[[2,"a:1"]],"refused":null}"#,
+            r#"{"statements":[],"peers":[],"refused":null,"has_exit_record":true}"#,
+        ] {
+            assert_eq!(
+                to_json(&serde_json::from_str::<Standing>(json).expect("it is read")),
+                json.as_bytes()
+            );
+        }
         let key = cluster::NodeKey::from_bytes(&[1; 32]).expect("a key").public_key();
         assert_eq!(lane_name(&key), "invitation/1b84c5567b126440");
     }

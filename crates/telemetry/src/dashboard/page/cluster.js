@@ -11,7 +11,7 @@ export function showVerdict({ level, state: doing, title, facts = [], advice = [
   const isCalm = level === "poor" && troubles.length === 0 && (doing !== "working" || margin.starting > 0);
   const shown = isCalm ? "open" : level;
   byId("state").className = shown;
-  document.title = `${title} – Phalanx`;
+  document.title = [status?.node.cluster, title, "Phalanx"].filter(Boolean).join(" – ");
   fill("sign", sign(shown));
   fill("verdict", title);
   fill("facts", facts.filter((fact) => fact !== margin?.text).map((fact) => make("li", sentence(fact))));
@@ -28,19 +28,20 @@ export function showVerdict({ level, state: doing, title, facts = [], advice = [
 }
 
 export function showWaiting() {
+  const forThisNode = (command) => (status.node.is_in_fleet ? `${command} --data-dir ${status.node.cluster}` : command);
   const task = (level, title, lines, command) =>
-    make("div.task", sign(level), make("div", make("strong", title), lines), command && make("code.command", command));
+    make("div.task", sign(level), make("div", make("strong", title), lines), command && make("code.command", forThisNode(command)));
   const answers = (it) => [
     `It expires on ${moment(it.expires_s)}.`,
     it.approved.length > 0 && ` Approved: ${it.approved.join(", ")}.`,
     it.missing.length > 0 && ` No answer yet: ${it.missing.join(", ")}.`,
   ];
-  const change = (it) => task(it.waits_for_me ? "poor" : it.is_closed ? "none" : "open", capital(it.title),
-    [faint(`Suggested by ${it.author}: `, sentence(it.state), "."), !it.is_closed && faint(answers(it))],
+  const change = (it) => task(it.waits_for_me ? "poor" : "open", capital(it.title),
+    [faint(`Suggested by ${it.author}: `, sentence(it.state), "."), faint(answers(it))],
     it.waits_for_me && "phalanx approve");
   const mine = status.changes.filter((it) => it.waits_for_me).map(change);
   if (status.backup_due) mine.push(task("poor", "A backup is due", faint(sentence(status.backup_due)), "phalanx backup"));
-  const others = status.changes.filter((it) => !it.waits_for_me).map(change);
+  const others = status.changes.filter((it) => !it.waits_for_me && !it.is_closed).map(change);
   if (status.recovery) others.push(task("open", "Older backups", faint(sentence(status.recovery))));
   if (status.former_shares) others.push(task("open", "Former key shares", faint(sentence(status.former_shares))));
   // "Nothing waits for you" would contradict the advice above it.
@@ -48,7 +49,18 @@ export function showWaiting() {
   byId("waiting").classList.toggle("due", mine.length > 0);
   fill("waiting",
     mine.length > 0 ? [make("h2", "Waiting for you"), mine] : status.verdict.advice.length === 0 && state("none", "Nothing waits for you."),
-    others.length > 0 && [make("h3", "Other changes"), others]);
+    others.length > 0 && [make("h3", "Other changes"), others],
+    finishedSuggestions());
+}
+
+// The list is made anew in every slot, and has to stay open if the operator has opened it.
+function finishedSuggestions() {
+  const finished = status.changes.filter((it) => it.is_closed);
+  if (finished.length === 0) return null;
+  const line = (it) => faint(`${it.author} suggested to ${it.title}: `, sentence(it.state), ".");
+  const list = make("details.finished", make("summary", `Finished suggestions (${finished.length})`), finished.map(line));
+  list.open = byId("waiting").querySelector("details.finished")?.open ?? false;
+  return list;
 }
 
 export function showOperators() {
@@ -78,7 +90,11 @@ export function showNext() {
   const { lines, quiet_slots: quietSlots } = status.next;
   if (!status.verdict.is_working) return fill("next", faint(lines.join(". "), "."));
   // The last line is the one about a restart.
-  fill("next", state(quietSlots > 0 && status.verdict.level === "good" ? "good" : "none", make("strong", lines.at(-1))), faint(lines.slice(0, -1).join(". "), "."));
+  const restart = lines.at(-1);
+  let level = "none";
+  if (/do not restart/i.test(restart)) level = "poor";
+  else if (quietSlots > 0 && status.verdict.level === "good") level = "good";
+  fill("next", state(level, make("strong", restart)), faint(lines.slice(0, -1).join(". "), "."));
 }
 
 export function showClients() {

@@ -11,9 +11,9 @@ const PATIENCE_MS = 6000;
 
 export function show(told) {
   setStatus(told);
-  const { operator, network, version, commit } = status.node;
+  const { operator, cluster, network, version, commit } = status.node;
   document.body.className = "";
-  fill("name", operator || "Phalanx");
+  fill("name", [cluster, operator].filter(Boolean).join(" · ") || "Phalanx");
   fill("about", `${network.startsWith("0x") ? `test network ${network}` : network} · epoch ${status.epoch} · slot ${status.slot}`
     + ` · ${second(timeOf(status.slot))}`);
   fill("foot", `Phalanx ${version}, commit ${commit}. This page only reads. Times are in the time zone ${Intl.DateTimeFormat().resolvedOptions().timeZone}.`);

@@ -1,0 +1,22 @@
+//! Records the signatures of exits that leave the node. A failure of the record never holds an exit up.
+
+use change::exit_record::{ExitRecord, Holder};
+use duty::{PartialSet, Signed};
+use store::DataDirectory;
+
+/// Records the partial exits that the node sends to its peers.
+pub(crate) fn note_sent(data: &DataDirectory, set: &PartialSet) {
+    let mut exits = Vec::new();
+    for (key, partial) in &set.partials {
+        if let Signed::Exit(exit) = partial.signed {
+            exits.push((*key, exit));
+        }
+    }
+    note(data, &ExitRecord::of(Holder::Cluster, &exits));
+}
+
+pub(crate) fn note(data: &DataDirectory, news: &ExitRecord) {
+    if let Err(error) = store::exit_record::add(data, news) {
+        tracing::warn!(topic = "exit", %error, "cannot record who has got signatures of exits");
+    }
+}

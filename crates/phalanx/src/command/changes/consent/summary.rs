@@ -1,0 +1,140 @@
+//! What a suggestion means, in words that are the same in every cluster where the same happens. They name no key, port or position.
+
+use std::collections::BTreeMap;
+
+use change::Content;
+use cluster::{Definition, shown_address};
+use qbft::PeerIndex;
+
+use super::Proposal;
+use crate::command::changes::nicknames::Nicknames;
+use crate::command::changes::screen;
+
+/// One suggestion on the screen of a fleet.
+pub(in crate::command) struct Summary {
+    /// The kind of change.
+    pub(in crate::command) kind: &'static str,
+    pub(in crate::command) consequences: Vec<Consequence>,
+}
+
+/// One thing that follows from a suggestion.
+pub(in crate::command) struct Consequence {
+    pub(in crate::command) meaning: String,
+    /// How many validators it concerns, if it concerns only some.
+    pub(in crate::command) validators: Option<usize>,
+}
+
+impl Consequence {
+    fn of_cluster(meaning: String) -> Consequence {
+        Consequence { meaning, validators: None }
+    }
+
+    fn of_validators((meaning, validators): (String, usize)) -> Consequence {
+        Consequence { meaning, validators: Some(validators) }
+    }
+}
+
+impl Proposal<'_> {
+    pub(in crate::command) fn summary(&self) -> anyhow::Result<Summary> {
+        let nicknames = Nicknames::new(self.checked.operators.clone());
+        let (lock, content) = (&self.desk.lock, self.entry.content());
+        let mut consequences = Vec::new();
+        if self.new.is_none() {
+            let author = nicknames.person(self.entry.author.0.into());
+            consequences.push(Consequence::of_cluster(format!("suggested by {author}")));
+        }
+        consequences.extend(self.for_validators().into_iter().map(Consequence::of_validators));
+
+        let mut lines = Vec::new();
+        let mut warnings = self.checked.warnings.clone();
+        match content {
+            // The list of builders is the same everywhere, and each exit has to be read.
+            Content::Builders(_) | Content::Exit { .. } => lines.extend(self.checked.lines.clone()),
+            Content::Fees { .. } | Content::ExitFiles { .. } | Content::Validators(_) => {}
+            _ => {
+                if let Some(after) = content.new_definition(lock)? {
+                    lines.extend(self.for_operators(&nicknames, &after));
+                    warnings.extend(screen::lost_margin(&lock.definition, &after));
+                }
+            }
+        }
+        lines.extend(self.checked.notes.clone());
+        warnings.extend(screen::conflicts(self.desk.board(), &self.entry));
+        lines.extend(warnings.iter().map(|warning| format!("warning: {}", nicknames.apply(warning))));
+        consequences.extend(lines.into_iter().map(Consequence::of_cluster));
+        Ok(Summary { kind: kind(content), consequences })
+    }
+
+    /// What happens to validators, each with how many they are.
+    fn for_validators(&self) -> BTreeMap<String, usize> {
+        let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+        let mut add = |meaning: String, validators: usize| *counts.entry(meaning).or_default() += validators;
+        for (old, new) in &self.checked.fee_changes {
+            if old.fee_recipient != new.fee_recipient {
+                add(format!("the fee recipient becomes {}", shown_address(new.fee_recipient)), 1);
+            }
+            if old.gas_limit != new.gas_limit {
+                add(format!("the gas limit becomes {}", new.gas_limit), 1);
+            }
+        }
+        match self.entry.content() {
+            Content::ExitFiles { validators, .. } => {
+                add("the author gets exit files".to_owned(), validators.len())
+            }
+            Content::Validators(groups) => {
+                for group in groups {
+                    let added = group.count as usize;
+                    add(format!("new fees go to {}", shown_address(group.fee_recipient)), added);
+                    add(format!("new stake goes to {}", shown_address(group.withdrawal)), added);
+                }
+            }
+            _ => {}
+        }
+        counts
+    }
+
+    /// Who leaves and who joins, and what that does to the threshold.
+    fn for_operators(&self, nicknames: &Nicknames, after: &Definition) -> Vec<String> {
+        let (lock, content) = (&self.desk.lock, self.entry.content());
+        let mut lines = Vec::new();
+        for position in (0..=u8::MAX).take(lock.definition.operators.len()) {
+            if content.removes(PeerIndex(position)) {
+                lines.push(format!("{} leaves", nicknames.person(position.into())));
+            }
+        }
+        for (_, newcomer) in content.newcomers(lock) {
+            let mut hosts: Vec<&str> =
+                newcomer.addresses.iter().map(|address| without_port(address)).collect();
+            hosts.dedup();
+            if hosts.is_empty() {
+                lines.push("a newcomer joins, without an open port".to_owned());
+            } else {
+                lines.push(format!("a newcomer joins, at {}", hosts.join(", ")));
+            }
+        }
+        lines.extend(screen::signers(&lock.definition, after));
+        lines
+    }
+}
+
+fn kind(content: &Content) -> &'static str {
+    match content {
+        Content::Fees { .. } => "change the fee recipient or gas limit",
+        Content::Exit { .. } => "exit validators",
+        Content::ExitFiles { .. } => "give its author exit files",
+        Content::Builders(_) => "set the builders that are asked for bids",
+        Content::Validators(_) => "add validators",
+        Content::NewShares => "make new key shares",
+        Content::ReplaceOperator { .. } => "replace an operator",
+        Content::AddOperators(_) => "add operators",
+        Content::RemoveOperators { .. } => "remove operators",
+    }
+}
+
+/// The host of `host:port` or of a multiaddr.
+fn without_port(address: &str) -> &str {
+    if address.starts_with('/') {
+        return address.split('/').nth(2).unwrap_or(address);
+    }
+    address.rsplit_once(':').map_or(address, |(host, _port)| host)
+}

@@ -1,0 +1,105 @@
+//! The directory with an operator's exit files. The operator may have given them to another user or encrypted them, so a file that is
+//! there is never replaced.
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::path::Path;
+
+use anyhow::{Context, bail, ensure};
+use cluster::GroupKey;
+use cluster::words::count;
+use duty::{Signed, Verify};
+use eth::SignedVoluntaryExit;
+use setup::chain_view::ChainView;
+use signer::KeyTable;
+use store::cluster_files;
+
+/// The longest file of an exit that is read. An encrypted one has about a kilobyte.
+const MAX_BYTES: usize = 16 << 10;
+
+/// What lies under the name of a validator's exit file.
+enum Found {
+    Nothing,
+    Plain(SignedVoluntaryExit),
+    /// A file that is encrypted, or that only another user can read.
+    Protected,
+    Foreign,
+}
+
+pub(super) fn file_name(key: &GroupKey) -> String {
+    format!("exit-{key}.json")
+}
+
+/// Those of these validators that have a file. It refuses a file that it can read, and that is no valid exit of its validator.
+pub(super) fn held(
+    directory: &Path,
+    wanted: &BTreeSet<GroupKey>,
+    chain: &ChainView,
+    keys: &KeyTable,
+) -> anyhow::Result<BTreeSet<GroupKey>> {
+    let refusal = |key: &GroupKey| {
+        let path = directory.join(file_name(key));
+        format!(
+            "{} is no valid exit of that validator. Move it away, and repeat this command",
+            path.display()
+        )
+    };
+    let mut held = BTreeSet::new();
+    let mut claims = Vec::new();
+    for key in wanted {
+        match look_at(&directory.join(file_name(key)))? {
+            Found::Nothing => continue,
+            Found::Protected => {}
+            Found::Foreign => bail!(refusal(key)),
+            Found::Plain(exit) => {
+                let index = chain.validators.get(key).map(|validator| validator.index);
+                ensure!(index.is_none_or(|index| index == exit.message.validator_index), refusal(key));
+                let signing_root = Signed::Exit(exit.message).signing_root(&chain.spec);
+                claims.push(Verify { key: *key, share: None, signing_root, signature: exit.signature });
+            }
+        }
+        held.insert(*key);
+    }
+    for (claim, is_valid) in claims.iter().zip(keys.verify(&claims)) {
+        ensure!(is_valid, refusal(&claim.key));
+    }
+    let unchecked = held.len() - claims.len();
+    if unchecked > 0 {
+        eprintln!(
+            "note: encrypted files and those of other users stay unchecked: {}",
+            count(unchecked, "exit file")
+        );
+    }
+    Ok(held)
+}
+
+fn look_at(path: &Path) -> anyhow::Result<Found> {
+    match path.symlink_metadata() {
+        Ok(_) => {}
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Found::Nothing),
+        Err(error) => {
+            return Err(error).with_context(|| {
+                format!(
+                    "cannot look for {}. Name a directory that this user can enter and write to",
+                    path.display()
+                )
+            });
+        }
+    }
+    if !path.is_file() {
+        return Ok(Found::Foreign);
+    }
+    let json = match cluster_files::read("exit", path, "", MAX_BYTES) {
+        Ok(json) => json,
+        Err(store::Error::Read { cause, .. }) if cause.kind() == ErrorKind::PermissionDenied => {
+            return Ok(Found::Protected);
+        }
+        Err(_) => return Ok(Found::Foreign),
+    };
+    if let Ok(exit) = serde_json::from_slice(&json) {
+        return Ok(Found::Plain(exit));
+    }
+    // Lido's ejector encrypts a file in the form of a keystore, and keeps its name.
+    let content: serde_json::Value = serde_json::from_slice(&json).unwrap_or_default();
+    Ok(if content["crypto"].is_object() { Found::Protected } else { Found::Foreign })
+}

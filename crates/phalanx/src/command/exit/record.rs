@@ -1,0 +1,65 @@
+//! The record of who has got signatures of exits, as commands use it. A damaged record is a warning, since it must not hold up an exit.
+
+use std::collections::BTreeSet;
+
+use change::exit_record::{ExitRecord, Holder};
+use cluster::words::count;
+use cluster::{GroupKey, Lock};
+use eth::VoluntaryExit;
+use setup::chain_view::{ChainView, Endpoints, ValidatorStatus};
+use setup::check::{Finding, Verdict};
+use store::{cluster_files, exit_record};
+
+use crate::arguments::NodeFiles;
+use crate::terminal;
+
+pub(in crate::command) fn read(node: &NodeFiles) -> ExitRecord {
+    exit_record::read(&node.data()).unwrap_or_else(|error| {
+        terminal::warn([error.to_string()]);
+        ExitRecord::default()
+    })
+}
+
+pub(in crate::command) fn note(node: &NodeFiles, holder: Holder, exits: &[(GroupKey, VoluntaryExit)]) {
+    let data = node.data();
+    // An operator may sign with nothing but a lock and keystores, and that is no node's directory.
+    if !data.ledger().exists() && !node.private_key_file.exists() {
+        return;
+    }
+    match exit_record::add(&data, &ExitRecord::of(holder, exits)) {
+        Ok(()) => store::directory::give_to_owner_of_parent(&data.path(store::names::EXIT_RECORD)),
+        Err(error) => terminal::warn([format!("the node does not record these signatures: {error}")]),
+    }
+}
+
+/// Whether an exit file of a validator in this state is of use.
+pub(in crate::command) fn needs_file(status: ValidatorStatus) -> bool {
+    use ValidatorStatus::{ActiveOngoing, PendingInitialized, PendingQueued};
+    matches!(status, PendingInitialized | PendingQueued | ActiveOngoing)
+}
+
+/// For an operator who collects exit files: whether it has one of each validator that can get one.
+pub(in crate::command) async fn check_exit_files(node: &NodeFiles, endpoints: Endpoints) -> Option<Finding> {
+    // Other findings name a damaged file, and a beacon node that does not answer.
+    let record = exit_record::read(&node.data()).ok()?;
+    let me = cluster_files::load_key(&node.private_key_file).ok()?.public_key();
+    let held = record.validators_of(Holder::Operator(me));
+    if held.is_empty() {
+        return None;
+    }
+    let lock: Lock = node.lock().ok()?;
+    let chain = ChainView::fetch(endpoints, &lock, &node.data()).await.ok()?;
+    let in_need = chain.validators.iter().filter(|(_, validator)| needs_file(validator.status));
+    let in_need: BTreeSet<GroupKey> = in_need.map(|(key, _)| *key).collect();
+    let (verdict, text) = match in_need.difference(&held).count() {
+        0 => (Verdict::Good, "you have collected one of each validator that has an index".to_owned()),
+        lacking => (
+            Verdict::Poor,
+            format!(
+                "you collect exit files, and have none of {}. Repeat `phalanx suggest exit-files`",
+                count(lacking, "validator")
+            ),
+        ),
+    };
+    Some(Finding { subject: "exit files".to_owned(), verdict, text })
+}

@@ -1,0 +1,297 @@
+//! `phalanx fleet backup` and `restore`: a backup of each node, and one file for the fleet itself.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{ExitCode, Output};
+
+use anyhow::{Context, ensure};
+use cluster::utc_time;
+use custody::Passphrase;
+use serde::{Deserialize, Serialize};
+use setup::backup::{self, Sealed};
+use store::clock::unix_now;
+use store::{cluster_files, directory, names};
+
+use super::fronts::{self, failure, said};
+use super::membership;
+use super::rows::{self, Level, Row};
+use crate::arguments::FleetFlags;
+use crate::fleet::{self, Fleet, Member, Ports};
+use crate::settings::fleet::merge;
+use crate::{passphrase, terminal};
+
+const FORMAT: u64 = 1;
+
+/// The longest file of settings that is read.
+const SETTINGS_BYTES: usize = 1 << 20;
+
+const PASSWORD_FLAG: &str = "--password-file";
+
+/// The fleet's own files. Its settings may have secrets, so the file is encrypted.
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+struct FleetFile {
+    format: u64,
+    /// The text of `fleet.toml`.
+    settings: String,
+    /// Every cluster of the fleet, with its number in the list of ports.
+    clusters: BTreeMap<String, Option<u16>>,
+}
+
+pub(super) fn backup(
+    flags: &FleetFlags,
+    directory: &Path,
+    password_file: Option<&Path>,
+) -> anyhow::Result<ExitCode> {
+    let fleet = Fleet::open(&flags.choice.fleet_dir)?;
+    fleet.members(&flags.choice.clusters)?;
+    let place = directory.canonicalize().ok().filter(|place| place.is_dir());
+    let place = place
+        .with_context(|| format!("no backup was made: there is no directory {}", directory.display()))?;
+    ensure!(
+        !place.starts_with(flags.choice.fleet_dir.canonicalize()?),
+        "no backup was made: {} is in the fleet's directory, and would be lost with it. Name a directory elsewhere",
+        directory.display()
+    );
+    let passphrase = match password_file {
+        Some(file) => passphrase::accept_new(Passphrase::read(file)?)?,
+        None => passphrase::choose_for("the backups", PASSWORD_FLAG)?,
+    };
+    // Encrypting takes much memory, and the nodes run meanwhile.
+    let rows = fronts::each(flags, 1, |member| {
+        let own = place.join(&member.name);
+        fs::create_dir_all(&own).with_context(|| format!("cannot make the directory {}", own.display()))?;
+        let words = ["backup".into(), "--password-file=/dev/stdin".into(), own.into()];
+        first_line(&fronts::run_at(member, &words, passphrase.expose())?)
+    })?;
+    let code = rows::show(rows, flags.json)?;
+    let file =
+        write_fleet_file(&fleet, &place, &passphrase).context("the fleet's settings have no backup")?;
+    if !flags.json {
+        terminal::say(&format!(
+            "\nThe fleet's settings and ports are in {}.",
+            terminal::one_line(&file.display().to_string())
+        ))?;
+    }
+    Ok(code)
+}
+
+/// The row of a command that says its result in its first line.
+fn first_line(output: &Output) -> anyhow::Result<Row> {
+    ensure!(output.status.success(), failure(output));
+    let text = String::from_utf8_lossy(&output.stdout);
+    let warnings = said(output, "warning: ");
+    let level = if warnings.is_empty() { Level::Good } else { Level::Poor };
+    Ok(Row::new(level, text.lines().next().unwrap_or_default().trim_end_matches('.'), warnings))
+}
+
+fn write_fleet_file(fleet: &Fleet, place: &Path, passphrase: &Passphrase) -> anyhow::Result<PathBuf> {
+    let ports = fleet.ports()?;
+    let mut clusters = BTreeMap::new();
+    for member in fleet.members(&[])? {
+        let number = ports.get(&member.name).map(|ports| ports.number());
+        clusters.insert(member.name, number);
+    }
+    let content = FleetFile { format: FORMAT, settings: read_settings(&fleet.settings_file())?, clusters };
+    let sealed = backup::seal_bytes(&serde_json::to_vec(&content)?, passphrase, backup::WORK_FACTOR)?;
+    let time = utc_time(unix_now()).replace(" UTC", "").replace(':', "").replace(' ', "-");
+    let path = place.join(format!("phalanx-fleet-{time}.json.age"));
+    crate::command::backup::write_new(&path, &sealed)?;
+    let read_back = parse_fleet_file(&Sealed::read(&path)?.open_bytes(passphrase)?)?;
+    ensure!(read_back == content, "{} was not read back as it was written: check the disk", path.display());
+    Ok(path)
+}
+
+fn read_settings(path: &Path) -> anyhow::Result<String> {
+    let bytes = cluster_files::read("the fleet's settings", path, "", SETTINGS_BYTES)?;
+    let text = cluster::text::decode(&bytes).with_context(|| format!("cannot read {}", path.display()))?;
+    Ok(text.into_owned())
+}
+
+fn parse_fleet_file(json: &[u8]) -> anyhow::Result<FleetFile> {
+    let file: FleetFile =
+        serde_json::from_slice(json).ok().context("it is no backup of a fleet's settings")?;
+    ensure!(file.format == FORMAT, "it has the format {}: install a newer release", file.format);
+    Ok(file)
+}
+
+pub(super) fn restore(
+    flags: &FleetFlags,
+    directory: &Path,
+    password_file: Option<&Path>,
+) -> anyhow::Result<ExitCode> {
+    let of_nodes = latest_of_nodes(directory)?;
+    let of_fleet = latest(directory, ".json.age");
+    let any = of_fleet.as_ref().or(of_nodes.values().next()).with_context(|| {
+        format!(
+            "{} has no backup of a fleet. Name the directory that `phalanx fleet backup` has written",
+            directory.display()
+        )
+    })?;
+    let cannot_restore = || format!("nothing was restored from {}", any.display());
+    let (passphrase, plain) = unlock(any, password_file).with_context(cannot_restore)?;
+    let backed_up = if of_fleet.is_some() {
+        parse_fleet_file(&plain).with_context(cannot_restore)?
+    } else {
+        terminal::warn([format!(
+            "these backups lack the fleet's settings. Write them into {} again",
+            fleet::SETTINGS
+        )]);
+        FleetFile {
+            clusters: of_nodes.keys().map(|name| (name.clone(), None)).collect(),
+            ..FleetFile::default()
+        }
+    };
+    let mut chosen = flags.choice.clusters.clone();
+    if let Some(unknown) = chosen.iter().find(|name| !of_nodes.contains_key(*name)) {
+        anyhow::bail!("nothing was restored: {} has no backup of {unknown:?}", directory.display());
+    }
+    // The node of a cluster that was removed from the fleet may run elsewhere, so its older backups count only if they are named.
+    if chosen.is_empty() {
+        chosen.extend(backed_up.clusters.keys().cloned());
+    }
+
+    let fleet = restore_settings(&flags.choice.fleet_dir, &backed_up.settings)?;
+    let mut rows = Vec::new();
+    for name in &chosen {
+        let former = backed_up.clusters.get(name).copied().flatten().and_then(Ports::numbered);
+        let restored = restore_node(&fleet, &fleet.member(name), (of_nodes.get(name), &passphrase), former);
+        rows.push((
+            name.clone(),
+            restored.unwrap_or_else(|error| Row::failed("Not restored", terminal::in_full(&error))),
+        ));
+        rows::show_progress(rows.len(), chosen.len());
+    }
+    let restored = rows.iter().filter(|(_, row)| row.level != Level::Wrong);
+    let services: Vec<String> = restored.map(|(name, _)| format!("phalanx@{name}")).collect();
+    let code = rows::show(rows, flags.json)?;
+    if !flags.json && !services.is_empty() {
+        terminal::say(&format!(
+            "\nMake sure that the old nodes never run again. Then start these, and run `phalanx fleet check`. With the package:\n  \
+             sudo systemctl enable --now {}",
+            services.join(" ")
+        ))?;
+    }
+    Ok(code)
+}
+
+/// The latest backup in each directory inside this one.
+fn latest_of_nodes(directory: &Path) -> anyhow::Result<BTreeMap<String, PathBuf>> {
+    let entries = fs::read_dir(directory).with_context(|| format!("cannot read {}", directory.display()))?;
+    let mut found = BTreeMap::new();
+    for entry in entries.flatten() {
+        if let Some(file) = latest(&entry.path(), ".tar.age") {
+            found.insert(entry.file_name().to_string_lossy().into_owned(), file);
+        }
+    }
+    Ok(found)
+}
+
+/// The latest file with this ending. A copy may have lost its date, so the time in the name counts, which follows the second dash.
+fn latest(directory: &Path, ending: &str) -> Option<PathBuf> {
+    let dated = |entry: fs::DirEntry| {
+        let name = entry.file_name().into_string().ok()?;
+        let (_whose, time) = name.strip_prefix("phalanx-")?.strip_suffix(ending)?.split_once('-')?;
+        Some((time.to_owned(), entry.path()))
+    };
+    let (_time, path) = fs::read_dir(directory).ok()?.flatten().filter_map(dated).max()?;
+    Some(path)
+}
+
+/// The passphrase that opens this file, and the file's content.
+fn unlock(
+    path: &Path,
+    password_file: Option<&Path>,
+) -> anyhow::Result<(Passphrase, zeroize::Zeroizing<Vec<u8>>)> {
+    let sealed = Sealed::read(path)?;
+    let open =
+        |passphrase: &Passphrase| sealed.open_bytes(passphrase).map(|plain| (passphrase.clone(), plain));
+    if let Some(file) = password_file {
+        return Ok(open(&Passphrase::read(file)?)?);
+    }
+    let opened = passphrase::ask_until("the backups", PASSWORD_FLAG, |typed| match open(typed) {
+        Err(backup::Error::WrongPassphrase) => None,
+        opened => Some(opened),
+    })?;
+    Ok(opened.unwrap_or(Err(backup::Error::WrongPassphrase))?)
+}
+
+/// A setting of this machine always stays. The backup's others are added, unless they would change nodes that are here already.
+fn restore_settings(fleet_dir: &Path, backed_up: &str) -> anyhow::Result<Fleet> {
+    let path = fleet_dir.join(fleet::SETTINGS);
+    if path.symlink_metadata().is_err() {
+        ensure!(
+            !fleet_dir.join(names::LOCK).exists(),
+            "nothing was restored: {} is the directory of a node. Name the fleet's with --fleet-dir",
+            fleet_dir.display()
+        );
+        fs::create_dir_all(fleet_dir)
+            .with_context(|| format!("cannot make the directory {}", fleet_dir.display()))?;
+        directory::write_file(&path, backed_up.as_bytes(), 0o600)?;
+        return Fleet::open(fleet_dir);
+    }
+    let fleet = Fleet::open(fleet_dir)?;
+    let merged = merge(&read_settings(&path)?, backed_up).with_context(|| {
+        format!(
+            "nothing was restored: {} or its backup is not valid TOML. Move that file away",
+            path.display()
+        )
+    })?;
+    let file = fleet::SETTINGS;
+    if !merged.differing.is_empty() {
+        terminal::warn([format!(
+            "{file} keeps its own {}, and the backup has other values",
+            merged.differing.join(", ")
+        )]);
+    }
+    if merged.added.is_empty() {
+        return Ok(fleet);
+    }
+    let added = merged.added.join(", ");
+    if fleet.members(&[])?.is_empty() {
+        directory::replace_file(&path.canonicalize()?, merged.text.as_bytes(), 0o600)?;
+        eprintln!("{file} has got these settings from the backup: {}", terminal::one_line(&added));
+    } else {
+        terminal::warn([format!(
+            "{file} stays as it is, because this fleet has clusters. It lacks these settings of the backup: {added}"
+        )]);
+    }
+    Ok(fleet)
+}
+
+fn restore_node(
+    fleet: &Fleet,
+    member: &Member,
+    (file, passphrase): (Option<&PathBuf>, &Passphrase),
+    former: Option<Ports>,
+) -> anyhow::Result<Row> {
+    fleet::require_name(&member.name)?;
+    let mut row = if member.directory.join(names::LOCK).exists() {
+        Row::new(Level::Good, "Has a node already, which stays as it is", Vec::new())
+    } else {
+        let file = std::path::absolute(file.context("the directory has no backup of this cluster")?)?;
+        let words = ["restore".into(), "--password-file=/dev/stdin".into(), file.into()];
+        first_line(&fronts::run_at(member, &words, passphrase.expose())?)?
+    };
+    fleet.admit_preferring(&member.name, former)?;
+    if let Some(warning) = membership::shared_port(fleet, member)? {
+        row.level = Level::Poor;
+        row.causes.push(warning.into());
+    }
+    Ok(row)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_form_never_changes() {
+        let json = r#"{"format":1,"settings":"builder-api = true\n","clusters":{"pool-1":7,"pool-2":null}}"#;
+        let file = parse_fleet_file(json.as_bytes()).expect("it is read");
+        assert_eq!(serde_json::to_string(&file).expect("it is written"), json);
+        let later =
+            parse_fleet_file(json.replace(":1,", ":2,").as_bytes()).expect_err("the format is unknown");
+        assert!(later.to_string().contains("install a newer release"));
+    }
+}

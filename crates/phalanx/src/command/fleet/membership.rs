@@ -1,0 +1,110 @@
+//! `phalanx fleet add` and `remove`.
+
+use std::net::TcpStream;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::Path;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use store::ledger_control::LedgerControl;
+use store::{DataDirectory, cluster_files, names};
+
+use crate::command::cluster_files::runtime;
+use crate::fleet::{Fleet, Member, Ports};
+use crate::settings::fleet::monitoring_address;
+use crate::terminal;
+
+/// How long a port of this machine may take to accept a connection.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+pub(super) fn add(fleet_dir: &Path, name: &str) -> anyhow::Result<ExitCode> {
+    let fleet = Fleet::open(fleet_dir)?;
+    let ports = fleet.admit(name)?;
+    let member = fleet.member(name);
+    let directory = &member.directory;
+    let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(directory);
+    made.with_context(|| format!("cannot make the directory {}", directory.display()))?;
+    let next = if directory.join(names::LOCK).exists() {
+        format!("With the package, `systemctl enable --now phalanx@{name}` starts its node.")
+    } else {
+        format!(
+            "Join its cluster with `phalanx up --data-dir {}`.",
+            terminal::one_line(&directory.display().to_string())
+        )
+    };
+    let peers = port_for_peers(&member, ports);
+    let monitoring = monitoring_address(directory, Some(ports)).unwrap_or(ports.monitoring());
+    terminal::warn(shared_port(&fleet, &member)?);
+    terminal::say(&format!(
+        "The fleet gives {name} the port {peers} for peers, and {monitoring} for its dashboard.\n{next}"
+    ))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The port on which a node really listens for peers.
+fn port_for_peers(member: &Member, of_fleet: Ports) -> u16 {
+    member.own_addresses_for_peers().first().unwrap_or(&of_fleet.peers()).port()
+}
+
+/// A warning if another node of the fleet listens for peers on the same port.
+pub(super) fn shared_port(fleet: &Fleet, member: &Member) -> anyhow::Result<Option<String>> {
+    let all = fleet.ports()?;
+    let port_of = |one: &Member| Some(port_for_peers(one, *all.get(&one.name)?));
+    // With the port 0, the system chooses a free one.
+    let Some(port) = port_of(member).filter(|port| *port != 0) else { return Ok(None) };
+    let members = fleet.members(&[])?;
+    let rival = members.iter().find(|other| other.name != member.name && port_of(other) == Some(port));
+    Ok(rival.map(|rival| {
+        format!(
+            "{} has the port {port} too, so only one of the two nodes can start. Change `p2p-tcp-address` in the phalanx.toml of one",
+            rival.name
+        )
+    }))
+}
+
+pub(super) fn remove(fleet_dir: &Path, name: &str, yes: bool) -> anyhow::Result<ExitCode> {
+    let fleet = Fleet::open(fleet_dir)?;
+    let member = fleet.members(&[name.to_owned()])?.pop().context("the fleet has no such cluster")?;
+    let name = terminal::one_line(name);
+    let disable = format!("`sudo systemctl disable --now phalanx@{name}`");
+    ensure!(
+        !may_run(&fleet, &member)?,
+        "nothing was removed: the node of {name} runs. Stop it first. With the package: {disable}"
+    );
+    if !yes && is_still_operator(&member) {
+        eprintln!(
+            "You are still an operator of {name}. Unless its node runs elsewhere, that cluster lacks it from now on."
+        );
+        terminal::confirm(&format!("Remove {name} from the fleet?"), "yes")?;
+    }
+    let moved_to = fleet.remove(&member)?;
+    terminal::say(&format!("{name} is no longer in the fleet, and its ports are free."))?;
+    if let Some(place) = moved_to {
+        let place = terminal::one_line(&place.display().to_string());
+        terminal::say(&format!(
+            "Its files are in {place}. Delete them when its key shares are no longer needed."
+        ))?;
+    }
+    terminal::say(&format!("With the package, {disable} keeps its service from starting again."))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// A node that still waits for its beacon node has no open ledger, and one with other settings may have another port. So both are tried.
+fn may_run(fleet: &Fleet, member: &Member) -> anyhow::Result<bool> {
+    let address = monitoring_address(&member.directory, fleet.ports()?.get(&member.name).copied());
+    if address.is_some_and(|address| TcpStream::connect_timeout(&address, PATIENCE).is_ok()) {
+        return Ok(true);
+    }
+    let data = DataDirectory::at(&member.directory);
+    let ledger = LedgerControl { data, lock_hash: eth::Root::ZERO, clock: None, is_node_stopped: false };
+    Ok(runtime()?.block_on(ledger.is_node_running()))
+}
+
+fn is_still_operator(member: &Member) -> bool {
+    let path = member.directory.join(names::LOCK);
+    match cluster_files::load_lock(&path) {
+        Ok(lock) => !DataDirectory::at(&member.directory).standing().has_left(lock.lock_hash),
+        Err(_) => path.exists(),
+    }
+}

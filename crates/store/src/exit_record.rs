@@ -1,0 +1,99 @@
+//! The file with the record of who has got signatures of exits. It informs the operator, and no signature depends on it.
+
+use std::path::Path;
+use std::sync::{Mutex, PoisonError};
+
+use change::exit_record::ExitRecord;
+
+use crate::{DataDirectory, Error, cluster_files, directory, names};
+
+/// The longest record that is read. One holder takes about 110 bytes for each validator.
+pub const MAX_BYTES: usize = 16 << 20;
+
+const WHAT: &str = "the record of exits";
+
+/// Two tasks of a node write the file, and neither may undo what the other has added.
+static WRITING: Mutex<()> = Mutex::new(());
+
+/// The record that is beside this ledger. A missing file stands for an empty record.
+///
+/// # Errors
+/// The file cannot be read, or is damaged.
+pub fn read(data: &DataDirectory) -> Result<ExitRecord, Error> {
+    read_file(&data.path(names::EXIT_RECORD))
+}
+
+/// The same for a file anywhere.
+///
+/// # Errors
+/// The file cannot be read, or is damaged.
+pub fn read_file(path: &Path) -> Result<ExitRecord, Error> {
+    if matches!(path.try_exists(), Ok(false)) {
+        return Ok(ExitRecord::default());
+    }
+    let json = cluster_files::read(WHAT, path, "", MAX_BYTES)?;
+    let damaged =
+        |_| cluster_files::invalid(WHAT, path, "it is damaged. Copy it from another operator, or delete it");
+    serde_json::from_slice(&json).map_err(damaged)
+}
+
+/// Adds to the record that is beside this ledger.
+///
+/// # Errors
+/// The file cannot be written, or is damaged. A damaged file stays as it is.
+pub fn add(data: &DataDirectory, news: &ExitRecord) -> Result<(), Error> {
+    let _writing = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut record = read(data)?;
+    if !record.merge(news) {
+        return Ok(());
+    }
+    let path = data.path(names::EXIT_RECORD);
+    let json = serde_json::to_vec(&record).expect("a record always makes JSON");
+    directory::replace_file(&path, &json, 0o644)
+}
+
+#[cfg(test)]
+mod tests {
+    use change::exit_record::Holder;
+    use cluster::{GroupKey, NodeKey};
+    use eth::{Epoch, PublicKeyBytes, ValidatorIndex, VoluntaryExit};
+
+    use super::*;
+
+    fn record(holder: Holder, validator: u8) -> ExitRecord {
+        let exit = VoluntaryExit { epoch: Epoch(5), validator_index: ValidatorIndex(validator.into()) };
+        ExitRecord::of(holder, &[(GroupKey(PublicKeyBytes([validator; 48])), exit)])
+    }
+
+    #[test]
+    fn the_stored_form_never_changes_and_the_record_only_grows() {
+        let place = tempfile::tempdir().expect("a directory");
+        let data = DataDirectory::at(place.path());
+        let operator = Holder::Operator(NodeKey::from_bytes(&[1; 32]).expect("a key").public_key());
+        for (holder, validator) in [(Holder::Cluster, 1), (operator, 1), (Holder::File, 2), (operator, 1)] {
+            add(&data, &record(holder, validator)).expect("it is written");
+        }
+        let expected = concat!(
+            r#"[{"holder":{"operator":"0x031b84c5567b126440995d3ed5aaba0565d71e1834604819ff9c17f5e9d5dd078f"},"#,
+            r#""validators":{"0xONE":"1"}},{"holder":"file","validators":{"0xTWO":"2"}},"#,
+            r#"{"holder":"cluster","validators":{"0xONE":"1"}}]"#
+        );
+        let expected = expected.replace("ONE", &"01".repeat(48)).replace("TWO", &"02".repeat(48));
+        assert_eq!(
+            std::fs::read_to_string(place.path().join("exit-record.json")).expect("it is there"),
+            expected
+        );
+        let holders = read(&data).expect("it is read").holders_of(&GroupKey(PublicKeyBytes([1; 48])));
+        assert_eq!(holders, [operator, Holder::Cluster]);
+    }
+
+    #[test]
+    fn a_damaged_record_is_named_and_never_replaced() {
+        let place = tempfile::tempdir().expect("a directory");
+        let (data, file) = (DataDirectory::at(place.path()), place.path().join("exit-record.json"));
+        std::fs::write(&file, "[{").expect("it is written");
+        let refusal = add(&data, &record(Holder::File, 1)).expect_err("it is damaged");
+        assert!(refusal.to_string().contains("Copy it from another operator"), "{refusal}");
+        assert_eq!(std::fs::read_to_string(&file).expect("it is there"), "[{");
+    }
+}
