@@ -33,7 +33,7 @@ pub(crate) fn transport_of(address: &Multiaddr) -> Transport {
     if address.iter().any(|part| part == Protocol::QuicV1) { Transport::Quic } else { Transport::Tcp }
 }
 
-fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
+pub(crate) fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
     match address.iter().next()? {
         Protocol::Ip4(ip) => Some(ip.into()),
         Protocol::Ip6(ip) => Some(ip.into()),
@@ -105,19 +105,47 @@ pub(crate) fn is_public(address: &Multiaddr) -> bool {
     ip_of(address).is_some_and(is_public_ip)
 }
 
-/// Whether the internet routes it to one machine. Providers that translate addresses use 100.64.0.0/10.
+/// The networks of IPv4 that are not part of the internet, from IANA's registry of special addresses. Those for documentation and for
+/// benchmarks are missing on purpose: no home has them, and test networks use them in the place of public ones.
+const NOT_PUBLIC: [(Ipv4Addr, u32); 10] = [
+    (Ipv4Addr::new(0, 0, 0, 0), 8),
+    (Ipv4Addr::new(10, 0, 0, 0), 8),
+    // A provider's NAT, and Tailscale.
+    (Ipv4Addr::new(100, 64, 0, 0), 10),
+    (Ipv4Addr::new(127, 0, 0, 0), 8),
+    (Ipv4Addr::new(169, 254, 0, 0), 16),
+    (Ipv4Addr::new(172, 16, 0, 0), 12),
+    // DS-Lite and 464XLAT.
+    (Ipv4Addr::new(192, 0, 0, 0), 24),
+    // The former relays of 6to4.
+    (Ipv4Addr::new(192, 88, 99, 0), 24),
+    (Ipv4Addr::new(192, 168, 0, 0), 16),
+    // Multicast, the reserved rest, and broadcast.
+    (Ipv4Addr::new(224, 0, 0, 0), 3),
+];
+
+/// Whether the internet routes it to one machine.
 pub fn is_public_ip(ip: IpAddr) -> bool {
-    let is_private = match ip.to_canonical() {
-        IpAddr::V4(ip) => ip.is_private() || matches!(ip.octets(), [100, 64..128, ..] | [0 | 224.., ..]),
-        IpAddr::V6(ip) => ip.is_unique_local() || ip.is_multicast() || ip.is_unspecified(),
-    };
-    is_known_elsewhere(ip) && !is_private
+    match ip.to_canonical() {
+        IpAddr::V4(ip) => {
+            let is_in = |(network, bits): &(Ipv4Addr, u32)| {
+                (ip.to_bits() ^ network.to_bits()).leading_zeros() >= *bits
+            };
+            !NOT_PUBLIC.iter().any(is_in)
+        }
+        IpAddr::V6(ip) => match ip.segments() {
+            // Teredo and other protocols' own addresses, and 6to4.
+            [0x2001, 0..0x200, ..] | [0x2002, ..] => false,
+            [first, ..] => (0x2000..0x4000).contains(&first),
+        },
+    }
 }
 
 /// Whether another machine can name this one by the address.
 pub fn is_known_elsewhere(ip: IpAddr) -> bool {
     match ip.to_canonical() {
-        IpAddr::V4(ip) => !ip.is_loopback() && !ip.is_link_local(),
+        // Every machine with DS-Lite or 464XLAT has the same address of 192.0.0.0/24.
+        IpAddr::V4(ip) => !ip.is_loopback() && !ip.is_link_local() && !ip.octets().starts_with(&[192, 0, 0]),
         IpAddr::V6(ip) => !ip.is_loopback() && !ip.is_unicast_link_local(),
     }
 }
@@ -174,6 +202,14 @@ mod tests {
             ("/ip4/100.64.0.2/tcp/1", false),
             ("/ip4/239.255.255.250/udp/1/quic-v1", false),
             ("/ip4/0.0.0.0/tcp/1", false),
+            ("/ip4/100.128.0.1/tcp/1", true),
+            ("/ip4/192.0.0.2/tcp/1", false),
+            ("/ip4/192.88.99.1/tcp/1", false),
+            ("/ip4/255.255.255.255/tcp/1", false),
+            ("/ip6/64:ff9b::1/tcp/1", false),
+            ("/ip6/2001::1/tcp/1", false),
+            ("/ip6/2002:a00:1::1/tcp/1", false),
+            ("/ip6/fec0::1/tcp/1", false),
             ("/ip6/::1/tcp/1", false),
             ("/ip6/fd00::1/tcp/1", false),
             ("/ip6/fe80::1/tcp/1", false),

@@ -1,9 +1,10 @@
 //! Asks the home's router to pass the node's port on to this machine (docs/operate/network.md).
 //!
-//! Only the default gateway is asked, and nothing that it answers leads to another host. The work has a thread of its own, so a slow
+//! Only the gateway of this machine's traffic is asked, and nothing that it answers leads to another host. The work has a thread of its own, so a slow
 //! router delays no duty, and one mapping outlasts all hosts of a set-up.
 
 mod gateway;
+mod mapper;
 mod pmp;
 mod router;
 #[cfg(test)]
@@ -14,26 +15,19 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use futures::stream::FuturesUnordered;
-use futures::{FutureExt, StreamExt};
 use libp2p::Multiaddr;
 use tokio::sync::{oneshot, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
-use self::gateway::{Failure, Gateway, Lease};
-use self::router::Router;
-use crate::address::{Transport, is_public_ip, socket_of};
+use self::gateway::Gateway;
+use self::mapper::Mapper;
+use crate::address::{Transport, socket_of};
 use crate::containment::contained;
 use crate::listeners::{extras, try_port};
 
-/// How often a mapping is renewed. A router that restarts forgets it, and the provider may change the home's address.
-const RENEWAL: Duration = Duration::from_secs(20);
-/// The first and the longest pause while no router maps the port. After a power cut, the router may start later than the node.
-const FIRST_PAUSE: Duration = Duration::from_secs(5);
-const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 /// How long all requests of one attempt may take.
-const ATTEMPT: Duration = Duration::from_secs(30);
-/// How long a set-up waits for the router's first answer, and how long the end of the program waits for the removal.
+const ATTEMPT: Duration = Duration::from_secs(45);
+/// How long a set-up waits for the router without a word, and how long the end of the program waits for the removal.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// What the router has made of the request.
@@ -53,6 +47,8 @@ pub enum Mapping {
     },
     /// The router's outer address is a private one: the provider, or a second router, translates it again.
     Translated(Ipv4Addr),
+    /// The router names no outer address. Many do so in place of naming a private one.
+    NoAddress,
     /// The router does not open the port, for this reason.
     Refused(String),
 }
@@ -76,6 +72,12 @@ impl Mapping {
             }
             Mapping::Translated(ip) => {
                 tracing::info!(topic = "p2p", %ip, "the router has no public address: the provider or a second router translates it");
+            }
+            Mapping::NoAddress => {
+                tracing::info!(
+                    topic = "p2p",
+                    "the router names no public address: it is offline, or the provider or a second router translates it"
+                );
             }
             Mapping::Refused(why) => {
                 tracing::info!(topic = "p2p", why, "the router does not open the port for peers")
@@ -112,7 +114,7 @@ impl PortMapping {
         let ((told, state), (stop, stopped)) = (watch::channel(Mapping::None), oneshot::channel());
         let (report, progress) = mpsc::sync_channel(1);
         if !own.is_empty() {
-            let mut mapper = Mapper { own, held: None };
+            let mut mapper = Mapper::new(own);
             let work = async move {
                 let removes = tokio::select! {
                     never = mapper.keep_mapped(gateway, &told, &report) => never,
@@ -135,9 +137,12 @@ impl PortMapping {
         PortMapping { state, stop: Some(stop), progress }
     }
 
-    /// Blocks until the router has answered, for three seconds at most.
-    pub fn first_answer(&self) -> Mapping {
-        let _ = self.progress.recv_timeout(PATIENCE);
+    /// Blocks until the first attempt is over. That takes three seconds without a router. `on_delay` is called if it takes longer.
+    pub fn first_answer(&self, on_delay: impl FnOnce()) -> Mapping {
+        if self.progress.recv_timeout(PATIENCE) == Err(mpsc::RecvTimeoutError::Timeout) {
+            on_delay();
+            let _ = self.progress.recv_timeout(ATTEMPT);
+        }
         self.state.borrow().clone()
     }
 
@@ -156,99 +161,6 @@ impl Drop for PortMapping {
     fn drop(&mut self) {
         if self.stop.take().is_some_and(|stop| stop.send(true).is_ok()) {
             while self.progress.recv_timeout(PATIENCE).is_ok() {}
-        }
-    }
-}
-
-struct Mapper {
-    /// The node's sockets of IPv4.
-    own: Vec<(Transport, SocketAddr)>,
-    /// The router that has last mapped a port, with what it has mapped.
-    held: Option<(Router, Vec<Lease>)>,
-}
-
-impl Mapper {
-    async fn keep_mapped(
-        &mut self,
-        gateway: impl Fn() -> Option<Gateway>,
-        told: &watch::Sender<Mapping>,
-        report: &mpsc::SyncSender<()>,
-    ) -> bool {
-        let mut pause = FIRST_PAUSE;
-        loop {
-            let mapping = match gateway() {
-                Some(gateway) => timeout(ATTEMPT, self.attempt(gateway)).await.unwrap_or_default(),
-                None => Mapping::None,
-            };
-            if told.send_replace(mapping.clone()) != mapping {
-                mapping.log();
-            }
-            // A report that nobody has read yet says the same.
-            let _ = report.try_send(());
-            let is_open = matches!(mapping, Mapping::Open { .. });
-            sleep(if is_open { RENEWAL } else { pause }).await;
-            pause = if is_open { FIRST_PAUSE } else { LONGEST_PAUSE.min(2 * pause) };
-        }
-    }
-
-    /// Asks the router in the protocol that worked before, and then in each that it answers.
-    async fn attempt(&mut self, gateway: Gateway) -> Mapping {
-        let known =
-            self.held.as_ref().map(|(router, _)| router.clone()).filter(|router| router.gateway == gateway);
-        if let Some(known) = known
-            && let Ok(mapping) = self.map(known).await
-        {
-            return mapping;
-        }
-        let mut found = FuturesUnordered::from_iter([
-            Router::with_upnp(gateway).boxed(),
-            Router::with_pmp(gateway).boxed(),
-        ]);
-        let mut outcome = Mapping::None;
-        while let Some(routers) = found.next().await {
-            for router in routers {
-                match self.map(router).await {
-                    Ok(mapping) => return mapping,
-                    Err(Failure::Silent) => {}
-                    Err(failure) => outcome = Mapping::Refused(failure.to_string()),
-                }
-            }
-        }
-        outcome
-    }
-
-    async fn map(&mut self, router: Router) -> Result<Mapping, Failure> {
-        let is_behind_router =
-            |socket: &SocketAddr| socket.ip().is_unspecified() || socket.ip() == router.gateway.local;
-        let port = |wanted| {
-            self.own
-                .iter()
-                .find(|(it, socket)| *it == wanted && is_behind_router(socket))
-                .map(|(_, socket)| socket.port())
-        };
-        let (tcp, udp) = (port(Transport::Tcp).ok_or(Failure::Silent)?, port(Transport::Quic));
-        let before = self.held.iter().flat_map(|(_, leases)| leases).next().map(|lease| lease.outer.port());
-        let tcp = router.map(Transport::Tcp, tcp, before.unwrap_or(tcp)).await?;
-        let (_, leases) = self.held.insert((router.clone(), vec![tcp]));
-        // Invitations name one port for both transports.
-        if let Some(udp) = udp {
-            leases.extend(router.map(Transport::Quic, udp, tcp.outer.port()).await);
-        }
-        let ip = *tcp.outer.ip();
-        Ok(match is_public_ip(ip.into()) {
-            true => Mapping::Open {
-                ip,
-                tcp: tcp.outer.port(),
-                udp: leases.get(1).map(|lease| lease.outer.port()),
-            },
-            false => Mapping::Translated(ip),
-        })
-    }
-
-    async fn remove(self) {
-        let Some((router, leases)) = self.held else { return };
-        for lease in leases {
-            router.remove(lease).await;
         }
     }
 }

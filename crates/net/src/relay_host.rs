@@ -117,8 +117,13 @@ impl RelayHost {
         let mut swarm = build(&config)?;
         let early = listeners::listen(&mut swarm, &config.listen).await?.early;
         let (told, addresses) = watch::channel(Vec::new());
-        let mut relaying =
-            Relaying { swarm, external: config.external, told, metrics: Metrics::register(registry) };
+        let mut relaying = Relaying {
+            swarm,
+            listen: config.listen,
+            external: config.external,
+            told,
+            metrics: Metrics::register(registry),
+        };
         relaying.tell_addresses();
         early.into_iter().for_each(|event| relaying.on_event(event));
         let shutdown = CancellationToken::new();
@@ -144,6 +149,7 @@ impl RelayHost {
 /// The task that owns the swarm.
 struct Relaying {
     swarm: Swarm<Behaviour>,
+    listen: Vec<Multiaddr>,
     external: Vec<Multiaddr>,
     told: watch::Sender<Vec<Multiaddr>>,
     metrics: Metrics,
@@ -163,7 +169,8 @@ impl Relaying {
     fn tell_addresses(&mut self) {
         let listening: Vec<Multiaddr> = self.swarm.listeners().cloned().collect();
         let addresses = if self.external.is_empty() {
-            for_others(listening)
+            let exposure = crate::Exposure::of_listener(&self.listen);
+            for_others(listening.into_iter().filter(|address| exposure.allows_address(address)))
         } else {
             with_twins(&self.external, &listening)
         };

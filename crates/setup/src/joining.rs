@@ -41,6 +41,7 @@ pub use first::First;
 pub use invitation::{Invitation, InvitationError, MAX_MESSAGE_BYTES};
 pub use message::is_usable_address;
 pub use other::Other;
+pub use places::publication;
 pub use running::{Admission, Inviter, Newcomer, PendingInvitation};
 pub use terms::{Terms, fingerprint};
 
@@ -58,6 +59,8 @@ pub struct Connection {
     pub public_ip: Option<Ipv4Addr>,
     /// What the router has made of the request to open the port.
     pub mapping: net::Mapping,
+    /// What the router makes of that request later.
+    pub later_mapping: Option<tokio::sync::watch::Receiver<net::Mapping>>,
     /// Relays through which nodes meet.
     pub relays: Vec<RelaySource>,
     /// What the operator wants to be called; may be empty.

@@ -5,6 +5,8 @@ use std::num::NonZeroU16;
 use std::time::Duration;
 
 use crab_nat::{InternetProtocol, PortMappingOptions, PortMappingType, TimeoutConfig, natpmp, pcp};
+use tokio::net::UdpSocket;
+use tokio::time::{Instant, timeout};
 
 use super::gateway::{Failure, Gateway, LEASE_S, Lease};
 use crate::address::Transport;
@@ -26,7 +28,7 @@ impl Pmp {
     /// Asks for the outer address by NAT-PMP, which changes nothing. A router that speaks only PCP answers with its version.
     pub(super) async fn find(gateway: Gateway) -> Option<Pmp> {
         match natpmp::external_address(gateway.ip.into(), TRIES).await {
-            Ok(_) => Some(Pmp::NatPmp),
+            Ok(_) | Err(natpmp::Failure::NetworkFailure) => Some(Pmp::NatPmp),
             Err(natpmp::Failure::Socket(_) | natpmp::Failure::Timeout) => None,
             Err(_) => Some(Pmp::Pcp),
         }
@@ -49,6 +51,7 @@ impl Pmp {
             Pmp::NatPmp => {
                 let failure = |failure| match failure {
                     natpmp::Failure::Socket(_) | natpmp::Failure::Timeout => Failure::Silent,
+                    natpmp::Failure::NetworkFailure => Failure::NoAddress,
                     _ => Failure::Refused("NAT-PMP"),
                 };
                 let ip = natpmp::external_address(router, TRIES).await.map_err(failure)?;
@@ -66,6 +69,7 @@ impl Pmp {
                     .await
                     .map_err(|failure| match failure {
                         pcp::Failure::Socket(_) | pcp::Failure::Timeout => Failure::Silent,
+                        pcp::Failure::NetworkFailure(_) => Failure::NoAddress,
                         _ => Failure::Refused("PCP"),
                     })?;
                 let PortMappingType::Pcp { external_ip, .. } = mapping.mapping_type() else {
@@ -75,12 +79,36 @@ impl Pmp {
                 (ip, mapping)
             }
         };
+        if ip.is_unspecified() {
+            return Err(Failure::NoAddress);
+        }
         Ok(Lease {
             transport,
             inner,
             outer: SocketAddrV4::new(ip, mapping.external_port().get()),
             is_ours: true,
+            granted: Instant::now(),
+            lifetime_s: mapping.lifetime(),
+            router_time_s: mapping.gateway_epoch(),
         })
+    }
+
+    /// Whether the router still has a mapping, by a request that changes nothing. `crab_nat` does not tell the router's clock for that.
+    pub(super) async fn still_has(self, gateway: Gateway, lease: &Lease) -> bool {
+        // NAT-PMP's request for the outer address, and PCP's ANNOUNCE, each with the place of the clock in its answer.
+        let (request, clock_at) = match self {
+            Pmp::NatPmp => (vec![0, 0], 4),
+            Pmp::Pcp => {
+                ([&[2, 0, 0, 0, 0, 0, 0, 0][..], &gateway.local.to_ipv6_mapped().octets()].concat(), 8)
+            }
+        };
+        let Some(answer) = ask(gateway, &request).await else { return false };
+        let is_success = answer[..2] == [request[0], 128] && answer[3] == 0;
+        let has_same_address = matches!(self, Pmp::Pcp) || answer[8..12] == lease.outer.ip().octets();
+        let router_time_s = u32::from_be_bytes([0, 1, 2, 3].map(|byte| answer[clock_at + byte]));
+        // A router's clock may run an eighth slower, and be two seconds behind (RFC 6886, section 3.6).
+        let expected_s = u64::from(lease.router_time_s) + lease.granted.elapsed().as_secs() * 7 / 8;
+        is_success && has_same_address && u64::from(router_time_s) + 2 >= expected_s
     }
 
     pub(super) async fn remove(self, gateway: Gateway, lease: Lease) {
@@ -104,6 +132,16 @@ impl Pmp {
             }
         }
     }
+}
+
+/// The first twelve bytes of the router's answer.
+async fn ask(gateway: Gateway, request: &[u8]) -> Option<[u8; 12]> {
+    let socket = UdpSocket::bind((gateway.local, 0)).await.ok()?;
+    socket.connect((gateway.ip, crab_nat::GATEWAY_PORT)).await.ok()?;
+    socket.send(request).await.ok()?;
+    let mut answer = [0; 12];
+    let length = timeout(Duration::from_secs(1), socket.recv(&mut answer)).await.ok()?.ok()?;
+    if length == answer.len() { Some(answer) } else { None }
 }
 
 fn protocol(transport: Transport) -> InternetProtocol {

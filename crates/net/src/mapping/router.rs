@@ -49,6 +49,22 @@ impl Router {
         }
     }
 
+    /// Whether this connection of the router says that it is down, or has a private address. Another may be the one to the internet.
+    pub(super) async fn is_second_choice(&self) -> bool {
+        match &self.protocol {
+            Protocol::Upnp(service) => service.is_second_choice().await,
+            Protocol::Pmp(_) => false,
+        }
+    }
+
+    /// Whether a mapping is still there, at the same outer address. The question changes nothing in the router.
+    pub(super) async fn still_has(&self, lease: &Lease) -> bool {
+        match &self.protocol {
+            Protocol::Upnp(service) => service.still_has(self.gateway, lease).await,
+            Protocol::Pmp(pmp) => pmp.still_has(self.gateway, lease).await,
+        }
+    }
+
     /// Removes a mapping. If that fails, the mapping ends with its lease.
     pub(super) async fn remove(&self, lease: Lease) {
         match &self.protocol {

@@ -2,13 +2,14 @@
 
 #![allow(clippy::disallowed_methods, reason = "the routers are threads")]
 
+mod habits;
 mod recurring;
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddrV4, TcpListener, TcpStream, UdpSocket};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU32, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 
@@ -30,7 +31,22 @@ struct Habits {
     /// What it does in the place of sending its description.
     describes: Option<Arc<Answer>>,
     outer: Option<Ipv4Addr>,
-    has_only_permanent_leases: bool,
+    /// The error with which it refuses every lease but a permanent one.
+    lease_error: Option<u16>,
+    /// The type of its service, if that is not the usual one.
+    service: Option<&'static str>,
+    /// The outer address and the status of a connection that it lists first, and whose mappings lead nowhere.
+    first_connection: Option<(&'static str, &'static str)>,
+    /// The only search that it answers.
+    search_target: Option<&'static str>,
+    /// The host by which it calls itself.
+    alias: Option<&'static str>,
+    /// Whether it answers searches from another address than the gateway's.
+    is_floating: bool,
+    /// The action that it does not know.
+    unknown_action: Option<&'static str>,
+    /// How long it takes for each mapping.
+    delay: Duration,
 }
 
 struct Home {
@@ -38,6 +54,8 @@ struct Home {
     table: Arc<Mutex<Table>>,
     /// How often the router has made or renewed a mapping.
     granted_leases: Arc<AtomicUsize>,
+    /// The router's clock in NAT-PMP and PCP.
+    uptime_s: Arc<AtomicU32>,
 }
 
 impl Home {
@@ -49,16 +67,34 @@ impl Home {
         let socket = UdpSocket::bind((ip, 0)).expect("a port");
         let search = [SocketAddrV4::new(ip, socket.local_addr().expect("bound").port()); 2];
         let gateway = Gateway { ip, local: Ipv4Addr::LOCALHOST, search };
-        (Home { gateway, table: Arc::default(), granted_leases: Arc::default() }, socket)
+        (
+            Home {
+                gateway,
+                table: Arc::default(),
+                granted_leases: Arc::default(),
+                uptime_s: Arc::new(1_000.into()),
+            },
+            socket,
+        )
     }
 
     fn with_upnp(habits: Habits) -> Home {
         let (home, search) = Home::new();
         let web = TcpListener::bind((home.gateway.ip, 0)).expect("a port");
-        let location =
-            habits.location.clone().unwrap_or_else(|| web.local_addr().expect("bound").to_string());
-        answer_packets(search, move |_| {
-            format!("HTTP/1.1 200 OK\r\nLocation: http://{location}/root\r\n\r\n").into()
+        let own = web.local_addr().expect("bound");
+        let by_alias = habits.alias.map(|alias| format!("{alias}:{}", own.port()));
+        let location = habits.location.clone().or(by_alias).unwrap_or(own.to_string());
+        let floating = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
+        let sender = if habits.is_floating { floating } else { search.try_clone().expect("a copy") };
+        let wanted = habits.search_target.unwrap_or_default();
+        answer_packets_from(search, sender, move |asked| {
+            if !String::from_utf8_lossy(asked).contains(wanted) {
+                return Vec::new();
+            }
+            format!(
+                "HTTP/1.1 200 OK\r\nST: InternetGatewayDevice\r\nLocation: http://{location}/root\r\n\r\n"
+            )
+            .into()
         });
         let table = Arc::clone(&home.table);
         let granted_leases = Arc::clone(&home.granted_leases);
@@ -73,6 +109,7 @@ impl Home {
         let (home, _) = Home::new();
         let table = Arc::clone(&home.table);
         let granted_leases = Arc::clone(&home.granted_leases);
+        let uptime_s = Arc::clone(&home.uptime_s);
         let put = move |is_tcp, ports: &[u8], lifetime: &[u8]| {
             let port = |at: usize| u16::from_be_bytes([ports[at], ports[at + 1]]);
             let key = (if is_tcp { "TCP" } else { "UDP" }.to_owned(), port(0));
@@ -87,17 +124,26 @@ impl Home {
             UdpSocket::bind((home.gateway.ip, crab_nat::GATEWAY_PORT)).expect("the port"),
             move |asked| {
                 let head = [version, 128 | asked[1], 0, u8::from(asked[0] != version)];
+                let clock = uptime_s.load(Ordering::SeqCst).to_be_bytes();
                 match (asked[0] == version, version, asked[1]) {
                     (false, ..) => [&head[..], &[0; 20]].concat(),
-                    (_, 0, 0) => [&head[..], &[0; 4], &PUBLIC.octets()].concat(),
+                    (_, 0, 0) => [&head[..], &clock, &PUBLIC.octets()].concat(),
+                    (_, _, 0) => [&head[..], &[0; 4], &clock, &[0; 12]].concat(),
                     (_, 0, opcode) => {
                         put(opcode == 2, &asked[4..], &asked[8..12]);
-                        [&head[..], &[0; 4], &asked[4..12]].concat()
+                        [&head[..], &clock, &asked[4..12]].concat()
                     }
                     _ => {
                         put(asked[36] == 6, &asked[40..], &asked[4..8]);
-                        [&head[..], &asked[4..8], &[0; 16], &asked[24..44], &PUBLIC.to_ipv6_mapped().octets()]
-                            .concat()
+                        [
+                            &head[..],
+                            &asked[4..8],
+                            &clock,
+                            &[0; 12],
+                            &asked[24..44],
+                            &PUBLIC.to_ipv6_mapped().octets(),
+                        ]
+                        .concat()
                     }
                 }
             },
@@ -127,10 +173,19 @@ fn own_sockets() -> Vec<(Transport, SocketAddr)> {
 }
 
 fn answer_packets(socket: UdpSocket, answer: impl Fn(&[u8]) -> Vec<u8> + Send + 'static) {
+    let sender = socket.try_clone().expect("a copy");
+    answer_packets_from(socket, sender, answer);
+}
+
+fn answer_packets_from(
+    socket: UdpSocket,
+    sender: UdpSocket,
+    answer: impl Fn(&[u8]) -> Vec<u8> + Send + 'static,
+) {
     std::thread::spawn(move || {
         let mut packet = [0; 2048];
         while let Ok((length, from)) = socket.recv_from(&mut packet) {
-            let _ = socket.send_to(&answer(&packet[..length]), from);
+            let _ = sender.send_to(&answer(&packet[..length]), from);
         }
     });
 }
@@ -145,11 +200,14 @@ fn serve(mut stream: TcpStream, habits: &Habits, table: &Mutex<Table>, granted_l
     let action = header("Soapaction: ").trim_matches('"').split_once('#').map(|(_, action)| action);
     let xml = match (action, &habits.describes) {
         (None, Some(describes)) => return describes(&mut stream),
-        (None, None) => format!(
-            "<root><device><serviceList><service><serviceType>urn:schemas-upnp-org:service:WANIPConnection:1</serviceType>\
-             <controlURL>{}/control?a&amp;b</controlURL></service></serviceList></device></root>",
-            habits.control.as_ref().map(|host| format!("http://{host}")).unwrap_or_default()
-        ),
+        (None, None) => description(habits),
+        (Some(action), _) if head[0].starts_with("POST /first ") => {
+            let (outer, status) = habits.first_connection.unwrap_or_default();
+            format!(
+                "<{action}Response><NewExternalIPAddress>{outer}</NewExternalIPAddress>\
+                 <NewConnectionStatus>{status}</NewConnectionStatus></{action}Response>"
+            )
+        }
         (Some(_), _) if !head[0].starts_with("POST /control?a&b ") => String::new(),
         (Some(action), _) => match act(action, &body, habits, &mut table.lock()) {
             Ok(fields) => {
@@ -166,6 +224,17 @@ fn serve(mut stream: TcpStream, habits: &Habits, table: &Mutex<Table>, granted_l
     let _ = write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{xml}", xml.len());
 }
 
+fn description(habits: &Habits) -> String {
+    let kind = habits.service.unwrap_or("urn:schemas-upnp-org:service:WANIPConnection:1");
+    let service = |url: &str| {
+        format!("<service><serviceType>{kind}</serviceType><controlURL>{url}</controlURL></service>")
+    };
+    let first = habits.first_connection.map(|_| service("first")).unwrap_or_default();
+    let host = habits.control.as_ref().map(|host| format!("http://{host}")).unwrap_or_default();
+    let main = service(&format!("{host}/control?a&amp;b"));
+    format!("<root><device><serviceList>{first}{main}</serviceList></device></root>")
+}
+
 /// Like some real routers, it replaces the mapping of another machine without a word.
 fn act(action: &str, body: &str, habits: &Habits, table: &mut Table) -> Result<String, u16> {
     let given = |name: &str| {
@@ -174,7 +243,12 @@ fn act(action: &str, body: &str, habits: &Habits, table: &mut Table) -> Result<S
             .unwrap_or_default()
     };
     let key = (given("Protocol").to_owned(), given("ExternalPort").parse().unwrap_or(0));
+    if action == "AddPortMapping" {
+        std::thread::sleep(habits.delay);
+    }
     match action {
+        _ if habits.unknown_action == Some(action) => return Err(401),
+        "GetStatusInfo" => return Ok("<NewConnectionStatus>Connected</NewConnectionStatus>".to_owned()),
         "GetExternalIPAddress" => {
             return Ok(format!(
                 "<NewExternalIPAddress>{}</NewExternalIPAddress>",
@@ -189,8 +263,11 @@ fn act(action: &str, body: &str, habits: &Habits, table: &mut Table) -> Result<S
                  <NewPortMappingDescription>{description}</NewPortMappingDescription>"
             ));
         }
-        "AddPortMapping" if habits.has_only_permanent_leases && given("LeaseDuration") != "0" => {
-            return Err(725);
+        "AddPortMapping"
+            if given("LeaseDuration") != "0"
+                && let Some(error) = habits.lease_error =>
+        {
+            return Err(error);
         }
         "AddPortMapping" => table.insert(
             key,
@@ -206,7 +283,7 @@ fn act(action: &str, body: &str, habits: &Habits, table: &mut Table) -> Result<S
 
 #[test]
 fn each_protocol_maps_the_port_and_removes_the_mapping_at_the_end() {
-    let permanent = Habits { has_only_permanent_leases: true, ..Habits::default() };
+    let permanent = Habits { lease_error: Some(725), ..Habits::default() };
     for home in
         [Home::with_upnp(Habits::default()), Home::with_upnp(permanent), Home::with_pmp(0), Home::with_pmp(2)]
     {
@@ -244,6 +321,7 @@ fn no_answer_leads_to_another_host() {
     other.set_nonblocking(true).expect("it can be polled");
     let host = other.local_addr().expect("bound").to_string();
     let redirect = format!("HTTP/1.1 302 Found\r\nLocation: http://{host}/\r\nContent-Length: 0\r\n\r\n");
+    let mut homes = Vec::new();
     for habits in [
         Habits { location: Some(host.clone()), ..Habits::default() },
         Habits { control: Some(host), ..Habits::default() },
@@ -252,8 +330,13 @@ fn no_answer_leads_to_another_host() {
             ..Habits::default()
         },
     ] {
-        assert_eq!(Home::with_upnp(habits).map().0, Mapping::None);
+        homes.push(Home::with_upnp(habits));
     }
+    std::thread::scope(|scope| {
+        for home in &homes {
+            scope.spawn(|| assert_eq!(home.map().0, Mapping::None));
+        }
+    });
     assert_eq!(other.accept().expect_err("nobody has connected").kind(), std::io::ErrorKind::WouldBlock);
 }
 

@@ -14,27 +14,38 @@ use tokio::net::UdpSocket;
 use tokio::time::{Instant, timeout_at};
 
 use super::gateway::{Failure, Gateway, LEASE_S, Lease};
-use crate::address::Transport;
+use crate::address::{Transport, is_public_ip};
 
-/// How long answers to a search are awaited. A router may delay its own by the one second that the search allows.
-const SEARCH: Duration = Duration::from_millis(1500);
+/// What is searched for, round by round. A packet may be lost, and some routers answer only a search for a service or for everything.
+const SEARCHES: [&[&str]; 2] = [
+    &[GATEWAY_DEVICE_1, "urn:schemas-upnp-org:device:InternetGatewayDevice:2"],
+    &[GATEWAY_DEVICE_1, SERVICES[0], SERVICES[2], "ssdp:all"],
+];
+const GATEWAY_DEVICE_1: &str = "urn:schemas-upnp-org:device:InternetGatewayDevice:1";
+/// How long answers to one round are awaited. A router may delay its own by the one second that the search allows.
+const SEARCH: Duration = Duration::from_millis(1400);
 /// How long a request may take, and the longest answer.
-const TIMEOUT: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(8);
 const MAX_BYTES: usize = 256 << 10;
 /// The most descriptions that are fetched after one search, and the most services that are tried of one description.
-const MAX_TRIED: usize = 4;
+const MAX_TRIED: usize = 8;
 /// The outer ports that are tried after the preferred one.
 const OTHER_PORTS: u16 = 3;
 /// What the router's list of mappings calls the node's.
 const DESCRIPTION: &str = "Phalanx";
 
-const SERVICES: [&str; 3] = [
+/// Old DSL routers have the last two.
+const SERVICES: [&str; 5] = [
     "urn:schemas-upnp-org:service:WANIPConnection:1",
     "urn:schemas-upnp-org:service:WANIPConnection:2",
     "urn:schemas-upnp-org:service:WANPPPConnection:1",
+    "urn:dslforum-org:service:WANIPConnection:1",
+    "urn:dslforum-org:service:WANPPPConnection:1",
 ];
 
 /// The errors of `AddPortMapping` that another request can avoid.
+const INVALID_ARGUMENTS: u16 = 402;
+const ACTION_FAILED: u16 = 501;
 const NOT_AUTHORIZED: u16 = 606;
 const CONFLICT: u16 = 718;
 const ONLY_PERMANENT_LEASES: u16 = 725;
@@ -52,29 +63,27 @@ pub(super) struct Service {
 }
 
 impl Service {
-    /// The services of the gateway. Answers of other hosts are ignored, and so are addresses that lead to them.
+    /// The services of the gateway. Whichever host an answer names, only the gateway is asked.
     pub(super) async fn find(gateway: Gateway) -> Vec<Service> {
         let Ok(socket) = UdpSocket::bind((gateway.local, 0)).await else { return Vec::new() };
-        for (to, version) in gateway.search.into_iter().flat_map(|to| [(to, 1), (to, 2)]) {
-            let search = format!(
-                "M-SEARCH * HTTP/1.1\r\nHOST: {to}\r\nMAN: \"ssdp:discover\"\r\nMX: 1\r\n\
-                 ST: urn:schemas-upnp-org:device:InternetGatewayDevice:{version}\r\n\r\n"
-            );
-            // The other searches may get through.
-            let _ = socket.send_to(search.as_bytes(), to).await;
-        }
-        let (until, mut tried, mut answer) = (Instant::now() + SEARCH, Vec::new(), [0; 2048]);
-        while tried.len() < MAX_TRIED
-            && Instant::now() < until
-            && let Ok(Ok((length, from))) = timeout_at(until, socket.recv_from(&mut answer)).await
-        {
-            let is_new = |url: &Url| from.ip() == gateway.ip && is_at(url, gateway) && !tried.contains(url);
-            let Some(url) = location(&String::from_utf8_lossy(&answer[..length])).filter(is_new) else {
-                continue;
-            };
-            match Service::described_at(&url, gateway).await {
-                Some(services) if !services.is_empty() => return services,
-                _ => tried.push(url),
+        let mut tried = Vec::new();
+        let mut packet = [0; 2048];
+        for targets in SEARCHES {
+            search(&socket, gateway, targets).await;
+            let until = Instant::now() + SEARCH;
+            while tried.len() < MAX_TRIED
+                && Instant::now() < until
+                && let Ok(Ok((length, from))) = timeout_at(until, socket.recv_from(&mut packet)).await
+            {
+                let answer = String::from_utf8_lossy(&packet[..length]);
+                // A router with a floating address answers from its own. Televisions and printers must not use up the tries.
+                let is_of_router = from.ip() == gateway.ip || answer.contains("InternetGatewayDevice");
+                let url = location(&answer).and_then(|url| at_gateway(url, gateway));
+                let Some(url) = url.filter(|url| is_of_router && !tried.contains(url)) else { continue };
+                match Service::described_at(&url, gateway).await {
+                    Some(services) if !services.is_empty() => return services,
+                    _ => tried.push(url),
+                }
             }
         }
         Vec::new()
@@ -94,10 +103,10 @@ impl Service {
             .and_then(|root| root.get("URLBase")?.parse().ok())
             .unwrap_or_else(|| url.clone());
         let service = |fields: Fields| {
-            let kind = SERVICES
-                .into_iter()
-                .find(|kind| fields.get("serviceType").is_some_and(|named| named == kind))?;
-            let control = base.join(fields.get("controlURL")?).ok().filter(|url| is_at(url, gateway))?;
+            let kind = SERVICES.into_iter().find(|kind| {
+                fields.get("serviceType").is_some_and(|named| named.eq_ignore_ascii_case(kind))
+            })?;
+            let control = at_gateway(base.join(fields.get("controlURL")?).ok()?, gateway)?;
             Some(Service { client: client.clone(), kind, control })
         };
         Some(groups(&description, "service").filter_map(service).take(MAX_TRIED).collect())
@@ -110,12 +119,18 @@ impl Service {
         inner: u16,
         preferred: u16,
     ) -> Result<Lease, Failure> {
-        let answer = self.call("GetExternalIPAddress", &[]).await?;
-        let ip = answer.get("NewExternalIPAddress").and_then(|ip| ip.parse::<Ipv4Addr>().ok());
-        let ip = ip.filter(|ip| !ip.is_unspecified()).ok_or(Failure::NoAddress)?;
+        let ip = self.outer_address().await?;
         let mut failure = Failure::Taken;
         for port in std::iter::once(preferred).chain(other_ports(gateway.local, inner)) {
-            let lease = Lease { transport, inner, outer: SocketAddrV4::new(ip, port), is_ours: true };
+            let lease = Lease {
+                transport,
+                inner,
+                outer: SocketAddrV4::new(ip, port),
+                is_ours: true,
+                granted: Instant::now(),
+                lifetime_s: LEASE_S,
+                router_time_s: 0,
+            };
             failure = match self.claim(gateway.local, lease).await {
                 Err(Failure::Taken | Failure::Upnp(CONFLICT | CONFLICT_WITH_OTHER_MECHANISM)) => {
                     Failure::Taken
@@ -127,17 +142,41 @@ impl Service {
         Err(failure)
     }
 
+    async fn outer_address(&self) -> Result<Ipv4Addr, Failure> {
+        let answer = match self.call("GetExternalIPAddress", &[]).await {
+            // Some versions of miniupnpd answer so while their own address is private.
+            Err(Failure::Upnp(ACTION_FAILED)) => return Err(Failure::NoAddress),
+            answer => answer?,
+        };
+        let ip = answer.get("NewExternalIPAddress").and_then(|ip| ip.parse::<Ipv4Addr>().ok());
+        ip.filter(|ip| !ip.is_unspecified()).ok_or(Failure::NoAddress)
+    }
+
+    pub(super) async fn is_second_choice(&self) -> bool {
+        if self.outer_address().await.is_ok_and(|ip| !is_public_ip(ip.into())) {
+            return true;
+        }
+        // A connection that is down may still name the address that it had.
+        let info = self.call("GetStatusInfo", &[]).await.unwrap_or_default();
+        info.get("NewConnectionStatus").is_some_and(|status| status != "Connected" && status != "Up")
+    }
+
+    pub(super) async fn still_has(&self, gateway: Gateway, lease: &Lease) -> bool {
+        if self.outer_address().await != Ok(*lease.outer.ip()) {
+            return false;
+        }
+        let present = self.call("GetSpecificPortMappingEntry", &key(*lease)).await.unwrap_or_default();
+        leads_here(&present, gateway.local, lease)
+    }
+
     /// It looks at the port's present mapping first, since some routers would replace that of a housemate or of the operator.
     async fn claim(&self, local: Ipv4Addr, lease: Lease) -> Result<Lease, Failure> {
         let present = self.call("GetSpecificPortMappingEntry", &key(lease)).await.unwrap_or_default();
-        let is = |name: &str, value: String| present.get(name) == Some(&value);
         let is_present = present.contains_key("NewInternalClient");
-        if is_present
-            && !(is("NewInternalClient", local.to_string()) && is("NewInternalPort", lease.inner.to_string()))
-        {
+        if is_present && !leads_here(&present, local, &lease) {
             return Err(Failure::Taken);
         }
-        if is_present && !is("NewPortMappingDescription", DESCRIPTION.to_owned()) {
+        if is_present && present.get("NewPortMappingDescription").is_none_or(|text| text != DESCRIPTION) {
             return Ok(Lease { is_ours: false, ..lease });
         }
         let add = async |seconds: u32| {
@@ -151,9 +190,12 @@ impl Service {
             self.call("AddPortMapping", &[&key(lease)[..], &rest].concat()).await
         };
         match add(LEASE_S).await {
-            Err(Failure::Upnp(ONLY_PERMANENT_LEASES)) => add(0).await.map(|_| lease),
             // Some routers take a renewal for a conflict.
             Err(Failure::Upnp(_)) if is_present => Ok(lease),
+            // Routers that grant only permanent mappings say so with any of these.
+            Err(Failure::Upnp(ONLY_PERMANENT_LEASES | INVALID_ARGUMENTS | ACTION_FAILED)) => {
+                add(0).await.map(|_| lease)
+            }
             added => added.map(|_| lease),
         }
     }
@@ -183,6 +225,26 @@ impl Service {
     }
 }
 
+async fn search(socket: &UdpSocket, gateway: Gateway, targets: &[&str]) {
+    for to in gateway.search {
+        for target in targets {
+            let search = format!(
+                "M-SEARCH * HTTP/1.1\r\nHOST: {to}\r\nMAN: \"ssdp:discover\"\r\nMX: 1\r\nST: {target}\r\n\r\n"
+            );
+            // The other searches may get through.
+            let _ = socket.send_to(search.as_bytes(), to).await;
+        }
+    }
+}
+
+/// Whether an entry of the router's list is switched on, and passes its port on to the lease's port of this machine.
+fn leads_here(entry: &Fields, local: Ipv4Addr, lease: &Lease) -> bool {
+    let is = |name: &str, value: String| entry.get(name) == Some(&value);
+    is("NewInternalClient", local.to_string())
+        && is("NewInternalPort", lease.inner.to_string())
+        && !is("NewEnabled", "0".to_owned())
+}
+
 /// The arguments that name a mapping.
 fn key(lease: Lease) -> [(&'static str, String); 3] {
     let protocol = if lease.transport == Transport::Tcp { "TCP" } else { "UDP" };
@@ -204,8 +266,13 @@ fn location(answer: &str) -> Option<Url> {
     headers.find(|(name, _)| name.trim().eq_ignore_ascii_case("location"))?.1.trim().parse().ok()
 }
 
-fn is_at(url: &Url, gateway: Gateway) -> bool {
-    url.scheme() == "http" && url.host_str() == Some(&gateway.ip.to_string())
+/// The same port and path at the gateway. A router may call itself by a host name, or by another of its addresses.
+fn at_gateway(mut url: Url, gateway: Gateway) -> Option<Url> {
+    if url.scheme() != "http" {
+        return None;
+    }
+    url.set_ip_host(gateway.ip.into()).ok()?;
+    Some(url)
 }
 
 /// The body of an answer, whatever its status. The client follows no redirect.

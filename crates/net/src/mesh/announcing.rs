@@ -1,6 +1,6 @@
 //! The part of the [`Driver`] that finds out this node's addresses, and tells them to the peers.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use libp2p::{Multiaddr, PeerId};
@@ -8,8 +8,10 @@ use tokio::time::Instant;
 
 use super::driver::Driver;
 use super::sightings::{self, Sighting};
+use crate::Exposure;
 use crate::address::{
-    Transport, for_others, is_circuit, is_public, once_each, socket_of, transport_of, with_twins,
+    Transport, for_others, ip_of, is_circuit, is_public, is_public_ip, once_each, socket_of, transport_of,
+    with_twins,
 };
 
 /// The most addresses that are announced. Earlier releases keep 16 of a peer, the configured ones among them, and in any order.
@@ -17,6 +19,9 @@ const ANNOUNCED: usize = 12;
 
 /// How often the addresses are repeated while a peer has no direct connection. libp2p sends them on any connection, also on a dead one.
 const REPETITION: Duration = Duration::from_secs(10);
+
+/// How often the machine's routes are looked at again.
+const EXPOSURE_VALID_FOR: Duration = Duration::from_secs(5);
 
 impl Driver {
     /// Where the peers and relays that answer see this node, the newest connection of each first.
@@ -40,10 +45,18 @@ impl Driver {
         let listening: Vec<Multiaddr> =
             self.swarm.listeners().filter(|address| !is_circuit(address)).cloned().collect();
         let sockets: Vec<(Transport, SocketAddr)> = listening.iter().filter_map(socket_of).collect();
-        let (mapped, seen) =
-            (self.mapping.borrow().addresses(), sightings::addresses(&self.sightings(), &sockets));
-        let named = with_twins(&self.external, &listening).into_iter();
-        let mut wanted = once_each(named.chain(mapped).chain(seen).chain(for_others(listening)));
+        let named = with_twins(&self.external, &listening);
+        let mut found = self.mapping.borrow().addresses();
+        found.extend(sightings::addresses(&self.sightings(), &sockets));
+        found.extend(for_others(self.without_hidden(listening)));
+        // An operator who names an address wants no other known. Housemates still need the private ones.
+        if !named.is_empty() {
+            let named_ips: Vec<IpAddr> = named.iter().filter_map(ip_of).collect();
+            found.retain(|address| {
+                ip_of(address).is_some_and(|ip| !is_public_ip(ip) || named_ips.contains(&ip))
+            });
+        }
+        let mut wanted = once_each(named.into_iter().chain(found));
         wanted.truncate(ANNOUNCED);
         let before: Vec<Multiaddr> = self.swarm.external_addresses().cloned().collect();
         for address in before.iter().filter(|address| !wanted.contains(address)) {
@@ -57,6 +70,18 @@ impl Driver {
             self.swarm.add_external_address(address);
             self.pushed = None;
         }
+    }
+
+    /// Leaves out the public addresses that a VPN hides.
+    fn without_hidden(&mut self, mut listening: Vec<Multiaddr>) -> Vec<Multiaddr> {
+        if !listening.iter().any(is_public) {
+            return listening;
+        }
+        self.exposure.take_if(|(found, _)| found.elapsed() >= EXPOSURE_VALID_FOR);
+        let (_, exposure) =
+            self.exposure.get_or_insert_with(|| (Instant::now(), Exposure::of_listener(&self.listen)));
+        listening.retain(|address| exposure.allows_address(address));
+        listening
     }
 
     /// Sends the announced addresses to the connected peers, if they may lack one.

@@ -42,6 +42,10 @@ pub(crate) struct Driver {
     pub(super) addresses: AddressBook,
     /// The addresses of this node that its operator names.
     pub(super) external: Vec<Multiaddr>,
+    /// The addresses that the operator has named to listen on.
+    pub(super) listen: Vec<Multiaddr>,
+    /// Which of this machine's addresses may be announced, and when that was found out.
+    pub(super) exposure: Option<(Instant, crate::Exposure)>,
     pub(super) mapping: watch::Receiver<Mapping>,
     /// When the peers were last sent this node's addresses. `None` if one has been added since.
     pub(super) pushed: Option<Instant>,
@@ -154,6 +158,8 @@ impl Driver {
             limits,
             addresses,
             external: host.external.clone(),
+            listen: host.listen.clone(),
+            exposure: None,
             mapping: watch::channel(Mapping::None).1,
             pushed: None,
             busy: opened.busy,

@@ -63,7 +63,11 @@ pub(crate) fn up(arguments: Up, settings: &mut Settings) -> anyhow::Result<ExitC
     let stopped = signals::stop_flag()?;
     let mapping = prepared.as_mut().map(|(_, prepared)| {
         let mapping = node::map_port(&config);
-        prepared.connection.mapping = mapping.first_answer();
+        prepared.connection.mapping = mapping.first_answer(|| eprintln!("Still waiting for the router."));
+        prepared.connection.later_mapping = Some(mapping.watch());
+        if let Some(addresses) = setup::joining::publication(&prepared.connection) {
+            eprintln!("{}", crate::terminal::one_line(&addresses));
+        }
         mapping
     });
     match prepared {

@@ -84,6 +84,10 @@ impl BeaconNodes {
 /// The public address at which the beacon node's own peers see it. It is asked for without the headers: a beacon node that needs them
 /// is seldom on this machine.
 pub async fn public_ip(beacon_node: Option<&Url>) -> Option<Ipv4Addr> {
+    // The beacon node may run outside this machine's VPN, and then knows the very address that the VPN hides.
+    if net::is_tunnelled() {
+        return None;
+    }
     let mut url = beacon_node?.clone();
     url.path_segments_mut().ok()?.pop_if_empty().extend(["eth", "v1", "node", "identity"]);
     let answer = timeout(TIMEOUT, web::get(&url, MAX_BYTES)).await.ok()?.ok()?;

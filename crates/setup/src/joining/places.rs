@@ -15,11 +15,36 @@ const MAX_IPV6: usize = 2;
 /// This node, as it presents itself to the others.
 pub(super) fn of_this_node(key: &NodeKey, connection: &Connection) -> Member {
     let addresses = addresses(connection, &interfaces());
-    // The record is signed for good, so a local address must not stand in for a host name.
-    let lasting = if connection.external.is_empty() { &addresses } else { &connection.external };
-    let socket = lasting.iter().find_map(|address| address.parse::<SocketAddrV4>().ok());
-    let (ip, port) = socket.map(|socket| (*socket.ip(), socket.port())).unzip();
+    let (ip, port) =
+        lasting_address(connection, &addresses).map(|socket| (*socket.ip(), socket.port())).unzip();
     Member { record: Enr::new(key, ip, port).to_string(), addresses, nickname: connection.nickname.clone() }
+}
+
+/// The address in the node's record. That is signed for good, so a local address must not stand in for a host name.
+fn lasting_address(connection: &Connection, addresses: &[String]) -> Option<SocketAddrV4> {
+    let candidates = if connection.external.is_empty() { addresses } else { &connection.external };
+    candidates.iter().find_map(|address| address.parse().ok())
+}
+
+/// What an operator reads before its node hands out its addresses. `None` if no other machine can use them.
+pub fn publication(connection: &Connection) -> Option<String> {
+    publication_of(connection, &addresses(connection, &interfaces()))
+}
+
+fn publication_of(connection: &Connection, addresses: &[String]) -> Option<String> {
+    let is_local =
+        |address: &String| address.parse::<SocketAddr>().is_ok_and(|socket| !is_known_elsewhere(socket.ip()));
+    if addresses.iter().all(is_local) {
+        return None;
+    }
+    let mut text = format!("Your node tells the other operators these addresses: {}.", addresses.join(", "));
+    if let Some(lasting) = lasting_address(connection, addresses) {
+        text.push_str(&format!(" The cluster lock keeps {} for good.", lasting.ip()));
+    }
+    if connection.external.is_empty() {
+        text.push_str(" To publish another address, press Ctrl-C and name it with --p2p-external-ip or --p2p-external-hostname.");
+    }
+    Some(text)
 }
 
 /// What the first operator has to know if the invitations may lead nowhere. Nothing on this machine shows whether a port is forwarded.
@@ -36,15 +61,14 @@ fn advice_with(connection: &Connection, interfaces: &[IpAddr]) -> Option<String>
         return None;
     }
     let router = match &connection.mapping {
-        Mapping::None => "This machine is behind a router.".to_owned(),
+        Mapping::None => "This machine is behind a router or a VPN.".to_owned(),
         Mapping::Refused(why) => {
             format!("This machine is behind a router that does not open the port on request: {why}.")
         }
         Mapping::Translated(ip) => {
-            format!(
-                "Your router has the private address {ip}, so a second router or your provider is in the way, and has to forward too."
-            )
+            return Some(behind_provider(&format!("has the private address {ip}"), port));
         }
+        Mapping::NoAddress => return Some(behind_provider("names no public address", port)),
         Mapping::Open { ip, tcp, .. } => format!(
             "Your router says that it passes {ip}:{tcp} on to this machine. Check this machine's firewall."
         ),
@@ -67,7 +91,23 @@ fn advice_with(connection: &Connection, interfaces: &[IpAddr]) -> Option<String>
     ))
 }
 
-pub(super) fn lacks_public_address(connection: &Connection) -> bool {
+/// The advice for a router whose outer side is not the internet. `symptom` says how the router shows that.
+fn behind_provider(symptom: &str, port: u16) -> String {
+    format!(
+        "Your router {symptom}, so your provider's NAT or a second router is in the way. Behind a provider's NAT no port forwarding \
+         helps: let an operator with an open port begin the cluster, or begin it with a relay in --p2p-relays, or ask your provider for \
+         a public IPv4 address. If you have a second router, forward port {port} for TCP and UDP there too, and name its address with \
+         --p2p-external-ip"
+    )
+}
+
+/// Whether the node knows already that no operator elsewhere reaches it over IPv4.
+pub(super) fn is_surely_unreachable(connection: &Connection) -> bool {
+    let is_translated = matches!(connection.mapping, Mapping::Translated(_) | Mapping::NoAddress);
+    lacks_public_address(connection) || (is_translated && connection.external.is_empty())
+}
+
+fn lacks_public_address(connection: &Connection) -> bool {
     connection.public_ip.is_none() && connection.external.is_empty() && mapped(connection).is_none()
 }
 
@@ -82,10 +122,13 @@ pub(super) fn ways_out(forward: &str) -> String {
     )
 }
 
+/// This machine's addresses, without those that a VPN hides.
 fn interfaces() -> Vec<IpAddr> {
     let found = if_addrs::get_if_addrs().inspect_err(|error| tracing::debug!(%error, "no interfaces"));
     let shared = found.unwrap_or_default().into_iter().filter(|interface| !is_local_bridge(&interface.name));
     let mut all: Vec<IpAddr> = shared.map(|interface| interface.ip()).collect();
+    let exposure = net::Exposure::now([]);
+    all.retain(|ip| exposure.allows(*ip));
     let passing = passing_addresses(&std::fs::read_to_string("/proc/self/net/if_inet6").unwrap_or_default());
     all.sort_by_key(|ip| (ip.is_ipv6(), ip.is_ipv6() && !is_public_ip(*ip), passing.contains(ip)));
     all
@@ -127,6 +170,13 @@ fn addresses(connection: &Connection, interfaces: &[IpAddr]) -> Vec<String> {
     if let Some(mapped) = mapped(connection) {
         sockets.retain(|socket| socket.ip() != mapped.ip());
         sockets.insert(0, mapped);
+    }
+    // An operator who names an address wants no other public one known. The router may have given the named one another port.
+    if !connection.external.is_empty() {
+        let named: Vec<SocketAddr> =
+            connection.external.iter().filter_map(|address| address.parse().ok()).collect();
+        let is_chosen = |ip: IpAddr| named.iter().chain(&connection.listen).any(|socket| socket.ip() == ip);
+        sockets.retain(|socket| !is_public_ip(socket.ip()) || is_chosen(socket.ip()));
     }
     // An address of this machine alone is of use only if there is no other.
     if !connection.external.is_empty() || sockets.iter().any(|socket| is_known_elsewhere(socket.ip())) {
@@ -235,7 +285,39 @@ mod tests {
         };
         assert_eq!(told(&[], [192, 0, 2, 1]), "192.0.2.1:8 10.0.0.5:7");
         assert_eq!(told(&[], [192, 0, 2, 2]), "192.0.2.1:8 192.0.2.2:7 10.0.0.5:7");
-        assert_eq!(told(&["a.example:7"], [192, 0, 2, 1]), "a.example:7 192.0.2.1:8 10.0.0.5:7");
+        assert_eq!(told(&["a.example:7"], [192, 0, 2, 1]), "a.example:7 10.0.0.5:7");
+        assert_eq!(told(&["192.0.2.1:7"], [192, 0, 2, 2]), "192.0.2.1:7 192.0.2.1:8 10.0.0.5:7");
+    }
+
+    #[test]
+    fn a_named_address_replaces_those_of_ipv6_too_and_the_operator_reads_what_is_published() {
+        let machine = ["10.0.0.5", "2001:db8::1"].map(|ip| ip.parse().expect("an IP"));
+        let listen = vec!["0.0.0.0:7".parse().expect("a socket")];
+        let connection =
+            Connection { listen, external: vec!["192.0.2.9:7".to_owned()], ..Connection::default() };
+        assert_eq!(
+            publication_of(&connection, &addresses(&connection, &machine)).expect("there are addresses"),
+            "Your node tells the other operators these addresses: 192.0.2.9:7, 10.0.0.5:7. The cluster lock keeps 192.0.2.9 for good."
+        );
+        assert_eq!(publication_of(&Connection::default(), &["127.0.0.1:7".to_owned()]), None);
+    }
+
+    #[test]
+    fn behind_a_provider_the_advice_says_that_forwarding_does_not_help() {
+        for mapping in [Mapping::NoAddress, Mapping::Translated([192, 0, 0, 2].into())] {
+            let listen = vec!["0.0.0.0:7".parse().expect("a socket")];
+            let connection = Connection {
+                listen,
+                mapping,
+                public_ip: Some([192, 0, 2, 1].into()),
+                ..Connection::default()
+            };
+            let advice = advice_with(&connection, &[[10, 0, 0, 5].into()]).expect("there is advice");
+            assert!(
+                advice.contains("no port forwarding helps") && is_surely_unreachable(&connection),
+                "{advice}"
+            );
+        }
     }
 
     #[test]

@@ -61,6 +61,7 @@ pub(super) fn prepare(
         ),
         public_ip: beacon_nodes.public_ip,
         mapping: net::Mapping::None,
+        later_mapping: None,
         relays: Secret::all(run.p2p_relays.clone()),
         nickname: run.nickname.clone(),
     };

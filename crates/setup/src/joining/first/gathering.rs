@@ -9,7 +9,7 @@ use net::joining::{Host, Question as Incoming};
 use net::{PeerId, peers};
 use qbft::PeerIndex;
 use store::clock::unix_now;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -58,6 +58,7 @@ impl First {
             let mut gathering = Gathering {
                 me: places::of_this_node(&self.key, connection),
                 connection,
+                later_mapping: connection.later_mapping.clone(),
                 confirmed: BTreeSet::new(),
                 deciding: None,
                 shown: None,
@@ -100,6 +101,7 @@ struct Gathering<'a> {
     /// This node with its current addresses.
     me: Member,
     connection: &'a Connection,
+    later_mapping: Option<watch::Receiver<net::Mapping>>,
     /// The operators that have confirmed: their nodes connect with their own keys, for the ceremony.
     confirmed: BTreeSet<PeerIndex>,
     /// This operator's decision.
@@ -129,9 +131,9 @@ impl Gathering<'_> {
             let (host, requests) = Host::start(self.first.network(self.connection, sender)?).await?;
             if !invitations.is_empty() && self.first.stopped().is_none() {
                 operator.tell(Progress::Invitations(std::mem::take(&mut invitations)));
-                // Invitations that lack the public address should not even be sent.
+                // Invitations that lead nowhere should not even be sent.
                 let patience =
-                    if places::lacks_public_address(self.connection) { Duration::ZERO } else { SILENCE };
+                    if places::is_surely_unreachable(self.connection) { Duration::ZERO } else { SILENCE };
                 self.advice =
                     places::advice(self.connection).map(|advice| (Instant::now() + patience, advice));
             }
@@ -145,6 +147,32 @@ impl Gathering<'_> {
                 Next::CallOff(waiting) => self.call_off(&waiting).await?,
             }
         }
+    }
+
+    /// Shows the open invitations again if the router has opened the port since they were made.
+    fn follow_router(&mut self, operator: &mut dyn Operator) -> Result<(), Error> {
+        let Some(router) = &mut self.later_mapping else { return Ok(()) };
+        if !router.has_changed().unwrap_or(false) {
+            return Ok(());
+        }
+        let mapping = router.borrow_and_update().clone();
+        // Once all have joined, this node's record is part of what they confirm.
+        let is_settled = self.first.saved.me.is_some() || self.first.stopped().is_some();
+        if is_settled || !matches!(mapping, net::Mapping::Open { .. }) {
+            return Ok(());
+        }
+        let me = places::of_this_node(&self.first.key, &Connection { mapping, ..self.connection.clone() });
+        if me.addresses.iter().all(|address| self.me.addresses.contains(address)) {
+            return Ok(());
+        }
+        self.me = me;
+        self.advice = None;
+        operator.tell(Progress::Advice(format!(
+            "The router has opened the port now, so your node's addresses are {}. Send these invitations in place of the earlier ones.",
+            self.me.addresses.join(", ")
+        )));
+        operator.tell(Progress::Invitations(self.first.invitations(&self.me, self.connection)?));
+        Ok(())
     }
 
     async fn serve(
@@ -163,6 +191,7 @@ impl Gathering<'_> {
             if let Some(next) = next {
                 return Ok(next);
             }
+            self.follow_router(operator)?;
             if let Some((_, advice)) = self.advice.take_if(|(due, _)| *due <= Instant::now()) {
                 operator.tell(Progress::Advice(advice));
             }

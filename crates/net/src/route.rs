@@ -1,0 +1,202 @@
+//! The way by which this machine reaches the internet. A VPN hides the home's address, so a node may publish only what that way shows.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
+
+use libp2p::Multiaddr;
+
+use crate::address::{ip_of, is_public_ip};
+
+/// They stand for any host of the internet. They are reserved for documentation, and no packet goes to them.
+const ANY_IPV4: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 77);
+const ANY_IPV6: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0xffff, 0xffff, 0, 0, 0, 1);
+
+/// The public addresses of this machine that its traffic shows anyway, or that its operator has chosen to listen on.
+#[derive(Clone, Debug, Default)]
+pub struct Exposure {
+    shown: Vec<IpAddr>,
+}
+
+impl Exposure {
+    /// Looks at the machine's interfaces and routes. `chosen` are the addresses that the operator has named to listen on.
+    pub fn now(chosen: impl IntoIterator<Item = IpAddr>) -> Exposure {
+        let found = if_addrs::get_if_addrs().unwrap_or_default();
+        let interfaces: Vec<(&str, IpAddr)> = found.iter().map(|one| (one.name.as_str(), one.ip())).collect();
+        let sources: Vec<IpAddr> =
+            [ANY_IPV4.into(), ANY_IPV6.into()].into_iter().filter_map(source_towards).collect();
+        let mut shown = on_the_way_out(&interfaces, &sources);
+        shown.extend(chosen);
+        Exposure { shown }
+    }
+
+    /// The same for a host that listens on these addresses.
+    pub(crate) fn of_listener(listen: &[Multiaddr]) -> Exposure {
+        Exposure::now(listen.iter().filter_map(ip_of))
+    }
+
+    /// Whether an address of this machine may be published. A private one tells nobody where the machine is.
+    pub fn allows(&self, ip: IpAddr) -> bool {
+        !is_public_ip(ip) || self.shown.contains(&ip)
+    }
+
+    pub(crate) fn allows_address(&self, address: &Multiaddr) -> bool {
+        ip_of(address).is_none_or(|ip| self.allows(ip))
+    }
+}
+
+/// The addresses of the interfaces through which traffic leaves, for each version of IP. `sources` are that traffic's own addresses.
+fn on_the_way_out(interfaces: &[(&str, IpAddr)], sources: &[IpAddr]) -> Vec<IpAddr> {
+    let is_way_out = |name: &str, ip: &IpAddr| {
+        let mut of_version = sources.iter().filter(|source| source.is_ipv4() == ip.is_ipv4());
+        of_version.any(|source| interfaces.contains(&(name, *source)))
+    };
+    let mut shown = Vec::new();
+    for (name, ip) in interfaces {
+        // A network without any way out has no internet from which to hide.
+        if sources.is_empty() || is_way_out(name, ip) {
+            shown.push(*ip);
+        }
+    }
+    shown
+}
+
+/// The address from which the system would send to this host. Connecting a UDP socket sends nothing, and obeys all rules of routing.
+fn source_towards(host: IpAddr) -> Option<IpAddr> {
+    let any: IpAddr =
+        if host.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind((any, 0)).ok()?;
+    socket.connect((host, 9)).ok()?;
+    Some(socket.local_addr().ok()?.ip())
+}
+
+/// How traffic of IPv4 leaves this machine.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct WayOut {
+    /// The address from which it is sent.
+    pub(crate) source: Ipv4Addr,
+    /// The router that takes it. `None` for a tunnel that has none, or whose routes are in another table.
+    pub(crate) gateway: Option<Ipv4Addr>,
+    /// Whether it passes by a default route, such as that to the home's router.
+    is_detour: bool,
+}
+
+impl WayOut {
+    pub(crate) fn now() -> Option<WayOut> {
+        let table = std::fs::read_to_string("/proc/self/net/route").ok()?;
+        WayOut::of(&table, |host| match source_towards(host.into())? {
+            IpAddr::V4(source) => Some(source),
+            IpAddr::V6(_) => None,
+        })
+    }
+
+    /// `table` is Linux's main table of routes. OpenVPN adds two half routes to it, and wg-quick and Tailscale pass it by with a rule.
+    fn of(table: &str, source_towards: impl Fn(Ipv4Addr) -> Option<Ipv4Addr>) -> Option<WayOut> {
+        let source = source_towards(ANY_IPV4)?;
+        let routes: Vec<Route> = table.lines().filter_map(Route::parse).collect();
+        let matching = routes.iter().filter(|route| ANY_IPV4 & route.mask == route.destination);
+        let best = matching.min_by_key(|route| (std::cmp::Reverse(route.mask), route.metric));
+        let gateway = best.map(|route| route.gateway).filter(|gateway| !gateway.is_unspecified());
+        let gateway = gateway.filter(|gateway| source_towards(*gateway) == Some(source));
+        let mut defaults =
+            routes.iter().filter(|route| route.mask.is_unspecified() && !route.gateway.is_unspecified());
+        let is_detour = defaults.any(|route| Some(route.gateway) != gateway);
+        Some(WayOut { source, gateway, is_detour })
+    }
+}
+
+/// Whether this machine's traffic passes by its own router, as through a VPN. Another machine of the home may then show another address.
+pub fn is_tunnelled() -> bool {
+    WayOut::now().is_some_and(|way| way.is_detour)
+}
+
+/// A line of Linux's table of IPv4 routes.
+struct Route {
+    destination: Ipv4Addr,
+    gateway: Ipv4Addr,
+    metric: u32,
+    mask: Ipv4Addr,
+}
+
+impl Route {
+    fn parse(line: &str) -> Option<Route> {
+        let address = |hex: &str| Some(Ipv4Addr::from(u32::from_str_radix(hex, 16).ok()?.to_ne_bytes()));
+        let columns: Vec<&str> = line.split_whitespace().collect();
+        let [_interface, destination, gateway, _flags, _references, _uses, metric, mask, ..] = columns[..]
+        else {
+            return None;
+        };
+        Some(Route {
+            destination: address(destination)?,
+            gateway: address(gateway)?,
+            metric: metric.parse().ok()?,
+            mask: address(mask)?,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOME: [u8; 4] = [192, 168, 1, 1];
+    const VPN: [u8; 4] = [10, 8, 0, 1];
+
+    fn route(to: [u8; 4], gateway: [u8; 4], metric: u32, mask: [u8; 4]) -> String {
+        let [to, gateway, mask] = [to, gateway, mask].map(|ip| format!("{:08X}", u32::from_ne_bytes(ip)));
+        format!("eth0\t{to}\t{gateway}\t0003\t0\t0\t{metric}\t{mask}\t0\t0\t0\n")
+    }
+
+    /// The gateway, and whether the way is a detour, if the internet is reached from the network of `exit`.
+    fn way(more_routes: &str, exit: [u8; 4]) -> (Option<[u8; 4]>, bool) {
+        let head = "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n";
+        let table = format!("{head}{}{more_routes}", route([0; 4], HOME, 100, [0; 4]));
+        let source = |host: Ipv4Addr| {
+            let [a, b, c, _] = if host == ANY_IPV4 { exit } else { host.octets() };
+            Some(Ipv4Addr::new(a, b, c, 2))
+        };
+        let way = WayOut::of(&table, source).expect("there is a way");
+        (way.gateway.map(|gateway| gateway.octets()), way.is_detour)
+    }
+
+    #[test]
+    fn the_gateway_is_the_one_through_which_traffic_really_leaves() {
+        let half = [128, 0, 0, 0];
+        assert_eq!(way("", HOME), (Some(HOME), false));
+        assert_eq!(way(&route([0; 4], HOME, 600, [0; 4]), HOME), (Some(HOME), false), "a cable and wireless");
+        assert_eq!(way("", VPN), (None, true), "the rule of wg-quick or Tailscale");
+        assert_eq!(
+            way(&(route([0; 4], VPN, 0, half) + &route(half, VPN, 0, half)), VPN),
+            (Some(VPN), true),
+            "OpenVPN"
+        );
+        assert_eq!(way(&route([0; 4], VPN, 50, [0; 4]), VPN), (Some(VPN), true), "NetworkManager");
+        assert_eq!(way(&route([0; 4], [0; 4], 50, [0; 4]), VPN), (None, true), "a tunnel without a gateway");
+        let appliance = [192, 168, 1, 9];
+        assert_eq!(
+            way(&route(half, appliance, 0, half), HOME),
+            (Some(appliance), true),
+            "a VPN on another machine"
+        );
+    }
+
+    #[test]
+    fn a_public_address_is_shown_only_if_traffic_of_its_version_leaves_through_its_interface() {
+        let ip = |text: &str| text.parse::<IpAddr>().expect("an address");
+        let all = [
+            ("eth0", "198.51.100.7"),
+            ("eth0", "2001:db8::1"),
+            ("eth0", "2001:db8::2"),
+            ("wg0", "10.8.0.2"),
+            ("wg0", "fd00::2"),
+        ];
+        let interfaces = all.map(|(name, address)| (name, ip(address)));
+        let public = |sources: &[&str]| {
+            let sources: Vec<IpAddr> = sources.iter().map(|source| ip(source)).collect();
+            on_the_way_out(&interfaces, &sources).into_iter().filter(|ip| is_public_ip(*ip)).count()
+        };
+        assert_eq!(public(&["198.51.100.7", "2001:db8::2"]), 3);
+        assert_eq!(public(&["10.8.0.2", "fd00::2"]), 0);
+        assert_eq!(public(&["10.8.0.2"]), 0, "the VPN blocks IPv6");
+        assert_eq!(public(&["10.8.0.2", "2001:db8::2"]), 2, "the VPN lets IPv6 pass it by");
+        assert_eq!(public(&[]), 3);
+    }
+}
