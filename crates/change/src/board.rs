@@ -126,7 +126,9 @@ impl Board {
     /// # Errors
     /// It is not valid, exceeds a limit, or is about a suggestion that this node does not have.
     pub fn take(&mut self, statement: Statement, now: u64) -> Result<bool, Refusal> {
-        let (id, kind, operator) = (statement.id(), statement.kind(), PeerIndex(statement.operator));
+        let id = statement.id();
+        let kind = statement.kind();
+        let operator = PeerIndex(statement.operator);
         if self.entries.get(&id).is_some_and(|entry| entry.has(kind, operator)) {
             return Ok(false);
         }
@@ -191,7 +193,10 @@ impl Board {
         };
         let mut others = self.entries.values().filter(|other| Some(other.id) != except);
         let conflict = others.find(|other| is_binding(other) && other.content().conflicts_with(content));
-        conflict.map_or(Ok(()), |other| Err(Refusal::Conflict(other.id.to_string())))
+        if let Some(other) = conflict {
+            return Err(Refusal::Conflict(other.id.to_string()));
+        }
+        Ok(())
     }
 
     /// Approves for this node's operator, who has said so on this machine.
@@ -291,7 +296,8 @@ impl Board {
                 .values()
                 .any(|entry| entry.content().changes_lock() && entry.state(now) == State::Done);
         for entry in self.entries() {
-            let (id, state) = (entry.id, entry.state(now));
+            let id = entry.id;
+            let state = entry.state(now);
             if !entry.content().changes_lock() {
                 // Only the author's command can read encrypted signatures. It releases its own when it has the complete exits.
                 let is_encrypted = entry.content().recipient().is_some();
@@ -310,8 +316,11 @@ impl Board {
                 is_free = false;
                 actions.push(Action::Begin(id));
             }
-            actions
-                .extend(entry.last_epoch().filter(|_| entry.content().removes(self.me)).map(Action::Leave));
+            if let Some(last_epoch) = entry.last_epoch()
+                && entry.content().removes(self.me)
+            {
+                actions.push(Action::Leave(last_epoch));
+            }
         }
         actions
     }

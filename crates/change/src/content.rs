@@ -364,17 +364,18 @@ fn new_addresses(groups: &[NewValidators]) -> Result<Vec<ValidatorAddresses>, Re
     }
     require_owned(groups.iter().flat_map(|group| [group.fee_recipient, group.withdrawal]))?;
     let each = |group: &NewValidators| {
-        let (fee_recipient, withdrawal) = (group.fee_recipient.into(), group.withdrawal.into());
+        let fee_recipient = group.fee_recipient.into();
+        let withdrawal = group.withdrawal.into();
         std::iter::repeat_n(ValidatorAddresses { fee_recipient, withdrawal }, group.count as usize)
     };
     Ok(groups.iter().flat_map(each).collect())
 }
 
 fn require_owned(mut addresses: impl Iterator<Item = Address>) -> Result<(), Refusal> {
-    match addresses.any(|address| address.is_zero()) {
-        true => Err(impossible("no one controls the zero address, so the money would be lost")),
-        false => Ok(()),
+    if addresses.any(|address| address.is_zero()) {
+        return Err(impossible("no one controls the zero address, so the money would be lost"));
     }
+    Ok(())
 }
 
 fn key_at(lock: &Lock, position: u32) -> Option<GroupKey> {

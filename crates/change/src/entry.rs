@@ -103,19 +103,29 @@ impl Entry {
         let is_possible = |without: BTreeSet<PeerIndex>| {
             self.needed.operators.difference(&without).count() >= self.needed.count
         };
-        match () {
-            () if self.is_void => State::Failed,
-            () if self.is_finished || self.confirmed_change().is_some() => State::Done,
-            () if self.content().recipient().is_some() && self.has(Kind::Signatures, self.author) => {
-                State::Done
-            }
-            () if self.said(Kind::Decline).contains(&self.author) => State::Withdrawn,
-            () if !is_possible(self.said(Kind::Decline)) => State::Declined,
-            () if !is_possible(self.against()) => State::Failed,
-            () if now >= self.suggestion.expires => State::Expired,
-            () if self.approved().len() >= self.needed.count => State::Agreed,
-            () => State::Open,
+        if self.is_void {
+            return State::Failed;
         }
+        // The author of exit files releases its own signatures last, when it has the files.
+        let has_collected_files =
+            self.content().recipient().is_some() && self.has(Kind::Signatures, self.author);
+        // A change that was carried out stays so, whoever declines it later.
+        if self.is_finished || self.confirmed_change().is_some() || has_collected_files {
+            return State::Done;
+        }
+        if self.said(Kind::Decline).contains(&self.author) {
+            return State::Withdrawn;
+        }
+        if !is_possible(self.said(Kind::Decline)) {
+            return State::Declined;
+        }
+        if !is_possible(self.against()) {
+            return State::Failed;
+        }
+        if now >= self.suggestion.expires {
+            return State::Expired;
+        }
+        if self.approved().len() >= self.needed.count { State::Agreed } else { State::Open }
     }
 
     pub(crate) fn has(&self, kind: Kind, operator: PeerIndex) -> bool {

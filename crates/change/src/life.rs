@@ -87,7 +87,7 @@ impl Life {
     /// Decides what is due. The actions that only restrict come first.
     pub fn step(&mut self, facts: &Facts<'_>) -> Step {
         let mut step = Step::default();
-        self.obey_ends(facts, &mut step);
+        self.expire_ended_shares(facts, &mut step);
         self.keep_brake(facts, &mut step);
         self.compare_locks(facts, &mut step);
         self.judge_shares(facts, &mut step);
@@ -109,16 +109,28 @@ impl Life {
         self.spec.epoch_of(self.spec.slot_at_ns(facts.now.0))
     }
 
-    fn obey_ends(&mut self, facts: &Facts<'_>, step: &mut Step) {
-        // A backup from before the ceremony has promised nothing.
-        let recovered =
-            facts.disk.next.as_ref().filter(|_| facts.disk.standing.phase == Phase::RecoveredLock);
-        let ends = [facts.ends.last_epoch(), recovered.and_then(|next| next.last_epoch)];
-        let news =
-            ends.iter().zip(std::mem::replace(&mut self.expired, ends)).filter(|(end, given)| *end != given);
-        step.actions.extend(news.filter_map(|(end, _)| Some(Action::Keys(KeyAction::Expire((*end)?)))));
+    /// Has the ledger refuse every epoch after the end of the key shares. Otherwise old and new shares could both sign one epoch.
+    fn expire_ended_shares(&mut self, facts: &Facts<'_>, step: &mut Step) {
+        let proved_end = facts.ends.last_epoch();
+        // A backup from before the ceremony has promised nothing, so the lock that a parcel has brought tells the end too.
+        let mut recovered_end = None;
+        if let Some(next) = &facts.disk.next
+            && facts.disk.standing.phase == Phase::RecoveredLock
+        {
+            recovered_end = next.last_epoch;
+        }
+        let ends = [proved_end, recovered_end];
+        for (end, told_before) in ends.into_iter().zip(self.expired) {
+            if let Some(last_epoch) = end
+                && end != told_before
+            {
+                step.actions.push(Action::Keys(KeyAction::Expire(last_epoch)));
+            }
+        }
+        self.expired = ends;
     }
 
+    /// Stores the validators that the engine has seen slashed, so that a restart does not release the brake.
     fn keep_brake(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let stored = facts.disk.brake.as_ref();
         if !facts.slashed.is_empty() && stored.is_none_or(|stored| !facts.slashed.is_subset(&stored.slashed))
@@ -147,8 +159,10 @@ impl Life {
         }
     }
 
+    /// Finds out which lock each peer runs, and reports a peer whose lock has differed for longer than a switch takes.
     fn compare_locks(&mut self, facts: &Facts<'_>, step: &mut Step) {
-        let (now, me) = (self.spec.slot_at_ns(facts.now.0), self.me);
+        let now = self.spec.slot_at_ns(facts.now.0);
+        let me = self.me;
         for (&peer, operator) in facts.operators.iter().filter(|(peer, _)| **peer != me) {
             let lock = self.lock_of(operator, facts);
             match lock {
@@ -169,7 +183,9 @@ impl Life {
                 peer_follows: operator.next_lock.map(|hash| hash == self.present.summary.hash),
             };
             let is_trouble = comparison.is_trouble(facts.operators.len(), self.spec.slots_per_epoch);
-            step.findings.other_locks.extend(is_trouble.then_some(peer));
+            if is_trouble {
+                step.findings.other_locks.extend([peer]);
+            }
             step.findings.locks.insert(peer, lock);
         }
     }
@@ -237,6 +253,7 @@ impl Life {
         step.findings.are_shares_replaced = facts.now >= since.plus_ms(REPLACED_MS);
     }
 
+    /// Deletes outdated parcels, and has this node's key shares sealed for every recovery key that lacks them.
     fn keep_parcels(&self, facts: &Facts<'_>, step: &mut Step) {
         let Disk { standing, next, parcels, recovery_keys, has_parcel_at_peer, .. } = facts.disk;
         let next = next.as_ref().map(|next| &next.lock);
@@ -250,9 +267,11 @@ impl Life {
         {
             step.actions.push(Action::SweepParcels);
         }
-        // A recovered lock may lack keystores until the switch.
-        let own_locks =
-            next.into_iter().chain([&self.present]).filter(|_| standing.phase != Phase::RecoveredLock);
+        // A recovered lock may lack keystores until the switch, so there is nothing to seal yet.
+        if standing.phase == Phase::RecoveredLock {
+            return;
+        }
+        let own_locks = next.into_iter().chain([&self.present]);
         let node = self.present.summary.nodes.get(usize::from(self.me.0));
         for hash in own_locks.map(|own| own.summary.hash) {
             let sealed =
@@ -280,6 +299,7 @@ impl Life {
         }
     }
 
+    /// Deletes the former key shares once the cluster no longer needs them as a way back. While they exist, a thief could collect them.
     fn retain_former_shares(&self, facts: &Facts<'_>, step: &mut Step) {
         let ages: Option<BTreeSet<Epoch>> = facts.disk.former.iter().copied().collect();
         let Some(last) = ages.and_then(|ages| ages.last().copied()) else { return };
@@ -287,28 +307,34 @@ impl Life {
         let holder = |(&peer, operator): (&PeerIndex, &Operator)| {
             let has_attested =
                 operator.attested_in.is_some_and(|epoch| epoch.0.saturating_add(ATTESTED_EPOCHS) >= now.0);
-            let (lock, has_backup) = match peer == self.me {
-                true => (PeerLock::Same, facts.disk.has_backup),
-                false => (self.lock_of(operator, facts), operator.has_backup),
-            };
-            let has_attested = (!facts.is_idle).then_some(has_attested);
+            let is_me = peer == self.me;
+            let lock = if is_me { PeerLock::Same } else { self.lock_of(operator, facts) };
+            let has_backup = if is_me { facts.disk.has_backup } else { operator.has_backup };
+            // A cluster without active validators has no attestations that could show the new shares at work.
+            let has_attested = if facts.is_idle { None } else { Some(has_attested) };
             (peer, Holder { lock, has_backup, is_unable: operator.is_unable, has_attested })
         };
         let retention = Retention::judge(&facts.operators.iter().map(holder).collect(), last, now);
-        step.actions
-            .extend((retention == Retention::Delete).then_some(Action::Keys(KeyAction::DeleteFormer)));
+        if retention == Retention::Delete {
+            step.actions.push(Action::Keys(KeyAction::DeleteFormer));
+        }
         step.findings.retention = Some(retention);
     }
 
+    /// Switches to the next lock when that is verified and its time has come.
     fn follow_next_lock(&mut self, next: &Next, facts: &Facts<'_>, step: &mut Step) {
-        step.actions.extend((!next.is_verified).then_some(Action::VerifyNext));
+        if !next.is_verified {
+            step.actions.push(Action::VerifyNext);
+        }
         let is_due = match next.last_epoch {
             Some(last) => self.hand_over(next, last, facts, step),
             // The peers have had these validators for long.
             None if facts.disk.standing.phase == Phase::RecoveredLock && facts.disk.is_ceremony_over => true,
             None => self.take_turn(next, facts, step),
         };
-        step.actions.extend((is_due && next.is_verified).then_some(Action::Keys(KeyAction::Switch)));
+        if is_due && next.is_verified {
+            step.actions.push(Action::Keys(KeyAction::Switch));
+        }
     }
 
     /// Returns whether the duties of the old shares' last slot are done.
@@ -340,14 +366,19 @@ impl Life {
     }
 
     fn restart_if_needed(&mut self, facts: &Facts<'_>, step: &mut Step) {
-        let (nodes, now) = (facts.operators.len(), self.spec.slot_at_ns(facts.now.0));
+        let nodes = facts.operators.len();
+        let now = self.spec.slot_at_ns(facts.now.0);
         let own = switch::own_slot(self.me, nodes, now);
         // A cluster that needs all its nodes never gets a better moment.
         let passed = if nodes as u64 > self.present.threshold { 0 } else { PASSED_TURNS };
-        let turn = self.restart.take().unwrap_or(Turn { slot: own, passed, has_asked: false });
-        let Some(mut turn) = facts.disk.needs_restart.then_some(turn) else { return };
-        let is_due = self.is_turn(&mut turn, own, facts, step);
-        step.actions.extend(is_due.then_some(Action::Restart));
+        if !facts.disk.needs_restart {
+            self.restart = None;
+            return;
+        }
+        let mut turn = self.restart.unwrap_or(Turn { slot: own, passed, has_asked: false });
+        if self.is_turn(&mut turn, own, facts, step) {
+            step.actions.push(Action::Restart);
+        }
         step.findings.waiting = Some(Waiting::Restart(turn.slot));
         self.restart = Some(turn);
     }
@@ -358,7 +389,11 @@ impl Life {
         if !has_come(self.spec.slot_start_ns(turn.slot), facts, step) {
             return false;
         }
-        step.actions.extend((!std::mem::replace(&mut turn.has_asked, true)).then_some(Action::AskPeers));
+        // The peers' last reports may be old, and the node must know now whether the cluster can spare it.
+        if !turn.has_asked {
+            turn.has_asked = true;
+            step.actions.push(Action::AskPeers);
+        }
         let is_able = |(peer, operator): &(&PeerIndex, &Operator)| {
             **peer != self.me && operator.is_connected && !operator.is_unable
         };

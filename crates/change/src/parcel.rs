@@ -44,14 +44,14 @@ impl Generation {
 
     /// Whether a node with the `present` lock may go over to this one. `last_epoch` is the proven end of its present shares.
     pub fn replaces(&self, present: &Generation, last_epoch: Option<Epoch>) -> bool {
-        match self.shares == present.shares {
-            true => self.validators > present.validators && last_epoch.is_none(),
-            false => {
-                self.validators >= present.validators
-                    && self.last_old_epoch > present.last_old_epoch
-                    && self.last_old_epoch >= last_epoch
-            }
+        if self.shares == present.shares {
+            // More validators with the same shares are of no use once those shares have an end.
+            return self.validators > present.validators && last_epoch.is_none();
         }
+        // New shares have to begin later than the present ones, and not before those have ended.
+        self.validators >= present.validators
+            && self.last_old_epoch > present.last_old_epoch
+            && self.last_old_epoch >= last_epoch
     }
 
     /// The newest lock among the parcels that a peer offers to a restored node with this lock. `None` if that node lacks nothing.
@@ -169,7 +169,10 @@ impl TryFrom<Unverified> for Parcel {
 
     fn try_from(read: Unverified) -> Result<Parcel, &'static str> {
         let is_signed = read.label.node.verify(&digest(&read.label, &read.content), &read.signature);
-        is_signed.then_some(Parcel(read)).ok_or("its signature does not fit")
+        if !is_signed {
+            return Err("its signature does not fit");
+        }
+        Ok(Parcel(read))
     }
 }
 

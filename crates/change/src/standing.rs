@@ -114,7 +114,11 @@ impl UnusedShares {
     /// that no other start takes them for unused.
     pub fn trusted_since(self, now: Time, spec: &Spec) -> Option<Time> {
         let begin = spec.slot_start_ns(spec.first_slot(self.first_epoch));
-        (now.0 < begin.saturating_add(spec.slot_duration_ns())).then(|| now.min(Time(begin - 1)))
+        let end_of_first_slot = begin.saturating_add(spec.slot_duration_ns());
+        if now.0 >= end_of_first_slot {
+            return None;
+        }
+        Some(now.min(Time(begin - 1)))
     }
 }
 
@@ -136,7 +140,7 @@ impl Standing {
         };
         Standing {
             history,
-            wait: markers.are_keys_watched.then_some(wait),
+            wait: if markers.are_keys_watched { Some(wait) } else { None },
             phase,
             left: markers.left,
             unused: markers.unused,

@@ -33,13 +33,15 @@ pub fn longest_turns(nodes: usize) -> u64 {
 /// The next epoch after `now` in whose first slot this node takes more validators. Nodes restart an epoch apart, so the others are there
 /// meanwhile.
 pub fn own_turn(me: PeerIndex, nodes: usize, now: Epoch) -> Epoch {
-    let (nodes, next) = (nodes as u64, now.0 + 1);
+    let nodes = nodes as u64;
+    let next = now.0 + 1;
     Epoch(next + (u64::from(me.0) + nodes - next % nodes) % nodes)
 }
 
 /// The next slot after `now` in which this node may restart with the same lock. Nodes restart two slots apart.
 pub fn own_slot(me: PeerIndex, nodes: usize, now: Slot) -> Slot {
-    let (round, next) = (2 * nodes as u64, now.0 + 1);
+    let round = 2 * nodes as u64;
+    let next = now.0 + 1;
     Slot(next + (2 * u64::from(me.0) + round - next % round) % round)
 }
 

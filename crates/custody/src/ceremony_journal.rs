@@ -117,8 +117,9 @@ impl CeremonyJournal {
         for (expected, row) in (0..).zip(rows.map_err(failed)?) {
             let (number, sealed) = row.map_err(failed)?;
             let payload = Payload { msg: &sealed, aad: self.ceremony.as_bytes() };
-            let opened =
-                self.cipher.decrypt(&nonce(expected), payload).ok().filter(|_| number == expected as i64);
+            // A gap in the numbers means that an entry is lost, and a replay without it could contradict what the node has sent.
+            let is_in_order = number == expected as i64;
+            let opened = if is_in_order { self.cipher.decrypt(&nonce(expected), payload).ok() } else { None };
             let opened = opened.ok_or_else(|| {
                 unusable(
                     &self.path,

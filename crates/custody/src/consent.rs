@@ -36,7 +36,10 @@ impl Consent<(GroupKey, VoluntaryExit)> {
             let share_key = PublicKey::from_bytes(share_key.0.as_bytes()).ok()?;
             let root = Signed::Exit(exit.message).signing_root(spec);
             let signature = Signature::from_bytes(&exit.signature.0).ok()?;
-            signature.verify(root.as_bytes(), &share_key).then_some((*key, exit.message))
+            if !signature.verify(root.as_bytes(), &share_key) {
+                return None;
+            }
+            Some((*key, exit.message))
         };
         Consent(exits.iter().filter_map(verified).collect())
     }

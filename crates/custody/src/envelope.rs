@@ -46,10 +46,9 @@ impl EnvelopeKey {
     pub fn open(&self, envelope: &[SignatureBytes]) -> Option<Vec<SignatureBytes>> {
         let bytes: Vec<u8> = envelope.iter().flat_map(|part| part.0).collect();
         let (length, rest) = bytes.split_first_chunk()?;
-        let (decryptor, mut plain) = (
-            age::Decryptor::new_buffered(rest.get(..u32::from_be_bytes(*length) as usize)?).ok()?,
-            Vec::new(),
-        );
+        let encrypted = rest.get(..u32::from_be_bytes(*length) as usize)?;
+        let decryptor = age::Decryptor::new_buffered(encrypted).ok()?;
+        let mut plain = Vec::new();
         decryptor.decrypt(std::iter::once(&self.0 as _)).ok()?.read_to_end(&mut plain).ok()?;
         Some(signatures_in(&plain))
     }

@@ -29,7 +29,8 @@ impl KeyCeremony {
         passphrase: Option<&Passphrase>,
     ) -> Result<Option<(KeyCeremony, Vec<Entry>)>, Error> {
         let (mut journal, entries) = CeremonyJournal::open(path, &plan.key, passphrase, plan.id())?;
-        let (mut seed, mut entries) = (Zeroizing::new([0; 32]), entries.into_iter());
+        let mut seed = Zeroizing::new([0; 32]);
+        let mut entries = entries.into_iter();
         match entries.next() {
             Some(entry) if entry.len() == seed.len() => seed.copy_from_slice(&entry),
             Some(_) => return Ok(None),

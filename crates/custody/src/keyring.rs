@@ -163,7 +163,8 @@ impl Keyring {
         let secrets = self.secrets.read();
         let wanted: Vec<Option<&SecretKey>> = keys.map(|key| secrets.get(key)).collect();
         let held: Vec<&SecretKey> = wanted.iter().flatten().copied().collect();
-        let hashed = (!held.is_empty()).then(|| HashedMessage::new(root.as_bytes()));
+        // Hashing to the curve is slow, and is of no use without a share.
+        let hashed = if held.is_empty() { None } else { Some(HashedMessage::new(root.as_bytes())) };
         let mut made = hashed.map(|hashed| hashed.sign_with_all(held.into_iter())).into_iter().flatten();
         (hashed, wanted.iter().map(|secret| secret.and_then(|_| made.next())).collect())
     }

@@ -145,13 +145,11 @@ impl SqliteStore {
     }
 
     fn require_intact(&self) -> Result<(), StoreError> {
-        match self.is_broken {
-            true => Err(StoreError::new(format!(
-                "an earlier write to {} failed: open the ledger again",
-                self.path.display()
-            ))),
-            false => Ok(()),
+        if self.is_broken {
+            let path = self.path.display();
+            return Err(StoreError::new(format!("an earlier write to {path} failed: open the ledger again")));
         }
+        Ok(())
     }
 
     /// Runs a change in one transaction. The store is broken until the change is durable, and stays broken after a failure.
@@ -197,7 +195,10 @@ impl Store for SqliteStore {
             batch.validators.iter().try_for_each(|key| state.add_validator(connection, *key))?;
             batch.floors.iter().try_for_each(|(key, floor)| state.set_floor(connection, key, floor))?;
             batch.records.iter().try_for_each(|(key, record)| state.append(connection, key, record))?;
-            batch.handover.map_or(Ok(()), |change| state.change_handover(connection, change))
+            if let Some(change) = batch.handover {
+                state.change_handover(connection, change)?;
+            }
+            Ok(())
         })
     }
 
@@ -264,7 +265,8 @@ impl State<'_> {
         let signing_root = record.signing_root.as_ref().map(Root::as_bytes);
         let row = match record.what {
             Signable::Attestation { source, target } => {
-                let (source, target) = (sql_number(source.0)?, sql_number(target.0)?);
+                let source = sql_number(source.0)?;
+                let target = sql_number(target.0)?;
                 connection
                     .prepare_cached(
                         "INSERT INTO attestations (validator, source_epoch, target_epoch, signing_root) \
@@ -294,7 +296,10 @@ impl State<'_> {
         let mut rows = statement.query([])?;
         while let Some(row) = rows.next()? {
             let root = root_of(row, 4)?;
-            let (id, validator, source, target) = (row.get(0)?, row.get(1)?, row.get(2)?, row.get(3)?);
+            let id = row.get(0)?;
+            let validator = row.get(1)?;
+            let source = row.get(2)?;
+            let target = row.get(3)?;
             let signing_root = root.as_ref().map(Root::as_bytes);
             self.digest.toggle(Row::Attestation { id, validator, source, target, signing_root });
         }
@@ -305,7 +310,9 @@ impl State<'_> {
         let mut rows = statement.query([])?;
         while let Some(row) = rows.next()? {
             let root = root_of(row, 3)?;
-            let (id, validator, slot) = (row.get(0)?, row.get(1)?, row.get(2)?);
+            let id = row.get(0)?;
+            let validator = row.get(1)?;
+            let slot = row.get(2)?;
             self.digest.toggle(Row::Block {
                 id,
                 validator,

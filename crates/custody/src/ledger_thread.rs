@@ -95,7 +95,8 @@ struct LedgerThread<S: Store, F> {
 impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> LedgerThread<S, F> {
     fn new(ledger: Ledger<S>, clock: EpochClock, reopen: F) -> LedgerThread<S, F> {
         let known = ledger.validators().filter_map(|key| Some((*key, ledger.watermark(key)?))).collect();
-        let (promised_handover, inherited) = (ledger.handover(), ledger.inherited().clone());
+        let promised_handover = ledger.handover();
+        let inherited = ledger.inherited().clone();
         LedgerThread {
             ledger: Some(ledger),
             reopen,

@@ -136,7 +136,8 @@ impl Held {
     /// Takes no caller's word: it computes the signing roots itself, and signs a block or an attestation only if the ledger's file has it
     /// on record.
     async fn sign(&self, wanted: Vec<(Bare, Vec<GroupKey>)>) -> Option<Vec<Signatures>> {
-        let (keyring, spec) = (Arc::clone(self.keyring.get()?), self.spec.get()?);
+        let keyring = Arc::clone(self.keyring.get()?);
+        let spec = self.spec.get()?;
         let wanted: Vec<_> =
             wanted.into_iter().map(|(bare, keys)| (bare, bare.signing_root(spec), keys)).collect();
         let mut by_duty: BTreeMap<DutyId, Vec<Item>> = BTreeMap::new();
@@ -162,9 +163,11 @@ impl Held {
             };
             let (hashed, made) = keyring.sign_root(root, keys.iter().filter(|key| is_permitted(key)));
             let mut made = made.into_iter();
-            let each = keys.iter().map(|key| match is_permitted(key) {
-                true => made.next().flatten().map(Point).ok_or(Denial::NoShare),
-                false => Err(Denial::NotPermitted),
+            let each = keys.iter().map(|key| {
+                if !is_permitted(key) {
+                    return Err(Denial::NotPermitted);
+                }
+                made.next().flatten().map(Point).ok_or(Denial::NoShare)
             });
             Signatures { hashed: hashed.map(|hashed| Point(hashed.to_point())), each: each.collect() }
         };

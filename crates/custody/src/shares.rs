@@ -44,7 +44,13 @@ impl ShareDirectory<'_> {
         };
         let shares: Vec<SecretShare> = loaded.into_iter().filter_map(known).collect();
         let validators: BTreeSet<GroupKey> = shares.iter().map(|share| share.validator).collect();
-        foreign.filter(|_| validators.len() < lock.validators.len()).map_or(Ok(shares), Err)
+        // A foreign keystore is harmless beside all shares. If a share is missing, the foreign keystore is the likely cause.
+        if let Some(error) = foreign
+            && validators.len() < lock.validators.len()
+        {
+            return Err(error);
+        }
+        Ok(shares)
     }
 
     /// The shares with this number of all validators, in the lock's order, for a change of the cluster. The numbers in the names of
@@ -145,8 +151,9 @@ fn share_of(
 }
 
 fn no_share(path: PathBuf, key: PublicKeyBytes, lock: &Lock) -> Error {
-    match lock.validators.iter().any(|validator| validator.group_key.0 == key) {
-        true => Error::InFile { path, why: Box::new(Error::WholeKey { key: GroupKey(key) }) },
-        false => Error::ForeignKeystore { path },
+    let is_whole_key = lock.validators.iter().any(|validator| validator.group_key.0 == key);
+    if is_whole_key {
+        return Error::InFile { path, why: Box::new(Error::WholeKey { key: GroupKey(key) }) };
     }
+    Error::ForeignKeystore { path }
 }

@@ -131,7 +131,10 @@ impl Ceremony {
 
     /// The lock, once all operators have signed it.
     pub fn lock(&self) -> Option<&Lock> {
-        self.draft.lock().filter(|_| self.stage >= Stage::Storing)
+        if self.stage < Stage::Storing {
+            return None;
+        }
+        self.draft.lock()
     }
 
     /// This node's shares for the finished lock of another operator; none if this ceremony did not make the lock.
@@ -148,7 +151,10 @@ impl Ceremony {
         let fits = !keys.is_empty()
             && lock.validators.len() == keys.len()
             && lock.validators.iter().zip(keys).all(is_ours);
-        fits.then(|| keys.iter().map(|keys| keys.secret.clone()).collect())
+        if !fits {
+            return None;
+        }
+        Some(keys.iter().map(|keys| keys.secret.clone()).collect())
     }
 
     /// Whether another operator may have a complete lock: this node has signed it, or is leaving the cluster, so that its signature is
@@ -350,8 +356,8 @@ impl Ceremony {
             Stage::Deposits => {}
             Stage::Registrations => {
                 let signed = self.draft.signed_messages(&self.plan);
-                let (keys, seed) =
-                    (self.draft.signers(SignedObject::Registrations), self.seed.draw("coefficients", 0));
+                let keys = self.draft.signers(SignedObject::Registrations);
+                let seed = self.seed.draw("coefficients", 0);
                 let signatures = self.signatures.combine(&self.plan, keys, &signed, seed)?;
                 self.draft.take_signatures(signatures);
             }
@@ -381,9 +387,10 @@ impl Ceremony {
 
     /// Signs the lock with this node's key. A node that leaves sends a message that stands for the signature.
     fn sign_as_node(&mut self, out: &mut Vec<Output>) {
-        let signature = match self.is_leaving() {
-            true => LEAVING.to_vec(),
-            false => self.plan.key.sign(&self.draft.hash().0).to_vec(),
+        let signature = if self.is_leaving() {
+            LEAVING.to_vec()
+        } else {
+            self.plan.key.sign(&self.draft.hash().0).to_vec()
         };
         self.node_signatures.take(self.plan.me(), signature.clone());
         self.announcements.encode(Announcement::NodeSignature(signature), out);
@@ -402,7 +409,9 @@ impl Ceremony {
             if !is_right {
                 return Err(Failure::by(peer, Cause::NodeSignature));
             }
-            signatures.extend(is_member.then(|| signature.clone()));
+            if is_member {
+                signatures.push(signature.clone());
+            }
         }
         Ok(signatures)
     }

@@ -50,7 +50,8 @@ impl Frost {
     /// Draws our polynomials and returns their commitments with proofs.
     pub(crate) fn deal(&mut self, seed: &Seed) -> Result<Announcement, bls::Error> {
         let me = share_index(self.me);
-        let (mut openings, mut commitments) = (Vec::new(), Vec::new());
+        let mut openings = Vec::new();
+        let mut commitments = Vec::new();
         for validator in 0..self.validators {
             let polynomial = Polynomial::random(self.threshold, &mut seed.stream("polynomial", validator))?;
             let commitment = polynomial.commitment()?;
@@ -195,7 +196,8 @@ impl Frost {
         }
         let zero =
             |member| move |_| Failure { culprits: Vec::new(), cause: Cause::ZeroShare(member, validator) };
-        let (sum, secret) = (sum.map_err(Failure::without_culprit)?, secret.map_err(zero(self.me))?);
+        let sum = sum.map_err(Failure::without_culprit)?;
+        let secret = secret.map_err(zero(self.me))?;
         let share = |member| sum.share_key(share_index(member)).map_err(zero(member));
         let shares = self.operators().map(share).collect::<Result<_, _>>()?;
         Ok(Keys { group: GroupPublicKey(sum.constant()), shares, secret })
@@ -213,5 +215,6 @@ impl Keys {
 /// The entries in validators' order, if there is exactly one for each validator.
 fn one_each<T>(validators: u32, mut entries: Vec<T>, validator: impl Fn(&T) -> u32) -> Option<Vec<T>> {
     entries.sort_by_key(&validator);
-    entries.iter().map(validator).eq(0..validators).then_some(entries)
+    let has_each_once = entries.iter().map(validator).eq(0..validators);
+    if has_each_once { Some(entries) } else { None }
 }

@@ -45,7 +45,11 @@ impl HandoverAgreement {
 
     /// Our report to all operators, once.
     pub(crate) fn report(&mut self, plan: &Plan, session: Digest) -> Option<Announcement> {
-        let epoch = self.own.filter(|_| self.signed_up_to.of(plan.me()).is_none())?;
+        // A node reports its last signed epoch only once, or two peers could compute different handovers.
+        if self.signed_up_to.of(plan.me()).is_some() {
+            return None;
+        }
+        let epoch = self.own?;
         let session = session_of(&session, plan.me());
         self.signed_up_to.take(plan.me(), (epoch, session));
         Some(Announcement::SignedUpTo { epoch, session })
@@ -69,7 +73,10 @@ impl HandoverAgreement {
     pub(crate) fn check(&self, session: Digest) -> Result<(), Failure> {
         let foreign =
             self.signed_up_to.iter().find(|(peer, (_, reported))| *reported != session_of(&session, *peer));
-        foreign.map_or(Ok(()), |(peer, _)| Err(Failure::by(peer, Cause::Session)))
+        if let Some((peer, _)) = foreign {
+            return Err(Failure::by(peer, Cause::Session));
+        }
+        Ok(())
     }
 
     /// The operators whose report is missing.
@@ -95,7 +102,10 @@ impl HandoverAgreement {
     /// The last epoch that our ledger still has to promise before we sign the new lock.
     pub(crate) fn unpromised(&self, plan: &Plan) -> Option<Epoch> {
         let is_open = !self.is_promised && plan.is_dealer(plan.me());
-        self.last_epoch(plan).filter(|_| is_open)
+        if !is_open {
+            return None;
+        }
+        self.last_epoch(plan)
     }
 
     /// Whether our ledger was asked to promise the handover, if the ceremony has come that far.

@@ -167,7 +167,10 @@ impl Plan {
 
     /// The public key of the old share that a dealer distributes.
     pub(crate) fn old_share(&self, dealer: PeerIndex, validator: u32) -> Option<SharePublicKey> {
-        let old = self.old().filter(|_| self.is_dealer(dealer))?;
+        if !self.is_dealer(dealer) {
+            return None;
+        }
+        let old = self.old()?;
         old.keys[validator as usize].shares.get(usize::from(dealer.0)).copied()
     }
 

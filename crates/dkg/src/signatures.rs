@@ -52,7 +52,8 @@ impl Signatures {
     /// Takes a peer's signatures. Those of our quorum are decoded at once if we have signed already: there is time while others
     /// are missing.
     pub(crate) fn take(&mut self, plan: &Plan, keys: &[Keys], from: PeerIndex, set: SignatureSet) {
-        let (object, sets) = (set.object, self.sets.entry(set.object).or_default());
+        let object = set.object;
+        let sets = self.sets.entry(set.object).or_default();
         if sets.of(from).is_some() {
             return;
         }

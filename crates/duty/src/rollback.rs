@@ -162,7 +162,9 @@ impl RollbackCheck {
         clocks_agree: bool,
     ) {
         let since = since.or_else(|| self.peers_began.get(&peer).copied());
-        self.trust.set_listening_since(peer, since.filter(|_| clocks_agree));
+        // A time by a clock that differs from this node's says nothing about what the peer has seen.
+        let since = if clocks_agree { since } else { None };
+        self.trust.set_listening_since(peer, since);
         self.trust.linked(peer, linked_since);
     }
 
@@ -220,7 +222,7 @@ impl RollbackCheck {
         let seen = || self.seen.get(&to).cloned().unwrap_or_default();
         WatermarkReply {
             at: now,
-            seen: query.asks.then(seen),
+            seen: if query.asks { Some(seen()) } else { None },
             since: Some(self.listens_since),
             linked_since: Some(self.links.since(to, now).unwrap_or(now)),
             duplicate: self.duplicates.other_of(to, &query.instance, now),
@@ -268,7 +270,10 @@ impl RollbackCheck {
         if items.iter().any(|item| item.what.kind() == Kind::Attestation) {
             self.awaits_justification = refused.is_some_and(|item| clearance.lacks_source(item.what));
         }
-        refused.map_or(Ok(()), |_| Err(Reason::LedgerUnwitnessed))
+        if refused.is_some() {
+            return Err(Reason::LedgerUnwitnessed);
+        }
+        Ok(())
     }
 
     /// Why attestations of that epoch may not be signed; none if they may.
@@ -278,10 +283,10 @@ impl RollbackCheck {
             Clearance::Above(missing, _) => epoch <= missing.last_target() || self.awaits_justification,
             Clearance::Everything => false,
         };
-        match self.own_duplicates.forbid_signing() {
-            true => Some(Reason::RunTwice),
-            false => is_waiting.then_some(Reason::LedgerUnwitnessed),
+        if self.own_duplicates.forbid_signing() {
+            return Some(Reason::RunTwice);
         }
+        if is_waiting { Some(Reason::LedgerUnwitnessed) } else { None }
     }
 
     /// The next time at which the check must run even if no input arrives.

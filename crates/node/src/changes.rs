@@ -94,7 +94,8 @@ async fn follow(line: Arc<Line>) {
 
 async fn run(line: &Line, report: &mut Report) -> Result<std::convert::Infallible, crate::Error> {
     let context = &line.context;
-    let (data, lock) = (&context.config.data, Arc::clone(&context.lock));
+    let data = &context.config.data;
+    let lock = Arc::clone(&context.lock);
     let mut changes = Changes {
         stored: block_in_place(|| StoredBoard::open(data, lock, context.key.clone(), unix_now()))?,
         ceremony: Ceremony::new(Arc::clone(context)),
@@ -209,9 +210,7 @@ impl Changes<'_> {
         let board = &self.stored.board;
         let is_unreported =
             board.entry(id).is_some_and(|entry| !entry.said(Kind::Changed).contains(&board.me()));
-        if let Some(last_epoch) =
-            self.line.locks.next().map(|(_, next)| next.last_epoch).filter(|_| is_unreported)
-        {
+        if is_unreported && let Some(last_epoch) = self.line.locks.next().map(|(_, next)| next.last_epoch) {
             let said = self.stored.board.report_change(id, last_epoch, now).ok();
             self.store(said)?;
         }
@@ -228,8 +227,10 @@ impl Changes<'_> {
                 // If it was called off, the board has the reason already.
                 let is_agreed =
                     self.stored.board.entry(id).is_some_and(|entry| entry.state(now) == State::Agreed);
-                let said = is_agreed.then(|| self.stored.board.fail(id, now).ok()).flatten();
-                self.store(said)?;
+                if is_agreed {
+                    let said = self.stored.board.fail(id, now).ok();
+                    self.store(said)?;
+                }
                 self.ceremony.forget()?;
                 self.stored.board.set_ceremony(None);
             }
@@ -243,6 +244,7 @@ impl Changes<'_> {
     }
 
     fn store(&mut self, statement: Option<Statement>) -> Result<(), store::Error> {
-        statement.map_or(Ok(()), |statement| self.stored.store(&statement))
+        let Some(statement) = statement else { return Ok(()) };
+        self.stored.store(&statement)
     }
 }

@@ -142,7 +142,8 @@ impl Keeper {
             }
             Request::DeleteFormer => done(block_in_place(|| self.delete_former())),
             Request::Leave => done(block_in_place(|| {
-                let (lock, member) = (self.lock()?, self.member()?);
+                let lock = self.lock()?;
+                let member = self.member()?;
                 Ok(succession::leave(&self.config.replaced_paths(), &lock, &member.key.public_key())?)
             })),
             Request::Usage => {
@@ -201,13 +202,16 @@ impl Keeper {
 
     /// Opens the ledger, and begins to decrypt the keystores.
     async fn open(&self, chain: &str, has_new_shares: bool, is_unused: bool) -> Result<Caution, Error> {
-        let (member, data, chain) = (self.member()?, &self.config.data, self.admit(chain)?);
+        let member = self.member()?;
+        let data = &self.config.data;
+        let chain = self.admit(chain)?;
         let (lock, keystores) =
             self.ready.lock().take().ok_or_else(|| refused("the ledger is opened only once"))?;
-        let (spec, clock) = (Arc::new(chain.spec.clone()), EpochClock::of(&chain.spec));
+        let spec = Arc::new(chain.spec.clone());
+        let clock = EpochClock::of(&chain.spec);
         let caution = Caution::take(&self.config, &spec, has_new_shares, is_unused)?;
-        let (owner, path) =
-            (ledger_setup::owner(&lock, spec.genesis.genesis_validators_root), data.ledger().to_owned());
+        let owner = ledger_setup::owner(&lock, spec.genesis.genesis_validators_root);
+        let path = data.ledger().to_owned();
         let ledger = ledger_setup::open_ledger(data, &owner)?;
         let custody = Custody::start(ledger, clock, move || ledger_setup::open(&path, &owner));
         // The ledger may be an older copy, and has to know of an end before it is asked for any permit.
@@ -254,12 +258,15 @@ impl Keeper {
             return Err(refused("the chain has another clock than the ledger"));
         }
         let known = ChainFile::of(&self.config.data).known(network)?;
-        known.map_or(Ok(()), |known| known.admit(&chain.spec)).map_err(refused)?;
+        if let Some(known) = known {
+            known.admit(&chain.spec).map_err(refused)?;
+        }
         Ok(chain)
     }
 
     fn seal(&self, recipients: &[String]) -> Result<String, Error> {
-        let (member, data) = (self.member()?, &self.config.data);
+        let member = self.member()?;
+        let data = &self.config.data;
         let keys = recovery::read_keys(data);
         let known = keys.recipients(member.lock_hash, true);
         if recipients.len() > known.len()
@@ -280,8 +287,9 @@ impl Keeper {
 
     /// The node also waits for its peers, whose words the keeper cannot check.
     fn delete_former(&self) -> Result<(), Error> {
-        let (data, lock_hash, now) =
-            (&self.config.data, self.member()?.lock_hash, self.opened()?.1.current_epoch());
+        let data = &self.config.data;
+        let lock_hash = self.member()?.lock_hash;
+        let now = self.opened()?.1.current_epoch();
         let all = FormerShares::all(data, lock_hash)?;
         let is_old = |shares: &FormerShares| {
             shares.last_epoch.is_some_and(|last| last.0.saturating_add(KEPT_EPOCHS) < now.0)

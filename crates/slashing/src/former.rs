@@ -49,10 +49,14 @@ impl FormerSignatures {
     pub fn floor_in(&self, present: Slot) -> Watermark {
         let is_epoch_over = present.0 / self.slots_per_epoch > self.last_target().0;
         let vote = VoteMark { source: Epoch(0), target: self.last_target() };
-        Watermark {
-            vote: is_epoch_over.then_some(vote),
-            block: (present > self.last_slot()).then_some(self.last_slot()),
+        let mut floor = Watermark { vote: None, block: None };
+        if is_epoch_over {
+            floor.vote = Some(vote);
         }
+        if present > self.last_slot() {
+            floor.block = Some(self.last_slot());
+        }
+        floor
     }
 }
 

@@ -49,9 +49,11 @@ impl Handover {
 
     /// Refuses what old shares would sign after their last epoch.
     pub(crate) fn judge(self, what: Signable) -> Result<(), Refusal> {
-        match Watermark::of(what).epoch(self.slots_per_epoch) > self.last_epoch {
-            true => Err(Refusal::SharesExpired { last_epoch: self.last_epoch }),
-            false => Ok(()),
+        // The new shares sign every later epoch, and their ledgers do not know what the old shares would sign there.
+        let epoch = Watermark::of(what).epoch(self.slots_per_epoch);
+        if epoch > self.last_epoch {
+            return Err(Refusal::SharesExpired { last_epoch: self.last_epoch });
         }
+        Ok(())
     }
 }

@@ -229,7 +229,8 @@ fn contradiction(held: &Record, record: &Record) -> Option<Refusal> {
 impl Vote {
     /// Condition 3: the slashing conditions for attestations of the consensus specification.
     fn tolerates(&self, vote: &Vote) -> Result<(), Refusal> {
-        let (earlier_source, earlier_target) = (self.source, self.target);
+        let earlier_source = self.source;
+        let earlier_target = self.target;
         if vote.target == earlier_target {
             return Err(Refusal::DoubleVote { target_epoch: earlier_target });
         }

@@ -159,7 +159,9 @@ impl<S: Store> Ledger<S> {
         // The ledger is closed until the commit has succeeded, because the histories below are ahead of the disk.
         self.is_closed = true;
         let duty = request.duty;
-        let (mut granted, mut refused, mut batch) = (vec![], vec![], Batch::default());
+        let mut granted = vec![];
+        let mut refused = vec![];
+        let mut batch = Batch::default();
         for item in request.items {
             match self.judge(duty, &item) {
                 _ if self.slashed.contains(&item.key) => refused.push((item.key, Refusal::ValidatorSlashed)),
@@ -301,7 +303,10 @@ impl<S: Store> Ledger<S> {
     pub fn behind(&self, seen: &[(GroupKey, Watermark)]) -> Vec<Behind> {
         let behind = |(key, seen): &(GroupKey, Watermark)| {
             let ledger = self.histories.get(key)?.watermark();
-            (ledger.raised_to(*seen) != ledger).then_some(Behind { key: *key, ledger, seen: *seen })
+            if ledger.raised_to(*seen) == ledger {
+                return None;
+            }
+            Some(Behind { key: *key, ledger, seen: *seen })
         };
         seen.iter().filter_map(behind).collect()
     }
@@ -332,9 +337,13 @@ impl<S: Store> Ledger<S> {
     fn judge(&self, duty: DutyId, item: &Item) -> Result<Novelty, Refusal> {
         belongs(duty, item.what)?;
         let history = self.histories.get(&item.key).ok_or(Refusal::UnknownValidator)?;
-        // This comes first: an import may have added later signatures, which must not be repeated.
-        self.handover.map_or(Ok(()), |handover| handover.judge(item.what))?;
-        self.present.map_or(Ok(()), |present| present.judge(item.what))?;
+        // The limits come before the history: an import may have added later signatures, which must not be repeated.
+        if let Some(handover) = self.handover {
+            handover.judge(item.what)?;
+        }
+        if let Some(present) = self.present {
+            present.judge(item.what)?;
+        }
         history.judge(item.what, item.signing_root)
     }
 

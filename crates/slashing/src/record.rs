@@ -106,7 +106,7 @@ impl Watermark {
             (Some(ours), Some(theirs)) => {
                 let source = above(ours.source, theirs.source);
                 let target = above(ours.target, theirs.target);
-                (source.max(target) > Epoch(0)).then_some(VoteMark { source, target })
+                if source.max(target) > Epoch(0) { Some(VoteMark { source, target }) } else { None }
             }
             (ours, _) => ours,
         };

@@ -77,7 +77,8 @@ impl ChainFile {
     }
 
     fn read(&self, network: Version) -> Result<Option<KnownChain>, Error> {
-        let (what, path) = ("the file of the chain's constants", self.path.clone());
+        let what = "the file of the chain's constants";
+        let path = self.path.clone();
         let invalid = |why: String| Error::Invalid {
             what,
             path: path.clone(),

@@ -66,7 +66,8 @@ impl StoredBoard {
     /// The directory or one of its files cannot be read. The other files are taken.
     pub fn refresh(&mut self, now: u64) -> Result<bool, Error> {
         let new: Vec<String> = self.files()?.into_iter().filter(|name| !self.known.contains(name)).collect();
-        let (mut statements, mut failure) = (Vec::new(), None);
+        let mut statements = Vec::new();
+        let mut failure = None;
         for name in new.iter().filter(|name| !name.ends_with(CONSENT) && !name.ends_with(DONE)) {
             match self.read(name) {
                 Ok(json) => statements.push((serde_json::from_slice::<Statement>(&json).ok(), name)),
@@ -200,8 +201,8 @@ impl StoredBoard {
             written.is_some_and(|written| now > written.as_secs() + LIFETIME_S + AFTER_EXPIRY_S)
         };
         for name in self.files().unwrap_or_default() {
-            let (path, unknown) =
-                (self.directory.join(&name), split(&name).filter(|(id, _)| self.board.entry(*id).is_none()));
+            let path = self.directory.join(&name);
+            let unknown = split(&name).filter(|(id, _)| self.board.entry(*id).is_none());
             if unknown.is_some_and(|(id, ending)| {
                 over.contains(&id) || is_old(&path) || (ending == CONSENT && self.is_refused(id))
             }) {

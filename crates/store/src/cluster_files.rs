@@ -68,9 +68,12 @@ impl Membership {
     pub fn load(config: &MembershipConfig) -> Result<Membership, Error> {
         let (lock, json) = read_lock(config.data.lock())?;
         let key = load_key(&config.private_key_file);
-        let marker = key.as_ref().ok().filter(|_| !config.no_verify);
-        let marker =
-            marker.map(|key| VerifiedMarker::new(&config.data, key, &json, !config.wallets_verified));
+        let marker = match &key {
+            Ok(key) if !config.no_verify => {
+                Some(VerifiedMarker::new(&config.data, key, &json, !config.wallets_verified))
+            }
+            _ => None,
+        };
         drop(json);
         let is_known = marker.as_ref().is_some_and(VerifiedMarker::exists);
         let keys = if is_known { KeyTable::of_verified(&lock) } else { verify(&lock, config)? };
@@ -84,7 +87,7 @@ impl Membership {
             share,
             lock_file: config.data.lock().to_owned(),
             keys: Arc::new(keys),
-            marker: marker.filter(|_| !is_known),
+            marker: if is_known { None } else { marker },
         })
     }
 
@@ -117,7 +120,8 @@ pub(crate) fn verify_ahead(
     directory: &Path,
 ) -> Result<(), Error> {
     let config = &MembershipConfig { data: DataDirectory::new(path, config.data.ledger()), ..config.clone() };
-    let (key, with_wallets) = (load_key(&config.private_key_file)?, !config.wallets_verified);
+    let key = load_key(&config.private_key_file)?;
+    let with_wallets = !config.wallets_verified;
     let marker = VerifiedMarker::new(&DataDirectory::at(directory), &key, &next.to_json(), with_wallets);
     if !marker.exists() {
         let is_made =
@@ -136,7 +140,8 @@ pub(crate) fn verify_ahead(
 
 /// Holds even if the operator skips the checks of the lock.
 fn require_safe_threshold(lock: &Lock, path: &Path) -> Result<(), Error> {
-    let (threshold, operators) = (lock.definition.threshold as usize, lock.definition.operators.len());
+    let threshold = lock.definition.threshold as usize;
+    let operators = lock.definition.operators.len();
     let quorum = qbft::minimum_threshold(operators);
     if threshold < quorum {
         return Err(Error::UnsafeThreshold { threshold, quorum, operators });

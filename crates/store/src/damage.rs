@@ -27,9 +27,12 @@ pub fn passed_over(data: &DataDirectory, overrides: &Path) -> Vec<String> {
                 .collect(),
             Err(_) => vec![place],
         };
-        let is_sound = |bytes: Vec<u8>| match is_directory {
-            true => serde_json::from_slice::<eth::SignedVoluntaryExit>(&bytes).is_ok(),
-            false => serde_json::from_slice::<IgnoredAny>(&bytes).is_ok(),
+        let is_sound = |bytes: Vec<u8>| {
+            if is_directory {
+                serde_json::from_slice::<eth::SignedVoluntaryExit>(&bytes).is_ok()
+            } else {
+                serde_json::from_slice::<IgnoredAny>(&bytes).is_ok()
+            }
         };
         for path in paths {
             // A running node may have deleted the file meanwhile.

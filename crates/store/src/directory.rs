@@ -119,10 +119,13 @@ pub fn write_tree<'a>(
 /// Writes all nodes. Returns `false` if the caller stopped it.
 fn fill(draft: &Path, cluster: &NewCluster, writing: WriteOptions<'_>) -> Result<bool, Error> {
     let WriteOptions { history, is_split, protection, passphrase, progress } = writing;
-    let (lock, network, history) = (&cluster.lock, &cluster.network, Some(history));
+    let lock = &cluster.lock;
+    let network = &cluster.network;
+    let history = Some(history);
     for (index, node) in cluster.nodes.iter().enumerate() {
         let directory = draft.join(format!("node{index}"));
-        let (key, shares) = (&node.key, &node.shares.clone().into());
+        let key = &node.key;
+        let shares = &node.shares.clone().into();
         let new_validators = lock.validators.len();
         fill_node(
             &directory,
@@ -262,7 +265,8 @@ pub fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
 /// The name of the file that [`replace_file`] writes through a draft of this name.
 pub fn drafted(draft: &str) -> Option<&str> {
     let (name, process) = draft.strip_prefix('.')?.rsplit_once(".draft-")?;
-    process.bytes().all(|byte| byte.is_ascii_digit()).then_some(name)
+    let is_process_id = process.bytes().all(|byte| byte.is_ascii_digit());
+    if is_process_id { Some(name) } else { None }
 }
 
 /// Lets the node read what a command has written as root. For any other user nothing changes.
@@ -281,7 +285,8 @@ pub(crate) fn overwrite_instead(path: &Path, bytes: &[u8], cause: io::Error) -> 
         return Err(write_error(path, cause));
     }
     let overwrite = || {
-        let (file, former) = (fs::OpenOptions::new().write(true).open(path)?, fs::read(path)?);
+        let file = fs::OpenOptions::new().write(true).open(path)?;
+        let former = fs::read(path)?;
         // The file is never empty in between, and a full disk leaves room for what it held.
         let put = |bytes: &[u8]| {
             file.write_all_at(bytes, 0)?;

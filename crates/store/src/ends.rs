@@ -21,7 +21,7 @@ const MAX_BYTES: usize = 16 << 20;
 pub fn read(data: &DataDirectory, lock: &Lock, key: &NodeKey) -> Result<Ends, Error> {
     let path = data.path(names::ENDS);
     let read = || cluster_files::read("the ends of cluster locks", &path, "Delete the link", MAX_BYTES);
-    let json = ledger_setup::exists(&path)?.then(read).transpose()?;
+    let json = if ledger_setup::exists(&path)? { Some(read()?) } else { None };
     let mut ends = Ends::open(LockSummary::of(lock), key.clone(), &json.unwrap_or_default());
     abandoned(data).filter(|(_, kept)| kept.join(VOID).exists()).for_each(|(id, _)| ends.void(id));
     Ok(ends)

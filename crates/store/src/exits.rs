@@ -71,7 +71,8 @@ impl ExitStore {
         let stored = |path: PathBuf| {
             let key = GroupKey(path.file_name()?.to_str()?.split_once('-')?.0.parse().ok()?);
             let exit = read(&path).ok()?;
-            (path == self.path(&key, exit.message.epoch)).then_some((key, exit))
+            let has_own_name = path == self.path(&key, exit.message.epoch);
+            if has_own_name { Some((key, exit)) } else { None }
         };
         paths.filter_map(stored).collect()
     }

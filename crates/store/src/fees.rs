@@ -141,7 +141,10 @@ pub fn in_lock(lock: &Lock) -> BTreeMap<GroupKey, ValidatorRegistration> {
 /// The gas limit that the lock's registrations got because the cluster's definition names none.
 pub(crate) fn unnamed_gas_limit(lock: &Lock) -> Option<u64> {
     let registration = lock.validators.first()?.builder_registration?;
-    (lock.definition.target_gas_limit == 0).then_some(registration.message.gas_limit)
+    if lock.definition.target_gas_limit != 0 {
+        return None;
+    }
+    Some(registration.message.gas_limit)
 }
 
 /// The changed fee recipients that a node has last paid. No signature covers them: they only show that the node knows a change
@@ -229,12 +232,13 @@ pub fn effective(
     let verdicts = keys.verify(&candidates.iter().map(claim).collect::<Vec<_>>());
     let mut valid = Vec::new();
     for (registration, is_good) in candidates.into_iter().zip(verdicts) {
-        match is_good {
-            true => valid.push(registration),
-            false => effective.problems.push(format!(
+        if is_good {
+            valid.push(registration);
+        } else {
+            effective.problems.push(format!(
                 "the registration of {} with the fee recipient {} is not signed by the validator",
                 registration.message.pubkey, registration.message.fee_recipient
-            )),
+            ));
         }
     }
     effective.changed = newest(valid);

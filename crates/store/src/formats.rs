@@ -127,7 +127,7 @@ impl Format {
     pub fn documents(self, file: &[u8]) -> Option<Vec<String>> {
         let mut found = Vec::new();
         self.split(&cluster::text::decode(file).ok()?, MAX_DEPTH, &mut found)?;
-        (!found.is_empty()).then_some(found)
+        if found.is_empty() { None } else { Some(found) }
     }
 
     fn split(self, text: &str, depth: usize, found: &mut Vec<String>) -> Option<()> {
@@ -169,7 +169,8 @@ impl Format {
         }
         let fields: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
         // The Beacon API answers with `data`, which a history has as one of its own fields.
-        let data = fields.get("data").filter(|_| fields.len() == 1 || self != Format::HISTORY);
+        let is_own_field = self == Format::HISTORY && fields.len() != 1;
+        let data = if is_own_field { None } else { fields.get("data") };
         match data.or(fields.get("exit")).or(fields.get("signed_exit_message")) {
             Some(inner) => self.unwrap(inner.get(), depth.checked_sub(1)?, found)?,
             None => found.push(json.to_owned()),
@@ -204,7 +205,7 @@ fn field_at(file: &[u8], place: &str) -> Option<String> {
     let ["", _value, colon, name, _] = before.rsplitn(5, '"').collect::<Vec<_>>()[..] else { return None };
     let is_name =
         name.len() <= 32 && name.bytes().all(|letter| letter.is_ascii_lowercase() || letter == b'_');
-    (is_name && colon.trim() == ":").then(|| name.to_owned())
+    if is_name && colon.trim() == ":" { Some(name.to_owned()) } else { None }
 }
 
 #[cfg(test)]

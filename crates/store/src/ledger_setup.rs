@@ -44,19 +44,21 @@ pub fn require(data: &DataDirectory) -> Result<(), Error> {
     let path = data.ledger();
     let declared = declaration::find(data)?;
     declared.iter().try_for_each(|file| read_history(file).map(|_| ()))?;
-    match !declared.is_empty() || exists(path)? {
-        true => Ok(()),
-        false => Err(missing(data)),
+    // An empty ledger would permit whatever the lost one has signed already.
+    if declared.is_empty() && !exists(path)? {
+        return Err(missing(data));
     }
+    Ok(())
 }
 
 /// The error for a node without a ledger. One in the usual place shows that the setting is wrong, and a new ledger would lack its history.
 pub fn missing(data: &DataDirectory) -> Error {
-    let (path, usual) = (data.ledger().to_owned(), data.lock().with_file_name(crate::names::LEDGER));
-    match usual != path && usual.exists() {
-        true => Error::LedgerElsewhere { path, usual },
-        false => Error::NoLedger { path },
+    let path = data.ledger().to_owned();
+    let usual = data.lock().with_file_name(crate::names::LEDGER);
+    if usual != path && usual.exists() {
+        return Error::LedgerElsewhere { path, usual };
     }
+    Error::NoLedger { path }
 }
 
 /// Opens the ledger after importing the declared histories. `declaration` is the path next to the cluster lock.
@@ -76,7 +78,7 @@ pub fn open_ledger(data: &DataDirectory, owner: &Owner) -> Result<Ledger<SqliteS
 pub fn try_ledger(data: &DataDirectory, lock: &Lock, network: Option<Root>) -> Result<(), Error> {
     let path = data.ledger();
     require(data)?;
-    let held = exists(path)?.then(|| SqliteStore::examine(path, None)).transpose()?;
+    let held = if exists(path)? { Some(SqliteStore::examine(path, None)?) } else { None };
     let of_files = match &held {
         Some(held) => Some(held.genesis_validators_root),
         None => declared(data)?.map(|(_, history)| history.metadata.genesis_validators_root),
@@ -90,9 +92,10 @@ pub fn try_ledger(data: &DataDirectory, lock: &Lock, network: Option<Root>) -> R
         )
     });
     require_declared(path, &unknown, declaration::read_all(data, &owner)?)?;
-    match exists(path)? {
-        true => drop(SqliteStore::examine(path, Some(&owner))?),
-        false => SqliteStore::require_room(path)?,
+    if exists(path)? {
+        SqliteStore::examine(path, Some(&owner))?;
+    } else {
+        SqliteStore::require_room(path)?;
     }
     let file = path.canonicalize().unwrap_or_else(|_| path.to_owned());
     let directory = Path::new(".").join(file.with_file_name(""));
@@ -133,7 +136,8 @@ pub fn import(
 ) -> Result<ImportOutcome, Error> {
     let path = data.ledger();
     let mut checked = check_import(owner, history).map_err(|error| rules_error(path, error))?;
-    let (is_known, unknown) = (exists(path)?, unknown_validators(path, owner)?);
+    let is_known = exists(path)?;
+    let unknown = unknown_validators(path, owner)?;
     // Earlier declarations still count: this history may be about other validators.
     let mut declared = declaration::read_all(data, owner)?;
     declared.retain(|declared| declared.obstacle.is_none());
@@ -270,8 +274,9 @@ fn open_declared(data: &DataDirectory, owner: &Owner) -> Result<(Ledger<SqliteSt
         let imported = rules(path, ledger.import(&declaration.history, Strategy::Complete))?;
         all.conflicts.extend(imported.conflicts);
         if declaration.obstacle.is_none() {
-            let (file, validators, conflicts) =
-                (declaration.path.display(), imported.validators.len(), all.conflicts.len());
+            let file = declaration.path.display();
+            let validators = imported.validators.len();
+            let conflicts = all.conflicts.len();
             tracing::info!(
                 topic = "ledger",
                 %file,
@@ -325,7 +330,8 @@ pub fn check_import(owner: &Owner, history: &Interchange) -> Result<Imported, sl
 /// Reduces the history to the highest epochs and slots of each validator that it names.
 fn highest(owner: &Owner, history: &Interchange) -> Result<Interchange, slashing::Error> {
     let (ledger, _) = in_memory(owner, history, Strategy::Minimal)?;
-    let (mut marks, named) = (ledger.export(), history.keys());
+    let mut marks = ledger.export();
+    let named = history.keys();
     marks.data.retain(|validator| named.contains(&validator.pubkey));
     Ok(marks)
 }

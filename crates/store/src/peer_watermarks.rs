@@ -150,7 +150,8 @@ impl WatermarkFile {
         tokio::spawn(async move {
             let mut is_warned = false;
             while latest.changed().await.is_ok() {
-                let (file, memory) = (self.clone(), std::mem::take(&mut *latest.borrow_and_update().lock()));
+                let file = self.clone();
+                let memory = std::mem::take(&mut *latest.borrow_and_update().lock());
                 let written = tokio::task::spawn_blocking(move || file.write(&memory)).await;
                 if let Ok(Err(error)) = written
                     && !std::mem::replace(&mut is_warned, true)

@@ -8,7 +8,8 @@ use crate::{DataDirectory, names};
 impl DataDirectory {
     /// Where the node stands now.
     pub fn standing(&self) -> Standing {
-        let (has, succession) = (|name| self.path(name).exists(), Succession::of(self));
+        let has = |name| self.path(name).exists();
+        let succession = Succession::of(self);
         Standing::of(Markers {
             left: left_lock(self),
             unused: FirstEpoch::of(self).read(),

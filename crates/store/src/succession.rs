@@ -163,7 +163,10 @@ impl Succession {
                 "this node is carrying out suggestion {id}. Wait until that has ended: `phalanx status` shows how far it is"
             )
         };
-        self.suggestion().map_or(Ok(()), |id| Err(Error::Setting { flag: "--data-dir", why: why(id) }))
+        if let Some(id) = self.suggestion() {
+            return Err(Error::Setting { flag: "--data-dir", why: why(id) });
+        }
+        Ok(())
     }
 
     /// Notes that the ceremony of a suggestion begins.
@@ -286,10 +289,10 @@ impl Succession {
 /// The note cannot be written, or the keystores cannot be moved.
 pub fn leave(paths: &NodePaths, lock: &Lock, node: &NodePublicKey) -> Result<(), Error> {
     replace_file(&paths.data.path(names::LEFT), lock.lock_hash.to_string().as_bytes(), 0o644)?;
-    match paths.keystores.exists() {
-        true => former::keep(&paths.keystores, &own_shares(lock, node), &archive(&paths.data, lock)?, None),
-        false => Ok(()),
+    if !paths.keystores.exists() {
+        return Ok(());
     }
+    former::keep(&paths.keystores, &own_shares(lock, node), &archive(&paths.data, lock)?, None)
 }
 
 /// The hash of the lock of a cluster that the node with this directory has left.

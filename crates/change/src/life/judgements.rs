@@ -160,11 +160,13 @@ impl Retention {
             lacking.entry(lack).or_default().push(operator);
         }
         let earliest = Epoch(last.0.saturating_add(KEPT_EPOCHS + 1));
-        match lacking.is_empty() {
-            false => Retention::WaitFor(lacking),
-            true if now < earliest => Retention::WaitUntil(earliest),
-            true => Retention::Delete,
+        if !lacking.is_empty() {
+            return Retention::WaitFor(lacking);
         }
+        if now < earliest {
+            return Retention::WaitUntil(earliest);
+        }
+        Retention::Delete
     }
 }
 

@@ -123,8 +123,10 @@ impl Broker<'_> {
             MAKE_DIRECTORY => fs::mkdir(path(&[Right::Directory])?, Mode::from_raw_mode(first & 0o777)),
             SET_MODE => fs::fchmod(writable(file)?, Mode::from_raw_mode(first & FILE_MODES)),
             SET_OWNER => {
-                let given = |id: u32| (id != u32::MAX).then_some(id);
-                let (user, group) = (given(first).map(Uid::from_raw), given(second).map(Gid::from_raw));
+                // The system call takes the highest number for "leave it as it is".
+                let given = |id: u32| if id == u32::MAX { None } else { Some(id) };
+                let user = given(first).map(Uid::from_raw);
+                let group = given(second).map(Gid::from_raw);
                 match file {
                     Some(_) => fs::fchown(writable(file)?, user, group),
                     None => fs::chownat(
@@ -186,10 +188,10 @@ fn connect(path: &Path) -> Result<OwnedFd, Errno> {
 fn writable(file: Option<OwnedFd>) -> Result<OwnedFd, Errno> {
     let file = file.ok_or(Errno::BADF)?;
     let is_plain = fs::FileType::from_raw_mode(fs::fstat(&file)?.st_mode).is_file();
-    match is_plain && fs::fcntl_getfl(&file)?.intersects(OFlags::WRONLY | OFlags::RDWR) {
-        true => Ok(file),
-        false => Err(Errno::PERM),
+    if !is_plain || !fs::fcntl_getfl(&file)?.intersects(OFlags::WRONLY | OFlags::RDWR) {
+        return Err(Errno::PERM);
     }
+    Ok(file)
 }
 
 #[cfg(test)]

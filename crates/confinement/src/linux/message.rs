@@ -65,5 +65,6 @@ pub(super) fn receive<'a>(
         _ => None,
     });
     let is_whole = !received.flags.contains(ReturnFlags::TRUNC);
-    Ok((is_whole.then(|| &buffer[..received.bytes]), descriptors.unwrap_or_default()))
+    let message = if is_whole { Some(&buffer[..received.bytes]) } else { None };
+    Ok((message, descriptors.unwrap_or_default()))
 }

@@ -45,7 +45,8 @@ pub fn send_pulse(child: u32) {
 /// The system starts no thread.
 pub fn stop_without_pulse() -> io::Result<()> {
     let watch = || {
-        let (signals, wait) = (signals(), libc::timespec { tv_sec: PULSE.as_secs() as _, tv_nsec: 0 });
+        let signals = signals();
+        let wait = libc::timespec { tv_sec: PULSE.as_secs() as _, tv_nsec: 0 };
         // SAFETY: both structures outlive the call.
         let beats = || unsafe { libc::sigtimedwait(&raw const signals, null_mut(), &raw const wait) } > 0;
         loop {

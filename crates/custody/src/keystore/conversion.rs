@@ -62,7 +62,8 @@ fn convert(
         }
     }
     require_own(directory, &found.keystores, new)?;
-    let (done, count) = (AtomicUsize::new(0), found.keystores.len());
+    let done = AtomicUsize::new(0);
+    let count = found.keystores.len();
     let step = || progress(done.fetch_add(1, Ordering::Relaxed) + 1, 3 * count);
     let loaded = found.decrypt_all(step)?;
     let draft = directory.join(DRAFT);
@@ -123,7 +124,8 @@ fn prepare(
     let written = in_parallel(keystores, processors(), |index, Found { path, keystore, .. }| {
         let (encrypted, password) =
             encryption.encrypt(&loaded[index].secret).map_err(|fault| fault_of(path, fault))?;
-        let (mut keystore, owner) = (keystore.clone(), metadata(path)?);
+        let mut keystore = keystore.clone();
+        let owner = metadata(path)?;
         keystore.json.crypto = encrypted.json.crypto;
         let files = write_keystore(&moved(path, draft), &keystore, password.as_ref(), owner.mode() & 0o777)?;
         files.iter().for_each(|file| give(file, &owner));
@@ -132,25 +134,28 @@ fn prepare(
     })?;
     sync_all(draft, &written.concat())?;
     let again = KeystoreDirectory::read_whole(draft, new)?.decrypt_all(step)?;
-    match again.iter().map(|new| &new.secret).eq(loaded.iter().map(|old| &old.secret)) {
-        true => Ok(()),
-        false => Err(refusal(
+    let has_same_secrets = again.iter().map(|new| &new.secret).eq(loaded.iter().map(|old| &old.secret));
+    if !has_same_secrets {
+        return Err(refusal(
             draft,
             "they were not read back as they were written. Nothing is changed: check the disk",
-        )),
+        ));
     }
+    Ok(())
 }
 
 /// Puts the keystores that count into their places. Can be repeated after a kill at any point.
 fn finish(directory: &Path) -> Result<(), Error> {
-    let (draft, converted) = (directory.join(DRAFT), directory.join(CONVERTED));
+    let draft = directory.join(DRAFT);
+    let converted = directory.join(CONVERTED);
     if_present(fs::remove_dir_all(&draft), &draft)?;
     if !converted.is_dir() {
         return Ok(());
     }
     let failed = |error| Error::io(&converted, "copy the files of", error);
     fs::create_dir(&draft).map_err(failed)?;
-    let (mut files, mut copies) = (Vec::new(), Vec::new());
+    let mut files = Vec::new();
+    let mut copies = Vec::new();
     for entry in fs::read_dir(&converted).map_err(failed)? {
         let file = entry.map_err(failed)?.path();
         let copy = moved(&file, &draft);

@@ -47,7 +47,10 @@ pub(super) fn read(
         return Err(unusable(format!("it has more than {MAX_BYTES} bytes")));
     }
     let text = cluster::text::decode(&bytes).map_err(|why| unusable(why.to_string()))?;
-    let (mut passwords, mut entry, mut name, mut depth) = (BTreeMap::new(), BTreeMap::new(), None, 0);
+    let mut passwords = BTreeMap::new();
+    let mut entry = BTreeMap::new();
+    let mut name = None;
+    let mut depth = 0;
     for event in Parser::new_from_str(&text) {
         // The parser's own message may quote a part of a password.
         match event.map_err(|error| unusable(format!("line {} is not YAML", error.marker().line())))?.0 {

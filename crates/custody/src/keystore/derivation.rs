@@ -51,7 +51,9 @@ pub(super) struct Pbkdf2 {
 
 impl Kdf {
     pub(super) fn new(protection: Protection, salt: [u8; 32]) -> Kdf {
-        let (salt, message, dklen) = (Hex(salt.to_vec()), Hex(vec![]), KEY_BYTES as u64);
+        let salt = Hex(salt.to_vec());
+        let message = Hex(vec![]);
+        let dklen = KEY_BYTES as u64;
         let pbkdf2 = |c, salt| Pbkdf2 { c, dklen, prf: "hmac-sha256".to_owned(), salt };
         match protection {
             Protection::Pbkdf2 | Protection::Pbkdf2Together => {

@@ -101,17 +101,17 @@ impl Cipher {
 }
 
 fn require(what: &str, found: &str, known: &str) -> Result<(), KeystoreFault> {
-    match found == known {
-        true => Ok(()),
-        false => Err(KeystoreFault::Unsupported(format!("{what} {}", cluster::text::shown(found)))),
+    if found != known {
+        return Err(KeystoreFault::Unsupported(format!("{what} {}", cluster::text::shown(found))));
     }
+    Ok(())
 }
 
 fn length(what: &str, found: &Hex, bytes: usize) -> Result<(), KeystoreFault> {
-    match found.0.len() == bytes {
-        true => Ok(()),
-        false => Err(KeystoreFault::Malformed(format!("{what} has {} bytes, not {bytes}", found.0.len()))),
+    if found.0.len() != bytes {
+        return Err(KeystoreFault::Malformed(format!("{what} has {} bytes, not {bytes}", found.0.len())));
     }
+    Ok(())
 }
 
 /// The EIP writes public keys without `0x`; some software leaves the field empty.

@@ -54,12 +54,15 @@ pub(super) fn find(directory: &Path) -> Result<(Vec<Found>, Vec<Error>), Error> 
     let mut paths = entries(root, usize::MAX)?;
     paths.retain(|path| name(path).starts_with("keystore-") && name(path).ends_with(".json"));
     let is_searched = paths.is_empty();
-    let (mut found, mut broken, mut defined) = (Vec::new(), Vec::new(), BTreeMap::new());
+    let mut found = Vec::new();
+    let mut broken = Vec::new();
+    let mut defined = BTreeMap::new();
     let mut disabled = BTreeSet::new();
     if is_searched {
         paths = search(root, &mut broken)?;
     }
-    let beside = (!is_searched).then(|| root.join(definitions::NAME)).filter(|path| path.is_file());
+    let of_root = root.join(definitions::NAME);
+    let beside = if !is_searched && of_root.is_file() { Some(of_root) } else { None };
     for path in paths.extract_if(.., |path| name(path) == definitions::NAME).chain(beside) {
         match definitions::read(&path, &mut disabled) {
             Ok(passwords) => defined.extend(passwords),
@@ -90,7 +93,9 @@ pub(super) fn find(directory: &Path) -> Result<(Vec<Found>, Vec<Error>), Error> 
 
 /// All files below the directory that may be keystores or definitions. Follows links, and enters each directory once.
 fn search(root: &Path, unreadable: &mut Vec<Error>) -> Result<Vec<PathBuf>, Error> {
-    let (mut files, mut entered, mut left) = (Vec::new(), BTreeSet::new(), MAX_ENTRIES);
+    let mut files = Vec::new();
+    let mut entered = BTreeSet::new();
+    let mut left = MAX_ENTRIES;
     let mut waiting = VecDeque::from([(root.to_owned(), 0)]);
     while let Some((directory, depth)) = waiting.pop_front() {
         if !fs::canonicalize(&directory).is_ok_and(|real| entered.insert(real)) {

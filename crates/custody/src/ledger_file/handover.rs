@@ -37,7 +37,8 @@ impl State<'_> {
         }
         if let HandoverChange::Promised(handover) = change {
             connection.execute_batch(CREATE_HANDOVER)?;
-            let (last, slots) = (sql_number(handover.last_epoch.0)?, sql_number(handover.slots_per_epoch)?);
+            let last = sql_number(handover.last_epoch.0)?;
+            let slots = sql_number(handover.slots_per_epoch)?;
             connection.execute("INSERT INTO turn VALUES (1, ?1, ?2)", [last, slots])?;
             self.digest.toggle(row(handover)?);
             *self.handover = Some(handover);

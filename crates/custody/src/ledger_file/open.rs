@@ -197,7 +197,8 @@ impl Header {
 impl SqliteStore {
     /// Checks that the file belongs to the owner. Returns the owner's validators that it does not know.
     fn new_validators_of(&self, owner: &Owner) -> Result<Vec<GroupKey>, Error> {
-        let (found, expected) = (self.genesis_validators_root, owner.genesis_validators_root);
+        let found = self.genesis_validators_root;
+        let expected = owner.genesis_validators_root;
         if found != expected {
             return Err(Error::WrongNetwork { path: self.path.clone(), found, expected });
         }
@@ -208,7 +209,9 @@ impl SqliteStore {
             return Err(Error::ForeignLock { path: self.path.clone(), recorded: self.lock_hash });
         }
         // Under the new lock the promise cannot be dropped, which would free the old shares, nor kept, which would bind the new ones.
-        if let Some(handover) = self.handover.filter(|_| self.lock_hash != owner.lock_hash) {
+        if let Some(handover) = self.handover
+            && self.lock_hash != owner.lock_hash
+        {
             return Err(Error::OtherShares {
                 path: self.path.clone(),
                 lock: self.lock_hash,
@@ -221,7 +224,7 @@ impl SqliteStore {
     /// Records the owner's new lock and validators.
     fn adopt(&mut self, owner: &Owner, contents: Contents) -> Result<(), Error> {
         self.added = self.new_validators_of(owner)?;
-        self.previous_lock = (self.lock_hash != owner.lock_hash).then_some(self.lock_hash);
+        self.previous_lock = if self.lock_hash == owner.lock_hash { None } else { Some(self.lock_hash) };
         self.begin(owner.lock_hash, contents)
     }
 
@@ -263,10 +266,12 @@ impl SqliteStore {
 
     fn record_owner(&mut self, lock_hash: Root) -> Result<(), StoreError> {
         let network = self.genesis_validators_root;
-        let (old, added) = (self.lock_hash, self.added.clone());
+        let old = self.lock_hash;
+        let added = self.added.clone();
         self.change(|connection, state| {
             for hash in [old, lock_hash] {
-                let (genesis_validators_root, lock_hash) = (network.as_bytes(), hash.as_bytes());
+                let genesis_validators_root = network.as_bytes();
+                let lock_hash = hash.as_bytes();
                 state.digest.toggle(Row::Header { genesis_validators_root, lock_hash });
             }
             connection.execute("UPDATE ledger SET lock_hash = ?1", [lock_hash.as_bytes()])?;
@@ -296,7 +301,8 @@ fn write_empty(draft: &Path, owner: &Owner) -> Result<(), Error> {
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE;
     let connection = connect(draft, flags).map_err(failed)?;
     let mut digest = Digest::default();
-    let (network, lock_hash) = (owner.genesis_validators_root.as_bytes(), owner.lock_hash.as_bytes());
+    let network = owner.genesis_validators_root.as_bytes();
+    let lock_hash = owner.lock_hash.as_bytes();
     digest.toggle(Row::Header { genesis_validators_root: network, lock_hash });
     let write = || {
         connection.execute_batch(TABLES)?;

@@ -87,7 +87,10 @@ impl SqliteStore {
         let mut rows = statement.query([])?;
         let mut records = vec![];
         while let Some(row) = rows.next()? {
-            let (id, validator, source, target) = (row.get(0)?, row.get(1)?, row.get(2)?, row.get(3)?);
+            let id = row.get(0)?;
+            let validator = row.get(1)?;
+            let source = row.get(2)?;
+            let target = row.get(3)?;
             let root = root_of(row, 4)?;
             let signing_root = root.as_ref().map(Root::as_bytes);
             digest.toggle(Row::Attestation { id, validator, source, target, signing_root });
@@ -110,7 +113,9 @@ impl SqliteStore {
         let mut rows = statement.query([])?;
         let mut records = vec![];
         while let Some(row) = rows.next()? {
-            let (id, validator, slot) = (row.get(0)?, row.get(1)?, row.get(2)?);
+            let id = row.get(0)?;
+            let validator = row.get(1)?;
+            let slot = row.get(2)?;
             let root = root_of(row, 3)?;
             digest.toggle(Row::Block {
                 id,

@@ -29,9 +29,10 @@ pub(super) fn examine(log: &[u8]) -> Wal {
     }
     let Some(header) = Header::read(log) else { return Wal::HeaderDamaged };
     let (frames, valid, committed) = header.frames(log);
-    match is_one_transaction(&header, &frames[committed..], valid - committed) {
-        true => Wal::Sound,
-        false => Wal::Damaged,
+    if is_one_transaction(&header, &frames[committed..], valid - committed) {
+        Wal::Sound
+    } else {
+        Wal::Damaged
     }
 }
 
@@ -54,7 +55,8 @@ pub(super) fn merge(database: &mut Vec<u8>, log: &[u8]) {
 /// Whether the frames after the last whole commit can be the rest of a single interrupted one: its pages rise, and only its last frame
 /// marks a commit. Frames of an earlier use of the file have other salts.
 fn is_one_transaction(header: &Header, tail: &[&[u8]], damaged: usize) -> bool {
-    let (mut last_page, mut is_complete) = (0, false);
+    let mut last_page = 0;
+    let mut is_complete = false;
     for (number, frame) in tail.iter().enumerate().filter(|(_, frame)| header.owns(frame)) {
         if is_complete {
             return false;
@@ -88,7 +90,10 @@ impl Header {
         let page_bytes = usize::try_from(word(log, 8)).ok()?;
         let is_sound = sum == (word(log, 24), word(log, 28)) && (512..=65_536).contains(&page_bytes);
         let salts = log[16..24].try_into().ok()?;
-        is_sound.then_some(Header { page_bytes, salts, sum, is_big_endian })
+        if !is_sound {
+            return None;
+        }
+        Some(Header { page_bytes, salts, sum, is_big_endian })
     }
 
     /// All frames, how many of them are valid, and how many belong to whole commits.
@@ -117,7 +122,7 @@ impl Header {
         let sum = checksum(self.is_big_endian, sum, &frame[..8]);
         let sum = checksum(self.is_big_endian, sum, &frame[FRAME_HEADER_BYTES..]);
         let is_sound = self.owns(frame) && sum == (word(frame, 16), word(frame, 20));
-        is_sound.then_some(sum)
+        if is_sound { Some(sum) } else { None }
     }
 
     fn owns(&self, frame: &[u8]) -> bool {

@@ -79,7 +79,8 @@ impl Instance {
             deals.push(Deal { member: number(plan, *member), sealed });
         }
         let points = commitment.points().iter().map(PublicKey::to_bytes).collect();
-        let (dealer, session) = (plan.me().0.into(), self.session);
+        let dealer = plan.me().0.into();
+        let session = self.session;
         let mut deals = Deals { dealer, deals, commitment: points, session, signature: [0; 96] };
         let digest = deals.digest();
         deals.signature = ceremony_keys.own.sign_basic(&digest).to_bytes();
@@ -150,7 +151,8 @@ impl Instance {
         let responses: Vec<Response> = self.received.deals.iter().map(response).collect();
         let accused = self.received.deals.iter().filter(|(_, dealt)| dealt.what.share.is_none());
         let accused = accused.map(|(dealer, _)| dealer).collect();
-        let (member, session) = (number(plan, plan.me()), self.session);
+        let member = number(plan, plan.me());
+        let session = self.session;
         let mut responses = Responses { member, responses, session, signature: [0; 96] };
         let digest = responses.digest();
         responses.signature = ceremony_keys.own.sign_basic(&digest).to_bytes();
@@ -172,7 +174,8 @@ impl Instance {
             Ok(Justification { member: number(plan, *member), share: *share.to_bytes() })
         };
         let justifications = by.iter().map(show).collect::<Result<Vec<_>, bls::Error>>()?;
-        let (dealer, session) = (plan.me().0.into(), self.session);
+        let dealer = plan.me().0.into();
+        let session = self.session;
         let mut shown = Justifications { dealer, justifications, session, signature: [0; 96] };
         let digest = shown.digest();
         shown.signature = ceremony_keys.own.sign_basic(&digest).to_bytes();

@@ -14,7 +14,8 @@ pub(super) fn session<'a>(
 ) -> Digest {
     let mut walker = HashWalker::new();
     walker.put_bytes(&validator.to_le_bytes());
-    let (list, count) = (walker.mark(), keys.len());
+    let list = walker.mark();
+    let count = keys.len();
     for (peer, key) in keys {
         let start = walker.mark();
         walker.put_bytes(&u32::from(peer.0).to_le_bytes());

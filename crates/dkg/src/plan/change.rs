@@ -161,13 +161,15 @@ impl Plan {
     ) -> Result<Plan, ChangeError> {
         let RunningCluster { lock, shares, network, key } = running;
         lock.check(Check::Shares)?;
-        let (keys, old_threshold) = (lock.keys()?, lock.definition.signing_threshold()?);
+        let keys = lock.keys()?;
+        let old_threshold = lock.definition.signing_threshold()?;
         let outcome = Outcome::of(&lock.definition, &change, (old_threshold, compatibility))?;
         let dealers = outcome.dealers(old_threshold);
         let Outcome { new_definition, nodes, joining, members } = outcome;
         let me = nodes.iter().find(|(_, node)| node.public_key == key.public_key()).map(|(peer, _)| *peer);
         let me = me.ok_or_else(|| Error::NotAnOperator(key.public_key().to_string()))?;
-        check_shares(&keys, &shares, (!joining.contains(&me)).then_some(me))?;
+        let old_position = if joining.contains(&me) { None } else { Some(me) };
+        check_shares(&keys, &shares, old_position)?;
         dealers?;
         let threshold = new_definition.signing_threshold()?;
         let definition = lock.definition.clone();

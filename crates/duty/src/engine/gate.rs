@@ -63,9 +63,12 @@ impl Engine {
         }
         // The check of a restored node usually ends with the peers' signatures of this very duty, so the duty waits.
         let is_restored = self.doppelganger.as_ref().is_some_and(|check| check.is_restored);
-        if let Some(reason) =
-            self.rollback.allows(items).err().or(is_restored.then_some(Reason::LedgerUnwitnessed))
-        {
+        let refusal = match self.rollback.allows(items) {
+            Err(reason) => Some(reason),
+            Ok(()) if is_restored => Some(Reason::LedgerUnwitnessed),
+            Ok(()) => None,
+        };
+        if let Some(reason) = refusal {
             self.has_withheld = true;
             return Passage::Wait(reason);
         }
@@ -99,7 +102,8 @@ impl Engine {
     /// with its own beacon nodes', since a quorum can decide without it.
     fn doubt_of_source(&mut self, duty: Duty, out: &mut Vec<Output>) -> Option<Reason> {
         let source = self.decision(duty)?.attestation_data()?.source;
-        let (epoch, local) = (self.window.spec().epoch_of(duty.slot), &self.beacon.local);
+        let epoch = self.window.spec().epoch_of(duty.slot);
+        let local = &self.beacon.local;
         if self.config.threshold <= qbft::quorum(self.config.peers) {
             return None;
         }
@@ -112,7 +116,7 @@ impl Engine {
                 return Some(Reason::CheckpointsUnconfirmed);
             }
         }
-        self.beacon.disputes_source.then_some(Reason::SourceContradicted)
+        if self.beacon.disputes_source { Some(Reason::SourceContradicted) } else { None }
     }
 
     /// Brings the requests that wait to the gate again.
@@ -181,7 +185,7 @@ impl Engine {
             };
             let outdated: BTreeSet<GroupKey> =
                 signed.into_iter().filter(is_outdated).map(|(key, _)| key).collect();
-            (!outdated.is_empty()).then_some((*duty, outdated))
+            if outdated.is_empty() { None } else { Some((*duty, outdated)) }
         };
         for (duty, keys) in self.duties.iter().filter_map(outdated).collect::<Vec<_>>() {
             self.duties.revoke(duty, &keys);

@@ -39,7 +39,11 @@ impl Links {
     /// Since when the peer is linked; none during a break.
     pub(crate) fn since(&self, peer: PeerIndex, now: Time) -> Option<Time> {
         let link = self.links.get(&peer)?;
-        (now.0.saturating_sub(link.last_heard.0) <= self.longest_pause_ns).then_some(link.since)
+        let silence_ns = now.0.saturating_sub(link.last_heard.0);
+        if silence_ns > self.longest_pause_ns {
+            return None;
+        }
+        Some(link.since)
     }
 
     /// All peers that are linked now, and since when.

@@ -71,7 +71,7 @@ impl OwnDuplicates {
             _ => DuplicateStatus::Unconfirmed,
         };
         let before = std::mem::replace(&mut self.status, status);
-        (before != status).then_some(status)
+        if before == status { None } else { Some(status) }
     }
 
     /// Whether this process must sign nothing slashable.

@@ -270,7 +270,8 @@ impl Trust {
         let told = self.vouched.into_iter().chain(self.told_until(now, window)).min();
         self.vouched = told;
         let own = confirmed_at.and_then(|at| self.previous_process_end(told.is_some(), at, now, window));
-        let Some(until) = told.filter(|_| !self.is_disputed).into_iter().chain(own).min() else {
+        let undisputed = if self.is_disputed { None } else { told };
+        let Some(until) = undisputed.into_iter().chain(own).min() else {
             self.missing = None;
             return None;
         };
@@ -304,7 +305,8 @@ impl Trust {
         if self.reason.is_some() {
             return None;
         }
-        let (spec, epoch_ns) = (window.spec(), window.epoch_ns());
+        let spec = window.spec();
+        let epoch_ns = window.epoch_ns();
         let is_long_there = |peer: &&PeerIndex| {
             self.vouches_since(peer).is_some_and(|since| after(since, epoch_ns) <= self.since)
         };
@@ -337,8 +339,12 @@ impl Trust {
         // When all peers have replied, links do not matter: every peer that the node may have reached is among them.
         let listening: Vec<Time> =
             self.claims.keys().filter_map(|peer| self.listening.get(peer)).copied().collect();
-        let of_all = listening.iter().max().filter(|_| listening.len() == self.size.others);
-        Some(of_all.map_or(linked, |of_all| linked.min(*of_all)))
+        if let Some(latest) = listening.iter().max()
+            && listening.len() == self.size.others
+        {
+            return Some(linked.min(*latest));
+        }
+        Some(linked)
     }
 
     /// The time by which all former processes of this node had ended; none while that is not known.
@@ -352,7 +358,8 @@ impl Trust {
         now: Time,
         window: &Window,
     ) -> Option<Time> {
-        let (epoch_ns, slot_ns) = (window.epoch_ns(), window.slot_ns());
+        let epoch_ns = window.epoch_ns();
+        let slot_ns = window.slot_ns();
         let may_run_on = self.size.faults == 0 && !can_peers_tell;
         if may_run_on && now < after(self.since, 2 * epoch_ns) {
             return None;
@@ -388,7 +395,8 @@ impl Trust {
             return None;
         }
         self.raising = Raising::UnderWay;
-        let (common, former) = (self.common_floor, former_signatures(others_until, window));
+        let common = self.common_floor;
+        let former = former_signatures(others_until, window);
         let floor = |key: GroupKey| (key, self.claimed_floor(&key, former).raised_to(common));
         Some(validators.map(floor).filter(|(_, floor)| *floor != Watermark::default()).collect())
     }
@@ -464,7 +472,10 @@ impl Trust {
         };
         let next_slot = window.slot_start(Slot(window.slot_at(now).0.saturating_add(1)));
         let waiting = [self.grace_until(window), next_slot].into_iter().filter(|at| *at > now).min();
-        [retry, waiting.filter(|_| self.reason.is_none())].into_iter().flatten().min()
+        if self.reason.is_some() {
+            return retry;
+        }
+        [retry, waiting].into_iter().flatten().min()
     }
 }
 

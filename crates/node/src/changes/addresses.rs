@@ -54,7 +54,8 @@ pub(super) fn prepare(
         }
     }
     let json = next_file(config, lock, &plan.new_definition().nodes().unwrap_or_default(), known);
-    json.map_or(Ok(()), |json| directory::replace_file(&next_path(config), &json, 0o644))
+    let Some(json) = json else { return Ok(()) };
+    directory::replace_file(&next_path(config), &json, 0o644)
 }
 
 /// The content of the file for a lock with the operators `after`, if they differ. What is `known` replaces what was kept.
@@ -71,7 +72,8 @@ pub(super) fn next_file(config: &Config, lock: &Lock, after: &[Operator], known:
 
 /// The addresses of the operators of the present lock, or of the next one.
 pub(crate) fn by_node(config: &Config, lock: &Lock, is_next: bool) -> ByNode {
-    let (operators, mut known) = (lock.operators().unwrap_or_default(), ByNode::new());
+    let operators = lock.operators().unwrap_or_default();
+    let mut known = ByNode::new();
     let next = Some(next_path(config)).filter(|path| is_next && path.exists());
     for one in Kept::read(&next.unwrap_or_else(|| config.data.path(names::PEER_ADDRESSES)))
         .apply(&config.p2p_peers, &operators)
@@ -116,7 +118,9 @@ impl Kept {
             let stays =
                 at(before, one.peer).filter(|node| after.iter().any(|operator| name(operator) == *node));
             let is_still_given = given.contains(&one) && !outdated.contains(&item(&one));
-            if let Some(node) = stays.filter(|_| !is_still_given) {
+            if let Some(node) = stays
+                && !is_still_given
+            {
                 addresses.entry(node).or_default().push(one.address);
             }
         }

@@ -54,7 +54,8 @@ struct Running {
 
 impl Ceremony {
     pub(super) fn new(context: Arc<Context>) -> Ceremony {
-        let (suggestion, is_called_off) = (context.succession().suggestion(), CancellationToken::new());
+        let suggestion = context.succession().suggestion();
+        let is_called_off = CancellationToken::new();
         let watch = suggestion.map(|_| tokio::spawn(watch(Arc::clone(&context), is_called_off.clone())));
         Ceremony {
             suggestion,
@@ -110,7 +111,10 @@ impl Ceremony {
             return self.ended(result?.ok()?);
         }
         // Without its suggestion the ceremony waits until a peer has sent that again.
-        let Some(entry) = entry else { return (self.is_over() && !self.has_lock()).then_some(Ended::Failed) };
+        let Some(entry) = entry else {
+            let has_failed = self.is_over() && !self.has_lock();
+            return if has_failed { Some(Ended::Failed) } else { None };
+        };
         if self.is_over() {
             match entry.state(unix_now()) {
                 _ if self.has_lock() => return None,
@@ -120,7 +124,8 @@ impl Ceremony {
             }
         }
         if Instant::now() >= self.resume_at {
-            let (context, text) = (Arc::clone(&self.context), Arc::clone(&self.text));
+            let context = Arc::clone(&self.context);
+            let text = Arc::clone(&self.text);
             let task =
                 take_part(context, (entry.id, entry.content().clone()), self.is_called_off.clone(), text);
             self.running =
@@ -190,17 +195,19 @@ async fn take_part(
 /// or cannot go on at all, the operator has to act. The node's life has by then raised an alarm about a promise.
 async fn watch(context: Arc<Context>, call_off: CancellationToken) {
     let slot = Duration::from_millis(context.spec.slot_duration_ms);
-    let (mut warned_in, mut was_called_off) = (None, false);
+    let mut warned_in = None;
+    let mut was_called_off = false;
     while !context.succession().output().exists() {
-        let (promised, epoch) = (context.ledger.promised_handover().await.ok().flatten(), context.epoch());
+        let promised = context.ledger.promised_handover().await.ok().flatten();
+        let epoch = context.epoch();
         if promised.is_some_and(|handover| epoch.0 + SPARE_EPOCHS >= handover.last_epoch.0) {
             call_off.cancel();
         }
         let is_stuck = std::mem::replace(&mut was_called_off, call_off.is_cancelled())
             && context.succession().journal().exists();
         if is_stuck && warned_in.replace(epoch) != Some(epoch) {
-            let (remedy, last_epoch_of_the_old_shares) =
-                (unsettled(&context), promised.map(|handover| handover.last_epoch.0));
+            let remedy = unsettled(&context);
+            let last_epoch_of_the_old_shares = promised.map(|handover| handover.last_epoch.0);
             tracing::error!(
                 topic = "change",
                 last_epoch_of_the_old_shares,
@@ -238,7 +245,8 @@ fn show(id: Id, progress: &Progress, text: &Mutex<Option<String>>) {
 
 fn options(context: &Context, content: &Content) -> Result<Options, setup::Error> {
     let Context { config, lock, spec, .. } = context;
-    let (succession, paths) = (context.succession(), config.replaced_paths());
+    let succession = context.succession();
+    let paths = config.replaced_paths();
     // A ceremony that has begun must be able to go on, if only to be called off.
     if !succession.journal().exists() {
         paths.require_replaceable()?;

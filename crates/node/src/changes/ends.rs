@@ -59,7 +59,9 @@ impl KnownEnds {
             if is_new || self.is_unstored.load(Ordering::SeqCst) {
                 let failure = store::ends::write(&self.data, ends).err();
                 self.is_unstored.store(failure.is_some(), Ordering::SeqCst);
-                if let Some(error) = failure.filter(|_| is_new) {
+                if let Some(error) = failure
+                    && is_new
+                {
                     tracing::warn!(topic = "change", %error, "cannot store the end of a cluster lock");
                 }
             }

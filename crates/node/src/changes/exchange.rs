@@ -58,7 +58,8 @@ impl Exchange {
     pub(super) async fn start(context: &Context) -> Result<Exchange, net::Error> {
         let limits = QuestionLimits { question_bytes: QUESTION_BYTES, answer_bytes: ANSWER_BYTES };
         let (host, questions) = joining::Host::start_with(context.lane_host(LANE), limits).await?;
-        let (host, cluster) = (Arc::new(host), context.host.clone());
+        let host = Arc::new(host);
+        let cluster = context.host.clone();
         Ok(Exchange {
             host,
             cluster,
@@ -136,8 +137,8 @@ impl Exchange {
                 continue;
             }
             *peer = Peer { asked: Some(now), is_asking: true, pause: QUIET_PAUSE };
-            let (host, question) =
-                (Arc::clone(&self.host), serde_json::to_vec(&own).expect("a list always makes JSON"));
+            let host = Arc::clone(&self.host);
+            let question = serde_json::to_vec(&own).expect("a list always makes JSON");
             self.asking.spawn(async move {
                 let answer = host.ask(index, &question).await.ok();
                 Event::Answered(index, answer.and_then(|answer| statements(&answer)))

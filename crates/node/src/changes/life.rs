@@ -34,11 +34,13 @@ pub(super) async fn run(
     let context = Arc::clone(&line.context);
     let mut life =
         Life::new(context.me, line.locks.present.clone(), (*context.spec).clone(), context.is_restored);
-    let (mut jobs, mut texts, mut ends) =
-        (Jobs::new(Arc::clone(&line)), Texts::new(Arc::clone(&line)), context.ends.watch());
+    let mut jobs = Jobs::new(Arc::clone(&line));
+    let mut texts = Texts::new(Arc::clone(&line));
+    let mut ends = context.ends.watch();
     let read = |pause| Box::pin(Reading::after(pause, Arc::clone(&line)));
     let mut other_shares = context.host.other_shares();
-    let (mut reading, mut next_reading) = (read(Duration::ZERO).await, read(PAUSE));
+    let mut reading = read(Duration::ZERO).await;
+    let mut next_reading = read(PAUSE);
     loop {
         let Step { actions, wake, doubts_shares, findings } = life.step(&Facts {
             now: context.clock.now(),

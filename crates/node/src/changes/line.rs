@@ -112,7 +112,8 @@ impl Line {
         match serde_json::from_slice(question).ok()? {
             Request::News(locks) => {
                 let ends = self.context.ends.watch().borrow().clone();
-                let (evidence, unsettled) = (ends.evidence(&locks), ends.questions());
+                let evidence = ends.evidence(&locks);
+                let unsettled = ends.questions();
                 serde_json::to_vec(&News { evidence, unsettled, ..self.parcels.news(from) }).ok()
             }
             Request::Ends(evidence) => {
@@ -127,8 +128,9 @@ impl Line {
 
     /// Asks a peer at each connection, when this node has news, and then ever more seldom.
     async fn keep_asking(&self, asked: Asked<'_>) {
-        let (mut ends, mut sealed, mut pause) =
-            (self.context.ends.watch(), self.parcels.sealed.subscribe(), FIRST_PAUSE);
+        let mut ends = self.context.ends.watch();
+        let mut sealed = self.parcels.sealed.subscribe();
+        let mut pause = FIRST_PAUSE;
         loop {
             let session = asked.host.session(asked.peer, None).await;
             self.talk(asked).await;

@@ -72,7 +72,7 @@ impl Report {
         let names = |operators: BTreeSet<PeerIndex>| operators.into_iter().map(name).collect();
         let state = entry.state(now);
         let is_under_way = entry.content().changes_lock() && matches!(state, State::Agreed | State::Done);
-        let progress = progress.filter(|_| is_under_way);
+        let progress = if is_under_way { progress } else { None };
         ChangeView {
             id: entry.id.to_string(),
             title: entry.content().title(),
@@ -89,13 +89,14 @@ impl Report {
 
 fn log(view: &ChangeView, state: &str) {
     let ChangeView { id, title, author, .. } = view;
-    match view.waits_for_me {
-        true => tracing::warn!(
+    if view.waits_for_me {
+        tracing::warn!(
             topic = "change",
             id,
             author,
             "a suggestion to {title} waits for this operator, {state}: see it with `phalanx approve {id}`"
-        ),
-        false => tracing::info!(topic = "change", id, author, "the suggestion to {title}: {state}"),
+        );
+    } else {
+        tracing::info!(topic = "change", id, author, "the suggestion to {title}: {state}");
     }
 }

@@ -37,7 +37,8 @@ impl Combining {
             return;
         }
         self.tried.insert(entry.id, (count, true));
-        let (context, entry) = (Arc::clone(&self.context), entry.clone());
+        let context = Arc::clone(&self.context);
+        let entry = entry.clone();
         self.jobs.spawn(async move {
             let left = Duration::from_secs(entry.suggestion.expires.saturating_sub(store::clock::unix_now()));
             (entry.id, tokio::time::timeout(left, carry_out(&context, &entry)).await.ok().flatten().is_some())

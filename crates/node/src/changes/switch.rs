@@ -113,7 +113,8 @@ impl FirstStart {
             let left_ns = moment.0.saturating_sub(now.0);
             if left_ns > spec.slot_duration_ns() && !has_told {
                 has_told = true;
-                let (time, epoch) = (utc_time(self.time(spec)), self.shares.first_epoch);
+                let time = utc_time(self.time(spec));
+                let epoch = self.shares.first_epoch;
                 tracing::info!(
                     topic = "change",
                     "this node's key shares begin at {time}, with epoch {epoch}. Keep it running"

@@ -53,7 +53,8 @@ impl Caution {
 
 /// Whether this start has a doppelganger check.
 fn watches(config: &Config, spec: &Spec, precautions: Precautions) -> Result<bool, Error> {
-    let (data, epochs) = (&config.data, config.doppelganger_epochs);
+    let data = &config.data;
+    let epochs = config.doppelganger_epochs;
     let watches = match precautions.watch {
         Watch::Skipped => {
             if precautions.is_restored {

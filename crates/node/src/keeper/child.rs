@@ -151,7 +151,8 @@ fn serve_files(socket: &OwnedFd, files: &Files) {
 
 /// Copies the node's log. A reader that stalls holds up the node's writer, which then counts the lines that it drops.
 fn pass_on(from: impl Read, mut to: impl Write) {
-    let (mut from, mut line) = (io::BufReader::new(from), Vec::new());
+    let mut from = io::BufReader::new(from);
+    let mut line = Vec::new();
     while from.by_ref().take(LINE_BYTES).read_until(b'\n', &mut line).is_ok_and(|length| length > 0) {
         // The node has to go on without a log.
         let _ = to.write_all(crate::error::as_text(&String::from_utf8_lossy(&line)).as_bytes());

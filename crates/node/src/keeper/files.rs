@@ -105,23 +105,30 @@ impl Files {
             return Some(*right);
         }
         // A path that ends with `..` has no name.
-        let (parent, name) = (path.parent()?, path.file_name()?.to_str()?);
+        let parent = path.parent()?;
+        let name = path.file_name()?.to_str()?;
         let above = parent.file_name().and(parent.parent());
         let drafted = store::directory::drafted(name).map(|name| parent.join(name));
-        match () {
-            () if self.writable.iter().any(|directory| directory == parent) => Some(Right::Write),
-            () if drafted.is_some_and(|file| self.named.get(&file) == Some(&Right::Write)) => {
-                Some(Right::Write)
-            }
-            () if parent == self.changes => Some(Right::Directory),
-            () if above == Some(&self.changes) => {
-                Some(if store::changes::is_consent(name) { Right::Delete } else { Right::Write })
-            }
-            () if above == Some(&self.former_locks) => {
-                [names::LOCK, names::SUGGESTION, names::LAST_EPOCH].contains(&name).then_some(Right::Read)
-            }
-            () => None,
+        if self.writable.iter().any(|directory| directory == parent) {
+            return Some(Right::Write);
         }
+        let is_draft_of_writable = drafted.is_some_and(|file| self.named.get(&file) == Some(&Right::Write));
+        if is_draft_of_writable {
+            return Some(Right::Write);
+        }
+        if parent == self.changes {
+            return Some(Right::Directory);
+        }
+        if above == Some(&self.changes) {
+            // A file of consent stands for the operator's approval, so the confined node must not be able to write one.
+            return Some(if store::changes::is_consent(name) { Right::Delete } else { Right::Write });
+        }
+        // The former keystores and ledgers lie beside these files, and stay closed.
+        let is_public = [names::LOCK, names::SUGGESTION, names::LAST_EPOCH].contains(&name);
+        if above == Some(&self.former_locks) && is_public {
+            return Some(Right::Read);
+        }
+        None
     }
 }
 

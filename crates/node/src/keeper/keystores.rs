@@ -49,7 +49,11 @@ impl Keystores {
         let mut useless: Vec<SignerFileError> = broken;
         let mut count = 0;
         for (path, declared) in found.declared() {
-            match declared.map_or(Ok(()), |key| keyring.validator_of(&key).map(drop)) {
+            let is_of_cluster = match declared {
+                Some(key) => keyring.validator_of(&key).map(drop),
+                None => Ok(()),
+            };
+            match is_of_cluster {
                 Ok(()) => count += 1,
                 Err(why) => {
                     let is_whole = matches!(why, SignerFileError::WholeKey { .. });
@@ -105,7 +109,7 @@ impl Keystores {
             );
         }
         let is_locked = self.directory.own_passwords().1 > 0 && !self.directory.accepts_passphrase();
-        let locked = is_locked.then(|| PASSPHRASE_WRONG.to_owned());
+        let locked = if is_locked { Some(PASSPHRASE_WRONG.to_owned()) } else { None };
         locked.into_iter().chain(failures.into_inner().iter().map(ToString::to_string)).collect()
     }
 
@@ -128,7 +132,8 @@ impl Keystores {
             return true;
         }
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        let (ready, began) = (AtomicUsize::new(0), Instant::now());
+        let ready = AtomicUsize::new(0);
+        let began = Instant::now();
         let reported = parking_lot::Mutex::new(began);
         let next_use = parking_lot::Mutex::new(began);
         self.keyring.fill(&self.directory, processors.saturating_sub(1), |added| {
@@ -156,7 +161,8 @@ impl Keystores {
                 more();
             }
         });
-        let (ready, took_ms) = (ready.load(Ordering::Relaxed), began.elapsed().as_millis());
+        let ready = ready.load(Ordering::Relaxed);
+        let took_ms = began.elapsed().as_millis();
         let missing = self.keyring.missing().len();
         match missing {
             0 => tracing::info!(topic = "sign", ready, took_ms, "this node signs with its own key shares"),

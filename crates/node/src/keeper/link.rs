@@ -42,7 +42,9 @@ impl Link {
     pub(crate) fn over(socket: impl AsyncRead + AsyncWrite + Send + 'static) -> Link {
         let (reader, writer) = tokio::io::split(socket);
         let waiting = Arc::new(Mutex::new(Some(BTreeMap::<u64, oneshot::Sender<Reply>>::new())));
-        let (answered, sender, numbers) = (Arc::clone(&waiting), start_writing(writer), AtomicU64::new(0));
+        let answered = Arc::clone(&waiting);
+        let sender = start_writing(writer);
+        let numbers = AtomicU64::new(0);
         tokio::spawn(async move {
             let mut reader = BufReader::new(reader);
             while let Ok((number, reply)) = read::<(u64, Reply)>(&mut reader).await {
@@ -52,8 +54,9 @@ impl Link {
             answered.lock().take();
         });
         Link::to(move |request| {
-            let (number, sender, waiting) =
-                (numbers.fetch_add(1, Ordering::Relaxed), sender.clone(), Arc::clone(&waiting));
+            let number = numbers.fetch_add(1, Ordering::Relaxed);
+            let sender = sender.clone();
+            let waiting = Arc::clone(&waiting);
             let ask = async move {
                 let ((asker, reply), room) = (oneshot::channel(), sender.reserve().await.ok()?);
                 waiting.lock().as_mut()?.insert(number, asker);
@@ -67,7 +70,9 @@ impl Link {
     /// Passes on the requests that come over this socket, until it ends or carries something else. The sender may be an intruder.
     pub(crate) async fn serve(&self, socket: impl AsyncRead + AsyncWrite + Send + 'static) -> io::Error {
         let (reader, writer) = tokio::io::split(socket);
-        let (mut reader, sender, mut tasks) = (BufReader::new(reader), start_writing(writer), JoinSet::new());
+        let mut reader = BufReader::new(reader);
+        let sender = start_writing(writer);
+        let mut tasks = JoinSet::new();
         loop {
             let (number, request) = match read::<(u64, Request)>(&mut reader).await {
                 Ok(message) => message,
@@ -77,7 +82,8 @@ impl Link {
             if tasks.len() >= AT_ONCE {
                 tasks.join_next().await;
             }
-            let (reply, sender) = (self.ask(request), sender.clone());
+            let reply = self.ask(request);
+            let sender = sender.clone();
             tasks.spawn(async move { drop(sender.send(encode(&(number, reply.await))).await) });
         }
     }

@@ -20,9 +20,10 @@ pub(crate) fn seal(
     is_next: bool,
     recipients: &[String],
 ) -> Result<Parcel, Error> {
-    let keystores = match is_next {
-        true => Succession::of(&config.data).output().join(names::KEYSTORES),
-        false => config.replaced_paths().keystores,
+    let keystores = if is_next {
+        Succession::of(&config.data).output().join(names::KEYSTORES)
+    } else {
+        config.replaced_paths().keystores
     };
     let passphrase = config.validator_keys_passphrase.clone();
     let sources = ShareSources { keystores: Some(keystores), passphrase, ..ShareSources::default() };

@@ -175,7 +175,8 @@ impl Merge {
         let before = self.history.clone();
         for record in recent {
             let is_forbidden = !before.holds(record) && before.conflict(record).is_some();
-            let signing_root = record.signing_root.filter(|_| !is_forbidden);
+            // The ledger repeats a signature whose root it knows. Without the root, it never repeats this slashable one.
+            let signing_root = if is_forbidden { None } else { record.signing_root };
             self.keep(Record { signing_root, ..*record });
         }
     }

@@ -35,8 +35,8 @@ pub(super) fn assert_only_restricts(histories: &BTreeMap<GroupKey, History>, bat
     );
     assert!(batch.records.iter().all(|(key, _)| histories.contains_key(key)), "a record has no validator");
     for (key, floor) in &batch.floors {
-        let (old, new) =
-            (histories.get(key).expect("a floor has a validator").floor(), Watermark::from(*floor));
+        let old = histories.get(key).expect("a floor has a validator").floor();
+        let new = Watermark::from(*floor);
         assert_eq!(new.raised_to(old.into()), new, "a floor was about to fall");
     }
 }

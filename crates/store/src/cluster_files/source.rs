@@ -85,10 +85,10 @@ fn address(source: &str) -> Option<Result<Url, Error>> {
     // The rest may be a secret, so the error does not repeat it.
     let unusable = |why: String| Error::Fetch { url: format!("{scheme}://…"), why };
     let is_web = ["http", "https"].iter().any(|known| known.eq_ignore_ascii_case(scheme));
-    Some(match is_web {
-        true => Url::parse(source).map_err(|why| unusable(why.to_string())),
-        false => Err(unusable("it is neither http nor https".to_owned())),
-    })
+    if !is_web {
+        return Some(Err(unusable("it is neither http nor https".to_owned())));
+    }
+    Some(Url::parse(source).map_err(|why| unusable(why.to_string())))
 }
 
 async fn fetch(url: &Url) -> Result<Vec<u8>, Error> {

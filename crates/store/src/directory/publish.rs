@@ -107,9 +107,11 @@ fn draft_place(directory: &Path, leftover: Leftover) -> Result<DraftPlace, Error
 
 /// Checks that a missing directory can be created.
 fn require_creatable(directory: &Path) -> Result<(), Error> {
-    let Some((parent, _)) = split(directory).filter(|_| !directory.is_symlink()) else {
-        return Err(Error::NoPlace { path: directory.to_owned() });
-    };
+    let no_place = || Error::NoPlace { path: directory.to_owned() };
+    if directory.is_symlink() {
+        return Err(no_place());
+    }
+    let (parent, _) = split(directory).ok_or_else(no_place)?;
     let nearest = parent.ancestors().find(|ancestor| ancestor.exists()).unwrap_or(Path::new("."));
     require_writable(nearest).map_err(|cause| write_error(directory, cause))
 }
@@ -126,7 +128,10 @@ fn require_writable(directory: &Path) -> io::Result<()> {
 /// Whether a rename can replace this empty directory. Only a trial detects every kind of mount, so the directory is
 /// renamed and renamed back.
 fn can_be_replaced(directory: &Path) -> io::Result<bool> {
-    let Some((parent, name)) = split(directory).filter(|_| !directory.is_symlink()) else { return Ok(false) };
+    if directory.is_symlink() {
+        return Ok(false);
+    }
+    let Some((parent, name)) = split(directory) else { return Ok(false) };
     let away = parent.join(format!(".{name}.trial"));
     if fs::rename(directory, &away).is_err() {
         return Ok(false);

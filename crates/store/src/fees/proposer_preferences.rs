@@ -91,7 +91,8 @@ impl PreferenceStore {
     pub fn gas_limits(&self, key: &GroupKey, changed: Option<u64>, scheduled: Option<u64>) -> GasLimits {
         let registered = changed.or(self.0.in_lock.get(key).copied()).unwrap_or(DEFAULT_GAS_LIMIT);
         let is_default = registered == DEFAULT_GAS_LIMIT || Some(registered) == self.0.unnamed;
-        GasLimits { registered, wanted: scheduled.filter(|_| is_default).unwrap_or(registered) }
+        let wanted = if is_default { scheduled.unwrap_or(registered) } else { registered };
+        GasLimits { registered, wanted }
     }
 
     /// Stores proposer preferences that have the cluster's signature, and returns those to publish. If a proposal has published

@@ -116,8 +116,10 @@ impl Membership {
     /// # Errors
     /// Those of [`Registrations::require_valid`].
     pub fn try_registrations(&self) -> Result<(), Error> {
-        let verdict = self.marker.as_ref().map_or(Ok(()), |_| check(&self.lock));
-        verdict.map_err(|error| invalid("cluster lock", &self.lock_file, error))
+        if self.marker.is_none() {
+            return Ok(());
+        }
+        check(&self.lock).map_err(|error| invalid("cluster lock", &self.lock_file, error))
     }
 
     /// The builder registrations of the lock. If they are not verified yet, this starts to verify them; a wrong one

@@ -30,7 +30,8 @@ pub struct LedgerContents {
 /// The file is missing or damaged. Or another process has it open, and does not hand out its content.
 pub async fn read(path: &Path, detail: Detail) -> Result<LedgerContents, Error> {
     let failed = |why: String| Error::LedgerRead { ledger: path.to_owned(), why };
-    let (socket, mut histories) = (socket_path(path), Vec::new());
+    let socket = socket_path(path);
+    let mut histories = Vec::new();
     let mut request = PageRequest { after: None, detail };
     loop {
         let reply = codec::request_page(&socket, request).await;

@@ -101,7 +101,8 @@ async fn serve_one(
             "its node runs the cluster lock {lock_hash}. Name the ledger of the cluster that is changed"
         )),
         Ok(Request { question: Question::Handover(command), .. }) => {
-            let reply = match refusal_beside(succession, command).filter(|_| !is_this_node) {
+            let refusal = if is_this_node { None } else { refusal_beside(succession, command) };
+            let reply = match refusal {
                 Some(refusal) => refusal,
                 None => ledger.execute(command, clock).await,
             };
@@ -117,7 +118,10 @@ async fn serve_one(
 /// Refuses a command of another ceremony while the node holds one itself. A promise does not say whose it is, so one ceremony could
 /// withdraw that of the other, or take it for its own.
 pub(super) fn refusal_beside(succession: &Succession, command: Command) -> Option<Reply> {
-    let suggestion = succession.suggestion().filter(|_| command != Command::Unchanged)?;
+    if command == Command::Unchanged {
+        return None;
+    }
+    let suggestion = succession.suggestion()?;
     Some(Reply::Refused(format!(
         "its node is carrying out suggestion {suggestion}. Wait until that has ended, or end it with `phalanx decline {suggestion}`"
     )))

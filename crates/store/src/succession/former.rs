@@ -34,11 +34,13 @@ impl FormerShares {
     /// # Errors
     /// A directory cannot be read.
     pub fn all(data: &DataDirectory, present: Root) -> Result<Vec<FormerShares>, Error> {
-        let (path, mut all) = (data.path(names::FORMER_LOCKS), Vec::new());
+        let path = data.path(names::FORMER_LOCKS);
+        let mut all = Vec::new();
         if !ledger_setup::exists(&path)? {
             return Ok(all);
         }
-        let in_use = (left_lock(data) != Some(present)).then(|| path.join(Id(present).to_string()));
+        let has_left = left_lock(data) == Some(present);
+        let in_use = if has_left { None } else { Some(path.join(Id(present).to_string())) };
         let archives =
             fs::read_dir(&path).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
         let remedy = "Run the command as the node's user";

@@ -108,7 +108,8 @@ async fn work(line: Arc<Line>, action: Action) -> Result<(), Failure> {
 }
 
 fn work_on_disk(line: &Line, action: Action) -> Result<(), Failure> {
-    let (context, data) = (&line.context, &line.context.config.data);
+    let context = &line.context;
+    let data = &line.context.config.data;
     match action {
         Action::VerifyNext => {
             if !line.locks.verify_next(&context.succession(), &context.config.membership())? {

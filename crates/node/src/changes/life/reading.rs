@@ -51,17 +51,24 @@ impl Reading {
     }
 
     fn now(line: &Line) -> Reading {
-        let (data, lock_hash, succession) =
-            (&line.context.config.data, line.context.lock.lock_hash, line.context.succession());
+        let data = &line.context.config.data;
+        let lock_hash = line.context.lock.lock_hash;
+        let succession = line.context.succession();
         // A parcel of the next lock arrives only once that lock is known, so the parcels are listed first.
-        let (parcels, next_failure) = (line.parcels.labels(), line.locks.find_next(&succession).err());
+        let parcels = line.parcels.labels();
+        let next_failure = line.locks.find_next(&succession).err();
         let next = line.locks.next().map(|(_, next)| next);
         let exits = |store: ExitStore| -> BTreeSet<Exit> {
             store.by_validator().into_iter().map(|(key, exit)| (key, exit.message)).collect()
         };
         let has_new_shares = next.as_ref().is_some_and(|next| next.last_epoch.is_some());
-        let uncarried = has_new_shares.then(|| &exits(ExitStore::partial(data)) - &exits(succession.exits()));
-        let (former, brake) = (FormerShares::all(data, lock_hash), store::brake::read(data));
+        let uncarried = if has_new_shares {
+            Some(&exits(ExitStore::partial(data)) - &exits(succession.exits()))
+        } else {
+            None
+        };
+        let former = FormerShares::all(data, lock_hash);
+        let brake = store::brake::read(data);
         let needs_restart = match &line.context.open {
             Some(open) => open.ends() && Open::for_a_while(data).is_none(),
             None => Open::for_a_while(data).is_some(),

@@ -58,8 +58,9 @@ impl Texts {
         self.show_waiting(&findings, jobs, next_lock_failure);
         self.show_backups(&findings, reading, jobs);
         let failure = jobs.failures().find(|(action, _)| matches!(action, Action::StoreBrake(_)));
-        if let Some(error) =
-            failure.map(|(_, why)| why).or(reading.brake_failure.as_deref()).filter(|_| self.is_new("brake"))
+        let failure = failure.map(|(_, why)| why).or(reading.brake_failure.as_deref());
+        if let Some(error) = failure
+            && self.is_new("brake")
         {
             tracing::error!(
                 topic = "ledger",
@@ -173,12 +174,20 @@ impl Texts {
     }
 
     fn show_backups(&mut self, findings: &Findings, reading: &Reading, jobs: &Jobs) {
-        let (line, disk) = (Arc::clone(&self.line), &reading.disk);
+        let line = Arc::clone(&self.line);
+        let disk = &reading.disk;
         let status = &line.context.status;
-        let due = reading.backup_due.or(disk.recovery_keys.is_empty().then_some(NO_RECOVERY_KEY));
+        let mut due = reading.backup_due;
+        if due.is_none() && disk.recovery_keys.is_empty() {
+            due = Some(NO_RECOVERY_KEY);
+        }
         status.set_backup_due(due.map(str::to_owned));
         status.update(|state| state.has_backup = disk.has_backup);
-        for text in due.into_iter().chain(jobs.has_deleted_former.then_some(DELETED)) {
+        let mut warnings = Vec::from_iter(due);
+        if jobs.has_deleted_former {
+            warnings.push(DELETED);
+        }
+        for text in warnings {
             if self.is_new(text) {
                 tracing::warn!(topic = "backup", "{text}");
             }

@@ -57,8 +57,10 @@ impl CatchUp {
     }
 
     fn with_secret<T>(&self, work: impl FnOnce(&Recovering<'_>) -> Result<T, Failure>) -> Result<T, Failure> {
-        let (context, secret) = (&self.context, RecoverySecret::read(&self.path(names::RECOVERY_SECRET))?);
-        let (last_epoch, node) = (context.ends.watch().borrow().last_epoch(), context.key.public_key());
+        let context = &self.context;
+        let secret = RecoverySecret::read(&self.path(names::RECOVERY_SECRET))?;
+        let last_epoch = context.ends.watch().borrow().last_epoch();
+        let node = context.key.public_key();
         work(&Recovering {
             lock: &context.lock,
             generation: self.generation,
@@ -97,7 +99,8 @@ impl CatchUp {
             .ok_or("it withholds the parcel, or its copy is damaged")?;
         let parcel = Parcel::parse(&json).ok_or("it has sent a damaged parcel")?;
         block_in_place(|| self.with_secret(|node| Ok(node.decrypt(&parcel).map(drop)?)))?;
-        let (label, mut lock) = (parcel.label(), Vec::new());
+        let label = parcel.label();
+        let mut lock = Vec::new();
         // The peer's file may be indented in another way.
         while lock.len() / 2 < label.lock_bytes {
             let request = Request::Lock { hash: label.generation.lock, offset: lock.len() as u64 };
@@ -153,8 +156,8 @@ impl CatchUp {
 
     /// Makes sure that the switch can be made. Returns the passphrase if the present keystores have one, or if there are none.
     fn prepare_keystores(&self) -> Result<Option<&Passphrase>, Failure> {
-        let (paths, passphrase) =
-            (self.context.config.replaced_paths(), self.context.config.validator_keys_passphrase.as_ref());
+        let paths = self.context.config.replaced_paths();
+        let passphrase = self.context.config.validator_keys_passphrase.as_ref();
         std::fs::create_dir_all(&paths.keystores)?;
         paths.require_replaceable()?;
         let (present, _) = KeystoreDirectory::read(&paths.keystores, passphrase)?;
@@ -163,7 +166,8 @@ impl CatchUp {
                 "the new keystores need the passphrase of the present ones, so start the node with it".into(),
             );
         }
-        Ok(passphrase.filter(|_| !matches!(present.own_passwords(), (1.., 0))))
+        let has_only_password_files = matches!(present.own_passwords(), (1.., 0));
+        Ok(if has_only_password_files { None } else { passphrase })
     }
 
     fn note(&self, source: String, outcome: Result<(), Failure>) {
@@ -184,7 +188,9 @@ impl CatchUp {
                 failures.concat()
             ));
         }
-        self.has_caught_up
-            .then(|| "This node has caught up from a backup of an earlier cluster lock.".to_owned())
+        if !self.has_caught_up {
+            return None;
+        }
+        Some("This node has caught up from a backup of an earlier cluster lock.".to_owned())
     }
 }

@@ -78,7 +78,8 @@ impl Parcels {
 
     /// Stores a parcel that this node has sent itself. Anybody else could bring back an earlier one.
     pub(super) fn keep(&self, from: &NodePublicKey, parcel: &Parcel) -> Option<()> {
-        let (label, mut written) = (parcel.label(), self.written.lock());
+        let label = parcel.label();
+        let mut written = self.written.lock();
         let own = self.locks.summaries().into_iter().find(|own| label.node == *from && label.is_of(own))?;
         if written.get(&(*from, own.hash)).is_some_and(|last| last.elapsed() < WRITE_PAUSE) {
             return None;
@@ -102,7 +103,8 @@ impl Parcels {
             Some((next, _)) if hash == next.lock_hash => self.context.succession().output().join(names::LOCK),
             _ => succession::former_directory(&self.context.config.data, hash).join(names::LOCK),
         };
-        let (mut file, mut part) = (File::open(path).ok()?, Vec::new());
+        let mut file = File::open(path).ok()?;
+        let mut part = Vec::new();
         file.seek(SeekFrom::Start(offset))
             .and_then(|_| file.take(PART_BYTES as u64).read_to_end(&mut part))
             .ok()?;
@@ -113,7 +115,10 @@ impl Parcels {
     /// seal shares that no backup needs.
     pub(super) async fn look_for_own(&self, asked: Asked<'_>, news: &News) {
         let is_known = self.is_at_a_peer() || self.label(&self.me, self.locks.present.summary.hash).is_some();
-        let Some(label) = news.parcels.first().filter(|_| !is_known) else { return };
+        if is_known {
+            return;
+        }
+        let Some(label) = news.parcels.first() else { return };
         let parcel =
             asked.ask(&Request::Parcel(label.generation.lock)).await.and_then(|json| Parcel::parse(&json));
         self.is_at_a_peer
