@@ -362,7 +362,8 @@ mod tests {
     #[test]
     fn peers_are_measured_once_when_the_two_clocks_part() {
         let mut clocks = Clocks::default();
-        let actions = [-11, 12, 12, 0, -12].map(|ahead_s| clocks.compare_wall_time(ahead_s * S, 1, &window()));
+        let actions =
+            [-11, 12, 12, 0, -12].map(|ahead_s| clocks.compare_wall_time(ahead_s * S, 1, &window()));
         assert_eq!(
             actions.map(|action| action == ClockAction::MeasurePeers),
             [false, true, false, false, true]

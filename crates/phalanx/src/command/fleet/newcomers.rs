@@ -51,7 +51,7 @@ fn find_invitations(text: &str) -> Result<BTreeMap<String, String>, (usize, Stri
         let refusal = |why: String| (text[..start].matches('\n').count() + 1, why);
         let end = starts.get(place + 1).copied().unwrap_or(text.len());
         let invitation =
-            Invitation::from_bytes(text[start..end].as_bytes()).map_err(|why| refusal(why.to_string()))?;
+            Invitation::from_bytes(&text.as_bytes()[start..end]).map_err(|why| refusal(why.to_string()))?;
         if !invitation.is_to_running_cluster() {
             return Err(refusal("this invitation is to a new cluster: give it to `phalanx up`".to_owned()));
         }
