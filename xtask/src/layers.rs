@@ -15,6 +15,8 @@ const ALLOWED: &[(&str, &str)] = &[
     ("change", "eth bls qbft cluster dkg"),
     ("duty", "eth bls qbft cluster slashing"),
     ("wire", "eth bls qbft cluster dkg duty"),
+    // No crate may use it, because its protocol is unreviewed.
+    ("threshold-xmss", "qbft"),
     ("confinement", ""),
     // No engine and no network: see also `CUSTODY_MAY_USE`.
     ("custody", "eth bls cluster dkg slashing"),
@@ -52,7 +54,7 @@ const ALLOWED: &[(&str, &str)] = &[
 
 /// Crates that do no I/O.
 pub(crate) const CORE: &[&str] =
-    &["eth", "bls", "qbft", "cluster", "dkg", "slashing", "change", "duty", "wire"];
+    &["eth", "bls", "qbft", "cluster", "dkg", "slashing", "change", "duty", "wire", "threshold-xmss"];
 
 /// Dependencies that do I/O, and the protobuf library, which only `wire` may use among these crates.
 const OUTSIDE: &[&str] = &[

@@ -1,0 +1,15 @@
+//! Why an operation fails.
+
+/// Why an operation fails. Each variant says who causes it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// The caller's table of sizes is outside the limits that its fields state.
+    #[error("the table of sizes is outside its limits")]
+    InvalidScheme,
+    /// The caller has passed a parameter, a message or a hash of another length than the scheme's.
+    #[error("a value has another length than the scheme states")]
+    WrongLength,
+    /// The caller has named leaves that do not exist, are too many or too few, or belong elsewhere.
+    #[error("the leaves do not exist, are too many or too few, or belong to another tree or key")]
+    WrongLeaves,
+}

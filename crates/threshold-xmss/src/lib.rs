@@ -1,0 +1,25 @@
+//! Threshold signatures with hash-based keys, for the draft of leanXMSS from November 2026.
+//!
+//! **No cryptographer has reviewed this protocol, and the program does not link this crate.**
+//!
+//! Never here: a clock, a socket, a file, a source of randomness, a format for the wire or the disk.
+//!
+//! Words: a *leaf* is a one-time key, which consists of hash *chains*. A *codeword* names one position in each chain, and a signature
+//! *opens* the leaf at those positions. A leaf of the *top* tree *certifies* the root of a *bottom* tree, whose leaves sign messages.
+//!
+//! Read next: [`Scheme`] and [`verify`].
+
+#![forbid(unsafe_code)]
+
+mod error;
+mod keccak_round;
+mod scheme;
+mod search;
+mod signature;
+mod tree;
+
+pub use error::Error;
+pub use scheme::{Digest, HashFunction, Hasher, Layer, Leaf, Scheme};
+pub use search::search;
+pub use signature::{LayerSignature, encode_signature, public_key, verify};
+pub use tree::{SparseTree, Tree};
