@@ -12,4 +12,10 @@ pub enum Error {
     /// The caller has named leaves that do not exist, are too many or too few, or belong elsewhere.
     #[error("the leaves do not exist, are too many or too few, or belong to another tree or key")]
     WrongLeaves,
+    /// The caller has named operators for which the operation is not defined.
+    #[error("the operation is not defined for these operators")]
+    WrongOperators,
+    /// The caller has combined secrets with a ledger or leaves of other seeds or another key.
+    #[error("the secrets, the ledger and the leaves belong to different seeds or keys")]
+    WrongGeneration,
 }

@@ -6,20 +6,33 @@
 //!
 //! Words: a *leaf* is a one-time key, which consists of hash *chains*. A *codeword* names one position in each chain, and a signature
 //! *opens* the leaf at those positions. A leaf of the *top* tree *certifies* the root of a *bottom* tree, whose leaves sign messages.
+//! A *mask* hides the value of a chain, and is the XOR of *terms*, one from each seed. A *keeper* holds one operator's seeds.
 //!
 //! Read next: [`Scheme`] and [`verify`].
+//! [`StoredLeaf`] is what the operators keep of a leaf.
 
 #![forbid(unsafe_code)]
 
+mod bytes;
 mod error;
 mod keccak_round;
+mod operators;
+mod root;
 mod scheme;
 mod search;
+mod secrets;
 mod signature;
+mod stored;
+#[cfg(test)]
+mod tests;
 mod tree;
 
 pub use error::Error;
+pub use operators::{MAX_OPERATORS, OperatorSet};
+pub use root::{RootBuilder, TreeRoot};
 pub use scheme::{Digest, HashFunction, Hasher, Layer, Leaf, Scheme};
 pub use search::search;
+pub use secrets::{Generation, Secrets};
 pub use signature::{LayerSignature, encode_signature, public_key, verify};
+pub use stored::{Dealer, StoredLeaf};
 pub use tree::{SparseTree, Tree};

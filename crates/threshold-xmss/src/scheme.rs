@@ -103,6 +103,17 @@ impl Scheme {
         size_of::<u32>() + 2 * self.hash_bytes * (1 + self.chains + self.height as usize)
     }
 
+    /// The bytes of a leaf's stored form.
+    pub const fn stored_bytes(&self) -> usize {
+        (self.steps() + 1) * self.chains * self.hash_bytes
+    }
+
+    /// Where the stored form has a chain's value at a position. All values of one position stand together.
+    pub(crate) fn stored_range(&self, chain: usize, position: usize) -> std::ops::Range<usize> {
+        let start = (position * self.chains + chain) * self.hash_bytes;
+        start..start + self.hash_bytes
+    }
+
     /// Whether the trees have a place for this leaf.
     pub(crate) fn contains(&self, leaf: Leaf) -> bool {
         let index_bits = match leaf.layer {
@@ -158,6 +169,11 @@ impl Leaf {
     /// The leaf that certifies the bottom tree with this number.
     pub const fn top(index: u32) -> Leaf {
         Leaf { layer: Layer::Top, index }
+    }
+
+    /// The leaf as a part of a label.
+    pub(crate) fn to_bytes(self) -> [u8; ADDRESS_BYTES] {
+        address(Purpose::Leaf, 0, self.layer, 0, self.index)
     }
 }
 
@@ -218,6 +234,18 @@ impl Hasher {
     /// The key's public parameter.
     pub fn parameter(&self) -> &[u8] {
         &self.parameter
+    }
+
+    /// The key as a part of a label. It names the whole table, so that two drafts never share a mask or a pad.
+    pub(crate) fn label(&self) -> Vec<u8> {
+        let Scheme { function, hash_bytes, message_bytes, chains, digit_bits, zero_bits, target_sum, height } =
+            self.scheme;
+        let mut label = vec![function.first_padding_byte()];
+        for size in [hash_bytes, message_bytes, chains, digit_bits, zero_bits, target_sum, height as usize] {
+            label.extend((size as u16).to_le_bytes());
+        }
+        label.extend(&self.parameter);
+        label
     }
 
     /// The value of a chain at position `to`, from its value at position `from`. Positions end at [`Scheme::steps`].

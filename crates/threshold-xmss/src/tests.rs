@@ -1,0 +1,4 @@
+//! Tests that play faulty operators, and so need the inside of the crate.
+
+mod dealer;
+mod fixture;
