@@ -18,4 +18,16 @@ pub enum Error {
     /// The caller has combined secrets with a ledger or leaves of other seeds or another key.
     #[error("the secrets, the ledger and the leaves belong to different seeds or keys")]
     WrongGeneration,
+    /// The network has changed, forged or misdirected an envelope.
+    #[error("the envelope is not from the keeper that it names, or is not for this keeper")]
+    NotAuthentic,
+    /// An operator has sent an authentic envelope whose content has the wrong length.
+    #[error("operator {sender} has sent a message of the wrong length")]
+    Malformed {
+        /// The operator's index.
+        sender: usize,
+    },
+    /// The caller's leaf, trees or certificate are not those of the key.
+    #[error("the combined signature does not verify")]
+    InvalidSignature,
 }

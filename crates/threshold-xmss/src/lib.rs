@@ -10,12 +10,18 @@
 //!
 //! Read next: [`Scheme`] and [`verify`].
 //! [`StoredLeaf`] is what the operators keep of a leaf.
+//! [`Keeper`] signs.
 
 #![forbid(unsafe_code)]
 
 mod bytes;
+mod channel;
+mod combine;
 mod error;
 mod keccak_round;
+mod keeper;
+mod ledger;
+mod opening;
 mod operators;
 mod root;
 mod scheme;
@@ -27,7 +33,11 @@ mod stored;
 mod tests;
 mod tree;
 
+pub use channel::{Envelope, Subject};
+pub use combine::Opened;
 pub use error::Error;
+pub use keeper::{Input, Keeper, Output};
+pub use ledger::{Age, Ledger, Refusal};
 pub use operators::{MAX_OPERATORS, OperatorSet};
 pub use root::{RootBuilder, TreeRoot};
 pub use scheme::{Digest, HashFunction, Hasher, Layer, Leaf, Scheme};

@@ -31,6 +31,10 @@ impl OperatorSet {
         OperatorSet(self.0 | (1 << operator))
     }
 
+    pub(crate) fn without(self, operator: usize) -> OperatorSet {
+        OperatorSet(self.0 & !(1 << operator))
+    }
+
     /// Whether the operator is in the set.
     pub fn contains(self, operator: usize) -> bool {
         operator < MAX_OPERATORS && self.0 & (1 << operator) != 0

@@ -40,6 +40,10 @@ impl Generation {
         qbft::faults(self.operators)
     }
 
+    pub(crate) fn quorum(&self) -> usize {
+        qbft::quorum(self.operators)
+    }
+
     /// The names of all terms. Two or three operators tolerate no fault, but none of them may hold the whole key.
     pub(crate) fn terms(&self) -> Vec<OperatorSet> {
         self.operators().subsets(self.faults().max(1))
@@ -53,6 +57,8 @@ pub struct Secrets {
     operator: usize,
     /// The seed of each term whose name lacks this operator.
     pub(crate) seeds: BTreeMap<OperatorSet, Secret>,
+    /// The key that this operator shares with each other one.
+    pub(crate) channel_keys: BTreeMap<usize, Secret>,
 }
 
 impl Secrets {
@@ -78,10 +84,13 @@ impl Secrets {
         let mut all = Vec::new();
         for operator in generation.operators().iter() {
             let held_terms = generation.terms().into_iter().filter(|term| !term.contains(operator));
+            let peers = generation.operators().without(operator);
+            let pair = |peer| OperatorSet::default().with(operator).with(peer);
             all.push(Secrets {
                 generation,
                 operator,
                 seeds: held_terms.map(|term| (term, secret("seed", term))).collect(),
+                channel_keys: peers.iter().map(|peer| (peer, secret("channel key", pair(peer)))).collect(),
             });
         }
         all
@@ -95,6 +104,11 @@ impl Secrets {
     /// The index of the operator who holds these secrets.
     pub fn operator(&self) -> usize {
         self.operator
+    }
+
+    /// All other operators.
+    pub(crate) fn peers(&self) -> OperatorSet {
+        self.generation.operators().without(self.operator)
     }
 }
 

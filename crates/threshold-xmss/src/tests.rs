@@ -2,3 +2,7 @@
 
 mod dealer;
 mod fixture;
+mod hostile_node;
+mod keepers;
+mod ledger;
+mod signing;

@@ -42,4 +42,13 @@ impl Fixture {
         }
         builder.finish().expect("a tree with leaves")
     }
+
+    pub(super) fn message(&self, byte: u8) -> Vec<u8> {
+        vec![byte; self.hasher.scheme().message_bytes]
+    }
+
+    /// The index of a leaf in tree 1, the first tree for duties.
+    pub(super) fn duty_index(&self, offset: u32) -> u32 {
+        (1 << self.hasher.scheme().height) + offset
+    }
 }

@@ -1,0 +1,109 @@
+//! Messages between keepers, which the network can neither read nor change.
+//!
+//! The tag is a keyed hash of header and content, and also selects the key stream (the SIV construction). So a channel needs no nonce and
+//! no state, and a restored keeper cannot reuse a key stream for another content.
+
+use crate::bytes::{derive, expand, keyed_hash, xor_into};
+use crate::error::Error;
+use crate::scheme::{Hasher, Leaf};
+use crate::secrets::Secrets;
+
+/// The limit of an envelope's content. The longest contents are those of a joint computation.
+const MAX_CONTENT_BYTES: usize = 32 << 20;
+/// The limit of a message in a subject, which no table exceeds.
+const MAX_MESSAGE_BYTES: usize = 48;
+
+/// What an envelope is about. The subject is authentic, but not secret.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Subject {
+    /// The sender has durably bound the leaf to the message. The content is its terms of the search's start.
+    Vote {
+        /// The leaf that is bound.
+        leaf: Leaf,
+        /// A message, or the root of a bottom tree.
+        message: Vec<u8>,
+    },
+    /// The sender has seen a quorum of votes. The content is its terms of the masks at the codeword.
+    Release {
+        /// The leaf that is opened.
+        leaf: Leaf,
+        /// A message, or the root of a bottom tree.
+        message: Vec<u8>,
+    },
+}
+
+impl Subject {
+    fn to_bytes(&self) -> Vec<u8> {
+        match self {
+            Subject::Vote { leaf, message } => [&[0], &leaf.to_bytes()[..], message].concat(),
+            Subject::Release { leaf, message } => [&[1], &leaf.to_bytes()[..], message].concat(),
+        }
+    }
+}
+
+/// A message from one keeper to another about one key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Envelope {
+    /// The sender's index.
+    pub sender: usize,
+    /// The recipient's index.
+    pub recipient: usize,
+    /// What the content is about.
+    pub subject: Subject,
+    /// The encrypted content, of at most 32 MiB.
+    pub sealed: Vec<u8>,
+    /// The proof that the sender has made all other fields, for this key and generation.
+    pub tag: [u8; 32],
+}
+
+impl Envelope {
+    /// The envelope from the holder of `secrets` to one of its peers.
+    pub(crate) fn seal(
+        secrets: &Secrets,
+        hasher: &Hasher,
+        recipient: usize,
+        subject: Subject,
+        content: &[u8],
+    ) -> Envelope {
+        let key = &secrets.channel_keys[&recipient];
+        let mut envelope =
+            Envelope { sender: secrets.operator(), recipient, subject, sealed: Vec::new(), tag: [0; 32] };
+        envelope.tag = derive(key, "tag", &[&envelope.header(secrets, hasher), content]);
+        envelope.sealed = expand(key, "key stream", &[&envelope.tag], content.len());
+        xor_into(&mut envelope.sealed, content);
+        envelope
+    }
+
+    /// The content, if the envelope is authentic, is for the holder of `secrets`, and has `length` bytes.
+    pub(crate) fn open(&self, secrets: &Secrets, hasher: &Hasher, length: usize) -> Result<Vec<u8>, Error> {
+        let key = secrets.channel_keys.get(&self.sender).ok_or(Error::NotAuthentic)?;
+        if self.recipient != secrets.operator() || self.exceeds_limits() {
+            return Err(Error::NotAuthentic);
+        }
+        let mut content = expand(key, "key stream", &[&self.tag], self.sealed.len());
+        xor_into(&mut content, &self.sealed);
+        // BLAKE3's hashes compare in constant time.
+        if keyed_hash(key, "tag", &[&self.header(secrets, hasher), &content]).finalize() != self.tag {
+            return Err(Error::NotAuthentic);
+        }
+        if content.len() != length {
+            return Err(Error::Malformed { sender: self.sender });
+        }
+        Ok(content)
+    }
+
+    /// The bytes that a transport must carry: both indices, subject, content and tag.
+    pub fn size(&self) -> usize {
+        2 + self.subject.to_bytes().len() + self.sealed.len() + self.tag.len()
+    }
+
+    fn exceeds_limits(&self) -> bool {
+        let (Subject::Vote { message, .. } | Subject::Release { message, .. }) = &self.subject;
+        message.len() > MAX_MESSAGE_BYTES || self.sealed.len() > MAX_CONTENT_BYTES
+    }
+
+    fn header(&self, secrets: &Secrets, hasher: &Hasher) -> Vec<u8> {
+        let indices = [self.sender as u8, self.recipient as u8];
+        [&secrets.generation().id[..], &hasher.label(), &indices, &self.subject.to_bytes()].concat()
+    }
+}
