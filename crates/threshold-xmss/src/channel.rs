@@ -30,6 +30,18 @@ pub enum Subject {
         /// A message, or the root of a bottom tree.
         message: Vec<u8>,
     },
+    /// One round of a joint computation. The content is values and hashes of values.
+    Joint {
+        /// A hash of generation, key, leaves and participants.
+        computation: [u8; 32],
+        /// The round, from 0.
+        round: usize,
+    },
+    /// The content is the stored form of some leaves.
+    Stock {
+        /// A hash of generation, key and leaves.
+        chunk: [u8; 32],
+    },
 }
 
 impl Subject {
@@ -37,6 +49,10 @@ impl Subject {
         match self {
             Subject::Vote { leaf, message } => [&[0], &leaf.to_bytes()[..], message].concat(),
             Subject::Release { leaf, message } => [&[1], &leaf.to_bytes()[..], message].concat(),
+            Subject::Joint { computation, round } => {
+                [&[2], &computation[..], &(*round as u64).to_le_bytes()].concat()
+            }
+            Subject::Stock { chunk } => [&[3], &chunk[..]].concat(),
         }
     }
 }
@@ -98,8 +114,12 @@ impl Envelope {
     }
 
     fn exceeds_limits(&self) -> bool {
-        let (Subject::Vote { message, .. } | Subject::Release { message, .. }) = &self.subject;
-        message.len() > MAX_MESSAGE_BYTES || self.sealed.len() > MAX_CONTENT_BYTES
+        if let Subject::Vote { message, .. } | Subject::Release { message, .. } = &self.subject
+            && message.len() > MAX_MESSAGE_BYTES
+        {
+            return true;
+        }
+        self.sealed.len() > MAX_CONTENT_BYTES
     }
 
     fn header(&self, secrets: &Secrets, hasher: &Hasher) -> Vec<u8> {

@@ -1,5 +1,7 @@
 //! Why an operation fails.
 
+use crate::operators::OperatorSet;
+
 /// Why an operation fails. Each variant says who causes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
@@ -30,4 +32,12 @@ pub enum Error {
     /// The caller's leaf, trees or certificate are not those of the key.
     #[error("the combined signature does not verify")]
     InvalidSignature,
+    /// A participant of a joint computation has sent a wrong value or a wrong hash.
+    #[error("the operators {suspects:?} disagree about a value of round {round}")]
+    Mismatch {
+        /// The round of the wrong message, from 0.
+        round: usize,
+        /// The sender of the value and the sender of the differing hash. At least one of them is faulty.
+        suspects: OperatorSet,
+    },
 }

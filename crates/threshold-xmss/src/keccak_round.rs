@@ -136,3 +136,11 @@ pub(crate) fn to_lanes(state: &[u8; STATE_BYTES]) -> [u64; LANES] {
     }
     lanes
 }
+
+/// The reverse of [`to_lanes`].
+#[inline(always)]
+pub(crate) fn write_lanes(lanes: &[u64; LANES], state: &mut [u8; STATE_BYTES]) {
+    for (lane, bytes) in lanes.iter().zip(state.as_chunks_mut().0) {
+        *bytes = lane.to_le_bytes();
+    }
+}

@@ -139,6 +139,7 @@ impl Keeper {
         let (phase, leaf, message) = match &envelope.subject {
             Subject::Vote { leaf, message } => (Phase::Vote, *leaf, message),
             Subject::Release { leaf, message } => (Phase::Release, *leaf, message),
+            _ => return Err(Error::NotAuthentic),
         };
         // Every operator holds the same number of seeds.
         let length = self.secrets.seeds.len() * phase.term_bytes(&self.ledger.hasher);

@@ -11,6 +11,7 @@
 //! Read next: [`Scheme`] and [`verify`].
 //! [`StoredLeaf`] is what the operators keep of a leaf.
 //! [`Keeper`] signs.
+//! [`Joint`] makes leaves without a dealer.
 
 #![forbid(unsafe_code)]
 
@@ -18,6 +19,7 @@ mod bytes;
 mod channel;
 mod combine;
 mod error;
+mod joint;
 mod keccak_round;
 mod keeper;
 mod ledger;
@@ -28,6 +30,7 @@ mod scheme;
 mod search;
 mod secrets;
 mod signature;
+mod stock_copy;
 mod stored;
 #[cfg(test)]
 mod tests;
@@ -36,6 +39,7 @@ mod tree;
 pub use channel::{Envelope, Subject};
 pub use combine::Opened;
 pub use error::Error;
+pub use joint::{Joint, Progress};
 pub use keeper::{Input, Keeper, Output};
 pub use ledger::{Age, Ledger, Refusal};
 pub use operators::{MAX_OPERATORS, OperatorSet};
@@ -44,5 +48,7 @@ pub use scheme::{Digest, HashFunction, Hasher, Layer, Leaf, Scheme};
 pub use search::search;
 pub use secrets::{Generation, Secrets};
 pub use signature::{LayerSignature, encode_signature, public_key, verify};
+pub use stock_copy::StockCopy;
+pub use stored::MAX_CHUNK_LEAVES;
 pub use stored::{Dealer, StoredLeaf};
 pub use tree::{SparseTree, Tree};

@@ -35,6 +35,10 @@ impl OperatorSet {
         OperatorSet(self.0 & !(1 << operator))
     }
 
+    pub(crate) fn minus(self, other: OperatorSet) -> OperatorSet {
+        OperatorSet(self.0 & !other.0)
+    }
+
     /// Whether the operator is in the set.
     pub fn contains(self, operator: usize) -> bool {
         operator < MAX_OPERATORS && self.0 & (1 << operator) != 0

@@ -258,6 +258,12 @@ impl Hasher {
         value
     }
 
+    /// The input of the step of [`Hasher::walk_chain`] that leaves `position`, with a gap for the value.
+    pub(crate) fn chain_block(&self, leaf: Leaf, chain: usize, position: usize) -> Block {
+        let address = address(Purpose::Chain, position, leaf.layer, 0, leaf.index);
+        self.block(&[&self.parameter, &address], &chain_number(chain))
+    }
+
     /// The hash of a leaf, from the ends of all its chains in one string.
     pub fn leaf_hash(&self, leaf: Leaf, chain_ends: &[u8]) -> Digest {
         self.hash(&[&self.parameter, &address(Purpose::Leaf, 0, leaf.layer, 0, leaf.index), chain_ends])

@@ -10,6 +10,9 @@ use crate::operators::OperatorSet;
 use crate::scheme::{Digest, Hasher, Leaf};
 use crate::secrets::{Generation, GenerationId, Secrets, mask_term};
 
+/// The most leaves that one run makes or carries over. The memory of a run depends on this limit, and not on the size of the stock.
+pub const MAX_CHUNK_LEAVES: usize = 32;
+
 /// All values of a leaf's chains, each under its own mask, and the chains' ends in the clear. The stored form is no secret.
 ///
 /// Its integrity matters, because a keeper certifies the root over these ends. So this type cannot be made from arbitrary bytes.
@@ -51,6 +54,71 @@ impl StoredLeaf {
             return Err(Error::WrongLeaves);
         }
         Ok(())
+    }
+}
+
+/// A few leaves of one key, which a run handles together.
+#[derive(Clone, Debug)]
+pub(crate) struct Chunk {
+    pub(crate) hasher: Hasher,
+    pub(crate) leaves: Vec<Leaf>,
+}
+
+impl Chunk {
+    pub(crate) fn new(hasher: &Hasher, leaves: &[Leaf]) -> Result<Chunk, Error> {
+        let has_right_count = (1..=MAX_CHUNK_LEAVES).contains(&leaves.len());
+        if !has_right_count || !leaves.iter().all(|leaf| hasher.scheme().contains(*leaf)) {
+            return Err(Error::WrongLeaves);
+        }
+        Ok(Chunk { hasher: hasher.clone(), leaves: leaves.to_vec() })
+    }
+
+    /// The chunk of these leaves and all their values, if they belong to this key and generation.
+    pub(crate) fn of_stock(
+        generation: &Generation,
+        hasher: &Hasher,
+        stock: &[StoredLeaf],
+    ) -> Result<(Chunk, Vec<u8>), Error> {
+        let leaves: Vec<Leaf> = stock.iter().map(StoredLeaf::leaf).collect();
+        let chunk = Chunk::new(hasher, &leaves)?;
+        let mut values = Vec::new();
+        for stored in stock {
+            stored.check_key(hasher)?;
+            if stored.generation != generation.id {
+                return Err(Error::WrongGeneration);
+            }
+            values.extend(&stored.values);
+        }
+        Ok((chunk, values))
+    }
+
+    /// The key and the leaves as a part of a label.
+    pub(crate) fn label(&self) -> Vec<u8> {
+        let mut label = self.hasher.label();
+        label.extend(self.leaves.iter().flat_map(|leaf| leaf.to_bytes()));
+        label
+    }
+
+    /// The bytes of all leaves' stored forms.
+    pub(crate) fn stored_bytes(&self) -> usize {
+        self.leaves.len() * self.hasher.scheme().stored_bytes()
+    }
+
+    /// One seed's term of the masks of all leaves.
+    pub(crate) fn mask_term(&self, seed: &Secret) -> Zeroizing<Vec<u8>> {
+        let mut term = Zeroizing::new(Vec::with_capacity(self.stored_bytes()));
+        for leaf in &self.leaves {
+            term.extend_from_slice(&mask_term(seed, &self.hasher, *leaf));
+        }
+        term
+    }
+
+    /// The leaves whose stored forms stand one after the other in `values`.
+    pub(crate) fn to_stock(&self, generation: &Generation, values: &[u8]) -> Vec<StoredLeaf> {
+        let forms = values.chunks(self.hasher.scheme().stored_bytes());
+        let stored =
+            |(leaf, form): (&Leaf, &[u8])| StoredLeaf::new(generation, &self.hasher, *leaf, form.to_vec());
+        self.leaves.iter().zip(forms).map(stored).collect()
     }
 }
 

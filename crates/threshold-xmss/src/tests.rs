@@ -3,6 +3,7 @@
 mod dealer;
 mod fixture;
 mod hostile_node;
+mod joint;
 mod keepers;
 mod ledger;
 mod signing;
