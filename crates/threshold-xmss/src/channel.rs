@@ -42,6 +42,13 @@ pub enum Subject {
         /// A hash of generation, key and leaves.
         chunk: [u8; 32],
     },
+    /// The content is the term that the recipient lacks of the XOR of old and new masks.
+    Remask {
+        /// A hash of generation, key and leaves.
+        chunk: [u8; 32],
+    },
+    /// The sender has durably stopped voting with the former seeds. The content is the floors above all its votes.
+    Report,
 }
 
 impl Subject {
@@ -53,6 +60,8 @@ impl Subject {
                 [&[2], &computation[..], &(*round as u64).to_le_bytes()].concat()
             }
             Subject::Stock { chunk } => [&[3], &chunk[..]].concat(),
+            Subject::Remask { chunk } => [&[4], &chunk[..]].concat(),
+            Subject::Report => vec![5],
         }
     }
 }

@@ -2,6 +2,7 @@
 
 mod session;
 mod step;
+mod switch;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,6 +10,7 @@ use self::session::{Phase, Received, Session};
 pub use self::step::{Input, Output};
 use crate::channel::{Envelope, Subject};
 use crate::error::Error;
+use crate::ledger::Floors;
 use crate::ledger::{Age, Ledger, Refusal};
 use crate::root::TreeRoot;
 use crate::scheme::Leaf;
@@ -29,6 +31,10 @@ pub struct Keeper {
     sessions: VecDeque<Session>,
     /// For each peer, its messages that belong to no session. Keeping them spares a slow keeper a third message delay.
     early: BTreeMap<usize, VecDeque<Received>>,
+    /// The sequence number of the write after which the keeper sends its report.
+    switch_write: Option<u64>,
+    /// The floors that peers have reported since the switch or the start.
+    reports: BTreeMap<usize, Floors>,
 }
 
 impl Keeper {
@@ -47,6 +53,8 @@ impl Keeper {
             durable_write: 0,
             sessions: VecDeque::new(),
             early: BTreeMap::new(),
+            switch_write: None,
+            reports: BTreeMap::new(),
         })
     }
 
@@ -55,8 +63,13 @@ impl Keeper {
         match input {
             Input::Sign { index, message } => self.request(age, Leaf::bottom(index), message, out),
             Input::Certify(root) => self.certify(age, &root, out),
+            Input::Receive(envelope) if envelope.subject == Subject::Report => {
+                self.receive_report(age, &envelope, out)
+            }
             Input::Receive(envelope) => self.receive(&envelope, out),
             Input::Written(sequence) => self.written(sequence, out),
+            Input::Switch(next) => self.switch(next, out),
+            Input::RepeatReport => self.send_report(out),
         }
     }
 
@@ -107,6 +120,10 @@ impl Keeper {
             return;
         }
         self.durable_write = sequence;
+        if self.switch_write.is_some_and(|switch_write| switch_write <= sequence) {
+            self.switch_write = None;
+            self.send_report(out);
+        }
         for session in &mut self.sessions {
             session.advance(&self.secrets, &self.ledger.hasher, self.durable_write, out);
         }

@@ -50,6 +50,9 @@ pub enum Refusal {
     /// The ledger has 1,024 bindings.
     #[error("too many leaves were bound in the last epochs")]
     TooManyBindings,
+    /// An operator was replaced, and fewer than a quorum of keepers have reported their floors.
+    #[error("the keeper waits for the floors of the former generation")]
+    AwaitsReports,
 }
 
 /// The three kinds of leaves. Each has its own floor, because they are used at different paces.
@@ -92,7 +95,26 @@ impl Floors {
     fn raise(&mut self, kind: Kind, floor: u64) {
         self.0[kind as usize] = self.get(kind).max(floor);
     }
+
+    pub(crate) fn to_bytes(self) -> Vec<u8> {
+        self.0.iter().flat_map(|floor| floor.to_le_bytes()).collect()
+    }
+
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Floors {
+        let mut floors = Floors::default();
+        for (floor, bytes) in floors.0.iter_mut().zip(bytes.as_chunks().0) {
+            *floor = u64::from_le_bytes(*bytes);
+        }
+        floors
+    }
+
+    /// Whether an honest keeper can have these floors at this age. A liar could otherwise report the key's last leaves, and end the key.
+    pub(crate) fn are_possible(&self, scheme: &Scheme, age: Age) -> bool {
+        KINDS.iter().all(|kind| self.get(*kind) <= kind.ceiling(scheme, age))
+    }
 }
+
+const KINDS: [Kind; 3] = [Kind::Top, Kind::FirstTree, Kind::Duty];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Binding {
@@ -107,6 +129,10 @@ pub struct Ledger {
     pub(crate) generation: GenerationId,
     floors: Floors,
     bindings: BTreeMap<Leaf, Binding>,
+    /// Whether the floors do not yet cover the votes of the former generation.
+    awaits_reports: bool,
+    /// The floors above this keeper's own votes in all former generations. A newcomer has none.
+    own_report: Option<Floors>,
 }
 
 impl Ledger {
@@ -117,6 +143,8 @@ impl Ledger {
             generation: generation.id,
             floors: Floors::default(),
             bindings: BTreeMap::new(),
+            awaits_reports: generation.replacement.is_some(),
+            own_report: None,
         }
     }
 
@@ -126,6 +154,9 @@ impl Ledger {
         let kind = Kind::of(&scheme, leaf);
         if !scheme.contains(leaf) || message.len() != self.hasher.signed_bytes(leaf) {
             return Err(Refusal::Malformed);
+        }
+        if self.awaits_reports {
+            return Err(Refusal::AwaitsReports);
         }
         // The ceiling holds for bottom leaves too. The floor would pass a binding in the last tree, and with it the whole key.
         if u64::from(leaf.index) >= kind.ceiling(&scheme, age) {
@@ -162,5 +193,36 @@ impl Ledger {
         }
         let floor = self.floors.get(Kind::Duty);
         self.bindings.retain(|leaf, _| !is_duty(leaf) || u64::from(leaf.index) >= floor);
+    }
+
+    /// Whether the keeper refuses to vote until a quorum has reported the floors of the former generation.
+    pub fn awaits_reports(&self) -> bool {
+        self.awaits_reports
+    }
+
+    pub(crate) fn own_report(&self) -> Option<Floors> {
+        self.own_report
+    }
+
+    /// Leaves the ledger's generation for good, so that the keeper reports to only one successor.
+    ///
+    /// New seeds give another randomizer even for the same message. So the floors pass every binding, also those of top leaves.
+    pub(crate) fn enter(&mut self, next: &Generation) {
+        for leaf in std::mem::take(&mut self.bindings).into_keys() {
+            self.floors.raise(Kind::of(self.hasher.scheme(), leaf), u64::from(leaf.index) + 1);
+        }
+        self.generation = next.id;
+        self.awaits_reports = true;
+        self.own_report = Some(self.floors);
+    }
+
+    /// Raises the floors to the highest of a quorum's reports, and lets the keeper vote again.
+    pub(crate) fn accept_reports<'a>(&mut self, reports: impl Iterator<Item = &'a Floors>) {
+        for report in reports {
+            for kind in KINDS {
+                self.floors.raise(kind, report.get(kind));
+            }
+        }
+        self.awaits_reports = false;
     }
 }

@@ -12,6 +12,7 @@
 //! [`StoredLeaf`] is what the operators keep of a leaf.
 //! [`Keeper`] signs.
 //! [`Joint`] makes leaves without a dealer.
+//! [`Remask`] carries leaves over to new seeds.
 
 #![forbid(unsafe_code)]
 
@@ -25,6 +26,7 @@ mod keeper;
 mod ledger;
 mod opening;
 mod operators;
+mod remask;
 mod root;
 mod scheme;
 mod search;
@@ -43,6 +45,7 @@ pub use joint::{Joint, Progress};
 pub use keeper::{Input, Keeper, Output};
 pub use ledger::{Age, Ledger, Refusal};
 pub use operators::{MAX_OPERATORS, OperatorSet};
+pub use remask::Remask;
 pub use root::{RootBuilder, TreeRoot};
 pub use scheme::{Digest, HashFunction, Hasher, Layer, Leaf, Scheme};
 pub use search::search;

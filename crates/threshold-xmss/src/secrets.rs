@@ -18,6 +18,15 @@ pub(crate) type GenerationId = [u8; 32];
 pub struct Generation {
     pub(crate) id: GenerationId,
     operators: usize,
+    pub(crate) replacement: Option<Replacement>,
+}
+
+/// How a generation follows its predecessor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Replacement {
+    pub(crate) predecessor: GenerationId,
+    /// The index of the operator who has left, which the newcomer takes.
+    pub(crate) newcomer: usize,
 }
 
 impl Generation {
@@ -73,7 +82,29 @@ impl Secrets {
             return Err(Error::WrongOperators);
         }
         let id = derive(entropy, "first generation", &[&[operators as u8]]);
-        let generation = Generation { id, operators };
+        let generation = Generation { id, operators, replacement: None };
+        Ok(Secrets::of_all(entropy, generation))
+    }
+
+    /// The secrets of the next generation, in which a newcomer takes the index of the operator who leaves.
+    ///
+    /// This function stands in for a ceremony. **Whoever knows `entropy` holds all keys.**
+    ///
+    /// # Errors
+    /// The cluster has no such index, or has not four to six operators. With two faults, the terms of a mask's change would leak.
+    pub fn distribute_next(
+        entropy: &[u8; 32],
+        predecessor: &Generation,
+        newcomer: usize,
+    ) -> Result<Vec<Secrets>, Error> {
+        if predecessor.faults() != 1 || !predecessor.operators().contains(newcomer) {
+            return Err(Error::WrongOperators);
+        }
+        let generation = Generation {
+            id: derive(entropy, "next generation", &[&predecessor.id, &[newcomer as u8]]),
+            operators: predecessor.operators,
+            replacement: Some(Replacement { predecessor: predecessor.id, newcomer }),
+        };
         Ok(Secrets::of_all(entropy, generation))
     }
 
@@ -94,6 +125,18 @@ impl Secrets {
             });
         }
         all
+    }
+
+    /// The newcomer's index, if these secrets directly follow `former` and belong to the same remaining operator.
+    pub(crate) fn newcomer_after(&self, former: &Secrets) -> Result<usize, Error> {
+        let replacement = self.generation.replacement.ok_or(Error::WrongGeneration)?;
+        if replacement.predecessor != former.generation.id {
+            return Err(Error::WrongGeneration);
+        }
+        if self.operator != former.operator || self.operator == replacement.newcomer {
+            return Err(Error::WrongOperators);
+        }
+        Ok(replacement.newcomer)
     }
 
     /// The generation of these secrets.

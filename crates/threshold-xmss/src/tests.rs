@@ -6,4 +6,5 @@ mod hostile_node;
 mod joint;
 mod keepers;
 mod ledger;
+mod replacement;
 mod signing;

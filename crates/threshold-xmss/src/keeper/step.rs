@@ -6,6 +6,7 @@ use crate::error::Error;
 use crate::ledger::{Ledger, Refusal};
 use crate::root::TreeRoot;
 use crate::scheme::Leaf;
+use crate::secrets::Secrets;
 
 /// What happens to a keeper.
 #[derive(Clone, Debug)]
@@ -23,6 +24,12 @@ pub enum Input {
     Receive(Envelope),
     /// The write with this sequence number is durable. This input must not come from the network process.
     Written(u64),
+    /// Stop voting with the present seeds, and take these of the next generation.
+    ///
+    /// The new secrets must be durable beforehand. The old ones may be deleted once the following write is durable.
+    Switch(Secrets),
+    /// Send the report of the last switch again.
+    RepeatReport,
 }
 
 /// What a keeper asks for or tells.
@@ -50,4 +57,6 @@ pub enum Output {
     },
     /// The input had no effect, for this reason.
     Ignored(Error),
+    /// A quorum has reported its floors, so the keeper votes again.
+    Switched,
 }

@@ -51,4 +51,10 @@ impl Fixture {
     pub(super) fn duty_index(&self, offset: u32) -> u32 {
         (1 << self.hasher.scheme().height) + offset
     }
+
+    /// The same key with the next generation's secrets.
+    pub(super) fn next(&self, newcomer: usize, seed: u64) -> Fixture {
+        let secrets = Secrets::distribute_next(&entropy(seed), self.secrets[0].generation(), newcomer);
+        Fixture { secrets: secrets.expect("four to six operators"), hasher: self.hasher.clone() }
+    }
 }

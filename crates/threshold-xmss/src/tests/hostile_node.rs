@@ -55,6 +55,7 @@ fn a_vote_counts_for_no_other_key_generation_or_direction() {
     let ignored = [Output::Ignored(Error::NotAuthentic)];
     assert_eq!(receive(&other_key, vote(&fixture, 1)), ignored);
     assert_eq!(receive(&other_seeds, vote(&fixture, 1)), ignored);
+    assert_eq!(receive(&fixture.next(3, 2), vote(&fixture, 1)), ignored);
 
     let reflected = Envelope { sender: 0, recipient: 1, ..vote(&fixture, 1) };
     assert_eq!(
