@@ -26,6 +26,8 @@ mod keeper;
 mod ledger;
 mod opening;
 mod operators;
+#[cfg(test)]
+mod probe;
 mod remask;
 mod root;
 mod scheme;

@@ -7,4 +7,6 @@ mod joint;
 mod keepers;
 mod ledger;
 mod replacement;
+mod secrecy;
 mod signing;
+mod simulation;

@@ -183,4 +183,6 @@ fn shift_rows(rows: &[[u64; 5]; 5], distance: usize) -> [u64; LANES] {
 fn fill_pad(pad: &mut [u8], seed: &Secret, computation: &[u8; 32], round: usize, group: &Group) {
     let label = [&computation[..], &(round as u64).to_le_bytes(), &group.members.to_bytes()];
     keyed_hash(seed, "pad", &label).finalize_xof().fill(pad);
+    #[cfg(test)]
+    crate::probe::observe_pad(pad);
 }

@@ -127,6 +127,10 @@ impl Session {
 
     /// Two quorums share an honest keeper, so at most one message for each leaf ever has a quorum.
     fn has_quorum(&self, secrets: &Secrets) -> bool {
+        #[cfg(test)]
+        if crate::probe::is_planted(crate::probe::Bug::SkippedQuorum) {
+            return true;
+        }
         self.votes.senders().count() >= secrets.generation().quorum()
     }
 

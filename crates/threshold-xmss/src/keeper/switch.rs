@@ -59,6 +59,10 @@ impl Keeper {
         if self.reports.len() < self.secrets.generation().quorum() {
             return;
         }
+        #[cfg(test)]
+        if crate::probe::is_planted(crate::probe::Bug::ForgottenFloors) {
+            self.reports.clear();
+        }
         self.ledger.accept_reports(self.reports.values());
         self.write(out);
         out.push(Output::Switched);

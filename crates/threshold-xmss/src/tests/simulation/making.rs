@@ -1,0 +1,137 @@
+//! A joint computation on a network that loses, repeats and reorders envelopes, with crashes and a liar.
+
+use std::collections::BTreeMap;
+
+use fastrand::Rng;
+
+use crate::tests::fixture::Fixture;
+use crate::tests::joint::{ONE_CHAIN, leaves_of, round_of};
+use crate::tests::keepers::reseal;
+use crate::{Envelope, Error, Joint, OperatorSet, StoredLeaf, Subject, Tree};
+
+/// No run needs this many deliveries.
+const MAX_DELIVERIES: usize = 200_000;
+
+#[derive(Clone, Copy)]
+enum Trouble {
+    /// A participant crashes when it reaches this round, so that all must start again.
+    Crash {
+        round: usize,
+    },
+    /// The liar changes one bit of each message from this round on.
+    Lie {
+        liar: usize,
+        round: usize,
+    },
+    None,
+}
+
+struct Making {
+    name: String,
+    random: Rng,
+    fixture: Fixture,
+    participants: OperatorSet,
+    dealt: Vec<StoredLeaf>,
+    /// The tag of each envelope in all attempts, by sender, recipient and subject.
+    tags: BTreeMap<(usize, usize, Subject), [u8; 32]>,
+}
+
+/// Makes a leaf in three attempts: one ends in a crash, one in a lie, and the last succeeds.
+pub(super) fn run(operators: usize, seed: u64) {
+    let mut random = Rng::with_seed(seed);
+    let fixture = Fixture::new(ONE_CHAIN, operators, seed);
+    let candidates = OperatorSet::all(operators).subsets(3 * qbft::faults(operators) + 1);
+    let participants = random.choice(candidates).expect("a set of participants");
+    let liar = random.choice(participants.iter().collect::<Vec<_>>()).expect("a participant");
+    let troubles = [
+        Trouble::Crash { round: random.usize(..=72) },
+        Trouble::Lie { liar, round: random.usize(..=72) },
+        Trouble::None,
+    ];
+    let mut making = Making {
+        name: format!("{operators} operators, seed {seed}"),
+        random,
+        dealt: fixture.deal(Tree::Bottom(1), 1),
+        fixture,
+        participants,
+        tags: BTreeMap::new(),
+    };
+    for trouble in troubles {
+        making.attempt(trouble);
+    }
+}
+
+impl Making {
+    fn attempt(&mut self, trouble: Trouble) {
+        let mut joints = BTreeMap::new();
+        for operator in self.participants.iter() {
+            let joint = Joint::start(
+                &self.fixture.secrets[operator],
+                &self.fixture.hasher,
+                self.participants,
+                &leaves_of(&self.dealt),
+            );
+            joints.insert(operator, joint.expect("a valid request"));
+        }
+        let mut in_flight = Vec::new();
+        let mut finished = OperatorSet::default();
+        for _ in 0..MAX_DELIVERIES {
+            if in_flight.is_empty() {
+                in_flight.extend(joints.values().flat_map(Joint::recent_envelopes));
+            }
+            let mut envelope = in_flight.swap_remove(self.random.usize(..in_flight.len()));
+            self.assert_equals_earlier_attempts(&envelope);
+            if self.random.u8(..20) == 0 {
+                continue;
+            }
+            match trouble {
+                Trouble::Crash { round } if round_of(&envelope) == round => return,
+                Trouble::Lie { liar, round } if envelope.sender == liar && round_of(&envelope) >= round => {
+                    envelope = self.change_one_bit(envelope);
+                }
+                _ => {}
+            }
+            match joints.get_mut(&envelope.recipient).expect("a participant").receive(&envelope) {
+                Ok(progress) => {
+                    in_flight.extend(progress.envelopes);
+                    if let Some(stock) = progress.stock {
+                        assert_eq!(stock, self.dealt, "{}", self.name);
+                        finished = finished.with(envelope.recipient);
+                    }
+                }
+                Err(error) => return self.assert_blames_the_liar(trouble, error),
+            }
+            if finished == self.participants {
+                assert!(matches!(trouble, Trouble::None), "{}: the trouble had no effect", self.name);
+                return;
+            }
+        }
+        panic!("{}: the computation is stuck", self.name);
+    }
+
+    /// A pad that covered two different sums would reveal their difference.
+    fn assert_equals_earlier_attempts(&mut self, envelope: &Envelope) {
+        let first_tag = self
+            .tags
+            .entry((envelope.sender, envelope.recipient, envelope.subject.clone()))
+            .or_insert(envelope.tag);
+        assert_eq!(*first_tag, envelope.tag, "{}", self.name);
+    }
+
+    fn change_one_bit(&mut self, envelope: Envelope) -> Envelope {
+        if envelope.sealed.is_empty() {
+            return envelope;
+        }
+        let bit = self.random.usize(..8 * envelope.sealed.len());
+        reseal(&self.fixture, &envelope, |content| content[bit / 8] ^= 1 << (bit % 8))
+    }
+
+    fn assert_blames_the_liar(&self, trouble: Trouble, error: Error) {
+        let (Trouble::Lie { liar, round: first_lie }, Error::Mismatch { round, suspects }) = (trouble, error)
+        else {
+            panic!("{}: {error}", self.name);
+        };
+        assert!(suspects.contains(liar), "{}: {error}", self.name);
+        assert_eq!(round, first_lie, "{}", self.name);
+    }
+}
