@@ -1,6 +1,7 @@
 //! Threshold signatures with hash-based keys, for the draft of leanXMSS from November 2026.
 //!
 //! **No cryptographer has reviewed this protocol, and the program does not link this crate.**
+//! docs/protocol/threshold-xmss.md states the claims and the assumptions.
 //!
 //! Never here: a clock, a socket, a file, a source of randomness, a format for the wire or the disk.
 //!

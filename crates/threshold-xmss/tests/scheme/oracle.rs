@@ -2,6 +2,7 @@
 
 use threshold_xmss::{Hasher, Leaf, Scheme, search, verify};
 
+use crate::cluster::Cluster;
 use crate::peer::Peer;
 use crate::plain_signer::{Signed, assert_only_unchanged_verifies, sign};
 
@@ -38,4 +39,18 @@ fn signatures_of_py_lean_pq_verify_and_our_search_finds_their_randomizers() {
             verify(SCHEME, key, message, signature)
         });
     }
+}
+
+#[test]
+#[ignore = "needs py-lean-pq: .ci/xmss-oracle"]
+fn py_lean_pq_accepts_a_joint_key_before_and_after_a_replacement() {
+    let mut peer = Peer::start();
+    let mut cluster = Cluster::new(SCHEME);
+    cluster.make_key(2, 2);
+    cluster.certify();
+    let key = cluster.public_key();
+    assert!(peer.accepts(&key, &[1; 32], &cluster.sign(0, &[1; 32])));
+    cluster.replace(3);
+    cluster.network.kill(0);
+    assert!(peer.accepts(&key, &[2; 32], &cluster.sign(1, &[2; 32])));
 }
