@@ -112,6 +112,10 @@ impl Holder {
             return Some(Holder::Cluster);
         }
         entry.content().recipient()?;
+        // The author's command records the files when it has written them, so that an uncollected suggestion counts as lacking.
+        if entry.author == me {
+            return None;
+        }
         // The author adds its own signatures in private. So an operator who has not approved learns of the files too.
         let of_others = signers.iter().filter(|signer| **signer != entry.author).count();
         let can_complete = of_others + 1 >= entry.needed.count;

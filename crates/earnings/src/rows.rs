@@ -94,12 +94,19 @@ pub fn export_rows(path: &Path, mut output: impl Write) -> Result<(), FileError>
 ///
 /// # Errors
 /// The rows are incomplete or fit no table, or the new file cannot be written. The former file stays then.
-pub fn import_rows(path: &Path, rows: impl BufRead) -> Result<(), FileError> {
+pub fn import_rows(
+    path: &Path,
+    rows: impl BufRead,
+    end_reader: impl FnOnce() -> std::io::Result<()>,
+) -> Result<(), FileError> {
     let path = path.canonicalize()?;
     let draft = path.with_added_extension("rebuilt");
     remove_if_present(&journal_of(&draft))?;
     std::fs::write(&draft, [])?;
-    if let Err(error) = fill(&draft, rows) {
+    let filled = fill(&draft, rows);
+    // The process that has read the former file may write to its path, so it has to be gone before the new file is there.
+    end_reader()?;
+    if let Err(error) = filled {
         remove_if_present(&draft)?;
         return Err(error);
     }

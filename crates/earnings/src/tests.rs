@@ -436,9 +436,9 @@ fn a_history_that_is_rebuilt_from_its_rows_has_the_same_content_and_outlasts_wro
     let (before, mut rows) = (content(), Vec::new());
     crate::export_rows(file.path(), &mut rows).expect("exported");
     for wrong in [&rows[..rows.len() - 5], b"[\"sqlite_master\",[1]]\nnull\n", b"[\"days\",[1]]\nnull\n"] {
-        assert!(crate::import_rows(file.path(), wrong).is_err());
+        assert!(crate::import_rows(file.path(), wrong, || Ok(())).is_err());
     }
-    crate::import_rows(file.path(), rows.as_slice()).expect("imported");
+    crate::import_rows(file.path(), rows.as_slice(), || Ok(())).expect("imported");
     file.prepare().expect("it is a sound history");
     assert_eq!(content(), before);
 }

@@ -1,6 +1,6 @@
 //! What an address says: its transport, its socket, and who can use it.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
@@ -133,12 +133,13 @@ pub fn is_public_ip(ip: IpAddr) -> bool {
             };
             !NOT_PUBLIC.iter().any(is_in)
         }
-        IpAddr::V6(ip) => match ip.segments() {
-            // Teredo and other protocols' own addresses, and 6to4.
-            [0x2001, 0..0x200, ..] | [0x2002, ..] => false,
-            [first, ..] => (0x2000..0x4000).contains(&first),
-        },
+        IpAddr::V6(ip) => (0x2000..0x4000).contains(&ip.segments()[0]) && !is_of_protocol(ip),
     }
+}
+
+/// Whether it is an address of Teredo, 6to4 or another protocol's own. The first two contain the home's address of IPv4.
+fn is_of_protocol(ip: Ipv6Addr) -> bool {
+    matches!(ip.segments(), [0x2001, 0..0x200, ..] | [0x2002, ..])
 }
 
 /// Whether another machine can name this one by the address.
@@ -146,7 +147,7 @@ pub fn is_known_elsewhere(ip: IpAddr) -> bool {
     match ip.to_canonical() {
         // Every machine with DS-Lite or 464XLAT has the same address of 192.0.0.0/24.
         IpAddr::V4(ip) => !ip.is_loopback() && !ip.is_link_local() && !ip.octets().starts_with(&[192, 0, 0]),
-        IpAddr::V6(ip) => !ip.is_loopback() && !ip.is_unicast_link_local(),
+        IpAddr::V6(ip) => !ip.is_loopback() && !ip.is_unicast_link_local() && !is_of_protocol(ip),
     }
 }
 

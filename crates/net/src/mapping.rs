@@ -137,11 +137,12 @@ impl PortMapping {
         PortMapping { state, stop: Some(stop), progress }
     }
 
-    /// Blocks until the first attempt is over. That takes three seconds without a router. `on_delay` is called if it takes longer.
-    pub fn first_answer(&self, on_delay: impl FnOnce()) -> Mapping {
-        if self.progress.recv_timeout(PATIENCE) == Err(mpsc::RecvTimeoutError::Timeout) {
-            on_delay();
-            let _ = self.progress.recv_timeout(ATTEMPT);
+    /// Blocks until the first attempt is over. That takes three seconds without a router. After each such time it asks `keeps_waiting`.
+    pub fn first_answer(&self, mut keeps_waiting: impl FnMut() -> bool) -> Mapping {
+        while self.progress.recv_timeout(PATIENCE) == Err(mpsc::RecvTimeoutError::Timeout) {
+            if !keeps_waiting() {
+                break;
+            }
         }
         self.state.borrow().clone()
     }

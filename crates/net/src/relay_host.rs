@@ -229,6 +229,8 @@ fn build(config: &RelayHostConfig) -> Result<Swarm<Behaviour>, Error> {
         identify: identify::Behaviour::new(
             identify::Config::new("phalanx/1/relay".to_owned(), public_key)
                 .with_agent_version(format!("phalanx/{version}"))
+                // A VPN may hide some of the addresses that are listened on. Reservations name the others.
+                .with_hide_listen_addrs(true)
                 .with_cache_size(0),
         ),
         ping: ping::Behaviour::default(),

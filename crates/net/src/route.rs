@@ -51,8 +51,7 @@ fn on_the_way_out(interfaces: &[(&str, IpAddr)], sources: &[IpAddr]) -> Vec<IpAd
     };
     let mut shown = Vec::new();
     for (name, ip) in interfaces {
-        // A network without any way out has no internet from which to hide.
-        if sources.is_empty() || is_way_out(name, ip) {
+        if is_way_out(name, ip) {
             shown.push(*ip);
         }
     }
@@ -75,31 +74,43 @@ pub(crate) struct WayOut {
     pub(crate) source: Ipv4Addr,
     /// The router that takes it. `None` for a tunnel that has none, or whose routes are in another table.
     pub(crate) gateway: Option<Ipv4Addr>,
-    /// Whether it passes by a default route, such as that to the home's router.
+    /// Whether it goes through a tunnel, or by another route than the default one.
     is_detour: bool,
+}
+
+/// The interface that has the source address of traffic.
+struct Exit {
+    name: String,
+    is_tunnel: bool,
 }
 
 impl WayOut {
     pub(crate) fn now() -> Option<WayOut> {
         let table = std::fs::read_to_string("/proc/self/net/route").ok()?;
-        WayOut::of(&table, |host| match source_towards(host.into())? {
-            IpAddr::V4(source) => Some(source),
-            IpAddr::V6(_) => None,
-        })
+        let IpAddr::V4(source) = source_towards(ANY_IPV4.into())? else { return None };
+        let interfaces = if_addrs::get_if_addrs().ok()?;
+        let interface = interfaces.iter().find(|interface| interface.ip() == source)?;
+        // A second address of an interface may have a name such as `eth0:1`.
+        let name = interface.name.split(':').next()?.to_owned();
+        Some(WayOut::of(&table, source, &Exit { name, is_tunnel: interface.is_p2p() }))
     }
 
     /// `table` is Linux's main table of routes. OpenVPN adds two half routes to it, and wg-quick and Tailscale pass it by with a rule.
-    fn of(table: &str, source_towards: impl Fn(Ipv4Addr) -> Option<Ipv4Addr>) -> Option<WayOut> {
-        let source = source_towards(ANY_IPV4)?;
-        let routes: Vec<Route> = table.lines().filter_map(Route::parse).collect();
-        let matching = routes.iter().filter(|route| ANY_IPV4 & route.mask == route.destination);
+    fn of(table: &str, source: Ipv4Addr, exit: &Exit) -> WayOut {
+        let routes = table.lines().filter_map(Route::parse);
+        let matching = routes.filter(|route| ANY_IPV4 & route.mask == route.destination);
         let best = matching.min_by_key(|route| (std::cmp::Reverse(route.mask), route.metric));
-        let gateway = best.map(|route| route.gateway).filter(|gateway| !gateway.is_unspecified());
-        let gateway = gateway.filter(|gateway| source_towards(*gateway) == Some(source));
-        let mut defaults =
-            routes.iter().filter(|route| route.mask.is_unspecified() && !route.gateway.is_unspecified());
-        let is_detour = defaults.any(|route| Some(route.gateway) != gateway);
-        Some(WayOut { source, gateway, is_detour })
+        match best {
+            Some(route) if route.interface == exit.name && !route.gateway.is_unspecified() => {
+                let is_default_route = route.mask.is_unspecified();
+                WayOut {
+                    source,
+                    gateway: Some(route.gateway),
+                    is_detour: exit.is_tunnel || !is_default_route,
+                }
+            }
+            _ => WayOut { source, gateway: None, is_detour: true },
+        }
     }
 }
 
@@ -109,22 +120,24 @@ pub fn is_tunnelled() -> bool {
 }
 
 /// A line of Linux's table of IPv4 routes.
-struct Route {
+struct Route<'a> {
+    interface: &'a str,
     destination: Ipv4Addr,
     gateway: Ipv4Addr,
     metric: u32,
     mask: Ipv4Addr,
 }
 
-impl Route {
-    fn parse(line: &str) -> Option<Route> {
+impl Route<'_> {
+    fn parse(line: &str) -> Option<Route<'_>> {
         let address = |hex: &str| Some(Ipv4Addr::from(u32::from_str_radix(hex, 16).ok()?.to_ne_bytes()));
         let columns: Vec<&str> = line.split_whitespace().collect();
-        let [_interface, destination, gateway, _flags, _references, _uses, metric, mask, ..] = columns[..]
+        let [interface, destination, gateway, _flags, _references, _uses, metric, mask, ..] = columns[..]
         else {
             return None;
         };
         Some(Route {
+            interface,
             destination: address(destination)?,
             gateway: address(gateway)?,
             metric: metric.parse().ok()?,
@@ -140,41 +153,53 @@ mod tests {
     const HOME: [u8; 4] = [192, 168, 1, 1];
     const VPN: [u8; 4] = [10, 8, 0, 1];
 
-    fn route(to: [u8; 4], gateway: [u8; 4], metric: u32, mask: [u8; 4]) -> String {
-        let [to, gateway, mask] = [to, gateway, mask].map(|ip| format!("{:08X}", u32::from_ne_bytes(ip)));
-        format!("eth0\t{to}\t{gateway}\t0003\t0\t0\t{metric}\t{mask}\t0\t0\t0\n")
+    fn route(interface: &str, to: [u8; 4], gateway: [u8; 4], metric: u32) -> String {
+        // A default route and a route to the upper half both have their destination as their mask.
+        let [to, gateway] = [to, gateway].map(|ip| format!("{:08X}", u32::from_ne_bytes(ip)));
+        format!("{interface}\t{to}\t{gateway}\t0003\t0\t0\t{metric}\t{to}\t0\t0\t0\n")
     }
 
-    /// The gateway, and whether the way is a detour, if the internet is reached from the network of `exit`.
-    fn way(more_routes: &str, exit: [u8; 4]) -> (Option<[u8; 4]>, bool) {
-        let head = "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n";
-        let table = format!("{head}{}{more_routes}", route([0; 4], HOME, 100, [0; 4]));
-        let source = |host: Ipv4Addr| {
-            let [a, b, c, _] = if host == ANY_IPV4 { exit } else { host.octets() };
-            Some(Ipv4Addr::new(a, b, c, 2))
-        };
-        let way = WayOut::of(&table, source).expect("there is a way");
+    /// The gateway, and whether the way is a detour, if traffic leaves through this interface.
+    fn way(routes: &[&String], exit: &str) -> (Option<[u8; 4]>, bool) {
+        let mut table =
+            "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n"
+                .to_owned();
+        table.extend(routes.iter().map(|route| route.as_str()));
+        let way = WayOut::of(
+            &table,
+            Ipv4Addr::LOCALHOST,
+            &Exit { name: exit.to_owned(), is_tunnel: exit == "tun0" },
+        );
         (way.gateway.map(|gateway| gateway.octets()), way.is_detour)
     }
 
     #[test]
     fn the_gateway_is_the_one_through_which_traffic_really_leaves() {
-        let half = [128, 0, 0, 0];
-        assert_eq!(way("", HOME), (Some(HOME), false));
-        assert_eq!(way(&route([0; 4], HOME, 600, [0; 4]), HOME), (Some(HOME), false), "a cable and wireless");
-        assert_eq!(way("", VPN), (None, true), "the rule of wg-quick or Tailscale");
+        let (all, upper_half) = ([0; 4], [128, 0, 0, 0]);
+        let home = route("eth0", all, HOME, 100);
+        assert_eq!(way(&[&home], "eth0"), (Some(HOME), false));
         assert_eq!(
-            way(&(route([0; 4], VPN, 0, half) + &route(half, VPN, 0, half)), VPN),
-            (Some(VPN), true),
-            "OpenVPN"
+            way(&[&route("wwan0", all, [192, 168, 8, 1], 700), &home], "eth0"),
+            (Some(HOME), false),
+            "a spare line"
         );
-        assert_eq!(way(&route([0; 4], VPN, 50, [0; 4]), VPN), (Some(VPN), true), "NetworkManager");
-        assert_eq!(way(&route([0; 4], [0; 4], 50, [0; 4]), VPN), (None, true), "a tunnel without a gateway");
+        assert_eq!(way(&[&home], "tun0"), (None, true), "the rule of wg-quick or Tailscale");
+        assert_eq!(way(&[&home, &route("tun0", upper_half, VPN, 0)], "tun0"), (Some(VPN), true), "OpenVPN");
+        assert_eq!(
+            way(&[&route("tun0", all, VPN, 0)], "tun0"),
+            (Some(VPN), true),
+            "a replaced default route"
+        );
+        assert_eq!(
+            way(&[&route("tun0", all, [0; 4], 0)], "tun0"),
+            (None, true),
+            "a tunnel without a gateway"
+        );
         let appliance = [192, 168, 1, 9];
         assert_eq!(
-            way(&route(half, appliance, 0, half), HOME),
+            way(&[&home, &route("eth0", upper_half, appliance, 0)], "eth0"),
             (Some(appliance), true),
-            "a VPN on another machine"
+            "another machine's VPN"
         );
     }
 
@@ -197,6 +222,6 @@ mod tests {
         assert_eq!(public(&["10.8.0.2", "fd00::2"]), 0);
         assert_eq!(public(&["10.8.0.2"]), 0, "the VPN blocks IPv6");
         assert_eq!(public(&["10.8.0.2", "2001:db8::2"]), 2, "the VPN lets IPv6 pass it by");
-        assert_eq!(public(&[]), 3);
+        assert_eq!(public(&[]), 0, "the VPN is down, and its kill switch has removed all routes");
     }
 }

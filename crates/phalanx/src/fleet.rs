@@ -1,6 +1,6 @@
 //! A fleet: a directory with the directories of many nodes, their common settings, and the ports of each (docs/operate/fleet.md).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
@@ -8,8 +8,6 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, ensure};
 use cluster::NodePublicKey;
 use store::{cluster_files, directory, names};
-
-use crate::settings::fleet::own_addresses;
 
 /// The settings of all nodes. This file makes a directory a fleet.
 pub(crate) const SETTINGS: &str = "fleet.toml";
@@ -20,7 +18,7 @@ const PORTS: &str = "fleet-ports.json";
 /// The directory with the directories of clusters that `fleet remove` has removed.
 const REMOVED: &str = ".removed";
 
-const MOST_CLUSTERS: u16 = 999;
+pub(crate) const MOST_CLUSTERS: u16 = 999;
 const NAME_CHARACTERS: usize = 40;
 
 pub(crate) struct Fleet(PathBuf);
@@ -45,7 +43,7 @@ impl Ports {
     }
 
     /// The three ports among which this one is.
-    fn around(port: u16) -> Option<Ports> {
+    pub(crate) fn around(port: u16) -> Option<Ports> {
         if (21_000..24_000).contains(&port) { Ports::numbered(port % 1_000) } else { None }
     }
 
@@ -61,7 +59,7 @@ impl Ports {
         (Ipv4Addr::LOCALHOST, 23_000 + self.0).into()
     }
 
-    fn are_free(self) -> bool {
+    pub(crate) fn are_free(self) -> bool {
         let all = [self.peers(), self.monitoring(), self.validator_api()];
         all.iter().all(|address| TcpListener::bind(address).is_ok()) && UdpSocket::bind(self.peers()).is_ok()
     }
@@ -76,20 +74,6 @@ impl Member {
     /// Whether the list of ports still has the cluster, and its directory is gone.
     pub(crate) fn is_missing(&self) -> bool {
         matches!(self.directory.try_exists(), Ok(false))
-    }
-
-    /// The addresses for peers that the node's own settings name. They count before those of the fleet.
-    pub(crate) fn own_addresses_for_peers(&self) -> Vec<SocketAddr> {
-        own_addresses(&self.directory, &["p2p-tcp-address"])
-    }
-
-    /// The numbers of the fleet whose ports the node's own settings name.
-    fn own_ports(&self) -> Vec<Ports> {
-        let flags = ["p2p-tcp-address", "p2p-udp-address", "monitoring-address", "validator-api-address"];
-        own_addresses(&self.directory, &flags)
-            .iter()
-            .filter_map(|address| Ports::around(address.port()))
-            .collect()
     }
 }
 
@@ -168,44 +152,6 @@ impl Fleet {
         Ok(numbers.into_iter().map(|(name, number)| (name, Ports(number))).collect())
     }
 
-    /// The ports of a cluster. A new one gets those that its node names itself, or else the first that no cluster has and that are free on
-    /// this machine.
-    pub(crate) fn admit(&self, name: &str) -> anyhow::Result<Ports> {
-        self.admit_preferring(name, None)
-    }
-
-    /// The same for a cluster that has had these ports on another machine.
-    pub(crate) fn admit_preferring(&self, name: &str, former: Option<Ports>) -> anyhow::Result<Ports> {
-        let _claim = self.claim()?;
-        let mut all = self.ports()?;
-        if let Some(known) = all.get(name) {
-            return Ok(*known);
-        }
-        require_name(name)?;
-        let newcomer = self.member(name);
-        let mut others = self.members(&[])?;
-        others.retain(|other| other.name != name);
-        if let Some(identity) = newcomer.identity()
-            && let Some(twin) = others.iter().find(|other| other.identity() == Some(identity))
-        {
-            anyhow::bail!("{}", same_key(&twin.name));
-        }
-        // A stopped node holds no port, so only its settings tell that it needs one.
-        let mut taken: BTreeSet<Ports> = all.values().copied().collect();
-        taken.extend(others.iter().flat_map(Member::own_ports));
-        let preferred = newcomer.own_ports().into_iter().chain(former).find(|ports| !taken.contains(ports));
-        let first_free =
-            || (1..=MOST_CLUSTERS).map(Ports).find(|ports| !taken.contains(ports) && ports.are_free());
-        let ports = preferred.or_else(first_free).with_context(|| {
-            format!("no ports are free. A fleet has at most {MOST_CLUSTERS} clusters: end former ones with `phalanx fleet remove`")
-        })?;
-        all.insert(name.to_owned(), ports);
-        self.write_ports(&all).with_context(|| {
-            format!("the cluster has no ports yet. Run `phalanx fleet add {name}` as the fleet's user")
-        })?;
-        Ok(ports)
-    }
-
     /// Ends a membership, and frees its ports. Nobody can make key shares again, so the directory is only moved. Returns its new place.
     pub(crate) fn remove(&self, member: &Member) -> anyhow::Result<Option<PathBuf>> {
         let _claim = self.claim()?;
@@ -228,8 +174,16 @@ impl Fleet {
         Ok(moved_to)
     }
 
+    /// Whether [`Fleet::remove`] has moved a directory of this name away.
+    pub(crate) fn has_removed(&self, name: &str) -> bool {
+        let is_of_name = |entry: fs::DirEntry| {
+            entry.file_name().to_string_lossy().rsplit_once('-').is_some_and(|(its, _time)| its == name)
+        };
+        fs::read_dir(self.0.join(REMOVED)).into_iter().flatten().flatten().any(is_of_name)
+    }
+
     /// Keeps other commands from changing the list of ports, until the file is closed.
-    fn claim(&self) -> anyhow::Result<File> {
+    pub(crate) fn claim(&self) -> anyhow::Result<File> {
         let claim =
             File::open(&self.0).with_context(|| format!("cannot read the fleet {}", self.0.display()))?;
         // Some file systems have no locks.
@@ -237,7 +191,7 @@ impl Fleet {
         Ok(claim)
     }
 
-    fn write_ports(&self, all: &BTreeMap<String, Ports>) -> anyhow::Result<()> {
+    pub(crate) fn write_ports(&self, all: &BTreeMap<String, Ports>) -> anyhow::Result<()> {
         let numbers: BTreeMap<&String, u16> = all.iter().map(|(name, ports)| (name, ports.0)).collect();
         Ok(directory::replace_file(&self.ports_file(), &serde_json::to_vec_pretty(&numbers)?, 0o644)?)
     }

@@ -70,8 +70,8 @@ fn a_beacon_node_that_fails_is_asked_with_pauses() {
     world.nodes[0].beacon.is_up = false;
     world.run_until_slot(17);
     assert!(
-        world.nodes[0].resolves.len() < 24 + 3 * 7,
-        "an epoch is asked for once a slot, and seven times more when it is first needed: {:?}",
+        world.nodes[0].resolves.len() < 24 + 5 * 6,
+        "an epoch is asked for once a slot, and six times more when its sync committee or its attesters are first needed: {:?}",
         world.nodes[0].resolves
     );
     let fetches = world.nodes[0].fetches.len();

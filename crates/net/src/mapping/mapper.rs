@@ -103,6 +103,9 @@ impl Mapper {
         let mut second_choices = Vec::new();
         while let Some(routers) = found.next().await {
             for router in routers {
+                if matches!(outcome, Mapping::Translated(_)) && router.has_one_connection() {
+                    continue;
+                }
                 if router.is_second_choice().await {
                     second_choices.push(router);
                     continue;

@@ -57,6 +57,11 @@ impl Router {
         }
     }
 
+    /// Whether it speaks NAT-PMP or PCP, which know only one connection to the outside.
+    pub(super) fn has_one_connection(&self) -> bool {
+        matches!(self.protocol, Protocol::Pmp(_))
+    }
+
     /// Whether a mapping is still there, at the same outer address. The question changes nothing in the router.
     pub(super) async fn still_has(&self, lease: &Lease) -> bool {
         match &self.protocol {

@@ -189,7 +189,12 @@ impl Service {
             ];
             self.call("AddPortMapping", &[&key(lease)[..], &rest].concat()).await
         };
-        match add(LEASE_S).await {
+        let mut added = add(LEASE_S).await;
+        // This error may pass, and a permanent mapping would outlive a crash of the node.
+        if added == Err(Failure::Upnp(ACTION_FAILED)) {
+            added = add(LEASE_S).await;
+        }
+        match added {
             // Some routers take a renewal for a conflict.
             Err(Failure::Upnp(_)) if is_present => Ok(lease),
             // Routers that grant only permanent mappings say so with any of these.

@@ -41,10 +41,11 @@ fn rebuild(path: &Path) -> Result<(), FileError> {
     command.arg(HISTORY_ROWS).arg(path).env_clear();
     let mut reader = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
     let rows = reader.stdout.take().ok_or(FileError::Damaged)?;
-    let imported = earnings::import_rows(path, BufReader::new(rows));
-    reader.kill()?;
-    reader.wait()?;
-    imported
+    let end_reader = || {
+        reader.kill()?;
+        reader.wait().map(drop)
+    };
+    earnings::import_rows(path, BufReader::new(rows), end_reader)
 }
 
 /// Confines this process, and writes the rows of the history to standard output.

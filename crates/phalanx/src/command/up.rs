@@ -7,6 +7,7 @@
 //!
 //! Where a node is follows from its files alone, so the same command goes on after every stop.
 
+mod addresses;
 mod configuration;
 mod deposits;
 mod flags;
@@ -63,13 +64,13 @@ pub(crate) fn up(arguments: Up, settings: &mut Settings) -> anyhow::Result<ExitC
     let stopped = signals::stop_flag()?;
     let mapping = prepared.as_mut().map(|(_, prepared)| {
         let mapping = node::map_port(&config);
-        prepared.connection.mapping = mapping.first_answer(|| eprintln!("Still waiting for the router."));
-        prepared.connection.later_mapping = Some(mapping.watch());
-        if let Some(addresses) = setup::joining::publication(&prepared.connection) {
-            eprintln!("{}", crate::terminal::one_line(&addresses));
-        }
+        addresses::find_and_show(&mut prepared.connection, &mapping, &stopped);
         mapping
     });
+    if stopped.load(Ordering::Relaxed) {
+        eprintln!("stopped: the same command goes on");
+        return Ok(ExitCode::SUCCESS);
+    }
     match prepared {
         Some((Part::Founder(role), prepared)) => make_keys(&arguments, &place, *role, prepared)?,
         Some((Part::Newcomer(joining), prepared)) if until == Some(Until::Number) => {

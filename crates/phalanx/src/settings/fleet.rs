@@ -1,5 +1,7 @@
 //! What a node takes from the fleet around its directory: the common settings, and its ports.
 
+mod admission;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -81,7 +83,7 @@ pub(crate) fn monitoring_address(directory: &Path, ports: Option<Ports>) -> Opti
 }
 
 /// The addresses that the files in a node's directory give these flags.
-pub(crate) fn own_addresses(directory: &Path, flags: &[&str]) -> Vec<SocketAddr> {
+fn own_addresses(directory: &Path, flags: &[&str]) -> Vec<SocketAddr> {
     let mut settings = BTreeMap::new();
     // The later file counts first.
     for file in [names::LAST_START, names::CONFIGURATION] {

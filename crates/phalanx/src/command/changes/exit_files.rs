@@ -14,6 +14,7 @@ use cluster::{GroupKey, OperatorName};
 use custody::{EnvelopeKey, Passphrase};
 use duty::{Combine, Signed};
 use eth::{SignedVoluntaryExit, Spec};
+use setup::chain_view::ChainView;
 use signer::KeyTable;
 use store::chain_file::ChainFile;
 use store::clock::unix_now;
@@ -128,6 +129,8 @@ pub(in crate::command) fn collect_or_draft(arguments: &ExitFiles) -> anyhow::Res
         finish(&mut desk, &entry)?;
     }
 
+    record_held(&desk, &held, &chain);
+
     let unpaid = wanted.iter().filter(|key| !chain.validators.contains_key(key)).count();
     if unpaid > 0 {
         let validators = count(unpaid, "validator");
@@ -221,12 +224,19 @@ fn combine(desk: &Desk<'_>, entry: &Entry) -> anyhow::Result<Option<Vec<(GroupKe
     ))
 }
 
-/// Records that this operator has the files, and tells the others that the suggestion is carried out.
+/// Records that this operator has these files. That includes those which an earlier release has written.
+fn record_held(desk: &Desk<'_>, held: &BTreeSet<GroupKey>, chain: &ChainView) {
+    let mut exits = Vec::new();
+    for (key, validator) in chain.validators.iter().filter(|(key, _)| held.contains(key)) {
+        exits.push((*key, eth::VoluntaryExit { epoch: chain.epoch(), validator_index: validator.index }));
+    }
+    exit::record::note(desk.node, Holder::Operator(desk.key.public_key()), &exits);
+}
+
+/// Tells the others that the suggestion is carried out.
 fn finish(desk: &mut Desk<'_>, entry: &Entry) -> anyhow::Result<()> {
     let own = desk.stored.held_signatures(entry.id)?;
     let _claim = desk.claim()?;
-    let me = Holder::Operator(desk.key.public_key());
-    exit::record::note(desk.node, me, &entry.content().signed_exits(&desk.lock));
     // If the suggestion has ended meanwhile, there is nothing to tell.
     if let Ok(done) = desk.stored.board.release(entry.id, own, unix_now()) {
         desk.stored.store(&done)?;

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use bls::ShareIndex;
+use change::exit_record::Holder;
 use cluster::{GroupKey, Lock, OperatorName};
 use duty::{Combine, Signed, Verify};
 use eth::{SignedVoluntaryExit, VoluntaryExit};
@@ -217,7 +218,11 @@ async fn publish(
     exit: SignedVoluntaryExit,
 ) -> anyhow::Result<()> {
     if let Some(directory) = &arguments.output_dir {
-        let path = file::write(directory, &format!("exit-{key}.json"), &exit)?;
+        let path = file::write_complete(directory, &key, &exit)?;
+        // The owner of the stake has a copy of the lock, and no node whose record could have the file.
+        if let Ok(own) = cluster_files::load_key(&arguments.node.private_key_file) {
+            super::record::note(&arguments.node, Holder::Operator(own.public_key()), &[(key, exit.message)]);
+        }
         terminal::say(&path.display().to_string())?;
         eprintln!(
             "warning: anyone who has this file can exit the validator, at any time. Keep it like a key"

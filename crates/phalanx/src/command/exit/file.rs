@@ -61,6 +61,26 @@ impl PartialExit {
     }
 }
 
+/// Writes `exit-<validator>.json`. It replaces only a plain exit of the same validator, since an encrypted or a foreign file has a purpose.
+pub(super) fn write_complete(
+    directory: &Path,
+    key: &cluster::GroupKey,
+    exit: &SignedVoluntaryExit,
+) -> anyhow::Result<PathBuf> {
+    let name = format!("exit-{key}.json");
+    let path = directory.join(&name);
+    if path.symlink_metadata().is_ok() {
+        let present = read(&path).unwrap_or_default().complete;
+        let is_of_validator = matches!(&present[..], [(_, only)] if only.message.validator_index == exit.message.validator_index);
+        ensure!(
+            is_of_validator,
+            "{} exists, and is no exit of this validator that you can read. Name another directory",
+            path.display()
+        );
+    }
+    write(directory, &name, exit)
+}
+
 /// Writes a file completely or not at all. Only its owner can read it: a complete exit, or enough partial ones, end a validator.
 pub(in crate::command) fn write(
     directory: &Path,

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
+use change::exit_record::ExitRecord;
 use cluster::GroupKey;
 use eth::{Address, Epoch, ValidatorIndex};
 use serde::Serialize;
@@ -64,7 +65,11 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
         true => runtime.block_on(terminal::asking_chain(chain.facts_for_stages(&lock))),
         false => chain.facts(),
     };
-    let record = super::record::read(&arguments.node);
+    let record = if arguments.from_dir.is_none() {
+        super::record::read(&arguments.node)
+    } else {
+        ExitRecord::default()
+    };
     let row = |life: telemetry::life::ValidatorLife| {
         let exit = exits.remove(&life.key).unwrap_or_default();
         let signers = exit.signers.iter().flat_map(|(epoch, shares)| {

@@ -21,6 +21,9 @@ pub(in crate::command) fn read(node: &NodeFiles) -> ExitRecord {
 }
 
 pub(in crate::command) fn note(node: &NodeFiles, holder: Holder, exits: &[(GroupKey, VoluntaryExit)]) {
+    if exits.is_empty() {
+        return;
+    }
     let data = node.data();
     // An operator may sign with nothing but a lock and keystores, and that is no node's directory.
     if !data.ledger().exists() && !node.private_key_file.exists() {

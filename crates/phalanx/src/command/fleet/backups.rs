@@ -146,12 +146,20 @@ pub(super) fn restore(
     if let Some(unknown) = chosen.iter().find(|name| !of_nodes.contains_key(*name)) {
         anyhow::bail!("nothing was restored: {} has no backup of {unknown:?}", directory.display());
     }
-    // The node of a cluster that was removed from the fleet may run elsewhere, so its older backups count only if they are named.
+    let fleet = restore_settings(&flags.choice.fleet_dir, &backed_up.settings)?;
+    // The node of a cluster that was removed from the fleet may run elsewhere, so its backups count only if they are named.
     if chosen.is_empty() {
-        chosen.extend(backed_up.clusters.keys().cloned());
+        for name in backed_up.clusters.keys() {
+            if fleet.member(name).is_missing() && fleet.has_removed(name) {
+                terminal::warn([format!(
+                    "{name} is left out, because you have removed it. To restore it, name it with --clusters"
+                )]);
+            } else {
+                chosen.push(name.clone());
+            }
+        }
     }
 
-    let fleet = restore_settings(&flags.choice.fleet_dir, &backed_up.settings)?;
     let mut rows = Vec::new();
     for name in &chosen {
         let former = backed_up.clusters.get(name).copied().flatten().and_then(Ports::numbered);

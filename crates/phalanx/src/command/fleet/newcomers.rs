@@ -14,10 +14,7 @@ const MAX_BYTES: usize = 4 << 20;
 /// A message with invitations has somebody's text too, so only a file as [`write_invitations`] leaves it is replaced.
 pub(super) fn require_replaceable(path: &Path) -> anyhow::Result<()> {
     super::require_replaceable(path, "invitations", |path| {
-        let Ok(text) = read_text(path) else { return false };
-        let has_two_words = |line: &str| line.split_whitespace().count() == 2;
-        find_invitations(&text).is_ok_and(|all| all.len() == text.lines().count())
-            && text.lines().all(has_two_words)
+        read_text(path).is_ok_and(|text| as_written(&text).is_some())
     })
 }
 
@@ -29,7 +26,11 @@ pub(super) fn write_invitations(path: &Path, invitations: &BTreeMap<&str, String
 
 /// No error has an invitation, which is a secret.
 pub(super) fn read_invitations(path: &Path) -> anyhow::Result<BTreeMap<String, String>> {
-    let all = find_invitations(&read_text(path)?)
+    let text = read_text(path)?;
+    if let Some(all) = as_written(&text) {
+        return Ok(all);
+    }
+    let all = find_invitations(&text)
         .map_err(|(line, why)| anyhow::anyhow!("line {line} of {}: {why}", path.display()))?;
     ensure!(!all.is_empty(), "{} has no invitation", path.display());
     Ok(all)
@@ -39,6 +40,21 @@ fn read_text(path: &Path) -> anyhow::Result<String> {
     let bytes = store::cluster_files::read("file of invitations", path, "Check its path", MAX_BYTES)?;
     // Names and invitations are ASCII, so the encoding of a greeting beside them does not matter.
     Ok(cluster::text::decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes)).into_owned())
+}
+
+/// The invitations, if the text has nothing but lines of a name and an invitation. There a name may even look like part of an invitation.
+fn as_written(text: &str) -> Option<BTreeMap<String, String>> {
+    let mut all = BTreeMap::new();
+    for line in text.lines().filter(|line| !line.trim().is_empty()) {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        let [name, invitation] = words[..] else { return None };
+        let is_to_join = invitation.parse::<Invitation>().is_ok_and(|parsed| parsed.is_to_running_cluster());
+        if !is_to_join || fleet::require_name(name).is_err() || all.contains_key(name) {
+            return None;
+        }
+        all.insert(name.to_owned(), invitation.to_owned());
+    }
+    if all.is_empty() { None } else { Some(all) }
 }
 
 /// Finds each invitation in a message as `phalanx up` does. Its cluster's name is the last word before it. An error has its line.
@@ -121,6 +137,10 @@ mod tests {
             format!("```\r\na {head}\r\n{tail}\r\nb {INVITATION}\r\n```\r\n> a {INVITATION}"),
         ];
         let expected = BTreeMap::from(["a", "b"].map(|name| (name.to_owned(), INVITATION.to_owned())));
+        assert_eq!(
+            as_written(&format!("phalanx1 {INVITATION}\n6 {INVITATION}\n")).map(|all| all.len()),
+            Some(2)
+        );
         for form in forms {
             assert_eq!(find_invitations(&form), Ok(expected.clone()), "{form}");
         }

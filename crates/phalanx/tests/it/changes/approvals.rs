@@ -75,7 +75,7 @@ fn kinds() -> Vec<Kind> {
             deleted: &["exits/NAMED-5.dropped", "exits/NAMED-any.dropped"],
             carried_out: Some(&[
                 (Difference::Added, "complete-exits/NAMED-5.json"),
-                (Difference::Added, names::EXIT_RECORD),
+                (Difference::Changed, names::EXIT_RECORD),
             ]),
         },
         ceremony(

@@ -1,0 +1,39 @@
+//! The addresses that a new node hands out. The operator reads them before any peer does.
+
+use std::io::IsTerminal;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use setup::joining::{Connection, publication};
+
+use crate::terminal;
+
+/// How long an operator has for Ctrl-C before an address that the node has found by itself leaves the machine.
+const TIME_TO_OBJECT: Duration = Duration::from_secs(5);
+
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Waits for the router's answer, and shows the addresses. It returns early if the operator has stopped the command.
+pub(super) fn find_and_show(connection: &mut Connection, router: &net::PortMapping, stopped: &AtomicBool) {
+    let is_stopped = || stopped.load(Ordering::Relaxed);
+    let mut has_told = false;
+    connection.mapping = router.first_answer(|| {
+        if !has_told {
+            eprintln!("Still waiting for the router.");
+            has_told = true;
+        }
+        !is_stopped()
+    });
+    connection.later_mapping = Some(router.watch());
+    let Some(addresses) = publication(connection) else { return };
+    eprintln!("{}", terminal::one_line(&addresses));
+    if !connection.external.is_empty() || !std::io::stderr().is_terminal() {
+        return;
+    }
+    eprintln!("The set-up goes on in {} seconds.", TIME_TO_OBJECT.as_secs());
+    let mut waited = Duration::ZERO;
+    while waited < TIME_TO_OBJECT && !is_stopped() {
+        std::thread::sleep(PAUSE);
+        waited += PAUSE;
+    }
+}
