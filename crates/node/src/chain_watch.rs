@@ -60,7 +60,15 @@ impl BeaconNodes {
             }
             None => told[0].is_some(),
         };
-        let told = self.client.specs_until(is_enough).await;
+        // The first round ends at the usual timeout, so that a hung beacon node does not hold up a start that the others can serve.
+        let hurried = self.client.until(tokio::time::Instant::now());
+        let mut told = hurried.specs_until(is_enough).await;
+        let is_late = |told: &ReportedSpec| {
+            told.as_ref().is_err_and(|failure| matches!(failure.problem, beacon::Problem::TimedOut(_)))
+        };
+        if choose(known, &names, &answers(&told)).is_none() && told.iter().any(is_late) {
+            told = self.client.specs_until(is_enough).await;
+        }
         let Some(mut chain) = choose(known, &names, &answers(&told)) else {
             return Err(self.explain(known, told));
         };

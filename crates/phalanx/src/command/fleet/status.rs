@@ -73,7 +73,7 @@ impl Node {
         if matches!(path.try_exists(), Ok(false)) && !member.directory.join(names::LEDGER).exists() {
             return Err(Row::failed(
                 "Not set up",
-                "Go on with `phalanx up --data-dir NAME`, or remove the directory",
+                "Go on with `phalanx up --data-dir NAME` or `phalanx fleet join`, or run `phalanx fleet remove NAME`",
             ));
         }
         let json = match cluster_files::read("cluster lock", &path, "Restore the node's backup", LOCK_BYTES) {
@@ -222,7 +222,7 @@ fn of_change(change: &Change, status: &NodeStatus, nicknames: &Nicknames) -> Cau
         format!(" is {}", nicknames.apply(&change.state))
     };
     let text = format!("A suggestion to {title}{standing}.");
-    Cause { meaning: rows::without_counts(&text), text }
+    Cause { meaning: format!("{}{standing}", rows::without_counts(&title)), text }
 }
 
 #[cfg(test)]

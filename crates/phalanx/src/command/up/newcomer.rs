@@ -185,7 +185,7 @@ fn terms(admission: &Admission, entry: &Entry) -> anyhow::Result<String> {
     lines.extend(whole_keys(&lock.definition, &after).iter().map(|warning| format!("warning: {warning}")));
     let of_cluster: BTreeSet<_> = lock.validators.iter().map(|validator| validator.group_key).collect();
     for sentence in admission.exit_record()?.in_words(lock, |key| of_cluster.contains(key)) {
-        lines.push(format!("warning: {sentence}"));
+        lines.push(format!("warning: in today's cluster, {sentence}"));
     }
     lines.push(format!("\nThe fees go to these addresses, as far as {author} knows:"));
     lines.extend(
