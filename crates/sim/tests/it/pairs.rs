@@ -64,8 +64,8 @@ fn a_payload_attestation_that_no_rules_complete_before_the_faults_end_counts_as_
 
 #[test]
 #[ignore = "takes over five seconds"]
-fn the_aggregate_of_an_attestation_that_waits_out_two_faulty_nodes_of_four_counts_as_an_outage() {
+fn the_aggregate_of_an_attestation_that_waits_out_two_faulty_nodes_of_four_needs_no_exception() {
     let comparison = paired::compare(&paired::plan(930)).expect("all invariants hold");
     assert!(comparison.lost.is_empty(), "{comparison:?}");
-    assert_eq!(comparison.counts.get(&Difference::Outage), Some(&2), "{comparison:?}");
+    assert_eq!(comparison.counts.get(&Difference::Outage), None, "{comparison:?}");
 }

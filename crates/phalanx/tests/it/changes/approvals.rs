@@ -100,6 +100,23 @@ fn kinds() -> Vec<Kind> {
 }
 
 impl Kind {
+    /// What a fleet's screen has to show. It leaves out what differs between clusters in which the same happens.
+    fn shown_in_fleet(&self) -> &'static [&'static str] {
+        match self.content {
+            Content::Fees { .. } => &["1 validator: the fee recipient becomes", NEW, "NAMED"],
+            Content::Builders(_) => self.shown,
+            Content::ExitFiles { .. } => {
+                &["1 validator: the author gets exit files", "Nothing is published now"]
+            }
+            Content::Exit { .. } => &["exit validators", "NAMED"],
+            Content::Validators(_) => &["3 validators: new stake goes to", NEW],
+            Content::NewShares => &["make new key shares"],
+            Content::ReplaceOperator { .. } => &["operator 0 leaves", "a newcomer joins"],
+            Content::AddOperators(_) => &["a newcomer joins", "3 of 4 → 4 of 5"],
+            Content::RemoveOperators { .. } => &["operator 0 leaves", "3 of 4 → 2 of 3"],
+        }
+    }
+
     /// The name of the content's variant in JSON.
     fn name(&self) -> String {
         match json!(self.content) {
@@ -203,7 +220,11 @@ fn assert_each_kind_changes_only_what_is_shown(approval: Approval) {
         let in_meant = |(difference, file)| (difference, format!("meant/{file}"));
         let expected: BTreeSet<_> = kind.approval(&lock, &id, 1).into_iter().map(in_meant).collect();
         assert_eq!(differences, expected, "{}", kind.name());
-        for part in kind.shown {
+        let shown = match approval {
+            Approval::AtOneNode => kind.shown,
+            Approval::InFleet => kind.shown_in_fleet(),
+        };
+        for part in shown {
             assert_has(&screen, &[&with_key(part, &lock)]);
         }
         let unnamed = lock.validators[0].group_key.to_string();

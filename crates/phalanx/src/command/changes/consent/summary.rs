@@ -50,6 +50,10 @@ impl Proposal<'_> {
         match content {
             // The list of builders is the same everywhere, and each exit has to be read.
             Content::Builders(_) | Content::Exit { .. } => lines.extend(self.checked.lines.clone()),
+            // The operator has to see which validators they are, if others of the cluster keep their fees.
+            Content::Fees { .. } if content.signers().len() < lock.validators.len() => {
+                lines.extend(self.checked.lines.clone());
+            }
             Content::Fees { .. } | Content::ExitFiles { .. } | Content::Validators(_) => {}
             _ => {
                 if let Some(after) = content.new_definition(lock)? {
