@@ -27,6 +27,9 @@ pub(super) const LAG: u64 = 2;
 const HEADSTART_SECONDS: u64 = 8;
 /// The same for nodes that first have to find each other through a relay, and for nodes of other programs.
 const LONG_HEADSTART_SECONDS: u64 = 30;
+/// Further seconds if a beacon node is faulty before the nodes start. A first start waits four seconds for the first beacon node's
+/// chain, and two more until it counts that beacon node as down.
+const HEADSTART_PAST_FAULT_SECONDS: u64 = 12;
 /// Round trips that nodes need at their start to connect and to ask each other about their ledgers, with a reserve.
 const HEADSTART_ROUND_TRIPS: u64 = 30;
 /// For so many validators the nodes get another second. They all decrypt their keystores at once, and the chain then answers too late.
@@ -57,6 +60,19 @@ pub(crate) struct ChainChecks {
     pub(crate) rejections: Vec<String>,
 }
 
+/// Seconds that the nodes get from their start until genesis.
+fn headstart_seconds(options: &Options, validators: usize) -> u64 {
+    let is_plain = options.foreign.iter().all(Foreign::is_phalanx) && !options.relay_only;
+    let mut seconds = if is_plain { HEADSTART_SECONDS } else { LONG_HEADSTART_SECONDS };
+    seconds += u64::from(options.nodes) / 2;
+    seconds += validators as u64 / VALIDATORS_A_SECOND;
+    seconds += HEADSTART_ROUND_TRIPS * u64::from(options.distance.longest_round_trip_ms()) / 1000;
+    if options.distance.beacon_faults.iter().any(|fault| fault.from.is_none()) {
+        seconds += HEADSTART_PAST_FAULT_SECONDS;
+    }
+    seconds
+}
+
 impl Embedded {
     /// Starts the chain early enough for the nodes to be ready at genesis. It includes only aggregated votes.
     ///
@@ -65,15 +81,10 @@ impl Embedded {
     pub(super) async fn start(options: &Options, files: &Files, making: Duration) -> Result<Embedded, Error> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let keys = files.group_keys().to_vec();
-        let is_plain = options.foreign.iter().all(Foreign::is_phalanx) && !options.relay_only;
-        let headstart = if is_plain { HEADSTART_SECONDS } else { LONG_HEADSTART_SECONDS };
-        let headstart =
-            headstart + HEADSTART_ROUND_TRIPS * u64::from(options.distance.longest_round_trip_ms()) / 1000;
-        let headstart = headstart + keys.len() as u64 / VALIDATORS_A_SECOND;
         let config = ChainConfig {
             preset: options.preset,
             slot_ms: options.slot_ms,
-            genesis_time: now + headstart + u64::from(options.nodes) / 2 + making.as_secs(),
+            genesis_time: now + headstart_seconds(options, keys.len()) + making.as_secs(),
             validators: keys.iter().map(|key| key.0).collect(),
             withdrawal_credentials: vec![cluster::withdrawal_credentials(WITHDRAWAL, false); keys.len()],
             listen: SocketAddr::from(([127, 0, 0, 1], 0)),
