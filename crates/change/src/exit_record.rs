@@ -112,8 +112,8 @@ impl Holder {
             return Some(Holder::Cluster);
         }
         entry.content().recipient()?;
-        // The author's command records the files when it has written them, so that an uncollected suggestion counts as lacking.
-        if entry.author == me {
+        // The author releases its own signatures only when it has written the files. Until then the files count as lacking.
+        if entry.author == me && !signers.contains(&me) {
             return None;
         }
         // The author adds its own signatures in private. So an operator who has not approved learns of the files too.

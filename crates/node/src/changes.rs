@@ -164,13 +164,7 @@ impl Changes<'_> {
             if self.recorded.contains(&entry.id) {
                 continue;
             }
-            let mut holder = Holder::after(entry, board.lock(), board.me());
-            // The author's command records its own files, but a restore from an older backup loses that entry.
-            let is_own_request = entry.author == board.me() && entry.content().recipient().is_some();
-            if is_own_request && entry.said(Kind::Signatures).contains(&board.me()) {
-                holder = Some(Holder::Operator(self.line.context.key.public_key()));
-            }
-            let Some(holder) = holder else { continue };
+            let Some(holder) = Holder::after(entry, board.lock(), board.me()) else { continue };
             let news = ExitRecord::of(holder, &entry.content().signed_exits(board.lock()));
             crate::exit_record::note(&self.line.context.config.data, &news);
             self.recorded.insert(entry.id);

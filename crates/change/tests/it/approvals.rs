@@ -1,5 +1,6 @@
 //! When a node acts.
 
+use change::exit_record::Holder;
 use change::limits::{AFTER_EXPIRY_S, USUAL_LIFETIME_S};
 use change::{Action, Board, Body, Content, Question, Refusal, State};
 use eth::{Epoch, SignatureBytes};
@@ -189,6 +190,27 @@ fn no_node_combines_exits_for_files_and_they_stay_open_until_their_author_has_th
     assert!(
         (0..4).all(|node| scene.boards[node].actions(NOW).is_empty() && scene.state(node, id) == State::Done)
     );
+}
+
+/// A node that is restored from an older backup has lost its record, and learns the holder again from its peers' statements.
+#[test]
+fn every_node_names_the_holder_of_exit_files_and_their_author_only_once_it_has_them() {
+    let holder_at = |scene: &Scene, node: usize, id| {
+        let board: &Board = &scene.boards[node];
+        Holder::after(board.entry(id).expect("it is known"), &scene.lock, board.me())
+    };
+    let mut scene = Scene::new();
+    let author = Some(Holder::Operator(scene.keys[0].public_key()));
+    let id = scene.suggest(0, crate::scene::exit_files());
+    scene.approve(&[0, 1, 2], id);
+    assert_eq!([0, 1, 2, 3].map(|node| holder_at(&scene, node, id)), [None; 4]);
+    for node in [1, 2] {
+        scene.boards[node].release(id, vec![SIGNATURE; 4], NOW).expect("it is due");
+        scene.spread();
+    }
+    assert_eq!([0, 1, 2, 3].map(|node| holder_at(&scene, node, id)), [None, author, author, author]);
+    scene.boards[0].release(id, vec![SIGNATURE; 4], NOW).expect("its command has the exits");
+    assert_eq!(holder_at(&scene, 0, id), author);
 }
 
 fn builders(timestamp: u64) -> change::Content {
