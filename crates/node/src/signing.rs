@@ -13,11 +13,14 @@ mod remote;
 mod selections;
 mod trusted;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use custody::{CustodyHandle, Signer, SigningPermit};
+use cluster::GroupKey;
+use custody::{CustodyHandle, Message, Signer, SigningPermit};
 use duty::{DutyKind, EpochDuties, Head};
-use eth::{ProposerDuty, PtcDuty, Spec, SyncCommitteePosition, SyncDuty};
+use eth::{ProposerDuty, PtcDuty, SignatureBytes, Spec, SyncCommitteePosition, SyncDuty};
+use futures::future::BoxFuture;
 use signer::{RemoteSigner, Signers};
 use slashing::{Refusal, Request};
 use store::clock::Clock;
@@ -60,7 +63,7 @@ impl OwnSigning {
         let client = Client::new(Parts {
             node: backend,
             signer: Arc::<Signers>::clone(&signers),
-            permits: Arc::new(ClientPermits(chain.config.ledger.clone())),
+            permits: Arc::new(ClientPermits { ledger: chain.config.ledger.clone(), shares: shares.clone() }),
             spec: Arc::clone(&spec),
             clock: Arc::new(ClientClock(chain.config.clock.clone())),
             signs_ahead: true,
@@ -178,11 +181,24 @@ impl Drop for OwnSigning {
 /// The node's ledger as the validator client uses it: it repeats the engine's permits and records nothing. So the client signs nothing
 /// that the engine has held back. And if a lagging beacon node names the wrong attesters, they keep their votes for the right slot.
 #[derive(Debug)]
-struct ClientPermits(CustodyHandle);
+struct ClientPermits {
+    ledger: CustodyHandle,
+    shares: Option<Arc<OwnShares>>,
+}
 
 impl Permits for ClientPermits {
-    fn permit(&self, request: Request) -> futures::future::BoxFuture<'_, Result<SigningPermit, Refusal>> {
-        Box::pin(self.0.permit_to_sign(request))
+    fn permit(&self, request: Request) -> BoxFuture<'_, Result<SigningPermit, Refusal>> {
+        Box::pin(self.ledger.permit_to_sign(request))
+    }
+
+    fn sign_recorded<'a>(
+        &'a self,
+        messages: &'a [(GroupKey, Message)],
+    ) -> BoxFuture<'a, BTreeMap<GroupKey, SignatureBytes>> {
+        match &self.shares {
+            Some(shares) => Box::pin(shares.sign_recorded(messages)),
+            None => Box::pin(std::future::ready(BTreeMap::new())),
+        }
     }
 }
 
@@ -195,7 +211,7 @@ impl validator::Clock for ClientClock {
         self.0.now().0
     }
 
-    fn until(&self, time_ns: i64) -> futures::future::BoxFuture<'_, ()> {
+    fn until(&self, time_ns: i64) -> BoxFuture<'_, ()> {
         Box::pin(self.0.until(time_ns))
     }
 }

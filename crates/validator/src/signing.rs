@@ -1,6 +1,6 @@
 //! Has messages signed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::{Duration, Instant};
 
@@ -17,6 +17,15 @@ use crate::{Client, Failure, Node};
 pub trait Permits: Send + Sync + fmt::Debug {
     /// Permits what is on record, or can be recorded. It may leave out items without a refusal.
     fn permit(&self, request: Request) -> BoxFuture<'_, Result<SigningPermit, Refusal>>;
+
+    /// Signs the messages that are on record, if the ledger's owner also holds their key shares. That owner checks its ledger before it
+    /// signs, so a request for a permit would only add a round trip. Returns the signatures by validator, and leaves out all others.
+    fn sign_recorded<'a>(
+        &'a self,
+        _messages: &'a [(GroupKey, Message)],
+    ) -> BoxFuture<'a, BTreeMap<GroupKey, SignatureBytes>> {
+        Box::pin(std::future::ready(BTreeMap::new()))
+    }
 }
 
 impl<N: Node> Client<N> {
@@ -47,15 +56,35 @@ impl<N: Node> Client<N> {
         signatures.into_iter().enumerate().filter_map(good).collect()
     }
 
-    /// Asks the ledger, and has signed what it permits. Refusals and failures are logged.
+    /// Has the blocks or attestations signed that the ledger permits, one for each validator. Refusals and failures are logged.
     pub(crate) async fn sign_permitted(
         &self,
         duty: DutyId,
         messages: Vec<(PublicKeyBytes, Signed)>,
     ) -> Result<Vec<(PublicKeyBytes, SignatureBytes)>, Failure> {
-        let spec = &self.parts.spec;
         let messages = messages.into_iter().map(|(pubkey, signed)| (GroupKey(pubkey), Message::from(signed)));
-        let messages = OrderedMessage::all(messages, spec);
+        let mut messages: Vec<(GroupKey, Message)> = messages.collect();
+        let recorded = self.parts.permits.sign_recorded(&messages).await;
+        messages.retain(|(key, _)| !recorded.contains_key(key));
+        let mut signed: Vec<_> = recorded.into_iter().map(|(key, signature)| (key.0, signature)).collect();
+        if messages.is_empty() {
+            return Ok(signed);
+        }
+        match self.sign_with_permit(duty, messages).await {
+            Ok(others) => signed.extend(others),
+            Err(why) if signed.is_empty() => return Err(why),
+            Err(why) => report(duty.slot, &why),
+        }
+        Ok(signed)
+    }
+
+    /// Asks the ledger for a permit, and gives the permitted messages to the signer.
+    async fn sign_with_permit(
+        &self,
+        duty: DutyId,
+        messages: Vec<(GroupKey, Message)>,
+    ) -> Result<Vec<(PublicKeyBytes, SignatureBytes)>, Failure> {
+        let messages = OrderedMessage::all(messages, &self.parts.spec);
         let request = Request { duty, items: messages.iter().filter_map(OrderedMessage::item).collect() };
         let permit = self.parts.permits.permit(request).await.map_err(Failure::Ledger)?;
         for (_, refusal) in permit.refused() {

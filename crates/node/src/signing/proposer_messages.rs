@@ -159,7 +159,10 @@ mod tests {
         let client = Client::new(validator::Parts {
             node: EngineBackend::new(asks, chain.beacon_client(), Arc::clone(&chain.state.progress)),
             signer: Arc::<LateSigner>::clone(&signer),
-            permits: Arc::new(crate::signing::ClientPermits(crate::testing::in_memory(&KEYS).handle())),
+            permits: Arc::new(crate::signing::ClientPermits {
+                ledger: crate::testing::in_memory(&KEYS).handle(),
+                shares: None,
+            }),
             spec: Arc::clone(&spec),
             clock: Arc::new(crate::signing::ClientClock(clock)),
             signs_ahead: true,

@@ -64,10 +64,11 @@ async fn the_own_client_gets_only_the_permits_that_the_engine_has() {
     let file = custody::SqliteStore::create(&place.path().join("ledger"), &owner).expect("a new ledger");
     let (ledger, clock) =
         (slashing::Ledger::open(file).expect("it loads"), store::clock::EpochClock::of(&spec()));
-    let permits = ClientPermits(custody::Custody::start(ledger, clock, || Err("it never closes")).handle());
+    let custody = custody::Custody::start(ledger, clock, || Err("it never closes"));
+    let permits = ClientPermits { ledger: custody.handle(), shares: None };
     let granted = async || permits.permit(vote_request(key, 1)).await.expect("it is open").granted().len();
     assert_eq!(granted().await, 0);
-    assert_eq!(vote(&permits.0, key, 1).await, Ok(()));
+    assert_eq!(vote(&permits.ledger, key, 1).await, Ok(()));
     assert_eq!(granted().await, 1);
 }
 

@@ -1,13 +1,13 @@
 //! The node's own key shares as a signer whose signatures the node does not verify again. Those of remote signers and validator
 //! clients are always verified.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
 use bls::ShareIndex;
 use cluster::GroupKey;
-use custody::{CustodyHandle, Signer, SignerError, SigningOrder};
+use custody::{CustodyHandle, Message, Signer, SignerError, SigningOrder};
 use eth::SignatureBytes;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -53,6 +53,28 @@ impl OwnShares {
             }
         }
         false
+    }
+
+    /// Signs the messages whose key shares the keeper holds. The keeper leaves out every block or attestation that its ledger lacks.
+    pub(super) async fn sign_recorded(
+        &self,
+        messages: &[(GroupKey, Message)],
+    ) -> BTreeMap<GroupKey, SignatureBytes> {
+        let own: Vec<_> = {
+            let held = self.held.lock();
+            messages.iter().filter(|(key, _)| held.contains(key)).cloned().collect()
+        };
+        if own.is_empty() {
+            return BTreeMap::new();
+        }
+        let keys: Vec<GroupKey> = own.iter().map(|(key, _)| *key).collect();
+        let mut signatures = BTreeMap::new();
+        for (key, result) in keys.into_iter().zip(self.custody.sign(own).await) {
+            if let Ok(made) = result {
+                signatures.insert(key, self.keys.take_own(made, self.share));
+            }
+        }
+        signatures
     }
 
     async fn update(&self, known: Option<Decryption>) -> Result<Decryption, Failure> {

@@ -223,7 +223,10 @@ async fn signs(event: Said, answer: Said, signer: Arc<dyn Signer>, spec: &Spec) 
     let client = Client::new(Parts {
         node: EngineBackend::new(asks, chain.beacon_client(), Arc::clone(&chain.state.progress)),
         signer: Arc::new(Signers::new(vec![signer])),
-        permits: Arc::new(crate::signing::ClientPermits(crate::testing::in_memory(&[key()]).handle())),
+        permits: Arc::new(crate::signing::ClientPermits {
+            ledger: crate::testing::in_memory(&[key()]).handle(),
+            shares: None,
+        }),
         spec: Arc::new(spec.clone()),
         clock: Arc::new(JumpingClock { now_ns: watch::Sender::new(start_ns), end_ns }),
         signs_ahead: false,

@@ -78,6 +78,59 @@ async fn a_trusted_signature_counts_for_its_own_validator_share_and_message_only
     }
 }
 
+/// All three validators attest. The ledger has recorded the first two, and the keeper holds the key shares of the last two.
+#[tokio::test]
+async fn an_attestation_is_signed_without_a_permit_only_with_a_record_and_a_key_share() {
+    let cluster = cluster();
+    let shares: Vec<_> = cluster.lock.validators.iter().map(|one| (one.group_key, one.shares[1])).collect();
+    let validators: Vec<GroupKey> = shares.iter().map(|(key, _)| *key).collect();
+    let place = tempfile::tempdir().expect("a directory");
+    let keystores = place.path().join("keys");
+    std::fs::create_dir(&keystores).expect("made");
+    custody::write_directory(&keystores, &cluster.nodes[1].shares[1..], custody::Protection::Insecure)
+        .expect("written");
+    let keyring = custody::NodeKeyring::new(&shares);
+    keyring.fill(&custody::KeystoreDirectory::read(&keystores, None).expect("read").0, 1, drop);
+    let owner = custody::Owner {
+        genesis_validators_root: Root::ZERO,
+        lock_hash: Root::ZERO,
+        validators: validators.clone(),
+    };
+    let file = custody::SqliteStore::create(&place.path().join("ledger"), &owner).expect("a new ledger");
+    let ledger = slashing::Ledger::open(file).expect("it loads");
+    let clock = store::clock::EpochClock::of(&spec());
+    let custody = custody::Custody::start(ledger, clock, || Err("it never closes"));
+    custody.hold(&keyring, Arc::new(spec()));
+
+    let data = eth::AttestationData {
+        slot: eth::Slot(8),
+        index: eth::CommitteeIndex(0),
+        beacon_block_root: Root([1; 32]),
+        source: eth::Checkpoint { epoch: Epoch(0), root: Root::ZERO },
+        target: eth::Checkpoint { epoch: Epoch(1), root: Root([1; 32]) },
+    };
+    let attestation = Signed::Attestation { data, validator: None, committee: eth::CommitteeIndex(0) };
+    let messages: Vec<(GroupKey, Message)> =
+        validators.iter().map(|key| (*key, attestation.clone().into())).collect();
+    let recorded = custody::OrderedMessage::all(messages[..2].to_vec(), &spec());
+    let request = slashing::Request {
+        duty: slashing::DutyId { slot: data.slot, kind: slashing::Kind::Attestation },
+        items: recorded.iter().filter_map(custody::OrderedMessage::item).collect(),
+    };
+    assert_eq!(custody.permit(request).await.expect("it is open").granted().len(), 2);
+
+    let signer = OwnShares {
+        keeper: crate::testing::no_keeper(),
+        held: Mutex::new(custody.validators()),
+        custody: custody.handle(),
+        keys: Arc::new(KeyTable::new(3, Default::default())),
+        share: ShareIndex::new(2).expect("not zero"),
+    };
+    let signature = cluster.nodes[1].shares[1].sign(attestation.signing_root(&spec()).as_bytes());
+    let expected = BTreeMap::from([(validators[1], SignatureBytes(signature.to_bytes()))]);
+    assert_eq!(signer.sign_recorded(&messages).await, expected);
+}
+
 #[test]
 fn trusted_and_other_signatures_in_one_batch_each_get_their_own_verdict() {
     let cluster = cluster();
