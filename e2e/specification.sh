@@ -5,7 +5,7 @@
 #   across-the-fork   (default) Fulu, then Gloas with empty slots, bids, withheld payloads and an exit
 #   payload-lacking   under Gloas, the beacon node of node 1 lacks each parent's payload
 #
-#   PHALANX     the program; `stand_in` of tools/ must lie beside it, or where STAND_IN says
+#   PHALANX     the program; `stand_in` of testing/tools/ must lie beside it, or where STAND_IN says
 #   SIGNERS     how each node signs: own, client (the devnet's validator client), remote (its remote signer), or off
 #   SLOT_MS     12000 by default
 #   KEEP_IN     a directory that gets the logs

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use crate::sources::sources;
-use crate::{name, packages, read};
+use crate::{location, packages, read};
 
 /// A module's path in its crate.
 type Module = Vec<String>;
@@ -19,7 +19,7 @@ pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
             Some((module, read(&file)))
         });
         for cycle in cycles(&files.collect()) {
-            complaints.push(format!("crates/{}: these files need each other: {cycle}", name(&package)));
+            complaints.push(format!("{}: these files need each other: {cycle}", location(&package)));
         }
     }
 }

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::sources::sources;
-use crate::{packages, read};
+use crate::{name, packages, read};
 
 /// Names that only some files of the program may use. Tests may use all.
 struct Rule {
     /// What a file does that uses one of the names.
     deed: &'static str,
     names: &'static [&'static str],
-    /// Paths below `crates`, each with its reason. One that ends with a slash stands for all below it.
+    /// Paths below `crates` or `testing`, each with its reason. One that ends with a slash stands for all below it.
     places: &'static [(&'static str, &'static str)],
 }
 
@@ -107,11 +107,13 @@ const SIBLINGS: Rule = Rule {
 };
 
 pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
-    let crates = root.join("crates");
-    let files = packages(root).into_iter().flat_map(|package| sources(&package.join("src")));
-    let named =
-        files.filter_map(|file| Some((file.strip_prefix(&crates).ok()?.to_str()?.to_owned(), read(&file))));
-    let files: Vec<(String, String)> = named.collect();
+    let mut files: Vec<(String, String)> = Vec::new();
+    for package in packages(root) {
+        for file in sources(&package.join("src")) {
+            let below = file.strip_prefix(&package).expect("a source file lies in its crate");
+            files.push((format!("{}/{}", name(&package), below.display()), read(&file)));
+        }
+    }
     complaints.extend(RULES.iter().flat_map(|rule| rule.complaints(&files)));
 }
 
@@ -125,14 +127,14 @@ impl Rule {
             match self.places.iter().find(|(place, _)| covers(place)) {
                 Some((place, _)) => _ = needed.insert(place),
                 None => complaints.push(format!(
-                    "crates/{path} {} (`{name}`), which only the places in xtask/src/keys.rs may",
+                    "{path} {} (`{name}`), which only the places in xtask/src/keys.rs may",
                     self.deed
                 )),
             }
         }
         let outdated = self.places.iter().filter(|(place, _)| !needed.contains(place));
         complaints.extend(outdated.map(|(place, reason)| {
-            format!("crates/{place} ({reason}) no longer {}: remove it from xtask/src/keys.rs", self.deed)
+            format!("{place} ({reason}) no longer {}: remove it from xtask/src/keys.rs", self.deed)
         }));
         complaints
     }
@@ -172,7 +174,7 @@ mod tests {
     fn a_name_outside_its_places_is_refused() {
         for text in ["use a::{Key as Other};", "#[cfg(test)]\nmod tests {\n}\nfn late(_: a::Key) {}"] {
             let expected =
-                "crates/b/src/two.rs holds a key (`Key`), which only the places in xtask/src/keys.rs may";
+                "b/src/two.rs holds a key (`Key`), which only the places in xtask/src/keys.rs may";
             assert_eq!(complaints("b/src/two.rs", text), [expected]);
         }
     }
@@ -193,7 +195,7 @@ mod tests {
         let complaints = RULE.complaints(&[("a/src/lib.rs".to_owned(), "struct Key;".to_owned())]);
         assert_eq!(
             complaints,
-            ["crates/b/src/one.rs (an exception) no longer holds a key: remove it from xtask/src/keys.rs"]
+            ["b/src/one.rs (an exception) no longer holds a key: remove it from xtask/src/keys.rs"]
         );
     }
 }

@@ -15,9 +15,10 @@ use crate::{name, read, target};
 /// Where the copy is, below the root.
 const PLACE: &str = "target/known-bugs";
 
-/// The directory of the crates, and its name in the copy. Cargo builds both workspaces in one place, where it tells crates
-/// apart by their paths below the root, and builds those of others only once.
-const CRATES: [&str; 2] = ["crates/", "crates-with-bugs/"];
+/// The directories with crates, and their names in the copy. Cargo builds both workspaces in one place, where it tells crates apart by
+/// their paths below the root. So the two workspaces share the builds of other people's crates, but none of their own.
+const RENAMED: [(&str, &str); 3] =
+    [("crates", "crates-with-bugs"), ("testing", "testing-with-bugs"), ("xtask", "xtask-with-bugs")];
 
 const USAGE: &str = "usage: cargo xtask known-bugs [PART OF A NAME] [--search WORLDS]
 Builds the bugs of other clients into a copy of the workspace. There each test of known bugs must pass without its bug and
@@ -154,11 +155,11 @@ fn update(root: &Path, copy: &Path, texts: &Texts) -> io::Result<()> {
     files.push("Cargo.lock".to_owned());
     // `git ls-files` also lists deleted files until the deletion is staged.
     files.retain(|file| root.join(file).is_file());
-    let place_of = |file: &str| copy.join(file.replacen(CRATES[0], CRATES[1], 1));
+    let place_of = |file: &str| copy.join(path_in_copy(file));
     for file in &files {
         let mut text = texts.get(file).cloned().map_or_else(|| std::fs::read(root.join(file)), Ok)?;
         if file == "Cargo.toml" {
-            text = String::from_utf8_lossy(&text).replace(CRATES[0], CRATES[1]).into_bytes();
+            text = manifest_of_copy(&String::from_utf8_lossy(&text)).into_bytes();
         }
         let to = place_of(file);
         if std::fs::read(&to).ok().as_ref() != Some(&text) {
@@ -167,6 +168,24 @@ fn update(root: &Path, copy: &Path, texts: &Texts) -> io::Result<()> {
         }
     }
     remove_others(copy, &files.iter().map(|file| place_of(file)).collect())
+}
+
+fn path_in_copy(file: &str) -> PathBuf {
+    for (directory, renamed) in RENAMED {
+        if let Ok(below) = Path::new(file).strip_prefix(directory) {
+            return Path::new(renamed).join(below);
+        }
+    }
+    PathBuf::from(file)
+}
+
+/// The workspace's manifest, with the paths of its members renamed.
+fn manifest_of_copy(manifest: &str) -> String {
+    let mut manifest = manifest.to_owned();
+    for (directory, renamed) in RENAMED {
+        manifest = manifest.replace(&format!("\"{directory}"), &format!("\"{renamed}"));
+    }
+    manifest
 }
 
 /// Removes all files but these, and the directories that are empty then: cargo takes each one in `crates` for a package.
@@ -213,7 +232,7 @@ mod tests {
         for (file, text) in [("Cargo.lock", ""), ("a/same", "1"), ("a/patched", "2"), ("b/gone", "3")] {
             write(file, text);
         }
-        write("Cargo.toml", "members = [\"crates/*\"]");
+        write("Cargo.toml", r#"members = ["crates/*", "testing/*", "xtask"]"#);
         write("crates/c", "4");
         for arguments in [&["init", "--quiet"][..], &["add", "."]] {
             assert!(
@@ -224,7 +243,7 @@ mod tests {
         update(&root, &copy, &texts).expect("it is copied");
         assert_eq!(read(&copy.join("a/patched")), "with a bug");
         assert_eq!(read(&copy.join("b/gone")), "3");
-        assert_eq!(read(&copy.join("Cargo.toml")), "members = [\"crates-with-bugs/*\"]");
+        assert_eq!(read(&copy.join("Cargo.toml")), r#"members = ["crates-with-bugs/*", "testing-with-bugs/*", "xtask-with-bugs"]"#);
         assert_eq!(read(&copy.join("crates-with-bugs/c")), "4");
 
         #[allow(clippy::disallowed_types, reason = "it sets the time of a file")]

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::{name, packages, read};
+use crate::{location, name, packages, read};
 
 /// The crates in the order of ARCHITECTURE.md, each with the crates that it may use.
 const ALLOWED: &[(&str, &str)] = &[
@@ -30,13 +30,14 @@ const ALLOWED: &[(&str, &str)] = &[
     // Without `custody`, monitoring cannot order a signature.
     ("telemetry", "eth bls qbft cluster slashing duty wire https beacon signer net store earnings"),
     ("recording", "eth bls qbft cluster slashing duty wire store telemetry"),
+    ("staking", "eth qbft cluster change https beacon store telemetry"),
     (
         "setup",
-        "eth bls qbft cluster dkg slashing change wire custody https beacon signer net store telemetry",
+        "eth bls qbft cluster dkg slashing change wire custody https beacon signer net store telemetry staking",
     ),
     (
         "node",
-        "eth bls qbft cluster dkg slashing change duty wire confinement custody https beacon signer net validator store earnings telemetry recording setup",
+        "eth bls qbft cluster dkg slashing change duty wire confinement custody https beacon signer net validator store earnings telemetry recording staking setup",
     ),
     ("mockchain", "eth bls cluster"),
     (
@@ -45,7 +46,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
     (
         "phalanx",
-        "eth bls qbft cluster dkg slashing change duty confinement custody https signer net store earnings telemetry recording setup node mockchain devnet",
+        "eth bls qbft cluster dkg slashing change duty confinement custody https signer net store earnings telemetry recording staking setup node mockchain devnet",
     ),
     ("sim", "eth bls qbft cluster dkg slashing change duty wire"),
     // Only the tests of the model use other crates, to compare the two.
@@ -79,9 +80,10 @@ const CUSTODY_MAY_USE: &str = "tokio futures parking_lot rusqlite serde serde_js
 pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
     for package in packages(root) {
         let name = name(&package);
+        let location = location(&package);
         let Some((_, allowed)) = ALLOWED.iter().find(|(package, _)| *package == name) else {
             complaints.push(format!(
-                "crates/{name} is not in the table of allowed dependencies (xtask/src/layers.rs)"
+                "{location} is not in the table of allowed dependencies (xtask/src/layers.rs)"
             ));
             continue;
         };
@@ -89,7 +91,7 @@ pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
             let is_package = ALLOWED.iter().any(|(package, _)| *package == dependency);
             if is_package && !allowed.split(' ').any(|allowed| allowed == dependency) {
                 complaints.push(format!(
-                    "crates/{name} may not use {dependency}, which is in the same or a higher layer"
+                    "{location} may not use {dependency}, which is in the same or a higher layer"
                 ));
             }
             if name == "custody"
@@ -100,7 +102,7 @@ pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
             }
             let is_encoder = name == "wire" && dependency == "prost";
             if CORE.contains(&name.as_str()) && OUTSIDE.contains(&dependency.as_str()) && !is_encoder {
-                complaints.push(format!("crates/{name} does no I/O and may not use {dependency}"));
+                complaints.push(format!("{location} does no I/O and may not use {dependency}"));
             }
         }
     }

@@ -29,6 +29,9 @@ mod sources;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
+/// These crates of `testing` are collections of small programs. They may use every crate, and no rule covers them.
+const LOOSE_PROGRAMS: [&str; 2] = ["fuzz", "tools"];
+
 fn main() -> ExitCode {
     let root =
         Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask lies in the workspace").to_owned();
@@ -101,13 +104,21 @@ fn target(root: &Path) -> PathBuf {
     root.join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
 }
 
-/// The directories of all crates.
+/// The directories of the crates that the architecture's rules cover.
 fn packages(root: &Path) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(root.join("crates")).expect("the workspace has crates");
-    let mut packages: Vec<PathBuf> =
-        entries.flatten().map(|entry| entry.path()).filter(|path| path.is_dir()).collect();
+    let mut packages = Vec::new();
+    for directory in ["crates", "testing"] {
+        let entries = std::fs::read_dir(root.join(directory)).expect("the workspace has crates");
+        packages.extend(entries.flatten().map(|entry| entry.path()).filter(|path| path.is_dir()));
+    }
+    packages.retain(|package| !LOOSE_PROGRAMS.contains(&name(package).as_str()));
     packages.sort();
     packages
+}
+
+/// A crate's directory below the root, such as `crates/eth`.
+fn location(package: &Path) -> String {
+    format!("{}/{}", package.parent().map(name).unwrap_or_default(), name(package))
 }
 
 fn name(path: &Path) -> String {

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::layers::CORE;
-use crate::{name, packages, read};
+use crate::{location, name, packages, read};
 
 /// Longer than this, a file has two subjects.
 const MAX_LINES: usize = 600;
@@ -70,7 +70,7 @@ pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
 fn check_crate_docs(package: &Path, complaints: &mut Vec<String>) {
     let library = package.join("src/lib.rs");
     if library.exists() && !read(&library).contains("Never here") {
-        complaints.push(format!("crates/{}/src/lib.rs does not say what is never here", name(package)));
+        complaints.push(format!("{}/src/lib.rs does not say what is never here", location(package)));
     }
 }
 
@@ -80,7 +80,7 @@ fn check_unsafe(package: &Path, complaints: &mut Vec<String>) {
     let file = if package.join("src/lib.rs").exists() { "src/lib.rs" } else { "src/main.rs" };
     let attribute = format!("#![{level}(unsafe_code)]");
     if !read(&package.join(file)).lines().any(|line| line == attribute) {
-        complaints.push(format!("crates/{name}/{file} lacks {attribute}"));
+        complaints.push(format!("{}/{file} lacks {attribute}", location(package)));
     }
 }
 

@@ -7,7 +7,7 @@ use std::process::Command;
 use crate::{name, read};
 
 /// Where they are: one for each bug, against the clean sources.
-pub(super) const DIRECTORY: &str = "crates/sim/known-bugs";
+pub(super) const DIRECTORY: &str = "testing/sim/known-bugs";
 
 /// The patches of bugs that once survived all tests. Each names the test that finds it now, which may be of any crate.
 pub(super) const SEEDED: &str = "xtask/seeded-bugs";
@@ -120,7 +120,7 @@ diff --git a/src/sum.rs b/src/sum.rs
             std::fs::write(path, text).expect("the disk has room");
         };
         write("src/sum.rs", text);
-        write("crates/sim/known-bugs/sum-HalfIsEnough.patch", PATCH);
+        write("testing/sim/known-bugs/sum-HalfIsEnough.patch", PATCH);
         let mut texts = patched(root.path(), &root.path().join("target"))?;
         let left = std::fs::read_dir(root.path().join("target")).expect("it was made").count();
         assert_eq!(left, 0, "no files are left");
@@ -140,7 +140,7 @@ diff --git a/src/sum.rs b/src/sum.rs
         let failures = after("fn sum(a: u8, b: u8) -> u8 {\n    a + b\n}\n").expect_err("its line is gone");
         let [failure] = &failures[..] else { panic!("one failure: {failures:?}") };
         assert!(
-            failure.starts_with("crates/sim/known-bugs/sum-HalfIsEnough.patch does not apply"),
+            failure.starts_with("testing/sim/known-bugs/sum-HalfIsEnough.patch does not apply"),
             "{failure}"
         );
         assert!(failure.contains("src/sum.rs"), "{failure}");

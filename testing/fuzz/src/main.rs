@@ -1,5 +1,5 @@
 //! One binary for all targets, so that all is built and linked once: `FUZZ_TARGET` says which one runs. Without it the
-//! binary prints their names, or writes their seeds into the directory it is given. See `fuzz/run`.
+//! binary prints their names, or writes their seeds into the directory it is given. See `testing/fuzz/run`.
 #![no_main]
 
 use std::path::Path;

@@ -47,7 +47,7 @@ fn survive(target: &Target, input: &[u8]) {
     assert!(took < PATIENCE, "{} took {took:?} for {} bytes", target.name, input.len());
 }
 
-/// Inputs that broke a target before: `fuzz/findings/TARGET/*`.
+/// Inputs that broke a target before: `testing/fuzz/findings/TARGET/*`.
 fn findings(target: &Target) -> Vec<Vec<u8>> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("findings").join(target.name);
     let files = std::fs::read_dir(directory).into_iter().flatten().flatten();

@@ -1,7 +1,7 @@
 //! Development only: fuzz targets for everything that decodes untrusted bytes.
 //!
 //! ```text
-//!   fuzz/run TARGET     libFuzzer ───────────┐
+//!   testing/fuzz/run TARGET     libFuzzer ───────────┐
 //!                                            ├──► run(target, bytes): no panic, limited memory
 //!   cargo test          seeds, all of them   │
 //!                       changed a little ────┘

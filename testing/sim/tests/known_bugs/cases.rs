@@ -6,7 +6,7 @@ use crate::{clients, leaders, ledgers, lives, partials, payloads, rounds, votes}
 
 /// A bug with the test that finds it.
 pub(crate) struct Case {
-    /// Its crate and name, as its patch is called in `crates/sim/known-bugs`.
+    /// Its crate and name, as its patch is called in `testing/sim/known-bugs`.
     pub(crate) bug: &'static str,
     /// The name of the test, as it is called in this file's directory.
     pub(crate) test: &'static str,
