@@ -173,8 +173,7 @@ mod tests {
     #[test]
     fn a_name_outside_its_places_is_refused() {
         for text in ["use a::{Key as Other};", "#[cfg(test)]\nmod tests {\n}\nfn late(_: a::Key) {}"] {
-            let expected =
-                "b/src/two.rs holds a key (`Key`), which only the places in xtask/src/keys.rs may";
+            let expected = "b/src/two.rs holds a key (`Key`), which only the places in xtask/src/keys.rs may";
             assert_eq!(complaints("b/src/two.rs", text), [expected]);
         }
     }

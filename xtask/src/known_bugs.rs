@@ -243,7 +243,10 @@ mod tests {
         update(&root, &copy, &texts).expect("it is copied");
         assert_eq!(read(&copy.join("a/patched")), "with a bug");
         assert_eq!(read(&copy.join("b/gone")), "3");
-        assert_eq!(read(&copy.join("Cargo.toml")), r#"members = ["crates-with-bugs/*", "testing-with-bugs/*", "xtask-with-bugs"]"#);
+        assert_eq!(
+            read(&copy.join("Cargo.toml")),
+            r#"members = ["crates-with-bugs/*", "testing-with-bugs/*", "xtask-with-bugs"]"#
+        );
         assert_eq!(read(&copy.join("crates-with-bugs/c")), "4");
 
         #[allow(clippy::disallowed_types, reason = "it sets the time of a file")]

@@ -83,15 +83,9 @@ pub enum Error {
     /// A flag about peers has an invalid value.
     #[error(transparent)]
     Peers(#[from] net::peers::SettingError),
-    /// An execution node cannot be used.
-    #[error(transparent)]
-    ExecutionNode(#[from] https::execution::Error),
     /// The journal of the ceremony cannot be used.
     #[error(transparent)]
     Journal(#[from] custody::Error),
-    /// The status of a running node cannot be fetched.
-    #[error(transparent)]
-    Status(#[from] telemetry::Error),
     /// A file of the data directory cannot be used.
     #[error(transparent)]
     Store(#[from] store::Error),

@@ -1,4 +1,4 @@
-//! A small cluster and messages that its validators have signed. The tests of `node` and `setup` include this file too.
+//! A small cluster and messages that its validators have signed. The tests of `node`, `setup` and `staking` include this file too.
 
 use bls::SecretKey;
 use cluster::{GroupKey, Network, NewCluster, Secrets};

@@ -1,4 +1,4 @@
-//! Where each validator stands in its life, from its deposit to its withdrawal. `setup::life` computes it.
+//! Where each validator stands in its life, from its deposit to its withdrawal. `staking::validator_status` computes it.
 
 use cluster::GroupKey;
 use eth::{Address, Hash32, ValidatorIndex};

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use cluster::{GroupKey, Lock, utc_time};
 use eth::Epoch;
-use setup::life::{Facts, lives};
+use staking::validator_status::{Facts, lives};
 use store::clock::unix_now;
 use telemetry::exits::OpenExit;
 use telemetry::life::{Stage, ValidatorLife};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use eth::Address;
-use setup::life::Named;
+use staking::validator_status::Named;
 
 use super::shared::RunningNode;
 use super::values::{Gas, NamedBuilder, Operator, PathToWrite, address, duration, validator};

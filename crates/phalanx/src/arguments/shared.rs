@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use clap::Args;
 use custody::Passphrase;
-use setup::chain_view::Endpoints;
 use signer::{RemoteSignerConfig, ShareSources};
+use staking::chain_view::Endpoints;
 use store::DataDirectory;
 use store::names;
 use url::Url;

@@ -1,7 +1,7 @@
 //! The arguments of `phalanx validators`.
 
 use clap::{Args, Subcommand};
-use setup::life::Named;
+use staking::validator_status::Named;
 use url::Url;
 
 use super::values::{Eth, address, validator};

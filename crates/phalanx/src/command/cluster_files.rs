@@ -9,7 +9,7 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use cluster::ClusterFile;
-use setup::burn;
+use staking::burn;
 use store::cluster_files;
 use tokio::runtime::Runtime;
 

@@ -12,8 +12,8 @@ use cluster::create::Endpoint;
 use cluster::{Network, Options, Secrets};
 use custody::{Owner, Protection};
 use indicatif::{ProgressBar, ProgressStyle};
-use setup::burn;
 use slashing::Interchange;
+use staking::burn;
 use store::directory::{self, WriteOptions};
 use store::ledger_setup;
 

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use cluster::{Definition, DefinitionOptions, Options};
-use setup::burn;
+use staking::burn;
 use store::{directory, names};
 
 use super::cluster_files::recipients;

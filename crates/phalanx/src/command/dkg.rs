@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use anyhow::Context;
 use cluster::{Definition, DefinitionCheck, Lock};
 use dkg::Plan;
-use setup::burn;
 use setup::ceremony::Options;
+use staking::burn;
 use store::{cluster_files, names};
 
 use crate::arguments::{Dkg, PeerFlags};

@@ -5,7 +5,7 @@ mod wallet;
 
 use std::process::ExitCode;
 
-use setup::life::Action;
+use staking::validator_status::Action;
 
 use crate::arguments::Validators;
 

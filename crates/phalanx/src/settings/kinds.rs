@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use eth::{PublicKeyBytes, ValidatorIndex};
-use setup::life::Named;
+use staking::validator_status::Named;
 use telemetry::alerts::Receiver;
 use url::Url;
 

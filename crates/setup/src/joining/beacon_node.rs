@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use url::Url;
 
 use crate::Error;
-use crate::chain_view::Endpoints;
+use staking::chain_view::Endpoints;
 
 /// Longest wait for an answer. The set-up begins without one too.
 const TIMEOUT: Duration = Duration::from_secs(5);

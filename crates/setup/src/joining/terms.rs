@@ -154,7 +154,7 @@ impl Terms {
         };
         let definition = cluster::new_definition(&options, &definition_options, &mut randomness);
         let definition = definition.map_err(|error| error.to_string())?;
-        crate::burn::check(definition.fork_version, crate::burn::of_cluster(&definition))
+        staking::burn::check(definition.fork_version, staking::burn::of_cluster(&definition))
             .map_err(|error| error.to_string())?;
         Ok(definition)
     }

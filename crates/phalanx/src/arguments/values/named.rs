@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use cluster::GroupKey;
 use eth::{PublicKeyBytes, ValidatorIndex};
-use setup::life::Named;
+use staking::validator_status::Named;
 
 use super::text::bare;
 

@@ -10,8 +10,8 @@ use cluster::GroupKey;
 use cluster::words::count;
 use duty::{Signed, Verify};
 use eth::SignedVoluntaryExit;
-use setup::chain_view::ChainView;
 use signer::KeyTable;
+use staking::chain_view::ChainView;
 use store::cluster_files;
 
 /// The longest file of an exit that is read. An encrypted one has about a kilobyte.

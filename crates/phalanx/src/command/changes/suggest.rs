@@ -6,8 +6,8 @@ use anyhow::{Context, bail, ensure};
 use change::{Content, Exiting, FeeGroup, NewValidators};
 use cluster::{GroupKey, shown_address};
 use eth::Address;
-use setup::chain_view::ChainView;
-use setup::life::Named;
+use staking::chain_view::ChainView;
+use staking::validator_status::Named;
 use store::clock::unix_now;
 
 use super::builders;

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use cluster::{Check, ClusterFile, Definition, DefinitionCheck, Error, Lock};
-use setup::burn;
+use staking::burn;
 use store::cluster_files;
 
 use super::wallets::WalletVerifier;

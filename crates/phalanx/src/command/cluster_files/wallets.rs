@@ -3,7 +3,7 @@
 use anyhow::{Context, bail};
 use cluster::{Definition, Error, Network, WalletClaim};
 use eth::Address;
-use setup::execution::ExecutionNode;
+use staking::execution::ExecutionNode;
 
 use crate::arguments::{Testnet, Wallets};
 

@@ -9,7 +9,7 @@ use cluster::funding::{Advice, NodeState, Obstacle};
 use cluster::{GroupKey, Lock, Network, OperatorName};
 use eth::Hash32;
 use serde_json::Value;
-use setup::burn::{self, Money};
+use staking::burn::{self, Money};
 use store::{directory, names};
 
 use crate::command::cluster_files::{eth, withdrawal_addresses};

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use cluster::funding;
-use setup::deposits::ClusterView;
+use staking::deposits::ClusterView;
 use store::succession::Succession;
 
 use super::advice::{self, Reader};

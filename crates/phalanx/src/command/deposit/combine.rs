@@ -8,8 +8,8 @@ use std::sync::atomic::AtomicBool;
 use anyhow::bail;
 use cluster::{GroupKey, Lock, Network};
 use eth::{DepositData, DepositMessage, Root};
-use setup::burn::{self, Money};
 use signer::KeyTable;
+use staking::burn::{self, Money};
 use store::formats::Format;
 use store::{cluster_files, directory};
 

@@ -7,7 +7,7 @@ use cluster::words::count;
 use cluster::{GroupKey, Lock, OperatorName};
 use custody::Consent;
 use eth::{Address, DepositMessage};
-use setup::burn::{self, Money};
+use staking::burn::{self, Money};
 
 use super::PartialDeposits;
 use crate::arguments::DepositSign;

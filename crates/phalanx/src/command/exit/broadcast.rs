@@ -10,8 +10,8 @@ use change::exit_record::Holder;
 use cluster::{GroupKey, Lock, OperatorName};
 use duty::{Combine, Signed, Verify};
 use eth::{SignedVoluntaryExit, VoluntaryExit};
-use setup::chain_view::ChainView;
 use signer::KeyTable;
+use staking::chain_view::ChainView;
 use store::cluster_files;
 use store::exits::ExitStore;
 

@@ -9,7 +9,7 @@ use change::exit_record::ExitRecord;
 use cluster::words::count;
 use cluster::{GroupKey, Lock};
 use eth::VoluntaryExit;
-use setup::chain_view::ChainView;
+use staking::chain_view::ChainView;
 use store::changes::StoredBoard;
 use store::clock::unix_now;
 use store::exits::ExitStore;

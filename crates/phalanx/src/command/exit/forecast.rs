@@ -1,10 +1,13 @@
 //! What an operator is told before an exit is signed.
 
 use cluster::GroupKey;
-use setup::chain_view::ChainView;
+use staking::chain_view::ChainView;
 
 /// Lines that warn of what delays the exits of these validators, and say until when the nodes must run and when and where the
 /// money arrives. What the beacon node does not tell is named as unknown.
 pub(crate) async fn forecast(chain: &ChainView, keys: &[GroupKey]) -> Vec<String> {
-    setup::life::exit_forecast(&crate::terminal::asking_chain(chain.facts_for_exits()).await, keys)
+    staking::validator_status::exit_forecast(
+        &crate::terminal::asking_chain(chain.facts_for_exits()).await,
+        keys,
+    )
 }

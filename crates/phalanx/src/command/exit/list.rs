@@ -7,8 +7,8 @@ use change::exit_record::ExitRecord;
 use cluster::GroupKey;
 use eth::{Address, Epoch, ValidatorIndex};
 use serde::Serialize;
-use setup::chain_view::{ChainView, ValidatorStatus};
-use setup::life::lives;
+use staking::chain_view::{ChainView, ValidatorStatus};
+use staking::validator_status::lives;
 use telemetry::exits::{OpenExit, Outcome, fetch_exits};
 use telemetry::life::Stage;
 

@@ -6,8 +6,8 @@ use change::exit_record::{ExitRecord, Holder};
 use cluster::words::count;
 use cluster::{GroupKey, Lock};
 use eth::VoluntaryExit;
-use setup::chain_view::{ChainView, Endpoints, ValidatorStatus};
 use setup::check::{Finding, Verdict};
+use staking::chain_view::{ChainView, Endpoints, ValidatorStatus};
 use store::{cluster_files, exit_record};
 
 use crate::arguments::NodeFiles;

@@ -4,7 +4,7 @@ use anyhow::{bail, ensure};
 use cluster::words::count;
 use cluster::{GroupKey, Lock};
 use eth::{Epoch, ValidatorIndex, VoluntaryExit};
-use setup::chain_view::{ChainView, Validator, ValidatorStatus};
+use staking::chain_view::{ChainView, Validator, ValidatorStatus};
 
 use super::forecast::forecast;
 

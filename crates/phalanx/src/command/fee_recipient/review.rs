@@ -6,7 +6,7 @@ use anyhow::{bail, ensure};
 use cluster::create::DEFAULT_GAS_LIMIT;
 use cluster::{GroupKey, Lock, shown_address};
 use eth::{Address, PublicKeyBytes, ValidatorRegistration};
-use setup::burn::{self, Money};
+use staking::burn::{self, Money};
 use store::cluster_files;
 use store::fees::{self, LastPaid};
 

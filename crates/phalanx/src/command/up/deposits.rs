@@ -6,8 +6,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use cluster::funding::{self, Obstacle};
-use setup::chain_view::Endpoints;
-use setup::deposits::ClusterView;
+use staking::chain_view::Endpoints;
+use staking::deposits::ClusterView;
 use store::{cluster_files, names};
 
 use super::place::Place;

@@ -7,8 +7,8 @@ use std::path::Path;
 use anyhow::Context;
 use cluster::{Definition, Lock, OperatorName, words};
 use qbft::PeerIndex;
-use setup::burn;
 use setup::joining::{Invitation, Terms};
+use staking::burn;
 use store::directory;
 
 use super::place::Place;

@@ -6,8 +6,8 @@ use cluster::words::{count, eth};
 use cluster::{Lock, shown_address};
 use eth::Address;
 use serde_json::json;
-use setup::chain_view::ChainView;
-use setup::life::{Facts, lives, sync_committee_warning};
+use staking::chain_view::ChainView;
+use staking::validator_status::{Facts, lives, sync_committee_warning};
 use store::{cluster_files, fees};
 use telemetry::life::{CredentialKind, Stage, ValidatorLife};
 

@@ -6,8 +6,8 @@ use cluster::words::eth;
 use eth::Address;
 use serde::Serialize;
 use serde_json::json;
-use setup::execution::ExecutionNode;
-use setup::life::{Action, Checked, Request, fee_to_offer};
+use staking::execution::ExecutionNode;
+use staking::validator_status::{Action, Checked, Request, fee_to_offer};
 
 use crate::arguments::{ForWallet, Secret};
 use crate::command::cluster_files::runtime;

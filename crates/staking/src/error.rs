@@ -1,0 +1,18 @@
+//! Errors of the requests about validators. Each message says what failed and what to do.
+
+/// Why the state of the cluster's validators cannot be read or changed.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// A request to the beacon nodes failed.
+    #[error("{0}")]
+    Beacon(#[from] beacon::Error),
+    /// An execution node cannot be used.
+    #[error(transparent)]
+    ExecutionNode(#[from] https::execution::Error),
+    /// The status of a running node cannot be fetched.
+    #[error(transparent)]
+    Status(#[from] telemetry::Error),
+    /// A file of the data directory cannot be used.
+    #[error(transparent)]
+    Store(#[from] store::Error),
+}
