@@ -34,6 +34,7 @@ pub mod logging;
 mod losses;
 pub mod metrics;
 pub mod monitor;
+pub mod node_facts;
 pub mod node_status;
 pub mod notices;
 pub mod panics;
