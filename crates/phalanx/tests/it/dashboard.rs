@@ -1,4 +1,4 @@
-//! The dashboard's server and `phalanx status`. `e2e/dashboard.py` tests the page in a browser.
+//! The dashboard's server and `phalanx status`. `e2e/clients/dashboard.py` tests the page in a browser.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;

@@ -1,4 +1,4 @@
-//! Reads the accepted messages that blocks do not show, from the record of `e2e/witness.py`.
+//! Reads the accepted messages that blocks do not show, from the record of `e2e/lib/witness.py`.
 
 use std::collections::BTreeSet;
 use std::io::BufRead;

@@ -5,7 +5,7 @@
 //! - `duty_check URL --judge FILE --witness FILE --ours FIRST-LAST …` prints a row for each type of duty. The exit code is 0
 //!   only if nothing is missing and the chain finalizes.
 //!
-//! Blocks do not name the validators that aggregated. `e2e/witness.py` records which aggregates and contributions the
+//! Blocks do not name the validators that aggregated. `e2e/lib/witness.py` records which aggregates and contributions the
 //! beacon node accepted. Committees must have fewer than 32 members, as on the minimal preset: then each member
 //! aggregates.
 

@@ -16,8 +16,8 @@
 #   DIR               where files and logs go; must not exist (default: a new temporary directory)
 #   EXTRA             more flags for Lodestar's beacon node and validator clients
 set -euo pipefail
-here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-root=$(dirname "$here")
+e2e=$(realpath "$(dirname "$(realpath "${BASH_SOURCE[0]}")")/..")
+root=$(dirname "$e2e")
 read -ra lodestar <<< "${LODESTAR:-}"
 read -ra prysm_beacon <<< "${PRYSM_BEACON:-}"
 unset LODESTAR # it takes each variable of that prefix for a flag
@@ -45,8 +45,8 @@ config=$dir/config.yaml
 params=(--preset minimal --network dev --paramsFile "$config" "${extra[@]}")
 pids=()
 node=()
-# shellcheck source=real/genesis.sh
-. "$here/real/genesis.sh"
+# shellcheck source=e2e/lib/real/genesis.sh
+. "$e2e/lib/real/genesis.sh"
 
 stop() { trap - EXIT; kill "${pids[@]}" "${node[@]}" 2>/dev/null || true; wait 2>/dev/null || true; }
 trap stop EXIT
@@ -96,7 +96,7 @@ start_execution_client() {
   printf '%s\n' '[Node.P2P]' "ListenAddr = ''" > "$dir/geth.toml"
   start geth "$GETH" --config "$dir/geth.toml" "${geth_flags[@]}" --datadir "$dir/geth" --nat none \
     --authrpc.port $((port + 54)) --authrpc.jwtsecret "$dir/jwt" --http.port $((port + 55))
-  fill_block() { "$python" -B "$here/real/wallet.py" 0 "$beacon" "http://$(at 55)" blobs "$@"; }
+  fill_block() { "$python" -B "$e2e/lib/real/wallet.py" 0 "$beacon" "http://$(at 55)" blobs "$@"; }
 }
 fill_block() { :; } # BLOBS LOCK
 
@@ -115,8 +115,8 @@ start_beacon_node() {
     --metrics false --suggestedFeeRecipient 0x00000000000000000000000000000000000000cc
 }
 
-# shellcheck source=prysm_chain.sh
-[ ${#prysm_beacon[@]} = 0 ] || . "$here/prysm_chain.sh"
+# shellcheck source=e2e/lib/prysm_chain.sh
+[ ${#prysm_beacon[@]} = 0 ] || . "$e2e/lib/prysm_chain.sh"
 
 course() {
   until_slot 16
@@ -153,9 +153,9 @@ run() {
   start_beacon_node
   wait_for "$beacon/eth/v1/beacon/genesis"
   start duties "$built/duty_check" "$beacon" --record "$dir/duties"
-  start witness python3 "$here/witness.py" "$dir/to-beacon" \
+  start witness python3 "$e2e/lib/witness.py" "$dir/to-beacon" \
     "$((port + 40))=$(at 50)" "$((port + 41))=$(at 50)" "$((port + 42))=$(at 50)" "$((port + 43))=$(at 50)"
-  start witness python3 "$here/witness.py" "$dir/to-nodes" \
+  start witness python3 "$e2e/lib/witness.py" "$dir/to-nodes" \
     "$((port + 30))=$(at 0)" "$((port + 31))=$(at 1)" "$((port + 32))=$(at 2)" "$((port + 33))=$(at 3)"
   for i in 0 1 2 3; do start_node "$i"; done
   for i in 0 1 2 3; do prepare_client "$i"; done

@@ -2,7 +2,7 @@
 # Machines on one switch, and a chain beside them: that of real clients if GETH or CHAIN is set, else that of `phalanx rehearsal`.
 # Every machine is a network namespace with a directory of its own. See README.md.
 set -euo pipefail
-here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+e2e=$(realpath "$(dirname "$(realpath "${BASH_SOURCE[0]}")")/..")
 
 [ "$(id -u)" = 0 ] || { echo "only root can make network namespaces" >&2; exit 2; }
 
@@ -88,7 +88,7 @@ add_machine() { # NUMBER
   if [ ${#routers[@]} -eq 0 ]; then add_host "$1" "$internet.1$1"; else outer=router$1 internet=198.18.$run && add_home "$1"; fi
   [ -n "${ROUND_TRIP_MS:-}" ] || return 0
   ip -n "$name-$outer" tuntap add line mode tun
-  on "$outer" python3 "$here/real/line.py" $((ROUND_TRIP_MS / 2)) &
+  on "$outer" python3 "$e2e/lib/real/line.py" $((ROUND_TRIP_MS / 2)) &
   ip -n "$name-$outer" link set line up
   ip -n "$name-$outer" route add "$internet.0/26" dev line src "$internet.1$1"
   tc -n "$name-$outer" qdisc add dev line root tbf rate "${UPLINK_MBIT:-25}mbit" burst 16k latency 200ms
@@ -172,9 +172,9 @@ make_cluster() { # VALIDATORS
 # Both files have these, and set `slot` and `epoch` in seconds, the flags in `network`, and the `owner` of the stakes:
 #   start_chain, beacon_nodes_of MACHINE, present_slot, pay DEPOSIT_FILE, send TRANSACTIONS_FILE, chain_verdict [--json]
 if [ -n "${GETH:-}${CHAIN:-}" ]; then
-  # shellcheck source=real/chain.sh
-  . "$here/real/chain.sh"
+  # shellcheck source=e2e/lib/real/chain.sh
+  . "$e2e/lib/real/chain.sh"
 else
-  # shellcheck source=rehearsal_chain.sh
-  . "$here/rehearsal_chain.sh"
+  # shellcheck source=e2e/lib/rehearsal_chain.sh
+  . "$e2e/lib/rehearsal_chain.sh"
 fi

@@ -1,13 +1,13 @@
 # shellcheck shell=bash disable=SC2034,SC2154
 # The genesis of a chain of real clients that begins at Fulu, for chain.sh and cluster.sh. It uses their `slot` and `genesis`.
-python=$(dirname "$here")/target/wallet/bin/python
+python=$(dirname "$e2e")/target/wallet/bin/python
 # A fork's version is its number and this ending. Prysm refuses those of a public network under another name.
 if [ "${preset:=minimal}" = minimal ]; then epoch_slots=8 ending=000001; else epoch_slots=32 ending=0000aa; fi
 # The flags that name the chain for Phalanx.
 network=(--testnet-name real --testnet-fork-version "0x00$ending" --testnet-capella-hard-fork "0x03$ending" --testnet-chain-id 1337)
 
 install_wallet() {
-  "$python" -c 'import ckzg, eth_account, py_ecc' 2>/dev/null || "$here/../.ci/venv" "${python%/bin/python}" eth-account==0.14.0 ckzg==2.1.8 py_ecc==8.0.0
+  "$python" -c 'import ckzg, eth_account, py_ecc' 2>/dev/null || "$e2e/../.ci/venv" "${python%/bin/python}" eth-account==0.14.0 ckzg==2.1.8 py_ecc==8.0.0
 }
 
 # Short waits and a high churn let a life fit into an hour. The blob limits are those of mainnet's first two raises.
@@ -29,9 +29,9 @@ make_genesis() ( # DIRECTORY VALIDATORS GETH_DIRECTORY…
     --chain-config-file config.yaml --output-ssz genesis.ssz --geth-genesis-json-out genesis.json)
   "${generate[@]}"
   "$GETH" --dev dumpgenesis >developer.json
-  "$python" -B "$here/real/genesis.py" execution genesis.json developer.json
+  "$python" -B "$e2e/lib/real/genesis.py" execution genesis.json developer.json
   "${generate[@]}" --geth-genesis-json-in genesis.json
-  "$python" -B "$here/real/genesis.py" consensus genesis.ssz "$preset"
+  "$python" -B "$e2e/lib/real/genesis.py" consensus genesis.ssz "$preset"
   od -An -N32 -tx1 /dev/urandom | tr -d ' \n' >jwt
   for each in "${@:3}"; do "$GETH" init --datadir "$each" --state.scheme hash genesis.json; done
 )

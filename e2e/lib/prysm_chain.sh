@@ -10,7 +10,7 @@ start_stand_in() {
   { chain_config 0; echo "${fork_setting^^}: $fork_epoch"; } > "$config"
   "$PRYSMCTL" testnet generate-genesis --fork fulu --num-validators "$all" --genesis-time "$genesis" \
     --chain-config-file "$config" --output-ssz "$dir/genesis.ssz" > "$dir/logs/genesis.log" 2>&1
-  start engine python3 "$here/engine.py" $((port + 54)) 1337 "${BLOBS:-1}"
+  start engine python3 "$e2e/lib/engine.py" $((port + 54)) 1337 "${BLOBS:-1}"
 }
 
 start_beacon_node() {

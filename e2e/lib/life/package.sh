@@ -3,8 +3,8 @@
 #   install_on MACHINE                a new machine with the package
 #   line_before_node MACHINE LINE     prints the line for a command of the manual while no node runs
 #   start_service MACHINE; set_notify MACHINE URL; protect_keystores MACHINE; bring_backup MACHINE; log_of MACHINE
-# shellcheck source=steps.sh
-. "$here/life/steps.sh"
+# shellcheck source=e2e/lib/life/steps.sh
+. "$e2e/lib/life/steps.sh"
 
 receiver=10.77.0.100:8080
 # Without the other operators' backups the node names no file to pay.
@@ -62,7 +62,7 @@ no_warning() { # MACHINE
 }
 
 step_alerts() {
-  on_hub python3 "$here/life/receiver.py" "$receiver" >"$dir/alerts" &
+  on_hub python3 "$e2e/lib/life/receiver.py" "$receiver" >"$dir/alerts" &
   in_its_turn 0 set_notify 0 "$(manual "$notify_page" YOUR-SECRET-TOPIC | sed "s|https://ntfy.sh|ntfy+http://$receiver|")"
   type_in 0 notify test
   wait_for 10 "the test message" test -s "$dir/alerts"

@@ -4,8 +4,8 @@
 # never fails. A script may set `preset`, and more flags of Prysm in `prysm_flags`.
 for tool in jq curl nft; do command -v $tool >/dev/null || { echo "install $tool" >&2; exit 2; }; done
 
-# shellcheck source=genesis.sh
-. "$here/real/genesis.sh"
+# shellcheck source=e2e/lib/real/genesis.sh
+. "$e2e/lib/real/genesis.sh"
 chain_dir=$(realpath "${CHAIN:-$dir}")
 if [ -z "${CHAIN:-}" ]; then
   : "${PRYSM_BEACON:?set it to the program of the Prysm beacon node}" "${PRYSMCTL:?set it to the program prysmctl}"
@@ -30,13 +30,13 @@ network+=(--testnet-genesis-timestamp "$genesis")
 
 # Each run has one wallet for its stakes and one for blobs, since geth takes only one kind of transaction from a sender at a time.
 wallet() { # NUMBER ARGUMENT…
-  (on_hub "$python" -B "$here/real/wallet.py" "$1" "$judging" "$(printf 'http://%s:8545 ' "${site[@]}")" "${@:2}")
+  (on_hub "$python" -B "$e2e/lib/real/wallet.py" "$1" "$judging" "$(printf 'http://%s:8545 ' "${site[@]}")" "${@:2}")
 }
 owner=$(wallet "$run" address)
 pay() { wallet "$run" deposit "$1"; }
 send() { wallet "$run" send "$1"; }
 fill_block() { wallet $((run + 16)) blobs "$@" | tee -a "$chain_dir/hub/blob-slots"; } # COUNT LOCK
-judge() { (on_hub python3 -B "$here/real/judge.py" "$judging" "$chain_dir/hub/epochs" "$@"); }
+judge() { (on_hub python3 -B "$e2e/lib/real/judge.py" "$judging" "$chain_dir/hub/epochs" "$@"); }
 chain_verdict() { judge verdict "$owner" "$@"; }
 present_slot() { echo $((($(date +%s) - genesis) / slot)); }
 # Each operator has one beacon node, as at home. With three sites, the fourth has two, so that no site is the only one of two nodes.
@@ -127,7 +127,7 @@ start_sites() {
   for i in 0 1 2; do add_host "site$i" "${site[i]}"; done
   chain_config 4 >"$config"
   make_genesis "$dir/hub" "$solo" "$dir"/site{0,1,2}/geth >"$dir/hub/log" 2>&1
-  for i in 0 1 2; do "$python" -B "$here/real/identity.py" "$dir/site$i" >"$dir/site$i/peer-id"; done
+  for i in 0 1 2; do "$python" -B "$e2e/lib/real/identity.py" "$dir/site$i" >"$dir/site$i/peer-id"; done
   for i in 0 1 2; do start_execution $i; start_beacon $i; done
 }
 
@@ -139,7 +139,7 @@ start_chain() {
   start_part solo 0 "$PRYSM" --accept-terms-of-use --disable-monitoring --datadir solo --chain-config-file "$config" \
     --interop-num-validators "$solo" --suggested-fee-recipient 0x00000000000000000000000000000000000000cc
   for i in 0 1 2; do wait_for 180 "site $i with its peers" site_works $i; done
-  on_hub python3 "$here/real/stalls.py" >"$dir/hub/stalls" &
+  on_hub python3 "$e2e/lib/real/stalls.py" >"$dir/hub/stalls" &
   : >"$dir/hub/blob-slots"
   judge record >>"$dir/hub/log" 2>&1 &
 }

@@ -3,7 +3,7 @@
 # machine and outlives nothing. Before that it installs the `debian` and `conda` packages that the script names, and makes a root of
 # Debian 12 with the packages of `in_root`. It ends with machines.sh.
 set -euo pipefail
-project=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+project=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 # Not in the project's directory, which other users may be unable to enter.
 tools=${TOOLS:-/var/tmp/phalanx-e2e}
 root=$tools/root-$(tr ' ' - <<<"${in_root:?}")
@@ -45,8 +45,8 @@ mount -t tmpfs none /run
 # Engines raise some limits of the kernel where they can.
 mount --bind -o ro /proc/sys/kernel /proc/sys/kernel
 unset PACKAGE GETH CHAIN
-# shellcheck source=e2e/machines.sh
-. "$project/e2e/machines.sh"
+# shellcheck source=e2e/lib/machines.sh
+. "$project/e2e/lib/machines.sh"
 chmod 755 "$dir"
 # The kernel ends all processes with this one, and with them their mounts.
 trap '[ "${done:-}" = yes ] && [ -z "${DIR:-}" ] && rm -rf "$dir" 2>/dev/null || echo "logs are in $dir" >&2' EXIT

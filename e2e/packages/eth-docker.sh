@@ -1,0 +1,71 @@
+#!/usr/bin/env bash
+# Checks packaging/eth-docker among the files of eth-docker, and gives the program what Compose makes of it. Needs jq and Docker
+# Compose, but no engine, and changes nothing in the checkout:
+#
+#   ETH_DOCKER=/path/to/eth-docker PHALANX=target/release/phalanx bash e2e/packages/eth-docker.sh
+set -euo pipefail
+root=$(cd "$(dirname "$(realpath "$0")")/../.." && pwd)
+checkout=$(realpath "${ETH_DOCKER:?name a checkout of eth-docker}")
+phalanx=$(realpath "${PHALANX:-$root/target/release/phalanx}")
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+
+fail() { echo "FAILED: $*" >&2 && exit 1; }
+compose() { if command -v docker-compose >/dev/null; then docker-compose "$@"; else docker compose "$@"; fi; }
+
+# The steps of docs/operate/eth-docker.md.
+mkdir -p "$work/eth-docker/.eth" "$work/node"
+cd "$work/eth-docker"
+cp "$checkout"/*.yml .
+cp "$root"/packaging/eth-docker/*.yml .eth/
+cp "$root/packaging/eth-docker/phalanx.env" .env.phalanx
+echo PHALANX_P2P_EXTERNAL_IP=192.0.2.1 >>.env.phalanx
+
+holds() { jq --exit-status "$1" stack.json >/dev/null || fail "$files: $1"; }
+
+# stack CORE_FILES [VARIABLE=VALUE…]: renders eth-docker's default settings with these, and checks what holds for every stack.
+stack() {
+  local setting
+  files=$1
+  cp "$checkout/default.env" .env
+  for setting in "CORE_FILES=$files" CUSTOM_FILES=.eth/phalanx.yml "${@:2}"; do
+    grep -q "^${setting%%=*}=" .env || fail "eth-docker has no variable ${setting%%=*}"
+    sed -i "s|^${setting%%=*}=.*|$setting|" .env
+  done
+  compose config --format json >stack.json 2>warnings || fail "$files: $(cat warnings)"
+  [ ! -s warnings ] || fail "$files: $(cat warnings)"
+  holds '.services | .phalanx.logging == .execution.logging'
+  holds '.services | (.phalanx.labels | keys) - (.execution.labels | keys) == []'
+  holds '[.services[].ports[]? | [.published, .protocol]] as $all | .services.phalanx.ports | all(. as $own |
+    $all | map(select(. == [$own.published, $own.protocol])) | length == 1)'
+  # The first beacon node is a service or an alias on the node's network.
+  holds '(.services.phalanx.environment.PHALANX_BEACON_NODE_ENDPOINTS | capture("//(?<host>[^:]+)").host) as $host |
+    .services | with_entries(select(.value.networks // {} | has("default"))) |
+    has("phalanx") and (has($host) or any(.[].networks.default.aliases[]?; . == $host))'
+  # These are the volumes that `ethd terminate` deletes.
+  holds '.volumes[.services.phalanx.volumes[0].source].name | test("^eth-docker_[^_]+$") | not'
+
+  local variables
+  mapfile -t variables < <(jq -r '.services.phalanx.environment | to_entries[] | "\(.key)=\(.value)"' stack.json)
+  # This takes the settings as `up` does, but for the network, and opens no connection.
+  (cd ../node && env -i "${variables[@]}" PHALANX_CONFIG_FILE="$root/packaging/debian/phalanx.toml" \
+    "$phalanx" config check >../said 2>&1) || fail "$files: $(cat ../said)"
+  if grep -i warning ../said | grep -v 'PHALANX_NETWORK .* a flag of .phalanx up'; then fail "$files: the program warns of a setting"; fi
+  echo "ok  $*"
+}
+
+grep -qF '_[^_]+$"' "$checkout/ethd" || fail "ethd has another pattern for its volumes: see whether it would delete the node's"
+for variable in $(cat .eth/*.yml | grep -oE '\$\{[A-Z0-9_]+' | cut -c3- | sort -u); do
+  grep -q "^$variable=" "$checkout/default.env" || fail "eth-docker has no variable $variable"
+done
+
+stack lighthouse-cl-only.yml:geth.yml
+holds '.services.phalanx.environment | .PHALANX_NETWORK == "hoodi" and .PHALANX_BUILDER_API == "false"'
+stack teku-cl-only.yml:besu.yml:mev-boost.yml:grafana.yml:grafana-shared.yml MEV_BOOST=true NETWORK=mainnet
+holds '.services.phalanx.environment | .PHALANX_NETWORK == "mainnet" and .PHALANX_BUILDER_API == "true"'
+stack prysm-cl-only.yml:nethermind.yml:commit-boost-pbs.yml OBOL_P2P_PORT=3615 HOST_IP=192.0.2.1 IPV6=true LOG_LEVEL=debug
+holds '.services.phalanx | .ports[0].published == "3615" and .environment.PHALANX_P2P_TCP_ADDRESS == "0.0.0.0:3615"'
+stack nimbus-cl-only.yml:reth.yml:ext-network.yml CL_NODE=http://hoodi-consensus:5052,http://192.0.2.9:5052
+stack lodestar.yml:erigon.yml:web3signer.yml:deposit-cli.yml
+stack grandine-cl-only.yml:ethrex.yml CUSTOM_FILES=.eth/phalanx.yml:.eth/phalanx-shared.yml
+holds '.services.phalanx.ports | any(.published == "3620" and .host_ip == "127.0.0.1")'
