@@ -24,10 +24,11 @@ mod mutants;
 mod pages;
 mod reasons;
 mod references;
+mod release_check;
 mod sources;
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 
 /// These crates of `testing` are collections of small programs. They may use every crate, and no rule covers them.
 const LOOSE_PROGRAMS: [&str; 2] = ["fuzz", "tools"];
@@ -37,7 +38,7 @@ fn main() -> ExitCode {
         Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask lies in the workspace").to_owned();
     match std::env::args().nth(1).as_deref() {
         Some("tidy") => tidy(&root),
-        Some("release-check") => release_check(&root, std::env::args().skip(2)),
+        Some("release-check") => release_check::run(&root, std::env::args().skip(2)),
         Some("reasons") => write_reasons(&root),
         Some("flags") => flags::write(&root),
         Some("crash-sweep") => crash_sweep::run(&root, std::env::args().skip(2)),
@@ -47,7 +48,7 @@ fn main() -> ExitCode {
         Some("coverage") => coverage::run(&root, std::env::args().skip(2)),
         _ => {
             eprintln!(
-                "usage: cargo xtask tidy | release-check [STEP…] | reasons | flags | crash-sweep [--every N] [--help] | known-bugs [NAME] | mutants [--crate NAME] [--part K/N] [--minutes N | --seconds N] | coverage [--seeds N] | dist [--target TRIPLE] [--program FILE]"
+                "usage: cargo xtask tidy | release-check [--again | --status] [STEP…] | reasons | flags | crash-sweep [--every N] [--help] | known-bugs [NAME] | mutants [--crate NAME] [--part K/N] [--minutes N | --seconds N] | coverage [--seeds N] | dist [--target TRIPLE] [--program FILE]"
             );
             ExitCode::from(2)
         }
@@ -74,18 +75,6 @@ fn tidy(root: &Path) -> ExitCode {
     } else {
         eprintln!("tidy: {} complaints", complaints.len());
         ExitCode::FAILURE
-    }
-}
-
-fn release_check(root: &Path, steps: impl Iterator<Item = String>) -> ExitCode {
-    match Command::new("bash").arg(root.join(".ci/release-check")).args(steps).status() {
-        Ok(ended) => {
-            ended.code().and_then(|code| u8::try_from(code).ok()).map_or(ExitCode::FAILURE, ExitCode::from)
-        }
-        Err(error) => {
-            eprintln!("cannot run bash: {error}");
-            ExitCode::FAILURE
-        }
     }
 }
 

@@ -1,0 +1,167 @@
+# shellcheck shell=bash disable=SC2034,SC2154
+# The steps of .ci/release-check. Each has a function, and an entry in `inputs` with the paths that its result depends on.
+
+steps=(simulation model proof known-bugs devnets habits specification routers crash-sweep packages reproducible arm64 engines installs upgrade
+  manual mutants)
+
+cargo='Cargo.toml Cargo.lock .cargo'
+core="$cargo $(echo crates/{eth,bls,qbft,cluster,slashing,dkg,change,duty,wire}) testing/sim"
+program="$cargo crates testing/mockchain testing/devnet"
+# The packages contain the changelog, and some scripts type the manual's commands.
+package="$program xtask packaging Dockerfile compose.yaml docs/operate CHANGELOG.md"
+declare -A inputs=(
+  [simulation]="$core .ci/sim"
+  [model]="$core testing/model"
+  [proof]="$core proof .ci/proof"
+  [known-bugs]="$program testing xtask"
+  [devnets]="$program testing/tools e2e/clients e2e/lib"
+  [habits]=$program
+  [specification]="$program testing/tools e2e/clients .ci/specification"
+  [routers]="$program e2e/network"
+  [crash-sweep]="$program testing/tools"
+  [packages]="$package e2e/packages"
+  [reproducible]=$package
+  [arm64]=$package
+  [engines]="$package e2e/packages e2e/lib"
+  [installs]="$package e2e/network e2e/lib"
+  [upgrade]="$program e2e/network e2e/lib"
+  [manual]='docs book.toml .ci/manual'
+  [mutants]="$program xtask .ci/mutants"
+)
+
+# The latest release, 0.4.0.
+released_commit=0d8c6f81
+
+# A step calls this with the program that it tests, for the table.
+note_program() { sha256sum "$1" | cut -c1-12 >"$program_note"; }
+
+# An unoptimised cluster gets longer slots.
+devnet() { .ci/in-wall-time target/debug/phalanx devnet "$@"; }
+# Built together with a test, the programs share their crates with those of `cargo test --workspace`.
+build() {
+  cargo build --workspace --locked --bins --test known_bugs
+  note_program target/debug/phalanx
+}
+# Four nodes whose beacon nodes have the habits of these clients.
+through_the_fork() {
+  devnet --beacon-fault all=habits --clients "0=$1" --clients "1=$2" --clients "2=$3" --clients "3=$4" \
+    --builder --signer own --validators 16 --fork gloas@2 --slots 26 --slot-ms 12000
+}
+
+# Makes the program and its packages, unless those of this commit are there.
+packages() {
+  [ "$(cat target/packages/commit 2>/dev/null)" = "$(git rev-parse HEAD)" ] || make_packages
+  note_program target/packages/unpacked/usr/bin/phalanx
+}
+make_packages() {
+  cargo xtask dist
+  (cd target/packages && sha256sum --check SHA256SUMS)
+  dpkg-deb --extract target/packages/phalanx_*.deb target/packages/unpacked
+  git rev-parse HEAD >target/packages/commit
+}
+
+step_simulation() { bash .ci/sim; }
+
+step_model() { cargo run --release --locked --package model -- --extended; }
+
+step_proof() {
+  bash .ci/proof
+  cargo build --release --locked --package sim
+  # A world has six and a half validators on average, and each has a trace.
+  bash .ci/proof target/release/traces 1550 300
+}
+
+step_known-bugs() { cargo xtask known-bugs; }
+
+step_devnets() {
+  build
+  devnet --ceremony --signer own --slots 10 --slot-ms 4000
+  devnet --signer web3signer --slots 8 --slot-ms 4000
+  devnet --fork gloas@1 --slots-per-epoch 4 --slots 10 --slot-ms 6000 --signer own
+  devnet --signer mixed --validators 16 --round-trip-ms 80 --uplink-mbit 25 --blobs 6 --slots 6 --slot-ms 6000
+  # Each node leads in one of four slots, and a peer has to publish the block of node 0.
+  devnet --signer own --beacon-fault 0=keeps-blocks --blobs 6 --slots 4 --slot-ms 6000
+  # The commands of the runs with real clients.
+  PROFILE=dev OURS=4 .ci/in-wall-time bash e2e/clients/check.sh
+}
+
+step_habits() {
+  build
+  # All six consensus clients. In each run two nodes share a habit, so that the threshold cannot hide it.
+  through_the_fork lighthouse grandine nimbus prysm
+  through_the_fork teku lodestar nimbus nimbus
+}
+
+step_specification() {
+  build
+  PHALANX=target/debug/phalanx .ci/in-wall-time bash e2e/clients/specification.sh across-the-fork
+  PHALANX=target/debug/phalanx .ci/in-wall-time bash e2e/clients/specification.sh payload-lacking
+}
+
+step_routers() {
+  build
+  bash e2e/network/routers.sh
+}
+
+step_crash-sweep() {
+  build
+  PHALANX_KILL_EVERY=1 cargo test --workspace --locked --tests interruptions:: -- --include-ignored
+  # A few points of it; `cargo xtask crash-sweep` does them all.
+  .ci/in-wall-time target/debug/crash_sweep --program target/debug/phalanx --every 150 | tee target/crash-sweep.txt
+  if grep -i skipped target/crash-sweep.txt; then return 1; fi
+}
+
+step_packages() {
+  # The alert rules and the DAppNode package.
+  bash e2e/packages/packages.sh
+  make_packages
+  note_program target/packages/unpacked/usr/bin/phalanx
+  .ci/in-wall-time target/packages/unpacked/usr/bin/phalanx devnet --ceremony --signer mixed --slots 6
+}
+
+step_reproducible() {
+  packages
+  elsewhere=$(mktemp -d)
+  trap 'rm -rf "$elsewhere"' EXIT
+  git clone --quiet . "$elsewhere"
+  (cd "$elsewhere" && env -u CARGO_TARGET_DIR cargo xtask dist)
+  diff target/packages/SHA256SUMS "$elsewhere/target/packages/SHA256SUMS"
+}
+
+step_arm64() {
+  packages
+  rustup target add aarch64-unknown-linux-gnu
+  apt-get install -qy --no-install-recommends gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user
+  # Every run of `dist` empties its directory.
+  mv target/packages target/packages-amd64
+  trap 'rm -rf target/packages && mv target/packages-amd64 target/packages' EXIT
+  cargo xtask dist --target aarch64-unknown-linux-gnu
+  dpkg-deb --extract target/packages/phalanx_*_arm64.deb target/packages/unpacked
+  # With node 3 killed, every duty needs the emulated node.
+  .ci/in-wall-time target/packages-amd64/unpacked/usr/bin/phalanx devnet --signer own --validators 4 --slots 8 --slot-ms 12000 \
+    --kill 3@2 --foreign "0=qemu-aarch64 -L /usr/aarch64-linux-gnu $PWD/target/packages/unpacked/usr/bin/phalanx {run}"
+}
+
+step_engines() {
+  packages
+  export PHALANX=target/packages/unpacked/usr/bin/phalanx
+  DEB=$(realpath target/packages/phalanx_*.deb) bash e2e/packages/service.sh
+  for script in fleet docker kubernetes stacks image; do bash "e2e/packages/$script.sh"; done
+}
+
+step_installs() {
+  packages
+  PACKAGE=$(realpath target/packages/phalanx_*.deb) bash e2e/network/ten-minutes.sh
+  cargo install --force --locked --git "file://$PWD" --rev "$(git rev-parse HEAD)" --root target/installed phalanx
+  .ci/in-wall-time target/installed/bin/phalanx devnet --signer own --slots 6
+}
+
+step_upgrade() {
+  packages
+  cargo install --locked --git "file://$PWD" --rev "$(git rev-parse $released_commit)" --root target/released phalanx
+  OLD=target/released/bin/phalanx PHALANX=target/packages/unpacked/usr/bin/phalanx STEPS="upgrade downgrade" bash e2e/network/life.sh
+}
+
+step_manual() { bash .ci/manual; }
+
+step_mutants() { bash .ci/mutants; }
