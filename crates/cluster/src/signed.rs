@@ -10,7 +10,7 @@ use eth::{
 
 use crate::GroupKey;
 
-/// What a partial signature is over, with the fields needed to publish it once it is complete.
+/// The message that a partial signature signs, with the fields needed to publish the message once the signature is complete.
 #[derive(Clone, Debug)]
 pub enum Signed {
     /// An attestation. The indices are not covered by the signature.
@@ -19,12 +19,13 @@ pub enum Signed {
         data: AttestationData,
         /// The attesting validator, if the sender included it.
         validator: Option<ValidatorIndex>,
-        /// Its committee.
+        /// The index of the validator's committee.
         committee: CommitteeIndex,
     },
     /// A block.
     Block(Arc<Proposal>),
-    /// A block of which a peer has sent only the root. No signer signs this, and the block is published from the decision.
+    /// A block of which a peer has sent only the root. No signer signs this variant. The node takes the block to publish from the consensus
+    /// decision.
     BlockRoot {
         /// The block's slot. The signature covers only its fork, through the domain.
         slot: Slot,
@@ -36,11 +37,12 @@ pub enum Signed {
         /// The signed epoch.
         epoch: Epoch,
     },
-    /// The proof of a place among a committee's aggregators. The validator is not covered by the signature.
+    /// A selection proof, which decides whether a validator aggregates its committee's attestations. The signature does not cover the
+    /// validator index.
     CommitteeSelection {
         /// The signed slot.
         slot: Slot,
-        /// The validator that it selects.
+        /// The validator that makes the proof.
         validator: ValidatorIndex,
     },
     /// An aggregate of a committee's attestations.
@@ -51,14 +53,15 @@ pub enum Signed {
         slot: Slot,
         /// The signed block root.
         block: Root,
-        /// The member.
+        /// The sync committee member that signs.
         validator: ValidatorIndex,
     },
-    /// The proof of a place among a sync subcommittee's aggregators. The validator is not covered by the signature.
+    /// A selection proof, which decides whether a validator aggregates for a sync subcommittee. The signature does not cover the validator
+    /// index.
     SyncSelection {
         /// The signed slot and subcommittee.
         data: SyncAggregatorSelectionData,
-        /// Whose proof it is.
+        /// The validator that makes the proof.
         validator: ValidatorIndex,
     },
     /// An aggregate of a sync subcommittee's messages.
@@ -67,9 +70,9 @@ pub enum Signed {
     Exit(VoluntaryExit),
     /// The payload that the proposer of the slot built itself. The slot is not covered by the signature.
     Payload {
-        /// The slot of its block.
+        /// The slot of the payload's block.
         slot: Slot,
-        /// Root of its envelope.
+        /// The root of the execution payload envelope.
         root: Root,
     },
     /// A payload attestation. The validator is not covered by the signature.
@@ -85,14 +88,14 @@ pub enum Signed {
     BuilderRequest(BuilderRequestAuth),
 }
 
-/// A place for one signature of a duty. A validator usually has one seat. It has several if it sits in several sync subcommittees, or
-/// sends requests to several builders.
+/// Identifies one signature within a duty. A validator usually has one seat in a duty. A validator has several seats if it is in several
+/// sync subcommittees, or sends requests to several builders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Seat {
     /// The validator.
     pub key: GroupKey,
-    /// The subcommittee of sync selections and contributions (docs/protocol/wire.md 5.4), a number that stands for the builder in
-    /// requests to builders, and 0 for everything else.
+    /// For sync selections and contributions, the subcommittee (docs/protocol/wire.md 5.4). For builder requests, a number that identifies
+    /// the builder. For all other messages, 0.
     pub subcommittee: SubcommitteeIndex,
 }
 
@@ -128,7 +131,7 @@ impl Signed {
         spec.domain(purpose, epoch)
     }
 
-    /// The type of that domain, and the epoch that selects its fork.
+    /// Returns the message's domain type, and the epoch that selects the domain's fork version.
     pub fn purpose(&self, spec: &Spec) -> (DomainType, Epoch) {
         match self {
             Signed::Attestation { data, .. } => (DomainType::BeaconAttester, data.target.epoch),
@@ -146,7 +149,7 @@ impl Signed {
             Signed::Contribution(contribution) => {
                 (DomainType::ContributionAndProof, spec.epoch_of(contribution.slot()))
             }
-            // With the Capella fork version whatever the epoch (EIP-7044).
+            // The domain of an exit always uses the Capella fork version, whatever the epoch (EIP-7044).
             Signed::Exit(exit) => (DomainType::VoluntaryExit, exit.epoch),
             Signed::Payload { slot, .. } => (DomainType::BeaconBuilder, spec.epoch_of(*slot)),
             Signed::PayloadAttestation { data, .. } => (DomainType::PtcAttester, spec.epoch_of(data.slot)),
@@ -157,8 +160,10 @@ impl Signed {
         }
     }
 
-    /// Whether only peers of the fast protocol may get a signature over this. An old peer cannot read a bare root, and would take a block
-    /// whose payload a node holds for a builder's, and try to publish it.
+    /// Whether a signature of this message may be sent only to peers that speak the fast protocol.
+    ///
+    /// An older peer cannot decode a bare block root. An older peer would also mistake a block whose payload a node holds for a builder's
+    /// block, and would try to publish that block.
     pub fn is_for_fast_peers_only(&self) -> bool {
         match self {
             Signed::Block(proposal) => proposal.is_payload_held(),
@@ -172,6 +177,7 @@ impl Signed {
             Signed::SyncSelection { data, .. } => data.subcommittee_index,
             Signed::Contribution(contribution) => contribution.subcommittee_index(),
             Signed::BuilderRequest(request) => {
+                // The first eight bytes of the data's root identify the builder.
                 let root = request.data.root().0;
                 SubcommitteeIndex(u64::from_le_bytes(std::array::from_fn(|place| root[place])))
             }
@@ -185,8 +191,10 @@ impl Signed {
         eth::signing_root(self.object_root(spec), self.domain(spec))
     }
 
-    /// The root of the message in the fork of its slot. This equals [`Signed::root`], except that Gloas hashes aggregates differently.
-    /// Decoding has already refused aggregates of forks that are not built in.
+    /// Returns the message's hash tree root in the fork of its slot.
+    ///
+    /// The result equals [`Signed::root`] except for aggregates, which Gloas hashes differently. The decoder has already refused aggregates
+    /// of unknown forks.
     pub fn object_root(&self, spec: &Spec) -> Root {
         match self {
             Signed::Aggregate(aggregate) => {

@@ -1,4 +1,4 @@
-//! Systems on which no process can be confined.
+//! Stubs for the systems that do not support confinement.
 
 #![allow(clippy::missing_errors_doc, reason = "the system lacks the means")]
 
@@ -8,22 +8,22 @@ use std::path::{Path, PathBuf};
 
 use crate::Right;
 
-/// Why no process can be confined here.
+/// Returns the reason why this system cannot confine a process.
 pub fn obstacle() -> io::Result<Option<String>> {
     Ok(Some("confinement needs Linux on x86-64 or arm64".to_owned()))
 }
 
-/// Fails.
+/// Always fails, because this system does not support confinement.
 pub fn broker_pair() -> io::Result<(OwnedFd, OwnedFd)> {
     Err(Unsupported.into())
 }
 
-/// Fails.
+/// Always fails, because this system does not support confinement.
 pub fn detach(_name: &std::ffi::CStr) -> io::Result<()> {
     Err(Unsupported.into())
 }
 
-/// Fails.
+/// Always fails, because this system does not support confinement.
 pub fn enter(_broker: OwnedFd, _readable: &[PathBuf]) -> io::Result<()> {
     Err(Unsupported.into())
 }
@@ -31,25 +31,25 @@ pub fn enter(_broker: OwnedFd, _readable: &[PathBuf]) -> io::Result<()> {
 /// How often the parent has to call [`send_pulse`].
 pub const PULSE: std::time::Duration = std::time::Duration::from_secs(1);
 
-/// Does nothing.
+/// Does nothing, because this system has no confined processes.
 pub fn send_pulse(_child: u32) {}
 
-/// Fails.
+/// Always fails, because this system does not support confinement.
 pub fn stop_without_pulse() -> io::Result<()> {
     Err(Unsupported.into())
 }
 
-/// Changes nothing.
+/// Leaves the process unconfined, because this system does not support confinement.
 pub fn go_on_confined(_right: impl Fn(&Path) -> Option<Right> + Sync) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns none.
+/// Returns an empty list, because no filter refuses system calls on this system.
 pub fn refused_calls() -> Vec<u32> {
     Vec::new()
 }
 
-/// Returns at once.
+/// Returns at once, because this system has no confined process to serve.
 pub fn serve(
     _socket: &OwnedFd,
     _right: impl Fn(&Path) -> Option<Right> + Sync,

@@ -1,12 +1,14 @@
-//! Confines a process, so that it reaches the network and only those files that a broker in another process opens for it.
+//! A sandbox for the node's network code, which keeps an intruder away from the key shares. A confined process can use the network, but
+//! must ask a *broker* in another process to open files.
 //!
 //! ```text
 //!   confined process: open, rename, unlink, mkdir ──► seccomp ──► SIGSYS ──► handler ──socket──► broker: the path's Right
 //!                     any other call that is not listed ──────────────────► an error, and a note for the log
 //! ```
 //!
-//! Landlock closes the file system and other processes. The seccomp filter closes what Landlock leaves open on older kernels. The handler
-//! only spares the program and its libraries from knowing of the broker, and no protection rests on it.
+//! Landlock blocks access to the file system and to other processes. The seccomp filter blocks what Landlock allows on older kernels. The
+//! signal handler forwards file operations to the broker, so the program and its libraries need no changes. Security does not depend on the
+//! handler.
 //!
 //! **Never here:** which files a node may use (`store::names`, `node::keeper`).
 //!

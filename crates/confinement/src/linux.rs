@@ -22,38 +22,43 @@ pub use self::handler::refused_calls;
 pub use self::pulse::{PULSE, send_pulse, stop_without_pulse};
 use crate::Right;
 
-/// Only the rights of Linux 5.13 are used, so a process is confined alike on every kernel.
+/// The Landlock version of Linux 5.13. Using no newer access rights gives the same confinement on every kernel.
 const LANDLOCK: ABI = ABI::V1;
 
-/// Why no process can be confined here, if so. A thread of its own tries both mechanisms.
+/// Returns the reason why this system cannot confine a process, or `None` if it can. Tries Landlock and seccomp on a temporary thread.
 ///
 /// # Errors
-/// The trial fails with an error that means no missing or forbidden call. An intruder could cause that by using up a resource.
+/// The trial fails for another reason than a missing or forbidden system call. Such a failure must not turn confinement off, because an
+/// intruder could cause it by exhausting a resource.
 pub fn obstacle() -> io::Result<Option<String>> {
-    let trial = || {
-        let of_landlock =
-            "the kernel has no Landlock, or a filter of the service or the container refuses its calls";
-        let of_seccomp =
-            "the kernel has no seccomp, or a filter of the service or the container refuses that call";
-        let outcome = match close_files(&[]) {
-            Ok(()) => filter::try_out().map_err(|error| (of_seccomp, error)),
-            Err(error) => Err((of_landlock, error)),
-        };
-        let Err((why, error)) = outcome else { return Ok(None) };
-        match error.raw_os_error() {
-            None | Some(libc::ENOSYS | libc::EOPNOTSUPP | libc::EINVAL | libc::EPERM | libc::EACCES) => {
-                Ok(Some(why.to_owned()))
-            }
-            Some(_) => Err(error),
-        }
-    };
-    std::thread::Builder::new()
-        .spawn(trial)?
-        .join()
-        .map_err(|_| io::Error::other("the trial has panicked"))?
+    let trial = std::thread::Builder::new().spawn(try_confining_thread)?;
+    trial.join().map_err(|_| io::Error::other("the trial has panicked"))?
 }
 
-/// The two ends of the socket between a broker and its confined process.
+/// Applies Landlock and seccomp to the calling thread. Returns an explanation if either mechanism is unavailable.
+fn try_confining_thread() -> io::Result<Option<String>> {
+    if let Err(error) = restrict_file_access(&[]) {
+        let why = "the kernel has no Landlock, or a filter of the service or the container refuses its calls";
+        return explain_if_unavailable(error, why);
+    }
+    if let Err(error) = filter::try_out() {
+        let why = "the kernel has no seccomp, or a filter of the service or the container refuses that call";
+        return explain_if_unavailable(error, why);
+    }
+    Ok(None)
+}
+
+/// Returns `why` if the error means that a system call is missing or forbidden. Passes any other error on.
+fn explain_if_unavailable(error: io::Error, why: &str) -> io::Result<Option<String>> {
+    match error.raw_os_error() {
+        None | Some(libc::ENOSYS | libc::EOPNOTSUPP | libc::EINVAL | libc::EPERM | libc::EACCES) => {
+            Ok(Some(why.to_owned()))
+        }
+        Some(_) => Err(error),
+    }
+}
+
+/// Creates the socket pair that connects a broker with its confined process.
 ///
 /// # Errors
 /// The system lacks a resource.
@@ -61,10 +66,12 @@ pub fn broker_pair() -> io::Result<(OwnedFd, OwnedFd)> {
     Ok(rustix::net::socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::CLOEXEC, None)?)
 }
 
-/// Makes a child process depend on its parent alone. The child gets this name, has no terminal and only its three standard descriptors,
-/// leaves the signals that stop a service to the parent, and is killed when the thread ends that has started it.
+/// Names this child process, and detaches it from everything but its parent.
 ///
-/// Call it before the process opens any file.
+/// The child loses its terminal and all descriptors except the three standard ones. The child ignores SIGINT, SIGTERM and SIGHUP, which the
+/// parent handles. The kernel kills the child when the thread that started it ends.
+///
+/// Call this function before the process opens any file.
 ///
 /// # Errors
 /// The system refuses one of these steps.
@@ -73,7 +80,7 @@ pub fn detach(name: &CStr) -> io::Result<()> {
         // SAFETY: no handler is installed, and the call touches no memory.
         unsafe { libc::signal(signal, libc::SIG_IGN) };
     }
-    // SAFETY: the calls take numbers, and a name that outlives them.
+    // SAFETY: the arguments are integers, and a string that outlives the calls.
     let results = unsafe {
         [
             libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL as libc::c_ulong),
@@ -85,38 +92,39 @@ pub fn detach(name: &CStr) -> io::Result<()> {
         return Err(io::Error::last_os_error());
     }
     pulse::hold_back()?;
-    // An inherited descriptor may be the pipe of a passphrase, and Landlock does not judge what is open already.
+    // Close all inherited descriptors, because Landlock does not restrict files that are already open. An inherited descriptor could be the
+    // pipe that carries a passphrase.
     let names = std::fs::read_dir("/proc/self/fd")?.map(|entry| Ok(entry?.file_name()));
     for name in names.collect::<io::Result<Vec<_>>>()? {
         if let Some(descriptor @ 3..) = name.to_str().and_then(|name| name.parse().ok()) {
-            // SAFETY: nothing in this process owns a descriptor yet. That of the listing is closed already.
+            // SAFETY: nothing in this process owns a descriptor yet. The descriptor of the directory listing is already closed.
             unsafe { libc::close(descriptor) };
         }
     }
     Ok(())
 }
 
-/// Confines this process for good. It can still read what lies beneath `readable`, and asks the broker for all other files.
+/// Confines this process irreversibly. The process can still read the files beneath `readable`, and asks the broker for all other files.
 ///
 /// # Errors
-/// The process has a second thread, which Landlock would leave out; or there is an [`obstacle`].
+/// The process has a second thread, which Landlock would not restrict, or the system has an [`obstacle`] to confinement.
 pub fn enter(broker: OwnedFd, readable: &[PathBuf]) -> io::Result<()> {
     if std::fs::read_dir("/proc/self/task")?.count() != 1 {
         return Err(io::Error::other("the process has more than one thread"));
     }
     let open = |path| rustix::fs::open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty());
-    // Each system lacks some of the places of libraries.
+    // Skip the paths that do not open: no system has all of the usual library directories.
     let places: Vec<OwnedFd> = readable.iter().filter_map(|path| open(path.as_path()).ok()).collect();
-    // This link also leads to a working directory that the user may not enter.
+    // `/proc/self/cwd` opens the working directory even if the user has no permission to enter it.
     handler::install(broker, open("/proc/self/cwd".as_ref())?)?;
-    close_files(&places)?;
-    // The kernel may drop an entry of `/proc` that nothing keeps open, and its rule with it.
+    restrict_file_access(&places)?;
+    // Keep the descriptors open. Otherwise the kernel may drop a `/proc` entry together with its Landlock rule.
     std::mem::forget(places);
     filter::apply()
 }
 
-/// Goes on in a confined copy of this process, which has one thread. The original serves the copy's files, and ends as the copy does.
-/// Where no process can be confined, nothing changes.
+/// Forks this single-threaded process, and returns only in the confined child. The parent acts as the child's broker, and then exits with
+/// the child's status. If the system does not support confinement, the process continues unconfined.
 ///
 /// # Errors
 /// The system lacks a resource, or the process has a second thread.
@@ -124,30 +132,31 @@ pub fn go_on_confined(right: impl Fn(&Path) -> Option<Right> + Sync) -> io::Resu
     if obstacle()?.is_some() {
         return Ok(());
     }
-    let ((ours, theirs), mut status) = (broker_pair()?, 0);
+    let (broker_end, child_end) = broker_pair()?;
     // SAFETY: the caller has no second thread that could hold a lock.
-    let copy = match unsafe { libc::fork() } {
+    let child = match unsafe { libc::fork() } {
         -1 => return Err(io::Error::last_os_error()),
         0 => {
-            drop(ours);
-            // SAFETY: the call takes numbers.
+            drop(broker_end);
+            // SAFETY: the call takes only integers.
             unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL as libc::c_ulong) };
-            return enter(theirs, &[]);
+            return enter(child_end, &[]);
         }
-        copy => copy,
+        child => child,
     };
-    drop(theirs);
-    serve(&ours, right, |_| {});
-    // SAFETY: the call writes one number.
-    let has_exited = unsafe { libc::waitpid(copy, &raw mut status, 0) } == copy && libc::WIFEXITED(status);
+    drop(child_end);
+    serve(&broker_end, right, |_| {});
+    let mut status = 0;
+    // SAFETY: the call writes only to `status`, which outlives it.
+    let has_exited = unsafe { libc::waitpid(child, &raw mut status, 0) } == child && libc::WIFEXITED(status);
     if !has_exited {
         return Err(io::Error::other("its confined process was killed"));
     }
     std::process::exit(libc::WEXITSTATUS(status))
 }
 
-/// Lets this thread and its later children only read, and only beneath these places.
-fn close_files(readable: &[OwnedFd]) -> io::Result<()> {
+/// Uses Landlock to limit this thread and its future children to reading the files beneath `readable`.
+fn restrict_file_access(readable: &[OwnedFd]) -> io::Result<()> {
     let restrict = || {
         let mut rules = Ruleset::default().handle_access(AccessFs::from_all(LANDLOCK))?.create()?;
         for place in readable {

@@ -1,4 +1,4 @@
-//! What a broker does with a path.
+//! The access rights that a broker can grant for a path.
 
 /// What a confined process may do with one path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

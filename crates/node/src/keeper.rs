@@ -1,12 +1,13 @@
-//! The keeper: it alone has the key shares, the passphrase and the slashing ledger, and answers the requests of the node
-//! (docs/protocol/keeper.md).
+//! The keeper is the process that holds the key shares, the passphrase and the slashing protection database (the ledger). The keeper
+//! answers the requests of the node, which runs the network code (docs/protocol/keeper.md).
 //!
 //! ```text
 //!   phalanx run ── Keeper ◄── link: requests ──── the node: libp2p, HTTP, the engine, the identity key
 //!                  files  ◄── confinement::serve ──┘   in a confined child process, or in this one while it has to be open
 //! ```
 //!
-//! The keeper believes only its clock, and the files that a confined node cannot write. A signature of an identity key proves nothing to it.
+//! The keeper trusts only its own clock, and the files that a confined node cannot write. The keeper does not trust signatures of identity
+//! keys, because an intruder in a node has that node's identity key.
 //!
 //! **Never here:** a connection to a peer or a beacon node.
 
@@ -45,26 +46,26 @@ use self::request::{Answer, Decryption, Ended, Request};
 use crate::error::Failure;
 use crate::{Config, Error};
 
-/// How long the slashing ledger may take to close on a slow disk. After that its write-ahead log stays, and the next start
-/// reads it.
+/// How long the keeper waits for the slashing ledger to close. After a timeout, the ledger's write-ahead log stays on disk, and the next
+/// start reads that log.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The keeper of one run of a node.
 pub(crate) struct Keeper {
     config: Config,
-    /// The operator wants the node to stop.
+    /// Cancelled when the operator stops the node.
     stop: CancellationToken,
-    /// The node has read its files and has its ports, and no other process has its ledger.
+    /// Cancelled once the node has read its files and bound its ports, if no other process is using the ledger.
     pub(crate) prepared: CancellationToken,
-    /// How a confined node says that it has ended.
+    /// How the confined node has ended, according to its own report.
     pub(crate) ended: OnceLock<Ended>,
     member: OnceLock<Member>,
-    /// What the keeper has read for the start, until the ledger is open.
+    /// The lock and the keystores, held from the `Prepare` request until the `Open` request.
     ready: Mutex<Option<(Arc<Lock>, Option<Keystores>)>>,
     opened: OnceLock<(Custody, EpochClock)>,
     control_server: Mutex<Option<ControlServer>>,
     decryption: watch::Sender<Decryption>,
-    /// Sealing opens all keystores, which takes much memory.
+    /// Lets only one parcel be encrypted at a time, because each parcel decrypts all keystores, which takes much memory.
     sealing: tokio::sync::Mutex<()>,
 }
 
@@ -72,7 +73,7 @@ struct Member {
     key: NodeKey,
     lock_hash: Root,
     network: eth::Version,
-    /// A large lock takes megabytes, so the keeper of a confined node reads it again for the rare requests that need it.
+    /// A weak reference, because a large lock takes megabytes. The keeper of a confined node rereads the lock when a request needs it.
     lock: Weak<Lock>,
 }
 
@@ -92,7 +93,7 @@ impl Keeper {
         })
     }
 
-    /// The link of a node in this process.
+    /// Returns a link to this keeper for a node that runs in the same process.
     pub(crate) fn link(self: &Arc<Self>) -> Link {
         let keeper = Arc::clone(self);
         Link::to(move |request| {
@@ -101,11 +102,14 @@ impl Keeper {
         })
     }
 
-    /// Any request may come at any time, and may lie.
+    /// Answers one request of the node. The node is not trusted, so requests may come in any order and may contain false data.
     async fn answer(&self, request: Request) -> Result<Answer, Error> {
         let done = |result: Result<(), Error>| result.map(|()| Answer::Done);
         match request {
-            Request::Custody(request) => Ok(Answer::Custody(self.opened()?.0.answer(request).await)),
+            Request::Custody(request) => {
+                let (custody, _) = self.opened()?;
+                Ok(Answer::Custody(custody.answer(request).await))
+            }
             Request::Prepare(known) => done(block_in_place(|| self.prepare(known.0))),
             Request::Prepared => {
                 if self.opened.get().is_some() || !custody::SqliteStore::is_in_use(self.config.data.ledger())
@@ -116,11 +120,9 @@ impl Keeper {
             }
             Request::DecryptAhead => {
                 block_in_place(|| {
-                    self.ready
-                        .lock()
-                        .iter()
-                        .flat_map(|(_, keystores)| keystores)
-                        .for_each(Keystores::open_ahead)
+                    if let Some((_, Some(keystores))) = &*self.ready.lock() {
+                        keystores.open_ahead();
+                    }
                 });
                 Ok(Answer::Done)
             }
@@ -128,16 +130,20 @@ impl Keeper {
                 self.open(&chain, has_new_shares, is_unused).await.map(Answer::Caution)
             }
             Request::Shares(known) => {
-                let (mut decryption, (custody, _)) = (self.decryption.subscribe(), self.opened()?);
+                let mut decryption = self.decryption.subscribe();
+                let (custody, _) = self.opened()?;
                 let latest = decryption.wait_for(|latest| Some(*latest) != known).await.map(|latest| *latest);
                 Ok(Answer::Shares(latest.unwrap_or_default(), custody.validators()))
             }
             Request::StoreChain(chain) => {
                 self.opened()?;
-                done(block_in_place(|| Ok(ChainFile::of(&self.config.data).write(&self.admit(&chain)?)?)))
+                done(block_in_place(|| {
+                    let chain_file = ChainFile::of(&self.config.data);
+                    Ok(chain_file.write(&self.check_chain(&chain)?)?)
+                }))
             }
             Request::Seal(recipients) => {
-                let _alone = self.sealing.lock().await;
+                let _guard = self.sealing.lock().await;
                 block_in_place(|| self.seal(&recipients)).map(Answer::Parcel)
             }
             Request::DeleteFormer => done(block_in_place(|| self.delete_former())),
@@ -156,7 +162,8 @@ impl Keeper {
                 Ok(Answer::Done)
             }
             Request::AwaitClosed => {
-                self.opened()?.0.ended().await;
+                let (custody, _) = self.opened()?;
+                custody.ended().await;
                 Ok(Answer::Done)
             }
             Request::Close => {
@@ -170,7 +177,7 @@ impl Keeper {
         }
     }
 
-    /// Closes the ledger for good. An operator may move it as soon as the node has stopped.
+    /// Closes the ledger permanently, so that the operator can move its file as soon as the node has stopped.
     pub(crate) async fn close(&self) {
         drop(self.control_server.lock().take());
         if let Some((custody, _)) = self.opened.get() {
@@ -178,15 +185,16 @@ impl Keeper {
         }
     }
 
+    /// Loads the cluster lock and the identity key unless they are `known`, and reads the keystores. Works only once.
     fn prepare(&self, known: Option<(Arc<Lock>, NodeKey)>) -> Result<(), Error> {
         let Config { data, private_key_file, .. } = &self.config;
-        let read = || {
-            Ok::<_, Error>((
-                Arc::new(cluster_files::load_lock(data.lock())?),
-                cluster_files::load_key(private_key_file)?,
-            ))
+        let (lock, key) = match known {
+            Some(known) => known,
+            None => {
+                let lock = Arc::new(cluster_files::load_lock(data.lock())?);
+                (lock, cluster_files::load_key(private_key_file)?)
+            }
         };
-        let (lock, key) = known.map_or_else(read, Ok)?;
         let shares = own_shares(&lock, &key)?;
         let member = Member {
             key,
@@ -204,7 +212,7 @@ impl Keeper {
     async fn open(&self, chain: &str, has_new_shares: bool, is_unused: bool) -> Result<Caution, Error> {
         let member = self.member()?;
         let data = &self.config.data;
-        let chain = self.admit(chain)?;
+        let chain = self.check_chain(chain)?;
         let (lock, keystores) =
             self.ready.lock().take().ok_or_else(|| refused("the ledger is opened only once"))?;
         let spec = Arc::new(chain.spec.clone());
@@ -214,15 +222,16 @@ impl Keeper {
         let path = data.ledger().to_owned();
         let ledger = ledger_setup::open_ledger(data, &owner)?;
         let custody = Custody::start(ledger, clock, move || ledger_setup::open(&path, &owner));
-        // The ledger may be an older copy, and has to know of an end before it is asked for any permit.
+        // The ledger may be an old copy that lacks the last epoch of the key shares. Record that epoch before any permit is requested, so
+        // that old and new shares never sign in the same epoch.
         let ends = store::ends::read(data, &lock, &member.key)?;
         if let Some(last) = ends.last_epoch() {
             custody.expire(last).await;
         }
-        // Only a downgrade needs these notes, and the next start tries again.
+        // A failure is ignored: only a downgraded release reads these notes, and the next start writes them again.
         let _ = store::ends::note_void_for_older_releases(data, &ends);
         ChainFile::of(data).write_at_start(&chain)?;
-        // A ceremony uses the ledger through this socket while the node runs. The node can run without it.
+        // A ceremony reaches the ledger of a running node through the control socket. The node itself does not need the socket.
         let server =
             ControlServer::start(data, lock.lock_hash, clock, custody.clone()).inspect_err(|error| {
                 tracing::warn!(
@@ -233,27 +242,34 @@ impl Keeper {
         *self.control_server.lock() = server.ok();
         if let Some(keystores) = keystores {
             keystores.hand_to(&custody, spec);
-            let progress = self.decryption.clone();
-            let decrypt = move || {
-                let usable = || progress.send_modify(|progress| progress.uses += 1);
-                let are_open =
-                    keystores.decrypt(usable, || progress.send_modify(|progress| progress.reports += 1));
-                progress.send_modify(|progress| progress.are_open = Some(are_open));
-            };
-            std::thread::Builder::new()
-                .name("keystores".to_owned())
-                .spawn(decrypt)
-                .expect("the system has threads");
+            self.decrypt_in_background(keystores);
         }
         self.opened.get_or_init(|| (custody, clock));
         Ok(caution)
     }
 
-    /// The chain that the node proposes, if it has the constants that are built in or stored. They set the ledger's present.
-    fn admit(&self, chain: &str) -> Result<KnownChain, Error> {
+    /// Decrypts the keystores on a new thread, which publishes its progress in `self.decryption`.
+    fn decrypt_in_background(&self, keystores: Keystores) {
+        let progress = self.decryption.clone();
+        let decrypt = move || {
+            let on_usable = || progress.send_modify(|progress| progress.uses += 1);
+            let on_report = || progress.send_modify(|progress| progress.reports += 1);
+            let are_open = keystores.decrypt(on_usable, on_report);
+            progress.send_modify(|progress| progress.are_open = Some(are_open));
+        };
+        std::thread::Builder::new()
+            .name("keystores".to_owned())
+            .spawn(decrypt)
+            .expect("the system has threads");
+    }
+
+    /// Parses the chain configuration that the node sends, and checks it against the built-in or stored constants.
+    ///
+    /// These constants determine the ledger's current epoch, so an intruder must not be able to change them.
+    fn check_chain(&self, chain: &str) -> Result<KnownChain, Error> {
         let network = self.member()?.network;
         let chain = chain_file::parse(chain.as_bytes(), network).map_err(refused)?;
-        // The stored file may be deleted while the node runs.
+        // Also compare with the open ledger's clock, because the stored chain file may have been deleted while the node runs.
         if self.opened.get().is_some_and(|(_, clock)| *clock != EpochClock::of(&chain.spec)) {
             return Err(refused("the chain has another clock than the ledger"));
         }
@@ -264,14 +280,15 @@ impl Keeper {
         Ok(chain)
     }
 
+    /// Encrypts the current key shares as a parcel for `recipients`, and returns the parcel's JSON.
     fn seal(&self, recipients: &[String]) -> Result<String, Error> {
         let member = self.member()?;
         let data = &self.config.data;
         let keys = recovery::read_keys(data);
         let known = keys.recipients(member.lock_hash, true);
-        if recipients.len() > known.len()
-            || !recipients.iter().all(|recipient| known.contains(&recipient.as_str()))
-        {
+        // Encrypt only to the recovery keys of this node's backups. Otherwise an intruder could name its own key and get the shares.
+        let are_all_known = recipients.iter().all(|recipient| known.contains(&recipient.as_str()));
+        if recipients.len() > known.len() || !are_all_known {
             return Err(refused("a parcel is sealed only for this node's backups"));
         }
         let lock = self.lock()?;
@@ -285,21 +302,24 @@ impl Keeper {
         Ok(String::from_utf8_lossy(&parcel.to_json()).into_owned())
     }
 
-    /// The node also waits for its peers, whose words the keeper cannot check.
+    /// Deletes the former key shares, if they expired more than `KEPT_EPOCHS` ago and the current shares are in a backup.
+    ///
+    /// The node also waits for its peers before it asks for the deletion, but the keeper cannot verify what the peers said.
     fn delete_former(&self) -> Result<(), Error> {
         let data = &self.config.data;
         let lock_hash = self.member()?.lock_hash;
-        let now = self.opened()?.1.current_epoch();
-        let all = FormerShares::all(data, lock_hash)?;
+        let (_, clock) = self.opened()?;
+        let now = clock.current_epoch();
+        let former_shares = FormerShares::all(data, lock_hash)?;
         let is_old = |shares: &FormerShares| {
             shares.last_epoch.is_some_and(|last| last.0.saturating_add(KEPT_EPOCHS) < now.0)
         };
-        if !backups::has_shares(data, lock_hash) || !all.iter().all(is_old) {
+        if !backups::has_shares(data, lock_hash) || !former_shares.iter().all(is_old) {
             return Err(refused(
                 "former key shares stay until they are old, and the present ones are in a backup",
             ));
         }
-        Ok(all.iter().try_for_each(FormerShares::delete)?)
+        Ok(former_shares.iter().try_for_each(FormerShares::delete)?)
     }
 
     fn member(&self) -> Result<&Member, Error> {
@@ -310,12 +330,13 @@ impl Keeper {
         self.opened.get().ok_or_else(|| refused("the ledger is not open"))
     }
 
+    /// Returns the cluster lock, from memory or else from disk. Fails if the lock has changed since the start.
     fn lock(&self) -> Result<Arc<Lock>, Error> {
         let member = self.member()?;
-        let lock = member
-            .lock
-            .upgrade()
-            .map_or_else(|| cluster_files::load_lock(self.config.data.lock()).map(Arc::new), Ok)?;
+        let lock = match member.lock.upgrade() {
+            Some(lock) => lock,
+            None => Arc::new(cluster_files::load_lock(self.config.data.lock())?),
+        };
         if lock.lock_hash == member.lock_hash {
             Ok(lock)
         } else {
@@ -324,17 +345,16 @@ impl Keeper {
     }
 }
 
-/// Makes sure that there is a ledger or its declaration, and reads the keystores. A trial writes nothing.
+/// Checks that the ledger exists or may be created, and reads the keystores. With `is_trial`, nothing is written to disk.
 pub(crate) fn read_files(
     config: &Config,
     shares: &[(GroupKey, ShareKey)],
     is_trial: bool,
 ) -> Result<Option<Keystores>, Error> {
-    let begins = begins_after_charon(config)?;
-    if begins && !is_trial {
+    if !begins_after_charon(config)? {
+        ledger_setup::require(&config.data)?;
+    } else if !is_trial {
         ledger_setup::declare_after_charon(&config.data)?;
-    }
-    if !(begins && is_trial) {
         ledger_setup::require(&config.data)?;
     }
     let read = |directory| Keystores::read(directory, config.validator_keys_passphrase.as_ref(), shares);
@@ -346,12 +366,14 @@ pub(crate) fn begins_after_charon(config: &Config) -> Result<bool, Error> {
     Ok(config.is_after_charon && ledger_setup::trace_of_phalanx(&config.data)?.is_none())
 }
 
+/// Returns each validator's public key, with this node's public share of that key.
 fn own_shares(lock: &Lock, key: &NodeKey) -> Result<Vec<(GroupKey, ShareKey)>, Error> {
-    let own = usize::from(lock.share_index(&key.public_key()).map_err(refused)?.number()) - 1;
+    let share_index = lock.share_index(&key.public_key()).map_err(refused)?;
+    let position = usize::from(share_index.number()) - 1;
     Ok(lock
         .validators
         .iter()
-        .filter_map(|validator| Some((validator.group_key, *validator.shares.get(own)?)))
+        .filter_map(|validator| Some((validator.group_key, *validator.shares.get(position)?)))
         .collect())
 }
 

@@ -1,7 +1,7 @@
-//! Opens, renames and deletes files for a confined process, whose every request may be hostile.
+//! Opens, renames and deletes files for a confined process. Any request may be hostile.
 //!
-//! The broker never looks into a file. A path is judged as it is written, so no link and no `..` leads to a right that the path itself
-//! lacks, and the process can create no link. Each request gets a thread that is idle, so a slow file delays no other.
+//! The broker never reads a file's content. It checks each path literally, so neither a link nor `..` gains a right that the written path
+//! lacks. The confined process cannot create links. Each request goes to an idle thread, so a slow file does not delay other requests.
 
 use std::ffi::OsStr;
 use std::io::IoSlice;
@@ -18,7 +18,7 @@ use rustix::net::{self, AddressFamily, SendFlags, Shutdown, SocketAddrUnix, Sock
 use super::message::{self, CONNECT, DELETE, MAKE_DIRECTORY, OPEN, RENAME, SET_MODE, SET_OWNER};
 use crate::Right;
 
-/// The flags that change no file.
+/// The `open` flags that cannot modify a file.
 const READING: OFlags = OFlags::CLOEXEC
     .union(OFlags::DIRECTORY)
     .union(OFlags::LARGEFILE)
@@ -28,14 +28,16 @@ const READING: OFlags = OFlags::CLOEXEC
 const APPENDING: OFlags = READING.union(OFlags::WRONLY).union(OFlags::APPEND).union(OFlags::CREATE);
 const WRITING: OFlags = APPENDING.union(OFlags::RDWR).union(OFlags::EXCL).union(OFlags::TRUNC);
 
-/// No file of a confined process becomes a program.
+/// The permission bits that a confined process may set. The execute bits are left out, so the process cannot create a program.
 const FILE_MODES: u32 = 0o666;
 
 /// The most requests that are carried out at once.
 const MOST_THREADS: usize = 64;
 
-/// Serves a confined process until it ends or the socket fails. `right` gets absolute paths without `.`, and `refused` the files that
-/// lacked the right.
+/// Serves the file requests of a confined process until the process ends or the socket fails.
+///
+/// `right` returns what the process may do with a path, which is absolute and has no `.` components. `refused` is called with each file to
+/// which access is denied.
 pub fn serve(
     socket: &OwnedFd,
     right: impl Fn(&Path) -> Option<Right> + Sync,
@@ -50,7 +52,7 @@ pub fn serve(
     std::thread::scope(|scope| workers.work(scope));
 }
 
-/// The threads that wait at the socket. The kernel gives each request to one of them.
+/// The broker's thread pool. All idle threads wait on the socket, and the kernel gives each request to one thread.
 struct Workers<'a> {
     socket: &'a OwnedFd,
     broker: Broker<'a>,
@@ -59,26 +61,30 @@ struct Workers<'a> {
 }
 
 impl Workers<'_> {
+    /// Answers requests on this thread until the confined process closes the socket.
     fn work<'scope>(&'scope self, scope: &'scope Scope<'scope, '_>) {
         let mut buffer = vec![0; message::MAX_BYTES];
         while let Ok((request, [answer_to, file])) = message::receive(self.socket, &mut buffer)
             && request != Some(&[])
         {
-            if self.idle.fetch_sub(1, Ordering::SeqCst) == 1 {
+            let was_last_idle_thread = self.idle.fetch_sub(1, Ordering::SeqCst) == 1;
+            if was_last_idle_thread {
                 self.add_thread(scope);
             }
-            let outcome =
-                request.ok_or(Errno::NAMETOOLONG).and_then(|request| self.broker.carry_out(request, file));
+            let outcome = match request {
+                Some(request) => self.broker.carry_out(request, file),
+                None => Err(Errno::NAMETOOLONG),
+            };
             self.idle.fetch_add(1, Ordering::SeqCst);
             if let Some(answer_to) = answer_to {
                 send_answer(&answer_to, outcome);
             }
         }
-        // This ends the other threads too, and fails all later requests.
+        // Shutting the socket down ends the other worker threads, and makes all later requests fail.
         let _ = net::shutdown(self.socket, Shutdown::Both);
     }
 
-    /// If the system has no thread to spare, later requests wait for the present ones.
+    /// Starts another worker thread, up to `MOST_THREADS`. If no thread can be started, later requests wait for a busy thread.
     fn add_thread<'scope>(&'scope self, scope: &'scope Scope<'scope, '_>) {
         if self.all.fetch_add(1, Ordering::SeqCst) >= MOST_THREADS {
             self.all.fetch_sub(1, Ordering::SeqCst);
@@ -93,10 +99,14 @@ impl Workers<'_> {
     }
 }
 
-/// If the answer cannot be sent at once, the process sees its socket close, and only this request fails.
+/// Sends the result of a request without blocking. If sending fails, the confined process sees the answer's socket close, and only this
+/// request fails.
 fn send_answer(socket: &OwnedFd, outcome: Result<Option<OwnedFd>, Errno>) {
-    let code = outcome.as_ref().map_or_else(|error| error.raw_os_error(), |_| 0).to_ne_bytes();
-    let file = outcome.ok().flatten();
+    let (code, file) = match outcome {
+        Ok(file) => (0, file),
+        Err(error) => (error.raw_os_error(), None),
+    };
+    let code = code.to_ne_bytes();
     let file = file.as_ref().map(AsFd::as_fd);
     let _ = message::send(socket, &[IoSlice::new(&code)], file.as_slice(), SendFlags::DONTWAIT);
 }
@@ -107,23 +117,24 @@ struct Broker<'a> {
 }
 
 impl Broker<'_> {
+    /// Decodes a request, checks its access rights and performs it. Returns the new descriptor if the request opens a file or a socket.
     fn carry_out(&self, request: &[u8], file: Option<OwnedFd>) -> Result<Option<OwnedFd>, Errno> {
         let (numbers, paths) = request.split_at_checked(12).ok_or(Errno::INVAL)?;
         let [operation, first, second] = [0, 1, 2].map(|at| u32::from_ne_bytes(numbers.as_chunks().0[at]));
         let mut paths = paths.splitn(2, |byte| *byte == 0);
-        let mut path = |rights: &[Right]| self.permitted(paths.next().unwrap_or_default(), rights);
+        let mut next_path = |rights: &[Right]| self.permitted_path(paths.next().unwrap_or_default(), rights);
         match operation {
             OPEN => {
                 let flags = OFlags::from_bits_retain(first);
-                return open(&path(rights_to_open(flags))?, flags, second).map(Some);
+                return open(&next_path(rights_to_open(flags))?, flags, second).map(Some);
             }
-            CONNECT => return connect(&path(&[Right::Connect])?).map(Some),
-            DELETE => fs::unlink(path(&[Right::Delete, Right::Write])?),
-            RENAME => fs::rename(path(&[Right::Write])?, path(&[Right::Write])?),
-            MAKE_DIRECTORY => fs::mkdir(path(&[Right::Directory])?, Mode::from_raw_mode(first & 0o777)),
+            CONNECT => return connect(&next_path(&[Right::Connect])?).map(Some),
+            DELETE => fs::unlink(next_path(&[Right::Delete, Right::Write])?),
+            RENAME => fs::rename(next_path(&[Right::Write])?, next_path(&[Right::Write])?),
+            MAKE_DIRECTORY => fs::mkdir(next_path(&[Right::Directory])?, Mode::from_raw_mode(first & 0o777)),
             SET_MODE => fs::fchmod(writable(file)?, Mode::from_raw_mode(first & FILE_MODES)),
             SET_OWNER => {
-                // The system call takes the highest number for "leave it as it is".
+                // For `chown`, an ID of `u32::MAX` means "do not change".
                 let given = |id: u32| if id == u32::MAX { None } else { Some(id) };
                 let user = given(first).map(Uid::from_raw);
                 let group = given(second).map(Gid::from_raw);
@@ -131,7 +142,7 @@ impl Broker<'_> {
                     Some(_) => fs::fchown(writable(file)?, user, group),
                     None => fs::chownat(
                         fs::CWD,
-                        path(&[Right::Write, Right::Directory])?,
+                        next_path(&[Right::Write, Right::Directory])?,
                         user,
                         group,
                         fs::AtFlags::SYMLINK_NOFOLLOW,
@@ -143,14 +154,15 @@ impl Broker<'_> {
         .map(|()| None)
     }
 
-    /// The path, if it has one of these rights.
-    fn permitted(&self, path: &[u8], rights: &[Right]) -> Result<PathBuf, Errno> {
+    /// Returns the absolute form of `path` if the confined process has one of `rights` to it. Otherwise denies access.
+    fn permitted_path(&self, path: &[u8], rights: &[Right]) -> Result<PathBuf, Errno> {
         let path = std::path::absolute(OsStr::from_bytes(path)).map_err(|_| Errno::NOENT)?;
         let path: PathBuf = path.components().collect();
         if (self.right)(&path).is_some_and(|right| rights.contains(&right)) {
             return Ok(path);
         }
-        // The C library tries several local services for a name, and goes on without those that refuse.
+        // Do not report refused connections. To resolve a host name, the C library tries several local services, and skips those that
+        // refuse.
         if rights != [Right::Connect] {
             (self.refused)(&path);
         }
@@ -158,25 +170,31 @@ impl Broker<'_> {
     }
 }
 
+/// Returns the rights that each allow opening a file with these flags.
 fn rights_to_open(flags: OFlags) -> &'static [Right] {
-    match flags {
-        _ if READING.contains(flags) => &[Right::Read, Right::Directory, Right::Delete, Right::Write],
-        _ if APPENDING.contains(flags) && flags.contains(OFlags::WRONLY | OFlags::APPEND) => {
-            &[Right::Append, Right::Write]
-        }
-        _ if WRITING.contains(flags) => &[Right::Write],
-        _ => &[],
+    if READING.contains(flags) {
+        &[Right::Read, Right::Directory, Right::Delete, Right::Write]
+    } else if APPENDING.contains(flags) && flags.contains(OFlags::WRONLY | OFlags::APPEND) {
+        &[Right::Append, Right::Write]
+    } else if WRITING.contains(flags) {
+        &[Right::Write]
+    } else {
+        &[]
     }
 }
 
-/// A named pipe without its other end must not hold up the broker.
+/// Opens a file without blocking, so that a named pipe with no peer cannot stall the broker. Then sets the flags that the request asked
+/// for.
 fn open(path: &Path, flags: OFlags, mode: u32) -> Result<OwnedFd, Errno> {
-    let own = OFlags::CLOEXEC | OFlags::NOCTTY | OFlags::NONBLOCK;
-    let file = fs::open(path, flags | own, Mode::from_raw_mode(mode & FILE_MODES))?;
-    fs::fcntl_setfl(&file, flags).map(|()| file)
+    let broker_flags = OFlags::CLOEXEC | OFlags::NOCTTY | OFlags::NONBLOCK;
+    let file = fs::open(path, flags | broker_flags, Mode::from_raw_mode(mode & FILE_MODES))?;
+    fs::fcntl_setfl(&file, flags)?;
+    Ok(file)
 }
 
-/// A stream that is connected can never be connected elsewhere. A service that accepts nobody must not hold up the broker.
+/// Connects to a local socket without blocking, so that an unresponsive service cannot stall the broker.
+///
+/// The confined process cannot redirect the returned socket, because a connected stream cannot be connected again.
 fn connect(path: &Path) -> Result<OwnedFd, Errno> {
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     let socket = net::socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
@@ -184,7 +202,7 @@ fn connect(path: &Path) -> Result<OwnedFd, Errno> {
     Ok(socket)
 }
 
-/// The file, if it is a plain one that the process can write anyway.
+/// Returns the descriptor if it is a regular file that is open for writing. Fails otherwise.
 fn writable(file: Option<OwnedFd>) -> Result<OwnedFd, Errno> {
     let file = file.ok_or(Errno::BADF)?;
     let is_plain = fs::FileType::from_raw_mode(fs::fstat(&file)?.st_mode).is_file();

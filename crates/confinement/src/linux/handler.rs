@@ -1,6 +1,7 @@
-//! Answers the system calls that the filter stops. It has the broker work on files, and fails and notes the other calls.
+//! The SIGSYS handler for the system calls that the seccomp filter traps. The handler forwards file operations to the broker. Most other
+//! calls fail and are recorded for the log.
 //!
-//! The handler runs in place of the call, on its thread and perhaps inside `malloc`. So it allocates nothing and leaves `errno` alone.
+//! The handler runs on the thread of the trapped call, possibly inside `malloc`. So the handler must not allocate memory or change `errno`.
 
 #![allow(unsafe_code, reason = "a signal handler reads the call's arguments and writes its result")]
 
@@ -19,13 +20,13 @@ use rustix::net::{AddressFamily, SendFlags, SocketFlags, SocketType};
 use super::filter::{CHANGING, INTERNET_ADDRESS_BYTES, SOCKET_TYPE};
 use super::message::{self, CONNECT, DELETE, MAKE_DIRECTORY, OPEN, RENAME, SET_MODE, SET_OWNER};
 
-/// `si_code` of a signal that a filter has raised.
+/// The `si_code` of a signal that a seccomp filter has raised (`SYS_SECCOMP`).
 const FROM_FILTER: c_int = 1;
 
 /// The working directory, and the socket to the broker.
 static PLACES: OnceLock<(OwnedFd, OwnedFd)> = OnceLock::new();
 
-/// One bit for the number of each call that was refused.
+/// A bit set of the system call numbers that were refused.
 static REFUSED: [AtomicU64; 16] = [const { AtomicU64::new(0) }; 16];
 
 /// The beginning of `siginfo_t` for `SIGSYS`.
@@ -40,18 +41,27 @@ struct Trap {
 
 /// The numbers of the system calls that were refused since the last call of this function.
 pub fn refused_calls() -> Vec<u32> {
-    let words = REFUSED.iter().map(|word| word.swap(0, Ordering::Relaxed)).zip(0..);
-    words
-        .flat_map(|(word, at)| (0..64).filter(move |bit| word >> bit & 1 == 1).map(move |bit| 64 * at + bit))
-        .collect()
+    let mut calls = Vec::new();
+    for (word_index, word) in (0..).zip(&REFUSED) {
+        let bits = word.swap(0, Ordering::Relaxed);
+        for bit in 0..64 {
+            if bits & (1 << bit) != 0 {
+                calls.push(64 * word_index + bit);
+            }
+        }
+    }
+    calls
 }
 
+/// Installs the SIGSYS handler, and unblocks that signal.
 pub(super) fn install(broker: OwnedFd, working_directory: OwnedFd) -> io::Result<()> {
     PLACES.get_or_init(|| (working_directory, broker));
-    // SAFETY: zero is valid for both structures, which outlive the calls, and the handler has the form that `SA_SIGINFO` asks for.
+    // SAFETY: all zeros is a valid value of both structures, which outlive the calls. `on_trap` has the signature that `SA_SIGINFO`
+    // requires.
     let results = unsafe {
         let (mut action, mut signals): (libc::sigaction, libc::sigset_t) = std::mem::zeroed();
-        (action.sa_sigaction, action.sa_flags) = (on_trap as *const () as usize, libc::SA_SIGINFO);
+        action.sa_sigaction = on_trap as *const () as usize;
+        action.sa_flags = libc::SA_SIGINFO;
         [
             libc::sigaction(libc::SIGSYS, &raw const action, std::ptr::null_mut()),
             libc::sigaddset(&raw mut signals, libc::SIGSYS),
@@ -61,6 +71,7 @@ pub(super) fn install(broker: OwnedFd, working_directory: OwnedFd) -> io::Result
     if results.contains(&-1) { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
 
+/// Handles SIGSYS: reads the trapped system call from the saved registers, emulates the call, and writes the result back.
 extern "C" fn on_trap(_: c_int, trap: *mut siginfo_t, context: *mut c_void) {
     // SAFETY: the kernel passes both structures to this thread alone.
     let (trap, context) = unsafe { (&*trap.cast::<Trap>(), &mut *context.cast::<ucontext_t>()) };
@@ -68,91 +79,99 @@ extern "C" fn on_trap(_: c_int, trap: *mut siginfo_t, context: *mut c_void) {
         return;
     }
     #[cfg(target_arch = "x86_64")]
-    let (registers, taken, returned) = (
+    let (registers, argument_registers, result_register) = (
         &mut context.uc_mcontext.gregs,
         [libc::REG_RDI, libc::REG_RSI, libc::REG_RDX, libc::REG_R10].map(|register| register as usize),
         libc::REG_RAX as usize,
     );
     #[cfg(target_arch = "aarch64")]
-    let (registers, taken, returned) = (&mut context.uc_mcontext.regs, [0, 1, 2, 3], 0);
-    let (call, arguments) = newer_form(trap.call.into(), taken.map(|register| registers[register] as usize));
-    // SAFETY: the arguments are those of that call, and the kernel's mask is the first 64 bits of the C library's.
-    let result = unsafe { answer(call, arguments, &mut *(&raw mut context.uc_sigmask).cast()) };
-    registers[returned] = i64::from(result.unwrap_or_else(|error| -error.raw_os_error())) as _;
+    let (registers, argument_registers, result_register) = (&mut context.uc_mcontext.regs, [0, 1, 2, 3], 0);
+    let (call, arguments) =
+        newer_form(trap.call.into(), argument_registers.map(|register| registers[register] as usize));
+    // SAFETY: the arguments belong to the trapped call. The kernel's signal mask is the first 64 bits of the C library's `sigset_t`.
+    let result = unsafe { emulate_call(call, arguments, &mut *(&raw mut context.uc_sigmask).cast()) };
+    let return_value = result.unwrap_or_else(|error| -error.raw_os_error());
+    registers[result_register] = i64::from(return_value) as _;
 }
 
-/// The same call in the form that arm64 has too.
+/// Translates a legacy x86-64 system call, such as `open`, into its `*at` form. Returns other calls unchanged.
 fn newer_form(call: c_long, arguments: [usize; 4]) -> (c_long, [usize; 4]) {
     #[cfg(target_arch = "x86_64")]
     {
-        let ([first, second, third, _], here) = (arguments, AT_FDCWD as usize);
+        let [first, second, third, _] = arguments;
+        let cwd = AT_FDCWD as usize;
         match call {
-            libc::SYS_open => return (libc::SYS_openat, [here, first, second, third]),
-            libc::SYS_unlink => return (libc::SYS_unlinkat, [here, first, 0, 0]),
-            libc::SYS_mkdir => return (libc::SYS_mkdirat, [here, first, second, 0]),
-            libc::SYS_lchown => return (libc::SYS_fchownat, [here, first, second, third]),
-            libc::SYS_rename => return (RENAME_AT, [here, first, here, second]),
+            libc::SYS_open => return (libc::SYS_openat, [cwd, first, second, third]),
+            libc::SYS_unlink => return (libc::SYS_unlinkat, [cwd, first, 0, 0]),
+            libc::SYS_mkdir => return (libc::SYS_mkdirat, [cwd, first, second, 0]),
+            libc::SYS_lchown => return (libc::SYS_fchownat, [cwd, first, second, third]),
+            libc::SYS_rename => return (RENAME_AT, [cwd, first, cwd, second]),
             _ => {}
         }
     }
     (call, arguments)
 }
 
-/// The `libc` crate lacks this number for some targets.
+/// The number of the `renameat` system call, which the `libc` crate lacks for some targets.
 const RENAME_AT: c_long = if cfg!(target_arch = "x86_64") { 264 } else { 38 };
 
-/// Returns what the call is to return. `mask` has the signals that the thread blocks after the handler.
+/// Emulates a trapped system call, and returns its result. `mask` is the signal mask that the thread gets when the handler returns.
 ///
 /// # Safety
-/// Pointers and descriptors among the arguments are valid, as the call demands.
-unsafe fn answer(
+/// The pointers and descriptors among the arguments must be valid for the system call.
+unsafe fn emulate_call(
     call: c_long,
     [first, second, third, fourth]: [usize; 4],
     mask: &mut u64,
 ) -> Result<c_int, Errno> {
-    let is_here = |directory: usize| directory as c_int == AT_FDCWD;
-    // SAFETY: the caller's promise.
+    let is_cwd = |directory: usize| directory as c_int == AT_FDCWD;
+    // SAFETY: the caller guarantees that a path argument points to a C string.
     let path = |pointer: usize| unsafe { CStr::from_ptr(pointer as *const _) };
-    // SAFETY: the caller's promise.
+    // SAFETY: the caller guarantees that a descriptor argument is valid.
     let file = || Some(unsafe { BorrowedFd::borrow_raw(first as c_int) });
-    let done = |numbers: [usize; 2], operation, paths, file| ask(operation, numbers, paths, file).map(|_| 0);
+    let forward =
+        |numbers: [usize; 2], operation, paths, file| ask_broker(operation, numbers, paths, file).map(|_| 0);
     match call {
-        libc::SYS_openat if is_here(first) => open(path(second), third, fourth).map(IntoRawFd::into_raw_fd),
-        libc::SYS_unlinkat if is_here(first) && third as c_int == 0 => {
-            done([0, 0], DELETE, [path(second), c""], None)
+        libc::SYS_openat if is_cwd(first) => open(path(second), third, fourth).map(IntoRawFd::into_raw_fd),
+        libc::SYS_unlinkat if is_cwd(first) && third as c_int == 0 => {
+            forward([0, 0], DELETE, [path(second), c""], None)
         }
-        libc::SYS_mkdirat if is_here(first) => done([third, 0], MAKE_DIRECTORY, [path(second), c""], None),
-        RENAME_AT if is_here(first) && is_here(third) => {
-            done([0, 0], RENAME, [path(second), path(fourth)], None)
+        libc::SYS_mkdirat if is_cwd(first) => forward([third, 0], MAKE_DIRECTORY, [path(second), c""], None),
+        RENAME_AT if is_cwd(first) && is_cwd(third) => {
+            forward([0, 0], RENAME, [path(second), path(fourth)], None)
         }
-        libc::SYS_fchmod if first as c_int >= 0 => done([second, 0], SET_MODE, [c"", c""], file()),
-        libc::SYS_fchown if first as c_int >= 0 => done([second, third], SET_OWNER, [c"", c""], file()),
-        libc::SYS_fchownat if is_here(first) => done([third, fourth], SET_OWNER, [path(second), c""], None),
-        // The kernel would kill a thread that blocks `SIGSYS` at its next stopped call, and the C library blocks all signals at times.
+        libc::SYS_fchmod if first as c_int >= 0 => forward([second, 0], SET_MODE, [c"", c""], file()),
+        libc::SYS_fchown if first as c_int >= 0 => forward([second, third], SET_OWNER, [c"", c""], file()),
+        libc::SYS_fchownat if is_cwd(first) => forward([third, fourth], SET_OWNER, [path(second), c""], None),
+        // Never let SIGSYS be blocked, or the kernel would kill the thread at its next trapped call. The C library sometimes blocks all
+        // signals.
         libc::SYS_rt_sigprocmask => {
             let before = *mask;
-            // SAFETY: the caller's promise.
-            let wanted =
-                unsafe { (second as *const u64).as_ref() }.map_or(before, |signals| match first as c_int {
-                    libc::SIG_BLOCK => before | signals,
-                    libc::SIG_UNBLOCK => before & !signals,
-                    _ => *signals,
-                });
+            // SAFETY: the caller guarantees that the pointer to the new signal set is null or valid.
+            let signals = unsafe { (second as *const u64).as_ref() };
+            let wanted = match (signals, first as c_int) {
+                (None, _) => before,
+                (Some(signals), libc::SIG_BLOCK) => before | signals,
+                (Some(signals), libc::SIG_UNBLOCK) => before & !signals,
+                (Some(signals), _) => *signals,
+            };
             *mask = wanted & !(1 << (libc::SIGSYS - 1));
-            // SAFETY: the caller's promise.
-            unsafe { (third as *mut u64).as_mut() }.into_iter().for_each(|former| *former = before);
+            // SAFETY: the caller guarantees that the pointer for the old signal set is null or valid.
+            if let Some(old_mask) = unsafe { (third as *mut u64).as_mut() } {
+                *old_mask = before;
+            }
             Ok(0)
         }
-        // The C library then uses `clone`, whose flags the filter can see.
+        // The filter cannot inspect the flags of `clone3`. On `ENOSYS`, the C library falls back to `clone`.
         libc::SYS_clone3 => Err(Errno::NOSYS),
-        // The C library asks local services for names.
+        // The C library opens Unix sockets to resolve host names through local services.
         libc::SYS_socket if first as c_int == libc::AF_UNIX => {
-            placeholder(second).map(IntoRawFd::into_raw_fd)
+            placeholder_socket(second).map(IntoRawFd::into_raw_fd)
         }
         libc::SYS_connect if first as c_int >= 0 && second != 0 => {
-            // SAFETY: the caller's promise.
+            // SAFETY: the caller guarantees that the address is valid for the given length.
             let address = unsafe { std::slice::from_raw_parts(second as *const u8, third as u32 as usize) };
-            // SAFETY: the caller's promise. The descriptor stays open.
+            // SAFETY: the caller guarantees that the descriptor is valid. `ManuallyDrop` keeps the descriptor open.
             let mut socket = ManuallyDrop::new(unsafe { OwnedFd::from_raw_fd(first as c_int) });
             connect(&mut socket, address).map(|()| 0)
         }
@@ -164,21 +183,26 @@ unsafe fn answer(
     }
 }
 
-/// Asks the broker only for what Landlock refuses, so a missing file costs no message.
+/// Opens a file. A read-only open is first tried directly, and goes to the broker only if access is denied.
 fn open(path: &CStr, flags: usize, mode: usize) -> Result<OwnedFd, Errno> {
-    let (here, _) = PLACES.get().ok_or(Errno::ACCESS)?;
+    let (working_directory, _) = PLACES.get().ok_or(Errno::ACCESS)?;
     if flags as c_int & CHANGING == 0 {
-        match rustix::fs::openat(here, path, OFlags::from_bits_retain(flags as u32), Mode::empty()) {
+        match rustix::fs::openat(
+            working_directory,
+            path,
+            OFlags::from_bits_retain(flags as u32),
+            Mode::empty(),
+        ) {
             Err(Errno::ACCESS) => {}
             opened => return opened,
         }
     }
-    // The kernel drops a descriptor that the process has no room for.
-    ask(OPEN, [flags, mode], [path, c""], None)?.ok_or(Errno::MFILE)
+    // An answer without a descriptor means that this process has reached its limit of open files.
+    ask_broker(OPEN, [flags, mode], [path, c""], None)?.ok_or(Errno::MFILE)
 }
 
-/// A local socket that leads nowhere. [`connect`] puts a real one in its place.
-fn placeholder(kind: usize) -> Result<OwnedFd, Errno> {
+/// Creates a Unix socket whose peer is closed. [`connect`] later replaces this socket with a real connection.
+fn placeholder_socket(kind: usize) -> Result<OwnedFd, Errno> {
     if kind as u64 & SOCKET_TYPE != libc::SOCK_STREAM as u64 {
         return Err(Errno::ACCESS);
     }
@@ -187,26 +211,29 @@ fn placeholder(kind: usize) -> Result<OwnedFd, Errno> {
     Ok(socket)
 }
 
-/// Connects to an address that is too long for the filter. That is a local service, or an internet address in a large structure.
+/// Emulates a `connect` that the filter has trapped for its long address. The address is either a Unix socket's path, or an internet
+/// address in an oversized structure.
 fn connect(socket: &mut OwnedFd, address: &[u8]) -> Result<(), Errno> {
     let (family, path) = address.split_first_chunk().ok_or(Errno::INVAL)?;
     if c_int::from(libc::sa_family_t::from_ne_bytes(*family)) != libc::AF_UNIX {
         return connect_to_internet(socket.as_fd(), address);
     }
-    // The path need not end with a zero.
+    // Copy the path into a zeroed buffer, because a socket's path need not end with a zero byte.
     let mut terminated = [0; size_of::<libc::sockaddr_un>()];
     let length = path.len().min(terminated.len() - 1);
     terminated[..length].copy_from_slice(&path[..length]);
     let path = CStr::from_bytes_until_nul(&terminated).map_err(|_| Errno::INVAL)?;
-    let connected = ask(CONNECT, [0, 0], [path, c""], None)?.ok_or(Errno::MFILE)?;
+    let connected = ask_broker(CONNECT, [0, 0], [path, c""], None)?.ok_or(Errno::MFILE)?;
+    // Replace the placeholder socket with the broker's connection, and keep the placeholder's flags.
     rustix::fs::fcntl_setfl(&connected, rustix::fs::fcntl_getfl(&*socket)?)?;
     let closes_on_exec = rustix::io::fcntl_getfd(&*socket)?.contains(FdFlags::CLOEXEC);
     rustix::io::dup3(&connected, socket, if closes_on_exec { DupFlags::CLOEXEC } else { DupFlags::empty() })
 }
 
+/// Connects with the address cut to a length that the filter allows. Restores `errno` afterwards.
 fn connect_to_internet(socket: BorrowedFd<'_>, address: &[u8]) -> Result<(), Errno> {
     let length = address.len().min(INTERNET_ADDRESS_BYTES as usize) as libc::socklen_t;
-    // SAFETY: the address has that length, and `errno` belongs to this thread.
+    // SAFETY: `address` has at least `length` bytes, and `errno` belongs to this thread.
     unsafe {
         let errno = libc::__errno_location();
         let before = *errno;
@@ -216,7 +243,8 @@ fn connect_to_internet(socket: BorrowedFd<'_>, address: &[u8]) -> Result<(), Err
     }
 }
 
-fn ask(
+/// Sends a request to the broker and waits for the answer. Returns the descriptor that the answer carries, if any.
+fn ask_broker(
     operation: u32,
     numbers: [usize; 2],
     paths: [&CStr; 2],
@@ -227,14 +255,17 @@ fn ask(
         rustix::net::socketpair(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
     let numbers = [operation, numbers[0] as u32, numbers[1] as u32].map(u32::to_ne_bytes);
     let parts = [numbers.as_flattened(), paths[0].to_bytes_with_nul(), paths[1].to_bytes()];
-    let descriptors = [answer_to.as_fd(), file.unwrap_or(answer_to.as_fd())];
-    let descriptors = &descriptors[..1 + usize::from(file.is_some())];
+    let descriptors: &[BorrowedFd<'_>] = match file {
+        Some(file) => &[answer_to.as_fd(), file],
+        None => &[answer_to.as_fd()],
+    };
     message::send(broker, &parts.map(IoSlice::new), descriptors, SendFlags::empty())?;
-    // Now only the broker has that end, so the wait ends if the broker drops the request.
+    // Close our copy of the broker's end, so that the wait below ends if the broker drops the request.
     drop(answer_to);
     let mut buffer = [0; 4];
     let (code, [opened, _]) = message::receive(&answers, &mut buffer)?;
-    match i32::from_ne_bytes(code.unwrap_or_default().try_into().map_err(|_| Errno::IO)?) {
+    let code_bytes = code.unwrap_or_default().try_into().map_err(|_| Errno::IO)?;
+    match i32::from_ne_bytes(code_bytes) {
         0 => Ok(opened),
         code => Err(Errno::from_raw_os_error(code)),
     }

@@ -1,8 +1,8 @@
 //! The messages between a confined process and its broker. Nothing here allocates, since `malloc` itself opens files.
 //!
-//! A request has three numbers of four bytes: the operation and two arguments. Then come a path, a zero byte and a second path. It carries
-//! a socket for its answer, so that no request waits for another, and perhaps a file. The answer is an error's number or zero, and may
-//! carry a file.
+//! A request starts with three 4-byte numbers: the operation and two arguments. A path, a zero byte and a second path follow. Each request
+//! carries its own socket for the answer, so that no request waits for another, and may carry a file descriptor. An answer is an error
+//! number or zero, and may carry a file descriptor.
 
 use std::io::{IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -14,17 +14,17 @@ use rustix::net::{
     SendAncillaryMessage, SendFlags,
 };
 
-/// Opens the path with these flags and this mode.
+/// Opens the request's path. The arguments are the flags and the mode.
 pub(super) const OPEN: u32 = 1;
 /// Deletes the file.
 pub(super) const DELETE: u32 = 2;
-/// Gives the file the second path.
+/// Renames the request's first path to its second path.
 pub(super) const RENAME: u32 = 3;
-/// Creates the directory with this mode.
+/// Creates a directory. The first argument is the mode.
 pub(super) const MAKE_DIRECTORY: u32 = 4;
-/// Gives the descriptor's file this mode.
+/// Changes the mode of the attached file to the first argument.
 pub(super) const SET_MODE: u32 = 5;
-/// Gives the descriptor's file, or else that of the path, this user and this group.
+/// Changes the owner of the attached file, or of the path if no file is attached. The arguments are the user and the group.
 pub(super) const SET_OWNER: u32 = 6;
 /// Connects to the local socket.
 pub(super) const CONNECT: u32 = 7;
@@ -50,7 +50,7 @@ pub(super) fn send(
     retry_on_intr(|| rustix::net::sendmsg(socket, parts, &mut control, flags | SendFlags::NOSIGNAL)).map(drop)
 }
 
-/// Receives one message. It is empty if the other end has gone, and `None` if it is longer than the buffer.
+/// Receives one message. The returned bytes are empty if the peer has closed the socket, and `None` if the message exceeds the buffer.
 pub(super) fn receive<'a>(
     socket: &OwnedFd,
     buffer: &'a mut [u8],

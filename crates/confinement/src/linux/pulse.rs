@@ -1,7 +1,8 @@
-//! Stops a confined process while its parent is stopped, as by Ctrl-Z, so that it does not seem healthy meanwhile.
+//! Suspends a confined process while its parent is suspended (for example by Ctrl-Z), so that the process does not appear healthy.
 //!
-//! The parent sends `SIGCONT` as a pulse, which also ends the stop. A thread of its own waits for the pulse and allocates nothing. Any other
-//! thread may be waiting for the stopped broker, even inside `malloc`.
+//! The parent regularly sends `SIGCONT` as a heartbeat, called the *pulse*. That signal also resumes a suspended process. A dedicated
+//! thread waits for the pulse. This thread must not allocate, because another thread may be waiting for the suspended broker inside
+//! `malloc`.
 
 #![allow(unsafe_code, reason = "signals are sent and awaited through the C library")]
 
@@ -12,11 +13,12 @@ use std::time::Duration;
 /// How often the parent has to call [`send_pulse`].
 pub const PULSE: Duration = Duration::from_secs(1);
 
-/// After so many waits in vain the process stops. A pause of the whole machine uses up only one of them.
+/// The number of consecutive missed pulses after which the process suspends itself. A pause of the whole machine counts as only one miss.
 const WAITS: usize = 3;
 
+/// Returns the signal set that contains only `SIGCONT`.
 fn signals() -> libc::sigset_t {
-    // SAFETY: zero is an empty set, which outlives the call.
+    // SAFETY: all zeros is a valid empty signal set, and the set outlives the call.
     unsafe {
         let mut signals = std::mem::zeroed();
         libc::sigaddset(&raw mut signals, libc::SIGCONT);
@@ -24,7 +26,7 @@ fn signals() -> libc::sigset_t {
     }
 }
 
-/// Keeps each pulse until it is awaited. Later threads inherit this.
+/// Blocks `SIGCONT`, so that a pulse stays pending until the watching thread takes it. New threads inherit the signal mask.
 pub(super) fn hold_back() -> io::Result<()> {
     // SAFETY: the set outlives the call.
     match unsafe { libc::sigprocmask(libc::SIG_BLOCK, &signals(), null_mut()) } {
@@ -33,24 +35,25 @@ pub(super) fn hold_back() -> io::Result<()> {
     }
 }
 
-/// Tells this child that its parent runs.
+/// Sends a heartbeat to the child process, which shows that its parent is running.
 pub fn send_pulse(child: u32) {
     // SAFETY: the call touches no memory.
     unsafe { libc::kill(child.cast_signed(), libc::SIGCONT) };
 }
 
-/// Starts the thread that stops this process whenever the pulse stays away. The process must be [detached](super::detach).
+/// Starts the thread that suspends this process whenever the parent's heartbeat stops. The process must be [detached](super::detach).
 ///
 /// # Errors
-/// The system starts no thread.
+/// The thread cannot be started.
 pub fn stop_without_pulse() -> io::Result<()> {
     let watch = || {
         let signals = signals();
-        let wait = libc::timespec { tv_sec: PULSE.as_secs() as _, tv_nsec: 0 };
+        let timeout = libc::timespec { tv_sec: PULSE.as_secs() as _, tv_nsec: 0 };
         // SAFETY: both structures outlive the call.
-        let beats = || unsafe { libc::sigtimedwait(&raw const signals, null_mut(), &raw const wait) } > 0;
+        let wait_for_pulse =
+            || unsafe { libc::sigtimedwait(&raw const signals, null_mut(), &raw const timeout) } > 0;
         loop {
-            if !(0..WAITS).any(|_| beats()) {
+            if !(0..WAITS).any(|_| wait_for_pulse()) {
                 // SAFETY: the call touches no memory.
                 unsafe { libc::raise(libc::SIGSTOP) };
             }

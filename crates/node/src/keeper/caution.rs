@@ -1,4 +1,4 @@
-//! The precautions of a start, as `change::start` decides them, on the disk and in the log.
+//! Applies the startup checks that `change::start` selects: updates their marker files, and logs the checks.
 
 use change::standing::Watch;
 use change::start::{Circumstances, Precautions};
@@ -8,19 +8,20 @@ use store::ledger_setup;
 
 use crate::{Config, Error};
 
-/// What the engine has to make sure of before it signs.
+/// The startup checks that the engine must complete before it signs.
 #[derive(Clone, Copy, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Caution {
     /// Whether the rollback check is skipped.
     pub(crate) trusts_ledger: bool,
-    /// The epochs of the doppelganger check, or zero.
+    /// The length of the doppelganger check in epochs, or zero for no check.
     pub(crate) doppelganger_epochs: u64,
     pub(crate) is_restored: bool,
 }
 
 impl Caution {
-    /// Begins or ends the doppelganger check on the disk. Call it before the ledger is created.
-    /// `is_unused` tells that no process can have used the key shares.
+    /// Selects the startup checks, and updates the marker file of the doppelganger check. Must run before the ledger is created.
+    ///
+    /// `is_unused` means that no process can have used the key shares yet.
     pub(super) fn take(
         config: &Config,
         spec: &Spec,
@@ -42,20 +43,20 @@ impl Caution {
                 "ignoring --trust-ledger: the slashing ledger began after Charon, or was restored, and may still lack signatures"
             );
         }
-        let watches = watches(config, spec, precautions)?;
+        let runs_check = set_up_doppelganger_check(config, spec, precautions)?;
         Ok(Caution {
             trusts_ledger: precautions.trusts_ledger,
-            doppelganger_epochs: if watches { config.doppelganger_epochs } else { 0 },
+            doppelganger_epochs: if runs_check { config.doppelganger_epochs } else { 0 },
             is_restored: precautions.is_restored,
         })
     }
 }
 
-/// Whether this start has a doppelganger check.
-fn watches(config: &Config, spec: &Spec, precautions: Precautions) -> Result<bool, Error> {
+/// Returns whether this start runs a doppelganger check. Also updates the check's marker file, and tells the operator in the log.
+fn set_up_doppelganger_check(config: &Config, spec: &Spec, precautions: Precautions) -> Result<bool, Error> {
     let data = &config.data;
     let epochs = config.doppelganger_epochs;
-    let watches = match precautions.watch {
+    let runs_check = match precautions.watch {
         Watch::Skipped => {
             if precautions.is_restored {
                 tracing::warn!(
@@ -63,7 +64,7 @@ fn watches(config: &Config, spec: &Spec, precautions: Precautions) -> Result<boo
                     "--doppelganger-epochs 0: this restored node does not make sure that its key shares have not expired"
                 );
             }
-            // If the marker stays, only a later start without this flag is affected.
+            // A failure is harmless: a leftover marker only causes a check at a later start without `--doppelganger-epochs 0`.
             let _ = ledger_setup::remove_doppelganger_marker(data);
             false
         }
@@ -73,9 +74,9 @@ fn watches(config: &Config, spec: &Spec, precautions: Precautions) -> Result<boo
             ledger_setup::begin_doppelganger_check(data, EpochClock::of(spec).current_epoch())?
         }
     };
-    if watches && precautions.is_restored {
+    if runs_check && precautions.is_restored {
         tracing::info!(topic = "backup", "{}", telemetry::status::WAITS_AFTER_RESTORE);
-    } else if watches {
+    } else if runs_check {
         tracing::warn!(
             topic = "ledger",
             epochs,
@@ -83,5 +84,5 @@ fn watches(config: &Config, spec: &Spec, precautions: Precautions) -> Result<boo
              voted with them for some epochs (--doppelganger-epochs)"
         );
     }
-    Ok(watches)
+    Ok(runs_check)
 }

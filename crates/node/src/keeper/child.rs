@@ -1,6 +1,7 @@
 //! The process of a confined node: how the keeper starts and serves it, and how that process confines itself.
 //!
-//! Its standard input is the socket of requests, its standard output that of files, and its standard error a pipe for the log.
+//! The child's standard input is the socket for requests, and its standard output is the socket to the file broker. Its standard error is a
+//! pipe for the log.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -21,37 +22,37 @@ use super::files::{self, Files};
 use super::link::{self, Link};
 use crate::Config;
 
-/// The variables that the node inherits: those of proxies, certificates, name resolution, libraries and diagnostics. A name that ends with
-/// an underscore stands for all that begin so.
+/// The environment variables that the node inherits. They configure proxies, certificates, name resolution, libraries and diagnostics. A
+/// name that ends with an underscore is a prefix.
 const VARIABLES: &str = "HOME HTTP_PROXY HTTPS_PROXY ALL_PROXY NO_PROXY SSL_CERT_ RES_OPTIONS LOCALDOMAIN LD_ MALLOC_ GLIBC_TUNABLES \
                          RUST_ TOKIO_ NO_COLOR FAKETIME FAKETIME_";
 
-/// How long the node may take to stop. It may finish a block first, and the packaged service is killed after 30 seconds.
+/// How long the node may take to stop. The node may need to finish a block proposal, but the packaged service is killed after 30 seconds.
 const STOP_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// How long the process may take to exit after it has closed its sockets.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long the last lines of the node's log may take.
+/// How long the keeper waits for the last log lines of a node that has ended.
 const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A longer line of the log is passed on in parts.
+/// The length at which the keeper splits a line of the node's log.
 const LINE_BYTES: u64 = 1 << 16;
 
-/// How many refused paths the log names.
+/// The maximum number of refused paths that the keeper logs.
 const MOST_REFUSALS: usize = 32;
 
 /// How the keeper starts the process of a confined node.
 pub struct Program {
     /// The arguments with which this program is run again.
     pub arguments: Vec<OsString>,
-    /// What [`Child::begin`] returns in that process.
+    /// The keeper's first message to the child process, where [`Child::begin`] returns it.
     pub greeting: serde_json::Value,
     /// The file of the log.
     pub log: Option<PathBuf>,
 }
 
-/// Runs the process to its end, and passes its requests to `keeper`. Returns how it has ended, in words.
+/// Starts the node's process, and passes its requests to `keeper` until the process ends. Returns a description of how it ended.
 ///
 /// The kernel kills the process when the calling thread ends.
 pub(crate) async fn run(
@@ -60,10 +61,10 @@ pub(crate) async fn run(
     keeper: Link,
     stop: &CancellationToken,
 ) -> io::Result<String> {
-    let ((requests, their_requests), (broker, their_broker)) =
-        (UnixStream::pair()?, confinement::broker_pair()?);
+    let (requests, their_requests) = UnixStream::pair()?;
+    let (broker, their_broker) = confinement::broker_pair()?;
     let (log, their_log) = io::pipe()?;
-    // An update may have replaced the program's file.
+    // Run `/proc/self/exe` instead of the program's path, because an update may have replaced the file at that path.
     let mut command = tokio::process::Command::new("/proc/self/exe");
     let is_inherited = |name: &str| {
         VARIABLES.split(' ').any(|known| name == known || (known.ends_with('_') && name.starts_with(known)))
@@ -85,14 +86,15 @@ pub(crate) async fn run(
         drop(serves_files);
     })?;
     let (logging, log_has_ended) = oneshot::channel::<()>();
-    std::thread::Builder::new()
-        .name("node's log".to_owned())
-        .spawn(move || (pass_on(log, io::stderr()), drop(logging)))?;
+    std::thread::Builder::new().name("node's log".to_owned()).spawn(move || {
+        pass_on(log, io::stderr());
+        drop(logging);
+    })?;
     requests.set_nonblocking(true)?;
     let mut requests = tokio::net::UnixStream::from_std(requests)?;
-    // If that fails, the process has ended, and the log has the cause.
+    // A failed write means that the child has already ended. The child's log then shows the cause.
     let _ = requests.write_all(&link::encode(&program.greeting)).await;
-    // As a task, it goes on where a message woke it.
+    // Serve the requests in a spawned task, which can continue on the worker thread that receives a message.
     let mut serving = tokio::spawn(async move { keeper.serve(requests).await });
     let part_has_ended = async {
         let part = tokio::select! {
@@ -104,7 +106,7 @@ pub(crate) async fn run(
                 _ => "its requests",
             },
         };
-        // Both parts also end when the process does, whose status then says more.
+        // The broker and the request server also end when the child exits. Wait, because the child's exit status is the better explanation.
         tokio::time::sleep(EXIT_TIMEOUT).await;
         format!("it was killed, because the keeper could no longer serve {part}")
     };
@@ -112,33 +114,36 @@ pub(crate) async fn run(
         stop.cancelled().await;
         tokio::time::sleep(STOP_TIMEOUT).await;
     };
-    // As a task, it goes on while this thread waits for a terminal.
+    // Send the heartbeat from a spawned task, so that it continues while this thread is blocked on a terminal.
     let id = child.id();
     let pulse = AbortOnDropHandle::new(tokio::spawn(async move {
         loop {
-            id.into_iter().for_each(confinement::send_pulse);
+            if let Some(id) = id {
+                confinement::send_pulse(id);
+            }
             tokio::time::sleep(confinement::PULSE).await;
         }
     }));
-    let how = tokio::select! {
+    let exit_reason = tokio::select! {
         never = crate::memory::release_each_minute() => match never {},
         status = child.wait() => status?.to_string(),
-        how = part_has_ended => how,
+        exit_reason = part_has_ended => exit_reason,
         () = overdue => "it did not stop in time, and was killed".to_owned(),
     };
     drop(pulse);
-    // The next start may be open, and no intruder must be there to see it.
+    // Make sure that the child is dead. The next start may be unconfined, and an intruder in the child must not survive until then.
     child.kill().await?;
     serving.abort();
     let _ = tokio::time::timeout(LAST_LINES_TIMEOUT, log_has_ended).await;
-    Ok(how)
+    Ok(exit_reason)
 }
 
+/// Runs the file broker for the node. Logs each refused path once, up to `MOST_REFUSALS` paths.
 fn serve_files(socket: &OwnedFd, files: &Files) {
-    let named = parking_lot::Mutex::new(BTreeSet::new());
-    let refused = |path: &Path| {
-        let mut named = named.lock();
-        if named.len() < MOST_REFUSALS && named.insert(path.to_owned()) {
+    let logged_paths = parking_lot::Mutex::new(BTreeSet::new());
+    let log_refusal = |path: &Path| {
+        let mut logged_paths = logged_paths.lock();
+        if logged_paths.len() < MOST_REFUSALS && logged_paths.insert(path.to_owned()) {
             tracing::warn!(
                 topic = "keeper",
                 ?path,
@@ -146,15 +151,15 @@ fn serve_files(socket: &OwnedFd, files: &Files) {
             );
         }
     };
-    confinement::serve(socket, |path| files.right(path), refused);
+    confinement::serve(socket, |path| files.right(path), log_refusal);
 }
 
-/// Copies the node's log. A reader that stalls holds up the node's writer, which then counts the lines that it drops.
+/// Copies the node's log line by line, and escapes control characters. If the output stalls, the node's logger drops lines and counts them.
 fn pass_on(from: impl Read, mut to: impl Write) {
     let mut from = io::BufReader::new(from);
     let mut line = Vec::new();
     while from.by_ref().take(LINE_BYTES).read_until(b'\n', &mut line).is_ok_and(|length| length > 0) {
-        // The node has to go on without a log.
+        // Ignore write errors, because the node must keep running even without a log.
         let _ = to.write_all(crate::error::as_text(&String::from_utf8_lossy(&line)).as_bytes());
         line.clear();
     }
@@ -167,11 +172,13 @@ pub struct Child {
 }
 
 impl Child {
-    /// Returns the keeper's greeting. To be called before the process opens a file or starts a thread.
+    /// Detaches this child process, and reads the keeper's first message. Must be called before the process opens a file or starts a
+    /// thread.
     ///
     /// # Errors
     /// No keeper has started this process.
     pub fn begin<T: DeserializeOwned>() -> io::Result<(Child, T)> {
+        // This call fails unless standard input is a socket, which a keeper would have passed.
         rustix::net::getsockname(io::stdin())?;
         confinement::detach(c"phalanx-node")?;
         let mut requests = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
@@ -181,8 +188,8 @@ impl Child {
         Ok((Child { requests, broker: io::stdout().as_fd().try_clone_to_owned()? }, greeting))
     }
 
-    /// Confines this process, and returns the socket for [`run_confined`](crate::run_confined). `secrets` are the files beside the
-    /// keystores that the node must never read.
+    /// Confines this process, and returns the socket for [`run_confined`](crate::run_confined). `secrets` lists the files, other than the
+    /// keystores, that the node must never read.
     ///
     /// # Errors
     /// The process has a second thread, or the system refuses.

@@ -9,7 +9,8 @@ use store::row::{Access, Shape};
 
 use crate::Config;
 
-/// What name resolution and the C library read. A rule of Landlock would be lost when DHCP replaces such a file.
+/// The system files that name resolution and the C library read. The broker opens these files, because a Landlock rule would stop applying
+/// when DHCP replaces a file.
 const OF_SYSTEM: [&str; 10] = [
     "/etc/resolv.conf",
     "/etc/hosts",
@@ -26,7 +27,8 @@ const OF_SYSTEM: [&str; 10] = [
 /// The local services that the C library asks for host names: Avahi, systemd-resolved and the cache of names.
 const NAME_SERVICES: [&str; 3] = ["avahi-daemon/socket", "systemd/resolve/io.systemd.Resolve", "nscd/socket"];
 
-/// What the node reads by itself: its own process entries and program, the limits of its processors, and the modules of name resolution.
+/// The paths that the node may read without the broker: its own `/proc` entries and executable, its CPU limits, and the libraries for name
+/// resolution.
 const READABLE: [&str; 9] = [
     "/proc/self",
     "/proc/self/exe",
@@ -39,7 +41,7 @@ const READABLE: [&str; 9] = [
     "/nix/store",
 ];
 
-/// The rights of one node. All paths are absolute.
+/// The file access rights of a confined node. All paths are absolute.
 pub(super) struct Files {
     named: BTreeMap<PathBuf, Right>,
     /// Directories whose files the node may write.
@@ -49,6 +51,7 @@ pub(super) struct Files {
 }
 
 impl Files {
+    /// Derives the node's access rights from its configuration and from the table in `store::names`.
     pub(super) fn of(config: &Config, log: Option<&Path>) -> Files {
         let data = &config.data;
         let path = |name| match name {
@@ -56,17 +59,13 @@ impl Files {
             names::FEE_OVERRIDES => absolute(&config.overrides_file),
             name => absolute(&data.path(name)),
         };
-        let tls = config
-            .validator_api_tls
-            .iter()
-            .flat_map(|tls| [Some(&tls.certificate), Some(&tls.key), tls.client_authority.as_ref()]);
-        let signers = config.remote_signers.iter().flat_map(|signer| {
-            let (certificate, key) =
-                signer.client_certificate.as_ref().map(|(certificate, key)| (certificate, key)).unzip();
-            [signer.certificate_authority.as_ref(), certificate, key]
-        });
-        let readable = tls.chain(signers).flatten().map(PathBuf::as_path).chain(OF_SYSTEM.map(Path::new));
-        let mut named: BTreeMap<_, _> = readable.map(|path| (absolute(path), Right::Read)).collect();
+        let mut named = BTreeMap::new();
+        for file in tls_files(config) {
+            named.insert(absolute(file), Right::Read);
+        }
+        for file in OF_SYSTEM {
+            named.insert(absolute(Path::new(file)), Right::Read);
+        }
         named.extend(log.map(|log| (absolute(log), Right::Append)));
         for directory in ["/run", "/var/run"] {
             named.extend(NAME_SERVICES.map(|socket| (Path::new(directory).join(socket), Right::Connect)));
@@ -92,22 +91,25 @@ impl Files {
             Right::Write,
         );
         named.extend(earnings::files(&path(names::EARNINGS)).into_iter().map(|file| (file, Right::Write)));
-        // A write is durable only when its directory is synced.
-        let written = named.iter().filter(|(_, right)| **right == Right::Write);
-        for parent in written.filter_map(|(path, _)| Some(path.parent()?.to_owned())).collect::<Vec<_>>() {
+        // To make a write durable, the node has to open and sync the file's directory.
+        let writable_files = named.iter().filter(|(_, right)| **right == Right::Write);
+        let parents: Vec<PathBuf> =
+            writable_files.filter_map(|(path, _)| path.parent()).map(Path::to_owned).collect();
+        for parent in parents {
             named.entry(parent).or_insert(Right::Read);
         }
         Files { named, writable, changes: path(names::CHANGES), former_locks: path(names::FORMER_LOCKS) }
     }
 
+    /// Returns the node's right to `path`, or `None` if the node has no access.
     pub(super) fn right(&self, path: &Path) -> Option<Right> {
         if let Some(right) = self.named.get(path) {
             return Some(*right);
         }
-        // A path that ends with `..` has no name.
+        // `file_name` is `None` for a path that ends with `..`, so such a path gets no right.
         let parent = path.parent()?;
         let name = path.file_name()?.to_str()?;
-        let above = parent.file_name().and(parent.parent());
+        let grandparent = parent.file_name().and(parent.parent());
         let drafted = store::directory::drafted(name).map(|name| parent.join(name));
         if self.writable.iter().any(|directory| directory == parent) {
             return Some(Right::Write);
@@ -119,29 +121,47 @@ impl Files {
         if parent == self.changes {
             return Some(Right::Directory);
         }
-        if above == Some(&self.changes) {
-            // A file of consent stands for the operator's approval, so the confined node must not be able to write one.
+        if grandparent == Some(&self.changes) {
+            // A consent file proves the operator's approval, so the confined node must not be able to write a consent file.
             return Some(if store::changes::is_consent(name) { Right::Delete } else { Right::Write });
         }
-        // The former keystores and ledgers lie beside these files, and stay closed.
+        // Only the public files of a former lock are readable. The former keystores and ledgers in the same directory are not.
         let is_public = [names::LOCK, names::SUGGESTION, names::LAST_EPOCH].contains(&name);
-        if above == Some(&self.former_locks) && is_public {
+        if grandparent == Some(&self.former_locks) && is_public {
             return Some(Right::Read);
         }
         None
     }
 }
 
-/// The places that a node reads without its keeper. One that has a secret beneath it is left out. `secrets` are further ones.
+/// Returns the certificates and TLS keys of the validator API and of the connections to remote signers.
+fn tls_files(config: &Config) -> Vec<&PathBuf> {
+    let mut files = Vec::new();
+    if let Some(tls) = &config.validator_api_tls {
+        files.extend([&tls.certificate, &tls.key]);
+        files.extend(&tls.client_authority);
+    }
+    for signer in &config.remote_signers {
+        files.extend(&signer.certificate_authority);
+        if let Some((certificate, key)) = &signer.client_certificate {
+            files.extend([certificate, key]);
+        }
+    }
+    files
+}
+
+/// Returns the paths that a node may read without the broker. Leaves out any path that contains the node's own files or one of `secrets`.
 pub(super) fn readable(config: &Config, secrets: &[PathBuf]) -> Vec<PathBuf> {
-    let own =
+    let node_files =
         [config.replaced_paths().keystores, config.data.lock().to_owned(), config.data.path(names::CHAIN)];
-    let real = |path: &PathBuf| path.ancestors().find_map(|known| absolute(known).canonicalize().ok());
-    let secrets: Vec<PathBuf> = own.iter().chain(secrets).filter_map(real).collect();
-    let is_harmless = |place: &PathBuf| {
+    // A path may not exist yet, so resolve the links of its nearest existing ancestor.
+    let resolve =
+        |path: &PathBuf| path.ancestors().find_map(|ancestor| absolute(ancestor).canonicalize().ok());
+    let secrets: Vec<PathBuf> = node_files.iter().chain(secrets).filter_map(resolve).collect();
+    let contains_no_secret = |place: &PathBuf| {
         place.canonicalize().is_ok_and(|place| !secrets.iter().any(|secret| secret.starts_with(&place)))
     };
-    READABLE.into_iter().map(PathBuf::from).filter(is_harmless).collect()
+    READABLE.into_iter().map(PathBuf::from).filter(contains_no_secret).collect()
 }
 
 fn absolute(path: &Path) -> PathBuf {

@@ -1,4 +1,4 @@
-//! The node's own keystores. They are decrypted while the node runs, and each signs as soon as it is ready.
+//! The node's own keystores. They are decrypted while the node runs, and each key share can sign as soon as it is decrypted.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -15,8 +15,8 @@ use crate::Error;
 /// The pause between two log lines about the progress.
 const BETWEEN_REPORTS: Duration = Duration::from_secs(10);
 
-/// Key shares that become ready within this time are taken into use together: taking shares into use costs time in proportion to
-/// all shares.
+/// The minimum time between two announcements of newly decrypted key shares. Announcements are batched, because the cost of each one grows
+/// with the total number of shares.
 const BETWEEN_USES: Duration = Duration::from_millis(200);
 
 const OTHERS_HAVE_TO_SIGN: &str = "a validator client or a remote signer has to sign for these";
@@ -34,11 +34,11 @@ pub(crate) struct Keystores {
 }
 
 impl Keystores {
-    /// Reads the keystores. A file that cannot be used is logged, and does not keep the others from signing.
+    /// Reads the keystores without decrypting them. An unusable file is logged and skipped.
     ///
     /// # Errors
-    /// The directory cannot be read, or none of its keystores is of this node. A validator's whole key is among them: it must
-    /// never sign while the cluster runs.
+    /// The directory cannot be read, has no keystore of this node, or contains a validator's whole key. A whole key must never sign while
+    /// the cluster runs.
     pub(crate) fn read(
         directory: &Path,
         passphrase: Option<&Passphrase>,
@@ -46,7 +46,7 @@ impl Keystores {
     ) -> Result<Keystores, Error> {
         let keyring = NodeKeyring::new(shares);
         let (found, broken) = KeystoreDirectory::read(directory, passphrase)?;
-        let mut useless: Vec<SignerFileError> = broken;
+        let mut unused: Vec<SignerFileError> = broken;
         let mut count = 0;
         for (path, declared) in found.declared() {
             let is_of_cluster = match declared {
@@ -61,20 +61,21 @@ impl Keystores {
                     if is_whole {
                         return Err(why.into());
                     }
-                    useless.push(why);
+                    unused.push(why);
                 }
             }
         }
         if count == 0 {
             let none = || SignerFileError::NoKeystores { directory: directory.to_owned() };
-            return Err(useless.into_iter().next().unwrap_or_else(none).into());
+            return Err(unused.into_iter().next().unwrap_or_else(none).into());
         }
-        // Earlier releases found only these, and started whether they opened or not.
-        let was_found = |path: &Path| {
+        // Fail early on a wrong passphrase, unless the directory has `keystore-*` files at its top level. Earlier releases started with
+        // such files even if the files did not decrypt.
+        let has_classic_name = |path: &Path| {
             path.parent() == Some(directory)
                 && path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("keystore-"))
         };
-        if !found.declared().any(|(path, _)| was_found(path))
+        if !found.declared().any(|(path, _)| has_classic_name(path))
             && found.own_passwords().0 == 0
             && !found.accepts_passphrase()
         {
@@ -82,18 +83,19 @@ impl Keystores {
                 format!("the passphrase of the keystores in {} is missing or wrong", directory.display());
             return Err(Error::Setting { flag: "--validator-keys-password-file", why });
         }
-        useless.iter().for_each(|why| tracing::error!(topic = "sign", %why, "a keystore is not used"));
-        Ok(Keystores { directory: found, count, unused: useless, keyring })
+        unused.iter().for_each(|why| tracing::error!(topic = "sign", %why, "a keystore is not used"));
+        Ok(Keystores { directory: found, count, unused, keyring })
     }
 
-    /// Lets the custody sign with them as they are decrypted.
+    /// Gives the keyring to `custody`, which can sign with each key share as soon as the share is decrypted.
     pub(crate) fn hand_to(&self, custody: &Custody, spec: Arc<Spec>) {
         custody.hold(&self.keyring, spec);
     }
 
-    /// Decrypts them for a start on trial. Returns why keystores would be dropped, if that leaves validators without a key share.
+    /// Decrypts all keystores for a trial start. If any validator is left without a key share, returns the errors of the unusable
+    /// keystores.
     ///
-    /// It takes one thread, because each needs much memory, and the node may run in the same container.
+    /// Uses a single thread, because decryption needs much memory, and a running node may share the container.
     pub(crate) fn try_all(self) -> Vec<String> {
         let failures = parking_lot::Mutex::new(self.unused);
         self.keyring.fill(&self.directory, 1, |added| failures.lock().extend(added.err()));
@@ -109,18 +111,24 @@ impl Keystores {
             );
         }
         let is_locked = self.directory.own_passwords().1 > 0 && !self.directory.accepts_passphrase();
-        let locked = if is_locked { Some(PASSPHRASE_WRONG.to_owned()) } else { None };
-        locked.into_iter().chain(failures.into_inner().iter().map(ToString::to_string)).collect()
+        let mut reasons = Vec::new();
+        if is_locked {
+            reasons.push(PASSPHRASE_WRONG.to_owned());
+        }
+        reasons.extend(failures.into_inner().iter().map(ToString::to_string));
+        reasons
     }
 
-    /// Decrypts them before the node starts, which then need not. Failures are logged at that start.
+    /// Decrypts the keystores before the node starts, to make the start faster. Failures are ignored here, and logged at the start.
     pub(crate) fn open_ahead(&self) {
         self.keyring.fill(&self.directory, std::thread::available_parallelism().map_or(1, usize::from), drop);
     }
 
-    /// Decrypts the keystores. Leaves a processor to the node's duties. `usable` is called as key shares become ready; `more`,
-    /// which may be expensive, with each report of the progress and at the end. Returns whether any has opened.
-    pub(crate) fn decrypt(self, usable: impl Fn() + Sync, more: impl Fn() + Sync) -> bool {
+    /// Decrypts the keystores, and leaves one processor free for the node's duties. Returns whether any keystore was decrypted.
+    ///
+    /// `on_usable` is called when more key shares can sign. `on_report` may be expensive, and is called only with each progress report and
+    /// at the end.
+    pub(crate) fn decrypt(self, on_usable: impl Fn() + Sync, on_report: impl Fn() + Sync) -> bool {
         if self.keyring.missing().is_empty() {
             tracing::info!(
                 topic = "sign",
@@ -128,13 +136,13 @@ impl Keystores {
                 took_ms = 0,
                 "this node signs with its own key shares"
             );
-            more();
+            on_report();
             return true;
         }
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let ready = AtomicUsize::new(0);
         let began = Instant::now();
-        let reported = parking_lot::Mutex::new(began);
+        let last_report = parking_lot::Mutex::new(began);
         let next_use = parking_lot::Mutex::new(began);
         self.keyring.fill(&self.directory, processors.saturating_sub(1), |added| {
             match added {
@@ -142,15 +150,15 @@ impl Keystores {
                     ready.fetch_add(1, Ordering::Relaxed);
                     let mut next_use = next_use.lock();
                     if Instant::now() >= *next_use {
-                        usable();
+                        on_usable();
                         *next_use = Instant::now() + BETWEEN_USES;
                     }
                 }
                 Err(why) => tracing::error!(topic = "sign", %why, "a keystore is not used"),
             }
-            let mut reported = reported.lock();
-            if reported.elapsed() >= BETWEEN_REPORTS {
-                *reported = Instant::now();
+            let mut last_report = last_report.lock();
+            if last_report.elapsed() >= BETWEEN_REPORTS {
+                *last_report = Instant::now();
                 let ready = ready.load(Ordering::Relaxed);
                 tracing::info!(
                     topic = "sign",
@@ -158,7 +166,7 @@ impl Keystores {
                     of = self.count,
                     "decrypting keystores; those that are ready sign"
                 );
-                more();
+                on_report();
             }
         });
         let ready = ready.load(Ordering::Relaxed);
@@ -175,7 +183,7 @@ impl Keystores {
                 "this node signs with its own key shares, but has none of some validators: {OTHERS_HAVE_TO_SIGN}"
             ),
         }
-        more();
+        on_report();
         ready > 0
     }
 }

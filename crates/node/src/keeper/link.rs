@@ -1,6 +1,6 @@
-//! The way from a node to its keeper: a call in one process, or a socket between two.
+//! The connection from a node to its keeper: a function call within one process, or a socket between two processes.
 //!
-//! A message on the socket has its length in four bytes, and then JSON: a number and the request, or that number and the answer.
+//! A message on the socket is a 4-byte length followed by JSON. The JSON holds a request number, and either the request or its answer.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -24,12 +24,12 @@ use crate::error::Failure;
 /// The longest message. The watermarks of 100,000 validators take 20 MB.
 const MAX_BYTES: u32 = 64 << 20;
 
-/// Requests that a keeper works on at once, and messages that wait for the socket. A node has a handful in each slot.
+/// The limit on concurrent requests in the keeper, and on messages queued for the socket. A node makes only a few requests per slot.
 const AT_ONCE: usize = 256;
 
 type Reply = Result<Answer, Failure>;
 
-/// A node's way to its keeper. Clones share it.
+/// A node's connection to its keeper. Clones share the connection.
 #[derive(Clone)]
 pub(crate) struct Link(Arc<dyn Fn(Request) -> BoxFuture<'static, Reply> + Send + Sync>);
 
@@ -38,36 +38,41 @@ impl Link {
         Link(Arc::new(answer))
     }
 
-    /// The link over a socket whose other end is [served](Link::serve).
+    /// Creates a link that sends requests over a socket. The keeper calls [`Link::serve`] on the socket's other end.
     pub(crate) fn over(socket: impl AsyncRead + AsyncWrite + Send + 'static) -> Link {
         let (reader, writer) = tokio::io::split(socket);
+        // The requests that await a reply, by number. The map becomes `None` when the keeper closes the socket.
         let waiting = Arc::new(Mutex::new(Some(BTreeMap::<u64, oneshot::Sender<Reply>>::new())));
-        let answered = Arc::clone(&waiting);
+        let waiting_for_reader = Arc::clone(&waiting);
         let sender = start_writing(writer);
         let numbers = AtomicU64::new(0);
         tokio::spawn(async move {
             let mut reader = BufReader::new(reader);
             while let Ok((number, reply)) = read::<(u64, Reply)>(&mut reader).await {
-                let asker = answered.lock().as_mut().and_then(|waiting| waiting.remove(&number));
-                let _ = asker.map(|asker| asker.send(reply));
+                let reply_sender =
+                    waiting_for_reader.lock().as_mut().and_then(|waiting| waiting.remove(&number));
+                if let Some(reply_sender) = reply_sender {
+                    let _ = reply_sender.send(reply);
+                }
             }
-            answered.lock().take();
+            waiting_for_reader.lock().take();
         });
         Link::to(move |request| {
             let number = numbers.fetch_add(1, Ordering::Relaxed);
             let sender = sender.clone();
             let waiting = Arc::clone(&waiting);
             let ask = async move {
-                let ((asker, reply), room) = (oneshot::channel(), sender.reserve().await.ok()?);
-                waiting.lock().as_mut()?.insert(number, asker);
-                room.send(encode(&(number, request)));
+                let (reply_sender, reply) = oneshot::channel();
+                let queue_slot = sender.reserve().await.ok()?;
+                waiting.lock().as_mut()?.insert(number, reply_sender);
+                queue_slot.send(encode(&(number, request)));
                 reply.await.ok()
             };
             ask.map(|reply| reply.unwrap_or_else(|| Err(Failure::new("the keeper has gone")))).boxed()
         })
     }
 
-    /// Passes on the requests that come over this socket, until it ends or carries something else. The sender may be an intruder.
+    /// Answers the requests that arrive on the socket, until the socket closes or a message is invalid. The sender may be an intruder.
     pub(crate) async fn serve(&self, socket: impl AsyncRead + AsyncWrite + Send + 'static) -> io::Error {
         let (reader, writer) = tokio::io::split(socket);
         let mut reader = BufReader::new(reader);
@@ -78,13 +83,17 @@ impl Link {
                 Ok(message) => message,
                 Err(error) => return error,
             };
+            // Remove the finished tasks, and wait if too many are still running.
             while tasks.try_join_next().is_some() {}
             if tasks.len() >= AT_ONCE {
                 tasks.join_next().await;
             }
             let reply = self.ask(request);
             let sender = sender.clone();
-            tasks.spawn(async move { drop(sender.send(encode(&(number, reply.await))).await) });
+            tasks.spawn(async move {
+                let message = encode(&(number, reply.await));
+                let _ = sender.send(message).await;
+            });
         }
     }
 
@@ -92,31 +101,38 @@ impl Link {
         self.0(request)
     }
 
-    /// Asks for something whose answer has no content.
+    /// Sends a request, and returns only whether the request succeeded.
     pub(crate) async fn tell(&self, request: Request) -> Result<(), Failure> {
         self.ask(request).await.map(drop)
     }
 
-    /// The keeper's ledger and key shares.
+    /// Returns a handle that reaches the keeper's ledger and key shares through this link.
     pub(crate) fn custody(&self, spec: Arc<Spec>) -> CustodyHandle {
         let link = self.clone();
-        let answer = |reply| if let Ok(Answer::Custody(answer)) = reply { answer } else { None };
-        CustodyHandle::through(move |request| link.ask(Request::Custody(request)).map(answer).boxed(), spec)
+        let custody_answer = |reply| match reply {
+            Ok(Answer::Custody(answer)) => answer,
+            _ => None,
+        };
+        let ask_keeper = move |request| link.ask(Request::Custody(request)).map(custody_answer).boxed();
+        CustodyHandle::through(ask_keeper, spec)
     }
 }
 
-/// A task writes, so that a caller who gives up leaves no half message.
+/// Spawns the task that writes queued messages to the socket. With a separate task, a cancelled caller cannot leave a half-written message.
 fn start_writing(writer: impl AsyncWrite + Send + 'static) -> mpsc::Sender<Vec<u8>> {
     let (sender, mut messages) = mpsc::channel::<Vec<u8>>(AT_ONCE);
     tokio::spawn(async move {
         let mut writer = std::pin::pin!(writer);
-        while let Some(message) = messages.recv().await
-            && writer.write_all(&message).await.is_ok()
-        {}
+        while let Some(message) = messages.recv().await {
+            if writer.write_all(&message).await.is_err() {
+                break;
+            }
+        }
     });
     sender
 }
 
+/// Encodes a message as JSON, preceded by its length in four bytes.
 pub(super) fn encode(message: &impl Serialize) -> Vec<u8> {
     let mut bytes = vec![0; 4];
     serde_json::to_writer(&mut bytes, message).expect("these messages always make JSON");

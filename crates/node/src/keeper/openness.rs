@@ -1,5 +1,5 @@
-//! Whether a node is confined. Each reason against it is a setting, a consent, or a system on which the node has never been confined. A
-//! confined node can bring about none of them.
+//! Decides whether a node runs confined. A node runs unconfined only because of a setting, the operator's consent, or a system that has
+//! never been able to confine it. An intruder in a confined node can cause none of these conditions.
 
 use std::fmt;
 use std::io;
@@ -13,19 +13,20 @@ use crate::{Config, Error};
 /// The content of [`names::RAN_CONFINED`] after a start as root.
 const AS_ROOT: &[u8] = b"root\n";
 
-/// The same after a start as another user.
+/// The content of [`names::RAN_CONFINED`] after a start as a user other than root.
 const AS_USER: &[u8] = b"user\n";
 
-/// Why a node runs open: in one process with its key shares.
+/// The reason why a node runs *open*, which means unconfined and in the same process as its key shares.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Open {
     /// The operator has turned confinement off.
     Setting,
-    /// The system lacks the means, for this reason.
+    /// The system does not support confinement. The string says why.
     System(String),
-    /// A confined node could take the port of a keymanager that is down, and get the keystores.
+    /// `--switch-keymanager-address` is set. Confinement would not protect the shares: while the keymanager is down, an intruder could
+    /// listen on its port and receive the keystores.
     KeyManager,
-    /// The lock or the node's key can be read only once, and both processes need them.
+    /// The lock file or the identity key file is a pipe. A pipe can be read only once, but both processes would have to read it.
     Pipe,
     /// The operator has approved a ceremony, and the node has not switched yet.
     Ceremony,
@@ -34,10 +35,10 @@ pub enum Open {
 }
 
 impl Open {
-    /// Why a node with this configuration would start open now.
+    /// Returns the reason why a node with this configuration would start unconfined, or `None` if the node would be confined.
     ///
     /// # Errors
-    /// The node cannot be confined and must not run open, or the system lacks a resource to try confinement.
+    /// Confinement is required but impossible, or the system lacks a resource to test for confinement.
     pub fn of(config: &Config) -> Result<Option<Open>, Error> {
         Open::decide(config, confinement::obstacle)
     }
@@ -55,13 +56,14 @@ impl Open {
             }
             return Ok(Some(open));
         }
-        let consent = Open::for_a_while(&config.data);
-        let Some(why) = obstacle().map_err(Error::Confinement)? else { return Ok(consent) };
+        let temporary_reason = Open::for_a_while(&config.data);
+        let Some(why) = obstacle().map_err(Error::Confinement)? else { return Ok(temporary_reason) };
+        // A node that has run confined must not silently lose its confinement, because an intruder might have caused the obstacle.
         if !config.requires_confinement && !has_run_confined(&config.data) {
             return Ok(Some(Open::System(why)));
         }
-        if consent.is_some() {
-            return Ok(consent);
+        if temporary_reason.is_some() {
+            return Ok(temporary_reason);
         }
         Err(Error::MustBeConfined { why, is_required: config.requires_confinement })
     }
@@ -79,7 +81,7 @@ impl Open {
         None
     }
 
-    /// The reason that ends by itself, if there is one.
+    /// Returns a temporary reason to run unconfined, if there is one: a recovery or an approved ceremony.
     pub(crate) fn for_a_while(data: &DataDirectory) -> Option<Open> {
         if data.path(names::RECOVERY_SECRET).exists() {
             return Some(Open::Recovery);
@@ -90,7 +92,7 @@ impl Open {
         None
     }
 
-    /// Whether the node confines itself when the reason has gone.
+    /// Whether this reason is temporary, so that the node will confine itself again.
     pub fn ends(&self) -> bool {
         matches!(self, Open::Ceremony | Open::Recovery)
     }
@@ -117,12 +119,12 @@ fn is_pipe(path: &Path) -> bool {
     is_of_process || path.metadata().is_ok_and(|file| !file.is_file())
 }
 
-/// Whether a confined node may have written files in this directory. A marker that cannot be looked at counts as present.
+/// Whether a confined node may have written files in this directory. Returns true if the marker file cannot be checked.
 pub(crate) fn has_run_confined(data: &DataDirectory) -> bool {
     data.path(names::RAN_CONFINED).try_exists().unwrap_or(true)
 }
 
-/// Whether the node has last run confined as root. Before its first confined start, this process stands for the node.
+/// Whether the node's last confined start was as root. If the node has never run confined, returns whether this process is root.
 pub fn is_confined_as_root(data: &DataDirectory) -> bool {
     match std::fs::read(data.path(names::RAN_CONFINED)) {
         Ok(content) => content == AS_ROOT,
@@ -130,7 +132,7 @@ pub fn is_confined_as_root(data: &DataDirectory) -> bool {
     }
 }
 
-/// Notes that the node runs confined from now on.
+/// Writes the marker file which records that the node runs confined, and whether it runs as root.
 pub(crate) fn note_confinement(data: &DataDirectory) -> Result<(), store::Error> {
     let path = data.path(names::RAN_CONFINED);
     let content = if crate::process::is_root() { AS_ROOT } else { AS_USER };

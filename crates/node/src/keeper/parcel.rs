@@ -1,4 +1,4 @@
-//! Seals a node's key shares for its older backups.
+//! Encrypts a node's key shares as a parcel, so that an older backup of the node can recover them.
 
 use change::parcel::{Generation, Parcel};
 use cluster::{Lock, NodeKey};
@@ -12,7 +12,7 @@ use crate::changes::addresses;
 use crate::error::Failure;
 use crate::{Config, Error};
 
-/// Seals the shares of the present or the next lock. It may take long.
+/// Encrypts the key shares of the current lock, or of the next lock if `is_next`. This is slow, because it decrypts all keystores.
 pub(crate) fn seal(
     config: &Config,
     key: &NodeKey,

@@ -1,17 +1,18 @@
-//! Whether the keystores that a change makes get the node's passphrase. The disk decides that, because the operator may have given up
-//! the passphrase with which the node was started.
+//! Decides whether the new keystores of a cluster change are protected by the node's passphrase. The existing keystores decide this,
+//! because the operator may have removed the passphrase since the node started.
 
 use bls::ShareIndex;
 use cluster::Lock;
 use custody::{NodeShares, Passphrase};
 use signer::ShareSources;
 
-/// This node's shares in the lock's order, and the passphrase if one of their keystores does not open without it.
+/// Decrypts this node's key shares, in the lock's order. Also returns the passphrase if any keystore needed it.
 pub(crate) fn open_shares(
     mut sources: ShareSources,
     lock: &Lock,
     own: ShareIndex,
 ) -> Result<(NodeShares, Option<Passphrase>), custody::Error> {
+    // Try without the passphrase first, to learn whether the keystores need it.
     let passphrase = sources.passphrase.take();
     let mut shares = sources.for_change()?.all_of(lock, own);
     if shares.is_err() && passphrase.is_some() {

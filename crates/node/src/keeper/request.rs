@@ -1,4 +1,5 @@
-//! All that a node can ask of its keeper beside files, and the answers. Both ends are the same program, so the form may change freely.
+//! The requests that a node can send to its keeper, and their answers. File requests go to the broker instead. Both ends run the same
+//! executable, so the format needs no compatibility between releases.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,42 +12,44 @@ use super::caution::Caution;
 use crate::RestartReason;
 use crate::error::Failure;
 
-/// No request makes or withdraws a promise, gives a consent, or returns a secret.
+/// A request from the node to its keeper. No request can make or withdraw a promise about the shares' last epoch, give the operator's
+/// consent, or return a secret.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Request {
-    /// Something of the ledger, or signatures.
+    /// Query or update the ledger, or sign.
     Custody(custody::request::Request),
-    /// Once: read the keystores, and make sure that a ledger can be opened.
+    /// Read the keystores, and check that a ledger can be opened. Allowed only once.
     Prepare(#[serde(skip)] Known),
-    /// The node has its ports.
+    /// Reports that the node has bound its ports.
     Prepared,
     /// Decrypt the keystores before the ledger is opened.
     DecryptAhead,
-    /// Once: open the ledger for this content of `chain.json`. `is_unused` tells that no process can have used the key shares.
+    /// Open the ledger. Allowed only once. `chain` is the content of `chain.json`, and `is_unused` means that no process can have used the
+    /// key shares yet.
     Open { chain: String, has_new_shares: bool, is_unused: bool },
-    /// Tell which key shares are decrypted, as soon as the progress is another than this.
+    /// Wait until the progress of decryption differs from the given value, then return which key shares are decrypted.
     Shares(Option<Decryption>),
     /// Store this content of `chain.json`.
     StoreChain(String),
-    /// Seal the present key shares for these recovery keys.
+    /// Encrypt the current key shares as a parcel for these recovery keys.
     Seal(Vec<String>),
     /// Delete the former key shares.
     DeleteFormer,
-    /// Put the key shares away, because the cluster goes on without this operator.
+    /// Move the key shares out of use, because the cluster continues without this operator.
     Leave,
-    /// Tell what the metrics show of the keeper.
+    /// Return the keeper's CPU time and log counters, for the metrics.
     Usage,
     /// Answer when the operator stops the node.
     AwaitStop,
     /// Answer when the ledger's thread has ended.
     AwaitClosed,
-    /// Close the ledger for good.
+    /// Close the ledger permanently.
     Close,
-    /// The node's process ends.
+    /// Reports that the node's process is about to exit, and why.
     End(Ended),
 }
 
-/// The lock and the key that a node in the keeper's process has read. They never cross to another process.
+/// The lock and the identity key, if a node in the keeper's own process has already read them. These values are never serialised.
 #[derive(Default)]
 pub(crate) struct Known(pub(crate) Option<(Arc<Lock>, NodeKey)>);
 
@@ -59,7 +62,7 @@ pub(crate) enum Answer {
     Shares(Decryption, BTreeSet<GroupKey>),
     /// The JSON of a parcel.
     Parcel(String),
-    /// `logged` has the new warnings and errors of each topic.
+    /// The keeper's CPU time, and its numbers of new warnings and errors for each log topic.
     Usage {
         processor: Duration,
         logged: BTreeMap<String, [u64; 2]>,
@@ -69,11 +72,11 @@ pub(crate) enum Answer {
 /// How far the keystores are decrypted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Decryption {
-    /// How often more key shares have become usable.
+    /// How many times the keeper has announced newly usable key shares.
     pub(crate) uses: u64,
     /// How often the progress was logged.
     pub(crate) reports: u64,
-    /// At the end: whether any keystore has opened.
+    /// Whether any keystore was decrypted. `None` until decryption has finished.
     pub(crate) are_open: Option<bool>,
 }
 
