@@ -27,9 +27,9 @@ pub enum Error {
         "the signing histories are of different networks: one has the genesis_validators_root {one}, another {other}"
     )]
     SeveralNetworks {
-        /// The genesis validators root of one.
+        /// The genesis validators root of the earlier histories.
         one: Root,
-        /// That of another.
+        /// The genesis validators root of the history that differs.
         other: Root,
     },
     /// The interchange file is of another network.
@@ -44,7 +44,7 @@ pub enum Error {
     },
 }
 
-/// The disk failed.
+/// The ledger's store could not be read or written.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct StoreError {
@@ -59,7 +59,7 @@ impl StoreError {
         StoreError { message: message.into(), cause: None }
     }
 
-    /// The same, with its cause.
+    /// Creates an error with a message for the operator and an underlying cause.
     pub fn caused(
         message: impl Into<String>,
         cause: impl std::error::Error + Send + Sync + 'static,

@@ -1,12 +1,13 @@
-//! What former processes of a node can have signed, whatever its ledger holds of it (docs/decisions/0014).
+//! An upper bound on what a node's earlier processes can have signed, even if the ledger has lost it (docs/decisions/0014).
 
 use eth::{Epoch, Slot};
 
 use crate::{Signable, VoteMark, Watermark};
 
-/// The highest that a node's former processes can have signed by some moment, even if the ledger was lost or restored.
+/// The highest slot and epochs that a node's earlier processes can have signed by a given moment. The bound follows from the time alone, so
+/// it also holds if the ledger was lost or restored.
 ///
-/// A cluster decides on a slot at most one slot ahead. A vote's target is the epoch of its slot, and its source is earlier.
+/// A cluster decides at most one slot ahead. An attestation's target is the epoch of its slot, and its source is an earlier epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FormerSignatures {
     slot: Slot,
@@ -14,27 +15,27 @@ pub struct FormerSignatures {
 }
 
 impl FormerSignatures {
-    /// What can have been signed by a moment in that slot. `slots_per_epoch` is not zero.
+    /// Returns the bound on what can have been signed by the slot `present`. `slots_per_epoch` must not be zero.
     pub fn by(present: Slot, slots_per_epoch: u64) -> FormerSignatures {
         FormerSignatures { slot: Slot(present.0.saturating_add(1)), slots_per_epoch }
     }
 
-    /// The last slot of which there can be a block.
+    /// Returns the last slot for which an earlier process can have signed a block.
     pub fn last_slot(&self) -> Slot {
         self.slot
     }
 
-    /// The last epoch that can be the target of a vote.
+    /// Returns the last target epoch for which an earlier process can have signed an attestation.
     pub fn last_target(&self) -> Epoch {
         Epoch(self.slot.0 / self.slots_per_epoch)
     }
 
-    /// The earliest source of a vote that surrounds none of theirs.
+    /// Returns the earliest source epoch with which a new attestation cannot surround an attestation of an earlier process.
     pub fn first_source(&self) -> Epoch {
         Epoch(self.last_target().0.saturating_sub(1))
     }
 
-    /// Whether none of these signatures can be slashable together with that one.
+    /// Whether `what` is safe to sign, whatever the earlier processes have signed within this bound.
     pub fn allow(&self, what: Signable) -> bool {
         match what {
             Signable::Attestation { source, target } => {
@@ -44,10 +45,11 @@ impl FormerSignatures {
         }
     }
 
-    /// The floors that refuse all of them but cost no duty, because their epoch or slot is over in the present slot. A source is
-    /// never among them: while the chain does not finalize, it would end all votes.
+    /// Returns a floor that refuses the target epochs and slots that earlier processes can have signed. The floor includes the last target
+    /// or slot only once that is over at `present`, so the floor costs no duty.
     pub fn floor_in(&self, present: Slot) -> Watermark {
         let is_epoch_over = present.0 / self.slots_per_epoch > self.last_target().0;
+        // The source floor stays at 0. A higher source floor would refuse all attestations while the chain does not finalize.
         let vote = VoteMark { source: Epoch(0), target: self.last_target() };
         let mut floor = Watermark { vote: None, block: None };
         if is_epoch_over {

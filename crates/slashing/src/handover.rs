@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Interchange, Refusal, Signable, SignedAttestation, SignedBlock, ValidatorHistory, Watermark};
 
-/// When the key shares of a ledger expire, and new shares of the same keys sign instead.
+/// The point at which a ledger's key shares expire, and new shares of the same validator keys take over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Handover {
-    /// The last epoch of the old shares: they sign no vote with a later target and no block of a later slot.
+    /// The last epoch of the old shares. They sign no attestation with a later target, and no block in a later epoch.
     pub last_epoch: Epoch,
     /// The chain's slots in an epoch; never zero.
     pub slots_per_epoch: u64,
@@ -18,20 +18,22 @@ pub struct Handover {
 /// What a ledger records about a handover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HandoverChange {
-    /// The ledger promises to sign nothing after it.
+    /// The ledger promises to permit nothing after the handover's last epoch.
     Promised(Handover),
     /// The promise is withdrawn: the shares do not expire.
     Withdrawn,
 }
 
 impl Handover {
-    /// The last slot in which old shares may sign a block.
+    /// Returns the last slot in which old shares may sign a block.
     pub fn last_slot(self) -> Slot {
         Slot(self.last_epoch.0.saturating_add(1).saturating_mul(self.slots_per_epoch).saturating_sub(1))
     }
 
-    /// The signing history with which the new shares begin. With it they sign no vote with a source before the epoch
-    /// ahead of the last one or a target up to the last one, and no block up to the last slot. It names no network.
+    /// Returns the signing history with which the new shares begin, so that they cannot contradict the old shares.
+    ///
+    /// The history forbids targets up to `last_epoch`, sources before `last_epoch - 1`, and blocks up to the last slot of `last_epoch`. Its
+    /// genesis validators root is zero, which stands for any network.
     pub fn history(self, validators: impl IntoIterator<Item = GroupKey>) -> Interchange {
         let vote = SignedAttestation {
             source_epoch: Epoch(self.last_epoch.0.saturating_sub(1)),

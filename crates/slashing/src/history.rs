@@ -1,28 +1,28 @@
 //! One validator's records and the rules over them (EIP-3076, "conditions").
 //!
-//! The newest [`RETAINED_VOTES`] votes and [`RETAINED_BLOCKS`] proposals are kept exactly. Pruned records raise the
-//! floor, below which everything is refused. A vote above the floor (source not lower, target higher) can
-//! neither double, surround nor be surrounded by anything at or below it, so pruning never makes signing less safe.
+//! The newest [`RETAINED_VOTES`] attestations and [`RETAINED_BLOCKS`] proposals are kept in full. Pruning a record raises the floor, below
+//! which everything is refused. An attestation above the floor has a higher target and no lower source than any pruned attestation. So it
+//! cannot be a double vote or a surround vote with a pruned attestation, and pruning is safe.
 
 use eth::{Epoch, Root, Slot};
 
 use crate::{Floor, Record, Refusal, Signable, Watermark};
 
-/// How many of a validator's newest votes are kept exactly (one a epoch: about 3.4 hours).
+/// How many of a validator's newest attestations are kept in full. At one attestation per epoch, they cover about 3.4 hours.
 pub const RETAINED_VOTES: usize = 32;
 
-/// How many of a validator's newest proposals are kept exactly.
+/// How many of a validator's newest block proposals are kept in full.
 pub const RETAINED_BLOCKS: usize = 32;
 
-/// Epochs and slots from here on are refused: no chain reaches them, and stores keep numbers in 63 bits.
+/// Epochs and slots from this number on are refused. No chain gets that far, and the store keeps numbers in 63 bits.
 const UNREACHABLE: u64 = 1 << 63;
 
-/// Whether a permitted message is on record.
+/// Whether a permitted message is already recorded in the ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Novelty {
-    /// Not seen before: to be recorded.
+    /// The message is new, and has to be recorded.
     New,
-    /// Recorded with the same signing root: granted again.
+    /// The message is already recorded with the same signing root, so signing it again is safe.
     Repeated,
 }
 
@@ -58,23 +58,29 @@ impl History {
         }
     }
 
-    /// Conditions 3 to 5.
+    /// Checks an attestation against conditions 3 to 5 of EIP-3076: no double vote, no surround vote, and nothing below the floor.
     fn judge_vote(&self, vote: Vote) -> Result<Novelty, Refusal> {
         reachable(vote.source.0)?;
         reachable(vote.target.0)?;
         if vote.source > vote.target {
             return Err(Refusal::SourceAfterTarget { source_epoch: vote.source, target_epoch: vote.target });
         }
-        // Only an import adds a conflicting record. Then this message may never have been signed, and is refused.
-        self.votes.iter().filter(|earlier| **earlier != vote).try_for_each(|other| other.tolerates(&vote))?;
+        // Conflicts are checked before repeats. After an import, an attestation can be both recorded and in conflict with another
+        // record. That attestation may never have been signed, so signing it now could get the validator slashed.
+        for earlier in &self.votes {
+            if *earlier != vote {
+                earlier.check_not_slashable_with(&vote)?;
+            }
+        }
         if self.votes.binary_search(&vote).is_ok() {
             return Ok(Novelty::Repeated);
         }
-        self.above_vote_floor(vote)?;
+        self.check_vote_floor(vote)?;
         Ok(Novelty::New)
     }
 
-    fn above_vote_floor(&self, vote: Vote) -> Result<(), Refusal> {
+    /// Refuses an attestation that could be slashable together with a pruned attestation.
+    fn check_vote_floor(&self, vote: Vote) -> Result<(), Refusal> {
         let Some(floor) = self.floor.vote else { return Ok(()) };
         if vote.source < floor.source {
             return Err(Refusal::SourceBelowFloor { source_epoch: vote.source, floor: floor.source });
@@ -85,7 +91,7 @@ impl History {
         Ok(())
     }
 
-    /// Conditions 1 and 2.
+    /// Checks a block against conditions 1 and 2 of EIP-3076: no double proposal, and nothing at or below the floor.
     fn judge_block(&self, block: Proposal) -> Result<Novelty, Refusal> {
         reachable(block.slot.0)?;
         if self.blocks.iter().any(|earlier| earlier.slot == block.slot && *earlier != block) {
@@ -102,7 +108,7 @@ impl History {
 
     /// Adds a record, whether or not the rules would permit it, and prunes the oldest.
     ///
-    /// The first record of a kind also becomes that kind's floor: EIP-3076 refuses what is below the lowest known.
+    /// The first attestation or block also sets the floor for its kind, because EIP-3076 refuses anything below the lowest known record.
     pub(crate) fn record(&mut self, record: Record) {
         let mark = Watermark::of(record.what);
         let Record { what, signing_root } = record;
@@ -121,7 +127,8 @@ impl History {
         self.assert_sound();
     }
 
-    /// What the rules rely on. [`record`](History::record) establishes it for any records in any order, so no stored ledger can break it.
+    /// Asserts that the records are sorted and pruned, and have a floor. [`record`](History::record) ensures this for any input, so the
+    /// contents of a stored ledger cannot make the assertions fail.
     fn assert_sound(&self) {
         assert!(self.votes.is_sorted() && self.blocks.is_sorted(), "records are out of order");
         assert!(
@@ -135,7 +142,7 @@ impl History {
     fn prune_votes(&mut self) {
         while self.votes.len() > RETAINED_VOTES {
             let Vote { source, target, .. } = self.votes.remove(0);
-            // A record that forbids another one must not be pruned before it.
+            // Records with equal epochs are pruned together. They block each other, so a record that stayed alone could be signed again.
             self.votes.retain(|vote| (vote.source, vote.target) != (source, target));
             self.raise(Watermark::of(Signable::Attestation { source, target }));
         }
@@ -149,17 +156,17 @@ impl History {
         }
     }
 
-    /// Raises the floor; it never falls. Exact records below it can still be repeated.
+    /// Raises the floor, and never lowers it. A message that is still recorded in full can be signed again even below the floor.
     pub(crate) fn raise(&mut self, floor: impl Into<Watermark>) {
         self.floor = Watermark::from(self.floor).raised_to(floor.into()).into();
     }
 
-    /// The floor.
+    /// Returns the limit below which new messages are refused.
     pub(crate) fn floor(&self) -> Floor {
         self.floor
     }
 
-    /// The highest source, target and slot known.
+    /// Returns the highest source epoch, target epoch and block slot among the floor and the records.
     pub(crate) fn watermark(&self) -> Watermark {
         self.records()
             .fold(self.floor.into(), |mark: Watermark, record| mark.raised_to(Watermark::of(record.what)))
@@ -170,7 +177,7 @@ impl History {
         self.records().any(|held| held == *record)
     }
 
-    /// All exact records, votes first, each kind in rising order.
+    /// Returns all retained records: first the attestations, then the blocks, each in ascending order.
     pub(crate) fn records(&self) -> impl Iterator<Item = Record> + '_ {
         let votes = self.votes.iter().map(|vote| Record {
             what: Signable::Attestation { source: vote.source, target: vote.target },
@@ -183,33 +190,38 @@ impl History {
         votes.chain(blocks)
     }
 
-    /// The slashing condition that a record breaks against this history, if any. Floors do not count. A record with an unknown
-    /// signing root counts as another message.
+    /// Returns the slashing condition that `record` breaks together with a retained record, if any. The floor is ignored. Two records with
+    /// equal epochs or slots count as different messages, whatever their signing roots.
     pub(crate) fn conflict(&self, record: &Record) -> Option<Refusal> {
         self.conflict_with(record, |_| true)
     }
 
-    /// The same, but only if two different messages were certainly signed. An unknown signing root may be the same.
+    /// Like [`conflict`](History::conflict), but reports a conflict only if the two messages certainly differ. A record without a signing
+    /// root may be the same message as another record with equal epochs or slot.
     pub(crate) fn certain_conflict(&self, record: &Record) -> Option<Refusal> {
-        let is_another = |held: &Record| {
-            let roots = held.signing_root.zip(record.signing_root);
-            held.what != record.what || roots.is_some_and(|(one, other)| one != other)
+        let is_different_message = |held: &Record| {
+            let roots_differ = match (held.signing_root, record.signing_root) {
+                (Some(held_root), Some(new_root)) => held_root != new_root,
+                _ => false,
+            };
+            held.what != record.what || roots_differ
         };
-        self.conflict_with(record, is_another)
+        self.conflict_with(record, is_different_message)
     }
 
-    fn conflict_with(&self, record: &Record, counts: impl Fn(&Record) -> bool) -> Option<Refusal> {
+    /// Returns the slashing condition that `record` breaks, alone or together with a retained record that `is_compared` selects.
+    fn conflict_with(&self, record: &Record, is_compared: impl Fn(&Record) -> bool) -> Option<Refusal> {
         if let Signable::Attestation { source, target } = record.what
             && source > target
         {
             return Some(Refusal::SourceAfterTarget { source_epoch: source, target_epoch: target });
         }
-        self.records().filter(counts).find_map(|held| contradiction(&held, record))
+        self.records().filter(is_compared).find_map(|held| broken_slashing_condition(&held, record))
     }
 }
 
-/// The slashing condition that two records break together, if any.
-fn contradiction(held: &Record, record: &Record) -> Option<Refusal> {
+/// Returns the slashing condition that two records break together, if any.
+fn broken_slashing_condition(held: &Record, record: &Record) -> Option<Refusal> {
     match (held.what, record.what) {
         (
             Signable::Attestation { source: earlier_source, target: earlier_target },
@@ -217,7 +229,9 @@ fn contradiction(held: &Record, record: &Record) -> Option<Refusal> {
         ) => {
             let earlier =
                 Vote { target: earlier_target, source: earlier_source, signing_root: held.signing_root };
-            earlier.tolerates(&Vote { target, source, signing_root: record.signing_root }).err()
+            earlier
+                .check_not_slashable_with(&Vote { target, source, signing_root: record.signing_root })
+                .err()
         }
         (Signable::Block { slot: earlier }, Signable::Block { slot }) if earlier == slot => {
             Some(Refusal::ConflictingBlock { slot })
@@ -227,8 +241,8 @@ fn contradiction(held: &Record, record: &Record) -> Option<Refusal> {
 }
 
 impl Vote {
-    /// Condition 3: the slashing conditions for attestations of the consensus specification.
-    fn tolerates(&self, vote: &Vote) -> Result<(), Refusal> {
+    /// Refuses `vote` if it forms a double vote or a surround vote with this attestation (condition 3 of EIP-3076).
+    fn check_not_slashable_with(&self, vote: &Vote) -> Result<(), Refusal> {
         let earlier_source = self.source;
         let earlier_target = self.target;
         if vote.target == earlier_target {
@@ -249,9 +263,10 @@ pub(crate) fn reachable(number: u64) -> Result<(), Refusal> {
     if number >= UNREACHABLE { Err(Refusal::NumberOutOfRange { number }) } else { Ok(()) }
 }
 
+/// Inserts the element into a sorted vector, unless the vector already contains it.
 fn insert<T: Ord>(sorted: &mut Vec<T>, element: T) {
     if let Err(place) = sorted.binary_search(&element) {
-        // Doubling would leave half of each validator's records unused for good.
+        // A vector normally doubles its capacity. Pruning limits the length, so half of that memory would never be used.
         sorted.reserve_exact(1);
         sorted.insert(place, element);
     }

@@ -17,16 +17,16 @@ const VERSION: &str = "5";
 pub struct Interchange {
     /// Format and network.
     pub metadata: Metadata,
-    /// Histories. A key may appear more than once.
+    /// The validators' signing histories. A key may appear more than once.
     pub data: Vec<ValidatorHistory>,
 }
 
 /// The format and network of the file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Metadata {
-    /// `"5"`.
+    /// The version of the format, which must be `"5"`.
     pub interchange_format_version: String,
-    /// The network.
+    /// The genesis validators root, which identifies the network.
     pub genesis_validators_root: Root,
 }
 
@@ -35,16 +35,16 @@ pub struct Metadata {
 pub struct ValidatorHistory {
     /// The validator's public key.
     pub pubkey: PublicKeyBytes,
-    /// Its blocks, in any order.
+    /// The validator's signed blocks, in any order.
     pub signed_blocks: Vec<SignedBlock>,
-    /// Its attestations, in any order.
+    /// The validator's signed attestations, in any order.
     pub signed_attestations: Vec<SignedAttestation>,
 }
 
 /// A signed block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SignedBlock {
-    /// Its slot.
+    /// The slot of the block.
     pub slot: Slot,
     /// The signing root, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -64,14 +64,14 @@ pub struct SignedAttestation {
 }
 
 impl Interchange {
-    /// A file with the histories of that network.
+    /// Creates an interchange file with these histories for the given network.
     pub fn new(genesis_validators_root: Root, data: Vec<ValidatorHistory>) -> Interchange {
         let interchange_format_version = VERSION.to_owned();
         Interchange { metadata: Metadata { interchange_format_version, genesis_validators_root }, data }
     }
 
-    /// Reads a file, or the answer of a validator client that deleted keys and hands over their history (keymanager API,
-    /// `DELETE /eth/v1/keystores`). Fields the EIP does not know are ignored.
+    /// Parses an interchange file. Also accepts the response of the keymanager API's `DELETE /eth/v1/keystores`, which contains such a
+    /// file. Fields that EIP-3076 does not define are ignored.
     ///
     /// # Errors
     /// The file is not valid EIP-3076 JSON, or of another version than 5.
@@ -86,11 +86,11 @@ impl Interchange {
         Ok(interchange)
     }
 
-    /// Joins several histories. The result forbids whatever one of them forbids, and has each key once. A root of zeros names no
-    /// network and fits any other.
+    /// Merges several interchange files into a file that lists each key once, and forbids whatever any of the inputs forbids. A genesis
+    /// validators root of zero matches any network.
     ///
     /// # Errors
-    /// [`Error::SeveralNetworks`]: they are of different networks.
+    /// [`Error::SeveralNetworks`] if the files are for different networks.
     pub fn join(histories: impl IntoIterator<Item = Interchange>) -> Result<Interchange, Error> {
         let mut network = Root::ZERO;
         let mut records = BTreeMap::<_, BTreeSet<Record>>::new();
@@ -109,18 +109,18 @@ impl Interchange {
         Ok(Interchange::new(network, data.collect()))
     }
 
-    /// The keys that the file names, also those with empty lists.
+    /// Returns the keys that the file lists, including keys without any blocks or attestations.
     pub fn keys(&self) -> BTreeSet<PublicKeyBytes> {
         self.data.iter().map(|validator| validator.pubkey).collect()
     }
 
-    /// The highest target of the attestations of the chosen keys.
+    /// Returns the highest target epoch among the attestations of the keys that `is_chosen` selects.
     pub fn last_target(&self, is_chosen: impl Fn(&PublicKeyBytes) -> bool) -> Option<Epoch> {
         let validators = self.data.iter().filter(|validator| is_chosen(&validator.pubkey));
         validators.flat_map(|validator| &validator.signed_attestations).map(|each| each.target_epoch).max()
     }
 
-    /// Drops entries with empty lists. Clients are known to export them for validators that have signed.
+    /// Drops the entries that list no block and no attestation. Some clients export empty entries even for validators that have signed.
     pub fn drop_empty(&mut self) {
         self.data.retain(|validator| !validator.is_empty());
     }
@@ -130,19 +130,19 @@ impl Interchange {
         self.data.extend(keys.into_iter().map(|key| ValidatorHistory::from_records(key, [])));
     }
 
-    /// The file as indented JSON.
+    /// Returns the file as indented JSON.
     pub fn to_json(&self) -> String {
         serde_json::to_string_pretty(self).expect("strings and lists always serialize")
     }
 }
 
 impl ValidatorHistory {
-    /// Whether both lists are empty.
+    /// Whether the history has no blocks and no attestations.
     fn is_empty(&self) -> bool {
         self.signed_blocks.is_empty() && self.signed_attestations.is_empty()
     }
 
-    /// All entries as records.
+    /// Returns the validator's attestations and blocks as ledger records.
     pub(crate) fn records(&self) -> impl Iterator<Item = Record> + '_ {
         let votes = self.signed_attestations.iter().map(|vote| Record {
             what: Signable::Attestation { source: vote.source_epoch, target: vote.target_epoch },
@@ -155,7 +155,7 @@ impl ValidatorHistory {
         votes.chain(blocks)
     }
 
-    /// The history of a validator from its records.
+    /// Builds a validator's history from ledger records.
     pub(crate) fn from_records(
         pubkey: PublicKeyBytes,
         records: impl IntoIterator<Item = Record>,

@@ -18,7 +18,7 @@ use crate::{
 
 pub use import::{Conflict, Imported, Strategy};
 
-/// Everything that a node permitted, kept in a store.
+/// The slashing protection database: the attestations and blocks that a node has permitted, kept durably in a [`Store`].
 ///
 /// # What the caller must do
 ///
@@ -57,8 +57,8 @@ pub struct Ledger<S> {
     is_closed: bool,
 }
 
-/// The watermarks of each validator from before this process permitted anything, and what peers saw since. Only this process
-/// permitted anything above them.
+/// For each validator, the watermark of what other processes have signed: the ledger's contents when this process started, raised by later
+/// imports and peers' reports. Any record above this watermark was permitted by this process.
 #[derive(Clone, Debug, Default)]
 pub struct Inherited(BTreeMap<GroupKey, Watermark>);
 
@@ -88,7 +88,7 @@ impl<S: Store> Ledger<S> {
             histories.entry(*key).or_default().record(*record);
         }
         invariants::assert_all_read(&histories, &contents);
-        // A map that is built at once has full nodes, and takes about half the memory of one that has grown.
+        // Collecting the map again packs its B-tree nodes, which roughly halves its memory.
         let histories: BTreeMap<GroupKey, History> = histories.into_iter().collect();
         let genesis_validators_root = contents.genesis_validators_root;
         let inherited =
@@ -106,19 +106,20 @@ impl<S: Store> Ledger<S> {
         })
     }
 
-    /// The same ledger, reopened by the same process. What this process permitted in the meantime is not inherited.
+    /// Carries the inherited watermarks over to a ledger that this process has reopened. Otherwise this process's own signatures would
+    /// count as inherited from another process.
     #[must_use]
     pub fn continuing(mut self, inherited: Inherited) -> Ledger<S> {
         self.inherited = inherited;
         self
     }
 
-    /// What to give to [`continuing`](Ledger::continuing) after the store is reopened.
+    /// Returns the inherited watermarks, to be passed to [`continuing`](Ledger::continuing) after the store is reopened.
     pub fn inherited(&self) -> &Inherited {
         &self.inherited
     }
 
-    /// Adds validators. Known ones keep their history: a key is never removed and never starts again.
+    /// Adds validators to the ledger. A validator that is already registered keeps its history.
     ///
     /// # Errors
     /// The store fails, or has failed before.
@@ -139,47 +140,54 @@ impl<S: Store> Ledger<S> {
         self.present = Some(present);
     }
 
-    /// Replaces the set of slashed validators, for which nothing is permitted. A wrong response of a beacon node therefore counts only
-    /// until the next response. The set is not stored. [`check`](Ledger::check) ignores it, so that the cluster goes on agreeing for its
-    /// other validators.
+    /// Replaces the set of slashed validators, for which nothing is permitted. The set is not stored, so a beacon node's wrong response
+    /// counts only until the next response.
+    ///
+    /// [`check`](Ledger::check) ignores the set, so that the cluster still reaches consensus for its other validators.
     pub fn set_slashed(&mut self, validators: BTreeSet<GroupKey>) {
         self.slashed = validators;
     }
 
     /// Checks every item, records the permitted ones in one durable commit, then grants them.
     ///
-    /// Items are checked one after the other, each against those before it. An item whose signing root is on record is granted
-    /// again, without a write if nothing else is new.
+    /// Each item is also checked against the earlier items of the request. An item whose signing root is already recorded is granted again,
+    /// and needs no write.
     ///
     /// # Errors
     /// [`Refusal::StoreFailed`] and [`Refusal::LedgerClosed`]: nothing is granted. An item that is refused is no error;
     /// the permit lists it.
     pub fn permit(&mut self, request: Request) -> Result<Permit, Refusal> {
         self.require_open()?;
-        // The ledger is closed until the commit has succeeded, because the histories below are ahead of the disk.
+        // The loop updates the histories in memory before the disk has the records. Closing the ledger meanwhile keeps it unusable if the
+        // loop panics.
         self.is_closed = true;
         let duty = request.duty;
         let mut granted = vec![];
         let mut refused = vec![];
         let mut batch = Batch::default();
         for item in request.items {
-            match self.judge(duty, &item) {
-                _ if self.slashed.contains(&item.key) => refused.push((item.key, Refusal::ValidatorSlashed)),
+            let verdict = self.judge(duty, &item);
+            if self.slashed.contains(&item.key) {
+                refused.push((item.key, Refusal::ValidatorSlashed));
+                continue;
+            }
+            match verdict {
                 Err(refusal) => refused.push((item.key, refusal)),
-                Ok(novelty) => {
-                    if novelty == Novelty::New {
-                        batch.records.push((item.key, self.record(&item)));
-                    }
+                Ok(Novelty::Repeated) => granted.push(item),
+                Ok(Novelty::New) => {
+                    let record = self.record(&item);
+                    batch.records.push((item.key, record));
                     granted.push(item);
                 }
             }
         }
         self.is_closed = false;
+        // The records must be durable before the permit exists. Otherwise a crash could make the node forget a signature.
         self.write(&batch)?;
         Ok(Permit::new(duty, granted, refused))
     }
 
-    /// Grants the items that are on record, and leaves out all others without a refusal. Nothing is recorded.
+    /// Grants only the items that are already recorded, and silently drops the others. Nothing new is recorded.
     ///
     /// # Errors
     /// [`Refusal::LedgerClosed`].
@@ -189,30 +197,35 @@ impl<S: Store> Ledger<S> {
         self.permit(request)
     }
 
-    /// For each item, in their order: whether [`permit`](Ledger::permit) would grant the item alone, if its validator is not slashed.
+    /// Returns for each item, in order, whether [`permit`](Ledger::permit) would grant that item alone. Ignores whether validators are
+    /// slashed.
     ///
     /// Nothing is recorded or reserved, so a later request for a permit may still be refused. A closed ledger refuses every item.
     pub fn check(&self, request: &Request) -> Vec<Result<(), Refusal>> {
-        let verdict = |item| self.require_open().and_then(|()| self.judge(request.duty, item)).map(|_| ());
-        request.items.iter().map(verdict).collect()
+        let check_item = |item: &Item| {
+            self.require_open()?;
+            self.judge(request.duty, item)?;
+            Ok(())
+        };
+        request.items.iter().map(check_item).collect()
     }
 
-    /// The highest source, target and slot on record for a validator; `None` when it is not known here.
+    /// Returns the validator's highest recorded source epoch, target epoch and block slot, or `None` for an unknown validator.
     pub fn watermark(&self, key: &GroupKey) -> Option<Watermark> {
         self.histories.get(key).map(History::watermark)
     }
 
-    /// The bound below which everything is refused for a validator; `None` when it is not known here.
+    /// Returns the limit below which the validator may sign nothing new, or `None` for an unknown validator.
     pub fn floor(&self, key: &GroupKey) -> Option<Floor> {
         self.histories.get(key).map(History::floor)
     }
 
-    /// Every validator of the ledger, in rising order.
+    /// Returns the keys of all validators in the ledger, in ascending order.
     pub fn validators(&self) -> impl Iterator<Item = &GroupKey> {
         self.histories.keys()
     }
 
-    /// The network the ledger belongs to.
+    /// Returns the genesis validators root of the ledger's network.
     pub fn genesis_validators_root(&self) -> Root {
         self.genesis_validators_root
     }
@@ -222,17 +235,18 @@ impl<S: Store> Ledger<S> {
         self.is_closed
     }
 
-    /// Raises floors to these watermarks, for signatures that may exist without a record here (lost disk, peers that saw more).
-    /// A floor is never lowered, and covers at least the validator's own records.
+    /// Raises the validators' floors to these watermarks, to cover signatures that the ledger may lack, for example after a lost disk. Each
+    /// new floor also covers the validator's own records. A floor is never lowered.
     ///
     /// # Errors
     /// The caller names a validator that is not known here; or the store fails, or has failed before.
     pub fn raise(&mut self, to: &[(GroupKey, Watermark)]) -> Result<(), Error> {
-        let raised = to.iter().map(|(key, watermark)| {
+        let mut raised = Vec::new();
+        for (key, watermark) in to {
             let history = self.histories.get(key).ok_or(Refusal::UnknownValidator)?;
-            Ok((*key, Floor::from(history.watermark().raised_to(*watermark))))
-        });
-        let raised = raised.collect::<Result<Vec<_>, Refusal>>()?;
+            let floor = Floor::from(history.watermark().raised_to(*watermark));
+            raised.push((*key, floor));
+        }
         self.write(&Batch { floors: raised.clone(), ..Batch::default() })?;
         for (key, floor) in raised {
             self.histories.entry(key).or_default().raise(floor);
@@ -240,43 +254,47 @@ impl<S: Store> Ledger<S> {
         Ok(())
     }
 
-    /// Raises the floors of validators of which more was seen than is on record, in one durable commit, and returns these
-    /// validators. Ignores unknown ones. Writes nothing if none is behind.
+    /// Raises the floor of each validator whose `seen` watermark is above its records, in one durable commit, and returns these validators.
+    /// Unknown validators are ignored.
     ///
     /// # Errors
     /// The store fails, or has failed before.
     pub fn fast_forward(&mut self, seen: &[(GroupKey, Watermark)]) -> Result<Vec<Behind>, Error> {
         self.require_open()?;
         let behind = self.behind(seen);
-        self.raise(&behind.iter().map(|one| (one.key, one.seen)).collect::<Vec<_>>())?;
+        let floors: Vec<_> = behind.iter().map(|validator| (validator.key, validator.seen)).collect();
+        self.raise(&floors)?;
         Ok(behind)
     }
 
-    /// Records in one durable commit the watermarks that peers have seen and this process has not sent. Returns the validators whose
-    /// inherited history is below these watermarks: another process has signed for them. Unknown validators are ignored.
+    /// Brings the ledger up to date with signatures that peers have seen and this process has not sent, in one durable commit. Returns the
+    /// validators whose inherited watermark is below `seen`, which means that another process has signed for them. Unknown validators are
+    /// ignored.
     ///
-    /// The floors of the returned validators rise. What this process was permitted up to the watermarks may conflict with signatures of
-    /// the other process, so it is never permitted again. The caller must stop using such permits.
+    /// The floors of these validators rise. Messages that this process has permitted up to `seen` may conflict with the other process's
+    /// signatures, so they are never permitted again. The caller must stop using their permits.
     ///
-    /// It also returns the validators whose inherited vote skips an epoch, which are not [certain](Behind::is_certain). An earlier call
-    /// may have raised their target without the source, and so hides that the ledger lacks a vote.
+    /// The result also lists validators whose inherited source is more than one epoch before the inherited target, although they are not
+    /// [certainly](Behind::is_certain) behind. An earlier call may have raised only their target, which would hide a missing attestation.
     ///
     /// # Errors
     /// The store fails, or has failed before.
     pub fn reconcile(&mut self, seen: &[(GroupKey, Watermark)]) -> Result<Vec<Behind>, Error> {
         self.require_open()?;
-        let skips = |one: &Behind| {
-            one.ledger.vote.is_some_and(|vote| vote.source.0.saturating_add(1) < vote.target.0)
-        };
-        let (behind, level): (Vec<_>, Vec<_>) = self.compare(seen).partition(Behind::is_certain);
+        let (behind, not_behind): (Vec<_>, Vec<_>) =
+            self.compare_with_inherited(seen).partition(Behind::is_certain);
         let mut batch = Batch::default();
         for Behind { key, ledger, seen } in &behind {
             let Some(history) = self.histories.get(key) else { continue };
             batch.floors.push((*key, history.watermark().raised_to(*seen).into()));
-            let permitted_here =
-                |record: &Record| ledger.is_below(record.what) && !seen.is_below(record.what);
-            let forbidden = history.records().filter(permitted_here);
-            batch.records.extend(forbidden.map(|record| (*key, Record { signing_root: None, ..record })));
+            for record in history.records() {
+                let was_permitted_here = ledger.is_below(record.what);
+                let may_conflict = !seen.is_below(record.what);
+                if was_permitted_here && may_conflict {
+                    // A second record without a signing root keeps the ledger from permitting this message again.
+                    batch.records.push((*key, Record { signing_root: None, ..record }));
+                }
+            }
         }
         self.write(&batch)?;
         for (key, record) in batch.records {
@@ -285,46 +303,52 @@ impl<S: Store> Ledger<S> {
         for (key, floor) in batch.floors {
             self.histories.entry(key).or_default().raise(floor);
         }
-        behind.iter().for_each(|one| self.inherited.raise(one.key, one.seen));
-        Ok(behind.into_iter().chain(level.into_iter().filter(skips)).collect())
+        for validator in &behind {
+            self.inherited.raise(validator.key, validator.seen);
+        }
+        let possibly_behind = not_behind.into_iter().filter(|validator| skips_an_epoch(validator.ledger));
+        Ok(behind.into_iter().chain(possibly_behind).collect())
     }
 
-    /// The validators of which peers saw more than this process inherited.
+    /// Returns the validators whose `seen` watermark is above the watermark that this process inherited.
     pub fn lacking(&self, seen: &[(GroupKey, Watermark)]) -> Vec<Behind> {
-        self.compare(seen).filter(Behind::is_certain).collect()
+        self.compare_with_inherited(seen).filter(Behind::is_certain).collect()
     }
 
-    fn compare(&self, seen: &[(GroupKey, Watermark)]) -> impl Iterator<Item = Behind> {
+    /// Pairs each known validator's `seen` watermark with the watermark that this process inherited.
+    fn compare_with_inherited(&self, seen: &[(GroupKey, Watermark)]) -> impl Iterator<Item = Behind> {
         let known = seen.iter().filter(|(key, _)| self.histories.contains_key(key));
         known.map(|&(key, seen)| Behind { key, ledger: self.inherited.of(&key), seen })
     }
 
-    /// The validators of which more was seen than is on record.
+    /// Returns the validators whose `seen` watermark is above everything that the ledger has recorded.
     pub fn behind(&self, seen: &[(GroupKey, Watermark)]) -> Vec<Behind> {
-        let behind = |(key, seen): &(GroupKey, Watermark)| {
-            let ledger = self.histories.get(key)?.watermark();
-            if ledger.raised_to(*seen) == ledger {
-                return None;
+        let mut behind = Vec::new();
+        for &(key, seen) in seen {
+            let Some(history) = self.histories.get(&key) else { continue };
+            let validator = Behind { key, ledger: history.watermark(), seen };
+            if validator.is_certain() {
+                behind.push(validator);
             }
-            Some(Behind { key: *key, ledger, seen: *seen })
-        };
-        seen.iter().filter_map(behind).collect()
+        }
+        behind
     }
 
-    /// Deletes what lies below the floors. Called about once an epoch, not while a duty waits.
+    /// Deletes the stored records that lie below the floors. Call this about once an epoch, while no duty waits for the ledger.
     ///
     /// # Errors
     /// The store fails, or has failed before.
     pub fn compact(&mut self) -> Result<(), Error> {
         self.require_open()?;
         let floors: Vec<_> = self.histories.iter().map(|(key, history)| (*key, history.floor())).collect();
+        // If the store fails or panics, the ledger stays closed.
         self.is_closed = true;
         self.store.compact(&floors)?;
         self.is_closed = false;
         Ok(())
     }
 
-    /// The store.
+    /// Returns the store.
     pub fn store(&self) -> &S {
         &self.store
     }
@@ -334,10 +358,12 @@ impl<S: Store> Ledger<S> {
         self.store
     }
 
+    /// Checks one item against its duty, the handover, the current slot and the validator's history.
     fn judge(&self, duty: DutyId, item: &Item) -> Result<Novelty, Refusal> {
-        belongs(duty, item.what)?;
+        check_matches_duty(duty, item.what)?;
         let history = self.histories.get(&item.key).ok_or(Refusal::UnknownValidator)?;
-        // The limits come before the history: an import may have added later signatures, which must not be repeated.
+        // The time limits are checked before the history. An import may have recorded a message beyond the limits, and the history alone
+        // would permit that message again.
         if let Some(handover) = self.handover {
             handover.judge(item.what)?;
         }
@@ -347,6 +373,7 @@ impl<S: Store> Ledger<S> {
         history.judge(item.what, item.signing_root)
     }
 
+    /// Adds the item to its validator's history in memory, and returns the record that has to be written to the store.
     fn record(&mut self, item: &Item) -> Record {
         let record = Record { what: item.what, signing_root: Some(item.signing_root) };
         let history = self.histories.entry(item.key).or_default();
@@ -373,10 +400,16 @@ impl<S: Store> Ledger<S> {
     }
 }
 
-fn belongs(duty: DutyId, what: Signable) -> Result<(), Refusal> {
-    let is_of_slot = match what {
+/// Whether the watermark's source epoch is more than one epoch before its target epoch.
+fn skips_an_epoch(watermark: Watermark) -> bool {
+    watermark.vote.is_some_and(|vote| vote.source.0.saturating_add(1) < vote.target.0)
+}
+
+/// Refuses a message of another kind than the duty, and a block for another slot than the duty's.
+fn check_matches_duty(duty: DutyId, what: Signable) -> Result<(), Refusal> {
+    let slot_matches = match what {
         Signable::Attestation { .. } => true,
         Signable::Block { slot } => slot == duty.slot,
     };
-    if what.kind() == duty.kind && is_of_slot { Ok(()) } else { Err(Refusal::DutyMismatch) }
+    if what.kind() == duty.kind && slot_matches { Ok(()) } else { Err(Refusal::DutyMismatch) }
 }

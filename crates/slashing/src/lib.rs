@@ -1,4 +1,5 @@
-//! Slashing protection: decides and records what this node may sign for a validator, before it signs.
+//! Slashing protection (EIP-3076): decides whether this node may sign an attestation or a block, and records the message before it is
+//! signed. The slashing protection database is called the *ledger*.
 //!
 //! ```text
 //!   Request (one slot, one kind, all validators)
@@ -11,13 +12,17 @@
 //!   until it is reopened from disk                node releases decided data
 //! ```
 //!
-//! Never here: disk, clock, keys, threads, the fork choice, or a way to make a [`Permit`] without a record in the store.
-//! Safety depends on this crate alone: it never permits two signatures of one validator that are slashable together, whatever
-//! consensus, a leader, the beacon node or the clock do.
+//! This crate never permits two signatures of one validator that are slashable together, whatever consensus, a leader, the beacon node or
+//! the clock do.
 //!
-//! Words: a *record* is a vote or block that was permitted or imported; the *floor* of a validator is the limit below which
-//! everything is refused, and no pruned record lies above it; the *watermark* is the highest that it has signed; a
-//! *handover* ends the time of a lock's key shares: after its last epoch, new shares of the same keys sign.
+//! Never here: a disk, a clock, keys, threads, the fork choice, or a way to make a [`Permit`] without a record in the store.
+//!
+//! Terms:
+//!
+//! - A *record* is an attestation or a block that was permitted or imported.
+//! - A validator's *floor* is the limit below which everything new is refused. The floor covers all pruned records.
+//! - A validator's *watermark* is the highest source epoch, target epoch and block slot that it has signed.
+//! - A *handover* is the point at which a cluster's key shares expire, and new shares of the same keys take over.
 //!
 //! Read next: [`Request`], [`Ledger`], then the rules in `history.rs`, then [`Store`] and [`Interchange`].
 

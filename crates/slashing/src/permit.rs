@@ -7,9 +7,11 @@ use crate::{DutyId, Item, Refusal};
 
 /// A ledger's answer: the items that it has recorded, and those that it refuses.
 ///
-/// The ledger makes it after its store has committed the records. It cannot be copied. A request for the same items gives another one.
-/// The store may be in memory, as in a simulation or a replay, or in another process, so no key share signs for this type:
-/// that takes a `SigningPermit`, which only the ledger's file makes.
+/// The ledger creates a permit only after its store has committed the records. A permit cannot be cloned, but the same request gives a new
+/// permit.
+///
+/// This type is not enough to sign with a key share, because its store may be in memory or in another process. Signing takes a
+/// `SigningPermit`, which only the ledger on disk creates.
 ///
 /// ```compile_fail,E0599
 /// fn sign_twice(permit: slashing::Permit) -> (slashing::Permit, slashing::Permit) { (permit.clone(), permit) }
@@ -27,17 +29,17 @@ impl Permit {
         Permit { duty, granted, refused }
     }
 
-    /// The duty it was requested for.
+    /// Returns the duty for which the permit was requested.
     pub fn duty(&self) -> DutyId {
         self.duty
     }
 
-    /// The items that may be signed, in the order of the request.
+    /// Returns the items that may be signed, in the order of the request.
     pub fn granted(&self) -> &[Item] {
         &self.granted
     }
 
-    /// The validators that may not sign and the reasons, in the order of the request.
+    /// Returns the validators that may not sign and the reasons, in the order of the request.
     pub fn refused(&self) -> &[(GroupKey, Refusal)] {
         &self.refused
     }

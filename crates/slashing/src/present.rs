@@ -1,27 +1,28 @@
-//! The last guard against a wrong idea of the time: nothing is granted beyond the present.
+//! The ledger's limit in time: it permits nothing beyond the next slot, even if consensus has decided on a later slot.
 
 use eth::{Epoch, Slot};
 
 use crate::{FormerSignatures, Refusal, Signable};
 
-/// The running slot, by wall time and the chain's constants.
+/// The current slot, according to the wall clock.
 ///
-/// A vote with a target far ahead surrounds every vote until then, so its validator could never attest again.
+/// The ledger needs the current slot to refuse far-future attestations. An attestation with a target far ahead would surround the
+/// validator's following attestations, so the validator could not attest until that target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Present {
-    /// The slot; slot 0 before genesis.
+    /// The current slot, or slot 0 before genesis.
     pub slot: Slot,
     /// The chain's slots in an epoch; never zero.
     pub slots_per_epoch: u64,
 }
 
 impl Present {
-    /// Refuses what lies beyond the next slot. Clocks differ, so a cluster may decide on that one already.
+    /// Refuses a block or a target epoch beyond the next slot. The next slot is allowed because the peers' clocks may be slightly ahead.
     pub(crate) fn judge(self, what: Signable) -> Result<(), Refusal> {
-        let reach = FormerSignatures::by(self.slot, self.slots_per_epoch);
+        let limit = FormerSignatures::by(self.slot, self.slots_per_epoch);
         let slot = match what {
-            Signable::Attestation { target, .. } if target > reach.last_target() => self.first_slot(target),
-            Signable::Block { slot } if slot > reach.last_slot() => slot,
+            Signable::Attestation { target, .. } if target > limit.last_target() => self.first_slot(target),
+            Signable::Block { slot } if slot > limit.last_slot() => slot,
             _ => return Ok(()),
         };
         Err(Refusal::BeyondPresent { slot, present: self.slot })

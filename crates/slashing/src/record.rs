@@ -6,16 +6,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::Signable;
 
-/// A vote or block that a validator has signed or may have signed.
+/// An attestation or a block that a validator has signed or may have signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Record {
-    /// The vote or the proposal.
+    /// The attestation's epochs or the block's slot.
     pub what: Signable,
-    /// The signing root. None if an imported history lacks it; then the record is never permitted again.
+    /// The signing root, if it is known. A message that is recorded without a signing root is never permitted again.
     pub signing_root: Option<Root>,
 }
 
-/// Source and target epochs of a vote.
+/// The source and target epochs of an attestation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct VoteMark {
     /// Epoch of the source checkpoint.
@@ -27,60 +27,60 @@ pub struct VoteMark {
 /// The highest epochs and slot that a validator has signed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Watermark {
-    /// The highest source and target, each for itself. `None`: no vote is known.
+    /// The highest source and the highest target, which may come from different attestations. `None` if no attestation is known.
     pub vote: Option<VoteMark>,
     /// The highest slot of a block. `None`: no block is known.
     pub block: Option<Slot>,
 }
 
-/// The limit below which a validator signs nothing. It moves up with pruned records, imports, and what peers saw.
+/// The limit below which a validator signs nothing new. Pruning, imports and peers' reports raise the floor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Floor {
-    /// Votes with a lower source are refused, and those whose target is not higher. `None`: no limit.
+    /// An attestation needs at least this source, and a higher target. `None` means no limit.
     pub vote: Option<VoteMark>,
-    /// Blocks are refused whose slot is not higher. `None`: no limit.
+    /// A block needs a higher slot. `None` means no limit.
     pub block: Option<Slot>,
 }
 
 impl From<Watermark> for Floor {
-    /// The floor that allows only what is above the watermark.
+    /// Returns the floor that allows only what is above the watermark.
     fn from(Watermark { vote, block }: Watermark) -> Floor {
         Floor { vote, block }
     }
 }
 
 impl From<Floor> for Watermark {
-    /// The highest that may have been signed if only the floor is known.
+    /// Returns the highest epochs and slot that may have been signed, if only the floor is known.
     fn from(Floor { vote, block }: Floor) -> Watermark {
         Watermark { vote, block }
     }
 }
 
-/// A validator of which more was seen than its ledger held, or may have been.
+/// A validator whose ledger lacks, or may lack, signatures that were seen elsewhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Behind {
     /// The validator.
     pub key: GroupKey,
-    /// What the ledger held.
+    /// The validator's watermark in the ledger.
     pub ledger: Watermark,
-    /// What has been seen.
+    /// The watermark of the signatures that were seen elsewhere.
     pub seen: Watermark,
 }
 
 impl Behind {
-    /// Whether more was seen than the ledger held.
+    /// Whether `seen` is above the ledger's watermark in its source, target or slot.
     pub fn is_certain(&self) -> bool {
         self.ledger.raised_to(self.seen) != self.ledger
     }
 }
 
 impl Watermark {
-    /// The maximum of each epoch and slot.
+    /// Returns the higher source, the higher target and the higher slot of the two watermarks.
     pub fn raised_to(self, other: Watermark) -> Watermark {
         Watermark { vote: higher_vote(self.vote, other.vote), block: self.block.max(other.block) }
     }
 
-    /// Whether that vote has a later target, or that block a later slot.
+    /// Whether this watermark is below `what`, comparing an attestation by its target and a block by its slot.
     pub fn is_below(&self, what: Signable) -> bool {
         match what {
             Signable::Attestation { target, .. } => self.vote.is_none_or(|vote| target > vote.target),
@@ -88,8 +88,8 @@ impl Watermark {
         }
     }
 
-    /// Whether that vote or block may be slashable together with one at or below this watermark: it is not higher, or its source is
-    /// earlier.
+    /// Whether `what` may be slashable together with a message at or below this watermark. That is the case if its target or slot is not
+    /// above the watermark, or if its source is earlier.
     pub fn conflicts_with(&self, what: Signable) -> bool {
         let is_source_earlier = match what {
             Signable::Attestation { source, .. } => self.vote.is_some_and(|vote| source < vote.source),
@@ -98,28 +98,29 @@ impl Watermark {
         !self.is_below(what) || is_source_earlier
     }
 
-    /// The epochs and slot that are above those of the other watermark.
+    /// Returns the parts of this watermark that exceed `other`. An epoch that does not exceed `other` becomes 0, and such a slot `None`.
     #[must_use]
     pub fn beyond(self, other: Watermark) -> Watermark {
-        let above = |ours: Epoch, theirs: Epoch| if ours > theirs { ours } else { Epoch(0) };
+        let epoch_if_higher = |ours: Epoch, theirs: Epoch| if ours > theirs { ours } else { Epoch(0) };
         let vote = match (self.vote, other.vote) {
             (Some(ours), Some(theirs)) => {
-                let source = above(ours.source, theirs.source);
-                let target = above(ours.target, theirs.target);
+                let source = epoch_if_higher(ours.source, theirs.source);
+                let target = epoch_if_higher(ours.target, theirs.target);
                 if source.max(target) > Epoch(0) { Some(VoteMark { source, target }) } else { None }
             }
             (ours, _) => ours,
         };
-        Watermark { vote, block: self.block.filter(|slot| Some(*slot) > other.block) }
+        let block = if self.block > other.block { self.block } else { None };
+        Watermark { vote, block }
     }
 
-    /// Its latest epoch, by the targets of votes. Epoch 0 if nothing is known.
+    /// Returns the later of the target epoch and the block's epoch, or epoch 0 for an empty watermark.
     pub(crate) fn epoch(self, slots_per_epoch: u64) -> Epoch {
-        let of_block = self.block.map(|slot| Epoch(slot.0 / slots_per_epoch));
-        self.vote.map(|vote| vote.target).max(of_block).unwrap_or_default()
+        let block_epoch = self.block.map(|slot| Epoch(slot.0 / slots_per_epoch));
+        self.vote.map(|vote| vote.target).max(block_epoch).unwrap_or_default()
     }
 
-    /// The watermark of a single vote or block.
+    /// Returns the watermark of a single attestation or block.
     pub fn of(what: Signable) -> Watermark {
         match what {
             Signable::Attestation { source, target } => {

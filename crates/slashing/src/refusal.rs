@@ -12,26 +12,26 @@ pub enum Refusal {
     /// The validator was never registered with this ledger.
     #[error("the validator is not in this node's ledger: check that the ledger belongs to this cluster lock")]
     UnknownValidator,
-    /// The item is of another kind or slot than its request: a bug of the caller.
+    /// The item's kind or slot differs from the duty of its request. This is a bug in the caller.
     #[error("the item does not belong to the duty it was requested for")]
     DutyMismatch,
-    /// An epoch or slot of 2^63 or more. No chain reaches it, and a record of it would end the validator's duties.
+    /// An epoch or slot is 2^63 or more. No chain gets that far, and recording the number would block the validator for good.
     #[error("epoch or slot {number} is beyond anything a chain can reach")]
     NumberOutOfRange {
         /// The number.
         number: u64,
     },
-    /// The block's slot or the vote's target has not come yet (see [`Present`](crate::Present)).
+    /// The block's slot or the attestation's target is in the future (see [`Present`](crate::Present)).
     #[error(
         "the signature is for slot {slot} or later, but by this machine's clock it is only slot {present}"
     )]
     BeyondPresent {
-        /// The slot of the block, or the first slot of the vote's target.
+        /// The slot of the block, or the first slot of the attestation's target epoch.
         slot: Slot,
-        /// The running slot.
+        /// The current slot.
         present: Slot,
     },
-    /// The vote's source is later than its target.
+    /// The attestation's source is later than its target.
     #[error("source epoch {source_epoch} is after target epoch {target_epoch}")]
     SourceAfterTarget {
         /// Requested source.
@@ -39,26 +39,26 @@ pub enum Refusal {
         /// Requested target.
         target_epoch: Epoch,
     },
-    /// Another vote for the same target is recorded (slashable: double vote).
+    /// A different attestation with the same target is recorded (slashable: double vote).
     #[error("a different vote for target epoch {target_epoch} is already recorded (double vote)")]
     DoubleVote {
         /// The common target.
         target_epoch: Epoch,
     },
-    /// The vote would surround a recorded one (slashable).
+    /// The attestation would surround a recorded attestation (slashable).
     #[error("the vote would surround the recorded vote {earlier_source}→{earlier_target}")]
     Surrounding {
-        /// Source of the recorded vote.
+        /// The source of the recorded attestation.
         earlier_source: Epoch,
-        /// Target of the recorded vote.
+        /// The target of the recorded attestation.
         earlier_target: Epoch,
     },
-    /// The vote would be surrounded by a recorded one (slashable).
+    /// The attestation would be surrounded by a recorded attestation (slashable).
     #[error("the vote would be surrounded by the recorded vote {earlier_source}→{earlier_target}")]
     Surrounded {
-        /// Source of the recorded vote.
+        /// The source of the recorded attestation.
         earlier_source: Epoch,
-        /// Target of the recorded vote.
+        /// The target of the recorded attestation.
         earlier_target: Epoch,
     },
     /// The source is lower than the validator's floor (EIP-3076 condition 4).
@@ -91,7 +91,7 @@ pub enum Refusal {
         /// Slots up to this one are refused.
         floor: Slot,
     },
-    /// New key shares of the same validators sign from then on (see [`Handover`](crate::Handover)).
+    /// These key shares have expired, and new shares of the same validators have taken over (see [`Handover`](crate::Handover)).
     #[error(
         "the cluster was changed: the key shares of this lock sign nothing after epoch {last_epoch}, those of the new lock \
          do. Run the node of the new lock and stop this one"
@@ -100,7 +100,7 @@ pub enum Refusal {
         /// The last epoch of these shares.
         last_epoch: Epoch,
     },
-    /// The keys were split from whole ones, and the node still watches whether another client signs with those.
+    /// The shares were split from existing validator keys, and the doppelganger check for those keys has not ended yet.
     #[error(
         "this node still watches whether another client signs with the keys that were split. It signs when two epochs were \
          quiet"
@@ -118,7 +118,7 @@ pub enum Refusal {
     /// The store could not make the records durable; nothing is granted and the ledger is closed.
     #[error("the slashing ledger could not be written, so nothing was signed: {cause}")]
     StoreFailed {
-        /// What the store said.
+        /// The store's error message.
         cause: String,
     },
     /// An earlier write failed, and the ledger was not reopened since.
@@ -149,7 +149,7 @@ impl Refusal {
         "ledger_closed",
     ];
 
-    /// The stable code of the reason, for metrics and logs.
+    /// Returns the stable code of the reason, for metrics and logs.
     pub fn code(&self) -> &'static str {
         match self {
             Refusal::UnknownValidator => "unknown_validator",

@@ -25,7 +25,7 @@ pub struct DutyId {
 /// The part of a message that decides whether it is slashable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Signable {
-    /// An attestation's Casper vote.
+    /// An attestation, by the epochs of its Casper FFG source and target.
     Attestation {
         /// Epoch of the source checkpoint.
         source: Epoch,
@@ -40,7 +40,7 @@ pub enum Signable {
 }
 
 impl Signable {
-    /// The kind of duty this belongs to.
+    /// Returns the kind of duty that produces this message.
     pub fn kind(&self) -> Kind {
         match self {
             Signable::Attestation { .. } => Kind::Attestation,
@@ -52,9 +52,9 @@ impl Signable {
 /// One validator's part of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Item {
-    /// The validator's own key. New key shares keep its history.
+    /// The validator's public key, not that of a key share. So the history stays valid when the shares are replaced.
     pub key: GroupKey,
-    /// The vote or block.
+    /// The attestation's epochs or the block's slot.
     pub what: Signable,
     /// The 32 bytes that would be signed (object root and domain).
     pub signing_root: Root,

@@ -13,21 +13,21 @@ pub use memory::{Fault, MemoryStore};
 ///
 /// A store is opened for one network and holds its exclusive lock as long as it lives.
 pub trait Store {
-    /// Returns everything that is kept. All of it is durable.
+    /// Returns all stored validators and records. Everything that is returned is durable.
     ///
     /// # Errors
-    /// What is kept cannot be read, or is damaged.
+    /// The stored data cannot be read, or is damaged.
     fn load(&mut self) -> Result<Contents, StoreError>;
 
     /// Makes the whole batch durable with one write and one sync. After `Ok` it survives a power loss.
     ///
     /// # Errors
-    /// The disk fails. The batch reached it as a whole or not at all. The ledger then grants nothing, and does not use this store
-    /// again.
+    /// The disk fails. The batch has then reached the disk either completely or not at all. The ledger grants nothing, and does not use
+    /// this store again.
     fn commit(&mut self, batch: &Batch) -> Result<(), StoreError>;
 
-    /// Stores the floors, and deletes records below them: votes with a lower target and a source that is not higher, blocks with a
-    /// lower slot. Other maintenance may happen here, since no duty waits.
+    /// Stores the floors, and deletes the records below them: attestations with a lower target and no higher source, and blocks with a
+    /// lower slot. No duty waits during this call, so the store may also do other maintenance.
     ///
     /// # Errors
     /// The disk fails. The ledger is then closed as after a failed [`commit`](Store::commit).
@@ -47,7 +47,7 @@ pub struct Contents {
     pub handover: Option<Handover>,
 }
 
-/// The changes of one commit. A floor replaces the one before; the ledger never lowers it.
+/// The changes of one commit. A floor in the batch replaces the validator's stored floor, and is never lower.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
     /// New validators, without records and floor.

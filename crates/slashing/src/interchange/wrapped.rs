@@ -1,4 +1,4 @@
-//! Histories inside the answer of a validator client.
+//! Extracts an interchange file from a response of the keymanager API.
 //!
 //! A validator client that deletes keys over the keymanager API answers with their history: `{"data": […],
 //! "slashing_protection": "{…}"}`, the file as quoted text. Nimbus has put it there as an object, and Lodestar has written
@@ -12,23 +12,23 @@ use serde_json::value::RawValue;
 
 use crate::Error;
 
-/// The answer of a validator client. A history itself has no such field.
+/// The keymanager API's response to the deletion of keys. A plain interchange file has no `slashing_protection` field.
 #[derive(Deserialize)]
 struct Answer<'a> {
     #[serde(borrow, alias = "slashingProtection")]
     slashing_protection: Option<&'a RawValue>,
-    /// Only a history has this one.
+    /// Only a plain interchange file has this field.
     metadata: Option<IgnoredAny>,
 }
 
-/// The history's own JSON.
+/// Returns the JSON of the interchange file. `file` may be that JSON itself, a quoted copy, or a keymanager response that contains it.
 pub(super) fn unwrap(file: &[u8]) -> Result<Cow<'_, str>, Error> {
     let text = cluster::text::decode(file).map_err(|error| Error::Malformed(error.to_string()))?;
     let file = match text {
         Cow::Borrowed(text) => unquote(text)?,
         Cow::Owned(text) => Cow::Owned(unquote(&text)?.into_owned()),
     };
-    // Other JSON is refused later, by a message that quotes nothing of the file.
+    // A parse error is ignored here. The caller reports it later, with a message that does not quote the file's contents.
     let answer: Option<Answer> = serde_json::from_str(&file).ok();
     match answer {
         Some(Answer { slashing_protection: Some(_), metadata: Some(_) }) => Err(Error::Malformed(
@@ -41,7 +41,7 @@ pub(super) fn unwrap(file: &[u8]) -> Result<Cow<'_, str>, Error> {
     }
 }
 
-/// The text of a JSON string. Other JSON stays as it is.
+/// Returns the contents of `json` if it is a JSON string, and otherwise `json` unchanged.
 fn unquote(json: &str) -> Result<Cow<'_, str>, Error> {
     if !json.trim_start().starts_with('"') {
         return Ok(Cow::Borrowed(json));

@@ -8,29 +8,31 @@ use crate::history::History;
 use crate::{Interchange, Ledger, Record, Signable, Store, ValidatorHistory, VoteMark, Watermark};
 
 impl<S: Store> Ledger<S> {
-    /// Every validator's history. An importer permits nothing that this ledger would refuse, whatever its strategy.
+    /// Exports every validator's history. A client that imports the file permits nothing that this ledger would refuse, whether it keeps a
+    /// minimal or a complete database.
     ///
-    /// The floor stands for pruned records, as one record without signing root.
+    /// Pruned records are represented by a single record at the floor, without a signing root.
     pub fn export(&self) -> Interchange {
         Interchange::new(self.genesis_validators_root, self.export_after(None).collect())
     }
 
-    /// The histories of [`export`](Ledger::export) in rising order of their keys, beginning after this one.
+    /// Returns the histories of [`export`](Ledger::export) in ascending order of keys, starting after `key`.
     pub fn export_after(&self, key: Option<GroupKey>) -> impl Iterator<Item = ValidatorHistory> {
-        let rest = self.histories.range((key.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
-        rest.map(|(key, history)| {
-            ValidatorHistory::from_records(key.0, votes(history).into_iter().chain(blocks(history)))
+        let start = key.map_or(Bound::Unbounded, Bound::Excluded);
+        self.histories.range((start, Bound::Unbounded)).map(|(key, history)| {
+            let records = exported_attestations(history).into_iter().chain(exported_blocks(history));
+            ValidatorHistory::from_records(key.0, records)
         })
     }
 }
 
-/// The floor, then the votes above it.
+/// Returns the attestations to export: a record at the floor, then the records above the floor.
 ///
-/// Importers take the lowest source and target of a file as their floor. A vote that is above the floor in one and below it in the
-/// other would lower it. Only a slashable import leaves such a vote, and then only the watermark is exported.
-fn votes(history: &History) -> Vec<Record> {
+/// An importing client takes the file's lowest source and target as its floor. An attestation with one epoch above the floor and the other
+/// below would lower that client's floor. Only a slashable import leaves such an attestation, and then only the watermark is exported.
+fn exported_attestations(history: &History) -> Vec<Record> {
     let Some(floor) = history.floor().vote else { return vec![] };
-    let mut exported = vec![vote_at(history, floor)];
+    let mut exported = vec![exported_attestation_at(history, floor)];
     for record in history.records() {
         let Signable::Attestation { source, target } = record.what else { continue };
         if source <= floor.source && target <= floor.target {
@@ -38,32 +40,36 @@ fn votes(history: &History) -> Vec<Record> {
         }
         if source < floor.source || target < floor.target {
             let watermark = history.watermark().vote.unwrap_or(floor);
-            return vec![vote_at(history, watermark)];
+            return vec![exported_attestation_at(history, watermark)];
         }
-        exported.push(repeatable_or_not(history, record));
+        exported.push(strip_root_if_refused(history, record));
     }
     exported
 }
 
-fn blocks(history: &History) -> Vec<Record> {
+/// Returns the blocks to export: a record at the floor, then the records above the floor.
+fn exported_blocks(history: &History) -> Vec<Record> {
     let Some(floor) = history.floor().block else { return vec![] };
-    let at_floor = exact_or_unknown(history, Signable::Block { slot: floor });
+    let at_floor = exported_record(history, Signable::Block { slot: floor });
     let above = history.records().filter(|record| Watermark::of(record.what).block > Some(floor));
-    std::iter::once(at_floor).chain(above.map(|record| repeatable_or_not(history, record))).collect()
+    std::iter::once(at_floor).chain(above.map(|record| strip_root_if_refused(history, record))).collect()
 }
 
-fn vote_at(history: &History, mark: VoteMark) -> Record {
-    exact_or_unknown(history, Signable::Attestation { source: mark.source, target: mark.target })
+fn exported_attestation_at(history: &History, mark: VoteMark) -> Record {
+    exported_record(history, Signable::Attestation { source: mark.source, target: mark.target })
 }
 
-/// The record of that vote or block, if it is kept; else one without signing root, which cannot be repeated.
-fn exact_or_unknown(history: &History, what: Signable) -> Record {
+/// Returns the retained record of `what`. If there is none, returns a record without a signing root, which can never be signed again.
+fn exported_record(history: &History, what: Signable) -> Record {
     let exact = history.records().find(|record| record.what == what);
-    exact.map_or(Record { what, signing_root: None }, |record| repeatable_or_not(history, record))
+    exact.map_or(Record { what, signing_root: None }, |record| strip_root_if_refused(history, record))
 }
 
-/// The record, without its signing root if this ledger refuses to repeat it: an importer would permit it again.
-fn repeatable_or_not(history: &History, record: Record) -> Record {
-    let signing_root = record.signing_root.filter(|root| history.judge(record.what, *root).is_ok());
-    Record { signing_root, ..record }
+/// Removes the record's signing root if this ledger would refuse to sign the message again. An importing client that knew the root would
+/// permit the message.
+fn strip_root_if_refused(history: &History, record: Record) -> Record {
+    match record.signing_root {
+        Some(root) if history.judge(record.what, root).is_ok() => record,
+        _ => Record { signing_root: None, ..record },
+    }
 }

@@ -6,25 +6,25 @@ use crate::history::{History, reachable};
 use crate::{Batch, Error, Handover, HandoverChange, Ledger, Store, Watermark};
 
 impl<S: Store> Ledger<S> {
-    /// The promised handover, if there is one.
+    /// Returns the promised handover, if there is one.
     pub fn handover(&self) -> Option<Handover> {
         self.handover
     }
 
-    /// The latest epoch of any vote's target and any block on record; epoch 0 when there is none.
+    /// Returns the latest epoch in which any validator has a recorded attestation target or block, or epoch 0 if there is none.
     pub fn signed_up_to(&self, slots_per_epoch: u64) -> Epoch {
         let marks = self.histories.values().map(History::watermark);
         marks.fold(Watermark::default(), Watermark::raised_to).epoch(slots_per_epoch)
     }
 
-    /// Promises to permit nothing after the handover's last epoch. The promise is durable. If something later is on
-    /// record already, nothing is promised, and the inner error is its epoch.
+    /// Durably promises to permit nothing after the handover's last epoch. If the ledger already has a record of a later epoch, it promises
+    /// nothing and returns that epoch as the inner error.
     ///
-    /// Of two promised handovers the earlier one stays, because new shares may rely on it; only
-    /// [`withdraw_handover`](Ledger::withdraw_handover) allows more.
+    /// An existing promise of an earlier epoch stays in force, because new shares may rely on it. Only
+    /// [`withdraw_handover`](Ledger::withdraw_handover) lifts a promise.
     ///
     /// # Errors
-    /// No chain reaches the epoch; or the store fails, or has failed before.
+    /// The epoch is out of range, or the store fails or has failed before.
     pub fn promise_handover(&mut self, handover: Handover) -> Result<Result<(), Epoch>, Error> {
         self.require_open()?;
         reachable(handover.last_epoch.0)?;
@@ -38,11 +38,12 @@ impl<S: Store> Ledger<S> {
         self.expire(handover).map(Ok)
     }
 
-    /// Permits nothing more after the handover's last epoch, because new key shares are known to begin then. Unlike
-    /// [`promise_handover`](Ledger::promise_handover), it also succeeds after later signatures. An earlier handover stays.
+    /// Makes the ledger refuse everything after the handover's last epoch, because new key shares are known to begin then. Unlike
+    /// [`promise_handover`](Ledger::promise_handover), this succeeds even if the ledger has later records. An earlier last epoch stays in
+    /// force.
     ///
     /// # Errors
-    /// No chain reaches the epoch; or the store fails, or has failed before.
+    /// The epoch is out of range, or the store fails or has failed before.
     pub fn expire(&mut self, handover: Handover) -> Result<(), Error> {
         self.require_open()?;
         reachable(handover.last_epoch.0)?;
@@ -53,7 +54,7 @@ impl<S: Store> Ledger<S> {
         Ok(())
     }
 
-    /// Withdraws the promised handover, if there is one: no new key shares follow.
+    /// Withdraws the promised handover, if there is one. Call this only if no new key shares will take over.
     ///
     /// # Errors
     /// The store fails, or has failed before.

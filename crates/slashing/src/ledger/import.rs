@@ -14,9 +14,9 @@ use crate::{
 /// How much of an imported history is kept (EIP-3076, "advice for minimal and complete databases").
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Strategy {
-    /// Only the watermark: everything up to the highest source, target and slot is refused.
+    /// Keeps only the watermark, so everything up to the highest source, target and slot is refused.
     Minimal,
-    /// The newest records exactly, the rest as a floor. This refuses less, and permits recorded signing roots again.
+    /// Keeps the newest records in full, and the older records as a floor. A recorded message can then be signed again.
     Complete,
 }
 
@@ -27,29 +27,29 @@ pub struct Imported {
     pub validators: Vec<GroupKey>,
     /// Keys of the file that the ledger does not know. Nothing was imported for them.
     pub unknown: Vec<PublicKeyBytes>,
-    /// Records of the file that are slashable against each other or against the ledger. They were imported too, since they only
-    /// restrict, but conflicting signatures may exist.
+    /// The file's records that are slashable together with another record of the file or of the ledger. The validator may have signed
+    /// conflicting messages. These records were imported too, because a record can only restrict signing.
     pub conflicts: Vec<Conflict>,
 }
 
-/// An imported record that breaks a slashing condition against a known one.
+/// An imported record that is slashable together with another record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Conflict {
     /// The validator.
     pub key: GroupKey,
     /// The record.
     pub record: Record,
-    /// The condition it breaks.
+    /// The slashing condition that the record breaks.
     pub why: Refusal,
 }
 
 impl<S: Store> Ledger<S> {
     /// Imports a file in one durable commit. Imports nothing on an error.
     ///
-    /// An import only adds restrictions, so a file may be imported twice, and an old one after a new one.
+    /// An import only adds restrictions. So it is safe to import a file twice, or to import an old file after a newer file.
     ///
     /// # Errors
-    /// The file is of another network or holds numbers no chain reaches; or the store fails, or has failed before.
+    /// The file is for another network or has an epoch or slot out of range, or the store fails or has failed before.
     pub fn import(&mut self, interchange: &Interchange, strategy: Strategy) -> Result<Imported, Error> {
         let found = interchange.metadata.genesis_validators_root;
         if found != self.genesis_validators_root {
@@ -77,12 +77,15 @@ impl<S: Store> Ledger<S> {
         for (key, record) in &batch.records {
             self.inherited.raise(*key, Watermark::of(record.what));
         }
-        batch.floors.iter().for_each(|(key, floor)| self.inherited.raise(*key, (*floor).into()));
+        for (key, floor) in &batch.floors {
+            self.inherited.raise(*key, (*floor).into());
+        }
         self.histories.extend(changed);
         Ok(imported)
     }
 }
 
+/// Groups the file's records by validator. Refuses the file if an epoch or slot is out of range.
 fn records_by_key(interchange: &Interchange) -> Result<BTreeMap<PublicKeyBytes, Vec<Record>>, Refusal> {
     let mut by_key = BTreeMap::<_, Vec<Record>>::new();
     for validator in &interchange.data {
@@ -98,7 +101,7 @@ fn records_by_key(interchange: &Interchange) -> Result<BTreeMap<PublicKeyBytes, 
     Ok(by_key)
 }
 
-/// The import into one validator's history.
+/// The state of an import into one validator's history.
 struct Merge {
     key: GroupKey,
     history: History,
@@ -114,7 +117,7 @@ impl Merge {
         blocks.sort_by_key(|record| Watermark::of(record.what).block);
         self.note_conflicts(&votes);
         self.note_conflicts(&blocks);
-        self.forbid_ours(records);
+        self.forbid_conflicting_own_records(records);
         match strategy {
             Strategy::Minimal => self.raise_to_watermark(records),
             Strategy::Complete => {
@@ -124,7 +127,8 @@ impl Merge {
         }
     }
 
-    /// Compares each record with the history and the records before it. Pruned records are not compared.
+    /// Notes each imported record that is slashable together with the history or with an earlier imported record. Pruned records are not
+    /// compared.
     fn note_conflicts(&mut self, records: &[Record]) {
         let mut seen = self.history.clone();
         for record in records.iter().filter(|record| !self.history.holds(record)) {
@@ -142,21 +146,28 @@ impl Merge {
         self.history.raise(watermark);
     }
 
-    /// Forbids to repeat own records that conflict with imported ones, since they may never have been signed. An equal record
-    /// without signing root does that, and is pruned with them.
-    fn forbid_ours(&mut self, records: &[Record]) {
-        let forbidding: Vec<&Record> = records.iter().filter(|record| self.is_forbidden(record)).collect();
-        let is_ours_forbidden = |ours: &Record| {
-            let mut alone = History::default();
-            alone.record(*ours);
-            forbidding.iter().any(|record| alone.conflict(record).is_some())
-        };
-        let forbidden: Vec<Record> = self.history.records().filter(is_ours_forbidden).collect();
-        forbidden.into_iter().for_each(|ours| self.keep(Record { signing_root: None, ..ours }));
+    /// Keeps the ledger's own records from being signed again if they conflict with an imported record. Such a message may have been
+    /// permitted but never signed, and signing it now would be slashable.
+    fn forbid_conflicting_own_records(&mut self, records: &[Record]) {
+        let conflicting_imports: Vec<&Record> =
+            records.iter().filter(|record| self.is_new_and_conflicting(record)).collect();
+        let own_records: Vec<Record> = self.history.records().collect();
+        let mut to_forbid = Vec::new();
+        for own in own_records {
+            let mut only_own = History::default();
+            only_own.record(own);
+            if conflicting_imports.iter().any(|imported| only_own.conflict(imported).is_some()) {
+                to_forbid.push(own);
+            }
+        }
+        for own in to_forbid {
+            // A copy without a signing root conflicts with the original record, so the ledger refuses to repeat the message.
+            self.keep(Record { signing_root: None, ..own });
+        }
     }
 
-    /// Whether a new record conflicts with a known one.
-    fn is_forbidden(&self, record: &Record) -> bool {
+    /// Whether the history lacks this record, and has another record that conflicts with it.
+    fn is_new_and_conflicting(&self, record: &Record) -> bool {
         !self.history.holds(record) && self.history.conflict(record).is_some()
     }
 
@@ -167,15 +178,18 @@ impl Merge {
         }
     }
 
-    /// Keeps the newest records, in rising order: in an empty history the lowest one becomes the floor.
-    fn keep_newest(&mut self, rising: &[Record], retained: usize) {
-        let (old, recent) = rising.split_at(rising.len().saturating_sub(retained));
-        old.iter().for_each(|record| self.history.raise(Watermark::of(record.what)));
-        // The imported side of a conflict must not be repeated either. Conflicts among the imported records do not count here.
+    /// Keeps the newest `retained` records in full, and raises the floor over the older records. The records must be in ascending order,
+    /// because the first record of an empty history becomes its floor.
+    fn keep_newest(&mut self, ascending: &[Record], retained: usize) {
+        let (old, recent) = ascending.split_at(ascending.len().saturating_sub(retained));
+        for record in old {
+            self.history.raise(Watermark::of(record.what));
+        }
+        // Each imported record is compared with the history as it was before this loop, and not with the other recent imports.
         let before = self.history.clone();
         for record in recent {
             let is_forbidden = !before.holds(record) && before.conflict(record).is_some();
-            // The ledger repeats a signature whose root it knows. Without the root, it never repeats this slashable one.
+            // An imported record that conflicts with the history loses its signing root, so that the ledger never signs it again.
             let signing_root = if is_forbidden { None } else { record.signing_root };
             self.keep(Record { signing_root, ..*record });
         }

@@ -1,6 +1,7 @@
-//! Assertions after the ledger is read and before it is written. A node that ends misses duties; one that goes on may be slashed.
+//! Assertions that run after the ledger is read and before it is written. A failure ends the node, because missing duties is better than
+//! risking a slashing.
 //!
-//! Each can fail only by a bug of this crate. None judges what a store holds, since an import may add any records.
+//! Only a bug in this crate can make an assertion fail. The stored records cannot, because an import may legitimately add any records.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use cluster::GroupKey;
 use crate::history::History;
 use crate::{Batch, Contents, Record, Watermark};
 
-/// Reading prunes old records, and must lose nothing that they forbid.
+/// Asserts that the watermarks in memory equal those in the store. Loading prunes old records, and must not lose their restrictions.
 pub(super) fn assert_all_read(histories: &BTreeMap<GroupKey, History>, contents: &Contents) {
     let floors = contents.validators.iter().map(|(key, floor)| (key, Watermark::from(*floor)));
     let records = contents.records.iter().map(|(key, record)| (key, Watermark::of(record.what)));
@@ -22,12 +23,12 @@ pub(super) fn assert_all_read(histories: &BTreeMap<GroupKey, History>, contents:
     assert!(read.eq(stored), "the watermarks in memory are not those of the store");
 }
 
-/// A signature that is permitted for the first time is slashable with no record.
+/// Asserts that a newly permitted message is not slashable together with any retained record.
 pub(super) fn assert_not_slashable(history: &History, record: &Record) {
     assert_eq!(history.conflict(record), None, "a slashable signature was about to be permitted");
 }
 
-/// No commit starts a validator anew, lowers a floor, or writes for an unknown validator.
+/// Asserts that the batch does not register a validator again, lower a floor, or write for an unknown validator.
 pub(super) fn assert_only_restricts(histories: &BTreeMap<GroupKey, History>, batch: &Batch) {
     assert!(
         !batch.validators.iter().any(|key| histories.contains_key(key)),

@@ -22,12 +22,12 @@ pub struct MemoryStore {
 pub enum Fault {
     /// Nothing is written (disk full, read-only).
     Write,
-    /// Written but not synced: it may be lost in a crash.
+    /// The batch is written but not synced, so a crash may lose it.
     Sync,
 }
 
 impl MemoryStore {
-    /// An empty disk of that network.
+    /// Creates an empty store for the given network.
     pub fn new(genesis_validators_root: Root) -> MemoryStore {
         MemoryStore {
             genesis_validators_root,
@@ -43,25 +43,26 @@ impl MemoryStore {
         self.next_fault = Some(fault);
     }
 
-    /// How many commits succeeded: each is one write and one sync.
+    /// Returns how many commits succeeded: each is one write and one sync.
     pub fn commits(&self) -> usize {
         self.commits
     }
 
     /// Whether a record with that signing root survives a power loss.
     pub fn is_durable(&self, key: &GroupKey, signing_root: Root) -> bool {
-        let is_it =
-            |(of, record): &(GroupKey, Record)| of == key && record.signing_root == Some(signing_root);
-        self.synced.iter().rev().any(|batch| batch.records.iter().any(is_it))
+        let is_wanted_record = |(validator, record): &(GroupKey, Record)| {
+            validator == key && record.signing_root == Some(signing_root)
+        };
+        self.synced.iter().rev().any(|batch| batch.records.iter().any(is_wanted_record))
     }
 
-    /// The disk after a power loss, with or without the unsynced writes.
+    /// Simulates a power loss, which either all or none of the unsynced writes survive.
     pub fn crash(self, unsynced_survives: bool) -> MemoryStore {
         let survivors = if unsynced_survives { self.unsynced() } else { 0 };
         self.crash_after(survivors)
     }
 
-    /// The disk after a power loss, with so many of the unsynced writes.
+    /// Simulates a power loss that only the first `survivors` unsynced writes survive.
     pub fn crash_after(mut self, survivors: usize) -> MemoryStore {
         let unsynced = std::mem::take(&mut self.unsynced);
         self.synced.extend(unsynced.into_iter().take(survivors));
@@ -69,7 +70,7 @@ impl MemoryStore {
         self
     }
 
-    /// How many batches were written and not synced.
+    /// Returns how many batches were written and not synced.
     pub fn unsynced(&self) -> usize {
         self.unsynced.len()
     }
