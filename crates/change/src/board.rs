@@ -1,4 +1,4 @@
-//! The suggestions for one cluster lock as one node knows them, and what that node may say and do.
+//! The suggested changes of one cluster lock, and the rules for approving them and carrying them out.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,25 +14,25 @@ use crate::limits::{AFTER_EXPIRY_S, CLOCK_TOLERANCE_S, LIFETIME_S, PER_AUTHOR};
 use crate::refusal::Refusal;
 use crate::statement::{Body, Id, Kind, Statement, Suggestion};
 
-/// What a node has to do. An action is due until the board has heard of its result.
+/// What a node has to do for a suggestion. The board keeps returning an action until it is told the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Send the signatures that the operator made when it approved: [`Board::release`].
+    /// Send the partial signatures that the operator made when approving, by calling [`Board::release`].
     Release(Id),
-    /// Combine the released signatures and use the result: then [`Board::finish`].
+    /// Combine the released partial signatures and use the result, then call [`Board::finish`].
     Combine(Id),
-    /// Begin the ceremony: [`Board::set_ceremony`], and at its end [`Board::report_change`] or [`Board::fail`].
+    /// Begin the ceremony and call [`Board::set_ceremony`]. At its end, call [`Board::report_change`] or [`Board::fail`].
     Begin(Id),
-    /// End the ceremony, unless this node has signed the new lock.
+    /// Abort the ceremony, unless this node has already signed the new lock.
     CallOff(Id),
-    /// The cluster goes on without this operator after that epoch.
+    /// Leave the cluster after this epoch, because the change has removed this operator.
     Leave(Epoch),
 }
 
 /// The suggestions for one cluster lock. All times are Unix seconds.
 ///
-/// The methods that make a statement also take it. The caller stores a statement before any peer gets it. After a restart it
-/// gives a new board the stored ones, in the order of their [`Kind`].
+/// A method that signs a statement also adds it to the board. The caller must store the statement before any peer gets it. After a restart,
+/// the caller passes the stored statements to a new board in the order of their [`Kind`].
 #[derive(Clone)]
 pub struct Board {
     lock: Arc<Lock>,
@@ -46,20 +46,20 @@ pub struct Board {
 }
 
 impl Board {
-    /// An empty board for the node with this key.
+    /// Creates an empty board for the node with this key.
     ///
     /// # Errors
-    /// The key is of no operator of the lock.
+    /// The key belongs to no operator of the lock.
     pub fn new(lock: Arc<Lock>, key: NodeKey) -> Result<Board, cluster::Error> {
         let nodes = lock.operators()?.into_iter().map(|operator| operator.public_key).collect();
         let me = PeerIndex(lock.share_index(&key.public_key())?.number() - 1);
         Ok(Board { lock, nodes, key, me, entries: BTreeMap::new(), ceremony: None, void: BTreeSet::new() })
     }
 
-    /// An empty board for a node that is to join. It has no position, so it only listens.
+    /// Creates an empty board for a node that is about to join the cluster. That node is no operator yet, so it only receives statements.
     ///
     /// # Errors
-    /// The lock has a record that is not valid.
+    /// The lock has an invalid ENR.
     pub fn of_newcomer(lock: Arc<Lock>, key: NodeKey) -> Result<Board, cluster::Error> {
         let nodes = lock.operators()?.into_iter().map(|operator| operator.public_key).collect();
         Ok(Board {
@@ -73,58 +73,60 @@ impl Board {
         })
     }
 
-    /// The cluster lock.
+    /// Returns the cluster lock.
     pub fn lock(&self) -> &Arc<Lock> {
         &self.lock
     }
 
-    /// This node's position.
+    /// Returns this node's position among the lock's operators.
     pub fn me(&self) -> PeerIndex {
         self.me
     }
 
-    /// All suggestions, the oldest first.
+    /// Returns all suggestions, the oldest first.
     pub fn entries(&self) -> Vec<&Entry> {
         let mut entries: Vec<&Entry> = self.entries.values().collect();
         entries.sort_by_key(|entry| entry.suggestion.created);
         entries
     }
 
-    /// All reports of a complete new lock. Those of an agreed end come last, so that they count if a liar has made several.
+    /// Returns all operators' reports that they have the new lock. The suggestions with the most reports come last, so that their reports
+    /// prevail if a faulty operator has reported several changes.
     pub fn reports(&self) -> Vec<Statement> {
         let mut entries = self.entries();
         entries.sort_by_key(|entry| entry.said(Kind::Changed).len());
         entries
             .into_iter()
             .flat_map(Entry::statements)
-            .filter(|one| one.kind() == Kind::Changed)
+            .filter(|statement| statement.kind() == Kind::Changed)
             .cloned()
             .collect()
     }
 
-    /// The suggestions of the changes that have made new key shares.
+    /// Returns the suggestions of the changes that have made new key shares.
     pub fn finished_suggestions(&self) -> impl Iterator<Item = &Statement> {
         let finished = self.entries.values().filter(|entry| entry.last_epoch().is_some());
         finished.flat_map(Entry::statements).filter(|statement| statement.kind() == Kind::Suggestion)
     }
 
-    /// One suggestion.
+    /// Returns the suggestion with this ID, together with its statements.
     pub fn entry(&self, id: Id) -> Option<&Entry> {
         self.entries.get(&id)
     }
 
     /// Whether the suggestion waits for an answer of this node's operator.
     pub fn waits_for_me(&self, entry: &Entry, now: u64) -> bool {
-        matches!(entry.state(now), State::Open | State::Agreed)
-            && entry.needed.operators.contains(&self.me)
-            && !entry.against().contains(&self.me)
-            && !(entry.has_consent && entry.has(Kind::Approval, self.me))
+        let is_open = matches!(entry.state(now), State::Open | State::Agreed);
+        let is_asked = entry.needed.operators.contains(&self.me);
+        let has_refused = entry.against().contains(&self.me);
+        let has_approved_here = entry.has_consent && entry.has(Kind::Approval, self.me);
+        is_open && is_asked && !has_refused && !has_approved_here
     }
 
-    /// Takes a statement from a peer or from the disk. Returns whether it is new.
+    /// Verifies a statement from a peer or from the disk, and adds it to the board. Returns whether the statement is new.
     ///
     /// # Errors
-    /// It is not valid, exceeds a limit, or is about a suggestion that this node does not have.
+    /// The statement is invalid, exceeds a limit, or is about a suggestion that this node does not have.
     pub fn take(&mut self, statement: Statement, now: u64) -> Result<bool, Refusal> {
         let id = statement.id();
         let kind = statement.kind();
@@ -141,24 +143,24 @@ impl Board {
             self.entries.insert(id, entry);
         }
         let entry = self.entries.get_mut(&id).ok_or(Refusal::Unknown)?;
-        require_place(entry, operator, &statement.body)?;
+        check_statement_allowed(entry, operator, &statement.body)?;
         entry.statements.insert((kind, operator), statement);
         Ok(true)
     }
 
-    /// Suggests a change that waits for so many seconds. The author still has to approve it.
+    /// Signs a suggestion that expires after `lifetime_s` seconds. The author still has to approve the suggestion.
     ///
     /// # Errors
     /// The change is impossible, or exceeds a limit.
     pub fn suggest(&mut self, content: Content, now: u64, lifetime_s: u64) -> Result<Statement, Refusal> {
         let expires = now.saturating_add(lifetime_s);
-        self.say(Body::Suggestion(Suggestion { created: now, expires, content }), now)
+        self.sign_and_add(Body::Suggestion(Suggestion { created: now, expires, content }), now)
     }
 
     /// Checks that this node's operator may approve a suggestion now.
     ///
     /// # Errors
-    /// It is closed, does not need this operator, or conflicts with one that the operator has approved.
+    /// The suggestion is closed, does not need this operator, or conflicts with another suggestion that the operator has approved.
     pub fn check_approval(&self, id: Id, now: u64) -> Result<(), Refusal> {
         let entry = self.entries.get(&id).ok_or(Refusal::Unknown)?;
         if !entry.needed.operators.contains(&self.me) {
@@ -170,81 +172,93 @@ impl Board {
         self.check_conflicts(entry.content(), Some(id), now)
     }
 
-    /// Checks that no other suggestion than `except` keeps this node's operator from approving such a change. Nothing keeps it from
-    /// approving an exit, which may be the only way out of a change that has gone wrong.
+    /// Checks that `content` conflicts with no suggestion that this node's operator is committed to, ignoring the suggestion `except`.
     ///
     /// # Errors
     /// [`Refusal::Conflict`].
     pub fn check_conflicts(&self, content: &Content, except: Option<Id>, now: u64) -> Result<(), Refusal> {
+        // An exit is always allowed, because it may be the only way out of a change that has gone wrong.
         if content.is_exit() {
             return Ok(());
         }
-        let is_binding = |other: &Entry| match other.state(now) {
-            // A ceremony that cannot end must not keep the fees from changing.
-            state if self.ceremony == Some(other.id) => {
-                content.changes_lock() || matches!(state, State::Agreed | State::Done)
+        for other in self.entries.values() {
+            if Some(other.id) != except
+                && self.is_committed_to(other, content, now)
+                && other.content().conflicts_with(content)
+            {
+                return Err(Refusal::Conflict(other.id.to_string()));
             }
-            // Released signatures cannot be taken back, so waiting would only let an operator who withholds its own block all changes.
-            State::Open | State::Agreed => {
-                other.approved().contains(&self.me) && !other.has(Kind::Signatures, self.me)
-            }
-            State::Done => other.content().changes_lock(),
-            _ => false,
-        };
-        let mut others = self.entries.values().filter(|other| Some(other.id) != except);
-        let conflict = others.find(|other| is_binding(other) && other.content().conflicts_with(content));
-        if let Some(other) = conflict {
-            return Err(Refusal::Conflict(other.id.to_string()));
         }
         Ok(())
     }
 
-    /// Approves for this node's operator, who has said so on this machine.
+    /// Whether this node's operator is committed to the suggestion `entry`, so that a conflicting `proposed` change has to wait.
+    fn is_committed_to(&self, entry: &Entry, proposed: &Content, now: u64) -> bool {
+        let state = entry.state(now);
+        if self.ceremony == Some(entry.id) {
+            // A ceremony that is stuck blocks only other ceremonies, so the operators can still change their fees.
+            return proposed.changes_lock() || matches!(state, State::Agreed | State::Done);
+        }
+        match state {
+            // The commitment ends once this node has released its signatures, which cannot be taken back anyway. Otherwise an
+            // operator could block all further changes by withholding its own signatures.
+            State::Open | State::Agreed => {
+                entry.approved().contains(&self.me) && !entry.has(Kind::Signatures, self.me)
+            }
+            State::Done => entry.content().changes_lock(),
+            _ => false,
+        }
+    }
+
+    /// Signs an approval of the suggestion. Call this only after the operator has approved on this machine.
     ///
     /// # Errors
     /// As [`Board::check_approval`].
     pub fn approve(&mut self, id: Id, now: u64) -> Result<Statement, Refusal> {
         self.check_approval(id, now)?;
         self.note_consent(id);
-        self.say(Body::Approval(id), now)
+        self.sign_and_add(Body::Approval(id), now)
     }
 
-    /// Notes what this machine's disk shows: that its operator has approved the suggestion here.
+    /// Notes that this node's operator has approved the suggestion on this machine, as the local disk shows.
     pub fn note_consent(&mut self, id: Id) {
         self.entries.entry(id).and_modify(|entry| entry.has_consent = true);
     }
 
-    /// Notes that this machine's disk does not show that any more.
+    /// Notes that the local disk no longer has the operator's approval of the suggestion.
     pub fn drop_consent(&mut self, id: Id) {
         self.entries.entry(id).and_modify(|entry| entry.has_consent = false);
     }
 
-    /// Declines for this node's operator. If that is the author, the suggestion is withdrawn.
+    /// Signs a decline for this node's operator. A decline by the author withdraws the suggestion.
     ///
     /// # Errors
     /// The suggestion is closed, does not need this operator, or this node has done its part.
     pub fn decline(&mut self, id: Id, now: u64) -> Result<Statement, Refusal> {
         let entry = self.entries.get(&id).ok_or(Refusal::Unknown)?;
         let has_acted = entry.has(Kind::Signatures, self.me) || entry.has(Kind::Changed, self.me);
-        match entry.state(now) {
-            state if has_acted || state == State::Done => Err(Refusal::TooLate),
-            State::Open | State::Agreed => self.say(Body::Decline(id), now),
-            _ => Err(Refusal::Closed),
+        let state = entry.state(now);
+        if has_acted || state == State::Done {
+            return Err(Refusal::TooLate);
         }
+        if !matches!(state, State::Open | State::Agreed) {
+            return Err(Refusal::Closed);
+        }
+        self.sign_and_add(Body::Decline(id), now)
     }
 
-    /// Says that this node could not carry a change out.
+    /// Signs a statement that this node could not carry out the change.
     ///
     /// # Errors
     /// The suggestion is unknown, or does not need this operator.
     pub fn fail(&mut self, id: Id, now: u64) -> Result<Statement, Refusal> {
-        self.say(Body::Failure(id), now)
+        self.sign_and_add(Body::Failure(id), now)
     }
 
-    /// Releases the signatures of this node's shares.
+    /// Signs a statement that hands this node's partial signatures to its peers.
     ///
     /// # Errors
-    /// [`Action::Release`] is not due, or they are not one for each validator.
+    /// [`Action::Release`] is not due, or the number of signatures does not match the suggestion's validators.
     pub fn release(
         &mut self,
         id: Id,
@@ -254,10 +268,10 @@ impl Board {
         if !self.entries.get(&id).is_some_and(|entry| self.may_act(entry, now)) {
             return Err(Refusal::Closed);
         }
-        self.say(Body::Signatures { id, signatures }, now)
+        self.sign_and_add(Body::Signatures { id, signatures }, now)
     }
 
-    /// Says that this node has the complete new lock.
+    /// Marks the suggestion as finished, and signs a report that this node has the complete new lock.
     ///
     /// # Errors
     /// The suggestion is unknown, or needs no ceremony.
@@ -268,7 +282,7 @@ impl Board {
         now: u64,
     ) -> Result<Statement, Refusal> {
         self.finish(id);
-        self.say(Body::Changed { id, last_epoch }, now)
+        self.sign_and_add(Body::Changed { id, last_epoch }, now)
     }
 
     /// Notes that this node has carried a suggestion out.
@@ -276,44 +290,48 @@ impl Board {
         self.entries.entry(id).and_modify(|entry| entry.is_finished = true);
     }
 
-    /// Notes the suggestion whose ceremony this node has begun, until that has failed or the node runs the new lock. After a
-    /// restart this comes before the statements, since that suggestion is kept whatever its age.
+    /// Sets the suggestion whose ceremony this node has begun. It stays set until the ceremony fails or the node runs the new lock.
+    ///
+    /// After a restart, call this before loading the stored statements, so that the board accepts that suggestion even if it is old.
     pub fn set_ceremony(&mut self, id: Option<Id>) {
         self.ceremony = id;
     }
 
-    /// Takes over which changes are [void](Ends::void). This comes before the statements.
+    /// Copies the set of [void](Ends::void) changes from `ends`. Call this before loading the stored statements.
     pub fn set_void(&mut self, ends: &Ends) {
         self.void = ends.void_changes().clone();
     }
 
-    /// What this node has to do now.
+    /// Returns the actions that are due at this node.
     pub fn actions(&self, now: u64) -> Vec<Action> {
         let mut actions = Vec::new();
-        let mut is_free = self.ceremony.is_none()
-            && !self
-                .entries
-                .values()
-                .any(|entry| entry.content().changes_lock() && entry.state(now) == State::Done);
+        let has_new_lock = self
+            .entries
+            .values()
+            .any(|entry| entry.content().changes_lock() && entry.state(now) == State::Done);
+        // A node takes part in one ceremony at a time, and in none once its lock has been replaced.
+        let mut may_begin_ceremony = self.ceremony.is_none() && !has_new_lock;
         for entry in self.entries() {
             let id = entry.id;
             let state = entry.state(now);
             if !entry.content().changes_lock() {
-                // Only the author's command can read encrypted signatures. It releases its own when it has the complete exits.
+                // The signatures for exit files are encrypted, and only the author's command can read them. That command, not the node,
+                // releases the author's signatures once it has the complete exits.
                 let is_encrypted = entry.content().recipient().is_some();
                 let is_left_to_command = is_encrypted && entry.author == self.me;
                 if self.may_act(entry, now) && !entry.has(Kind::Signatures, self.me) && !is_left_to_command {
                     actions.push(Action::Release(id));
                 }
-                // Whoever has a threshold of signatures can combine them, so a later decline changes nothing.
+                // Released signatures cannot be taken back. So once a threshold of them exists, they are combined even if an operator
+                // declines.
                 let is_complete = !is_encrypted && entry.signatures().count() >= entry.needed.count;
                 if is_complete && state != State::Done && now < entry.suggestion.expires {
                     actions.push(Action::Combine(id));
                 }
             } else if self.ceremony == Some(id) && !matches!(state, State::Agreed | State::Done) {
                 actions.push(Action::CallOff(id));
-            } else if is_free && self.may_act(entry, now) {
-                is_free = false;
+            } else if may_begin_ceremony && self.may_act(entry, now) {
+                may_begin_ceremony = false;
                 actions.push(Action::Begin(id));
             }
             if let Some(last_epoch) = entry.last_epoch()
@@ -325,24 +343,31 @@ impl Board {
         actions
     }
 
-    /// Forgets the suggestions that expired long enough ago, and returns them.
+    /// Removes the suggestions that expired long enough ago, and returns their IDs. Keeps the suggestion of a running ceremony, and those
+    /// that have made new key shares.
     pub fn sweep(&mut self, now: u64) -> Vec<Id> {
         let is_over = |id: &Id, entry: &mut Entry| {
-            is_forgotten(&entry.suggestion, now) && self.ceremony != Some(*id) && entry.last_epoch().is_none()
+            is_past_retention(&entry.suggestion, now)
+                && self.ceremony != Some(*id)
+                && entry.last_epoch().is_none()
         };
         self.entries.extract_if(.., is_over).map(|(id, _)| id).collect()
     }
 
-    /// The one rule for using this node's shares: enough operators approve now, and this node's own did so on this machine.
+    /// Whether this node may use its key shares for the suggestion. Enough operators must currently approve, and this node's operator must
+    /// have approved on this machine.
     fn may_act(&self, entry: &Entry, now: u64) -> bool {
         entry.state(now) == State::Agreed && entry.has_consent && entry.approved().contains(&self.me)
     }
 
-    fn say(&mut self, body: Body, now: u64) -> Result<Statement, Refusal> {
+    /// Signs a statement for this node's operator, and adds it to the board.
+    fn sign_and_add(&mut self, body: Body, now: u64) -> Result<Statement, Refusal> {
         let statement = Statement::sign(self.lock.lock_hash, self.me, body, &self.key);
-        self.take(statement.clone(), now).map(|_| statement)
+        self.take(statement.clone(), now)?;
+        Ok(statement)
     }
 
+    /// Checks a new suggestion's times, its author's quota and its content, and returns an entry for it.
     fn new_entry(
         &self,
         id: Id,
@@ -351,9 +376,11 @@ impl Board {
         now: u64,
     ) -> Result<Entry, Refusal> {
         let Suggestion { created, expires, content } = suggestion;
-        let is_timely = *created <= now.saturating_add(CLOCK_TOLERANCE_S)
-            && expires.checked_sub(*created).is_some_and(|lifetime| (1..=LIFETIME_S).contains(&lifetime))
-            && !is_forgotten(suggestion, now);
+        let is_dated_ahead = *created > now.saturating_add(CLOCK_TOLERANCE_S);
+        let has_valid_lifetime =
+            expires.checked_sub(*created).is_some_and(|lifetime| (1..=LIFETIME_S).contains(&lifetime));
+        let is_timely = !is_dated_ahead && has_valid_lifetime && !is_past_retention(suggestion, now);
+        // The suggestion of a ceremony that this node has begun is exempt, because the node still needs it after a restart.
         if self.ceremony != Some(id) {
             if !is_timely {
                 return Err(Refusal::Time);
@@ -376,14 +403,16 @@ impl Board {
     }
 }
 
-fn is_forgotten(suggestion: &Suggestion, now: u64) -> bool {
+fn is_past_retention(suggestion: &Suggestion, now: u64) -> bool {
     now >= suggestion.expires.saturating_add(AFTER_EXPIRY_S)
 }
 
-/// Checks that this operator can say that about the suggestion. Signatures are large, so they are kept only after the approvals.
-fn require_place(entry: &Entry, operator: PeerIndex, body: &Body) -> Result<(), Refusal> {
-    let is_own = operator == entry.author && matches!(body, Body::Suggestion(_) | Body::Decline(_));
-    if !is_own && !entry.needed.operators.contains(&operator) {
+/// Checks that the operator may make this statement about the suggestion. Signatures are large, so they are accepted only after enough
+/// operators have approved.
+fn check_statement_allowed(entry: &Entry, operator: PeerIndex, body: &Body) -> Result<(), Refusal> {
+    let is_authors_statement =
+        operator == entry.author && matches!(body, Body::Suggestion(_) | Body::Decline(_));
+    if !is_authors_statement && !entry.needed.operators.contains(&operator) {
         return Err(Refusal::NotAsked);
     }
     let fits = match body {

@@ -1,7 +1,7 @@
 //! How a node keeps up with its cluster's list of builders.
 //!
-//! A suggestion sets the list, but a suggestion expires, and ends with its lock. A newcomer, a restored node and a node that was off
-//! for long never see it. So every node reports its list to its peers, and takes over a later list on which enough of them agree.
+//! An approved suggestion sets the list of builders. But suggestions expire, so a new, restored or long absent node never sees that
+//! suggestion. Therefore every node reports its list to its peers, and adopts a newer list on which enough peers agree.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use eth::Root;
 use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
 
-/// Keeps the hash in a report apart from all other hashes.
+/// The domain separator of the hash in a builder report.
 const DOMAIN: &[u8] = b"phalanx data signed for builders 1";
 
 /// What a node tells its peers about its builders.
@@ -19,17 +19,17 @@ const DOMAIN: &[u8] = b"phalanx data signed for builders 1";
 pub struct BuilderReport {
     /// The cluster's list, as the node has it.
     list: BuilderList,
-    /// The hash of the data that the node signs for all its builders. It covers those that only the node's own settings name, without
-    /// showing their addresses, which may hold a password.
+    /// The hash of the data that the node signs for all its builders, including the builders in its own settings. Peers can compare the
+    /// hash without learning the builders' URLs, which may contain a password.
     signed: Root,
 }
 
 impl BuilderReport {
-    /// The report of a node with this list, whose own settings name the builders `own`.
+    /// Creates a node's report from the cluster's `list` and from the builders in the node's `own` settings.
     pub fn new(list: BuilderList, own: &[Builder]) -> BuilderReport {
         let data: BTreeSet<Vec<u8>> = list.with_own(own).into_iter().map(|builder| builder.data).collect();
         let json = serde_json::to_vec(&data).expect("bytes always make JSON");
-        // `hash_bytes` leaves up to 32 bytes as they are, and the domain alone is longer.
+        // `hash_bytes` returns an input of up to 32 bytes unhashed. `DOMAIN` alone is longer, so this input is always hashed.
         BuilderReport { list, signed: Root(hash_bytes(&[DOMAIN, &json].concat())) }
     }
 }
@@ -47,10 +47,10 @@ impl PeerReports {
         self.reports.insert(peer, report);
     }
 
-    /// The list that a node of a cluster of `nodes` has to take in place of `own`, if there is one.
+    /// Returns the newest valid list that is newer than `own` and that enough peers report, in a cluster of `nodes` nodes.
     ///
-    /// Of f + 1 peers one is honest, so the operators have agreed on a list that so many report. Two or three nodes have f = 0, but
-    /// there too one peer alone must not be able to make the cluster trust its own builder.
+    /// It takes f + 1 peers, because one of them is honest. It also takes at least two peers, so that even where f = 0 a single peer cannot
+    /// make the cluster trust a builder of its choice.
     pub fn later_list(&self, own: &BuilderList, nodes: usize) -> Option<&BuilderList> {
         let needed = (qbft::faults(nodes) + 1).max(2);
         let lists = || self.reports.values().flatten().map(|report| &report.list);
@@ -58,8 +58,8 @@ impl PeerReports {
         lists().filter(|list| *list > own && is_confirmed(list) && list.check().is_ok()).max()
     }
 
-    /// The peers that ask or trust other builders than the node with this report. A peer of an earlier release counts once the
-    /// cluster lists a builder, because that peer cannot have the list.
+    /// Returns the peers whose builders differ from those in the report `own`. A peer whose release has no list of builders differs as soon
+    /// as the cluster lists a builder.
     pub fn differing_from(&self, own: &BuilderReport) -> BTreeSet<PeerIndex> {
         let differs = |report: &Option<BuilderReport>| match report {
             Some(report) => report.signed != own.signed || report.list.builders != own.list.builders,

@@ -1,4 +1,4 @@
-//! What a suggestion changes. It has no free text, so nothing in it can imitate the screen that shows it.
+//! What a suggestion changes. The content has no free text, so an author cannot use it to fake parts of the approval screen.
 
 use std::collections::BTreeSet;
 
@@ -18,9 +18,9 @@ use crate::refusal::Refusal;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Content {
-    /// Other fee recipients or gas limits.
+    /// New fee recipients or gas limits.
     Fees {
-        /// The time of the new registrations, in Unix seconds. The latest registration of a validator holds.
+        /// The timestamp of the new validator registrations, in Unix seconds. A validator's latest registration takes effect.
         timestamp: u64,
         /// The new values.
         groups: Vec<FeeGroup>,
@@ -32,7 +32,7 @@ pub enum Content {
         /// The validators.
         validators: Vec<Exiting>,
     },
-    /// Exits that no node publishes. Only the author can read the signatures, and keeps the complete exits for later.
+    /// Exits that are signed but not published. Only the author can decrypt the signatures, and keeps the complete exits for later.
     ExitFiles {
         /// The epoch that all operators sign.
         epoch: Epoch,
@@ -41,7 +41,8 @@ pub enum Content {
         /// The public key for which the signatures are encrypted.
         recipient: String,
     },
-    /// The builders that proposers ask from Gloas on. No key share signs this, so each operator releases an empty list of signatures.
+    /// The builders that proposers ask for bids from the Gloas fork on. No key share signs the list, so each operator releases an empty
+    /// list of signatures.
     Builders(BuilderList),
     /// More validators.
     Validators(Vec<NewValidators>),
@@ -60,7 +61,7 @@ pub enum Content {
     RemoveOperators {
         /// The operators that leave.
         leaving: Vec<u8>,
-        /// Those of them that take part, because the others hold too few shares.
+        /// The leaving operators that take part in the ceremony, because the remaining operators hold too few shares.
         helping: Vec<u8>,
         /// The new threshold; `None` is the quorum of the remaining operators.
         threshold: Option<u8>,
@@ -71,11 +72,11 @@ pub enum Content {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FeeGroup {
-    /// Where their fees go.
+    /// The address that receives the validators' fees.
     pub fee_recipient: Address,
-    /// Their gas limit.
+    /// The validators' gas limit.
     pub gas_limit: u64,
-    /// Their positions in the lock.
+    /// The validators' positions in the lock.
     pub validators: Vec<u32>,
 }
 
@@ -83,9 +84,9 @@ pub struct FeeGroup {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Exiting {
-    /// Its position in the lock.
+    /// The validator's position in the lock.
     pub position: u32,
-    /// Its index on the chain, as the author says. Whoever approves compares that with its own beacon node.
+    /// The validator's index on the chain, as the author states it. Each approving operator checks the index with its own beacon node.
     pub index: ValidatorIndex,
 }
 
@@ -93,11 +94,11 @@ pub struct Exiting {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NewValidators {
-    /// How many.
+    /// The number of new validators.
     pub count: u32,
-    /// Where their fees go.
+    /// The address that receives the validators' fees.
     pub fee_recipient: Address,
-    /// Where their stake goes.
+    /// The validators' withdrawal address.
     pub withdrawal: Address,
 }
 
@@ -105,17 +106,17 @@ pub struct NewValidators {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Newcomer {
-    /// The record of its node (ENR).
+    /// The ENR of the new operator's node.
     pub record: String,
-    /// Where its node is: `host:port` or multiaddrs. There are none if it has no open port.
+    /// The node's addresses, as `host:port` or multiaddrs. Empty if the node has no open port.
     pub addresses: Vec<String>,
 }
 
 impl Newcomer {
-    /// The record, once it and the addresses are checked.
+    /// Checks the newcomer's addresses and ENR, and returns the parsed ENR.
     ///
     /// # Errors
-    /// The record is not valid, or the addresses are too many or no plain text.
+    /// The ENR is invalid, there are too many addresses, or an address is too long or has a forbidden character.
     pub fn enr(&self) -> Result<Enr, Refusal> {
         let is_plain = |address: &String| {
             let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || ".-_:/[]%".contains(letter);
@@ -124,8 +125,10 @@ impl Newcomer {
         if self.addresses.len() > ADDRESSES || !self.addresses.iter().all(is_plain) {
             return Err(impossible("the addresses of the new operator cannot be used"));
         }
-        let record = self.record.parse::<Enr>().ok().filter(|record| record.as_str() == self.record);
-        record.ok_or_else(|| impossible("the record of the new operator is not valid"))
+        match self.record.parse::<Enr>() {
+            Ok(enr) if enr.as_str() == self.record => Ok(enr),
+            _ => Err(impossible("the record of the new operator is not valid")),
+        }
     }
 }
 
@@ -134,12 +137,12 @@ impl Newcomer {
 pub struct Needed {
     /// The operators whose approval counts.
     pub operators: BTreeSet<PeerIndex>,
-    /// How many of them are needed.
+    /// How many of these operators must approve.
     pub count: usize,
 }
 
 impl Content {
-    /// Whether a key ceremony carries it out, and the cluster gets a new lock. Otherwise a threshold of shares signs it.
+    /// Whether the change needs a key ceremony, which gives the cluster a new lock. Other changes need only a threshold of operators.
     pub fn changes_lock(&self) -> bool {
         !matches!(
             self,
@@ -147,7 +150,7 @@ impl Content {
         )
     }
 
-    /// The positions of the validators that sign it, in the order of their signatures.
+    /// Returns the lock positions of the validators that sign the change, in the order of their signatures.
     pub fn signers(&self) -> Vec<u32> {
         match self {
             Content::Fees { groups, .. } => {
@@ -160,36 +163,44 @@ impl Content {
         }
     }
 
-    /// The registrations that a change of fees signs.
+    /// Returns the registrations that a change of fees signs.
     pub fn registrations(&self, lock: &Lock) -> Vec<ValidatorRegistration> {
         let Content::Fees { timestamp, groups } = self else { return Vec::new() };
-        let each = groups.iter().flat_map(|group| group.validators.iter().map(move |one| (group, *one)));
-        let registration = |(group, position): (&FeeGroup, u32)| {
+        let mut registrations = Vec::new();
+        for group in groups {
             let FeeGroup { fee_recipient, gas_limit, .. } = *group;
-            let pubkey = key_at(lock, position)?.0;
-            Some(ValidatorRegistration { fee_recipient, gas_limit, timestamp: *timestamp, pubkey })
-        };
-        each.filter_map(registration).collect()
+            for &position in &group.validators {
+                let Some(GroupKey(pubkey)) = key_at(lock, position) else { continue };
+                registrations.push(ValidatorRegistration {
+                    fee_recipient,
+                    gas_limit,
+                    timestamp: *timestamp,
+                    pubkey,
+                });
+            }
+        }
+        registrations
     }
 
-    /// The exits that the nodes are to publish.
+    /// Returns the exits that the nodes are to publish.
     pub fn exits(&self, lock: &Lock) -> Vec<(GroupKey, VoluntaryExit)> {
         if self.is_exit() { self.signed_exits(lock) } else { Vec::new() }
     }
 
-    /// The public key for which the signatures are encrypted, if they are.
+    /// Returns the public key for which the signatures are encrypted. Only a change that makes exit files has such a key.
     pub fn recipient(&self) -> Option<&str> {
         if let Content::ExitFiles { recipient, .. } = self { Some(recipient) } else { None }
     }
 
-    /// Whether a node's signatures can have this length. Encrypted ones take a little more room.
+    /// Whether a node may release this many signatures for the change. Encryption adds some overhead, which takes the room of extra
+    /// signatures.
     pub(crate) fn fits(&self, signatures: usize) -> bool {
         let signers = self.signers().len();
         let room = if self.recipient().is_some() { signers / 64 + 32 } else { 0 };
         (signers..=signers + room).contains(&signatures)
     }
 
-    /// The exits that it signs, also those for files.
+    /// Returns the exits that the change signs, whether they are to be published or kept as files.
     pub fn signed_exits(&self, lock: &Lock) -> Vec<(GroupKey, VoluntaryExit)> {
         let (Content::Exit { epoch, validators } | Content::ExitFiles { epoch, validators, .. }) = self
         else {
@@ -202,18 +213,20 @@ impl Content {
         validators.iter().filter_map(exit).collect()
     }
 
-    /// The operators that join, with their positions in the ceremony.
+    /// Returns the operators that join, with their positions in the ceremony.
     pub fn newcomers(&self, lock: &Lock) -> Vec<(PeerIndex, &Newcomer)> {
         match self {
             Content::ReplaceOperator { leaving, joining } => vec![(PeerIndex(*leaving), joining)],
             Content::AddOperators(joining) => {
-                (0..=u8::MAX).map(PeerIndex).skip(lock.definition.operators.len()).zip(joining).collect()
+                let first_free = lock.definition.operators.len();
+                let new_positions = (0..=u8::MAX).map(PeerIndex).skip(first_free);
+                new_positions.zip(joining).collect()
             }
             _ => Vec::new(),
         }
     }
 
-    /// Whether this operator has no part in the changed cluster.
+    /// Whether the change removes this operator from the cluster.
     pub fn removes(&self, operator: PeerIndex) -> bool {
         match self {
             Content::ReplaceOperator { leaving, .. } => *leaving == operator.0,
@@ -222,10 +235,10 @@ impl Content {
         }
     }
 
-    /// The change that the ceremony makes; `None` if there is no ceremony.
+    /// Returns the change that the key ceremony has to make, or `None` if no ceremony is needed.
     ///
     /// # Errors
-    /// It adds too many validators, or a newcomer is not valid.
+    /// The change adds too many validators or operators, or a newcomer is invalid.
     pub fn ceremony(&self) -> Result<Option<dkg::Change>, Refusal> {
         let peers = |operators: &[u8]| operators.iter().copied().map(PeerIndex).collect();
         Ok(Some(match self {
@@ -252,7 +265,7 @@ impl Content {
         }))
     }
 
-    /// The definition of the new lock; `None` if the lock stays.
+    /// Returns the cluster definition after the change, or `None` if the change keeps the lock.
     ///
     /// # Errors
     /// The change is impossible.
@@ -260,8 +273,8 @@ impl Content {
         Ok(self.preview(lock)?.map(|(definition, _)| definition))
     }
 
-    /// Checks a change that is suggested at this time, in Unix seconds. Returns who has to approve it: a threshold of the
-    /// operators for signatures, and for a ceremony every operator whose shares take part.
+    /// Checks a change that was suggested at `created`, in Unix seconds, and returns who has to approve it. A ceremony needs every operator
+    /// whose shares take part. Any other change needs a threshold of the operators.
     ///
     /// # Errors
     /// The change is impossible for this lock, or exceeds a limit.
@@ -277,7 +290,7 @@ impl Content {
         Ok(Needed { operators, count: lock.definition.threshold as usize })
     }
 
-    /// Checks a change that key shares sign.
+    /// Checks a change of fees or an exit, which the validators' key shares sign.
     fn check_signed(&self, lock: &Lock, created: u64) -> Result<(), Refusal> {
         let signers = self.signers();
         if signers.is_empty() || signers.len() > VALIDATORS {
@@ -286,14 +299,17 @@ impl Content {
         if !is_distinct(&signers) || signers.iter().any(|position| key_at(lock, *position).is_none()) {
             return Err(impossible("it names a validator twice, or one that the cluster does not have"));
         }
-        if self.recipient().is_some_and(|key| {
-            key.len() > RECIPIENT_CHARACTERS || !key.bytes().all(|byte| byte.is_ascii_alphanumeric())
-        }) {
+        let is_valid_key = |key: &str| {
+            key.len() <= RECIPIENT_CHARACTERS && key.bytes().all(|byte| byte.is_ascii_alphanumeric())
+        };
+        if let Some(key) = self.recipient()
+            && !is_valid_key(key)
+        {
             return Err(impossible("its key for the signatures is not valid"));
         }
         if let Content::Fees { timestamp, groups } = self {
             check_fees(groups)?;
-            // No later change could replace a registration that is dated ahead.
+            // The registration with the latest timestamp wins, so a timestamp in the future would block later changes of the fees.
             if *timestamp > created.saturating_add(CLOCK_TOLERANCE_S) {
                 return Err(impossible("its registrations are dated ahead: check this machine's clock"));
             }
@@ -301,8 +317,8 @@ impl Content {
         Ok(())
     }
 
-    /// Whether an operator must not have both approved at a time. A new lock voids all other suggestions, and of two changes of
-    /// the builders or of one validator's fees only the later one would hold.
+    /// Whether an operator must not approve both changes at the same time. A new lock cancels all other suggestions. Two changes of the
+    /// builders, or of one validator's fees, would overwrite each other.
     pub fn conflicts_with(&self, other: &Content) -> bool {
         if self.changes_lock() || other.changes_lock() {
             return true;
@@ -310,24 +326,27 @@ impl Content {
         if let (Content::Builders(_), Content::Builders(_)) = (self, other) {
             return true;
         }
-        let own: BTreeSet<u32> = self.signers().into_iter().collect();
-        matches!((self, other), (Content::Fees { .. }, Content::Fees { .. }))
-            && other.signers().iter().any(|position| own.contains(position))
+        if !matches!((self, other), (Content::Fees { .. }, Content::Fees { .. })) {
+            return false;
+        }
+        let own_validators: BTreeSet<u32> = self.signers().into_iter().collect();
+        other.signers().iter().any(|position| own_validators.contains(position))
     }
 
-    /// Whether validators exit.
+    /// Whether the change publishes exits. A change that only makes exit files does not.
     pub fn is_exit(&self) -> bool {
         matches!(self, Content::Exit { .. })
     }
 
+    /// Checks a change that needs a ceremony. Returns the new definition and the operators whose shares take part, or `None` if the change
+    /// needs no ceremony.
     fn preview(&self, lock: &Lock) -> Result<Option<(Definition, Vec<PeerIndex>)>, Refusal> {
         let Some(change) = self.ceremony()? else { return Ok(None) };
-        if let Content::RemoveOperators { leaving, helping, .. } = self
-            && !(is_distinct(leaving)
-                && is_distinct(helping)
-                && helping.iter().all(|one| leaving.contains(one)))
-        {
-            return Err(impossible("it names an operator twice, or a helper that does not leave"));
+        if let Content::RemoveOperators { leaving, helping, .. } = self {
+            let all_helpers_leave = helping.iter().all(|helper| leaving.contains(helper));
+            if !is_distinct(leaving) || !is_distinct(helping) || !all_helpers_leave {
+                return Err(impossible("it names an operator twice, or a helper that does not leave"));
+            }
         }
         for (_, newcomer) in self.newcomers(lock) {
             if lock.share_index(&newcomer.enr()?.public_key).is_ok() {
@@ -339,7 +358,7 @@ impl Content {
 }
 
 fn check_builders(list: &BuilderList, created: u64) -> Result<(), Refusal> {
-    // No later list could replace one that is dated ahead.
+    // The list with the latest timestamp wins, so a timestamp in the future would block later lists.
     if !list.is_agreed() || list.timestamp > created.saturating_add(CLOCK_TOLERANCE_S) {
         return Err(impossible(
             "its list of builders has no date, or is dated ahead: check this machine's clock",
@@ -354,7 +373,7 @@ fn check_fees(groups: &[FeeGroup]) -> Result<(), Refusal> {
             "a suggestion has at most {GROUPS} different values, and no unused one"
         )));
     }
-    require_owned(groups.iter().map(|group| group.fee_recipient))
+    reject_zero_address(groups.iter().map(|group| group.fee_recipient))
 }
 
 fn new_addresses(groups: &[NewValidators]) -> Result<Vec<ValidatorAddresses>, Refusal> {
@@ -362,16 +381,16 @@ fn new_addresses(groups: &[NewValidators]) -> Result<Vec<ValidatorAddresses>, Re
     if count > NEW_VALIDATORS as u64 || groups.iter().any(|group| group.count == 0) {
         return Err(impossible(format!("a suggestion adds 1 to {NEW_VALIDATORS} validators")));
     }
-    require_owned(groups.iter().flat_map(|group| [group.fee_recipient, group.withdrawal]))?;
-    let each = |group: &NewValidators| {
+    reject_zero_address(groups.iter().flat_map(|group| [group.fee_recipient, group.withdrawal]))?;
+    let addresses_of_group = |group: &NewValidators| {
         let fee_recipient = group.fee_recipient.into();
         let withdrawal = group.withdrawal.into();
         std::iter::repeat_n(ValidatorAddresses { fee_recipient, withdrawal }, group.count as usize)
     };
-    Ok(groups.iter().flat_map(each).collect())
+    Ok(groups.iter().flat_map(addresses_of_group).collect())
 }
 
-fn require_owned(mut addresses: impl Iterator<Item = Address>) -> Result<(), Refusal> {
+fn reject_zero_address(mut addresses: impl Iterator<Item = Address>) -> Result<(), Refusal> {
     if addresses.any(|address| address.is_zero()) {
         return Err(impossible("no one controls the zero address, so the money would be lost"));
     }

@@ -1,4 +1,4 @@
-//! One suggestion with all that was said about it, and the state that follows.
+//! One suggestion, the operators' statements about it, and the state that follows from them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,84 +8,85 @@ use qbft::PeerIndex;
 use crate::content::{Content, Needed};
 use crate::statement::{Body, Id, Kind, Statement, Suggestion};
 
-/// Where a suggestion stands at this node.
+/// The state of a suggestion at this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// It waits for approvals.
+    /// The suggestion waits for approvals.
     Open,
-    /// Enough operators have approved, and the nodes carry it out.
+    /// Enough operators have approved, and the nodes are carrying out the change.
     Agreed,
-    /// It is carried out. A new lock may still wait for its time.
+    /// The change is carried out. If it made a new lock, the switch to that lock may still be ahead.
     Done,
-    /// Its author has withdrawn it.
+    /// The author has withdrawn the suggestion.
     Withdrawn,
     /// Too many operators have declined.
     Declined,
-    /// Too many nodes could not carry it out.
+    /// Too many nodes could not carry out the change.
     Failed,
-    /// Its time is over.
+    /// The suggestion has expired.
     Expired,
 }
 
-/// A suggestion with all that was said about it.
+/// A suggestion with all statements about it.
 #[derive(Clone, Debug)]
 pub struct Entry {
-    /// Its name.
+    /// The suggestion's ID.
     pub id: Id,
-    /// Who made it.
+    /// The operator that made the suggestion.
     pub author: PeerIndex,
-    /// What it says.
+    /// The suggested change and its times.
     pub suggestion: Suggestion,
-    /// Who has to approve it.
+    /// The operators that have to approve the suggestion.
     pub needed: Needed,
     pub(crate) statements: BTreeMap<(Kind, PeerIndex), Statement>,
     /// How many operators of the cluster may lie.
     pub(crate) faults: usize,
-    /// Whether this node's operator approved it on this machine. An approval that a peer passes on does not show that.
+    /// Whether this node's operator approved the suggestion on this machine. A signed approval that arrives from a peer does not count.
     pub(crate) has_consent: bool,
-    /// Whether this node has carried it out.
+    /// Whether this node has carried out the change.
     pub(crate) is_finished: bool,
-    /// Whether this node's operator has confirmed that the cluster gave it up, whatever others report.
+    /// Whether this node's operator has confirmed that the cluster abandoned the change. This overrides the other operators' reports.
     pub(crate) is_void: bool,
 }
 
 impl Entry {
-    /// What changes.
+    /// Returns the suggested change.
     pub fn content(&self) -> &Content {
         &self.suggestion.content
     }
 
-    /// The suggestion and all that was said about it, in an order in which a board can take them.
+    /// Returns the suggestion and all statements about it, in an order that another board accepts.
     pub fn statements(&self) -> impl Iterator<Item = &Statement> {
         self.statements.values()
     }
 
-    /// The operators that have made a statement of this kind.
+    /// Returns the operators that have made a statement of this kind.
     pub fn said(&self, kind: Kind) -> BTreeSet<PeerIndex> {
         self.of_kind(kind).map(|(operator, _)| operator).collect()
     }
 
-    /// The operators that have declined or failed.
+    /// Returns the operators that have declined or failed.
     pub fn against(&self) -> BTreeSet<PeerIndex> {
         &self.said(Kind::Decline) | &self.said(Kind::Failure)
     }
 
-    /// The operators whose approval stands.
+    /// Returns the operators that have approved, and have not declined or failed since.
     pub fn approved(&self) -> BTreeSet<PeerIndex> {
         &self.said(Kind::Approval) - &self.against()
     }
 
-    /// The operators that have not answered.
+    /// Returns the operators that have not answered.
     pub fn missing(&self) -> BTreeSet<PeerIndex> {
-        &(&self.needed.operators - &self.said(Kind::Approval)) - &self.against()
+        let not_approving = &self.needed.operators - &self.said(Kind::Approval);
+        &not_approving - &self.against()
     }
 
-    /// Whether this node's operator approved it on this machine.
+    /// Whether this node's operator approved the suggestion on this machine.
     pub fn has_consent(&self) -> bool {
         self.has_consent
     }
 
-    /// The signatures that operators have released. They are not verified.
+    /// Returns the partial signatures that operators have released, without verifying them.
     pub fn signatures(&self) -> impl Iterator<Item = (PeerIndex, &[SignatureBytes])> {
         self.of_kind(Kind::Signatures).filter_map(|(operator, body)| match body {
             Body::Signatures { signatures, .. } => Some((operator, signatures.as_slice())),
@@ -93,33 +94,34 @@ impl Entry {
         })
     }
 
-    /// The last epoch of the old shares, if f + 1 operators report a complete lock with the same one. One of them is honest.
+    /// Returns the last epoch of the old key shares, once f + 1 operators report the new lock with that epoch. At least one of these
+    /// operators is honest.
     pub fn last_epoch(&self) -> Option<Epoch> {
         self.confirmed_change().flatten()
     }
 
-    /// Its state at this time, in Unix seconds.
+    /// Returns the suggestion's state at `now`, in Unix seconds.
     pub fn state(&self, now: u64) -> State {
-        let is_possible = |without: BTreeSet<PeerIndex>| {
-            self.needed.operators.difference(&without).count() >= self.needed.count
+        let can_pass_without = |excluded: BTreeSet<PeerIndex>| {
+            self.needed.operators.difference(&excluded).count() >= self.needed.count
         };
         if self.is_void {
             return State::Failed;
         }
-        // The author of exit files releases its own signatures last, when it has the files.
+        // The author of exit files releases its own signatures only after it has collected the files, so that marks the change as done.
         let has_collected_files =
             self.content().recipient().is_some() && self.has(Kind::Signatures, self.author);
-        // A change that was carried out stays so, whoever declines it later.
+        // A change that was carried out stays done, even if an operator declines it later.
         if self.is_finished || self.confirmed_change().is_some() || has_collected_files {
             return State::Done;
         }
         if self.said(Kind::Decline).contains(&self.author) {
             return State::Withdrawn;
         }
-        if !is_possible(self.said(Kind::Decline)) {
+        if !can_pass_without(self.said(Kind::Decline)) {
             return State::Declined;
         }
-        if !is_possible(self.against()) {
+        if !can_pass_without(self.against()) {
             return State::Failed;
         }
         if now >= self.suggestion.expires {
@@ -132,11 +134,13 @@ impl Entry {
         self.statements.contains_key(&(kind, operator))
     }
 
-    /// Whether enough operators have approved it, whatever they said later.
+    /// Whether enough operators have approved the suggestion, counting those that declined later.
     pub(crate) fn had_approvals(&self) -> bool {
         self.of_kind(Kind::Approval).count() >= self.needed.count
     }
 
+    /// Returns `Some` once f + 1 operators report the new lock with the same last epoch. The inner value is that epoch, or `None` if the
+    /// key shares stay valid.
     fn confirmed_change(&self) -> Option<Option<Epoch>> {
         if self.is_void {
             return None;

@@ -1,5 +1,8 @@
-//! Changes of a running cluster: one operator suggests, the others approve, and the nodes do the rest
-//! (docs/protocol/changes.md).
+//! Changes to a running cluster's fees, validators, key shares or operators. One operator suggests a change, the others approve it, and the
+//! nodes carry it out (docs/protocol/changes.md).
+//!
+//! The crate also decides a node's lifecycle. There, the *ledger* is the slashing protection database, the *brake* is the halt after a
+//! slashing, and a *parcel* is an encrypted backup of a node's key shares that its peers store.
 //!
 //! ```text
 //!   operator ── suggest, approve, decline ──► Board ◄── Question, statements ──► the boards of the peers
@@ -8,7 +11,7 @@
 //!                                   Action: release signatures, or begin a ceremony (`dkg`)
 //! ```
 //!
-//! **Never here:** a clock, a file or a connection; the ceremony and the handover (`dkg`); signatures of key shares (`custody`).
+//! **Never here:** a clock, a file or a connection. The ceremony is in `dkg`, and signing with key shares is in `custody`.
 //!
 //! **Read next:** [`Board`], then [`Entry::state`]. [`life::Life`] is what a node does after a ceremony or a restore.
 

@@ -3,47 +3,48 @@
 /// How long a suggestion waits for approvals unless its author says otherwise, in seconds.
 pub const USUAL_LIFETIME_S: u64 = 7 * 86_400;
 
-/// How long it may wait at most, in seconds.
+/// The longest time that a suggestion may wait for approvals, in seconds.
 pub const LIFETIME_S: u64 = 30 * 86_400;
 
 /// How far the author's clock may be ahead, in seconds.
 pub const CLOCK_TOLERANCE_S: u64 = 60;
 
-/// How long a suggestion is kept after it has expired, in seconds, so that operators see what became of it.
+/// How many seconds a suggestion is kept after it has expired, so that operators can see its outcome.
 pub const AFTER_EXPIRY_S: u64 = 86_400;
 
-/// Suggestions of one author that a node keeps. Closed ones count until they expire, or they could be replayed.
+/// The most suggestions that a node keeps of one author. Closed suggestions count until they expire, because forgetting them would allow a
+/// replay.
 pub const PER_AUTHOR: usize = 32;
 
-/// Validators whose fees or exits are in one suggestion.
+/// The most validators whose fees or exits one suggestion may cover.
 pub const VALIDATORS: usize = 10_000;
 
-/// Different pairs of fee recipient and gas limit in one suggestion.
+/// The most pairs of fee recipient and gas limit in one suggestion.
 pub const GROUPS: usize = 1_000;
 
-/// Validators that one suggestion adds.
+/// The most validators that one suggestion may add.
 pub const NEW_VALIDATORS: usize = 1_000;
 
-/// Operators that one suggestion adds.
+/// The most operators that one suggestion may add.
 pub const NEWCOMERS: usize = 16;
 
-/// Addresses of a newcomer.
+/// The most network addresses of a new operator.
 pub const ADDRESSES: usize = 8;
 
-/// Characters of such an address.
+/// The most characters in a new operator's network address.
 pub const ADDRESS_CHARACTERS: usize = 200;
 
-/// Characters of the key for which signatures are encrypted.
+/// The most characters in the public key for which signatures are encrypted.
 pub const RECIPIENT_CHARACTERS: usize = 2_048;
 
-/// Bytes of one statement. The signatures of [`VALIDATORS`] take half of it.
+/// The most bytes in one statement. The signatures of [`VALIDATORS`] validators take about half of this.
 pub const STATEMENT_BYTES: usize = 4 << 20;
 
-/// Statements in one answer to a peer.
+/// The most statements in one answer to a peer.
 pub const ANSWER_STATEMENTS: usize = 64;
 
-/// Bytes of such an answer.
+/// The most bytes in one answer to a peer.
 pub const ANSWER_BYTES: usize = 2 * STATEMENT_BYTES;
 
-/// Bytes of a question to a peer.
+/// The most bytes in one question to a peer.
 pub const QUESTION_BYTES: usize = 1 << 20;

@@ -1,6 +1,7 @@
-//! Parcels: a node's key shares of a new lock, encrypted for its older backups and kept by its peers (docs/protocol/recovery.md).
+//! Parcels: encrypted backups of a node's new key shares. The peers store a parcel, and only the node's earlier backups can decrypt it
+//! (docs/protocol/recovery.md).
 //!
-//! The node signs all of a parcel, so a peer can withhold one, but cannot forge one or change its epoch.
+//! The node signs the whole parcel. So a peer can withhold a parcel, but cannot forge it or change its epoch.
 
 use cluster::hash::hash_bytes;
 use cluster::{Lock, NodeKey, NodePublicKey};
@@ -9,30 +10,30 @@ use serde::{Deserialize, Serialize};
 
 use crate::end::{Ends, LockSummary};
 
-/// Keeps the signature of a parcel apart from all else that a node's key signs.
+/// The domain separator of a parcel's signature.
 const DOMAIN: &[u8] = b"phalanx parcel 1";
 
-/// The longest parcel as JSON. It has room for 30,000 validators.
+/// The maximum size of a parcel's JSON, which is enough for 30,000 validators.
 pub const MAX_BYTES: usize = 2_000_000;
 
-/// For how many backups a node seals its parcels: the first one, and the latest.
+/// The most recovery keys that a node keeps: the key of its first backup, and the keys of its latest backups.
 const MOST_KEYS: usize = 16;
 
-/// The place of a lock in the life of its cluster. Each change brings either later shares or more validators.
+/// A lock's place in the sequence of its cluster's locks. Each new lock has either later key shares or more validators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Generation {
     /// The lock's hash.
     pub lock: Root,
-    /// [`Lock::shares_hash`].
+    /// The hash of the lock's key shares ([`Lock::shares_hash`]).
     pub shares: Root,
-    /// The epoch after which these shares have begun. `None` for the first ones that the node has had.
+    /// The last epoch of the preceding key shares. `None` for the first shares that the node has had.
     pub last_old_epoch: Option<Epoch>,
-    /// The number of its validators.
+    /// The number of validators in the lock.
     pub validators: usize,
 }
 
 impl Generation {
-    /// That of a lock whose shares have begun after this epoch.
+    /// Returns the generation of a lock whose key shares began after `last_old_epoch`.
     pub fn of(lock: &Lock, last_old_epoch: Option<Epoch>) -> Generation {
         Generation {
             lock: lock.lock_hash,
@@ -42,29 +43,30 @@ impl Generation {
         }
     }
 
-    /// Whether a node with the `present` lock may go over to this one. `last_epoch` is the proven end of its present shares.
+    /// Whether a node with the `present` lock may switch to this lock. `last_epoch` is the proven last epoch of the present key shares.
     pub fn replaces(&self, present: &Generation, last_epoch: Option<Epoch>) -> bool {
         if self.shares == present.shares {
-            // More validators with the same shares are of no use once those shares have an end.
+            // A lock that only adds validators is useless once its key shares have a last epoch.
             return self.validators > present.validators && last_epoch.is_none();
         }
-        // New shares have to begin later than the present ones, and not before those have ended.
+        // New shares must begin later than the present shares began, and not before the present shares end.
         self.validators >= present.validators
             && self.last_old_epoch > present.last_old_epoch
             && self.last_old_epoch >= last_epoch
     }
 
-    /// The newest lock among the parcels that a peer offers to a restored node with this lock. `None` if that node lacks nothing.
+    /// Chooses the newest of the parcels that a peer offers to a restored node with this lock. Returns `None` if the node needs no parcel.
     ///
     /// # Errors
-    /// Why the peer gives the node no key shares.
+    /// The reason why this peer's parcels cannot be used.
     pub fn choose(&self, offered: &[Label], ends: &Ends) -> Result<Option<Generation>, &'static str> {
         let newer = offered
             .iter()
             .map(|label| label.generation)
             .filter(|offered| offered.replaces(self, ends.last_epoch()));
-        match (newer.max_by_key(|newer| (newer.last_old_epoch, newer.validators)), ends.end()) {
-            // The cluster may have given that change up, and sign on with the shares of the backup.
+        let newest = newer.max_by_key(|newer| (newer.last_old_epoch, newer.validators));
+        match (newest, ends.end()) {
+            // Without a proof, the cluster may have abandoned the parcel's change, and still sign with the restored shares.
             (Some(_), None) => Err("it has a parcel, but no proof that the cluster has changed"),
             (None, Some(_)) if offered.is_empty() => Err("it has no parcel of this node"),
             (None, Some(_)) => Err("it has only an outdated parcel"),
@@ -76,23 +78,23 @@ impl Generation {
 /// The public key of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveryKey {
-    /// A recipient of age.
+    /// The public key, as a recipient string of the age encryption format.
     pub recipient: String,
     /// The hash of the lock in that backup.
     pub lock: Root,
 }
 
-/// The keys of a node's backups, the oldest first. Only `phalanx backup` adds one: they never come from peers or parcels.
+/// The public keys of a node's backups, the oldest first. Only `phalanx backup` adds a key. Keys never come from peers or parcels.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveryKeys(Vec<RecoveryKey>);
 
 impl RecoveryKeys {
-    /// Whether no backup has one.
+    /// Whether the node has no recovery key.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Adds the key of a new backup.
+    /// Adds the key of a new backup. Beyond the limit, the second oldest key is dropped, so that the first backup stays usable.
     pub fn add(&mut self, key: RecoveryKey) {
         self.0.push(key);
         if self.0.len() > MOST_KEYS {
@@ -100,43 +102,49 @@ impl RecoveryKeys {
         }
     }
 
-    /// Whom a parcel of this lock is for: the backups of other locks. If there are none any more, a parcel that exists, here or at a
-    /// peer, is sealed for the others, so that it replaces the one at the peers. None is made without need, because a parcel opens without
-    /// the passphrase of the keystores.
+    /// Returns the recovery keys for which to encrypt the parcel of `lock`. These are normally the keys of backups of other locks. A backup
+    /// of `lock` has the shares already, and a needless parcel is a risk because it opens without the keystores' passphrase.
+    ///
+    /// If all backups are of `lock` but a parcel exists, here or at a peer, all keys are returned. The new parcel then replaces the old
+    /// parcel, which discarded backups could still open.
     pub fn recipients(&self, lock: Root, has_parcel: bool) -> Vec<&str> {
-        let takes_all = has_parcel && self.0.iter().all(|key| key.lock == lock);
-        self.0.iter().filter(|key| takes_all || key.lock != lock).map(|key| key.recipient.as_str()).collect()
+        let use_all_keys = has_parcel && self.0.iter().all(|key| key.lock == lock);
+        self.0
+            .iter()
+            .filter(|key| use_all_keys || key.lock != lock)
+            .map(|key| key.recipient.as_str())
+            .collect()
     }
 
-    /// The content of their file.
+    /// Returns the JSON of the file of recovery keys.
     pub fn to_json(&self) -> Vec<u8> {
         serde_json::to_vec_pretty(self).expect("texts always make JSON")
     }
 }
 
-/// What a label says about these recovery keys.
+/// Returns the hash by which a parcel's label identifies its recovery keys.
 pub fn recipients_hash(recipients: &[&str]) -> Root {
     Root(hash_bytes(recipients.join(" ").as_bytes()))
 }
 
-/// What a parcel says about itself in the clear.
+/// The unencrypted header of a parcel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Label {
-    /// Its lock.
+    /// The lock that the parcel's key shares belong to.
     pub generation: Generation,
-    /// The node whose shares it has.
+    /// The node whose key shares the parcel contains.
     pub node: NodePublicKey,
     /// The size of the lock's file, which limits what a peer can make the node download.
     pub lock_bytes: usize,
-    /// A hash of the recovery keys that open it.
+    /// A hash of the recovery keys that can decrypt the parcel.
     pub recipients: Root,
 }
 
 impl Label {
-    /// Whether a node with these locks keeps this parcel among `all` that it has.
+    /// Whether a node with the `present` and `next` locks keeps this parcel. `all` lists every parcel that the node stores.
     ///
-    /// A parcel of a former lock stays until its operator has given one of the present lock. If the new shares were lost before that,
-    /// the former ones may be the only way to the keys.
+    /// A parcel of a former lock stays until its operator has sent a parcel of the present lock. If the new shares get lost before that,
+    /// the former shares may be the only way to recover the keys.
     pub fn is_kept(&self, all: &[Label], present: &LockSummary, next: Option<&LockSummary>) -> bool {
         let is_replaced = all.iter().any(|other| other.node == self.node && other.is_of(present));
         self.is_of(present)
@@ -144,13 +152,13 @@ impl Label {
             || (present.nodes.contains(&self.node) && !is_replaced)
     }
 
-    /// Whether it is of this lock, and of one of its operators.
+    /// Whether the parcel belongs to this lock, and to one of the lock's operators.
     pub fn is_of(&self, lock: &LockSummary) -> bool {
         self.generation.lock == lock.hash && lock.nodes.contains(&self.node)
     }
 }
 
-/// A parcel with a valid signature of the node on its label. Its JSON is the same on the wire and on disk.
+/// A parcel that is signed by the node named in its label. Its JSON is the same on the wire and on disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Unverified")]
 pub struct Parcel(Unverified);
@@ -182,22 +190,23 @@ impl Parcel {
         Parcel(Unverified { signature: key.sign(&digest(&label, &content)).to_vec(), label, content })
     }
 
-    /// `None` if this is no parcel, or a damaged one. It may have gone through an editor or a mail program.
+    /// Parses a parcel and verifies its signature. Returns `None` for a damaged parcel or other data. Tolerates the changes of text
+    /// encoding that an editor or a mail program makes.
     pub fn parse(json: &[u8]) -> Option<Parcel> {
         cluster::text::from_json(json).ok()
     }
 
-    /// Its encoding.
+    /// Returns the parcel as JSON.
     pub fn to_json(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("a parcel always makes JSON")
     }
 
-    /// What it says about itself.
+    /// Returns the parcel's unencrypted header.
     pub fn label(&self) -> Label {
         self.0.label
     }
 
-    /// The encrypted shares.
+    /// Returns the encrypted shares.
     pub fn content(&self) -> &[u8] {
         &self.0.content
     }

@@ -1,35 +1,35 @@
-//! The states in which a node can be, as the markers in its directory show them, and what its start has to do about them.
+//! The node state, as the marker files in the data directory show it, and the precautions that each state requires at a start.
 
 use eth::{Epoch, Root, Slot, Spec};
 use qbft::Time;
 
-/// The markers in a node's directory. A kill or an operator can leave any combination of them.
+/// The marker files in a node's data directory. A crash or an operator can leave any combination of them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Markers {
     /// `left-cluster`: the hash of the lock whose cluster the operator has left.
     pub left: Option<Root>,
-    /// `first-epoch.json`: the hash of a lock whose shares no process has used, and the last epoch of the shares before them.
+    /// From `first-epoch.json`: the hash of a lock whose key shares no process has used yet, and the last epoch of the preceding shares.
     pub unused: Option<(Root, Epoch)>,
-    /// `restored`.
+    /// Whether the marker `restored` exists: the node was restored from a backup.
     pub is_restored: bool,
-    /// `after-charon`.
+    /// Whether the marker `after-charon` exists: a Charon node has run in this directory.
     pub is_after_charon: bool,
-    /// `keys-watched`.
+    /// Whether the marker `keys-watched` exists: a doppelganger check has begun and not ended.
     pub are_keys_watched: bool,
-    /// The directory of the next lock names a suggestion.
+    /// Whether the directory of the next lock names a suggestion, which means that a ceremony has begun.
     pub has_begun_change: bool,
-    /// That directory has the next lock.
+    /// Whether the directory of the next lock contains that lock.
     pub has_next_lock: bool,
-    /// `recovered` in that directory.
+    /// Whether the next lock has the marker `recovered`: it comes from a backup or a parcel.
     pub is_recovered: bool,
-    /// `switching` in that directory.
+    /// Whether the next lock has the marker `switching`: the switch to it has begun.
     pub is_switching: bool,
 }
 
-/// Where a node stands.
+/// The node state that follows from the marker files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Standing {
-    /// What the ledger may lack.
+    /// Which signatures the slashing ledger may lack.
     pub history: History,
     /// What the node waits for before it signs. [`Wait::RestoredShares`] exists only with [`History::Restored`], and
     /// [`Wait::OtherClient`] only without.
@@ -43,20 +43,20 @@ pub struct Standing {
 /// What a node's slashing ledger may lack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum History {
-    /// Nothing that the node knows of. The rollback check runs anyway, unless the operator vouches for the ledger.
+    /// The ledger has no known gap. The rollback check runs anyway, unless the operator vouches for the ledger.
     Own,
-    /// The signatures of the Charon node that ran in this directory.
+    /// The ledger may lack the signatures of the Charon node that ran in this directory.
     AfterCharon,
-    /// The signatures and promises since the backup. That includes what Charon signed.
+    /// The ledger may lack all signatures and promises since the backup, including any that Charon made.
     Restored,
 }
 
-/// What a node makes sure of before it signs.
+/// What the doppelganger check has to establish before the node signs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wait {
-    /// That no other client signs with the keys that were split.
+    /// No other validator client signs with the keys from which the shares were split.
     OtherClient,
-    /// That the key shares of its backup have not expired.
+    /// The key shares from the backup have not expired.
     RestoredShares,
 }
 
@@ -78,9 +78,9 @@ pub enum Phase {
 /// What a start does about the doppelganger check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Watch {
-    /// The operator skips the check, which ends it for later starts too.
+    /// The operator skips the doppelganger check, which also ends an unfinished check for later starts.
     Skipped,
-    /// Only the cluster itself has signed with the keys.
+    /// No check is needed, because only the cluster itself has signed with the keys.
     Needless,
     /// A check has begun and not ended.
     GoesOn,
@@ -91,27 +91,26 @@ pub enum Watch {
 /// Key shares that no process has used yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnusedShares {
-    /// The first epoch in which they may sign.
+    /// The first epoch in which the key shares may sign.
     pub first_epoch: Epoch,
 }
 
 impl UnusedShares {
-    /// The shares that follow those with this last epoch; `None` if no epoch does.
+    /// Returns the shares that take over after `last_old_epoch`, or `None` if the next epoch would overflow.
     pub fn after(last_old_epoch: Epoch) -> Option<UnusedShares> {
         Some(UnusedShares { first_epoch: Epoch(last_old_epoch.0.checked_add(1)?) })
     }
 
-    /// When the nodes switch to them: after the duties of the old shares' last slot.
+    /// Returns when the nodes switch to these shares, which is after the duties of the old shares' last slot.
     pub fn switch_time(self, spec: &Spec) -> Time {
         Time(spec.quiet_moment_ns(Slot(spec.first_slot(self.first_epoch).0.saturating_sub(1))))
     }
 
-    /// For a node that starts now, at most a slot after the beginning of these shares: a time before that beginning. `None` for a later
-    /// start, which is an ordinary one.
+    /// Returns the time from which a node that starts `now` may act as if it had been running with a trusted ledger. That time lies before
+    /// the shares' first slot. Returns `None` once the first slot is over, and the node then starts as usual.
     ///
-    /// Until then the shares could sign nothing, and no process has run with them. So the node has forgotten no signature and no vote,
-    /// and may act as if it had run since that time with a ledger that its peers have confirmed. The caller must have made sure, durably,
-    /// that no other start takes them for unused.
+    /// This is safe because no process has run with these shares, so the node cannot have forgotten a signature or a consensus message. The
+    /// caller must first record durably that the shares are in use, so that no later start makes the same assumption.
     pub fn trusted_since(self, now: Time, spec: &Spec) -> Option<Time> {
         let begin = spec.slot_start_ns(spec.first_slot(self.first_epoch));
         let end_of_first_slot = begin.saturating_add(spec.slot_duration_ns());
@@ -123,7 +122,7 @@ impl UnusedShares {
 }
 
 impl Standing {
-    /// Where markers disagree, the one that demands more caution counts.
+    /// Derives the node state from the markers. If markers contradict each other, the more cautious state wins.
     pub fn of(markers: Markers) -> Standing {
         let history = match markers {
             Markers { is_restored: true, .. } => History::Restored,
@@ -157,7 +156,8 @@ impl Standing {
         self.wait == Some(Wait::RestoredShares)
     }
 
-    /// Whether the operator has left any cluster with this directory. Only then has a start to load the lock early.
+    /// Whether the directory has the marker of having left a cluster. Only then does a start have to load the lock early, to compare
+    /// hashes.
     pub fn has_left_any(self) -> bool {
         self.left.is_some()
     }
@@ -167,24 +167,30 @@ impl Standing {
         self.left == Some(lock_hash)
     }
 
-    /// The shares of this lock, if no process has used them yet.
+    /// Returns the shares of this lock, if no process has used them yet.
     pub fn unused_shares(self, lock_hash: Root) -> Option<UnusedShares> {
-        self.unused.filter(|(hash, _)| *hash == lock_hash).and_then(|(_, last)| UnusedShares::after(last))
+        let (unused_lock, last_old_epoch) = self.unused?;
+        if unused_lock != lock_hash {
+            return None;
+        }
+        UnusedShares::after(last_old_epoch)
     }
 
-    /// Whether anybody's word can stand in for the rollback check.
+    /// Whether the rollback check may be skipped at all. It may not if the ledger is known to lack signatures.
     pub fn can_trust_ledger(self) -> bool {
         self.history == History::Own
     }
 
-    /// `epochs` is the operator's setting. `has_new_shares` holds at the first start with new key shares.
+    /// Decides what a start does about the doppelganger check. `epochs` is the configured length of the check, and `has_new_shares` is true
+    /// at the first start with new key shares.
     pub fn watch(self, epochs: u64, has_new_shares: bool) -> Watch {
-        match self.wait {
-            _ if epochs == 0 => Watch::Skipped,
-            Some(_) => Watch::GoesOn,
-            None if has_new_shares => Watch::Needless,
-            None => Watch::IfKeysWereSplit,
+        if epochs == 0 {
+            return Watch::Skipped;
         }
+        if self.wait.is_some() {
+            return Watch::GoesOn;
+        }
+        if has_new_shares { Watch::Needless } else { Watch::IfKeysWereSplit }
     }
 }
 

@@ -1,4 +1,5 @@
-//! What the start of a node does: refuse, switch, wait, watch or trust. The node and the simulator's lives both decide here.
+//! The decisions at a node's start: whether it runs, whether it switches to its next lock, and which checks precede signing. The node and
+//! the simulator share this code.
 //!
 //! ```text
 //!   first_action ──► FirstUse::at, for unused key shares ──► Precautions::of ──► the engine runs
@@ -14,7 +15,7 @@ use crate::standing::{Phase, Standing, UnusedShares, Watch};
 pub enum FirstAction {
     /// The operator has left the cluster, so the node puts its key shares away and does not run.
     Refuse,
-    /// The node switches to its next lock, and runs with that.
+    /// The node first switches to its next lock, and then runs.
     Switch,
     /// The node runs with its present lock.
     Run,
@@ -25,11 +26,11 @@ pub enum FirstAction {
 pub struct PendingLock {
     /// The last epoch of the old shares; `None` if the lock only adds validators.
     pub last_epoch: Option<Epoch>,
-    /// Whether no peer needs this node for the lock's ceremony any more.
+    /// Whether the peers no longer need this node to finish the lock's ceremony.
     pub is_ceremony_over: bool,
 }
 
-/// Decides how a start begins. `now` is `None` while the chain's constants are not known.
+/// Decides how a start begins. `now` is the current epoch, or `None` while the chain's constants are not known.
 pub fn first_action(
     has_left: bool,
     phase: Phase,
@@ -44,25 +45,25 @@ pub fn first_action(
         Some(last) => now > Some(last),
         None => next.is_ceremony_over,
     };
-    // Half of the files are the new ones during a switch, so only its end leaves a node that can run.
+    // An interrupted switch leaves a mix of old and new files, so it must be finished before the node can run.
     if is_due || phase == Phase::Switching { FirstAction::Switch } else { FirstAction::Run }
 }
 
 /// What a start does about key shares that no process has used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FirstUse {
-    /// The node waits for the moment at which its peers switch. The note of the unused shares stays, in case the node is stopped.
+    /// The node waits until its peers switch. The marker of the unused shares stays, in case the node is stopped meanwhile.
     WaitUntil(Time),
-    /// The node durably deletes that note, and only then runs. A second process that found the note would skip the rollback check, although
-    /// the first one has signed.
+    /// The node durably deletes the marker of the unused shares, and only then runs. Otherwise a later process would find the marker and
+    /// skip the rollback check, although this process has signed.
     Begin {
-        /// [`UnusedShares::trusted_since`].
+        /// The time from which the node may trust its ledger, if any (see [`UnusedShares::trusted_since`]).
         trusted_since: Option<Time>,
     },
 }
 
 impl FirstUse {
-    /// Decides for a start at this time.
+    /// Decides whether a node that starts `now` with unused key shares waits or begins.
     pub fn at(shares: UnusedShares, now: Time, spec: &Spec) -> FirstUse {
         let moment = shares.switch_time(spec);
         if now < moment {
@@ -75,17 +76,17 @@ impl FirstUse {
 /// What the operator's settings and [`FirstUse`] say about a start.
 #[derive(Clone, Copy, Debug)]
 pub struct Circumstances {
-    /// `--trust-ledger`.
+    /// Whether the operator has passed `--trust-ledger`.
     pub operator_trusts_ledger: bool,
-    /// `--doppelganger-epochs`.
+    /// The value of `--doppelganger-epochs`.
     pub doppelganger_epochs: u64,
     /// Whether this is the first start with new key shares.
     pub has_new_shares: bool,
-    /// Whether that start is so early that no process can have used them.
+    /// Whether the node starts so early that no process can have used the new key shares.
     pub are_shares_unused: bool,
 }
 
-/// What a node makes sure of before it signs.
+/// The checks that a starting node runs before it signs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Precautions {
     /// Whether the rollback check is skipped.
@@ -97,7 +98,7 @@ pub struct Precautions {
 }
 
 impl Precautions {
-    /// Nothing waives the rollback check of a ledger that is known to lack signatures.
+    /// Decides which checks a start runs. A ledger that is known to lack signatures always gets the rollback check.
     pub fn of(standing: Standing, circumstances: Circumstances) -> Precautions {
         let is_vouched_for = circumstances.operator_trusts_ledger || circumstances.are_shares_unused;
         Precautions {

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::content::Content;
 
-/// Keeps the signature of a statement apart from all else that a node's key signs.
+/// The domain separator of a statement's signature.
 const DOMAIN: &[u8] = b"phalanx change statement 1";
 
 /// Identifies a suggestion: the hash of its lock, author, times and content.
@@ -18,7 +18,7 @@ const DOMAIN: &[u8] = b"phalanx change statement 1";
 pub struct Id(pub Root);
 
 impl Id {
-    /// All its 64 hex digits.
+    /// Returns the full ID as 64 hex digits.
     pub fn hex(&self) -> String {
         const_hex::encode(self.0.0)
     }
@@ -35,11 +35,11 @@ impl fmt::Display for Id {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Suggestion {
-    /// When it was made, in Unix seconds.
+    /// When the suggestion was made, in Unix seconds.
     pub created: u64,
-    /// From when on no node acts on it, in Unix seconds.
+    /// When the suggestion expires, in Unix seconds. No node acts on an expired suggestion.
     pub expires: u64,
-    /// What changes.
+    /// The suggested change.
     pub content: Content,
 }
 
@@ -47,31 +47,32 @@ pub struct Suggestion {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Body {
-    /// It suggests a change. That is no approval yet.
+    /// The operator suggests a change. Suggesting a change does not approve it.
     Suggestion(Suggestion),
-    /// It approves.
+    /// The operator approves the suggestion.
     Approval(Id),
-    /// It declines, also after an approval, and for good. From the author this withdraws the suggestion.
+    /// The operator declines for good, which also cancels an earlier approval. A decline by the author withdraws the suggestion.
     Decline(Id),
-    /// Its node could not carry the change out.
+    /// The operator's node could not carry out the change.
     Failure(Id),
-    /// Its node has seen enough approvals, and releases the signatures of its shares.
+    /// The operator's node has seen enough approvals, and releases its partial signatures.
     Signatures {
         /// The suggestion.
         id: Id,
-        /// In the order of [`Content::signers`].
+        /// The partial signatures, in the order of [`Content::signers`].
         signatures: Vec<SignatureBytes>,
     },
-    /// Its node has the new lock, with the signatures of all operators.
+    /// The operator's node has the new lock, signed by all operators.
     Changed {
         /// The suggestion.
         id: Id,
-        /// The last epoch of the old shares, if there are new ones.
+        /// The last epoch of the old key shares, if the change has made new shares.
         last_epoch: Option<Epoch>,
     },
 }
 
-/// The kinds of [`Body`]. An operator makes at most one statement of each kind about a suggestion. Statements are taken in this order.
+/// The kinds of [`Body`], in the order in which a board loads statements. An operator makes at most one statement of each kind about a
+/// suggestion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[allow(missing_docs, reason = "they are described at `Body`")]
@@ -88,24 +89,24 @@ pub enum Kind {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Statement {
-    /// The hash of the cluster lock for which it holds.
+    /// The hash of the cluster lock that the statement applies to.
     pub lock: Root,
-    /// The position of its operator.
+    /// The signing operator's position in the lock.
     pub operator: u8,
-    /// What it says.
+    /// What the operator states.
     pub body: Body,
     #[serde(with = "const_hex::serde")]
     signature: Vec<u8>,
 }
 
 impl Statement {
-    /// Signs a statement. [`Board`](crate::Board) makes those that the rules allow.
+    /// Signs a statement without checking any rule. Use [`Board`](crate::Board) to make only the statements that the rules allow.
     pub fn sign(lock: Root, operator: PeerIndex, body: Body, key: &NodeKey) -> Statement {
         let unsigned = Statement { lock, operator: operator.0, body, signature: Vec::new() };
         Statement { signature: key.sign(&unsigned.digest()).to_vec(), ..unsigned }
     }
 
-    /// The suggestion that it is about.
+    /// Returns the ID of the suggestion that the statement is about.
     pub fn id(&self) -> Id {
         match &self.body {
             Body::Suggestion(_) => Id(Root(self.digest())),
@@ -114,7 +115,7 @@ impl Statement {
         }
     }
 
-    /// Its kind.
+    /// Returns the kind of the statement.
     pub fn kind(&self) -> Kind {
         match self.body {
             Body::Suggestion(_) => Kind::Suggestion,
@@ -126,7 +127,7 @@ impl Statement {
         }
     }
 
-    /// Its encoding.
+    /// Returns the statement as JSON.
     pub fn to_json(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("a statement always makes JSON")
     }
@@ -135,7 +136,7 @@ impl Statement {
         node.verify(&self.digest(), &self.signature)
     }
 
-    /// The body is encoded anew, so two spellings of one statement have one hash.
+    /// Returns the hash that is signed. The body is serialised again, so the formatting of the received JSON does not affect the hash.
     fn digest(&self) -> [u8; 32] {
         let body = serde_json::to_vec(&self.body).expect("a statement always makes JSON");
         hash_bytes(&[DOMAIN, &self.lock.0, &[self.operator], &body].concat())

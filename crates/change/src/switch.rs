@@ -8,41 +8,45 @@ use qbft::PeerIndex;
 pub use self::operations::{Operation, Plan};
 pub use crate::standing::UnusedShares;
 
-/// How long a node with more validators stays for a peer that has not reported its keys, in epochs.
+/// For how many epochs a node delays its switch to a lock with more validators, while a peer has not finished the ceremony.
 const STAY_EPOCHS: u64 = 10;
 
-/// How many turns to restart a node lets pass. A peer that is gone for good must not hold up a change.
+/// How often a node may postpone its restart because the cluster needs it. The limit keeps a dead peer from blocking a change.
 pub const PASSED_TURNS: usize = 2;
 
-/// Whether new key shares sign the pending partial exits again. An operator has signed its exit knowing how many others must agree, and
-/// under a lower threshold the signatures that exist could complete it.
+/// Whether new key shares sign the pending partial exits again. They do not if the threshold falls, because the existing signatures could
+/// then complete an exit with fewer operators than the signers expected.
 pub fn carries_exits(threshold_before: u64, threshold_after: u64) -> bool {
     threshold_after >= threshold_before
 }
 
-/// Whether a running node that has had a lock with more validators since this epoch waits no longer for the ceremony's end.
+/// Whether a node has waited long enough for its peers to finish a ceremony that adds validators. The node got the new lock in the epoch
+/// `since`.
 pub fn has_stayed_enough(since: Epoch, now: Epoch) -> bool {
     now.0 >= since.0.saturating_add(STAY_EPOCHS)
 }
 
-/// How many epochs it takes at most until all running nodes have taken more validators.
+/// Returns the most epochs that it takes until all running nodes have switched to a lock with more validators.
 pub fn longest_turns(nodes: usize) -> u64 {
     STAY_EPOCHS + ((PASSED_TURNS + 1) * nodes) as u64
 }
 
-/// The next epoch after `now` in whose first slot this node takes more validators. Nodes restart an epoch apart, so the others are there
-/// meanwhile.
+/// Returns the next epoch after `now` in which this node may switch to a lock with more validators. The nodes take turns, one per epoch, so
+/// that the others keep signing during each restart.
 pub fn own_turn(me: PeerIndex, nodes: usize, now: Epoch) -> Epoch {
     let nodes = nodes as u64;
     let next = now.0 + 1;
-    Epoch(next + (u64::from(me.0) + nodes - next % nodes) % nodes)
+    let epochs_to_wait = (u64::from(me.0) + nodes - next % nodes) % nodes;
+    Epoch(next + epochs_to_wait)
 }
 
-/// The next slot after `now` in which this node may restart with the same lock. Nodes restart two slots apart.
+/// Returns the next slot after `now` in which this node may restart with the same lock. Nodes restart two slots apart.
 pub fn own_slot(me: PeerIndex, nodes: usize, now: Slot) -> Slot {
-    let round = 2 * nodes as u64;
+    let cycle_slots = 2 * nodes as u64;
+    let own_offset = 2 * u64::from(me.0);
     let next = now.0 + 1;
-    Slot(next + (2 * u64::from(me.0) + round - next % round) % round)
+    let slots_to_wait = (own_offset + cycle_slots - next % cycle_slots) % cycle_slots;
+    Slot(next + slots_to_wait)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Suggestions in words, the same in the log, on the dashboard and in commands.
+//! Descriptions of suggestions, shared by the log, the dashboard and the commands.
 
 use cluster::OperatorName;
 use cluster::words::count;
@@ -7,7 +7,7 @@ use crate::content::Content;
 use crate::entry::{Entry, State};
 
 impl Content {
-    /// What changes, in a few words.
+    /// Returns a short description of the change.
     pub fn title(&self) -> String {
         let validators = count(self.signers().len(), "validator");
         match self {
@@ -25,7 +25,7 @@ impl Content {
             Content::AddOperators(joining) => format!("add {}", count(joining.len(), "operator")),
             Content::RemoveOperators { leaving, .. } => {
                 let names: Vec<String> =
-                    leaving.iter().map(|one| OperatorName::at(*one).to_string()).collect();
+                    leaving.iter().map(|position| OperatorName::at(*position).to_string()).collect();
                 format!("remove {}", names.join(" and "))
             }
         }
@@ -33,7 +33,7 @@ impl Content {
 }
 
 impl Entry {
-    /// Its state at this time in words, which can follow its title.
+    /// Describes the suggestion's state at `now`, in words that can follow its title.
     pub fn state_text(&self, now: u64) -> String {
         match self.state(now) {
             State::Open => {

@@ -1,4 +1,4 @@
-//! What a step of a node's life is given: the node's locks, its disk, and what its peers have told it.
+//! The inputs of a step of the node lifecycle: the node's locks, its data directory, and its peers' reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,16 +10,16 @@ use crate::end::{Ends, LockSummary, SharesTag};
 use crate::parcel::{Generation, Label, RecoveryKeys};
 use crate::standing::Standing;
 
-/// Everything that a step decides by.
+/// All inputs of one step of the node lifecycle.
 #[derive(Clone, Copy, Debug)]
 pub struct Facts<'a> {
     /// The time since the chain's genesis.
     pub now: Time,
-    /// The same moment in Unix seconds.
+    /// The current time in Unix seconds.
     pub unix_s: u64,
     /// What the node's directory held at the last reading.
     pub disk: &'a Disk,
-    /// The proven ends of locks, also those that are not stored yet.
+    /// The proven ends of locks, including proofs that are not on disk yet.
     pub ends: &'a Ends,
     /// Every operator of the present lock, this node's own too.
     pub operators: &'a BTreeMap<PeerIndex, Operator>,
@@ -34,11 +34,11 @@ pub struct Facts<'a> {
 /// The present or the next lock of a node.
 #[derive(Clone, Debug)]
 pub struct OwnLock {
-    /// Its hash and its nodes.
+    /// The lock's hashes and nodes.
     pub summary: LockSummary,
-    /// Its place among the cluster's locks.
+    /// The lock's place in the sequence of the cluster's locks.
     pub generation: Generation,
-    /// How many shares sign.
+    /// How many key shares it takes to sign.
     pub threshold: u64,
 }
 
@@ -47,7 +47,7 @@ pub struct OwnLock {
 pub struct Next {
     /// The lock.
     pub lock: OwnLock,
-    /// The last epoch of the old shares; `None` if they stay.
+    /// The last epoch of the old key shares, or `None` if the next lock only adds validators.
     pub last_epoch: Option<Epoch>,
     /// Whether the node's start would accept the lock.
     pub is_verified: bool,
@@ -56,7 +56,7 @@ pub struct Next {
 /// A validator's exit.
 pub type Exit = (GroupKey, VoluntaryExit);
 
-/// The brake's two files.
+/// The contents of the two files of the brake, which halts signing after a slashing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoredBrake {
     /// The validators for which the brake has engaged.
@@ -65,16 +65,16 @@ pub struct StoredBrake {
     pub acknowledged: BTreeSet<ValidatorIndex>,
 }
 
-/// A node's directory.
+/// What the node lifecycle needs to know about the node's data directory.
 #[derive(Clone, Debug)]
 pub struct Disk {
-    /// The markers.
+    /// The node state, as the marker files show it.
     pub standing: Standing,
-    /// `None` also if the markers show a next lock that cannot be read.
+    /// The lock that waits for the switch. `None` if there is no such lock, or if it cannot be read.
     pub next: Option<Next>,
     /// The last epoch that the slashing ledger has promised.
     pub promised: Option<Epoch>,
-    /// Whether no peer needs this node for a ceremony any more.
+    /// Whether the peers no longer need this node to finish a ceremony.
     pub is_ceremony_over: bool,
     /// When the operator has confirmed the restored key shares, in Unix seconds.
     pub confirmed_at: Option<u64>,
@@ -86,30 +86,30 @@ pub struct Disk {
     pub recovery_keys: RecoveryKeys,
     /// Whether the node has the recovery secret of the backup that it was restored from.
     pub has_secret: bool,
-    /// Whether a new start would be confined although this process is open, or the reverse.
+    /// Whether the node has to restart to enter or leave its sandbox (confinement).
     pub needs_restart: bool,
     /// The parcels of this node and of its peers.
     pub parcels: Vec<Label>,
     /// Whether a peer has shown a parcel that this node's key has signed. After a restore the node's own copy is gone.
     pub has_parcel_at_peer: bool,
-    /// While new shares wait: the exits that the present shares have signed, and the new ones have not.
+    /// The pending exits that the present key shares have signed, and that the next lock's shares have yet to sign.
     pub uncarried_exits: BTreeSet<Exit>,
-    /// `None` if a file of the brake cannot be read.
+    /// The brake's files, or `None` if one of them cannot be read.
     pub brake: Option<StoredBrake>,
 }
 
-/// What a node knows of an operator's node. Most of it is that node's own word.
+/// What this node knows about an operator's node. Most fields are that node's own unverified reports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Operator {
     /// Whether the node is connected.
     pub is_connected: bool,
     /// The key shares that the node has announced, if they are not this node's.
     pub other_shares: Option<SharesTag>,
-    /// The key shares of a second node that the operator has run beside this one.
+    /// The key shares of a second node that the operator runs, for example after `phalanx edit`.
     pub second_shares: Option<SharesTag>,
     /// The hash of the lock that the node runs.
     pub lock: Option<Root>,
-    /// The hash of the lock that the node waits for, or zero; `None` if its program does not report that.
+    /// The hash of the node's next lock, or zero if it has none. `None` if the node's release does not report this.
     pub next_lock: Option<Root>,
     /// Whether the node's ledger has promised a last epoch for its key shares.
     pub has_promised: bool,

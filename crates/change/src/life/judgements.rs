@@ -1,29 +1,29 @@
-//! What a node concludes from the cluster locks that its peers run: whether restored key shares are still the cluster's
-//! (docs/protocol/rollback-check.md), when former ones may be deleted, and when another lock is trouble (docs/protocol/changes.md).
+//! What a node concludes from the cluster locks that its peers run: whether restored key shares are still valid
+//! (docs/protocol/rollback-check.md), when former shares may be deleted, and when a differing lock is a problem (docs/protocol/changes.md).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use eth::Epoch;
 use qbft::PeerIndex;
 
-/// How long an operator's confirmation holds that its key shares have not expired, in seconds. The cluster may change afterwards.
+/// How many seconds an operator's confirmation of restored key shares stays valid. It expires because the cluster may change later.
 pub const CONFIRMATION_S: u64 = 86_400;
 
 /// For how many epochs former key shares are kept at least: about a day, in which operators notice what a switch has broken.
 pub const KEPT_EPOCHS: u64 = 256;
 
-/// For how many slots any two nodes may differ. They do not restart at the same moment, and their reports take time.
+/// For how many slots two nodes may run different locks without a warning. Nodes do not restart at the same moment, and reports take time.
 const RESTART_SLOTS: u64 = 2;
 
-/// The lock that a peer runs, by its own word.
+/// The lock that a peer reports, compared with this node's lock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PeerLock {
-    /// It is not connected, or has not reported yet.
+    /// The peer is not connected, or has not reported yet.
     #[default]
     Unknown,
     /// This node's lock.
     Same,
-    /// Another lock. It may have the same key shares, and only more or fewer validators.
+    /// A different lock, which may have the same key shares and differ only in its validators.
     Other,
     /// A lock with key shares that this node has had before. The peer is behind.
     FormerShares,
@@ -36,19 +36,21 @@ pub enum PeerLock {
 pub(super) struct Comparison {
     /// The peer's lock.
     pub(super) lock: PeerLock,
-    /// For how many slots that has been so.
+    /// For how many slots the peer's lock has differed from this node's.
     pub(super) slots: u64,
     /// Whether this node waits to switch to the peer's lock.
     pub(super) follows_peer: bool,
-    /// Whether the peer waits to switch to this node's lock; `None` if its program does not report that.
+    /// Whether the peer waits to switch to this node's lock. `None` if the peer's release does not report this.
     pub(super) peer_follows: Option<bool>,
 }
 
 impl Comparison {
-    /// Whether the locks differ, and no switch explains that. One of the two nodes then lacks key shares, and hears no suggestions.
+    /// Whether the locks have differed for longer than a switch can explain. One of the two nodes then lacks key shares, and receives no
+    /// suggestions.
     pub(super) fn is_trouble(&self, nodes: usize, slots_per_epoch: u64) -> bool {
         match self.lock {
             PeerLock::Unknown | PeerLock::Same => false,
+            // One node may be waiting for its turn to switch to a lock with more validators, which takes several epochs.
             PeerLock::Other if self.follows_peer || self.peer_follows != Some(false) => {
                 self.slots > crate::switch::longest_turns(nodes).saturating_mul(slots_per_epoch)
             }
@@ -57,24 +59,24 @@ impl Comparison {
     }
 }
 
-/// Whether the key shares of a restored node are still the cluster's. A quiet chain does not tell: the nodes with newer shares may
-/// only be down.
+/// Whether the key shares of a restored node are still the cluster's. The absence of attestations on the chain does not prove this, because
+/// the nodes with newer shares may just be down.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoredShares {
-    /// All other operators run this lock and have promised no end, or this node's operator has confirmed it in their place. Quiet epochs
-    /// count.
+    /// All other operators run this lock and have promised no last epoch, or this node's operator has confirmed the shares. Epochs without
+    /// attestations then count for the doppelganger check.
     Confirmed,
-    /// These operators may know of newer shares. A lock with one operator has nobody to name.
+    /// These operators have not confirmed the shares, and may know of newer shares. The list is empty in a cluster of one operator.
     Unconfirmed(Vec<PeerIndex>),
-    /// These operators report other key shares, and they are more than may lie.
+    /// These operators, more than f, report other key shares.
     Replaced(Vec<PeerIndex>),
 }
 
 impl RestoredShares {
-    /// Judges by all other operators of the lock, and by the time of the own operator's confirmation. Times are Unix seconds.
+    /// Judges restored key shares by the locks of all other operators, and by this operator's own confirmation. Times are Unix seconds.
     ///
-    /// A threshold of peers would be too few: replaced and restored nodes that reach only each other can make one up without lying. A peer
-    /// among `promising` confirms nothing, because the restored ledger may have lost the same promise.
+    /// All peers must confirm the shares, because replaced and restored nodes that reach only each other could form a threshold. A peer in
+    /// `promising` has promised a last epoch, which the restored ledger may have lost, so that peer confirms nothing.
     pub(super) fn judge(
         peers: &BTreeMap<PeerIndex, PeerLock>,
         promising: &BTreeSet<PeerIndex>,
@@ -105,59 +107,65 @@ impl RestoredShares {
 /// What is known of an operator's shares of the present lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Holder {
-    /// The lock that its node runs.
+    /// The lock that the operator's node runs.
     pub(super) lock: PeerLock,
-    /// Whether it reports a backup with all its shares of that lock.
+    /// Whether the node reports a backup with all its shares of that lock.
     pub(super) has_backup: bool,
-    /// Whether it reports that it cannot do its duties.
+    /// Whether the node reports that it cannot do its duties.
     pub(super) is_unable: bool,
-    /// Whether it has attested lately; `None` if no validator is active.
+    /// Whether the node has attested recently, or `None` if no validator is active.
     pub(super) has_attested: Option<bool>,
 }
 
 /// What keeps an operator's shares from counting as safe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lack {
-    /// Its node is not known to run the present lock.
+    /// The operator's node is not known to run the present lock.
     Lock,
-    /// It is not known to have a backup.
+    /// The operator is not known to have a backup.
     Backup,
-    /// Its node is not known to sign.
+    /// The operator's node is not known to sign.
     Signatures,
 }
 
-/// What becomes of a node's former key shares. While too many new ones can still be lost, they are the only other way to the keys.
+/// Whether a node may delete its former key shares. They are the only fallback if too many of the new shares get lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Retention {
-    /// They stay for these operators.
+    /// The former shares stay until these operators' new shares are safe.
     WaitFor(BTreeMap<Lack, Vec<PeerIndex>>),
-    /// They stay until this epoch begins.
+    /// The former shares stay until this epoch begins.
     WaitUntil(Epoch),
-    /// The present shares are safe.
+    /// The present shares are safe, so the former shares can be deleted.
     Delete,
 }
 
 impl Holder {
+    /// Returns the first reason why this operator's new shares do not count as safe yet.
     fn lack(&self) -> Option<Lack> {
-        match self {
-            _ if self.lock != PeerLock::Same => Some(Lack::Lock),
-            _ if !self.has_backup => Some(Lack::Backup),
-            _ if self.is_unable || self.has_attested == Some(false) => Some(Lack::Signatures),
-            _ => None,
+        if self.lock != PeerLock::Same {
+            return Some(Lack::Lock);
         }
+        if !self.has_backup {
+            return Some(Lack::Backup);
+        }
+        if self.is_unable || self.has_attested == Some(false) {
+            return Some(Lack::Signatures);
+        }
+        None
     }
 }
 
 impl Retention {
-    /// Judges shares whose last epoch was `last`, by all operators of the present lock, this node's own too.
+    /// Decides whether to delete former shares whose last epoch was `last`. `holders` has every operator of the present lock, including
+    /// this node's.
     ///
-    /// It takes all of them, because f may lie, and only the rest is sure to be a threshold.
+    /// Every operator must report safe shares. Up to f reports may be false, and the remaining operators must still be a threshold.
     pub(super) fn judge(holders: &BTreeMap<PeerIndex, Holder>, last: Epoch, now: Epoch) -> Retention {
         let mut lacking: BTreeMap<Lack, Vec<PeerIndex>> = BTreeMap::new();
-        for (lack, operator) in
-            holders.iter().filter_map(|(operator, holder)| Some((holder.lack()?, *operator)))
-        {
-            lacking.entry(lack).or_default().push(operator);
+        for (operator, holder) in holders {
+            if let Some(lack) = holder.lack() {
+                lacking.entry(lack).or_default().push(*operator);
+            }
         }
         let earliest = Epoch(last.0.saturating_add(KEPT_EPOCHS + 1));
         if !lacking.is_empty() {

@@ -1,4 +1,4 @@
-//! Where a node's key shares stand, and the way out of each state. The status, the alerts and the commands take their words from here.
+//! The states of a node's key shares, and the operator's remedy for each. The status, the alerts and the commands all use these states.
 
 use std::collections::BTreeMap;
 
@@ -9,22 +9,22 @@ use super::judgements::PeerLock;
 use crate::end::Ends;
 use crate::standing::Phase;
 
-/// A ceremony promises the last epoch [`dkg::NOTICE_EPOCHS`] ahead, and normally has its result within seconds. With only so many epochs
-/// left, the operator has to hear of it.
+/// The operator is warned if a ceremony has no result this many epochs before the promised last epoch. A ceremony promises an epoch
+/// [`dkg::NOTICE_EPOCHS`] ahead, and normally finishes within seconds.
 const WARNING_EPOCHS: u64 = dkg::NOTICE_EPOCHS - 2;
 
-/// Where a node's key shares stand. Each epoch is the last one in which they sign.
+/// The state of a node's key shares. The epoch in a variant is the last epoch in which the shares may sign.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum SharesState {
-    /// The node knows of no end.
+    /// The shares have no known last epoch.
     #[default]
     Current,
     /// The ledger has promised this epoch in the node's ceremony, and no operator is known to have the new lock.
     Promised(Epoch),
-    /// Other operators have finished that ceremony, and this node lacks the new lock.
+    /// Other operators have finished the node's ceremony, but this node lacks the new lock.
     LacksLock(Epoch),
-    /// The ledger has a promise that no ceremony of this node explains. It comes from `phalanx edit`, or from a backup that was made during
-    /// a ceremony.
+    /// The ledger has promised a last epoch outside any ceremony of this node. The promise comes from `phalanx edit`, or from a backup that
+    /// was made during a ceremony.
     PromisedElsewhere(Epoch),
     /// The node has its next key shares, and switches to them by itself.
     HandingOver(Epoch),
@@ -32,26 +32,26 @@ pub enum SharesState {
     Removed(Epoch),
     /// The cluster has made new key shares, which this node lacks.
     Behind(Epoch),
-    /// These peers announce key shares that this node has never had. They are more than may lie, but have brought no proof.
+    /// These peers, more than f, announce key shares that this node has never had. There is no proof yet that its own shares have ended.
     Contradicted(Vec<PeerIndex>),
 }
 
-/// What the operator does to bring the node back to signing, or to its end.
+/// What the operator has to do about the state of the node's key shares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Remedy {
-    /// Copy the new lock from an operator who has it. If nobody has it, all operators give the change up.
+    /// Copy the new lock from an operator who has it. If no operator has the lock, all operators abandon the change.
     SettleCeremony,
     /// Copy the new lock from another operator.
     CopyLock,
     /// Run the node of the new lock. If there is no such lock, withdraw the promise.
     RunNewNode,
-    /// Restore a backup, which fetches the new shares from a parcel. Without one, be replaced.
+    /// Restore a backup, so that the node fetches its new shares from a parcel. Without a backup, the cluster has to replace the operator.
     Restore,
-    /// Ask the peers whose shares are newer. Whoever has the older ones stops its node and restores.
+    /// Ask the other operators whose shares are newer. The operator with the older shares stops its node and restores a backup.
     AskPeers,
 }
 
-/// What [`SharesState::judge`] decides by.
+/// The inputs of [`SharesState::judge`].
 #[derive(Clone, Copy, Debug)]
 pub struct SharesFacts<'a> {
     /// How far a change has come at this node.
@@ -69,7 +69,7 @@ pub struct SharesFacts<'a> {
 }
 
 impl SharesState {
-    /// Names the state.
+    /// Determines the state of the node's key shares.
     pub fn judge(facts: &SharesFacts<'_>) -> SharesState {
         if let Some(last) = facts.leaves_after {
             return SharesState::Removed(last);
@@ -88,8 +88,8 @@ impl SharesState {
         }
     }
 
-    /// Only a node that knows no last epoch goes by its peers' word. Otherwise its ledger stops it in time, and peers that start their new
-    /// nodes early must not stop it sooner.
+    /// Judges the key shares by what the peers announce. This is only for a node that knows no last epoch. A node with a last epoch is
+    /// stopped by its ledger, and peers that start their new nodes early must not stop it sooner.
     fn by_peers(peers: &BTreeMap<PeerIndex, PeerLock>) -> SharesState {
         let with_other_shares = peers.iter().filter(|(_, lock)| **lock == PeerLock::OtherShares);
         let contradicting: Vec<PeerIndex> = with_other_shares.map(|(peer, _)| *peer).collect();
@@ -99,7 +99,7 @@ impl SharesState {
         SharesState::Current
     }
 
-    /// The last epoch in which the shares sign, if it is known.
+    /// Returns the last epoch in which the shares sign, if it is known.
     pub fn last_epoch(&self) -> Option<Epoch> {
         match *self {
             SharesState::Current | SharesState::Contradicted(_) => None,
@@ -112,12 +112,12 @@ impl SharesState {
         }
     }
 
-    /// Whether the node signs no attestation and no block, although its ledger would allow that.
+    /// Whether the node must stop signing attestations and blocks, even those that its ledger would permit.
     pub fn stops_signing(&self) -> bool {
         matches!(self, SharesState::Contradicted(_))
     }
 
-    /// What the operator has to do in this epoch. `None` while the node gets on by itself.
+    /// Returns what the operator has to do in the epoch `now`, or `None` if the node needs no help.
     pub fn remedy(&self, now: Epoch) -> Option<Remedy> {
         let is_on_time = |last: Epoch| now.0.saturating_add(WARNING_EPOCHS) < last.0;
         match *self {

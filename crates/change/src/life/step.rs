@@ -1,4 +1,4 @@
-//! What a step of a node's life returns: actions, and findings for the operator.
+//! The results of a step of the node lifecycle: actions, and findings for the operator.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,15 +14,16 @@ use super::shares::SharesState;
 pub struct Step {
     /// What is due now.
     pub actions: Vec<Action>,
-    /// When the next step is due although no fact changes.
+    /// When the next step is due even if no input changes.
     pub wake: Option<Time>,
-    /// Whether newer key shares may exist although the chain is quiet. The doppelganger check then counts no epoch.
+    /// Whether the restored key shares may have been replaced. While this is true, the doppelganger check counts no epoch as quiet.
     pub doubts_shares: bool,
-    /// What the operator is told. Nothing decides by it.
+    /// Information for the operator. No decision depends on it.
     pub findings: Findings,
 }
 
-/// What a node has to do. Unless its comment says "once", an action is due until the facts show its result, so a failure needs no report.
+/// What a node has to do. Each step returns an action again until the facts show its result, so a failed action is retried. Actions that
+/// are marked "Once" are returned only once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Work on key shares, a secret or the slashing ledger.
@@ -31,7 +32,7 @@ pub enum Action {
     PassContradiction(bool),
     /// Once: tell the engine whose attestations do not end the wait after a restore.
     PassDoubtedPeers(BTreeSet<PeerIndex>),
-    /// Check the next lock as a start would.
+    /// Verify the next lock with the checks that the node runs at its start.
     VerifyNext,
     /// Once: ask the peers whether they can sign.
     AskPeers,
@@ -67,21 +68,21 @@ pub enum KeyAction {
 /// What a step has found out.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Findings {
-    /// Where the node's key shares stand.
+    /// The state of the node's key shares.
     pub shares: SharesState,
     /// The lock of each other operator.
     pub locks: BTreeMap<PeerIndex, PeerLock>,
     /// The peers whose lock differs although no switch explains that.
     pub other_locks: BTreeSet<PeerIndex>,
-    /// `None` unless this process has started from a restored backup.
+    /// Whether the restored key shares are still valid. `None` unless this process has started from a restored backup.
     pub restored: Option<RestoredShares>,
-    /// Whether peers have shown the shares as replaced for some seconds. At a handover the nodes do not switch at the same moment.
+    /// Whether peers have reported newer key shares for some seconds. The delay allows for nodes that switch at slightly different moments.
     pub are_shares_replaced: bool,
-    /// `None` if the node has no former key shares, or does not know their age.
+    /// Whether the former key shares may be deleted. `None` if the node has none, or does not know their age.
     pub retention: Option<Retention>,
     /// The moment that the node waits for before or after a ceremony.
     pub waiting: Option<Waiting>,
-    /// Whether pending exits end with the old key shares, because the threshold falls.
+    /// Whether pending exits will be lost with the old key shares, because the new threshold is lower.
     pub loses_exits: bool,
 }
 
@@ -90,9 +91,9 @@ pub struct Findings {
 pub enum Waiting {
     /// New key shares begin after this epoch.
     Handover(Epoch),
-    /// The node takes more validators in this slot.
+    /// The node switches to a lock with more validators in this slot.
     Turn(Slot),
-    /// The node restarts in this slot, to be open or confined.
+    /// The node restarts in this slot, to enter or leave its sandbox.
     Restart(Slot),
     /// The operator leaves the cluster after this epoch.
     Leaving(Epoch),

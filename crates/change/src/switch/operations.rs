@@ -16,36 +16,36 @@ pub struct Plan {
     pub last_epoch: Option<Epoch>,
     /// Whether the end of the present key shares is proven.
     pub have_shares_ended: bool,
-    /// [`carries_exits`](super::carries_exits).
+    /// Whether the new key shares take over the pending exits (see [`carries_exits`](super::carries_exits)).
     pub carries_exits: bool,
 }
 
 /// One durable change of a node's directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// Move the directory of the next lock among the former locks, unused.
+    /// Archive the next lock's directory without switching to that lock.
     PutNextAway,
-    /// Delete the exits that the new shares have signed, except those that are carried and that the operator has not dropped since.
+    /// Delete the exits that the new shares have signed, except for carried exits that the operator has not dropped since.
     SelectExits {
-        /// Whether any exit is carried.
+        /// Whether the new key shares take over the pending exits at all.
         are_carried: bool,
     },
     /// Note that the switch has to be finished before the node runs.
     MarkSwitching,
-    /// Copy the old lock among the former locks.
+    /// Copy the old lock to the archive of former locks.
     ArchiveLock,
     /// Mark the node as restored.
     MarkRestored,
-    /// Store the ends of locks, with the old lock among them.
+    /// Store the proofs of locks' ends, now with the old lock as a former lock.
     StoreEnds {
         /// Whether the node reports the old lock's end.
         reports: bool,
     },
     /// Move the new keystores into the node's directory of keystores.
     BringKeystores,
-    /// Move the keystores that the next lock lacks among the former locks.
+    /// Archive the keystores that the next lock does not use.
     ArchiveKeystores,
-    /// Move the ledger of the old shares among the former locks.
+    /// Archive the slashing ledger of the old key shares.
     ArchiveLedger,
     /// Replace the old shares' selection proofs and partial exits.
     ReplaceSignatures,
@@ -64,26 +64,29 @@ pub enum Operation {
 }
 
 impl Plan {
-    /// The operations in their order.
+    /// Returns the operations of the switch, in the order in which they must be carried out.
     pub fn operations(&self) -> Vec<Operation> {
         use Operation::*;
 
-        // The ledger of ended shares opens with no other lock, so a lock that only adds validators has come too late.
+        // The next lock only adds validators, but the key shares have ended meanwhile. A ledger with a last epoch opens with no other lock,
+        // so the next lock is archived unused.
         if self.last_epoch.is_none() && self.have_shares_ended && !self.has_begun {
             return vec![PutNextAway];
         }
         let mut operations = Vec::new();
         if !self.has_begun {
-            // Only now does a missing exit show that the operator has dropped it. The switch itself deletes those of the old shares.
+            // Exits are selected only in the first attempt. The switch deletes the old shares' exits, so in a later attempt a missing exit
+            // would not mean that the operator has dropped it.
             operations.extend([SelectExits { are_carried: self.carries_exits }, MarkSwitching]);
         }
         operations.push(ArchiveLock);
         if self.is_recovered {
             operations.push(MarkRestored);
         }
-        // The node may have stopped before it reported the end. A recovered lock proves none, since it may lie several changes ahead.
+        // The node reports the old lock's end here, in case it stopped before doing so. It reports nothing for a recovered lock, which may
+        // be several changes ahead of the old lock.
         operations.push(StoreEnds { reports: !self.is_recovered });
-        // The new keystores exist nowhere else, so the old ones stay until all of them are in their place.
+        // The new keystores have no other copy, so they are all moved into place before the old keystores are archived.
         operations.extend([BringKeystores, ArchiveKeystores]);
         if let Some(last) = self.last_epoch {
             operations.extend([ArchiveLedger, ReplaceSignatures, NoteBegin(last)]);
