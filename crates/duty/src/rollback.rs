@@ -37,16 +37,16 @@ pub struct PeerMemory {
     pub seen: PeerWatermarks,
     /// Since when the node has listened without a break.
     pub since: Time,
-    /// The peers that were linked to the node when this record was written, and since when.
+    /// The peers that were linked to the node when this memory was saved, and since when.
     pub linked: BTreeMap<PeerIndex, Time>,
-    /// When this record was written.
+    /// When this memory was saved.
     pub until: Time,
 }
 
 /// Identifies one process of a node, from its start to its end. The older of two processes sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct InstanceId {
-    /// When it began, by its own clock.
+    /// When the process started, by its own clock.
     pub began: Time,
     /// A number that no other process has.
     pub nonce: [u8; 16],
@@ -57,7 +57,7 @@ pub struct InstanceId {
 pub struct WatermarkQuery {
     /// The process that sends the query.
     pub instance: InstanceId,
-    /// The time in the peer's last reply to this process. Only a process that was running then can repeat that time.
+    /// The timestamp of the peer's last reply to this process. Repeating it proves that the process was running at that time.
     pub echo: Option<Time>,
     /// Whether the sender requests the watermarks that the peer holds for the sender.
     pub asks: bool,
@@ -86,7 +86,7 @@ pub struct WatermarkQueryId(pub u64);
 #[derive(Debug)]
 pub(crate) struct RollbackCheck {
     pub(crate) instance: InstanceId,
-    /// Bounded by peers × validators: only what passed the checks of partial signatures comes in.
+    /// The highest signatures seen from each peer. Only checked partial signatures count, so the size is bounded by peers × validators.
     seen: PeerWatermarks,
     /// Since when this node has listened without a break.
     listens_since: Time,
@@ -128,14 +128,17 @@ impl RollbackCheck {
         }
     }
 
-    /// Restores what a former process of this node has seen. After a break of up to `bridged_ns` nothing is missing, because peers send
-    /// their latest signatures again.
+    /// Restores what an earlier process of this node has seen of its peers. A downtime of up to `bridged_ns` does not count as a break,
+    /// because peers send their latest signatures again.
     pub(crate) fn remember(&mut self, memory: PeerMemory, bridged_ns: i64) {
         let PeerMemory { seen, since, linked, until } = memory;
         for (peer, seen) in seen {
-            seen.into_iter().for_each(|(key, highest)| self.see(peer, key, highest));
+            for (key, highest) in seen {
+                self.see(peer, key, highest);
+            }
         }
-        if self.instance.began.0.saturating_sub(until.0) <= bridged_ns {
+        let downtime_ns = self.instance.began.0.saturating_sub(until.0);
+        if downtime_ns <= bridged_ns {
             self.listens_since = self.listens_since.min(since);
             self.links.resume(linked, self.instance.began);
         }
@@ -161,8 +164,9 @@ impl RollbackCheck {
         (since, linked_since): (Option<Time>, Option<Time>),
         clocks_agree: bool,
     ) {
+        // An older release does not report since when it has listened, so the start of its process is used instead.
         let since = since.or_else(|| self.peers_began.get(&peer).copied());
-        // A time by a clock that differs from this node's says nothing about what the peer has seen.
+        // If the peer's clock disagrees with the local clock, its timestamp does not show which signatures the peer can have seen.
         let since = if clocks_agree { since } else { None };
         self.trust.set_listening_since(peer, since);
         self.trust.linked(peer, linked_since);
@@ -190,19 +194,19 @@ impl RollbackCheck {
         raise(&mut self.foreign, key, highest);
     }
 
-    /// Whether signing `what` may be slashable together with what another process signed, because it is not above what peers saw.
+    /// Whether signing `what` may be slashable together with a signature that another process has made with this node's key shares.
     pub(crate) fn is_foreign(&self, key: &GroupKey, what: Signable) -> bool {
         self.foreign.get(key).is_some_and(|foreign| foreign.conflicts_with(what))
     }
 
-    /// Rebuilds the watermarks. Maps that are built at once have full nodes, and take about half the memory of those that have grown.
+    /// Rebuilds the maps of watermarks to save memory. Collecting a map packs its B-tree nodes, which roughly halves its size.
     pub(crate) fn compact(&mut self) {
         for marks in self.seen.values_mut().chain([&mut self.sent]) {
             *marks = std::mem::take(marks).into_iter().collect();
         }
     }
 
-    /// What is to be kept for the next process.
+    /// Returns what this node has seen of its peers, to be saved for the node's next process.
     pub(crate) fn memory(&self, now: Time) -> PeerMemory {
         let linked = self.links.unbroken(now);
         PeerMemory { seen: self.seen.clone(), since: self.listens_since, linked, until: now }
@@ -212,12 +216,12 @@ impl RollbackCheck {
         &self.seen
     }
 
-    /// The number of watermarks.
+    /// Returns how many watermarks this node holds for all its peers.
     pub(crate) fn watermark_count(&self) -> usize {
         self.seen.values().map(Watermarks::len).sum()
     }
 
-    /// The reply to a peer's query.
+    /// Returns the reply to a peer's query.
     pub(crate) fn reply(&self, to: PeerIndex, query: &WatermarkQuery, now: Time) -> WatermarkReply {
         let seen = || self.seen.get(&to).cloned().unwrap_or_default();
         WatermarkReply {
@@ -229,7 +233,7 @@ impl RollbackCheck {
         }
     }
 
-    /// The query for a peer.
+    /// Returns the query for a peer.
     pub(crate) fn query(&self, to: PeerIndex) -> WatermarkQuery {
         WatermarkQuery {
             instance: self.instance,
@@ -257,7 +261,9 @@ impl RollbackCheck {
     /// Whether the clearance has changed since the last call.
     pub(crate) fn has_new_clearance(&mut self) -> bool {
         let clearance = self.trust.clearance();
-        std::mem::replace(&mut self.clearance, clearance) != clearance
+        let has_changed = clearance != self.clearance;
+        self.clearance = clearance;
+        has_changed
     }
 
     /// Checks whether these attestations or blocks may be signed.
@@ -276,7 +282,7 @@ impl RollbackCheck {
         Ok(())
     }
 
-    /// Why attestations of that epoch may not be signed; none if they may.
+    /// Returns why attestations of `epoch` may not be signed, or `None` if they may.
     pub(crate) fn withholds(&self, epoch: Epoch) -> Option<Reason> {
         let is_waiting = match self.trust.clearance() {
             Clearance::Nothing => true,
@@ -289,7 +295,7 @@ impl RollbackCheck {
         if is_waiting { Some(Reason::LedgerUnwitnessed) } else { None }
     }
 
-    /// The next time at which the check must run even if no input arrives.
+    /// Returns the next time at which the check must run even if no input arrives.
     pub(crate) fn deadline(&self, now: Time, window: &Window) -> Time {
         self.trust.deadline(now, window).map_or(self.query_at, |at| at.min(self.query_at))
     }

@@ -1,16 +1,16 @@
-//! The gate: every rule by which this node signs or does not. A signature passes it three times.
+//! The gate: all rules that decide whether this node signs. A signature is checked three times.
 //!
-//! 1. [`ask_permit`](Engine::ask_permit): before the ledger is asked for a decided attestation or block. No other place asks it.
+//! 1. [`ask_permit`](Engine::ask_permit): before the ledger is asked for a decided attestation or block. No other code asks the ledger.
 //! 2. [`admit_signature`](Engine::admit_signature): when the validator client hands a signature in.
 //! 3. [`may_leave`](Engine::may_leave): when that signature has been verified, just before it is sent.
 //!
-//! The checks keep their evidence in files of their own, and only this one acts on it.
+//! The rollback check, the doppelganger check and the brake collect their evidence in other modules. Only this module acts on it.
 
 use std::collections::BTreeSet;
 
 use cluster::GroupKey;
 use eth::Root;
-use slashing::{Item, Permit, Refusal, Signable};
+use slashing::{Item, Permit, Refusal};
 
 use super::Engine;
 use super::rollback::slashable;
@@ -18,24 +18,24 @@ use crate::permit::{self, PermitStatus};
 use crate::state::{DutyState, Phase};
 use crate::{Duty, DutyKind, Notice, Output, Reason, Signed};
 
-/// What the gate says to a request for a permit.
+/// The gate's verdict on a request for a permit.
 enum Passage {
-    /// The ledger decides.
+    /// The request goes to the ledger, which decides.
     Open,
-    /// Not now. The request comes to the gate again when the reason may be gone.
+    /// The request waits, and is checked again when the reason may be gone.
     Wait(Reason),
-    /// Not in this duty, for these validators.
+    /// The request is refused for these validators, for the rest of this duty.
     Closed(Vec<(GroupKey, Refusal)>),
 }
 
 impl Engine {
-    /// Requests the ledger's permit for the decision, if the gate lets it. No signature over the decision leaves before the permit is on
-    /// disk. Validators of other clusters are left out.
+    /// Requests the ledger's permit for the decided value, if the gate allows it. No signature of the value leaves the node before the
+    /// permit is on disk. Validators of other clusters are left out.
     pub(super) fn ask_permit(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(content) = self.decision(duty) else { return };
         let mut request = permit::request(duty, content, self.window.spec());
         request.items.retain(|item| self.config.validators.contains_key(&item.key));
-        match self.passage(duty, &request.items, out) {
+        match self.judge_request(duty, &request.items, out) {
             Passage::Open => {
                 self.note_permit_asked(duty);
                 self.duties.state(duty).phase = Phase::Decided(PermitStatus::Asked);
@@ -53,24 +53,24 @@ impl Engine {
         }
     }
 
-    fn passage(&mut self, duty: Duty, items: &[Item], out: &mut Vec<Output>) -> Passage {
-        if let Some(reason) = self.halt() {
+    /// Decides whether a request for a permit goes to the ledger, waits, or is refused.
+    fn judge_request(&mut self, duty: Duty, items: &[Item], out: &mut Vec<Output>) -> Passage {
+        if let Some(reason) = self.halt_reason() {
             self.has_withheld = true;
             return Passage::Wait(reason);
         }
-        if let Some(reason) = self.doubt_of_source(duty, out) {
+        if let Some(reason) = self.check_source(duty, out) {
             return Passage::Wait(reason);
         }
-        // The check of a restored node usually ends with the peers' signatures of this very duty, so the duty waits.
+        if let Err(reason) = self.rollback.allows(items) {
+            self.has_withheld = true;
+            return Passage::Wait(reason);
+        }
+        // A restored node's doppelganger check usually ends when the peers sign this very duty. So the duty waits and is not refused.
         let is_restored = self.doppelganger.as_ref().is_some_and(|check| check.is_restored);
-        let refusal = match self.rollback.allows(items) {
-            Err(reason) => Some(reason),
-            Ok(()) if is_restored => Some(Reason::LedgerUnwitnessed),
-            Ok(()) => None,
-        };
-        if let Some(reason) = refusal {
+        if is_restored {
             self.has_withheld = true;
-            return Passage::Wait(reason);
+            return Passage::Wait(Reason::LedgerUnwitnessed);
         }
         match &self.doppelganger {
             Some(check) => {
@@ -80,8 +80,8 @@ impl Engine {
         }
     }
 
-    /// Why this node signs no attestation and no block at all, whatever its ledger has permitted.
-    fn halt(&self) -> Option<Reason> {
+    /// Returns why this node signs no attestation and no block at all, whatever its ledger has permitted.
+    fn halt_reason(&self) -> Option<Reason> {
         if self.brake.is_engaged() {
             return Some(Reason::Brake);
         }
@@ -91,6 +91,7 @@ impl Engine {
         None
     }
 
+    /// Notes whether more than f peers announce other key shares. If they no longer do, retries the withheld requests.
     pub(super) fn note_contradiction(&mut self, are_contradicted: bool, out: &mut Vec<Output>) {
         self.are_shares_contradicted = are_contradicted;
         if self.has_withheld && !are_contradicted {
@@ -98,9 +99,11 @@ impl Engine {
         }
     }
 
-    /// Why this node must not sign a decided attestation yet. A threshold above the quorum is a veto only if each signer compares the source
-    /// with its own beacon nodes', since a quorum can decide without it.
-    fn doubt_of_source(&mut self, duty: Duty, out: &mut Vec<Output>) -> Option<Reason> {
+    /// Returns why this node must not sign a decided attestation yet: its own beacon nodes contradict the source, or have not confirmed it.
+    ///
+    /// This applies only if the threshold is above the quorum. A quorum can then decide without this node, so the higher threshold protects
+    /// against a wrong source only if each signer checks the source itself.
+    fn check_source(&mut self, duty: Duty, out: &mut Vec<Output>) -> Option<Reason> {
         let source = self.decision(duty)?.attestation_data()?.source;
         let epoch = self.window.spec().epoch_of(duty.slot);
         let local = &self.beacon.local;
@@ -109,7 +112,7 @@ impl Engine {
         }
         match local.confirmed(epoch, self.now) {
             Some(confirmed) => self.beacon.disputes_source = confirmed.source != source,
-            // Beacon nodes that fail after they have contradicted the cluster have not changed their mind.
+            // The beacon nodes give no checkpoints now, so their last verdict on the source stays in force.
             None if local.has_no_opinion(epoch, self.now) => {}
             None => {
                 self.survey(duty.slot.min(self.slot_at(self.now)), out);
@@ -119,7 +122,7 @@ impl Engine {
         if self.beacon.disputes_source { Some(Reason::SourceContradicted) } else { None }
     }
 
-    /// Brings the requests that wait to the gate again.
+    /// Retries all requests for permits that the gate has withheld.
     pub(super) fn ask_for_withheld(&mut self, out: &mut Vec<Output>) {
         self.has_withheld = false;
         let is_withheld = |state: &DutyState| matches!(state.permit(), Some(PermitStatus::Withheld(_)));
@@ -128,6 +131,7 @@ impl Engine {
         }
     }
 
+    /// Handles the ledger's response to a request for a permit, and answers the validator client's waiting requests.
     pub(super) fn permitted(&mut self, duty: Duty, permit: Result<Permit, Refusal>, out: &mut Vec<Output>) {
         if !matches!(self.permit(duty), Some(PermitStatus::Asked)) {
             return;
@@ -152,7 +156,7 @@ impl Engine {
         self.answer_held(duty, out);
     }
 
-    /// Whether this node takes the validator client's signature of that root.
+    /// Checks whether this node accepts the validator client's partial signature of `signing_root`.
     pub(super) fn admit_signature(
         &self,
         duty: Duty,
@@ -165,49 +169,55 @@ impl Engine {
         if !duty.kind.is_slashable() {
             return Ok(());
         }
-        if let Some(reason) = self.halt() {
+        if let Some(reason) = self.halt_reason() {
             return Err(reason);
         }
         self.permit(duty).ok_or(Reason::NotTheDecidedValue)?.allows(key, signing_root)
     }
 
-    /// Why these signatures are held back now, although they cannot be slashed.
+    /// Returns why signatures of this kind of duty are held back now, even though they are not slashable.
     pub(super) fn holds_back(&self, kind: DutyKind) -> Option<Reason> {
         crate::waits::holds_back(&self.brake, self.doppelganger.as_ref(), kind)
     }
 
-    /// Revokes those permits of these validators that may conflict with what another process signed. Higher permits stay.
+    /// Revokes these validators' permits that may conflict with what another process has signed. Permits above that process's signatures
+    /// stay.
     pub(super) fn revoke_outdated(&mut self, keys: &BTreeSet<GroupKey>) {
-        let outdated = |(duty, state): (&Duty, &DutyState)| {
-            let signed = permit::signables(state.decision()?);
-            let is_outdated = |(key, what): &(GroupKey, Signable)| {
-                keys.contains(key) && self.rollback.is_foreign(key, *what)
-            };
-            let outdated: BTreeSet<GroupKey> =
-                signed.into_iter().filter(is_outdated).map(|(key, _)| key).collect();
-            if outdated.is_empty() { None } else { Some((*duty, outdated)) }
-        };
-        for (duty, keys) in self.duties.iter().filter_map(outdated).collect::<Vec<_>>() {
+        let mut to_revoke = Vec::new();
+        for (duty, state) in self.duties.iter() {
+            let Some(decision) = state.decision() else { continue };
+            let mut outdated = BTreeSet::new();
+            for (key, what) in permit::signables(decision) {
+                if keys.contains(&key) && self.rollback.is_foreign(&key, what) {
+                    outdated.insert(key);
+                }
+            }
+            if !outdated.is_empty() {
+                to_revoke.push((*duty, outdated));
+            }
+        }
+        for (duty, keys) in to_revoke {
             self.duties.revoke(duty, &keys);
         }
     }
 
-    /// The validators in the permit whose signatures may conflict with what another process signed. The ledger granted the permit
+    /// Returns the validators in the permit whose signatures may conflict with what another process signed. The ledger granted the permit
     /// before it learned of that process.
     fn outdated(&self, permit: &Permit) -> BTreeSet<GroupKey> {
         let is_outdated = |item: &&Item| self.rollback.is_foreign(&item.key, item.what);
         permit.granted().iter().filter(is_outdated).map(|item| item.key).collect()
     }
 
-    /// Whether a verified partial signature may still be sent. Meanwhile the node may have halted, or the ledger may have learned that
-    /// another process signed at that height.
+    /// Whether a verified partial signature may still be sent. During the verification, the node may have halted, or learned that another
+    /// process has signed for the same epoch or slot.
     pub(super) fn may_leave(&self, key: &GroupKey, signed: &Signed) -> bool {
-        slashable(signed).is_none_or(|what| self.halt().is_none() && !self.rollback.is_foreign(key, what))
+        let Some(what) = slashable(signed) else { return true };
+        self.halt_reason().is_none() && !self.rollback.is_foreign(key, what)
     }
 
-    /// Why attestations of the current epoch may not be signed; none if they may.
+    /// Returns why attestations of the current epoch may not be signed, or `None` if they may.
     pub fn withholds(&self) -> Option<Reason> {
-        self.halt().or_else(|| self.rollback.withholds(self.present(0).epoch))
+        self.halt_reason().or_else(|| self.rollback.withholds(self.present(0).epoch))
     }
 }
 

@@ -1,8 +1,8 @@
-//! Peers that run twice.
+//! Detects peers that run twice, which means two processes with one node key.
 //!
-//! A restarted node does not run twice, though messages of its former process may arrive late. So each process proves that it is
-//! running: it repeats the time in the last reply that it received, which a process that had ended cannot know. The process was running
-//! between the first and the last time that it repeated. Two processes whose spans overlap are duplicates.
+//! After a restart, late messages of the old process must not look like a second process. So each query echoes the timestamp of the last
+//! reply that its process received, which a process that had ended cannot know. A process was running between its first and its last echoed
+//! timestamp. Two processes ran at once if these spans overlap.
 
 use std::collections::BTreeMap;
 
@@ -16,13 +16,13 @@ const MAX_PROCESSES: usize = 4;
 /// The running processes of all peers.
 #[derive(Debug)]
 pub(crate) struct DuplicateDetector {
-    of: BTreeMap<PeerIndex, Vec<Heard>>,
+    of: BTreeMap<PeerIndex, Vec<Process>>,
     /// A process that has been silent for this long, in nanoseconds, has ended.
     timeout_ns: i64,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Heard {
+struct Process {
     id: InstanceId,
     last: Time,
     /// The times of the earliest and the latest reply that the process is known to have received.
@@ -36,50 +36,59 @@ impl DuplicateDetector {
 
     /// Notes which process sent the query.
     pub(crate) fn note_query(&mut self, peer: PeerIndex, query: &WatermarkQuery, now: Time) {
-        let heard = self.of.entry(peer).or_default();
+        let processes = self.of.entry(peer).or_default();
+        // This node cannot have sent a timestamp that lies in the future, so such an echo proves nothing.
         let echo = query.echo.filter(|echo| *echo <= now);
-        if let Some(known) = heard.iter_mut().find(|known| known.id == query.instance) {
+        if let Some(known) = processes.iter_mut().find(|known| known.id == query.instance) {
             known.last = now;
-            known.alive = echo.map(|echo| span(known.alive, echo)).or(known.alive);
+            if let Some(echo) = echo {
+                known.alive = Some(extend_span(known.alive, echo));
+            }
             return;
         }
-        if heard.len() >= MAX_PROCESSES
-            && let Some(silent) = (0..heard.len()).min_by_key(|index| heard[*index].last)
+        if processes.len() >= MAX_PROCESSES
+            && let Some(longest_silent) = (0..processes.len()).min_by_key(|index| processes[*index].last)
         {
-            heard.remove(silent);
+            processes.remove(longest_silent);
         }
-        heard.push(Heard { id: query.instance, last: now, alive: echo.map(|echo| (echo, echo)) });
+        processes.push(Process { id: query.instance, last: now, alive: echo.map(|echo| (echo, echo)) });
     }
 
-    /// The oldest other process of the peer that runs at the same time as the process `id`.
+    /// Returns the oldest other process of the peer that runs at the same time as the process `id`.
     pub(crate) fn other_of(&self, peer: PeerIndex, id: &InstanceId, now: Time) -> Option<InstanceId> {
-        let heard = self.of.get(&peer)?;
-        let this = heard.iter().find(|known| known.id == *id)?;
-        let runs = |other: &&Heard| other.id != *id && self.is_heard(other, now) && overlap(this, other);
-        heard.iter().filter(runs).map(|other| other.id).min()
+        let processes = self.of.get(&peer)?;
+        let this = processes.iter().find(|known| known.id == *id)?;
+        let runs_concurrently =
+            |other: &&Process| other.id != *id && self.is_running(other, now) && overlap(this, other);
+        processes.iter().filter(runs_concurrently).map(|other| other.id).min()
     }
 
-    /// The peers that run twice, each with two of its processes, the older one first.
+    /// Returns the peers that run twice, each with two of its processes, the older one first.
     pub(crate) fn found(&self, now: Time) -> BTreeMap<PeerIndex, (InstanceId, InstanceId)> {
-        let pair = |peer: PeerIndex, heard: &[Heard]| {
-            let duplicates = heard.iter().filter(|known| self.is_heard(known, now)).map(|known| known.id);
-            duplicates
-                .filter_map(|id| Some((self.other_of(peer, &id, now)?, id)))
-                .find(|(older, id)| older < id)
-        };
-        self.of.iter().filter_map(|(peer, heard)| Some((*peer, pair(*peer, heard)?))).collect()
+        let mut found = BTreeMap::new();
+        for (&peer, processes) in &self.of {
+            for process in processes.iter().filter(|process| self.is_running(process, now)) {
+                if let Some(other) = self.other_of(peer, &process.id, now)
+                    && other < process.id
+                {
+                    found.insert(peer, (other, process.id));
+                    break;
+                }
+            }
+        }
+        found
     }
 
     /// Forgets processes that have ended.
     pub(crate) fn sweep(&mut self, now: Time) {
         let timeout_ns = self.timeout_ns;
-        for heard in self.of.values_mut() {
-            heard.retain(|known| is_recent(known.last, now, timeout_ns));
+        for processes in self.of.values_mut() {
+            processes.retain(|known| is_recent(known.last, now, timeout_ns));
         }
-        self.of.retain(|_, heard| !heard.is_empty());
+        self.of.retain(|_, processes| !processes.is_empty());
     }
 
-    fn is_heard(&self, known: &Heard, now: Time) -> bool {
+    fn is_running(&self, known: &Process, now: Time) -> bool {
         is_recent(known.last, now, self.timeout_ns)
     }
 
@@ -93,11 +102,13 @@ fn is_recent(last: Time, now: Time, timeout_ns: i64) -> bool {
     now.0.saturating_sub(last.0) < timeout_ns
 }
 
-fn span(known: Option<(Time, Time)>, echo: Time) -> (Time, Time) {
+/// Extends the span in which a process is known to have run, so that it includes `echo`.
+fn extend_span(known: Option<(Time, Time)>, echo: Time) -> (Time, Time) {
     known.map_or((echo, echo), |(first, last)| (first.min(echo), last.max(echo)))
 }
 
-fn overlap(one: &Heard, other: &Heard) -> bool {
+/// Whether two processes are known to have run at the same time.
+fn overlap(one: &Process, other: &Process) -> bool {
     match (one.alive, other.alive) {
         (Some((first, last)), Some((other_first, other_last))) => first <= other_last && other_first <= last,
         _ => false,

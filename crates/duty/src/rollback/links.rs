@@ -1,4 +1,4 @@
-//! Since when each peer has reached this node without a break. Only for that time has this node seen what the peer signed.
+//! Tracks since when each peer has reached this node without a break. This node can vouch for a peer's signatures only during that time.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,8 @@ struct Link {
 }
 
 impl Links {
-    /// Peers send two queries a slot. An interruption of one slot is no break, because peers send their latest signatures again.
+    /// Creates an empty set of links. Peers send two queries a slot. An outage of one slot does not break a link, because peers send their
+    /// latest signatures again.
     pub(crate) fn new(slot_ns: i64) -> Links {
         Links { longest_pause_ns: slot_ns.saturating_add(slot_ns / 2), links: BTreeMap::new() }
     }
@@ -31,12 +32,12 @@ impl Links {
         self.links.insert(peer, Link { since, last_heard: now });
     }
 
-    /// Continues the links that a former process had until a moment ago.
+    /// Continues the links that this node's previous process had just before a short restart.
     pub(crate) fn resume(&mut self, unbroken: BTreeMap<PeerIndex, Time>, now: Time) {
         self.links.extend(unbroken.into_iter().map(|(peer, since)| (peer, Link { since, last_heard: now })));
     }
 
-    /// Since when the peer is linked; none during a break.
+    /// Returns since when the peer has been linked, or `None` if the link is broken.
     pub(crate) fn since(&self, peer: PeerIndex, now: Time) -> Option<Time> {
         let link = self.links.get(&peer)?;
         let silence_ns = now.0.saturating_sub(link.last_heard.0);
@@ -46,7 +47,7 @@ impl Links {
         Some(link.since)
     }
 
-    /// All peers that are linked now, and since when.
+    /// Returns all peers that are linked now, and since when.
     pub(crate) fn unbroken(&self, now: Time) -> BTreeMap<PeerIndex, Time> {
         self.links.keys().filter_map(|peer| Some((*peer, self.since(*peer, now)?))).collect()
     }

@@ -14,9 +14,9 @@ pub enum DuplicateStatus {
     Single,
     /// Some peers report a second process, but at most f, so all of them may be Byzantine.
     Unconfirmed,
-    /// This node runs twice, and this process is the older one. It continues to sign.
+    /// This node runs twice, and this process is the older of the two. This process continues to sign.
     Older,
-    /// This node runs twice, and this process is the newer one. It signs nothing slashable.
+    /// This node runs twice, and this process is the newer of the two. This process signs nothing slashable.
     Newer,
 }
 
@@ -25,7 +25,7 @@ pub enum DuplicateStatus {
 pub(crate) struct OwnDuplicates {
     me: InstanceId,
     faults: usize,
-    told: BTreeMap<PeerIndex, (InstanceId, Time)>,
+    reports: BTreeMap<PeerIndex, (InstanceId, Time)>,
     status: DuplicateStatus,
     /// Until when this process signs nothing slashable even if peers withdraw their reports. A peer that restarts withdraws its report
     /// only because it has forgotten the other process.
@@ -38,40 +38,51 @@ impl OwnDuplicates {
         OwnDuplicates {
             me,
             faults,
-            told: BTreeMap::new(),
+            reports: BTreeMap::new(),
             status: DuplicateStatus::Single,
             silent_until: None,
             timeout_ns,
         }
     }
 
-    /// Processes a peer's report.
+    /// Notes the other process of this node that a peer's reply reports. A reply without another process withdraws the peer's report.
     pub(crate) fn note_reply(&mut self, peer: PeerIndex, other: Option<InstanceId>, now: Time) {
-        match other.filter(|other| *other != self.me) {
-            Some(other) => drop(self.told.insert(peer, (other, now))),
-            None => drop(self.told.remove(&peer)),
+        match other {
+            Some(other) if other != self.me => {
+                self.reports.insert(peer, (other, now));
+            }
+            _ => {
+                self.reports.remove(&peer);
+            }
         }
     }
 
-    /// Updates the status; returns it if it has changed.
+    /// Drops expired reports and recomputes whether this node runs twice. Returns the new status if it has changed.
     pub(crate) fn update(&mut self, now: Time) -> Option<DuplicateStatus> {
         let timeout_ns = self.timeout_ns;
-        self.told.retain(|_, (_, at)| now.0.saturating_sub(at.0) < timeout_ns);
-        let older = || self.told.values().filter(|(other, _)| *other < self.me);
-        let is_newer = older().count() > self.faults;
+        self.reports.retain(|_, (_, at)| now.0.saturating_sub(at.0) < timeout_ns);
+        let reports_of_older_process = || self.reports.values().filter(|(other, _)| *other < self.me);
+        let is_newer = reports_of_older_process().count() > self.faults;
         if is_newer {
-            let last = older().map(|(_, at)| at.0).max();
-            // Wait one slot: by then a restarted peer has received queries from both processes.
+            let last = reports_of_older_process().map(|(_, at)| at.0).max();
+            // The process stays silent for one slot after the last report. By then a restarted peer has heard from both processes again.
             self.silent_until = last.map(|last| Time(last.saturating_add(timeout_ns / 2)));
         }
-        let status = match self.told.len() {
-            _ if is_newer || self.silent_until.is_some_and(|until| now < until) => DuplicateStatus::Newer,
-            told if told > self.faults => DuplicateStatus::Older,
-            0 => DuplicateStatus::Single,
-            _ => DuplicateStatus::Unconfirmed,
+        let must_stay_silent = self.silent_until.is_some_and(|until| now < until);
+        let status = if is_newer || must_stay_silent {
+            DuplicateStatus::Newer
+        } else if self.reports.len() > self.faults {
+            DuplicateStatus::Older
+        } else if self.reports.is_empty() {
+            DuplicateStatus::Single
+        } else {
+            DuplicateStatus::Unconfirmed
         };
-        let before = std::mem::replace(&mut self.status, status);
-        if before == status { None } else { Some(status) }
+        if status == self.status {
+            return None;
+        }
+        self.status = status;
+        Some(status)
     }
 
     /// Whether this process must sign nothing slashable.
@@ -84,14 +95,14 @@ impl OwnDuplicates {
         matches!(self.status, DuplicateStatus::Older | DuplicateStatus::Newer)
     }
 
-    /// The peers that report another process.
+    /// Returns the peers that report another process.
     pub(crate) fn reporters(&self) -> Vec<PeerIndex> {
-        self.told.keys().copied().collect()
+        self.reports.keys().copied().collect()
     }
 
-    /// The oldest of the other processes.
+    /// Returns the oldest other process of this node that any peer reports.
     pub(crate) fn other(&self) -> Option<InstanceId> {
-        self.told.values().map(|(other, _)| *other).min()
+        self.reports.values().map(|(other, _)| *other).min()
     }
 }
 
@@ -104,7 +115,7 @@ mod tests {
     }
 
     /// The fifth process of a node, of whose peers these report those processes.
-    fn told(reporters: &[(u8, u8)]) -> OwnDuplicates {
+    fn reports(reporters: &[(u8, u8)]) -> OwnDuplicates {
         let mut duplicates = OwnDuplicates::new(id(5), 1, 100);
         for (peer, other) in reporters {
             duplicates.note_reply(PeerIndex(*peer), Some(id(*other)), Time(0));
@@ -121,18 +132,18 @@ mod tests {
             (&[(1, 3), (2, 7)], DuplicateStatus::Older, false),
             (&[(1, 3), (2, 4), (3, 7)], DuplicateStatus::Newer, true),
         ] {
-            let mut duplicates = told(reporters);
+            let mut duplicates = reports(reporters);
             assert_eq!(duplicates.update(Time(0)), Some(status), "{reporters:?}");
             assert_eq!(duplicates.update(Time(0)), None, "it is said once");
             assert_eq!(duplicates.forbid_signing(), still, "{reporters:?}");
         }
-        assert_eq!(told(&[]).update(Time(0)), None);
-        assert_eq!(told(&[(1, 5), (2, 5)]).update(Time(0)), None, "that is this process itself");
+        assert_eq!(reports(&[]).update(Time(0)), None);
+        assert_eq!(reports(&[(1, 5), (2, 5)]).update(Time(0)), None, "that is this process itself");
     }
 
     #[test]
     fn it_is_over_when_peers_take_it_back_or_fall_silent() {
-        let mut duplicates = told(&[(1, 3), (2, 3)]);
+        let mut duplicates = reports(&[(1, 3), (2, 3)]);
         assert_eq!(duplicates.update(Time(99)), Some(DuplicateStatus::Newer));
         duplicates.note_reply(PeerIndex(2), None, Time(99));
         assert_eq!(duplicates.update(Time(99)), Some(DuplicateStatus::Unconfirmed));
@@ -142,7 +153,7 @@ mod tests {
 
     #[test]
     fn a_peer_that_takes_it_back_may_only_have_forgotten() {
-        let mut duplicates = told(&[(1, 3), (2, 3)]);
+        let mut duplicates = reports(&[(1, 3), (2, 3)]);
         assert_eq!(duplicates.update(Time(0)), Some(DuplicateStatus::Newer));
         duplicates.note_reply(PeerIndex(2), None, Time(1));
         assert_eq!(duplicates.update(Time(49)), None, "it keeps still");

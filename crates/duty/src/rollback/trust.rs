@@ -44,7 +44,7 @@ pub enum TrustReason {
 pub struct StartCheck {
     /// How many peers have reported what they saw of this node, and have been linked to it for long enough.
     pub answered: usize,
-    /// How many such peers are needed.
+    /// How many peers must have answered for the ledger to be trusted.
     pub needed: usize,
     /// Whether peers' clocks and the beacon node's head have confirmed the time.
     pub is_time_confirmed: bool,
@@ -75,8 +75,8 @@ pub(crate) struct ChainTime {
 pub(crate) enum Clearance {
     /// Nothing that can be slashed.
     Nothing,
-    /// Only what lies above every signature that the ledger may lack, and only once the stored floor (the second field) covers those
-    /// signatures.
+    /// Only messages above every signature that the ledger may lack (the first field). The stored floor (the second field) must already
+    /// cover the lacking signatures.
     Above(FormerSignatures, Watermark),
     /// Whatever the ledger permits.
     Everything,
@@ -88,23 +88,25 @@ pub(crate) struct Trust {
     size: ClusterSize,
     since: Time,
     reason: Option<TrustReason>,
-    /// What each peer claims to have seen. Only its first claim counts, so a Byzantine peer cannot raise the floors again and again.
+    /// What each peer claims to have seen this node sign. Only a peer's first claim counts, so a Byzantine peer cannot raise the floors
+    /// again and again.
     claims: BTreeMap<PeerIndex, Watermarks>,
     /// Since when each peer has listened, for the peers whose clocks agreed with the local clock.
     listening: BTreeMap<PeerIndex, Time>,
     /// Since when this node has reached each peer, for the peers that report it.
     linked: BTreeMap<PeerIndex, Time>,
-    /// The earliest moment since which peers have vouched for this process. It stays valid if a peer restarts or changes its reply later.
+    /// The earliest time since which enough peers claim to have seen all of this node's signatures. The value stays valid if a peer
+    /// restarts or changes its reply later.
     vouched: Option<Time>,
-    /// Until when another process of this node can have signed. This is set only when peers' clocks first agree with the local clock,
-    /// because a local clock that is behind would cut true claims short.
+    /// The latest time at which another process of this node can have signed. It is set only once the peers' clocks agree with the local
+    /// clock, because a slow local clock would cap truthful claims too low.
     others_until: Option<Time>,
-    /// Peers that do not speak the protocol.
+    /// The peers that do not support the protocol of the rollback check.
     mute: BTreeSet<PeerIndex>,
     /// Whether a peer claims a later source epoch than the ledger held, and too few peers confirm the claim. That source does not
     /// become a floor, and the peers' reports are then not enough to trust the ledger.
     is_disputed: bool,
-    /// What the ledger may lack.
+    /// The bound on the signatures that the ledger may lack.
     missing: Option<FormerSignatures>,
     /// The floor that applies to every validator, independent of peers' claims.
     common_floor: Watermark,
@@ -124,7 +126,7 @@ enum Raising {
 /// The result of raising the ledger's floors.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Found {
-    /// Validators of which peers have seen more than the ledger held.
+    /// The validators for which peers have seen signatures that the ledger lacked.
     pub(crate) behind: Vec<Behind>,
     /// The peers that claim to have seen more.
     pub(crate) claimants: Vec<PeerIndex>,
@@ -150,17 +152,22 @@ impl Trust {
         }
     }
 
-    /// What may be signed now.
+    /// Returns which attestations and blocks may be signed now.
     pub(crate) fn clearance(&self) -> Clearance {
-        match (&self.reason, self.missing) {
-            _ if self.raising != Raising::Done => Clearance::Nothing,
-            (Some(_), _) => Clearance::Everything,
-            (None, Some(missing)) => Clearance::Above(missing, self.common_floor),
-            (None, None) => Clearance::Nothing,
+        // Nothing is signed until the ledger has stored the floors that follow from the peers' claims.
+        if self.raising != Raising::Done {
+            return Clearance::Nothing;
+        }
+        if self.reason.is_some() {
+            return Clearance::Everything;
+        }
+        match self.missing {
+            Some(missing) => Clearance::Above(missing, self.common_floor),
+            None => Clearance::Nothing,
         }
     }
 
-    /// The peers that have reported what they saw of this node.
+    /// Returns the peers that have reported what they saw of this node.
     pub(crate) fn answered(&self) -> impl Iterator<Item = PeerIndex> + '_ {
         self.claims.keys().copied()
     }
@@ -170,7 +177,7 @@ impl Trust {
         !self.claims.contains_key(&peer)
     }
 
-    /// Whether the peer does not speak the protocol.
+    /// Whether the peer does not support the protocol of the rollback check.
     pub(crate) fn is_mute(&self, peer: PeerIndex) -> bool {
         self.mute.contains(&peer)
     }
@@ -178,20 +185,28 @@ impl Trust {
     /// Notes since when the peer has listened; none if the peer's clock disagrees with the local clock.
     pub(crate) fn set_listening_since(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
-            Some(since) => drop(self.listening.insert(peer, since)),
-            None => drop(self.listening.remove(&peer)),
+            Some(since) => {
+                self.listening.insert(peer, since);
+            }
+            None => {
+                self.listening.remove(&peer);
+            }
         }
     }
 
     /// Notes since when this node has reached the peer; none if the peer's release does not report that.
     pub(crate) fn linked(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
-            Some(since) => drop(self.linked.insert(peer, since)),
-            None => drop(self.linked.remove(&peer)),
+            Some(since) => {
+                self.linked.insert(peer, since);
+            }
+            None => {
+                self.linked.remove(&peer);
+            }
         }
     }
 
-    /// Since when the peer has seen all that this node signed.
+    /// Returns the time since which the peer claims to have seen everything that this node signed.
     fn vouches_since(&self, peer: &PeerIndex) -> Option<Time> {
         let listening = *self.listening.get(peer)?;
         Some(self.linked.get(peer).map_or(listening, |linked| listening.max(*linked)))
@@ -216,22 +231,30 @@ impl Trust {
         if !self.asks(peer) {
             return false;
         }
-        let mut is_false = false;
-        let bounded = seen.into_iter().map(|(key, highest)| {
-            let bounded = present.bound(highest);
-            is_false |= bounded != highest;
-            (key, sent.get(&key).map_or(bounded, |sent| bounded.beyond(*sent)))
-        });
-        let claim: Watermarks = bounded.filter(|(_, highest)| *highest != Watermark::default()).collect();
+        let mut claims_future = false;
+        let mut claim = Watermarks::new();
+        for (key, highest) in seen {
+            let possible = present.cap_claim(highest);
+            if possible != highest {
+                claims_future = true;
+            }
+            let not_sent_here = match sent.get(&key) {
+                Some(sent) => possible.beyond(*sent),
+                None => possible,
+            };
+            if not_sent_here != Watermark::default() {
+                claim.insert(key, not_sent_here);
+            }
+        }
         if !claim.is_empty() {
-            self.raise(now);
+            self.schedule_raising(now);
         }
         self.mute.remove(&peer);
         self.claims.insert(peer, claim);
-        is_false
+        claims_future
     }
 
-    /// Notes that the peer does not speak the protocol.
+    /// Notes that the peer does not support the protocol of the rollback check.
     pub(crate) fn mark_unsupported(&mut self, peer: PeerIndex) {
         if self.asks(peer) {
             self.mute.insert(peer);
@@ -259,19 +282,22 @@ impl Trust {
         self.since = now;
     }
 
-    /// Determines what the ledger may lack. Returns the reason for trusting the ledger at the moment when it becomes trusted.
+    /// Advances the rollback check: determines which signatures the ledger may lack, and schedules a floor above them. Returns the reason
+    /// for trusting the ledger, only in the call in which the ledger becomes trusted.
     pub(crate) fn settle(&mut self, time: &mut Clocks, now: Time, window: &Window) -> Option<TrustReason> {
-        // The confirmation of the time is noted even while the ledger is trusted. Otherwise the limits after a late dispute would count
-        // from the moment of the dispute.
+        // The clock is checked even while the ledger is trusted. If a peer disputes the ledger later, the start limits then count from the
+        // first confirmation of the clock, and not from the dispute.
         let confirmed_at = time.confirmed_at(self.size.faults, now, window);
         if self.reason.is_some() {
             return None;
         }
-        let told = self.vouched.into_iter().chain(self.told_until(now, window)).min();
-        self.vouched = told;
-        let own = confirmed_at.and_then(|at| self.previous_process_end(told.is_some(), at, now, window));
-        let undisputed = if self.is_disputed { None } else { told };
-        let Some(until) = undisputed.into_iter().chain(own).min() else {
+        let vouched_since = earliest(self.vouched, self.peers_vouch_since(now, window));
+        self.vouched = vouched_since;
+        let previous_end =
+            confirmed_at.and_then(|at| self.previous_process_end(vouched_since.is_some(), at, now, window));
+        let undisputed = if self.is_disputed { None } else { vouched_since };
+        // Only signatures from before `until` can be missing from both the ledger and the peers' claims.
+        let Some(until) = earliest(undisputed, previous_end) else {
             self.missing = None;
             return None;
         };
@@ -283,51 +309,60 @@ impl Trust {
         let is_recent =
             !is_before_genesis && missing.last_target().0 + 1 >= window.spec().epoch_of(present).0;
         if is_waiting || is_recent {
-            self.missing = confirmed_at.map(|_| missing);
-            // No floor is stored while the time is unconfirmed.
-            confirmed_at?;
+            // The floor depends on the clock, so nothing is stored or signed until the time is confirmed.
+            if confirmed_at.is_none() {
+                self.missing = None;
+                return None;
+            }
+            self.missing = Some(missing);
             let floor = self.common_floor.raised_to(missing.floor_in(present));
             if floor != self.common_floor {
                 self.common_floor = floor;
-                self.raise(now);
+                self.schedule_raising(now);
             }
         }
         if is_waiting {
             return None;
         }
-        let by_peers = || TrustReason::Peers(self.answered().collect());
-        self.reason = Some(told.map_or(TrustReason::Waited, |_| by_peers()));
+        let reason = match vouched_since {
+            Some(_) => TrustReason::Peers(self.answered().collect()),
+            None => TrustReason::Waited,
+        };
+        self.reason = Some(reason);
         self.reason.clone()
     }
 
-    /// What the node waits for; none when it trusts its ledger.
+    /// Returns the progress of the rollback check for the operator, or `None` once the ledger is trusted.
     pub(crate) fn check(&self, time: &Clocks, window: &Window) -> Option<StartCheck> {
         if self.reason.is_some() {
             return None;
         }
         let spec = window.spec();
         let epoch_ns = window.epoch_ns();
-        let is_long_there = |peer: &&PeerIndex| {
+        let has_long_link = |peer: &&PeerIndex| {
             self.vouches_since(peer).is_some_and(|since| after(since, epoch_ns) <= self.since)
         };
+        // A cluster that tolerates no faulty node assumes that a former process ran on for an epoch, and waits for two epochs.
         let waits_ns = if self.size.faults == 0 { 2 * epoch_ns } else { 0 };
+        let runs_on_ns = waits_ns / 2;
         let missing =
-            self.missing.unwrap_or_else(|| former_signatures(after(self.since, waits_ns / 2), window));
-        let earliest = window.slot_at(after(self.since, waits_ns));
-        let last_limited = spec.epoch_of(window.slot_at(after(self.since, waits_ns / 2 + 2 * epoch_ns - 1)));
+            self.missing.unwrap_or_else(|| former_signatures(after(self.since, runs_on_ns), window));
+        let first_slot = window.slot_at(after(self.since, waits_ns));
+        let end_of_limits = after(self.since, runs_on_ns + 2 * epoch_ns - 1);
+        let last_limited = spec.epoch_of(window.slot_at(end_of_limits));
         Some(StartCheck {
-            answered: self.claims.keys().filter(is_long_there).count(),
+            answered: self.claims.keys().filter(has_long_link).count(),
             needed: self.size.faults + 1,
             is_time_confirmed: time.has_been_confirmed(),
-            blocks_from: Slot(missing.last_slot().0.saturating_add(1)).max(earliest),
-            votes_from: Epoch(missing.last_target().0.saturating_add(1)).max(spec.epoch_of(earliest)),
+            blocks_from: Slot(missing.last_slot().0.saturating_add(1)).max(first_slot),
+            votes_from: Epoch(missing.last_target().0.saturating_add(1)).max(spec.epoch_of(first_slot)),
             all_from: Epoch(last_limited.0.saturating_add(1)),
         })
     }
 
-    /// Until when an honest peer may have missed signatures. None while too few peers have replied, or while the short grace period for
-    /// the remaining peers lasts.
-    fn told_until(&self, now: Time, window: &Window) -> Option<Time> {
+    /// Returns the time since which the peers' replies cover everything that this node signed. Returns `None` while too few peers have
+    /// replied, or during the short grace period for the remaining peers.
+    fn peers_vouch_since(&self, now: Time, window: &Window) -> Option<Time> {
         let are_all_heard = self.claims.len() + self.mute.len() == self.size.others;
         if !are_all_heard && now < self.grace_until(window) {
             return None;
@@ -336,7 +371,8 @@ impl Trust {
         since.sort_unstable();
         // One of the f + 1 peers with the longest links is honest, and has seen every signature since this time.
         let linked = *since.get(self.size.faults)?;
-        // When all peers have replied, links do not matter: every peer that the node may have reached is among them.
+        // If all peers have replied, every signature that reached any peer is covered, even if links were broken. The replies then cover
+        // the time since the last peer began to listen.
         let listening: Vec<Time> =
             self.claims.keys().filter_map(|peer| self.listening.get(peer)).copied().collect();
         if let Some(latest) = listening.iter().max()
@@ -347,10 +383,10 @@ impl Trust {
         Some(linked)
     }
 
-    /// The time by which all former processes of this node had ended; none while that is not known.
+    /// Returns the time by which all former processes of this node had ended, or `None` while that is not known.
     ///
-    /// A former process that still runs counts as a faulty node. A cluster that tolerates no faulty node waits two epochs for that
-    /// process, unless peers would report it.
+    /// A former process that still runs counts as a faulty node. A cluster that tolerates no faulty node therefore waits two epochs for
+    /// that process to end, unless peers could report the process.
     fn previous_process_end(
         &self,
         can_peers_tell: bool,
@@ -366,24 +402,29 @@ impl Trust {
         }
         let ended = if may_run_on { after(self.since, epoch_ns) } else { self.since };
         let is_past = now >= after(ended, 2 * epoch_ns);
-        // The time of the start was read from a clock that nobody had confirmed. So the end is taken to be no earlier than a slot before
-        // the moment of the confirmation.
-        Some(if is_past { ended } else { ended.max(after(confirmed_at, -slot_ns)) })
+        if is_past {
+            return Some(ended);
+        }
+        // The start time came from a clock that was not confirmed yet, and may have been slow. So the former process is assumed to
+        // have run at least until one slot before the clock was confirmed.
+        Some(ended.max(after(confirmed_at, -slot_ns)))
     }
 
+    /// Returns until when the node waits for the replies of all peers, before it settles for f + 1 replies.
     fn grace_until(&self, window: &Window) -> Time {
         after(self.since, window.slot_ns() / 12)
     }
 
-    fn raise(&mut self, now: Time) {
+    /// Schedules raising the ledger's floors. If a write is under way, another write follows it.
+    fn schedule_raising(&mut self, now: Time) {
         self.raising = match self.raising {
             Raising::Done | Raising::Due(_) => Raising::Due(now),
             Raising::UnderWay | Raising::UnderWayAgain => Raising::UnderWayAgain,
         };
     }
 
-    /// The floors to raise now, if any. Pass the outcome to [`Trust::raised`]. Call this only while peers' clocks agree with the local
-    /// clock.
+    /// Returns the floors to which the ledger has to be raised now, if any. Pass the outcome to [`Trust::raised`]. Call this only while the
+    /// peers' clocks agree with the local clock.
     pub(crate) fn take_floors(
         &mut self,
         validators: impl Iterator<Item = GroupKey>,
@@ -397,66 +438,82 @@ impl Trust {
         self.raising = Raising::UnderWay;
         let common = self.common_floor;
         let former = former_signatures(others_until, window);
-        let floor = |key: GroupKey| (key, self.claimed_floor(&key, former).raised_to(common));
-        Some(validators.map(floor).filter(|(_, floor)| *floor != Watermark::default()).collect())
+        let mut floors = Vec::new();
+        for key in validators {
+            let floor = self.claimed_floor(&key, former).raised_to(common);
+            if floor != Watermark::default() {
+                floors.push((key, floor));
+            }
+        }
+        Some(floors)
     }
 
     /// Whether a peer claims a source epoch that is later than both the ledger's source and the source that f + 1 peers confirm.
-    fn disputes_source(&self, one: &Behind) -> bool {
-        let source = |mark: Watermark| mark.vote.map(|vote| vote.source);
-        let highest = self.claims.values().filter_map(|claim| source(*claim.get(&one.key)?)).max();
-        highest > Some(self.agreed_source(&one.key)).max(source(one.ledger))
+    fn disputes_source(&self, validator: &Behind) -> bool {
+        let source_of = |mark: &Watermark| mark.vote.map(|vote| vote.source);
+        let claims = self.claims.values().filter_map(|claim| claim.get(&validator.key));
+        let highest_claimed = claims.filter_map(source_of).max();
+        let highest_known = source_of(&validator.ledger).max(Some(self.agreed_source(&validator.key)));
+        highest_claimed > highest_known
     }
 
-    /// The validator's floor that follows from peers' claims. A single peer is believed only up to what former processes can have signed.
+    /// Returns the validator's floor that follows from peers' claims. A single peer is believed only up to what former processes can have
+    /// signed.
     fn claimed_floor(&self, key: &GroupKey, former: FormerSignatures) -> Watermark {
         let claims = || self.claims.values().filter_map(|claim| claim.get(key));
         let targets = claims().filter_map(|claim| claim.vote.map(|vote| vote.target));
-        let target = self.believed(targets.collect(), former.last_target());
+        let target = self.accepted_claim(targets.collect(), former.last_target());
         Watermark {
             vote: target.map(|target| VoteMark { source: self.agreed_source(key), target }),
-            block: self.believed(claims().filter_map(|claim| claim.block).collect(), former.last_slot()),
+            block: self
+                .accepted_claim(claims().filter_map(|claim| claim.block).collect(), former.last_slot()),
         }
     }
 
-    /// The highest claim, capped at the limit, or the highest value that f + 1 claims reach if that is higher.
-    fn believed<T: Copy + Ord>(&self, claims: Vec<T>, limit: T) -> Option<T> {
-        let highest = claims.iter().max().map(|highest| limit.min(*highest));
-        highest.max(self.agreed(claims))
+    /// Returns the epoch or slot to accept from the peers' claims. A single claim counts only up to `limit`. A higher value needs f + 1
+    /// claims that reach it.
+    fn accepted_claim<T: Copy + Ord>(&self, claims: Vec<T>, limit: T) -> Option<T> {
+        let highest_capped = claims.iter().max().map(|highest| limit.min(*highest));
+        highest_capped.max(self.reached_by_honest_peer(claims))
     }
 
-    /// The highest source that an honest peer must have seen.
+    /// Returns the highest source epoch that f + 1 peers claim for the validator, or epoch 0. At least one of these peers is honest.
     fn agreed_source(&self, key: &GroupKey) -> Epoch {
         let sources = self.claims.values().filter_map(|claim| Some(claim.get(key)?.vote?.source));
-        self.agreed(sources.collect()).unwrap_or(Epoch(0))
+        self.reached_by_honest_peer(sources.collect()).unwrap_or(Epoch(0))
     }
 
-    /// The highest value that f + 1 claims reach, so that an honest peer's claim is among them.
-    fn agreed<T: Ord>(&self, mut claims: Vec<T>) -> Option<T> {
+    /// Returns the highest value that f + 1 claims reach, so that an honest peer's claim is among them.
+    fn reached_by_honest_peer<T: Ord>(&self, mut claims: Vec<T>) -> Option<T> {
         claims.sort_unstable();
         claims.into_iter().rev().nth(self.size.faults)
     }
 
-    /// Processes the outcome of raising the floors. `behind` lists the validators for which the ledger was or may be behind, and is none
-    /// if the ledger could not write.
+    /// Processes the outcome of raising the floors, and returns what the peers' claims have revealed. `behind` lists the validators for
+    /// which the ledger was or may be behind. It is `None` if the ledger could not write.
     pub(crate) fn raised(&mut self, behind: Option<Vec<Behind>>, now: Time, window: &Window) -> Found {
         self.raising = match (self.raising, &behind) {
             (_, None) => Raising::Due(now.plus_ms(RETRY_MS)),
             (Raising::UnderWayAgain, _) => Raising::Due(now),
             _ => Raising::Done,
         };
-        let claims_more = |claim: &Watermarks, one: &Behind| {
-            claim.get(&one.key).is_some_and(|highest| one.ledger.raised_to(*highest) != one.ledger)
+        let claims_more = |claim: &Watermarks, validator: &Behind| {
+            claim
+                .get(&validator.key)
+                .is_some_and(|highest| validator.ledger.raised_to(*highest) != validator.ledger)
         };
         let mut behind = behind.unwrap_or_default();
-        let is_disputed = behind.iter().any(|one| self.disputes_source(one));
-        behind.retain(|one| one.is_certain() && self.claims.values().any(|claim| claims_more(claim, one)));
-        let is_claimant = |claim: &Watermarks| behind.iter().any(|one| claims_more(claim, one));
+        let is_disputed = behind.iter().any(|validator| self.disputes_source(validator));
+        behind.retain(|validator| {
+            validator.is_certain() && self.claims.values().any(|claim| claims_more(claim, validator))
+        });
+        let is_claimant = |claim: &Watermarks| behind.iter().any(|validator| claims_more(claim, validator));
         let claimants = self.claims.iter().filter(|(_, claim)| is_claimant(claim)).map(|(peer, _)| *peer);
         let found = Found { claimants: claimants.collect(), behind };
         if is_disputed {
             self.is_disputed = true;
-            // After two epochs, nothing that a former process signed concerns current duties.
+            // A dispute revokes the trust only in the first two epochs after the start. Later, a former process's signatures no longer
+            // concern current duties.
             if now < after(self.since, 2 * window.epoch_ns()) {
                 self.reason = None;
             }
@@ -464,7 +521,7 @@ impl Trust {
         found
     }
 
-    /// The next time at which the check must run even if no input arrives.
+    /// Returns the next time at which the check must run even if no input arrives.
     pub(crate) fn deadline(&self, now: Time, window: &Window) -> Option<Time> {
         let retry = match self.raising {
             Raising::Due(at) if at > now => Some(at),
@@ -475,7 +532,7 @@ impl Trust {
         if self.reason.is_some() {
             return retry;
         }
-        [retry, waiting].into_iter().flatten().min()
+        earliest(retry, waiting)
     }
 }
 
@@ -500,7 +557,7 @@ impl Clearance {
     }
 }
 
-/// Whether the stored floor refuses every signature that the ledger may lack, of the same kind as `what`.
+/// Whether the stored floor covers all signatures that the ledger may lack. Only signatures of the kind of `what` are considered.
 fn covers(stored: Watermark, missing: FormerSignatures, what: Signable) -> bool {
     match what {
         Signable::Attestation { .. } => stored.vote.is_some_and(|vote| vote.target >= missing.last_target()),
@@ -509,7 +566,8 @@ fn covers(stored: Watermark, missing: FormerSignatures, what: Signable) -> bool 
 }
 
 impl ChainTime {
-    fn bound(self, seen: Watermark) -> Watermark {
+    /// Caps a peer's claim at the epoch and slot that can have been signed by now.
+    fn cap_claim(self, seen: Watermark) -> Watermark {
         let vote = seen.vote.map(|vote| VoteMark {
             source: vote.source.min(vote.target).min(self.epoch),
             target: vote.target.min(self.epoch),
@@ -518,11 +576,16 @@ impl ChainTime {
     }
 }
 
-/// What can have been signed until that time, by the local clock.
+/// Returns the bound on what can have been signed up to the local time `until`.
 fn former_signatures(until: Time, window: &Window) -> FormerSignatures {
     // A clock that agrees with peers' clocks may still be behind by the tolerance, and the former process's clock may have been ahead.
     let margin_ns = clocks::tolerance_ns(window) + window.slot_ns() / 12;
     FormerSignatures::by(window.slot_at(after(until, margin_ns)), window.spec().slots_per_epoch.max(1))
+}
+
+/// Returns the earlier of two times, ignoring a time that is `None`.
+fn earliest(first: Option<Time>, second: Option<Time>) -> Option<Time> {
+    first.into_iter().chain(second).min()
 }
 
 fn after(time: Time, duration_ns: i64) -> Time {
